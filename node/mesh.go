@@ -301,7 +301,7 @@ func (n *Node) load() (l wire.Load) {
 	l.Append, _ = n.host.AppendLatency()
 	l.Stopping = n.stopping.Load()
 	l.Machine, l.Forecast = n.machine.Usage(), n.disk.Forecast()
-	l.Pressure, l.Stalls = string(n.pressure()), n.stalls.List()
+	l.Pressure, l.Stalls, l.PausedTasks = string(n.pressure()), n.stalls.List(), n.pausedTasks()
 	l.TimeZones = timezones.Version()
 	l.Wall, l.Faults = time.Now().UnixMilli(), n.faults.List()
 	return l

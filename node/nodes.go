@@ -198,7 +198,7 @@ func (n nodes) queryLoad(ctx context.Context, list []apitype.Node) []apitype.Fau
 			}
 			info.Used, info.Slots, info.DiskFull, info.Divided = &l.Used, &l.Slots, l.Full, l.Divided
 			info.Machine, info.DiskForecast = l.Machine, l.Forecast
-			info.Pressure, info.Stalls = l.Pressure, l.Stalls
+			info.Pressure, info.Stalls, info.PausedTasks = l.Pressure, l.Stalls, l.PausedTasks
 			mu.Lock()
 			defer mu.Unlock()
 			faults[info.ID] = l.Faults

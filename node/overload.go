@@ -23,6 +23,13 @@ func (n *Node) heaviestRun(resource confine.Resource) string {
 	return n.pool.Heaviest(resource)
 }
 
+func (n *Node) pausedTasks() int {
+	if n.pool == nil {
+		return 0
+	}
+	return len(n.pool.Paused())
+}
+
 func (n *Node) reportStall(s apitype.Stall) {
 	n.log.Warn("this node has stalled", "for", time.Duration(s.DurationMs)*time.Millisecond, "cause", s.Cause, "run", s.RunID)
 	if s.RunID != "" && n.lifetimeCtx.Err() == nil {

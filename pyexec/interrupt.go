@@ -107,6 +107,8 @@ func (x *execution) logIfNotUnwound(s supervisor.ExitStatus) {
 	}
 	grace, cause := x.pool.cfg.KillGrace, "it ended with "+s.String()
 	switch {
+	case s.WasPaused:
+		cause = "it was paused"
 	case grace == 0:
 		cause = "this node allows no grace period (--kill-grace)"
 	case s.Signal == int(syscall.SIGKILL):

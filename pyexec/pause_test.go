@@ -172,6 +172,9 @@ func TestPausedExecutionIsKilled(t *testing.T) {
 				t.Error("some processes are still alive")
 			}
 			b.expectSilence(written)
+			if strings.Contains(b.printed(), "grace period") {
+				t.Errorf("its log is %q", b.printed())
+			}
 			if _, err := os.Stat(b.file + ".cleanup"); err == nil {
 				t.Error("the function has cleaned up")
 			}

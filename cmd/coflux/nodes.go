@@ -125,6 +125,8 @@ func nodeRows(mesh client.Nodes, isTerminal bool) [][]string {
 		state := n.State
 		if n.DiskFull {
 			state += ", disk full"
+		} else if n.Pressure != "" {
+			state += ", " + n.Pressure + " pressure"
 		}
 		if n.BlockingWorkflows > 0 {
 			state += ", full"

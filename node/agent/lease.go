@@ -258,20 +258,21 @@ func (a *Agent) signalBusy() {
 func (a *Agent) watchLeases(ctx context.Context) {
 	for a.waitBusy(ctx) && clock.Sleep(ctx, leaseTick) {
 		a.mu.Lock()
-		var expired []string
+		var expired []*execution
 		a.persistResultsLocked(a.Clock())
 		if now, until := a.Clock(), a.lease.shortExpiry(); until > 0 && now >= until {
 			for _, e := range a.executions {
 				if expiry := a.lease.expiry(e); e.expiredAt != expiry && !e.ended && now >= expiry {
 					e.expiredAt = expiry
-					expired = append(expired, e.id)
+					expired = append(expired, e)
 				}
 			}
 		}
 		a.mu.Unlock()
 		if len(expired) > 0 {
 			a.Log.Warn("no contact with a quorum for too long: pausing or killing executions whose leases have expired", "executions", len(expired))
-			a.Runner.Expire(expired)
+			a.Runner.Expire(idsOf(expired))
+			a.wg.Go(func() { a.logExpiry(expired) })
 		}
 		a.confirmPaused()
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
@@ -55,11 +56,7 @@ func (e *execution) handleConfirmation(c *confirmation, reply core.Reply) {
 	if !isLast {
 		return
 	}
-	var ids []string
-	for _, current := range c.current {
-		ids = append(ids, current.id)
-	}
-	a.Runner.Resume(ids, int64(c.until))
+	a.Runner.Resume(idsOf(c.current), int64(c.until))
 	a.mu.Lock()
 	a.lease.confirming = false
 	a.mu.Unlock()
@@ -68,6 +65,25 @@ func (e *execution) handleConfirmation(c *confirmation, reply core.Reply) {
 	if len(resumed) > 0 && a.Clock() < c.until {
 		a.Log.Info("contact is restored: resuming paused executions", "executions", len(resumed))
 		a.wg.Go(func() { a.logPause(resumed, outage) })
+	}
+}
+
+func idsOf(executions []*execution) (ids []string) {
+	for _, e := range executions {
+		ids = append(ids, e.id)
+	}
+	return ids
+}
+
+// logExpiry explains expired leases in the logs of the runs. It blocks while their queue is full.
+func (a *Agent) logExpiry(expired []*execution) {
+	cause := fmt.Sprintf("its lease has expired, because %s %s has no contact with the mesh", a.kind(), a.Open.NodeName)
+	for _, e := range expired {
+		if e.assign.Pausable {
+			e.logWarning(fmt.Sprintf("this attempt is paused: %s. It is killed unless the mesh confirms it within %s", cause, pyexec.PauseLimit))
+		} else {
+			e.logWarning("this attempt is killed: " + cause)
+		}
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 // stallRelevance is how long a stall is listed as a reason why a run is unfinished.
 const stallRelevance = 10 * time.Minute
 
-// overloadCauses describes, for each node that an execution depends on, its pressure and its latest stall
-// since the execution was created.
+// overloadCauses describes, for each node that an execution depends on, its pauses, its pressure and its
+// latest stall since the execution was created.
 func (s *Server) overloadCauses(ctx context.Context, v *state.View, e *state.Execution, causes []why.Cause) (docs []apitype.Cause) {
 	if s.Loads == nil {
 		return nil
@@ -30,12 +30,16 @@ func (s *Server) overloadCauses(ctx context.Context, v *state.View, e *state.Exe
 		for session := range v.SessionsByNode(n.ID) {
 			isEligible = isEligible || session.Workspace == e.Workspace
 		}
-		if n.Pressure != "" && awaitsSlot && isEligible {
+		isInvolved := hasRunOn(v, causes, n.ID)
+		if n.PausedTasks > 0 && isInvolved {
+			docs = append(docs, apitype.Cause{Kind: "stall", Sentence: n.DescribePause() + "."})
+		}
+		if n.Pressure != "" && (isInvolved || awaitsSlot && isEligible) {
 			sentence := fmt.Sprintf("%s is under %s pressure, so it takes new work only when it is idle, or one task every 30 seconds.", n.Name, n.Pressure)
 			docs = append(docs, apitype.Cause{Kind: "stall", Sentence: sentence})
 		}
 		i := slices.IndexFunc(n.Stalls, func(stall apitype.Stall) bool {
-			hasDelayed := stall.DurationMs > 0 && (stall.Ongoing || hasRunOn(v, causes, n.ID))
+			hasDelayed := stall.DurationMs > 0 && (stall.Ongoing || isInvolved)
 			return stall.End() >= since && (hasDelayed || stall.RunID == e.Run)
 		})
 		if i < 0 {

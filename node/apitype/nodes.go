@@ -121,6 +121,8 @@ type Node struct {
 	// Pressure is the resource of which the node is short: cpu, memory, disk or processes. Meanwhile it
 	// takes a task only while it is idle, or once every 30 seconds.
 	Pressure string `json:"pressure,omitempty"`
+	// PausedTasks is the number of attempts that the node has paused, because their leases have expired.
+	PausedTasks int `json:"pausedTasks,omitempty"`
 	// Stalls lists the node's stalls in the last day since it started, newest first, and at most 20.
 	Stalls []Stall `json:"stalls,omitempty"`
 	// Divided indicates that, from this node's point of view, the replicas of the state have

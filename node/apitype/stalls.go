@@ -13,7 +13,7 @@ type Stall struct {
 	Resource string `json:"resource,omitempty"`
 	// Cause describes the shortage for people.
 	Cause string `json:"cause"`
-	// RunID is the run that used the most of the resource, if any did and the caller may see it.
+	// RunID is the run that was stopped or that used the most of the resource, if the caller may see it.
 	RunID string `json:"runId,omitempty"`
 	// Ongoing indicates that the node is still waiting for its disk.
 	Ongoing bool `json:"ongoing,omitempty"`
@@ -27,8 +27,10 @@ func (s Stall) Describe(node, at string) string {
 		culprit = ", mostly run " + s.RunID
 	}
 	switch {
+	case s.DurationMs == 0 && s.RunID != "":
+		return fmt.Sprintf("%s stopped a task of run %s at %s: %s", node, s.RunID, at, s.Cause)
 	case s.DurationMs == 0:
-		return fmt.Sprintf("%s stopped a task at %s: %s%s", node, at, s.Cause, culprit)
+		return fmt.Sprintf("%s stopped a task at %s: %s", node, at, s.Cause)
 	case s.Ongoing:
 		return fmt.Sprintf("%s has been stalled for %s, since %s: %s%s", node, duration, at, s.Cause, culprit)
 	}
@@ -42,3 +44,8 @@ func (s Stall) DescribeUTC(node string) string {
 
 // End returns when the stall ended, in ms.
 func (s Stall) End() int64 { return s.At + s.DurationMs }
+
+// DescribePause returns a sentence about a node that has paused tasks.
+func (n Node) DescribePause() string {
+	return n.Name + " has no contact with the mesh, and has paused the tasks that could be restarted elsewhere. They continue if the outage ends within two minutes"
+}

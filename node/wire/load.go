@@ -19,9 +19,10 @@ type Load struct {
 	Faults      []Fault             // the faults that it has detected
 	Machine     *apitype.MachineUse // nil if unknown
 
-	Forecast *apitype.DiskForecast `json:",omitempty"` // nil unless the disk will soon be full
-	Pressure string                `json:",omitempty"` // see apitype.Node
-	Stalls   []apitype.Stall       `json:",omitempty"`
+	Forecast    *apitype.DiskForecast `json:",omitempty"` // nil unless the disk will soon be full
+	Pressure    string                `json:",omitempty"` // see apitype.Node
+	Stalls      []apitype.Stall       `json:",omitempty"`
+	PausedTasks int                   `json:",omitempty"`
 }
 
 // WorkerReport is what the list of nodes shows of a worker beyond its session. The field names are

@@ -152,6 +152,8 @@ type ExitStatus struct {
 	Fenced bool `json:"fenced,omitempty"` // its lease expired, or it was killed when the supervisor exited
 	// PauseFailure is why a process with a pausable lease was fenced, such as "it could not be paused".
 	PauseFailure string `json:"pauseFailure,omitempty"`
+	// WasPaused reports that it was killed on request during a pause, and so had no grace period.
+	WasPaused bool `json:"wasPaused,omitempty"`
 
 	CPU int64 `json:"cpu,omitempty"` // CPU seconds, including children that it waited for
 	OOM bool  `json:"oom,omitempty"` // some process was OOM-killed around that time

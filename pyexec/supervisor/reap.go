@@ -108,6 +108,7 @@ func (s *server) reportExit(id uint64, pgid int, ws syscall.WaitStatus, rusage *
 		s.grace.remove(id)
 		delete(s.meters, id)
 		status.Fenced, status.PauseFailure = s.leases[id].state == leaseKilled || s.fencing.Load(), s.leases[id].pauseFailure
+		status.WasPaused = s.leases[id].state == leasePaused
 		delete(s.leases, id)
 		s.mu.Unlock()
 		if !s.recordForkServerExit(id, *status) {

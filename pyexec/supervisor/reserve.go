@@ -83,6 +83,16 @@ func (s *server) busyMeters() map[uint64]*meter {
 	return busy
 }
 
+// findCulprits returns the executors whose part of a total is at least half the average.
+func findCulprits[K comparable](amounts map[K]int64, total int64) (culprits []K) {
+	for executor, n := range amounts {
+		if 2*n*int64(len(amounts)) >= total {
+			culprits = append(culprits, executor)
+		}
+	}
+	return culprits
+}
+
 // killFor kills a process to keep a reserve.
 func (s *server) killFor(id uint64, m *meter, shortage Shortage) {
 	m.mu.Lock()

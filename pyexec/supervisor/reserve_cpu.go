@@ -45,16 +45,6 @@ func (s *server) checkCPU() (next time.Duration) {
 	return longestReservePoll
 }
 
-// findCulprits returns the executors that have at least half the average number of runnable threads.
-func findCulprits(counts map[int]int64, total int64) (pids []int) {
-	for pid, n := range counts {
-		if 2*n*int64(len(counts)) >= total {
-			pids = append(pids, pid)
-		}
-	}
-	return pids
-}
-
 // countRunnable counts the runnable threads of a process and its descendants, except for its main thread.
 // It stops at limit, because the supervisor is short of CPU time too.
 func countRunnable(root int, limit int64) (n int64) {

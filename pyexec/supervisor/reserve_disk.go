@@ -51,7 +51,7 @@ type fileSample struct {
 
 // diskThreshold returns the free space below which a writer is killed. It is above the reserve, so that
 // the node still accepts runs after the writer and its retries.
-func diskThreshold(reserve int64) int64 { return reserve + reserve/4 }
+func diskThreshold(reserve int64) int64 { return reserve + reserve*3/8 }
 
 func (g *diskGuard) check() (next time.Duration) {
 	var fs unix.Statfs_t
@@ -76,7 +76,7 @@ func (g *diskGuard) check() (next time.Duration) {
 	}
 	g.writers = writers
 	if id, ok := findFiller(writers, lost, free, reserve); ok {
-		text := fmt.Sprintf("out of disk space: it had written at least %d MiB to the node's disk, which has %d MiB left and reserves %d MiB (--disk-reserve). Files outside its working and temporary directories are still there",
+		text := fmt.Sprintf("out of disk space: it had written at least %d MiB to the node's disk, which has %d MiB left and reserves %d MiB (--disk-reserve). Any files that it or earlier attempts wrote outside their working and temporary directories are still there",
 			writers[id].added>>20, free>>20, g.Reserves.Disk>>20)
 		g.killFor(id, meters[id], Shortage{confine.ResourceDisk, text})
 	}
@@ -106,13 +106,16 @@ func (w *diskWriter) update(s fileSample, lost, free int64) *diskWriter {
 }
 
 // findFiller returns the writer to kill, if the writers explain the space that was lost since the last
-// sample. One that began below the reserve may use half of what it found.
+// sample. A writer may use half of the space that it has found.
 func findFiller(writers map[uint64]*diskWriter, lost, free, reserve int64) (victim uint64, ok bool) {
 	explained, most := int64(0), int64(0)
 	for id, w := range writers {
 		explained += w.recent
-		isCause := free+w.added >= reserve || w.added >= free
-		if isCause && w.added >= minDiskUse && w.recent > most {
+		left := free
+		if free+w.added >= reserve { // it began above the reserve, so only that space counts
+			left -= reserve
+		}
+		if w.added >= max(left, minDiskUse) && w.recent > most {
 			victim, most = id, w.recent
 		}
 	}

@@ -19,11 +19,11 @@ func TestFindFiller(t *testing.T) {
 		free     int64
 		wantFree int64
 	}{
-		"one large file":                   {[]task{export, database, otherDisk}, 800, 310},
-		"many small files":                 {[]task{smallFiles, database}, 800, 310},
-		"files that are never seen open":   {[]task{closedFiles, database}, 800, 310},
+		"one large file":                   {[]task{export, database, otherDisk}, 800, 350},
+		"many small files":                 {[]task{smallFiles, database}, 800, 350},
+		"files that are never seen open":   {[]task{closedFiles, database}, 800, 350},
 		"another program":                  {[]task{database, otherDisk, checkpoints}, 800, 0},
-		"a retry that keeps the last file": {[]task{export}, 310, 290},
+		"a retry that keeps the last file": {[]task{export}, 350, 300},
 		"a disk that is already low":       {[]task{export, database}, 200, 100},
 		"an old database on a low disk":    {[]task{growingDatabase}, 200, 100},
 		"a disk that is almost used up":    {[]task{export}, 10, 0},

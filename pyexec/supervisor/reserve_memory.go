@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -35,9 +36,19 @@ type memoryGuard struct {
 	last *memorySample // nil while the reserve is intact
 }
 
-type memorySample struct{ spare, resident int64 }
+type memorySample struct {
+	spare    int64
+	resident map[uint64]int64 // by executor
+}
 
-// check kills the largest executor if less than the reserve is available.
+func (s *memorySample) total() (bytes int64) {
+	for _, n := range s.resident {
+		bytes += n
+	}
+	return bytes
+}
+
+// check kills an executor if less than the reserve is available.
 func (g *memoryGuard) check() (next time.Duration) {
 	gauge, _ := g.gauges.Get()
 	spare := g.Reserves.SpareMemory(gauge)
@@ -46,36 +57,51 @@ func (g *memoryGuard) check() (next time.Duration) {
 		return time.Duration(min(spare/fastestAllocation, longestReservePoll.Milliseconds())) * time.Millisecond
 	}
 	deficit := -spare
+	var growing []uint64
 	if g.Reserves.IsDefaultMemory {
 		deficit = max(deficit, confine.Memory()/memoryShare)
-		if !g.executorsAreGrowing(spare, g.residentMemory) || g.last.resident < deficit {
+		if growing = g.findGrowing(spare, g.residentMemory); growing == nil || g.last.total() < deficit {
 			return 2 * shortestReservePoll
 		}
 	}
-	if !g.freeMemory(deficit) {
+	if !g.freeMemory(deficit, growing) {
 		return noVictimPause
 	}
 	return 0
 }
 
-// executorsAreGrowing reports whether another part of the reserve has been lost, mostly to executors.
-func (g *memoryGuard) executorsAreGrowing(spare int64, resident func() int64) bool {
+// findGrowing returns nil unless another part of the reserve has been lost, mostly to executors. It then
+// returns those that have grown by at least half the average.
+func (g *memoryGuard) findGrowing(spare int64, resident func() map[uint64]int64) []uint64 {
 	before := g.last
 	if before != nil && spare > before.spare-g.Reserves.Memory/memorySteps {
 		before.spare = max(before.spare, spare)
-		return false
+		return nil
 	}
 	g.last = &memorySample{spare, resident()}
-	return before != nil && 2*(g.last.resident-before.resident) >= before.spare-spare
+	if before == nil {
+		return nil
+	}
+	growth, total := map[uint64]int64{}, int64(0)
+	for id, size := range g.last.resident {
+		if added := size - before.resident[id]; added > 0 {
+			growth[id], total = added, total+added
+		}
+	}
+	if 2*total < before.spare-spare {
+		return nil
+	}
+	return findCulprits(growth, total)
 }
 
-// residentMemory returns an upper bound on the memory of the processes that have a job. It is cheap
+// residentMemory returns an upper bound on the memory of each process that has a job. It is cheap
 // enough to be measured without pausing them.
-func (s *server) residentMemory() (bytes int64) {
-	for _, m := range s.busyMeters() {
+func (s *server) residentMemory() map[uint64]int64 {
+	bytes := map[uint64]int64{}
+	for id, m := range s.busyMeters() {
 		for _, pid := range m.liveTree() {
 			status := confine.ReadStats(procDir(pid) + "status")
-			bytes += max(status["RssAnon"]+status["RssShmem"]+status["VmSwap"]-m.base, 0)
+			bytes[id] += max(status["RssAnon"]+status["RssShmem"]+status["VmSwap"]-m.base, 0)
 		}
 	}
 	return bytes
@@ -83,10 +109,10 @@ func (s *server) residentMemory() (bytes int64) {
 
 // freeMemory kills one executor and waits for its exit. It returns false if there is none. All
 // processes are paused meanwhile, because many of them allocate faster than they can be measured.
-func (s *server) freeMemory(deficit int64) bool {
+func (s *server) freeMemory(deficit int64, growing []uint64) bool {
 	resume := s.pauseDescendants()
 	defer resume()
-	victim, ok := s.killLargest(deficit)
+	victim, ok := s.killLargest(deficit, growing)
 	for deadline := time.Now().Add(victimTimeout); ok && s.meterOf(victim) != nil && time.Now().Before(deadline); {
 		time.Sleep(shortestReservePoll)
 	}
@@ -115,23 +141,32 @@ func (s *server) pauseDescendants() (resume func()) {
 	}
 }
 
-// killLargest kills the executor that uses the most memory together with its descendants. It kills
-// none if all of them together could not free the deficit, because then every new task would die too.
-func (s *server) killLargest(deficit int64) (victim uint64, ok bool) {
+// killLargest kills the executor that uses the most memory together with its descendants. It prefers a
+// growing one, unless that is smaller than the reserve. It kills none if all of them together could not
+// free the deficit, because then every new task would die too.
+func (s *server) killLargest(deficit int64, growing []uint64) (victim uint64, ok bool) {
 	s.mu.Lock()
 	meters := maps.Clone(s.meters)
 	s.mu.Unlock()
-	largest, busy := int64(-1), s.busyMeters()
+	sizes, total, busy := map[uint64]int64{}, int64(0), s.busyMeters()
 	for id, m := range meters {
 		size := m.killableMemory()
-		if deficit -= max(size, 0); size > largest && (busy[id] != nil || size >= smallIdleExecutor) {
-			victim, largest = id, size
+		if total += max(size, 0); size >= smallIdleExecutor || size >= 0 && busy[id] != nil {
+			sizes[id] = size
 		}
 	}
-	if largest < 0 || deficit > 0 {
+	if len(sizes) == 0 || total < deficit {
 		return 0, false
 	}
-	text := fmt.Sprintf("out of memory: less than --memory-reserve was available, and this execution was using the most (%d MiB, with a reserve of %d MiB)", largest>>20, s.Reserves.Memory>>20)
+	candidates, reason := slices.DeleteFunc(growing, func(id uint64) bool { return sizes[id] < s.Reserves.Memory }), "still growing"
+	if len(candidates) == 0 {
+		candidates, reason = slices.Collect(maps.Keys(sizes)), "using the most"
+	}
+	victim = slices.MaxFunc(candidates, func(a, b uint64) int { return cmp.Compare(sizes[a], sizes[b]) })
+	text := fmt.Sprintf("out of memory: less than --memory-reserve was available, and this execution was %s (%d MiB, with a reserve of %d MiB)", reason, sizes[victim]>>20, s.Reserves.Memory>>20)
+	if 2*total < confine.Memory() {
+		text += fmt.Sprintf("; all tasks had only %d MiB, so see what else is using the memory", total>>20)
+	}
 	s.killFor(victim, meters[victim], Shortage{confine.ResourceMemory, text})
 	return victim, true
 }

@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -159,16 +160,21 @@ type LoseNode struct {
 
 func (r *LoseNode) Decide(d *Decision) (Response, error) {
 	var unreachable []*state.Session
+	inContact := map[string]bool{} // by ID, because a restarted worker has a new one, but the same name
 	for s := range d.Sessions() {
 		switch {
 		case s.Node != r.Node && s.NodeName != r.Node || s.State == state.SessionLost:
 		case s.UnresponsiveSince == 0:
-			e := Refuse(CodeInContact, "node %s is in contact, or was a moment ago, so its executions may still be running", r.Node)
-			e.Hint = "stop it, or wait until 'coflux nodes' shows it as out of contact"
-			return Response{}, e
+			inContact[s.Node] = true
 		default:
 			unreachable = append(unreachable, s)
 		}
+	}
+	unreachable = slices.DeleteFunc(unreachable, func(s *state.Session) bool { return inContact[s.Node] })
+	if len(unreachable) == 0 && len(inContact) > 0 {
+		e := Refuse(CodeInContact, "node %s is in contact, or was a moment ago, so its executions may still be running", r.Node)
+		e.Hint = "stop it, or wait until 'coflux nodes' shows it as out of contact"
+		return Response{}, e
 	}
 	if len(unreachable) == 0 {
 		return Response{}, Refuse(CodeNotFound, "node %s was not found among the out-of-contact nodes that were running work", r.Node)

@@ -124,7 +124,9 @@ func TestLoseNode(t *testing.T) {
 	r.OK(&core.RecordContact{Session: "S1"})
 	r.Refused(core.CodeInContact, &core.LoseNode{Node: "S1"})
 	r.OK(&core.RecordContact{Session: "S1", Silent: core.ShortLease})
+	r.OpenRuntime("S2", 1, func(restarted *core.OpenSession) { restarted.NodeName = "S1" })
 	r.OK(&core.LoseNode{Node: "S1"})
+	r.Refused(core.CodeInContact, &core.LoseNode{Node: "S1"})
 	r.Drain()
 	if got := r.Result(id); got != "abandoned" {
 		t.Errorf("the result is %s", got)

@@ -10,11 +10,14 @@ import (
 // maxStallsShown is the number of a node's stalls that are listed.
 const maxStallsShown = 3
 
-// noteStalls lists the pressure and the past stalls of each node.
+// noteStalls lists the pressure, the paused tasks and the past stalls of each node.
 func (c checker) noteStalls(r *CheckResult) {
 	for _, n := range slices.Concat(c.Mesh.Nodes, c.Mesh.Workers) {
 		if n.Pressure != "" && !n.DiskFull {
-			r.note(nil, "see what is running there with 'coflux queue'", "%s is under %s pressure, so it takes little new work", n.Name, n.Pressure)
+			r.note(nil, "see its tasks with 'coflux queue', and check what else is running on that machine", "%s is under %s pressure, so it takes little new work", n.Name, n.Pressure)
+		}
+		if n.PausedTasks > 0 {
+			r.note(nil, "restore the quorum, or this node's contact with it", "%s", n.DescribePause())
 		}
 		for _, s := range n.Stalls[:min(len(n.Stalls), maxStallsShown)] {
 			if !s.Ongoing {
@@ -45,7 +48,7 @@ func (c checker) describeStall(n apitype.Node, s apitype.Stall) string {
 func stallRemedy(s apitype.Stall) string {
 	switch {
 	case s.DurationMs == 0 && s.Resource == "disk":
-		return "delete the files that the task has left, and make it write less or to another disk"
+		return "free space on that disk, beginning with any files that the task has left"
 	case s.DurationMs == 0 && s.RunID != "":
 		return fmt.Sprintf("see the error in 'coflux runs inspect %s'", s.RunID)
 	case s.RunID != "":

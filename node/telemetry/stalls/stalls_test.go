@@ -97,7 +97,7 @@ func TestStopsAreBounded(t *testing.T) {
 	f := newFixture()
 	f.RecordStop(confine.ResourceDisk, "R1")
 	f.RecordStop(confine.ResourceDisk, "R1")
-	f.expect(t, "n2 stopped a task at 01:13:00 UTC: low disk space, mostly run R1")
+	f.expect(t, "n2 stopped a task of run R1 at 01:13:00 UTC: low disk space")
 	for i := range 2 * maxStalls {
 		f.RecordStop(confine.ResourceMemory, string(rune('A'+i)))
 	}

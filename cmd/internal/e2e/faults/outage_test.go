@@ -57,6 +57,21 @@ func TestOutageRestartsNothing(t *testing.T) {
 	}
 }
 
+func TestPauseIsReported(t *testing.T) {
+	t.Parallel()
+	m := e2e.StartMesh(t, 3)
+	run := m.SubmitWithRetries(m.Nodes[0], 3, "single", "a", "a")
+	task := m.AwaitStart("a")
+	own := m.NodeOfEffect(task)
+	for _, n := range m.Others(own) {
+		n.HardKill()
+	}
+	awaitPause(t, task)
+	own.AwaitMention("has paused the tasks", "why", run)
+	own.AwaitMention("has paused the tasks", "doctor")
+	own.AwaitMention("this attempt is paused", "logs", run)
+}
+
 func TestWorkerOutlastsRestartOfOnlyNode(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)

@@ -216,7 +216,7 @@ func TestRetriesFillOneDisk(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(filepath.Dir(m.machines[0].disk), disks[0], "export.csv")); err != nil {
 		t.Error(err)
 	}
-	if out := m.Nodes[0].CLI("doctor").Stdout; !strings.Contains(out, "low disk space, mostly run "+run) {
+	if out := m.Nodes[0].CLI("doctor").Stdout; !strings.Contains(out, "stopped a task of run "+run) {
 		t.Errorf("doctor does not name the run:\n%s", out)
 	}
 }

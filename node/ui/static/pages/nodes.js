@@ -215,6 +215,10 @@ function Node({ node, isLeader, drain, running }) {
         !node.diskFull &&
         html`<p class="wait">Under ${node.pressure} pressure: taking little new work.</p>`
       }
+      ${
+        node.pausedTasks > 0 &&
+        html`<p class="wait">Tasks paused until the mesh confirms them: ${node.pausedTasks}.</p>`
+      }
       <${Stalls} stalls=${node.stalls ?? []} />
       ${
         node.divided &&
@@ -251,10 +255,11 @@ function Stalls({ stalls }) {
   const item = (s) => {
     const at = new Date(s.at).toLocaleTimeString();
     const stalled = `Stalled for ${duration(s.durationMs)}${s.ongoing ? ", since" : " at"} ${at}`;
+    const role = s.durationMs > 0 ? "mostly" : "in";
     return html`
       <p key=${s.at} class=${s.ongoing ? "problem" : "wait"}>
         ${s.durationMs > 0 ? stalled : `Stopped a task at ${at}`}: ${s.cause}${
-          s.runId && html`, mostly run <a href=${href("run", [s.runId])}>${s.runId}</a>`
+          s.runId && html`, ${role} run <a href=${href("run", [s.runId])}>${s.runId}</a>`
         }
       </p>
     `;
