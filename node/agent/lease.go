@@ -263,7 +263,7 @@ func (a *Agent) watchLeases(ctx context.Context) {
 		if now, until := a.Clock(), a.lease.shortExpiry(); until > 0 && now >= until {
 			for _, e := range a.executions {
 				if expiry := a.lease.expiry(e); e.expiredAt != expiry && !e.ended && now >= expiry {
-					e.expiredAt = expiry
+					e.expiredAt, e.isPaused = expiry, e.assign.Pausable
 					expired = append(expired, e)
 				}
 			}

@@ -49,7 +49,7 @@ func (e *execution) handleConfirmation(c *confirmation, reply core.Reply) {
 	}
 	a.mu.Lock()
 	if c.pending--; reply.Err == nil {
-		c.current = append(c.current, e)
+		c.current, e.isPaused = append(c.current, e), false
 	}
 	isLast, outage := c.pending == 0, a.lease.outage
 	a.mu.Unlock()
@@ -93,5 +93,15 @@ func (a *Agent) logPause(resumed []*execution, outage time.Duration) {
 	for _, e := range resumed {
 		e.logWarning(text)
 		e.logRecentStall()
+	}
+}
+
+// logEndOfPause records that a paused attempt has not continued.
+func (e *execution) logEndOfPause() {
+	e.a.mu.Lock()
+	isPaused := e.isPaused
+	e.a.mu.Unlock()
+	if isPaused {
+		e.logWarning("this attempt was killed during its pause, and did not clean up")
 	}
 }

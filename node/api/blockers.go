@@ -47,14 +47,20 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.Why
 			causes = explainer.RunStreamingCauses(run)
 		}
 	}
+	var overload []apitype.Cause
+	hasPressure := false
+	if !doc.Over {
+		overload, hasPressure = s.overloadCauses(r.Context(), v, e, causes)
+	}
 	for _, c := range causes {
+		if hasPressure && c.Kind == why.CauseSlot {
+			c.Advice = "" // more slots would not help
+		}
 		doc.Truncated = doc.Truncated || c.Truncated
 		doc.Causes = append(doc.Causes, s.newCauseDoc(r.Context(), v, c))
 	}
 	doc.Causes = append(doc.Causes, s.blockedLoops(r.Context(), v, causes)...)
-	if !doc.Over {
-		doc.Causes = append(doc.Causes, s.overloadCauses(r.Context(), v, e, causes)...)
-	}
+	doc.Causes = append(doc.Causes, overload...)
 	return &doc, nil
 }
 

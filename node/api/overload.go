@@ -17,9 +17,9 @@ const stallRelevance = 10 * time.Minute
 
 // overloadCauses describes, for each node that an execution depends on, its pauses, its pressure and its
 // latest stall since the execution was created.
-func (s *Server) overloadCauses(ctx context.Context, v *state.View, e *state.Execution, causes []why.Cause) (docs []apitype.Cause) {
+func (s *Server) overloadCauses(ctx context.Context, v *state.View, e *state.Execution, causes []why.Cause) (docs []apitype.Cause, hasPressure bool) {
 	if s.Loads == nil {
-		return nil
+		return nil, false
 	}
 	awaitsSlot := slices.ContainsFunc(causes, func(c why.Cause) bool { return c.Kind == why.CauseSlot })
 	since := max(v.Run(e.Run).CreatedAt, time.Now().Add(-stallRelevance).UnixMilli())
@@ -36,7 +36,7 @@ func (s *Server) overloadCauses(ctx context.Context, v *state.View, e *state.Exe
 		}
 		if n.Pressure != "" && (isInvolved || awaitsSlot && isEligible) {
 			sentence := fmt.Sprintf("%s is under %s pressure, so it takes new work only when it is idle, or one task every 30 seconds.", n.Name, n.Pressure)
-			docs = append(docs, apitype.Cause{Kind: "stall", Sentence: sentence})
+			docs, hasPressure = append(docs, apitype.Cause{Kind: "stall", Sentence: sentence}), true
 		}
 		i := slices.IndexFunc(n.Stalls, func(stall apitype.Stall) bool {
 			hasDelayed := stall.DurationMs > 0 && (stall.Ongoing || isInvolved)
@@ -51,7 +51,7 @@ func (s *Server) overloadCauses(ctx context.Context, v *state.View, e *state.Exe
 		}
 		docs = append(docs, apitype.Cause{Kind: "stall", Sentence: stall.DescribeUTC(n.Name) + "."})
 	}
-	return docs
+	return docs, hasPressure
 }
 
 // hasRunOn reports whether a node has had an attempt of a step that is waited for.

@@ -76,11 +76,17 @@ func (g *diskGuard) check() (next time.Duration) {
 	}
 	g.writers = writers
 	if id, ok := findFiller(writers, lost, free, reserve); ok {
-		text := fmt.Sprintf("out of disk space: it had written at least %d MiB to the node's disk, which has %d MiB left and reserves %d MiB (--disk-reserve). Any files that it or earlier attempts wrote outside their working and temporary directories are still there",
-			writers[id].added>>20, free>>20, g.Reserves.Disk>>20)
-		g.killFor(id, meters[id], Shortage{confine.ResourceDisk, text})
+		g.killFor(id, meters[id], Shortage{confine.ResourceDisk, describeFiller(writers[id].added, free, reserve)})
 	}
 	return next
+}
+
+func describeFiller(added, free, reserve int64) string {
+	text := fmt.Sprintf("out of disk space: it had written at least %d MiB to the node's disk, which left %d MiB, too close to the %d MiB that the node needs (--disk-reserve). ", added>>20, free>>20, reserve>>20)
+	if added < reserve {
+		text += "The disk was already nearly full, so see what else is using it. "
+	}
+	return text + "Any files that it or earlier attempts wrote outside their working and temporary directories are still there"
 }
 
 // update returns the writer after another sample. w is nil before the first.

@@ -25,7 +25,7 @@ func (c checker) noteStalls(r *CheckResult) {
 			}
 		}
 		if len(n.Stalls) > maxStallsShown {
-			r.note(nil, "see 'coflux nodes -o json' for the others", "showing %d of %d stalls of %s", maxStallsShown, len(n.Stalls), n.Name)
+			r.note(nil, "see 'coflux nodes -o json' for the others", "showing %d of %d stalls and stopped tasks of %s", maxStallsShown, len(n.Stalls), n.Name)
 		}
 	}
 }

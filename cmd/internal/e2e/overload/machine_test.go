@@ -20,8 +20,13 @@ import (
 
 const cgroupRoot = "/sys/fs/cgroup"
 
-// delegated reports whether the nodes get cgroups of their own, as under systemd. .ci/cgroups sets it.
-var delegated = os.Getenv("COFLUX_TEST_CGROUPS") == "required"
+var (
+	// delegated reports whether the nodes get cgroups of their own, as under systemd.
+	delegated = os.Getenv("COFLUX_TEST_CGROUPS") == "required"
+	// emulated reports whether this is User-mode Linux, which is too slow for Raft even when idle. The
+	// mesh then has one node.
+	emulated = os.Getenv("COFLUX_TEST_EMULATED") != ""
+)
 
 // machine models a small server for an ordinary user: 1 GiB of memory, 512 processes, a disk of 900 MiB
 // that writes 125 MB/s, and a third of a core.

@@ -21,8 +21,9 @@ import (
 // mesh is three nodes, each on its own machine.
 type mesh struct {
 	*e2e.Mesh
-	machines []*machine
-	work     string // for the files "starts" and "stop"
+	machines      []*machine
+	work          string // for the files "starts" and "stop"
+	probeInterval time.Duration
 }
 
 func startMesh(t *testing.T) *mesh {
@@ -33,8 +34,11 @@ func startMesh(t *testing.T) *mesh {
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	run(t, "chmod", "755", dir)
-	m := &mesh{}
-	for i := range 3 {
+	m, nodes := &mesh{probeInterval: time.Second}, 3
+	if emulated {
+		m.probeInterval, nodes = 10*time.Second, 1
+	}
+	for i := range nodes {
 		m.machines = append(m.machines, newMachine(t, dir, i+1))
 	}
 	m.Mesh = e2e.NewMesh(t)
@@ -49,7 +53,26 @@ func startMesh(t *testing.T) *mesh {
 		m.Add("--repo", "jobs", "--data-dir", machine.disk+"/data", "--python", "/usr/bin/python3", "--concurrency", "6")
 	}
 	m.Ready()
+	if delegated {
+		m.checkDelegation()
+	}
 	return m
+}
+
+// checkDelegation checks that each node has left its cgroup to the tasks, and has protected its memory.
+func (m *mesh) checkDelegation() {
+	for _, machine := range m.machines {
+		protected, _ := os.ReadFile(machine.groups[0] + "/coflux-node/memory.min")
+		if bytes, _ := strconv.Atoi(strings.TrimSpace(string(protected))); bytes == 0 {
+			m.T.Errorf("memory.min is %q", protected)
+		}
+		e2e.Await(m.T, e2e.WaitTimeout, func() string {
+			if pids, _ := os.ReadFile(machine.groups[0] + "/coflux-tasks/cgroup.procs"); len(pids) == 0 {
+				return "no process is in coflux-tasks"
+			}
+			return ""
+		})
+	}
 }
 
 func (m *mesh) submit(n *e2e.Node, target string, args ...any) (run string, err error) {
@@ -117,7 +140,7 @@ func (m *mesh) cutNetwork(d time.Duration) {
 	run(m.T, "ip", "link", "set", "lo", "up")
 }
 
-// probes is a trivial run each second, through each node in turn.
+// probes is a trivial run at each interval, through each node in turn.
 type probes struct {
 	mu      sync.Mutex
 	refused []error
@@ -141,7 +164,7 @@ func (m *mesh) startProbes() (stop func() *probes) {
 				}
 			})
 			select {
-			case <-time.After(time.Second):
+			case <-time.After(m.probeInterval):
 			case <-done:
 				return
 			}

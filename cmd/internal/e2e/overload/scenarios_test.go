@@ -187,7 +187,8 @@ func (s scenario) checkOffenders(m *mesh, offenders []string) (stalls int) {
 			if stall.DurationMs > 0 {
 				stalls++
 			}
-			if s.fault == nil && !slices.Contains(offenders, stall.RunID) {
+			mustBeNamed := s.fault == nil && (!emulated || stall.DurationMs == 0)
+			if mustBeNamed && !slices.Contains(offenders, stall.RunID) {
 				m.T.Errorf("the offending run is not named: %s", stall.DescribeUTC(n.Name))
 			}
 		}
