@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"encoding/json"
 	"strings"
 	"testing"
@@ -49,6 +50,13 @@ func TestWhyOverHTTP(t *testing.T) {
 	finishedPath := path
 	path = "/api/why?workspaceId=" + w + "&runId=" + run
 	check("slot", "it will start when a slot is free on alpha. Its position in the queue for a slot there is 3.")
+	s.Loads = func(context.Context) []apitype.Node {
+		return []apitype.Node{{ID: "n1", Name: "alpha", Pressure: "memory"}, {ID: "n2", Name: "beta", Pressure: "cpu"}}
+	}
+	check("slot", "alpha is under memory pressure")
+	if body := doRequest(s, "GET", path, "").Body.String(); strings.Contains(body, "--concurrency") || strings.Contains(body, "beta") {
+		t.Error(body)
+	}
 	if resp := doRequest(s, "GET", finishedPath, ""); !strings.Contains(resp.Body.String(), `{"over":true,"causes":[]}`) {
 		t.Error(resp.Body)
 	}
