@@ -100,7 +100,7 @@ func newSettings() *settings {
 	f.StringVar(&c.DataDir, "data-dir", c.DataDir, "keep the state in this `DIRECTORY`")
 	f.StringSliceVar(&c.BlobStores, "blob-store", c.BlobStores, "store values, files and archived runs in this bucket, `s3://BUCKET[/PREFIX]`, and keep only data written or read in the last two hours on the nodes; access is configured by the AWS environment variables. If repeated, the first is written to and all are read in order. All nodes need the same first bucket")
 	f.StringVar(&c.BlobArchive, "blob-archive", c.BlobArchive, "also keep a copy of every value, file and archived run in this bucket, `s3://BUCKET[/PREFIX]`, and fall back to it for data that no node has; access is configured by the AWS environment variables. All nodes should use the same bucket")
-	f.StringVar(&c.DiskReserve, "disk-reserve", c.DiskReserve, "keep `SIZE` of disk space free for the state: values, files, archived runs and log lines that would use the reserve are refused, as are new runs when a majority of the voters have less free space. A task that fills the disk is stopped just before")
+	f.StringVar(&c.DiskReserve, "disk-reserve", c.DiskReserve, "keep `SIZE` of disk space free for the state: values, files, archived runs and log lines that would use the reserve are refused, as are new runs when a majority of the voters have less free space. A task that fills the disk is stopped")
 	human.DurationVar(f, &c.DrainTimeout, "drain-timeout", c.DrainTimeout, "when the node stops, wait up to this `DURATION` for running work; 0s waits indefinitely")
 	f.StringVar(&c.LogLevel, "log-level", c.LogLevel, "`LEVEL` of the log on stderr: trace, debug, info, warn, error")
 	f.BoolVar(&c.LogJSON, "log-json", c.LogJSON, "log JSON lines")
