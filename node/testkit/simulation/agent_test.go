@@ -28,6 +28,7 @@ func withStandaloneAgent(t *testing.T, test func(t *testing.T, a *agent.Agent, s
 		a := agent.New(agent.Config{
 			Open:   core.OpenSession{Node: "a", Slots: 1},
 			Runner: &simRunner{node: n, processes: map[string]*simProcess{}, extensions: map[string]time.Duration{}}, Log: hclog.NewNullLogger(),
+			Lines: discardedLines{},
 			Clock: func() time.Duration { return time.Since(start) },
 			Dial: func(ctx context.Context) (wire.Conn, error) {
 				agentConn, leaderConn := wire.Pipe()
