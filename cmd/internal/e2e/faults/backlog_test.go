@@ -38,14 +38,13 @@ func TestFixReachesTheBacklog(t *testing.T) {
 	n.ExpectCLI(``, "deploy", project("bad", "text, to", ""))
 
 	run, swapped := queue(), e2e.SubmitNoWait(n, "shop/mail", "1", "2")
-	n.ExpectOutput(0, `(?s)1 queued run will get this change.*cannot move, such as `+swapped+`.*another position`, "rollback", "shop")
-	n.ExpectFailure(`another position`, "runs", "move", "--queued", swapped)
+	n.ExpectOutput(0, `2 queued runs will get this change`, "rollback", "shop")
 	leader := m.Leader()
 	leader.HardKill()
 	n = m.Others(leader)[0]
 	m.Leader()
 	finish(run, `"good1"`)
-	n.ExpectResult(swapped, `["bad",2]`)
+	n.ExpectResult(swapped, `["good",2]`) // its arguments keep their names
 
 	kept, moved := queue(), queue()
 	n.ExpectCLI(`restores the code of version 2`, "rollback", "shop", "--keep-queued")

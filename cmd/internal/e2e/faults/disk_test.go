@@ -64,11 +64,17 @@ func freeDisk(n *e2e.Node) {
 // reserve, then completely.
 func TestFullDisks(t *testing.T) {
 	t.Parallel()
+	t.Run("default", func(t *testing.T) { testFullDisks(t, true) })
+	t.Run("without task reserves", func(t *testing.T) { testFullDisks(t, false) })
+}
+
+func testFullDisks(t *testing.T, hasReserves bool) {
+	t.Parallel()
 	m := e2e.NewMesh(t)
 	const reserve = 40 << 20
 	for i := range 3 {
 		mountSmallDisk(m, fmt.Sprint("n", i+1), 160)
-		m.Add("--repo", "flows", "--disk-reserve", "40MiB")
+		m.Add("--repo", "flows", "--disk-reserve", "40MiB", fmt.Sprint("--no-task-reserves=", !hasReserves))
 	}
 	m.Ready()
 	runLarge := func(n *e2e.Node, token string) {
@@ -154,9 +160,11 @@ func TestFullDisks(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		// The node reports that it is behind and why, and clients are unaffected.
+		// Unless it has allocated space for its log, the node reports that it is behind and why. Clients
+		// are unaffected.
 		e2e.Await(t, e2e.WaitTimeout, func() string {
-			if err := n.Client.Readyz(t.Context()); err == nil || !strings.Contains(err.Error(), "the disk is full") {
+			err := n.Client.Readyz(t.Context())
+			if isBehind := err != nil && strings.Contains(err.Error(), "the disk is full"); !isBehind && !hasReserves {
 				return fmt.Sprintf("%s is ready, or reports a different error: %v", n.Name, err)
 			}
 			return ""
