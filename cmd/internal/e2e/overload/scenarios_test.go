@@ -57,7 +57,7 @@ var scenarios = []scenario{
 	{name: "large files with fsync", task: "save"},
 	{name: "printing 100 MB", task: "print_100_mb"},
 	{name: "result of 100 MB", task: "return_100_mb"},
-	{name: "thousands of calls", task: "many_calls"},
+	{name: "51000 calls", task: "many_calls"},
 	{name: "network outage", task: "idle", fault: func(m *mesh) { m.cutNetwork(12 * time.Second) }, misses: withoutQuorum},
 	{name: "network outage during fsync", task: "save", fault: cutNetworkWhileDisksHang, misses: withoutQuorum},
 	{name: "frozen disks", task: "idle", fault: freezeDisks, misses: withoutDisks},

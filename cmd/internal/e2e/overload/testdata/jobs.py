@@ -181,9 +181,9 @@ def nothing(number):
 
 @task
 def many_calls():
-    calls = [nothing.submit(number) for number, _ in zip(range(17_000), until_stopped())]
-    for call in calls:
-        call.cancel()
+    for number in range(17_000):
+        nothing.submit(number)
+    stand_by("many_calls")
 
 
 @task
