@@ -104,7 +104,7 @@ func OOMMessage(v *state.View, e *state.Execution) string {
 	} else {
 		text += fmt.Sprintf(". %s has %s.", name, state.FormatSize(largest))
 	}
-	if name != "" && v.Step(e.ID().StepID()).Retries == nil {
+	if v.Step(e.ID().StepID()).Retries == nil {
 		text += " With retries=, it would have been retried with more memory."
 	}
 	return text
