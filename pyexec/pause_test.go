@@ -214,7 +214,7 @@ func TestPauseWhileSubprocessStarts(t *testing.T) {
 	b := beating{t: t, pool: e.pool, testHost: e.start(Job{Module: "pausing", Target: "spawn_slowly", Arguments: values(t, fifo), Pausable: true})}
 	waitUntil(t, "the child exists", func() bool { return b.pid(e.pool) != 0 && len(b.descendants()) == 2 })
 	e.pool.Expire([]string{b.id})
-	time.Sleep(fenceTimeout * 3 / 2)
+	time.Sleep(fenceTimeout * 3 / 2) // past the timeouts, which must kill nothing more
 	e.pool.Resume([]string{b.id}, math.MaxInt64)
 	writer, err := os.OpenFile(fifo, os.O_RDWR, 0)
 	if err != nil {
@@ -261,7 +261,7 @@ func TestSlowDeathSparesNeighbors(t *testing.T) {
 		t.Skipf("ptrace is not available: %v", err)
 	}
 	e.pool.KillExpired([]string{slow.id})
-	time.Sleep(fenceTimeout * 3 / 2)
+	time.Sleep(fenceTimeout * 3 / 2) // past the timeouts, which must kill nothing more
 	slow.expectSilence(len(slow.beats()))
 	for status := unix.WaitStatus(0x7f); status.Stopped(); {
 		if _, err := unix.Wait4(pid, &status, 0, nil); err != nil && err != unix.EINTR {
