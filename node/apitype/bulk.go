@@ -4,7 +4,8 @@ package apitype
 type ChangeRunsRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
 	// Action is retry (for finished runs; without a status, for open failures), dismiss (for open
-	// failures), cancel (for unfinished runs) or move (for queued runs, to the current code).
+	// failures), cancel (for unfinished runs) or move (for queued runs, to the current code). With the
+	// status retrying, retry starts the next attempts now.
 	Action string       `json:"action" check:"text"`
 	Filter RunSelection `json:"filter,omitzero" check:"deferred"`
 	RunIDs []string     `json:"runIds,omitempty"` // only these runs
@@ -47,9 +48,11 @@ type ChangedRuns struct {
 // SkippedRuns counts the runs that were left unchanged for one reason.
 type SkippedRuns struct {
 	// Code is repeats_steps, unknown_outcome, called, caller_running, shared_outcome,
-	// other_difference, or the code of an error.
+	// other_difference, equal_success, or the code of an error.
 	Code   string `json:"code"`
 	Reason string `json:"reason"`
 	Count  int    `json:"count"`
 	RunID  string `json:"runId"` // one of them
+	// EqualRunID is the later run that has succeeded with the arguments of runId, for equal_success.
+	EqualRunID string `json:"equalRunId,omitempty"`
 }

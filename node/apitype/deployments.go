@@ -22,6 +22,43 @@ type Deployed struct {
 	// From is the version that a rollback has restored, and Withdrawn the one that it has replaced.
 	From      int `json:"from,omitempty"`
 	Withdrawn int `json:"withdrawn,omitempty"`
+	// Started is set only in the response to a rollback that leaves runs on the versions that it passes.
+	Started *StartedRuns `json:"started,omitempty"`
+}
+
+// StartedRuns counts the runs with unfinished steps on the versions that a rollback has passed, other
+// than the queued runs that it moves.
+type StartedRuns struct {
+	Versions []int `json:"versions"` // those that the runs use
+	// Movable is the number of runs that keep their version unless POST /api/move_started is called.
+	// For a durable function that has made calls, that then depends on its replay.
+	Movable int `json:"movable"`
+	// Moving is the number whose attempts in progress finish on their version, and whose later attempts
+	// and calls use the restored code.
+	Moving  int           `json:"moving"`
+	Staying []StayingRuns `json:"staying"` // those with a step that cannot move
+}
+
+// MoveStartedRequest is the body of POST /api/move_started.
+type MoveStartedRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	Name        string `json:"name" check:"deployment"`
+	// Version has the current code. The runs of later versions move. It defaults to the one that the
+	// current version has restored.
+	Version int `json:"version,omitempty"`
+	// Cursor is from the previous reply. The first request moves all but the durable workflows that
+	// have made calls, and each later one replays a batch of those.
+	Cursor string `json:"cursor,omitempty"`
+}
+
+// MovedStarted is the result of one request to POST /api/move_started.
+type MovedStarted struct {
+	Replayed  int           `json:"replayed"`  // the number of durable workflows in this batch that have moved
+	Skipped   []SkippedRuns `json:"skipped"`   // those that stay. The code is the status of their check, or that of an error
+	Remaining int           `json:"remaining"` // the number that have yet to be replayed
+	Cursor    *string       `json:"cursor"`    // null after the last batch
+	// Started is what remains after the last batch, if anything. Its movable runs are the skipped ones.
+	Started *StartedRuns `json:"started,omitempty"`
 }
 
 // QueuedRuns describes what a change of code or variables means for the runs that have not started,
@@ -32,9 +69,11 @@ type QueuedRuns struct {
 	Staying []StayingRuns `json:"staying"` // those that cannot move
 }
 
-// StayingRuns counts the queued runs that cannot move for one kind of reason.
+// StayingRuns counts the runs that cannot move for one kind of reason.
 type StayingRuns struct {
-	Code   string `json:"code"`   // workflow_missing, arguments_mismatch, caller_version, same_version or upgrade_needed
+	// Code is workflow_missing, arguments_mismatch, caller_version, same_version or upgrade_needed. For
+	// started runs, it may also be function_missing, arguments_unchecked, once_changed, checkpoint or has_calls.
+	Code   string `json:"code"`
 	Reason string `json:"reason"` // the explanation for runId
 	Count  int    `json:"count"`
 	RunID  string `json:"runId"` // one of them
@@ -67,6 +106,8 @@ type Deployment struct {
 	Unmet []string `json:"unmet"`
 	// MissingSecrets lists the secrets that the current version declares, but that are not set.
 	MissingSecrets []MissingSecret `json:"missingSecrets,omitempty"`
+	// Started is set while runs remain on the versions that the current one has rolled back.
+	Started *StartedRuns `json:"started,omitempty"`
 }
 
 // DeploymentVersion is one version of a deployment.

@@ -4,7 +4,7 @@ package apitype
 type FlowQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	Workflow    string `json:"workflow,omitempty"` // module/name, or the name alone
-	Period      string `json:"period,omitempty"`   // hour, day or week; default hour
+	Period      string `json:"period,omitempty"`   // 15m, hour, day or week; default hour
 	Queue       string `json:"queue,omitempty"`    // only the runs with this value of the label queue
 	ReadQuery
 }
@@ -16,6 +16,7 @@ type Flow struct {
 	StepMs    int64 `json:"stepMs"`
 	Completed []int `json:"completed"`
 	Failed    []int `json:"failed"`  // includes the runs that were retried later
+	Retried   []int `json:"retried"` // failed attempts of workflows and tasks that were retried automatically
 	Backlog   []int `json:"backlog"` // runs that were due, but had not started, at the end of the step
 	// WaitMs is the mean time in the backlog of the runs that started in the step, or null.
 	WaitMs  []*int64     `json:"waitMs"`

@@ -19,6 +19,9 @@ type Overview struct {
 	// there are none.
 	Unhandled      []RunGroup `json:"unhandled,omitempty"`
 	UnhandledCount int        `json:"unhandledCount,omitempty"`
+	// Retrying is as in /api/failures. The runs are also in Queued or Running.
+	Retrying      []FailureGroup `json:"retrying,omitempty"`
+	RetryingCount int            `json:"retryingCount,omitempty"`
 	// Queued has an entry for each schedule or workflow whose runs wait for a node, oldest first.
 	Queued      []RunGroup `json:"queued"`
 	QueuedCount int        `json:"queuedCount"`

@@ -309,6 +309,8 @@ type RunSummary struct {
 	UnhandledError string `json:"unhandledError,omitempty"`
 	// Dismissed indicates that a user has dismissed its failure.
 	Dismissed bool `json:"dismissed,omitempty"`
+	// Retry is set while the workflow or one of its tasks is retried. It does not affect the status.
+	Retry *RunRetry `json:"retry,omitempty"`
 }
 
 // RunPage is a page of runs, newest first. Cursor, if set, requests the next page.

@@ -7,7 +7,7 @@ type RunFilter struct {
 	Before string `json:"before,omitempty"` // cursor of an earlier page to continue after
 	// One or more of these, separated by commas: queued, running, waiting (for a user), completed,
 	// failed (includes abandoned runs), cancelled, abandoned, backlog (queued runs that are due and have
-	// not started).
+	// not started), retrying (runs with a call that has failed, and gets another attempt).
 	Status   string `json:"status,omitempty"`
 	Workflow string `json:"workflow,omitempty"`                        // module/name, or the name alone
 	Since    int64  `json:"since,omitempty" range:"0,100000000000000"` // only runs created at or after this time, ms
@@ -21,7 +21,8 @@ type RunsQuery struct {
 	Limit       int64  `json:"limit,omitempty" range:"1,500"` // 1 to 500; default 50
 	RunFilter
 	// Only failed runs that nobody has dealt with: open for all of them, or the ID of a group. With
-	// unhandled, the runs with failed tasks that nothing waits for.
+	// unhandled, the runs with failed tasks that nothing waits for. With the status retrying, a group
+	// also selects its retrying runs.
 	Failure string `json:"failure,omitempty"`
 	Count   int64  `json:"count,omitempty" range:"0,1"` // 1 adds the total
 	// Also count the runs of this many recent hours by status, at most 168. Of the other
