@@ -38,6 +38,7 @@ func newAPI(n *Node) *api.Server {
 	return api.New(api.Config{
 		State:      replica{n},
 		Archive:    n.archive,
+		RunIndex:   n.runIndex,
 		Nodes:      nodes{n},
 		Modules:    n.modules,
 		Logs:       n.logs,

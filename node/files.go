@@ -18,6 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/disk"
 	"github.com/coflux-mesh/coflux/node/storage/joined"
 	"github.com/coflux-mesh/coflux/node/storage/retention"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/telemetry/logs"
 	"github.com/coflux-mesh/coflux/node/telemetry/machine"
@@ -41,6 +42,7 @@ type files struct {
 	buckets       *maintenance.Buckets // nil if no buckets are configured
 	blobJobs      *maintenance.Jobs
 	archive       *archive.Reader
+	runIndex      *runindex.Index
 	retention     atomic.Pointer[retention.Manager] // nil unless this node is the leader
 }
 
@@ -89,6 +91,7 @@ func (n *Node) openFiles() error {
 	}
 	n.blobs.Mesh = blob.NewMesh(cfg)
 	n.archive = archive.NewReader(n.blobs.Mesh, filepath.Join(n.dir.Path(), "index"))
+	n.runIndex = runindex.New(n.archive)
 	n.archive.Unseal = n.unsealValue
 	return nil
 }

@@ -19,7 +19,7 @@ func (n *Node) runRetention(ctx context.Context) {
 	if l == nil || l.Archiver == nil {
 		return
 	}
-	m := retention.New(retention.Config{Archiver: l.Archiver, LogUsage: n.logUsage,
+	m := retention.New(retention.Config{Archiver: l.Archiver, Index: n.runIndex, LogUsage: n.logUsage,
 		ClaimedBytes: n.blobJobs.ClaimedBytes, Collect: n.blobJobs.CollectSoon, CollectionDelay: n.blobJobs.CollectionDelay})
 	n.retention.Store(m)
 	defer n.retention.CompareAndSwap(m, nil)

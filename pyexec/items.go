@@ -8,6 +8,7 @@ type ItemRequest struct {
 	Failure    *ItemFailure `json:"failure"`
 	Unrecorded bool         `json:"unrecorded"`
 	Retried    bool         `json:"retried"`
+	Retries    *ItemFailure `json:"retries"`
 }
 
 // ItemFailure describes the failure of an item, as recorded in the result of its batch.

@@ -181,6 +181,8 @@ var kinds = []requestKind{
 	{206, "purge_celery_queue", new(celery.Purge), inWorkspace(core.RoleSubmit), ordinary},
 	{216, "submit_runs", new(core.SubmitRuns), inMesh(core.RoleAdmin), newWork}, // clients are checked for each submit_run instead
 	{217, "dismiss_outcome", new(repair.DismissOutcome), inWorkspace(core.RoleSubmit), ordinary},
+	{218, "retry_now", new(repair.RetryNow), inWorkspace(core.RoleSubmit), ordinary},
+	{219, "withdraw_code", new(backlog.WithdrawCode), inWorkspace(core.RoleWorker), ordinary},
 }
 
 func (k requestKind) NewRequest() core.Request {

@@ -110,7 +110,7 @@ func moveRunAccess(v *state.View, r *backlog.MoveRun) (string, []accessScope) {
 }
 
 func moveQueuedRunAccess(v *state.View, r *backlog.MoveQueuedRun) (string, []accessScope) {
-	return moveRunAccess(v, (*backlog.MoveRun)(r))
+	return moveRunAccess(v, &backlog.MoveRun{Workspace: r.Workspace, Run: r.Run})
 }
 
 func repairStepAccess(v *state.View, r *repair.RepairStep) (string, []accessScope) {

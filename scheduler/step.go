@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
+	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
@@ -58,6 +59,7 @@ func Step(scratch *state.Scratch, in core.Input) core.Output {
 var hooks = &core.Hooks{
 	FireTriggers:    triggers.FireCompletionTriggers,
 	KeepVersion:     deployments.KeepVersionOfFailedRun,
+	FollowMove:      backlog.FollowMove,
 	ReopenBackfill:  schedules.ReopenBackfillValue,
 	AdmitWorker:     pools.AdmitWorker,
 	RecordWorkerEnd: pools.RecordWorkerEnd,

@@ -22,7 +22,7 @@ const alertsHelp = `Sends notifications when something goes wrong in the workspa
 if the failed node is the previous leader. Events that occur together are sent together.
 
   coflux alerts create ops --remind 1h --to https://hooks.slack.com/services/... \
-      --on failed,task-failed,recovered,missed,not-started,not-finished
+      --on failed,task-failed,retrying,recovered,missed,not-started,not-finished
   coflux alerts create nightly --workflow shop.flows/nightly --on failed,not-finished --after 2h \
       --to 'smtp://user:password@mail.example.com/?from=coflux@example.com&to=ops@example.com'
   coflux alerts create machines --everywhere --on node,disk --to workflow:shop.ops/page
@@ -30,6 +30,7 @@ if the failed node is the previous leader. Events that occur together are sent t
 Events:
   failed        a run failed, after all retries
   task-failed   a task failed, after all retries, and nothing received its error
+  retrying      calls have kept failing with one error for a minute, and still have retries
   recovered     a schedule or workflow succeeded again
   missed        a schedule or trigger could not start a run, or its run is waiting for something
                 that no node provides

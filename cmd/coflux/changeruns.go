@@ -130,6 +130,9 @@ func (a *app) printChangedRuns(result changedRuns, pastTense string) error {
 			if s.Count > 1 {
 				which = fmt.Sprintf("%d runs, such as %s", s.Count, s.RunID)
 			}
+			if s.EqualRunID != "" {
+				which += " (compare " + s.EqualRunID + ")"
+			}
 			a.logf("Skipped %s: %s", which, printable(s.Reason))
 		}
 	}

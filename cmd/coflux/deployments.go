@@ -22,11 +22,20 @@ import (
 
 const rollbackHelp = `Makes new runs use an older version of a deployment: the previous version, unless --to specifies
 another. That version gets a new number, and becomes current once a node has imported it. Runs that
-have not started move off the withdrawn version, and the others keep it. The command counts the
-queued runs, and lists the schedules and triggers that it adds, changes, removes and resumes.
+have not started leave all later versions. The command counts them and the started runs, which keep
+their versions, and lists the schedules and triggers that it adds, changes, removes and resumes.
 
   coflux rollback shop
-  coflux rollback shop --to 4`
+  coflux rollback shop --to 4 --move-started
+
+With --move-started, all further attempts and calls of the started runs use the restored code. Attempts
+in progress finish on their version, except that durable workflows are replayed. You can also add the
+flag later: if the current version is a rollback, and --to is not given, it only moves the runs.
+
+A step stays if the restored code lacks its function or has another once= key for it, if its arguments
+do not fit or cannot be checked, or if it has a checkpoint. So do a durable workflow whose replay does
+not match, and a task of a durable run that has made calls. The command explains these, and exits
+with status 1.`
 
 const undeployHelp = `Removes a deployment from the workspace. Its workflows can no longer be submitted, the schedules and
 triggers declared in its code are removed, and the nodes delete its code. Removal is refused while
@@ -62,6 +71,9 @@ func (a *app) warnAboutDeployments(deployments map[string]client.Deployment) {
 			if reason := d.Workers[worker]; reason != "" {
 				warnings = append(warnings, fmt.Sprintf("Worker %s is not running version %d of %s yet: %s", worker, d.Version, name, printable(reason)))
 			}
+		}
+		if d.Started != nil {
+			warnings = append(warnings, describeStarted(name, *deploy.FindVersion(d, d.Version).From, d.Started)...)
 		}
 		for _, v := range d.Versions {
 			for _, host := range slices.Sorted(maps.Keys(v.ImportErrors)) {
@@ -128,18 +140,22 @@ func versionRow(name string, d client.Deployment, v client.DeploymentVersion) []
 
 // rollbackOptions implements 'coflux rollback', which reverts to an older version.
 type rollbackOptions struct {
-	to         int
-	keepQueued bool
+	to                      int
+	keepQueued, moveStarted bool
 	renameOptions
 }
 
 func (o *rollbackOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.to, "to", 0, "roll back to this `VERSION`; defaults to the newest version whose code differs from the current one")
 	f.BoolVar(&o.keepQueued, "keep-queued", false, "leave the runs that have not started on their version")
+	f.BoolVar(&o.moveStarted, "move-started", false, "also give the restored code to the next attempts and calls of the runs that have started")
 	o.renameOptions.AddFlags(f)
 }
 
 func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
+	if o.keepQueued && o.moveStarted {
+		return errors.New("--move-started also moves the queued runs: omit it or --keep-queued")
+	}
 	doc, err := c.Deployments(ctx, id)
 	if err != nil {
 		return err
@@ -148,16 +164,49 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	if !exists {
 		return clierr.WithHint(errors.New("no deployment named "+args[0]+" in this workspace"), "'coflux deployments' lists them")
 	}
+	var result rolledBack
+	if from := deploy.FindVersion(d, d.Version).From; o.moveStarted && from != nil && (o.to == 0 || o.to == *from) {
+		result.Deployed = client.Deployed{Name: args[0], Version: d.Version, From: *from, Started: d.Started}
+	} else if result, err = o.rollBack(ctx, a, c, id, args[0], d); err != nil {
+		return err
+	}
+	restored, from := "an older version", cmp.Or(o.to, result.From)
+	if from != 0 {
+		restored = "version " + strconv.Itoa(from)
+	}
+	var incomplete error
+	if o.moveStarted {
+		if result.Moved, err = a.moveStarted(ctx, c, client.MoveStartedRequest{WorkspaceID: id, Name: args[0], Version: from}); err != nil {
+			return err
+		}
+		incomplete = a.reportMoved(result.Started, result.Moved)
+	} else {
+		for _, line := range describeStarted(args[0], from, result.Started) {
+			a.logf("warning: %s", line)
+		}
+	}
+	return cmp.Or(a.report(result, "New runs use version %d of %s, which restores the code of %s.\n", result.Version, result.Name, restored), incomplete)
+}
+
+// rolledBack is the JSON output of a rollback.
+type rolledBack struct {
+	client.Deployed
+	deploy.Changes
+	Moved *client.MovedStarted `json:"movedStarted,omitempty"`
+}
+
+// rollBack makes an older version of the deployment d current, and prints the warnings.
+func (o *rollbackOptions) rollBack(ctx context.Context, a *app, c *client.Client, id, name string, d client.Deployment) (rolledBack, error) {
 	var deployed client.Deployed
 	changes, err := o.activate(ctx, a, c, id, func(renames client.Renames) (_ client.Deployed, err error) {
-		deployed, err = c.RollbackWithOptions(ctx, id, args[0], client.RollbackOptions{Version: o.to, Expects: d.Version, Renames: renames, KeepQueued: o.keepQueued})
+		deployed, err = c.RollbackWithOptions(ctx, id, name, client.RollbackOptions{Version: o.to, Expects: d.Version, Renames: renames, KeepQueued: o.keepQueued})
 		return deployed, err
 	})
 	if errors.Is(err, errDowngradeKept) && !o.keepQueued {
-		return clierr.WithHint(err, "--keep-queued rolls back without moving the queued runs")
+		return rolledBack{}, clierr.WithHint(err, "--keep-queued rolls back without moving the queued runs")
 	}
 	if err != nil {
-		return err
+		return rolledBack{}, err
 	}
 	if deployed.Warnings != nil {
 		for _, warning := range *deployed.Warnings {
@@ -165,14 +214,10 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 		}
 	}
 	warnAboutSchedules(ctx, a, c, id)
-	result := struct {
-		client.Deployed
-		deploy.Changes
-	}{deployed, changes}
-	a.reportQueued(deployed.Queued)
-	restored := "an older version"
-	if from := cmp.Or(o.to, deployed.From); from != 0 {
-		restored = "version " + strconv.Itoa(from)
+	if queued := deployed.Queued; queued != nil && deployed.Started != nil && deployed.Started.Movable >= queued.Movable {
+		a.reportQueued(&client.QueuedRuns{Moved: queued.Moved, Staying: queued.Staying}) // --move-started covers the others
+	} else {
+		a.reportQueued(queued)
 	}
 	if previous := deploy.FindVersion(d, d.Version); o.to == 0 && previous.From != nil && deployed.Version != d.Version {
 		a.logf("warning: version %d was itself a rollback, which this has undone. If that was a mistake, run 'coflux rollback %s --to %[1]d'", d.Version, deployed.Name)
@@ -180,7 +225,7 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	if deployed.From == 0 && deployed.Version != d.Version && !o.keepQueued && deploy.FindVersion(d, d.Version).Executions > 0 {
 		a.logf("warning: queued runs may stay on version %d, because moving them requires 0.5.0 or newer on every node", d.Version)
 	}
-	return a.report(result, "New runs use version %d of %s, which restores the code of %s.\n", deployed.Version, deployed.Name, restored)
+	return rolledBack{Deployed: deployed, Changes: changes}, nil
 }
 
 // removeDeployment removes a deployment.

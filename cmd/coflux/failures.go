@@ -6,20 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
-	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 const failuresHelp = `
 A failed run is listed until it is retried or dismissed, or a later run has done the same work. A
-group has the runs of one workflow in which the same statement has raised the same exception.
+group has the runs of one workflow in which the same statement has raised the same exception. Runs
+in which a call has failed and gets another attempt are counted as retrying.
 
 A key of once= or a step with restart=False whose outcome is unknown is listed too, whatever the status
 of its run, with the commands that resolve it.
@@ -45,7 +44,7 @@ func (o *failuresOptions) run(ctx context.Context, a *app, c *client.Client, wor
 		return fmt.Errorf("failed to list failures: %w", err)
 	}
 	failures := doc.Value
-	if a.warnAboutArchive(failures.ArchiveError); failures.Total == 0 && failures.Unknown == nil {
+	if a.warnAboutArchive(failures.ArchiveError); failures.Total+failures.RetryingTotal == 0 && failures.Unknown == nil {
 		a.warnAboutUnknownWorkflow(ctx, o.workflow)
 	}
 	if a.json() {
@@ -56,36 +55,20 @@ func (o *failuresOptions) run(ctx context.Context, a *app, c *client.Client, wor
 	}
 	if failures.Unknown != nil {
 		a.printUnknownEffects(failures.Unknown)
-		if failures.Total == 0 {
+		if failures.Total+failures.RetryingTotal == 0 {
 			return nil
 		}
 		fmt.Fprintln(a.stdout)
 	}
-	if failures.Total == 0 {
+	if failures.Total+failures.RetryingTotal == 0 {
 		fmt.Fprintln(a.stdout, "No open failures.")
 		return nil
 	}
-	rows := [][]string{{"Group", "Workflow", "Runs", "First", "Last", "Began in", "Latest error"}}
-	for _, g := range failures.Groups {
-		version := "-"
-		if v := g.FirstVersion; v != nil {
-			version = fmt.Sprintf("%s@%d", v.Deployment, v.Version)
-		}
-		rows = append(rows, []string{g.ID, g.Module + "/" + g.Target, strconv.Itoa(g.Count), human.FormatTime(g.FirstAt), human.FormatTime(g.LastAt), version,
-			term.Truncate(cmp.Or(formatReason(g.Run), g.ErrorType), 100)})
-	}
-	if err := a.table(rows); err != nil {
+	groups := mergeGroups(failures)
+	if err := a.table(groupRows(groups, failures.RetryingTotal > 0, a.now())); err != nil {
 		return err
 	}
-	if len(failures.Groups) < failures.GroupCount {
-		a.logf("Showing %d of %d groups: --limit shows more.", len(failures.Groups), failures.GroupCount)
-	}
-	a.logf("%s in all. Deal with them with 'coflux failures retry GROUP' or 'coflux failures dismiss GROUP'.", human.Count(failures.Total, "failed run"))
-	for _, g := range failures.Groups {
-		if strings.HasSuffix(g.ErrorType, "NondeterminismError") {
-			a.logf("The strict runs in %s may stop again on a retry. 'coflux runs result %s' shows how to continue them.", g.ID, g.Run.RunID)
-		}
-	}
+	a.adviseOnGroups(failures, groups)
 	return nil
 }
 
@@ -96,6 +79,11 @@ It asks for confirmation, and reruns their workflows with the current code, olde
   coflux failures retry F3a9c01d2e4
   coflux failures retry --workflow send_mail --since 3h
   coflux failures retry --all --yes
+
+Runs that are still retrying are left alone. With --status retrying, the command takes only those, and
+starts their next attempts now:
+
+  coflux failures retry F3a9c01d2e4 --status retrying
 
 A function that has failed runs again from its start, with the same idempotency key. The command skips
 and explains the runs that could repeat more than that, and then exits with status 1.
@@ -128,6 +116,9 @@ func (o *changeFailuresOptions) AddFlags(f *pflag.FlagSet) {
 	o.bulkOptions.AddFlags(f)
 	o.flags = f
 	f.Lookup("status").Usage = "select runs with this `STATUS`: failed (including abandoned), abandoned, or cancelled for a cancelled retry"
+	if o.action == "retry" {
+		f.Lookup("status").Usage += ". With retrying, start the next attempts of such runs now"
+	}
 	f.BoolVar(&o.all, "all", false, "select all open failures of the workspace")
 	f.StringVar(&o.resume, "resume", "", "continue an interrupted command from the `CURSOR` that it has printed, without the runs that have failed since it began")
 	if o.action == "retry" {
@@ -148,6 +139,9 @@ func (o *changeFailuresOptions) run(ctx context.Context, a *app, args []string) 
 	difference := cmp.Or(o.accept, o.reuse)
 	if difference == "" && (o.flags.Changed("accept") || o.flags.Changed("reuse")) {
 		return errors.New("the difference is empty: copy its ID from the error with which a run has stopped")
+	}
+	if o.action == "dismiss" && slices.Contains(o.statuses, "retrying") {
+		return clierr.WithHint(errors.New("runs that are retrying cannot be dismissed"), "'coflux runs cancel --status retrying' stops them")
 	}
 	if len(args) == 0 && !o.isSet() && !o.all && difference == "" {
 		return errors.New("no failures specified: pass a group from 'coflux failures', run IDs, flags such as --workflow, or --all")
@@ -172,7 +166,12 @@ func (o *changeFailuresOptions) run(ctx context.Context, a *app, args []string) 
 func checkNamedFailures(ctx context.Context, c *client.Client, req client.ChangeRunsRequest, total int) error {
 	const hint = "nothing was changed; 'coflux failures' lists the open failures, and 'coflux runs rerun' also takes dismissed ones"
 	if total == 0 && req.Filter.Failure != "open" {
-		return clierr.WithHint(fmt.Errorf("no open failure matches the group %s", req.Filter.Failure), hint)
+		err := fmt.Errorf("no open failure matches the group %s", req.Filter.Failure)
+		req.Action, req.Filter.Status, req.DryRun = "retry", "retrying", true
+		if retrying, _ := c.ChangeRuns(ctx, req); retrying.Total != nil && *retrying.Total > 0 { // older nodes refuse it
+			return clierr.WithHint(err, fmt.Sprintf("its runs are still retrying: 'coflux failures retry %s --status retrying' starts their next attempts now", req.Filter.Failure))
+		}
+		return clierr.WithHint(err, hint)
 	}
 	if total == len(req.RunIDs) {
 		return nil

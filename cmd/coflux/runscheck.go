@@ -39,7 +39,8 @@ and check their IDs there.
 const moveHelp = `
 A run keeps the deployed version that it started with. This command checks each unfinished durable
 run, as 'coflux runs check' does, and continues those that match on the current code. Their timers,
-questions and calls in progress are not interrupted. The other runs stay as they are.
+questions and calls in progress are not interrupted. The retries of their tasks move too, with the
+safeguards of 'coflux rollback --move-started'. The other runs stay as they are.
 
   coflux runs move --search version:shop@3
 
@@ -252,7 +253,10 @@ func (o *runsMoveOptions) run(ctx context.Context, a *app, args []string) error 
 		}
 	}
 	result := a.changeRuns(matching, func(run client.RunSummary) error {
-		_, err := c.MoveRun(ctx, workspace, run.RunID)
+		moved, err := c.MoveRun(ctx, workspace, run.RunID)
+		if moved.Staying != "" {
+			return fmt.Errorf("its workflow has the current code, but a task is still retried on the old version: %s", printable(moved.Staying))
+		}
 		return err
 	})
 	for _, run := range matching {

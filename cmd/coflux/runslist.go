@@ -32,12 +32,12 @@ type runSelection struct {
 var (
 	openStatuses  = []string{"queued", "running", "waiting"}
 	finalStatuses = []string{"completed", "failed", "cancelled", "abandoned"}
-	// openFilters adds a subset of the queued runs, which older nodes do not know.
-	openFilters = append(slices.Clone(openStatuses), "backlog")
+	// openFilters adds subsets of the runs, which older nodes do not know.
+	openFilters = append(slices.Clone(openStatuses), "backlog", "retrying")
 )
 
 func (s *runSelection) AddFlags(f *pflag.FlagSet) {
-	f.StringSliceVar(&s.statuses, "status", nil, "select runs with this `STATUS`: queued (including delayed and suspended runs), backlog (due, but not started), running, waiting (for human input), completed, failed (including abandoned), cancelled or abandoned. Separate multiple values with commas")
+	f.StringSliceVar(&s.statuses, "status", nil, "select runs with this `STATUS`: queued (including delayed and suspended runs), backlog (due, but not started), running, waiting (for human input), retrying (a call has failed, and gets another attempt), completed, failed (including abandoned), cancelled or abandoned. Separate multiple values with commas")
 	f.StringVar(&s.workflow, "workflow", "", "select runs of this `WORKFLOW`: its name, or MODULE/NAME")
 	f.StringVar(&s.search, "search", "", "select runs with these `WORDS` in their arguments, errors, IDs or questions: '4711 by:ann'. See 'coflux help runs list' for by:, schedule:, node:, version: and label:")
 	f.StringArrayVar(&s.labels, "label", nil, "select runs with the label `NAME=VALUE`, or NAME with any value (repeatable)")
@@ -64,7 +64,7 @@ func checkNoEmptyFilter(flags *pflag.FlagSet) error {
 func (s *runSelection) query(now time.Time) (q client.RunQuery, err error) {
 	for _, status := range s.statuses {
 		if !slices.Contains(openFilters, status) && !slices.Contains(finalStatuses, status) {
-			all := slices.Concat(openStatuses, finalStatuses)
+			all := slices.Concat(openStatuses, []string{"retrying"}, finalStatuses)
 			return q, didYouMean(fmt.Errorf("unknown status %q: --status must be one of %s", status, strings.Join(all, ", ")), status, all, "")
 		}
 	}
@@ -224,6 +224,9 @@ func runRows(runs []client.RunSummary) [][]string {
 		if r.CleanupDeadline != 0 {
 			status = "cleaning up"
 		}
+		if r.Retry != nil {
+			status += ", retrying"
+		}
 		if r.Dismissed {
 			status += ", dismissed"
 		}
@@ -241,6 +244,9 @@ func runRows(runs []client.RunSummary) [][]string {
 
 // formatReason formats a run's error and the call that raised it, or what the run waits for.
 func formatReason(r client.RunSummary) string {
+	if r.Retry != nil && r.Error == "" {
+		r.Error, r.Call, r.Question = r.Retry.Error, r.Retry.Call, ""
+	}
 	if r.Call != "" {
 		return r.Error + " in " + r.Call
 	}

@@ -124,6 +124,9 @@ type Execution struct {
 	Facts *Facts `codec:"~~~f,omitempty"`
 	// Resumption is nil unless the previous attempt has released its process under release-waiting.
 	Resumption *Resumption `codec:"~~~r,omitempty"`
+	// BatchFailure is nil unless it is the first retry of an item. It is written under the same
+	// condition as Step.Signature.
+	BatchFailure *BatchFailure `codec:"~~~~b,omitempty"`
 }
 
 // LeaseEnded is the Lease of an execution whose processes can no longer be alive.
@@ -279,6 +282,10 @@ type TargetHistory struct {
 	Turns []Turn `codec:"~t,omitempty"`
 	// Suspect is the target's latest call under which several nodes were lost, or nil.
 	Suspect *Suspect `codec:"~~s,omitempty"`
+	// FailedAttempts counts the failures since the target last returned a value, and FailingSince is the
+	// log time of the first.
+	FailedAttempts int   `codec:"~~~a,omitempty"`
+	FailingSince   int64 `codec:"~~~s,omitempty"`
 }
 
 // PeakSource describes the origin of a target's memory peaks.

@@ -21,6 +21,7 @@ var (
 	FeatureCallerKeys  = introducedFeature("a key that ends with its caller")
 	FeatureOldVersions = introducedFeature("keeping this many versions of a deployment")
 	FeatureOnceHolds   = introducedFeature("holding calls with once=")
+	FeatureCodeMoves   = introducedFeature("moving the steps of started runs")
 
 	FeatureOnceGenerations = introducedFeature("a new generation of a once= key")
 
@@ -35,6 +36,7 @@ var (
 	FeatureDiskForecastAlert = newFeature(4, "an alert on disk-forecast")
 	FeatureTaskFailedAlert   = newFeature(5, "an alert on task-failed")
 	FeaturePoolAlert         = newFeature(5, "an alert on pool")
+	FeatureRetryingAlert     = newFeature(7, "an alert on retrying")
 	FeatureOnceLifetime      = newFeature(6, "changing the lifetime of once= keys")
 
 	// Frames and behavior that older nodes and workers lack.

@@ -17,7 +17,7 @@ func TestEveryTableIsClassifiedForPacking(t *testing.T) {
 	nonRunTables := map[Table]bool{TableMeta: true, TableSettings: true, TableWorkspaces: true, TableSessions: true, TableRuns: true, TableRequests: true,
 		TableSweeps: true, TableMembers: true, TableWorkflows: true, TablePacks: true, TableCachedValues: true, TableTallies: true, TableAssets: true, TableSecrets: true, TableTokens: true, TableJoinTokens: true, TableAlerts: true, TableNotifications: true,
 		TableDeskRuns: true, TableConnections: true, TableKeptLimits: true, TableEnvVersions: true, TableOnceKeys: true,
-		TablePools: true, TableLaunches: true, TablePoolUsage: true, TableOldVersions: true, TableOnceReleases: true,
+		TablePools: true, TableLaunches: true, TablePoolUsage: true, TableOldVersions: true, TableOnceReleases: true, TableCodeMoves: true,
 		TableWebhooks:  true,
 		TableVariables: true, TableVariableCounts: true, TableEvents: true, TableEventCounters: true,
 		TableCalendars: true, TableTriggers: true, TableTriggerEvents: true,

@@ -22,6 +22,8 @@ const (
 	RequestEvent RequestKind = "e"
 	// RequestRevocation is the ID of a revoked Celery task.
 	RequestRevocation RequestKind = "r"
+	// RequestFailureGroup is the ID of a group of failures. Its Result field holds core.GroupVersions.
+	RequestFailureGroup RequestKind = "g"
 )
 
 // Request records an external request until it expires, so that a retry gets the same response
@@ -51,6 +53,11 @@ func (r *Request) key() string { return join(string(r.Kind), r.Workspace, r.ID) 
 // Request returns a recorded request, or nil if there is none.
 func (v *View) Request(kind RequestKind, workspace, id string) *Request {
 	return getRow[*Request](v, TableRequests, "id", join(string(kind), workspace, id))
+}
+
+// Requests walks the rows of one kind in a workspace.
+func (v *View) Requests(kind RequestKind, workspace string) iter.Seq[*Request] {
+	return walk[*Request](v, TableRequests, "id", join(string(kind), workspace), "")
 }
 
 // RequestsByExpiry walks the recorded requests, earliest expiry first.

@@ -66,6 +66,29 @@ type Run struct {
 	Moved []MovedTask `codec:"~~~m,omitempty"`
 	// InOnceGap reports that a run which a OnceGap includes has called, continued or enqueued it.
 	InOnceGap bool `codec:"~~~~g,omitempty"`
+	// KeyHash is a hash of the key with which it was submitted, or 0. It and Successor are written under
+	// the same condition as Step.Signature.
+	KeyHash uint64 `codec:"~~~~k,omitempty"`
+	// Successor is nil unless the run has failed, and a later one has succeeded at equal work.
+	Successor *Successor `codec:"~~~~s,omitempty"`
+}
+
+// Successor is a run that has succeeded after another has failed. The field names are part of the wire
+// format of scheduler requests and must not change.
+type Successor struct {
+	Run string
+	// OtherKey means that the two have different run keys, so the failure is not resolved.
+	OtherKey bool `codec:",omitempty"`
+	// Attempt is the attempt of the failed workflow to which it applies.
+	Attempt int `codec:",omitempty"`
+}
+
+// SuccessorOf returns the successor of an attempt of the run's workflow, or nil.
+func (r *Run) SuccessorOf(root *Execution) *Successor {
+	if r.Successor == nil || r.Successor.Attempt != root.Attempt {
+		return nil
+	}
+	return r.Successor
 }
 
 // MovedTask is a task that is now in the module To. Its run identifies its calls as if it were still

@@ -231,6 +231,10 @@ var Introduced = Formats{
 	{Schema: 7, Release: "0.6.0", Feature: "once_window=", Table: TableOnceKeys, Field: "Window"},
 	{Schema: 7, Release: "0.6.0", Feature: "dismissing an unknown outcome", Request: "dismiss_outcome"},
 	{Schema: 7, Release: "0.6.0", Feature: "dismissing an unknown outcome", Table: TableExecutions, Field: "Facts.Dismissed"},
+	{Schema: 7, Release: "0.6.0", Feature: "starting a retry early", Request: "retry_now"},
+	{Schema: 7, Release: "0.6.0", Feature: "moving the steps of started runs", Table: TableCodeMoves},
+	{Schema: 7, Release: "0.6.0", Feature: "moving the steps of started runs", Request: "withdraw_code"},
+	{Schema: 7, Release: "0.6.0", Feature: "moving the steps of started runs", Request: "move_run", Field: "Comparisons"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

@@ -73,6 +73,7 @@ const (
 	TablePoolUsage       Table = 65
 	TableOldVersions     Table = 66
 	TableOnceReleases    Table = 70
+	TableCodeMoves       Table = 71
 )
 
 // spec describes one table: its number, its name, a constructor for an empty row, and its secondary
@@ -163,6 +164,8 @@ var specs = []spec{
 		newIndex("unrepeatable", (*Execution).unrepeatableKey),
 		newIndex("resumption", (*Execution).resumptionKey),
 		newIndex("celery_queue", (*Execution).celeryQueueKey),
+		newIndex("retrying", (*Execution).retryingKey),
+		newIndex("retried", (*Execution).retriedKey),
 	}, 0},
 	{TableDependencies, "dependencies", func() Row { return &Dependency{} }, []index{
 		newIndex("input", func(d *Dependency) (string, bool) {
@@ -307,10 +310,11 @@ var specs = []spec{
 	}, 0},
 	{TableOldVersions, "old_versions", func() Row { return &OldVersion{} }, []index{newIndex("code", (*OldVersion).codeKey)}, 0},
 	{TableOnceReleases, "once_releases", func() Row { return &OnceRelease{} }, nil, 0},
+	{TableCodeMoves, "code_moves", func() Row { return &CodeMove{} }, nil, 0},
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".
-const maxIndexes = 17
+const maxIndexes = 19
 
 // tables holds specs by table number. trees is the total number of indexes.
 type tables struct {

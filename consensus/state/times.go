@@ -9,7 +9,7 @@ var eventTimeFields = map[string]bool{
 	"RefusedAt": true, "RevokedAt": true, "SchemaAt": true, "EvaluatedUntil": true, "SentAt": true, "SetAt": true, "UnresponsiveSince": true, "UsedAt": true,
 	"LimitedAt": true, "RejectedAt": true, "RepeatedAt": true, "QueuedAt": true, "ValuesExpiredAt": true, "RemovedAt": true, "TimingChangedAt": true, "Schema4At": true,
 	"ChangedAt": true, "RenewedAt": true, "ListedAt": true, "ListFailedAt": true, "FailedAt": true, "StartedAt": true, "ConnectedAt": true, "ClosedAt": true, "EndedAt": true, "UnneededSince": true,
-	"UnusedSince": true, "ForgottenUntil": true, "FirstTryAt": true,
+	"UnusedSince": true, "ForgottenUntil": true, "FirstTryAt": true, "FailingSince": true,
 }
 
 // eventTimeIndexes holds the indexes of the eventTimeFields, by row type.

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/secret/mask"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
@@ -11,11 +12,15 @@ func newItemCall(item *pyexec.ItemRequest, masker *mask.Masker) *calls.ItemCall 
 	if item == nil {
 		return nil
 	}
-	call := &calls.ItemCall{Batch: item.Batch, Index: item.Index, Unrecorded: item.Unrecorded, Retried: item.Retried}
-	if item.Failure == nil {
-		return call
+	return &calls.ItemCall{Batch: item.Batch, Index: item.Index, Unrecorded: item.Unrecorded, Retried: item.Retried,
+		Failure: itemFailure(item.Failure, masker), Retries: itemFailure(item.Retries, masker)}
+}
+
+func itemFailure(f *pyexec.ItemFailure, masker *mask.Masker) *state.Result {
+	if f == nil {
+		return nil
 	}
-	r := item.Failure.Result()
+	r := f.Result()
 	r.Error = redactError(masker, r.Error)
 	failure := resultToState(r)
 	if r.Timeout {
@@ -23,6 +28,5 @@ func newItemCall(item *pyexec.ItemRequest, masker *mask.Masker) *calls.ItemCall 
 	} else {
 		failure.Error.Location = masker.Text(r.Error.Location)
 	}
-	call.Failure = &failure
-	return call
+	return &failure
 }

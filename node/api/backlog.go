@@ -13,9 +13,22 @@ func queuedRuns(before, after *state.View, workspace, deployment string) *apityp
 	if b.Moved+b.Movable+len(b.Staying) == 0 {
 		return nil
 	}
-	doc := &apitype.QueuedRuns{Moved: b.Moved, Movable: b.Movable, Staying: []apitype.StayingRuns{}}
-	for _, s := range b.Staying {
-		doc.Staying = append(doc.Staying, apitype.StayingRuns{Code: s.Reason.Code, Reason: s.Reason.Message, Count: s.Count, RunID: s.Run})
+	return &apitype.QueuedRuns{Moved: b.Moved, Movable: b.Movable, Staying: stayingRuns(b.Staying)}
+}
+
+// startedRuns returns what is left on the versions of a deployment after a restored one, or nil.
+func startedRuns(v *state.View, d *state.Deployment, restored int) *apitype.StartedRuns {
+	s := backlog.CountStarted(v, d, restored)
+	if len(s.Versions) == 0 {
+		return nil
+	}
+	return &apitype.StartedRuns{Versions: s.Versions, Movable: s.Movable, Moving: s.Moving, Staying: stayingRuns(s.Staying)}
+}
+
+func stayingRuns(staying []backlog.StayingRuns) []apitype.StayingRuns {
+	doc := []apitype.StayingRuns{}
+	for _, s := range staying {
+		doc = append(doc, apitype.StayingRuns{Code: s.Reason.Code, Reason: s.Reason.Message, Count: s.Count, RunID: s.Run})
 	}
 	return doc
 }

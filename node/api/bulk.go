@@ -64,7 +64,17 @@ func (s *Server) changeRuns(w http.ResponseWriter, r *http.Request, b *fields.Ob
 			return nil, err
 		}
 	}
-	request := func(run string) core.Request { return bulkRequest(runs, req, selection.asOf, run) }
+	request := func(run runindex.Run) (core.Request, *core.Error) {
+		if selection.retriesNow {
+			return &repair.RetryNow{Workspace: req.WorkspaceID, Run: run.ID(), Group: selection.filter.group(), FailedBy: selection.asOf}, nil
+		}
+		if req.Action == "retry" {
+			if success := runs.equalSuccess(run); success != "" {
+				return nil, repair.SkipEqualSuccess(success)
+			}
+		}
+		return bulkRequest(runs, req, selection.asOf, run.ID()), nil
+	}
 	results := s.decideBatch(w, r, batch, request)
 	s.recheckCalledRuns(w, r, batch, request, results)
 	decided := 0 // the runs before the first one that the next batch must try again
@@ -122,9 +132,12 @@ func (s *Server) reloadWorkflows(r *http.Request, workspace string, batch []runi
 	return nil
 }
 
+// runRequest returns the request for a run, or why the run is skipped.
+type runRequest func(runindex.Run) (core.Request, *core.Error)
+
 // decideBatch submits a request for each run, until the time is up or an error concerns all runs. It
 // returns the results of those that it has sent.
-func (s *Server) decideBatch(w http.ResponseWriter, r *http.Request, batch []runindex.Run, request func(run string) core.Request) []error {
+func (s *Server) decideBatch(w http.ResponseWriter, r *http.Request, batch []runindex.Run, request runRequest) []error {
 	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
 	defer cancel()
 	group, stopped := errgroup.WithContext(ctx)
@@ -133,10 +146,18 @@ func (s *Server) decideBatch(w http.ResponseWriter, r *http.Request, batch []run
 	var mayBeApplied atomic.Bool
 	var downgradeEnd atomic.Pointer[core.DowngradeEnd]
 	for end := time.Now().Add(bulkBatchTime); sent < len(batch) && stopped.Err() == nil && time.Now().Before(end); sent++ {
-		result, q := &results[sent], authenticated(r, request(batch[sent].ID()))
-		group.Go(func() error {
-			reply, err := s.State.Decide(ctx, q)
-			downgradeEnd.CompareAndSwap(nil, reply.DowngradeEnd)
+		q, skipped := request(batch[sent])
+		if skipped != nil {
+			results[sent] = skipped
+			continue
+		}
+		result := &results[sent]
+		group.Go(func() (err error) {
+			var reply core.Reply
+			for more := true; more; more = reply.Response.More {
+				reply, err = s.State.Decide(ctx, authenticated(r, q))
+				downgradeEnd.CompareAndSwap(nil, reply.DowngradeEnd)
+			}
 			if reply.Err != nil {
 				err = reply.Err
 			} else {
@@ -160,7 +181,7 @@ func (s *Server) decideBatch(w http.ResponseWriter, r *http.Request, batch []run
 }
 
 // recheckCalledRuns updates the results of runs that may have been decided before their callers.
-func (s *Server) recheckCalledRuns(w http.ResponseWriter, r *http.Request, batch []runindex.Run, request func(run string) core.Request, results []error) {
+func (s *Server) recheckCalledRuns(w http.ResponseWriter, r *http.Request, batch []runindex.Run, request runRequest, results []error) {
 	var called []runindex.Run
 	var positions []int
 	for i, err := range results {
@@ -198,5 +219,5 @@ func addSkipped(skipped []apitype.SkippedRuns, run string, refusal *core.Error) 
 		skipped[i].Count++
 		return skipped
 	}
-	return append(skipped, apitype.SkippedRuns{Code: cmp.Or(refusal.Details["skipped"], refusal.Code), Reason: reason, Count: 1, RunID: run})
+	return append(skipped, apitype.SkippedRuns{Code: cmp.Or(refusal.Details["skipped"], refusal.Code), Reason: reason, Count: 1, RunID: run, EqualRunID: refusal.Details["run"]})
 }

@@ -30,6 +30,8 @@ type bulkSelection struct {
 	ids       map[string]bool // nil for any
 	// outdated selects only runs with older code or variables. Named runs get a refusal instead.
 	outdated bool
+	// retriesNow selects the runs whose retries start early.
+	retriesNow bool
 	// The other fields are the cursor. Runs that were created, or have ended, after the log time asOf
 	// are left out. So is a run that has failed again, which makes it safe to repeat a batch.
 	asOf, afterTime int64
@@ -77,6 +79,12 @@ func parseBulkSelection(b *fields.Object, req *apitype.ChangeRunsRequest) (*bulk
 	var err error
 	if s.filter, err = newRunFilter(req.WorkspaceID, apitype.RunFilter{Status: f.Status, Workflow: f.Workflow, Search: f.Search, Since: f.Since, Until: f.Until}); err != nil {
 		return nil, err
+	}
+	if s.retriesNow = req.Action == "retry" && s.filter.includesRetrying(); s.retriesNow {
+		if len(s.filter.statuses) > 1 || req.RepeatSteps || req.Accept+req.Reuse != "" || len(req.Moved) > 0 {
+			return nil, invalid("filter", "invalid", "retrying runs only get their next attempts early: retry them without other statuses or options")
+		}
+		s.appliesTo = func(*runindex.Kind) bool { return true }
 	}
 	return s, s.filter.setFailure(f.Failure)
 }

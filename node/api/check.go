@@ -9,7 +9,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
-	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
@@ -44,9 +43,4 @@ func (s *Server) checkRun(w http.ResponseWriter, r *http.Request, req *apitype.C
 		return &apitype.RunCheck{RunID: req.RunID, Status: string(wire.CheckFails), Message: "The workflow cannot start: " + refusal.Message + "."}, nil
 	}
 	return result, err
-}
-
-// moveRun continues an unfinished run on the current code.
-func (s *Server) moveRun(w http.ResponseWriter, r *http.Request, req *apitype.MoveRunRequest) (*apitype.Rerun, error) {
-	return s.decideAttempt(w, r, req.WorkspaceID, req.RunID+":1", &backlog.MoveRun{Workspace: req.WorkspaceID, Run: req.RunID}, &req.RequestID)
 }

@@ -33,6 +33,9 @@ type Modules interface {
 	ImportWarnings(code string) []string
 	// KeyWarnings describes how imported code for a deployment changes the once= keys of the current code.
 	KeyWarnings(v *state.View, workspace, deployment, code string) []string
+	// CompareCode returns the functions that are declared differently in the code to. TryCode must
+	// hold both.
+	CompareCode(from, to string) []state.FunctionChange
 	// CodeHosts returns the live nodes that serve a workspace's deployments, each with the error,
 	// if any, that prevents it from serving the given code.
 	CodeHosts(workspace *state.Workspace, code string) []apitype.DeploymentHost
@@ -112,6 +115,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 	if !d.Active() {
 		return doc
 	}
+	doc.Started = startedRuns(v, d, current.From)
 	doc.Unmet = apitype.OrEmpty(why.UnmetRequirements(v, d.Workspace, current.Code))
 	doc.MissingSecrets = missingSecrets(v, d.Workspace, current.Code)
 	for _, host := range hosts {
@@ -267,8 +271,11 @@ func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *deploy
 		deployed.Queued = queuedRuns(before.View, after.View, q.Workspace, q.Name)
 		warnings = append(warnings, secretParameterWarnings(after.View, q)...)
 		// A repeated request has derived q.From from the state after the rollback.
-		if d := after.View.Deployment(q.Workspace, q.Name); q.From != 0 && d != nil && d.Current().Number == reply.Version && d.Current().From != 0 {
-			deployed.From, deployed.Withdrawn = d.Current().From, reply.Version-1
+		if d := after.View.Deployment(q.Workspace, q.Name); q.From != 0 && d != nil && d.Current().Number == reply.Version {
+			if deployed.From = d.Current().From; deployed.From != 0 {
+				deployed.Withdrawn = reply.Version - 1
+			}
+			deployed.Started = startedRuns(after.View, d, min(q.From, cmp.Or(deployed.From, q.From)))
 		}
 	}
 	if len(warnings) > 0 {

@@ -105,6 +105,8 @@ type fakeModules struct {
 
 // TryCode finds one workflow per module, regardless of the bundle. The module "broken" fails to
 // import.
+func (m *fakeModules) CompareCode(_, _ string) []state.FunctionChange { return nil }
+
 func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.DeploymentCode) (modules []core.ModuleManifest, size int64, release func(), err error) {
 	if other := m.forwardTo; other != "" {
 		m.forwardTo = ""

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 )
 
-// failures groups the open failures of a workspace.
+// failures groups the open failures and the retries of a workspace.
 func (s *Server) failures(w http.ResponseWriter, r *http.Request, params *apitype.FailuresQuery) (*apitype.Failures, error) {
 	filter, err := newRunFilter(params.WorkspaceID, apitype.RunFilter{Workflow: params.Workflow})
 	if err != nil {
@@ -18,28 +18,23 @@ func (s *Server) failures(w http.ResponseWriter, r *http.Request, params *apityp
 	if err != nil {
 		return nil, err
 	}
-	matches := filter.inQueue(params.Queue)
+	matches, limit := filter.inQueue(params.Queue), int(cmp.Or(params.Limit, defaultRunsLimit))
 	groups := runindex.GroupBy(runs.OpenFailures(matches), (*runindex.Kind).GroupID)
 	doc := &apitype.Failures{Groups: []apitype.FailureGroup{}, GroupCount: len(groups)}
 	for i, g := range groups {
-		if doc.Total += g.Count; int64(i) >= cmp.Or(params.Limit, defaultRunsLimit) {
-			continue
+		if doc.Total += g.Count; i < limit {
+			doc.Groups = append(doc.Groups, runs.describeFailed(g))
 		}
-		first := g.Oldest
-		entry := apitype.FailureGroup{ID: g.First.GroupID(), Module: g.First.Module, Target: g.First.Target, ErrorType: first.Type, Task: first.Task,
-			Count: g.Count, FirstAt: g.First.EndedAt, LastAt: g.Last.EndedAt, Run: runs.summary(g.Last)}
-		if first.Deployment != "" {
-			entry.FirstVersion = &apitype.VersionName{Deployment: first.Deployment, Version: first.Version}
-		}
-		doc.Groups = append(doc.Groups, entry)
 	}
+	retrying, retryingRuns := runs.retryingGroups(matches)
+	doc.Retrying, doc.RetryingGroupCount, doc.RetryingTotal = runs.describeRetrying(retrying[:min(len(retrying), limit)]), len(retrying), retryingRuns
 	for run := range runs.UnhandledFailures() {
 		if !run.Failed() && matches(run.Kind) {
 			doc.Unhandled++
 		}
 	}
 	isFiltered := params.Workflow != "" || params.Queue != ""
-	doc.Unknown = runs.unknownEffects(matches, isFiltered, int(cmp.Or(params.Limit, defaultRunsLimit)))
+	doc.Unknown = runs.unknownEffects(matches, isFiltered, limit)
 	doc.ArchiveError = runs.archiveError()
 	return doc, nil
 }

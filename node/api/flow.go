@@ -8,18 +8,29 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
 )
 
-var flowPeriods = map[string]struct {
+type flowPeriod struct {
 	stepMS int64
 	steps  int
-}{"hour": {hour / 60, 60}, "day": {hour / 4, 96}, "week": {2 * hour, 84}}
+}
+
+var flowPeriods = map[string]flowPeriod{"15m": {hour / 360, 90}, "hour": {hour / 60, 60}, "day": {hour / 4, 96}, "week": {2 * hour, 84}}
+
+func parsePeriod(name string) (flowPeriod, error) {
+	period, ok := flowPeriods[cmp.Or(name, "hour")]
+	if !ok {
+		return period, invalid("period", "invalid", "unknown period "+fields.Quote(name)+": use 15m, hour, day or week")
+	}
+	return period, nil
+}
 
 // flow charts the runs of a workspace or a workflow.
 func (s *Server) flow(w http.ResponseWriter, r *http.Request, params *apitype.FlowQuery) (*apitype.Flow, error) {
-	period, ok := flowPeriods[cmp.Or(params.Period, "hour")]
-	if !ok {
-		return nil, invalid("period", "invalid", "unknown period "+fields.Quote(params.Period)+": use hour, day or week")
+	period, err := parsePeriod(params.Period)
+	if err != nil {
+		return nil, err
 	}
 	filter, err := newRunFilter(params.WorkspaceID, apitype.RunFilter{Workflow: params.Workflow})
 	if err != nil {
@@ -29,7 +40,7 @@ func (s *Server) flow(w http.ResponseWriter, r *http.Request, params *apitype.Fl
 	if err != nil {
 		return nil, err
 	}
-	doc := runs.Flow(filter.inQueue(params.Queue), runs.now, period.stepMS, period.steps)
+	doc := runs.Flow(filter.inQueue(params.Queue), runindex.NewTimeAxis(runs.now, period.stepMS, period.steps))
 	addQueues(doc, runs.Snapshot, filter)
 	doc.Deploys, doc.ArchiveError = deploysSince(runs.View, filter.workspace, filter.module, doc.Start), runs.archiveError()
 	return doc, nil

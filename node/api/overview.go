@@ -47,6 +47,8 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request, params *apityp
 	active := newActiveRuns(runs)
 	doc.Failing, doc.FailingCount = runs.groupBySource(runs.OpenFailures(nil))
 	doc.Unhandled, doc.UnhandledCount = runs.groupBySource(runs.UnhandledFailures())
+	retrying, _ := runs.retryingGroups(nil)
+	doc.Retrying, doc.RetryingCount = runs.describeRetrying(firstEntries(retrying)), len(retrying)
 	doc.Queued, doc.QueuedCount = active.listQueued()
 	doc.Running, doc.RunningCount = active.listRunning(runs)
 	doc.Questions, doc.QuestionCount = openQuestions(v, workspace, runs.waiting)

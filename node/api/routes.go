@@ -34,8 +34,10 @@ var sections = []section{
 			"the runs of a workspace that have failed and not recovered, are in progress, or wait for an answer"),
 		getQuery("/api/failures", permRead, (*Server).failures,
 			"the failed runs that nobody has dealt with, grouped by workflow and error, and the unknown outcomes"),
+		getQuery("/api/failure_group", permRead, (*Server).failureGroup,
+			"the trend, the versions and the most frequent messages of a group of failures"),
 		getQuery("/api/flow", permRead, (*Server).flow,
-			"completions, failures, backlog and waiting time over an hour, a day or a week"),
+			"completions, failures, backlog and waiting time over 15 minutes, an hour, a day or a week"),
 		callUnchecked("/api/change_runs", permSubmit, (*Server).changeRuns,
 			"retry, dismiss, cancel or move all runs that match a filter").
 			withNotes("A request without a cursor only counts the runs. Repeat it with the cursor of each reply until that is null. Any cursor can be used again, on any node, and no run is retried twice."),
@@ -184,6 +186,9 @@ var sections = []section{
 		callUnchecked("/api/rollback", permWorker, (*Server).rollback,
 			"roll back to an older version of a deployment").
 			withNotes("The version gets a new number. The node that receives the request imports it first."),
+		call("/api/move_started", permWorker, (*Server).moveStarted,
+			"make the started runs on the versions that a rollback has passed use the restored code").
+			withNotes("Repeat it with the cursor of each reply, until that is null. Any request can be repeated."),
 		callUnchecked("/api/compare_automation", permRead, (*Server).compareAutomation,
 			"what new code or variables have done to schedules and triggers").
 			withNotes("Call it before the change, and again afterwards with the snapshot from the first response. It changes nothing. Its advice refers to the web UI."),

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
@@ -168,7 +169,7 @@ func newExecutionDoc(v *state.View, e *state.Execution) *apitype.ExecutionDoc {
 		Children: []apitype.Child{}, Inputs: submittedInputs(v, e.ID()), Result: newResultDoc(v, e.Result), Metrics: map[string]any{}, Used: newUsageDoc(e), FailedItems: e.FailedItems, Warnings: e.Warnings, Repair: newRepairDoc(e.Repair),
 		CleanupDeadline: cleanupDeadline(e),
 	}
-	if deployment, version := archive.ExecutedVersion(v, e); version != nil {
+	if deployment, version := core.ExecutedVersion(v, e); version != nil {
 		doc.Deployment = &apitype.Deployed{Name: deployment.Name, Version: version.Number, By: version.By, At: version.At, Git: (*apitype.GitCommit)(version.Git)}
 	} else if e.Code == "" && e.Node != "" {
 		doc.Files = e.Files[:min(len(e.Files), 10)]

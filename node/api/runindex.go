@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"regexp"
+	"slices"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -13,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
 // indexTimeout is how long a request adds archive files to the index, as after a restart.
@@ -23,10 +25,11 @@ var errIndexing = &apitype.Error{Code: core.CodeUnavailable, Message: "this node
 // indexedRuns applies filters to the index of a workspace, for one request.
 type indexedRuns struct {
 	*runindex.Snapshot
-	ctx     context.Context
-	archive Archive
-	waiting waitingRuns
-	now     int64
+	ctx        context.Context
+	archive    Archive
+	waiting    waitingRuns
+	now        int64
+	allRetries []why.Retry // nil until it is needed
 	// found has the runs of the pack that was searched last.
 	searched *state.Pack
 	found    map[string]bool
@@ -34,7 +37,7 @@ type indexedRuns struct {
 
 func (s *Server) indexRuns(ctx context.Context, v *state.View, q runindex.Query) *indexedRuns {
 	q.Waiting = newWaitingRuns(v, q.Workspace)
-	return &indexedRuns{Snapshot: s.runIndex.Snapshot(ctx, v, q), ctx: ctx, archive: s.Archive, waiting: q.Waiting, now: max(time.Now().UnixMilli(), v.Time())}
+	return &indexedRuns{Snapshot: s.RunIndex.Snapshot(ctx, v, q), ctx: ctx, archive: s.Archive, waiting: q.Waiting, now: currentTime(v)}
 }
 
 // allRuns is the query of a request that must not wait long for the index.
@@ -89,19 +92,43 @@ func (f *runFilter) matchesWorkflow(k *runindex.Kind) bool {
 	return f.target == "" || k.Target == f.target && (f.module == "" || k.Module == f.module)
 }
 
+func (f *runFilter) includesRetrying() bool { return slices.Contains(f.statuses, statusRetrying) }
+
+// group returns the group that the filter selects, or "" for any.
+func (f *runFilter) group() string {
+	if f.failure == apitype.OpenFailures {
+		return ""
+	}
+	return f.failure
+}
+
+// matchesKind reports whether runs of a kind may match. One of any kind may have a task that is retried.
 func (f *runFilter) matchesKind(k *runindex.Kind) bool {
-	return f.matchesWorkflow(k) && (f.matchesStatus(kindStatus(k)) || k.Backlog && f.matchesStatus(statusBacklog)) &&
+	return f.matchesWorkflow(k) && (f.includesRetrying() || f.matchesOutcome(k))
+}
+
+func (f *runFilter) matchesOutcome(k *runindex.Kind) bool {
+	return (f.matchesStatus(kindStatus(k)) || k.Backlog && f.matchesStatus(statusBacklog)) &&
 		(f.failure == "" || f.failure == apitype.UnhandledFailures && k.Unhandled || k.Failed() && (f.failure == apitype.OpenFailures || f.failure == k.Failure.Difference || f.failure == k.GroupID()))
+}
+
+// matchesState applies the status and the failure of a filter to a run whose kind matches.
+func (x *indexedRuns) matchesState(f *runFilter, run runindex.Run) bool {
+	switch {
+	case f.includesRetrying() && x.isRetrying(run, f.group()):
+		return true
+	case f.includesRetrying() && !f.matchesOutcome(run.Kind):
+		return false
+	case f.failure == apitype.UnhandledFailures:
+		return x.IsUnhandled(run)
+	}
+	return f.failure == "" || x.IsOpen(run)
 }
 
 // matches applies the rest of a filter, except its cursor, to a run whose kind matches.
 func (x *indexedRuns) matches(f *runFilter, run runindex.Run) bool {
-	isOpen := (*runindex.Snapshot).IsOpen
-	if f.failure == apitype.UnhandledFailures {
-		isOpen = (*runindex.Snapshot).IsUnhandled
-	}
 	switch {
-	case run.CreatedAt < f.since || f.until > 0 && run.CreatedAt >= f.until || f.failure != "" && !isOpen(x.Snapshot, run):
+	case run.CreatedAt < f.since || f.until > 0 && run.CreatedAt >= f.until || !x.matchesState(f, run):
 		return false
 	case len(f.search) == 0:
 		return true
@@ -124,6 +151,25 @@ func (x *indexedRuns) summary(run runindex.Run) apitype.RunSummary {
 		entry = archive.Run{Run: run.ID(), Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, CompletedAt: run.EndedAt, Outcome: run.Outcome}
 	}
 	return newRunSummary(entry)
+}
+
+// equalSuccess returns the later run that has succeeded with the arguments of a failed one, but with
+// another key, or "".
+func (x *indexedRuns) equalSuccess(run runindex.Run) string {
+	if !x.IsOpen(run) {
+		return ""
+	}
+	switch successor := x.Successor(run); {
+	case successor != nil:
+		return successor.Run
+	case !run.HasEqualSuccess:
+		return ""
+	case run.Pack() == nil:
+		return x.View.Run(run.ID()).Successor.Run
+	}
+	entry, err := x.archive.Find(x.ctx, run.Pack(), run.ID())
+	x.Err = cmp.Or(x.Err, err)
+	return cmp.Or(entry.Successor, "unknown")
 }
 
 // page returns a page of a run list, with its total if count is set.

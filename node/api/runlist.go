@@ -33,6 +33,8 @@ const (
 	statusCompleted, statusFailed, statusCancelled, statusAbandoned = "completed", "failed", "cancelled", "abandoned"
 	// statusBacklog is only a filter. It leaves out the queued runs that are delayed or suspended.
 	statusBacklog = "backlog"
+	// statusRetrying is only a filter too, because such runs may have any status.
+	statusRetrying = "retrying"
 )
 
 var statusNames = []string{statusQueued, statusRunning, statusWaiting, statusCompleted, statusFailed, statusCancelled, statusAbandoned}
@@ -112,7 +114,7 @@ func newRunFilter(workspace string, params apitype.RunFilter) (f runFilter, err 
 	f.workspace = workspace
 	if text := params.Status; text != "" {
 		for status := range strings.SplitSeq(text, ",") {
-			if !slices.Contains(statusNames, status) && status != statusBacklog {
+			if !slices.Contains(statusNames, status) && status != statusBacklog && status != statusRetrying {
 				return f, invalid("status", "invalid", "unknown status "+fields.Quote(status)+": use one or more of "+strings.Join(statusNames, ","))
 			}
 			f.statuses = append(f.statuses, status)
@@ -241,7 +243,7 @@ func startsAt(e *state.Execution) int64 {
 // countHours counts the runs of recent periods of step ms by status. It uses only the workspace and
 // workflow of the filter.
 func (s *Server) countHours(ctx context.Context, v *state.View, filter runFilter, periods, step int64) ([]apitype.Hour, error) {
-	now := max(time.Now().UnixMilli(), v.Time())
+	now := currentTime(v)
 	first := now - now%step - (periods-1)*step
 	out, starts := make([]apitype.Hour, periods), make([]int64, periods)
 	for i := range out {
@@ -309,7 +311,7 @@ func (w waitingRuns) summary(v *state.View, run *state.Run) apitype.RunSummary {
 	}
 	summary := newRunSummary(row)
 	summary.Status, summary.Priority, summary.CleanupDeadline = status, runPriority(run), cleanupDeadline(last)
-	if root != nil {
+	if summary.Retry = runRetry(v, run); root != nil {
 		summary.ExecutionID, summary.StartsAt = root.ID().String(), startsAt(root)
 		summary.Dismissed = run.DismissedAttempt == root.Attempt
 	}

@@ -30,11 +30,13 @@ import (
 type Config struct {
 	State   State
 	Archive Archive
-	Nodes   Nodes
-	Modules Modules
-	Logs    Entries
-	Metrics Metrics
-	Blobs   Blobs
+	// RunIndex is shared with the node. If it is nil, the server has its own.
+	RunIndex *runindex.Index
+	Nodes    Nodes
+	Modules  Modules
+	Logs     Entries
+	Metrics  Metrics
+	Blobs    Blobs
 	// HashJoined returns the SHA-256 of what a joined key downloads, and makes it a key of Blobs. It
 	// may be nil.
 	HashJoined func(ctx context.Context, joinedKey string) (string, error)
@@ -137,8 +139,6 @@ type Server struct {
 	// unverifiedBytes is bounded by maxUnverifiedBytes.
 	unverifiedBytes atomic.Int64
 
-	runIndex *runindex.Index
-
 	guard       tokenGuard
 	bundleScans *lru.Cache[string, []bundle.Credentials] // by blob key
 	codeLists   *lru.Cache[string, codeList]             // by workspace
@@ -163,7 +163,9 @@ func New(c Config) *Server {
 	s.Blobs = s.guard
 	s.bundleScans, _ = lru.New[string, []bundle.Credentials](maxScannedBundles)
 	s.codeLists, _ = lru.New[string, codeList](maxCodeLists)
-	s.runIndex = runindex.New(c.Archive)
+	if s.RunIndex == nil {
+		s.RunIndex = runindex.New(c.Archive)
+	}
 	s.providers = openid.New(s.stopCtx)
 	s.handler = s.withAudit(s.withGuards(s.mux()))
 	return s

@@ -14,7 +14,6 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
-	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
@@ -102,7 +101,7 @@ func codeVersion(v *state.View, e *state.Execution) (apitype.CodeVersion, *state
 		return apitype.CodeVersion{Status: apitype.CodeNotDeployed}, nil
 	}
 	name, _, _ := strings.Cut(e.Code, "@")
-	_, version := archive.ExecutedVersion(v, e)
+	_, version := core.ExecutedVersion(v, e)
 	if version == nil {
 		return apitype.CodeVersion{Status: apitype.CodeRemoved, Deployment: name}, nil
 	}

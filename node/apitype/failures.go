@@ -49,8 +49,8 @@ type FailureGroup struct {
 	// FirstVersion is the oldest deployed code that has failed in this way, even if those runs have
 	// since been retried, dismissed or deleted.
 	FirstVersion *VersionName `json:"firstVersion,omitempty"`
-	// RollbackTo is the version before FirstVersion. It is omitted unless it is retained, and no rollback
-	// has gone back that far since.
+	// RollbackTo is the version before the error began, or returned after a rollback. It is omitted unless
+	// that version is retained, was replaced within the last week, and does not have the current code.
 	RollbackTo int `json:"rollbackTo,omitempty"`
 	// InCurrentVersion reports that the current deployed code has failed in this way too.
 	InCurrentVersion bool       `json:"inCurrentVersion,omitempty"`

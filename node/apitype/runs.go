@@ -270,6 +270,8 @@ type Rerun struct {
 	ExecutionID string `json:"executionId"` // id of the new attempt
 	Attempt     int    `json:"attempt"`
 	Warning     string `json:"warning,omitempty"` // why the attempt uses older code than the node's files
+	// Staying is set after a move if a task of the run is still retried with older code, and says why.
+	Staying string `json:"staying,omitempty"`
 }
 
 // RunSummary is an entry in the list of runs.

@@ -199,7 +199,7 @@ func (w *alertEvaluator) collectEvents(includeConditions bool) {
 		{AlertMissed, w.findPausedSchedules}, {AlertMissed, w.findUnschedulableRuns}, {AlertMissed, w.failingTriggers}, {AlertMissed, w.overdueTriggers},
 		{AlertQuestion, w.findUnansweredQuestions}, {AlertNode, w.findUnreachableNodes}, {AlertNode, w.findFaults}, {AlertDisk, w.findFullDisks},
 		{AlertSkipped, w.findStalledSchedules}, {AlertQuota, w.findUsedQuotas}, {AlertDiskForecast, w.findFillingDisks}, {AlertPool, w.findPoolProblems},
-		{AlertNotFinished, w.findHeldCalls},
+		{AlertNotFinished, w.findHeldCalls}, {AlertRetrying, w.findFailingRetries},
 	} {
 		if w.subscribesTo(finder.kind) {
 			finder.find(w.Now-cmp.Or(w.After, AlertKinds[finder.kind]), active)

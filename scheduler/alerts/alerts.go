@@ -11,12 +11,14 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
 // The kinds of events that an alert can report.
 const (
 	AlertFailed        = "failed"        // a run has failed permanently, after its retries
 	AlertTaskFailed    = "task-failed"   // a call has failed permanently, and nothing has received its error
+	AlertRetrying      = "retrying"      // calls keep failing with one error, and still have retries
 	AlertRecovered     = "recovered"     // a run succeeded after a failed run of its schedule or, if unscheduled, its workflow
 	AlertMissed        = "missed"        // a schedule started no run at a due time, and will not catch up
 	AlertTrigger       = "trigger"       // a trigger cannot poll; rules select it with "missed"
@@ -42,6 +44,7 @@ const (
 var AlertKinds = map[string]int64{
 	AlertFailed: 0, AlertRecovered: 0, AlertMissed: 0, AlertNotStarted: 0, AlertNotFinished: 0, AlertQuestion: 60 * 60 * 1000, AlertNode: membership.UnreachableAfter, AlertDisk: 0,
 	AlertAlive: 5 * 60 * 1000, AlertSkipped: 0, AlertQuota: 0, AlertDiskForecast: 0, AlertPool: pools.SlowLaunch, AlertTaskFailed: 0,
+	AlertRetrying: why.RetryPatience,
 }
 
 // nonWorkflowAlertKinds are the kinds that belong to no workflow.
@@ -104,7 +107,7 @@ func (r *PutAlert) Check() error {
 		_, known := AlertKinds[kind]
 		switch {
 		case !known:
-			return core.Refuse(core.CodeBadRequest, "unknown event %q: valid events are failed, task-failed, recovered, missed, skipped, not-started, not-finished, question, quota, pool, node, disk, disk-forecast and alive", kind)
+			return core.Refuse(core.CodeBadRequest, "unknown event %q: valid events are failed, task-failed, retrying, recovered, missed, skipped, not-started, not-finished, question, quota, pool, node, disk, disk-forecast and alive", kind)
 		case kind == AlertAlive && len(r.On) > 1:
 			return core.Refuse(core.CodeBadRequest, "the alive event requires a separate alert: a heartbeat receiver must not get any other events")
 		case r.Workflow != "" && slices.Contains(nonWorkflowAlertKinds, kind):
@@ -250,6 +253,11 @@ type AlertEvent struct {
 	// that Text describes. A reminder has neither.
 	Failures  int    `json:"failures,omitempty"`
 	Execution string `json:"execution,omitempty"`
+	// Group is the group of failures that a retrying event reports, Runs its number of retrying runs, and
+	// FirstVersion the version in which it began, such as shop@5. Run and Execution have failed last.
+	Group        string `json:"group,omitempty"`
+	Runs         int    `json:"runs,omitempty"`
+	FirstVersion string `json:"firstVersion,omitempty"`
 	// Repeats is set in a reminder: the number of times that the failure has occurred since it was last
 	// reported. The other fields describe the latest. In a recovery, it counts the failures that
 	// were held back.
@@ -296,4 +304,5 @@ var alertFeatures = map[string]state.Format{
 	AlertDiskForecast: state.FeatureDiskForecastAlert,
 	AlertTaskFailed:   state.FeatureTaskFailedAlert,
 	AlertPool:         state.FeaturePoolAlert,
+	AlertRetrying:     state.FeatureRetryingAlert,
 }

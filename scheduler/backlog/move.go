@@ -10,9 +10,41 @@ import (
 // deadlines remain. It is idempotent.
 type MoveRun struct {
 	Workspace, Run string
+	// Comparisons let the retries of its tasks move too. They are stored, so each is needed only once.
+	Comparisons []Comparison `codec:",omitempty"`
 }
 
 func (r *MoveRun) Decide(d *core.Decision) (core.Response, error) {
+	resp, err := r.moveWorkflow(d)
+	if err != nil {
+		return resp, err
+	}
+	for _, c := range r.Comparisons {
+		if d.CodeMove(r.Workspace, c.From, c.To) == nil {
+			d.Put(c.row(r.Workspace))
+		}
+	}
+	r.moveRetries(d)
+	return resp, nil
+}
+
+// moveRetries moves the tasks that are between attempts, or leaves them to a sweep if there are many.
+func (r *MoveRun) moveRetries(d *core.Decision) {
+	const maxMoved = 100
+	m, moved := NewMover(&d.View), 0
+	for e := range d.Retrying(r.Workspace, r.Run) {
+		if m.moveStep(d, e) {
+			moved++
+		}
+		if moved == maxMoved {
+			deployment, _ := d.DeploymentByCode(r.Workspace, e.Code)
+			d.Put(newMoveSweep(d, deployment, nil))
+			return
+		}
+	}
+}
+
+func (r *MoveRun) moveWorkflow(d *core.Decision) (core.Response, error) {
 	if err := d.RequireUnpacked(r.Workspace, r.Run); err != nil {
 		return core.Response{}, err
 	}
@@ -39,7 +71,7 @@ func (r *MoveRun) Decide(d *core.Decision) (core.Response, error) {
 	}
 	moved := *e
 	d.UseCurrentCode(&moved)
-	moved.CreatedBy = d.Creator()
+	moved.CreatedBy, moved.Job.Pinned = d.Creator(), false
 	if err := d.CheckSentPackages(moved.Workspace, moved.Code); err != nil {
 		return core.Response{}, err
 	}

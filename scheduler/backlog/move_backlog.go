@@ -20,20 +20,27 @@ func moveSweep(v *state.View, workspace, module string) *state.Sweep {
 }
 
 // MoveBacklog starts the sweep for a version that has just become current, or restarts the one in
-// progress. withdrawn is the code that a rollback replaces, or "". While a node is too old for the
-// sweep, runs keep their code, which CountBacklog reports.
-func MoveBacklog(d *core.Decision, deployment *state.Deployment, withdrawn string) {
-	s := &state.Sweep{ID: moveSweepID(deployment), Kind: state.SweepMove, Subject: deployment.Workspace, Move: &state.BacklogMove{}}
-	if earlier := d.Sweep(s.ID); earlier != nil {
-		s.Move.Withdrawn = slices.DeleteFunc(slices.Clone(earlier.Move.Withdrawn), func(code string) bool { return code == deployment.Current().Code })
+// progress. A rollback withdraws all versions that it passes. While a node is too old for the sweep, or
+// with keepQueued, runs keep their code, which CountBacklog reports.
+func MoveBacklog(d *core.Decision, deployment *state.Deployment, withdrawn []string, keepQueued bool) {
+	if EndMoves(d, deployment, withdrawn); keepQueued {
+		return
 	}
-	if withdrawn != "" {
-		s.Move.Withdrawn = append(s.Move.Withdrawn, withdrawn)
-	}
+	s := newMoveSweep(d, deployment, withdrawn)
 	// Raising the schema number prevents a downgrade, so it needs a reason.
 	if f := state.FeatureQueuedMoves; f.Committed(&d.View) || f.Available(&d.View) && movesAny(d, s) && d.Allow(f) == nil {
 		d.Put(s)
 	}
+}
+
+// newMoveSweep returns a sweep from the beginning, which also does the work of the one in progress.
+func newMoveSweep(d *core.Decision, deployment *state.Deployment, withdrawn []string) *state.Sweep {
+	s := &state.Sweep{ID: moveSweepID(deployment), Kind: state.SweepMove, Subject: deployment.Workspace, Move: &state.BacklogMove{}}
+	if earlier := d.Sweep(s.ID); earlier != nil {
+		s.Move.Withdrawn = slices.DeleteFunc(slices.Clone(earlier.Move.Withdrawn), func(code string) bool { return code == deployment.Current().Code })
+	}
+	s.Move.Withdrawn = append(s.Move.Withdrawn, withdrawn...)
+	return s
 }
 
 func movesAny(d *core.Decision, s *state.Sweep) bool {
@@ -71,6 +78,9 @@ func SweepMove(d *core.Decision, s *state.Sweep, limit int) (used int, done bool
 			return used, false
 		}
 		if scanned++; !m.isSwept(s, e) {
+			if m.moveStep(d, e) {
+				moved++
+			}
 			continue
 		}
 		if moved++; m.wantsLatest(e) {
@@ -159,9 +169,9 @@ func (b *Backlog) add(m *Mover, e *state.Execution, outdatedNodes error) {
 		}
 	case !e.Due && m.movesWhenDue(e): // it is not queued yet
 	case refusal != nil:
-		b.stay(e, refusal)
+		b.Staying = addStaying(b.Staying, e.Run, refusal)
 	case outdatedNodes != nil:
-		b.stay(e, core.UpgradeNeeded(outdatedNodes))
+		b.Staying = addStaying(b.Staying, e.Run, core.UpgradeNeeded(outdatedNodes))
 	case m.TakesVariablesAtStart(e):
 		b.Moved++
 	default:
@@ -169,10 +179,11 @@ func (b *Backlog) add(m *Mover, e *state.Execution, outdatedNodes error) {
 	}
 }
 
-func (b *Backlog) stay(e *state.Execution, reason *core.Error) {
-	i := slices.IndexFunc(b.Staying, func(s StayingRuns) bool { return s.Reason.Code == reason.Code })
+func addStaying(staying []StayingRuns, run string, reason *core.Error) []StayingRuns {
+	i := slices.IndexFunc(staying, func(s StayingRuns) bool { return s.Reason.Code == reason.Code })
 	if i < 0 {
-		i, b.Staying = len(b.Staying), append(b.Staying, StayingRuns{Reason: reason, Run: e.Run})
+		i, staying = len(staying), append(staying, StayingRuns{Reason: reason, Run: run})
 	}
-	b.Staying[i].Count++
+	staying[i].Count++
+	return staying
 }

@@ -134,24 +134,36 @@ func (m *Mover) isBoundToCaller(e *state.Execution) bool {
 	return ok && call.Step > 1
 }
 
-// moveQueued gives an unassigned execution the current code, and a revision of the variables.
+// moveQueued gives an unassigned root the current code, and a revision of the variables.
 func moveQueued(d *core.Decision, e *state.Execution, envRevision int64) {
+	putWithCode(d, e, core.CurrentCode(&d.View, e), e.CacheKey != "" && cacheHasChanged(d, e), envRevision)
+}
+
+// putWithCode changes the code and the variables of an unassigned execution.
+func putWithCode(d *core.Decision, e *state.Execution, code string, cacheChanged bool, envRevision int64) {
 	moved := *e
-	d.UseCurrentCode(&moved)
-	if moved.EnvRevision = envRevision; moved.Code == e.Code {
+	if moved.EnvRevision = envRevision; !state.IsSent(code) {
+		moved.Files = ""
+	}
+	if code == e.Code {
 		d.Put(&moved)
 		return
 	}
-	moved.BlockedBy = "" // the current code declares its own limits
-	if e.CacheKey != "" && cacheHasChanged(d, e) {
-		step := *d.Step(e.ID().StepID())
-		if moved.CacheKey, step.CacheKey = "", ""; d.Run(e.Run).Workspace == e.Workspace {
-			d.Put(&step)
-		}
-	}
+	setCode(d, &moved, code, cacheChanged)
 	d.Put(&moved)
 	if e.BlockedBy != "" {
 		deleteUnusedGate(d, e.Class())
+	}
+}
+
+// setCode changes an execution that the caller writes. cacheChanged keeps its result out of the cache.
+func setCode(d *core.Decision, e *state.Execution, code string, cacheChanged bool) {
+	e.Code, e.BlockedBy = code, "" // the other code declares its own limits
+	if e.CacheKey != "" && cacheChanged {
+		step := *d.Step(e.ID().StepID())
+		if e.CacheKey, step.CacheKey = "", ""; d.Run(e.Run).Workspace == e.Workspace {
+			d.Put(&step)
+		}
 	}
 }
 

@@ -29,6 +29,8 @@ type ItemCall struct {
 	Unrecorded bool `codec:",omitempty"`
 	// Retried is as in state.Item.
 	Retried bool `codec:",omitempty"`
+	// Retries is the failure that the call retries, or nil. It is only reported.
+	Retries *state.Result `codec:",omitempty"`
 }
 
 // batchItem is an ItemCall with its batch. Its methods treat a nil receiver as a regular call.
@@ -142,6 +144,22 @@ func recordFailure(d *core.Decision, i *batchItem, e *state.Execution) {
 	}
 	e.Node, e.Code, e.Files, e.EnvRevision = i.batch.Node, i.batch.Code, i.batch.Files, i.batch.EnvRevision
 	d.End(e, &result, nil, 0)
+}
+
+// recordRetriedFailure gives the first attempt of a step the failure in a batch that it retries, if any.
+func recordRetriedFailure(d *core.Decision, i *batchItem, e *state.Execution) {
+	if i == nil || i.Retries == nil || !i.Retries.Type.Failed() || !core.StoresSignatures(&d.View) {
+		return
+	}
+	result := state.Result{Type: i.Retries.Type, Reason: core.TruncateLine(i.Retries.Reason)}
+	if err := i.Retries.Error; err != nil {
+		result.Error = &state.Error{Type: err.Type, Message: core.TruncateLine(err.Message)}
+		if frame := core.RaisingFrame(err); frame != nil {
+			result.Error.Frames = []state.Frame{*frame}
+		}
+	}
+	e.BatchFailure = &state.BatchFailure{Result: result, Code: i.batch.Code}
+	d.RecordFailure(core.FailureInBatch(e))
 }
 
 // ExcludeFromBatches ensures that later attempts of the caller call a repaired item individually,

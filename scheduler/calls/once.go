@@ -146,7 +146,7 @@ func CheckOnceKey(key string) error {
 // this once= key, or "".
 func usedIdempotencyKey(d *core.Decision, e *state.Execution) string {
 	step := d.Step(e.ID().StepID())
-	used := core.HasReadKey(&d.View, step.ID()) || hasCalled(d, e)
+	used := core.HasReadKey(&d.View, step.ID()) || core.HasCalled(&d.View, e)
 	if step.MemoKey != "" {
 		for earlier := range d.Failed(e.Run, e.Workspace, step.MemoKey) {
 			used = used || d.Step(earlier.ID().StepID()).Key == step.Key && core.HasReadKey(&d.View, earlier.ID().StepID())
@@ -240,7 +240,7 @@ func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, argumen
 // checkOwnGeneration refuses a step that would replay the calls that it made in a generation that has
 // been undone, and so complete a new generation without their effects.
 func checkOwnGeneration(d *core.Decision, e *state.Execution, k *state.OnceKey) error {
-	if k.LastUndone == 0 || !d.Run(e.Run).Durable || !hasCalled(d, e) {
+	if k.LastUndone == 0 || !d.Run(e.Run).Durable || !core.HasCalled(&d.View, e) {
 		return nil
 	}
 	for earlier := range core.EarlierAttempts(&d.View, e) {

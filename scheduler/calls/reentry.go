@@ -29,7 +29,7 @@ func reenter(d *core.Decision, c *stepCall) (*state.Execution, error) {
 	if latest != nil {
 		inner = d.LatestAttempt(latest.ID().StepID())
 	}
-	if inner.Workspace != parent.Workspace || !d.Run(inner.Run).Durable || latest == nil && !hasCalled(d, inner) {
+	if inner.Workspace != parent.Workspace || !d.Run(inner.Run).Durable || latest == nil && !core.HasCalled(&d.View, inner) {
 		return nil, nil
 	}
 	first := restartOf(d, parent)
@@ -103,23 +103,6 @@ func newAttemptForCaller(d *core.Decision, caller *state.Execution, s *state.Ste
 		e.EnvRevision = caller.EnvRevision
 	}
 	return e
-}
-
-// hasCalled reports whether any attempt of a step has made a call, requested human input, or waited
-// for or sent an event.
-func hasCalled(d *core.Decision, e *state.Execution) bool {
-	for attempt := range d.Attempts(e.ID().StepID()) {
-		for range d.Children(attempt.ID()) {
-			return true
-		}
-		for range d.InputsByExecution(attempt.ID()) {
-			return true
-		}
-		for range d.SentEvents(attempt.ID()) {
-			return true
-		}
-	}
-	return false
 }
 
 // compensated reports whether a step made further calls after the last failure that it observed,

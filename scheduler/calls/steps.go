@@ -205,6 +205,7 @@ func startCall(d *core.Decision, c *stepCall) (core.Response, error) {
 		first.Wait = state.WaitNone
 		d.End(first, &state.Result{Type: state.ResultCancelled, Reason: state.ReasonNotStarted.Text()}, nil, 0)
 	} else {
+		recordRetriedFailure(d, c.item, first)
 		d.Enqueue(first, step.Delay)
 	}
 	resp := childResponse(step)

@@ -162,3 +162,20 @@ func AttemptBeforeStop(v *state.View, e *state.Execution) *state.Execution {
 func markReplay(e, next *state.Execution) {
 	next.ReplayFrom = cmp.Or(e.ReplayFrom, e.Attempt)
 }
+
+// HasCalled reports whether any attempt of a step has made a call, requested human input, or waited
+// for or sent an event.
+func HasCalled(v *state.View, e *state.Execution) bool {
+	for attempt := range v.Attempts(e.ID().StepID()) {
+		for range v.Children(attempt.ID()) {
+			return true
+		}
+		for range v.InputsByExecution(attempt.ID()) {
+			return true
+		}
+		for range v.SentEvents(attempt.ID()) {
+			return true
+		}
+	}
+	return false
+}

@@ -7,6 +7,8 @@ import "github.com/coflux-mesh/coflux/consensus/state"
 type Hooks struct {
 	// FireTriggers and then KeepVersion are called when an execution ends without a next attempt.
 	FireTriggers, KeepVersion func(*Decision, *state.Execution)
+	// FollowMove is called before a new attempt is written, and may change its code.
+	FollowMove func(*Decision, *state.Execution)
 	// ReopenBackfill is called before the workflow of a scheduled run gets another attempt.
 	ReopenBackfill func(*Decision, *state.Run)
 	// AdmitWorker is called before a session opens, and may refuse it.

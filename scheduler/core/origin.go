@@ -37,3 +37,31 @@ func latestOutcome(v *state.View, run string) (latest *state.Result) {
 func sameError(a, b *state.Error) bool {
 	return a == b || a != nil && b != nil && a.Type == b.Type && a.Message == b.Message
 }
+
+// OriginOfAttempt is like Origin for one failed attempt. It reads only the calls of that attempt.
+func OriginOfAttempt(v *state.View, e *state.Execution) *state.Execution {
+	if e.Result.Error == nil {
+		return e
+	}
+	raisedBy := func(id state.ExecutionID) *state.Execution {
+		if id.Run != e.Run || id.Step <= e.Step {
+			return nil
+		}
+		if call := v.LatestAttempt(id.StepID()); call != nil && call.Result != nil && sameError(call.Result.Error, e.Result.Error) {
+			return call
+		}
+		return nil
+	}
+	for s := range v.Children(e.ID()) {
+		if call := raisedBy(state.ExecutionID{Run: s.Run, Step: s.Number}); call != nil {
+			return OriginOfAttempt(v, call)
+		}
+	}
+	for h := range v.Hits(e.ID()) {
+		id, _ := state.ParseExecutionID(h.Execution)
+		if call := raisedBy(id); call != nil {
+			return OriginOfAttempt(v, call)
+		}
+	}
+	return e
+}

@@ -50,6 +50,8 @@ type Response struct {
 	Webhook  string `codec:"wh,omitempty"`
 	Sealed   string `codec:"ws,omitempty"`
 	Repeated bool   `codec:"wr,omitempty"`
+	// More reports that the request has done only a part of its work, and must be repeated.
+	More bool `codec:"mo,omitempty"`
 	// Replaces is the number of an earlier step for the same call, which the new one runs again.
 	Replaces int `codec:"rp,omitempty"`
 	// New reports that no earlier attempt of the caller has made the call, in a durable run.

@@ -179,9 +179,7 @@ func (d *Decision) End(e *state.Execution, result *state.Result, next *state.Exe
 	done := *e
 	done.Result, done.CompletedAt, done.Job = result, d.Now, state.Job{}
 	if e.Session != "" {
-		if served := d.TargetHistory(e.Workspace, e.Module, e.Target); served.ExtendTurn(e, d.Now) {
-			d.Put(&served)
-		}
+		d.updateTargetHistory(e, &done)
 	}
 	d.DropKeptLimits(&done)
 	d.settleStreams(&done)
@@ -204,4 +202,19 @@ func (d *Decision) End(e *state.Execution, result *state.Result, next *state.Exe
 		d.Hooks.KeepVersion(d, &done)
 	}
 	d.wake(e.ID())
+}
+
+// updateTargetHistory records that the assigned execution e has ended as done.
+func (d *Decision) updateTargetHistory(e, done *state.Execution) {
+	served := d.TargetHistory(e.Workspace, e.Module, e.Target)
+	recovered := served.FailedAttempts > 0 && done.Result.Type == state.ResultValue
+	if recovered {
+		served.FailedAttempts, served.FailingSince = 0, 0
+	}
+	if served.ExtendTurn(e, d.Now) || recovered {
+		d.Put(&served)
+	}
+	if done.Result.Type.Failed() && !IsResumed(&d.View, done) {
+		d.RecordFailure(done)
+	}
 }

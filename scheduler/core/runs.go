@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strconv"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/oklog/ulid/v2"
 )
@@ -106,6 +107,9 @@ func (r *SubmitRun) Start(d *Decision, schedule *state.Schedule) (string, error)
 		Module: r.Module, Target: r.Target, CreatedAt: d.Now, Steps: 1, RequestID: r.RequestID,
 		Requires: o.Requires, Memo: o.Memo, Durable: o.Durable, CreatedBy: d.Creator(),
 		ScheduledAt: r.At, ForAlert: r.ForAlert, Labels: r.Labels.With(nil), Refresh: RefreshSince(r.Refresh, d.Now),
+	}
+	if r.IdempotencyKey != "" && StoresSignatures(&d.View) {
+		run.KeyHash = xxhash.Sum64String(r.IdempotencyKey)
 	}
 	if schedule != nil {
 		run.Schedule, run.Zone = schedule.Name, schedule.Plan.Zone
@@ -245,6 +249,7 @@ func (d *Decision) inheritJob(e *state.Execution, parent string) {
 		return
 	}
 	if caller := d.Execution(id); caller != nil {
+		e.Job.Pinned = caller.Job.Pinned
 		if e.Job.Start = cmp.Or(caller.Job.Start, caller.AssignedAt); caller.JobID() != e.Run {
 			e.Job.Run = caller.JobID()
 		}
@@ -259,6 +264,7 @@ func (d *Decision) Enqueue(e *state.Execution, delay int64) {
 	if e.Wait == state.WaitAll {
 		d.awaitArguments(e)
 	}
+	d.Hooks.FollowMove(d, e)
 	d.Put(e)
 	if e.DeferKey != "" {
 		d.collapse(e)

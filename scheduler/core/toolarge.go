@@ -16,7 +16,7 @@ var largeContents = []struct {
 }{
 	{[]state.Table{state.TableSchedules}, "schedules and their arguments",
 		"Pass a key instead of large arguments, or create the schedules with Client.set_schedule() instead of declaring them in code"},
-	{[]state.Table{state.TableWorkflows, state.TableDeployments, state.TableOldVersions, state.TableReleases}, "the definitions of workflows",
+	{[]state.Table{state.TableWorkflows, state.TableDeployments, state.TableOldVersions, state.TableCodeMoves, state.TableReleases}, "the definitions of workflows",
 		"Shorten their docstrings, default values and schedule arguments, or split the project into several deployments"},
 	{[]state.Table{state.TableSessions}, "the tasks and workflows that a node or worker serves",
 		"Serve fewer modules there, or remove unneeded deployments"},

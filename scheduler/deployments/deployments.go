@@ -3,6 +3,7 @@ package deployments
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -117,6 +118,9 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 			next.Versions[len(next.Versions)-1].Git = r.Git
 			putDeployment(d, &next)
 		}
+		if r.From != 0 { // a deploy may have restored the code, without moving anything
+			backlog.MoveBacklog(d, old, slices.Sorted(maps.Keys(backlog.PassedVersions(&d.View, old, r.From))), r.KeepQueued)
+		}
 		d.StoreResponse(r.RequestID, strconv.Itoa(r.Expects))
 		return core.Response{Version: r.Expects}, nil // nothing would change, and it would evict an older version
 	}
@@ -128,6 +132,7 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 	if old != nil {
 		next.Versions[len(next.Versions)-2].Parameters = backlog.RecordParameters(&d.View, r.Workspace, old.ServedModules)
 	}
+	withdrawn := slices.Sorted(maps.Keys(backlog.PassedVersions(&d.View, &next, r.From)))
 	pruneVersions(d, &next)
 	next.EnvRevision = d.EnvRevision(r.Workspace)
 	putDeployment(d, &next)
@@ -142,19 +147,9 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 	if err := registerAll(d, r.Workspace, modules, core.Registration{Paused: r.PauseSchedules || ws.Base != "", ConfirmRenames: r.ConfirmRenames, CarryOver: r.CarryOver}); err != nil {
 		return core.Response{}, err
 	}
-	if !r.KeepQueued {
-		backlog.MoveBacklog(d, &next, r.withdrawnCode(old))
-	}
+	backlog.MoveBacklog(d, &next, withdrawn, r.KeepQueued)
 	d.StoreResponse(r.RequestID, strconv.Itoa(version.Number))
 	return core.Response{Version: version.Number}, nil
-}
-
-// withdrawnCode returns the code that a rollback replaces, or "" for a deploy.
-func (r *Deploy) withdrawnCode(old *state.Deployment) string {
-	if r.From == 0 || old == nil {
-		return ""
-	}
-	return old.Current().Code
 }
 
 // CheckUpToDate returns an error if the request would be refused because another version is

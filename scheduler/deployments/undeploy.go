@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
@@ -68,6 +69,7 @@ func undeploy(d *core.Decision, old *state.Deployment) error {
 	for version := range d.OldVersions(old.Workspace, old.Name) {
 		d.Delete(version)
 	}
+	backlog.EndMoves(d, old, nil)
 	return registerAll(d, old.Workspace, modules, core.Registration{})
 }
 

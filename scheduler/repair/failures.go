@@ -23,10 +23,18 @@ const (
 	SkippedShared     = "shared_outcome"
 	// SkippedDifference means that a decision about a difference does not apply to the run.
 	SkippedDifference = "other_difference"
+	// SkippedEqualSuccess comes with the ID of the successful run, in Details["run"].
+	SkippedEqualSuccess = "equal_success"
 )
 
 func skip(reason, message string) error {
 	return &core.Error{Code: core.CodeBadRequest, Message: message, Details: map[string]string{"skipped": reason}}
+}
+
+// SkipEqualSuccess returns the refusal to retry a run whose work another may have done.
+func SkipEqualSuccess(success string) *core.Error {
+	return &core.Error{Code: core.CodeBadRequest, Details: map[string]string{"skipped": SkippedEqualSuccess, "run": success},
+		Message: "a later run with the same arguments and another key has succeeded", Hint: "dismiss it if that was the same work, and otherwise use 'coflux runs rerun'"}
 }
 
 // LatestRoot returns the latest attempt of a run's workflow in its own workspace, and the execution
@@ -66,16 +74,24 @@ func endedRoot(d *core.Decision, workspace, id string, endedBy int64) (root, las
 type DismissRun struct {
 	Workspace, Run string
 	EndedBy        int64
+	// Successor, if set, is recorded instead of a dismissal by a user.
+	Successor *state.Successor `codec:",omitempty"`
 }
 
 func (r *DismissRun) Decide(d *core.Decision) (core.Response, error) {
 	root, _, err := endedRoot(d, r.Workspace, r.Run, r.EndedBy)
-	if root != nil && d.Run(r.Run).DismissedAttempt != root.Attempt {
-		run := *d.Run(r.Run)
+	if root == nil {
+		return core.Response{}, err
+	}
+	switch run := *d.Run(r.Run); {
+	case r.Successor != nil && core.StoresSignatures(&d.View):
+		run.Successor = &state.Successor{Run: r.Successor.Run, OtherKey: r.Successor.OtherKey, Attempt: root.Attempt}
+		d.Put(&run)
+	case r.Successor == nil && run.DismissedAttempt != root.Attempt:
 		run.DismissedAttempt = root.Attempt
 		d.Put(&run)
 	}
-	return core.Response{}, err
+	return core.Response{}, nil
 }
 
 // RetryRun reruns the workflow of a run, like RerunStep. Nobody has looked at the run, so it is refused

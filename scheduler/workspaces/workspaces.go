@@ -165,7 +165,7 @@ func SweepWorkspace(d *core.Decision, s *state.Sweep, limit int) (used int, done
 	}
 	for _, rows := range []iter.Seq[state.Row]{anyRows(d.Secrets(s.Subject)), anyRows(d.Limits(s.Subject)), anyRows(d.Schedules(s.Subject)), anyRows(d.Releases(s.Subject)),
 		anyRows(d.Webhooks(s.Subject)), anyRows(d.Triggers(s.Subject)), anyRows(d.AllTriggerEvents(s.Subject)),
-		anyRows(d.TargetHistories(s.Subject)), anyRows(d.Deployments(s.Subject)), anyRows(d.OldVersions(s.Subject)), anyRows(d.Gates(s.Subject)), anyRows(d.Events(s.Subject)), anyRows(d.VariableVersions(s.Subject)),
+		anyRows(d.TargetHistories(s.Subject)), anyRows(d.Deployments(s.Subject)), anyRows(d.OldVersions(s.Subject)), anyRows(d.CodeMoves(s.Subject)), anyRows(d.Gates(s.Subject)), anyRows(d.Events(s.Subject)), anyRows(d.VariableVersions(s.Subject)),
 		anyRows(d.EnvVersions(s.Subject)), anyRows(d.WorkspacePoolUsage(s.Subject)), anyRows(d.OnceGapSettings(s.Subject)), anyRows(d.OnceReleases(s.Subject))} {
 		for row := range rows {
 			if used == limit {

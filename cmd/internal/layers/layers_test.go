@@ -166,7 +166,7 @@ var allowedImports = map[string][]string{
 	// Finished runs on disk.
 	"node/storage/archive": {"node/storage/asset", "node/storage/blob", "consensus/state", "scheduler/core", "scheduler/packs", "scheduler/quotas", "scheduler/repair", "scheduler/why", "node/value/preview", "node/internal/clock", "consensus/atomicfile"},
 	// The disk space of finished runs.
-	"node/storage/retention": {"node/storage/blob", "node/storage/archive", "node/telemetry/journal", "node/apitype", "node/internal/clock", "scheduler/auth", "scheduler/calls", "scheduler/core", "scheduler/packs", "consensus/state"},
+	"node/storage/retention": {"node/storage/runindex", "scheduler/repair", "node/storage/blob", "node/storage/archive", "node/telemetry/journal", "node/apitype", "node/internal/clock", "scheduler/auth", "scheduler/calls", "scheduler/core", "scheduler/packs", "consensus/state"},
 	// Aggregated resource usage of runs.
 	"node/telemetry/costs": {"node/storage/archive", "node/apitype"},
 	// Counts of runs.

@@ -101,6 +101,21 @@ func (c *Client) RollbackWithOptions(ctx context.Context, workspace, name string
 	return out, err
 }
 
+// The documents of MoveStarted.
+type (
+	MoveStartedRequest = apitype.MoveStartedRequest
+	MovedStarted       = apitype.MovedStarted
+	StartedRuns        = apitype.StartedRuns
+)
+
+// MoveStarted takes started runs off the versions that a rollback has passed. Repeat it with the cursor
+// of each reply. It is safe to repeat after any error.
+func (c *Client) MoveStarted(ctx context.Context, req MoveStartedRequest) (out MovedStarted, err error) {
+	ctx = WithOperation(ctx, &Operation{}) // it needs no retry key
+	err = c.post(ctx, call{path: "/api/move_started", body: req, idempotent: true, timeout: -1}, &out)
+	return out, err
+}
+
 // RemoveDeployment removes a deployment with all its versions. It is refused while unfinished
 // executions need it.
 func (c *Client) RemoveDeployment(ctx context.Context, workspace, name string) error {

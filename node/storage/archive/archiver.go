@@ -288,7 +288,7 @@ func summarize(v *state.View, run *state.Run) Summary {
 		s.CompletedAt, s.Outcome = last.CompletedAt, last.Result.Type.String()
 		s.RunPreview, s.Job = NewRunPreview(v, run.ID, root, last), NewJob(v, run, root, last)
 	}
-	s.UnknownSteps = UnknownSteps(v, run)
+	s.UnknownSteps, s.Retried = UnknownSteps(v, run), retriedAttempts(v, run)
 	return s
 }
 

@@ -20,6 +20,12 @@ type Job struct {
 	Failure *Failure `json:"failure,omitempty"`
 	// TasksDismissed means that a user has dismissed the failed tasks of a run without a Failure.
 	TasksDismissed bool `json:"tasksDismissed,omitempty"`
+	// KeyHash is as in state.Run. Successor and OtherKey are from its state.Successor.
+	KeyHash   uint64 `json:"keyHash,omitempty"`
+	Successor string `json:"successor,omitempty"`
+	OtherKey  bool   `json:"otherKey,omitempty"`
+	// Retried is set under the same conditions as UnknownSteps.
+	Retried []RetriedAttempts `json:"retried,omitempty"`
 	// UnknownSteps is set only in files, and not in those of versions up to 0.5.0.
 	UnknownSteps []UnknownStep `json:"unknownSteps,omitempty"`
 }
@@ -35,14 +41,7 @@ type Try struct {
 
 // Failure describes why a run has failed, without anything that is specific to that run.
 type Failure struct {
-	// Type is the name of the exception, or else of the result type.
-	Type string `json:"type"`
-	// Task has raised the error, or is "" for the workflow itself.
-	Task string `json:"task,omitempty"`
-	// Statement is a hash of the code that has raised it, which survives edits of other lines.
-	Statement uint64 `json:"statement,omitempty"`
-	// Difference is the core.SharedDifferenceID at which a strict run has stopped, or "".
-	Difference string `json:"difference,omitempty"`
+	core.ErrorKey
 	// Deployment and Version are the code with which the run has first failed in this way.
 	Deployment string `json:"deployment,omitempty"`
 	Version    int    `json:"version,omitempty"`
@@ -53,12 +52,15 @@ type Failure struct {
 
 // NewJob describes a run. root and last are as for NewRunPreview.
 func NewJob(v *state.View, run *state.Run, root, last *state.Execution) Job {
-	job := Job{Tries: tries(v, run)}
+	job := Job{Tries: tries(v, run), KeyHash: run.KeyHash}
 	if last == nil || last.Result == nil {
 		return job
 	}
 	if step := v.Step(root.ID().StepID()); step != nil {
 		job.ArgumentsHash = hashArguments(step.Arguments)
+	}
+	if successor := run.SuccessorOf(root); successor != nil {
+		job.Successor, job.OtherKey = successor.Run, successor.OtherKey
 	}
 	if last.Result.Type.Failed() || RetryCancelled(v, root, last) {
 		job.Failure = newFailure(v, run, root, last)
@@ -122,7 +124,7 @@ func firstWithError(v *state.View, e *state.Execution) *state.Execution {
 		if errorType(earlier.Result) != errorType(e.Result) {
 			break
 		}
-		if _, version := ExecutedVersion(v, earlier); version != nil {
+		if _, version := core.ExecutedVersion(v, earlier); version != nil {
 			e = earlier
 		}
 	}
@@ -130,24 +132,14 @@ func firstWithError(v *state.View, e *state.Execution) *state.Execution {
 }
 
 func newFailure(v *state.View, run *state.Run, root, last *state.Execution) *Failure {
-	f := &Failure{Type: last.Result.Type.String(), Dismissed: run.DismissedAttempt == root.Attempt, Shared: last.Run != run.ID && last.Workspace == run.Workspace}
-	if deployment, version := ExecutedVersion(v, firstWithError(v, last)); version != nil {
+	f := &Failure{Dismissed: run.DismissedAttempt == root.Attempt, Shared: last.Run != run.ID && last.Workspace == run.Workspace}
+	if deployment, version := core.ExecutedVersion(v, firstWithError(v, last)); version != nil {
 		f.Deployment, f.Version = deployment.Name, version.Number
 	}
-	err := last.Result.Error
-	if err == nil {
-		return f
+	var origin *state.Execution
+	if last.Result.Error != nil {
+		origin = core.Origin(v, run.ID)
 	}
-	if f.Difference = core.StopOf(last.Result).Shared; err.Type != "internal" {
-		f.Type = err.Type[strings.LastIndexByte(err.Type, '.')+1:]
-	}
-	if origin := core.Origin(v, run.ID); origin != nil && origin.Step > 1 {
-		f.Task, err = origin.Target, origin.Result.Error
-	}
-	for _, frame := range err.Frames {
-		if frame.File != "" {
-			f.Statement = xxhash.Sum64String(frame.Name + " " + strings.TrimSpace(frame.Code))
-		}
-	}
+	f.ErrorKey = core.NewErrorKey(last.Result, origin)
 	return f
 }

@@ -58,7 +58,7 @@ func SearchText(names, v *state.View, run string) string {
 			w.seen[e.Node] = true
 			w.addLine("node:" + nodeName(names, e.Node))
 		}
-		if deployment, version := ExecutedVersion(names, e); version != nil && version != lastVersion {
+		if deployment, version := core.ExecutedVersion(names, e); version != nil && version != lastVersion {
 			lastVersion = version
 			w.addLine(fmt.Sprintf("version:%d", version.Number))
 			w.addLine(fmt.Sprintf("version:%s@%d", deployment.Name, version.Number))

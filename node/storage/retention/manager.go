@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
 )
@@ -37,6 +38,7 @@ const (
 // Config connects a Manager to the leader.
 type Config struct {
 	*archive.Archiver
+	Index *runindex.Index
 	// LogUsage returns the size of the logs on the nodes that respond.
 	LogUsage func(context.Context) journal.Usage
 	// Collect requests garbage collection. CollectionDelay returns why it is delayed, or "".
@@ -51,10 +53,11 @@ type Manager struct {
 	Config
 	lastError atomic.Value // a string: why the last round failed
 
-	busy        chan struct{}  // holds a token during a survey and its use; guards the fields below
-	fileRuns    map[string]int // the number of runs in each archive file, by key
-	compactedAt int64          // the log time of the last compaction
-	removedIDs  int            // the number of deleted runs, at the last round
+	busy            chan struct{}  // holds a token during a survey and its use; guards the fields below
+	fileRuns        map[string]int // the number of runs in each archive file, by key
+	compactedAt     int64          // the log time of the last compaction
+	removedIDs      int            // the number of deleted runs, at the last round
+	successorsIndex uint64         // the log index up to which successors are stored
 }
 
 // New returns a Manager. Run applies the limits.
@@ -83,7 +86,12 @@ type lastRound struct {
 // Run applies the limits until ctx is done.
 func (m *Manager) Run(ctx context.Context) {
 	var last lastRound
-	for clock.Sleep(ctx, checkInterval) {
+	for checks := 1; clock.Sleep(ctx, checkInterval); checks++ {
+		if checks%int(successorInterval/checkInterval) == 0 && !m.State.View().Paused() {
+			if err := m.exclusively(ctx, func() error { _, err := m.storeSuccessors(ctx); return err }); err != nil {
+				m.Logger.Debug("cannot record the resolved failures right now", "error", err)
+			}
+		}
 		v, now := m.State.View(), m.LogTime()
 		paused := now < last.notBefore && last.notBefore-now <= maxPause.Milliseconds() // log time can be rewound
 		if limits(v) == last.limits && (paused || v.Index() == last.index && now < last.due) {
@@ -169,6 +177,14 @@ func (m *Manager) apply(ctx context.Context, choose func(*survey) actions) error
 	}
 	if err := packs.CheckRetentionSupported(s.view); err != nil {
 		return err
+	}
+	if changed, err := m.storeSuccessors(ctx); err != nil {
+		return err
+	} else if changed {
+		if s, err = m.survey(ctx); err != nil {
+			return err
+		}
+		planned = choose(s)
 	}
 	cachedHandles, err := m.CachedHandles(ctx, planned) // only archived results can be evicted
 	if err != nil {

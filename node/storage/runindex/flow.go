@@ -44,12 +44,15 @@ func (s *Snapshot) tries(matches func(*Kind) bool) iter.Seq[archive.Try] {
 	}
 }
 
-// Flow charts the runs of the kinds that match in n steps, of which the last contains now. A failure
-// stays in its step after the run has been retried.
-func (s *Snapshot) Flow(matches func(*Kind) bool, now, step int64, n int) *apitype.Flow {
-	start := now - now%step - int64(n-1)*step
-	f := &apitype.Flow{Start: start, StepMs: step, Completed: make([]int, n), Failed: make([]int, n), Backlog: make([]int, n), WaitMs: make([]*int64, n)}
-	bucket := func(at int64) int64 { return (min(max(at, start), now) - start) / step }
+// Flow charts the runs of the kinds that match. A failure stays in its step after the run has been retried.
+func (s *Snapshot) Flow(matches func(*Kind) bool, axis TimeAxis) *apitype.Flow {
+	start, now, n, bucket := axis.Start, axis.now, axis.steps, axis.bucket
+	f := &apitype.Flow{Start: start, StepMs: axis.step, Completed: make([]int, n), Failed: make([]int, n), Retried: make([]int, n), Backlog: make([]int, n), WaitMs: make([]*int64, n)}
+	for attempts := range s.RetriedAttempts(matches, false) {
+		if attempts.At >= start {
+			f.Retried[bucket(attempts.At)] += attempts.Count
+		}
+	}
 	starts, waited := make([]int64, n), make([]int64, n)
 	var pace pace
 	for try := range s.tries(matches) {

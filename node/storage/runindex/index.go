@@ -1,6 +1,6 @@
 // Package runindex counts and selects the runs of a workspace, archived or not, without reading them.
 //
-// It keeps a record of 56 bytes for each retained run, whatever its outcome, in immutable segments: one
+// It keeps a record of 64 bytes for each retained run, whatever its outcome, in immutable segments: one
 // for each archive file, and one for each few hundred runs in the tables that were created together.
 // A request rebuilds the segments that have changed, and scans the rest. The index is local to a
 // node, is built on first use, and is never stored.
@@ -17,6 +17,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const (
@@ -88,7 +89,8 @@ type Snapshot struct {
 	Err        error
 
 	segments  []*segment // roughly oldest first
-	successes *successes // nil until it is needed
+	successes *successes // nil until it is needed, like the next field
+	versions  map[string]core.GroupVersions
 }
 
 // Snapshot returns the runs in a view.

@@ -50,7 +50,10 @@ type Kind struct {
 	Failure archive.Failure
 	// Unhandled reports that it has failed tasks that nothing waits for.
 	Unhandled bool
-	dismissed bool
+	// HasEqualSuccess reports that it stores a successor with another key.
+	HasEqualSuccess bool
+	closed          bool // it is dismissed, or stores a successor that resolves it
+	hasSucceeded    bool // even if it was rerun since
 	// New reports that its first attempt has not started.
 	New bool
 	// Backlog reports that it is Queued, and has not started since it was submitted or rerun.
@@ -75,6 +78,7 @@ type Record struct {
 	// as a try. A recurrent workflow has the EndedAt of its latest unhandled failure.
 	DueAt, StartedAt, EndedAt int64
 	job                       uint64 // a hash of the workflow and its arguments
+	key                       uint64 // a hash of the run key, or 0
 	busyMS                    uint32
 	scheduledAt               uint32 // in seconds
 	kind, idOffset            uint32
@@ -87,6 +91,14 @@ type segment struct {
 	records []Record // oldest first
 	earlier []earlierTry
 	unknown []UnknownOutcome // only for archived runs, and without Run
+	// retried is only for archived runs too, and has its own kinds.
+	retried      []retriedRecord
+	retriedKinds []Kind
+}
+
+func (s *segment) idAt(offset uint32) string {
+	id, _, _ := strings.Cut(s.ids[offset:], "\n")
+	return id
 }
 
 // earlierTry is a try that the run's record does not describe.
@@ -103,10 +115,7 @@ type Run struct {
 }
 
 // ID returns the ID of the run.
-func (r Run) ID() string {
-	id, _, _ := strings.Cut(r.segment.ids[r.idOffset:], "\n")
-	return id
-}
+func (r Run) ID() string { return r.segment.idAt(r.idOffset) }
 
 // IdleTime returns the archive.IdleTime of a finished run, unless it was rerun or took many weeks.
 func (r Run) IdleTime() (ms int64, known bool) {
@@ -118,21 +127,27 @@ func (r Run) Pack() *state.Pack { return r.segment.pack }
 
 type builder struct {
 	segment
-	kindIndex map[Kind]uint32
+	kindIndex, retriedIndex map[Kind]uint32
+}
+
+// internKind returns the index of a kind in a list, to which it adds the kind if necessary.
+func internKind(kinds *[]Kind, indexes *map[Kind]uint32, kind Kind) uint32 {
+	index, known := (*indexes)[kind]
+	if !known {
+		if *indexes == nil {
+			*indexes = map[Kind]uint32{}
+		}
+		index = uint32(len(*kinds))
+		(*indexes)[kind], *kinds = index, append(*kinds, kind)
+	}
+	return index
 }
 
 func (b *builder) add(run *archive.Run, phase Phase, idOffset int) {
 	kind := kindOf(run, phase)
-	index, known := b.kindIndex[kind]
-	if !known {
-		if b.kindIndex == nil {
-			b.kindIndex = map[Kind]uint32{}
-		}
-		index = uint32(len(b.kinds))
-		b.kindIndex[kind], b.kinds = index, append(b.kinds, kind)
-	}
+	index := internKind(&b.kinds, &b.kindIndex, kind)
 	begin := max(run.CreatedAt, run.RerunAt)
-	r := Record{CreatedAt: run.CreatedAt, EndedAt: run.CompletedAt, scheduledAt: uint32(run.ScheduledAt / 1000), kind: index, idOffset: uint32(idOffset),
+	r := Record{CreatedAt: run.CreatedAt, EndedAt: run.CompletedAt, scheduledAt: uint32(run.ScheduledAt / 1000), key: run.KeyHash, kind: index, idOffset: uint32(idOffset),
 		busyMS: uint32(min(max(run.CompletedAt-begin-run.Waited, 0), math.MaxUint32))}
 	for i, try := range run.Tries {
 		if r.DueAt, r.StartedAt, r.EndedAt = try.DueAt, try.StartedAt, cmp.Or(try.EndedAt, run.CompletedAt); i < len(run.Tries)-1 {
@@ -149,17 +164,25 @@ func (b *builder) add(run *archive.Run, phase Phase, idOffset int) {
 	for _, step := range run.UnknownSteps {
 		b.unknown = append(b.unknown, UnknownOutcome{UnknownStep: step, RunID: run.Run})
 	}
+	for _, attempts := range run.Retried {
+		index := internKind(&b.retriedKinds, &b.retriedIndex, Kind{Series: kind.Series, Queue: kind.Queue, Failure: attempts.Failure})
+		for i := range min(len(attempts.At), len(attempts.Counts)) {
+			b.retried = append(b.retried, retriedRecord{attempts.At[i], uint32(attempts.Counts[i]), index, uint32(idOffset)})
+		}
+	}
 }
 
 // finish returns the segment, without spare capacity.
 func (b *builder) finish(ids string, pack *state.Pack) *segment {
 	slices.SortFunc(b.records, func(x, y Record) int { return cmp.Compare(x.CreatedAt, y.CreatedAt) })
-	return &segment{pack, ids, slices.Clone(b.kinds), slices.Clone(b.records), slices.Clone(b.earlier), slices.Clone(b.unknown)}
+	return &segment{pack, ids, slices.Clone(b.kinds), slices.Clone(b.records), slices.Clone(b.earlier), slices.Clone(b.unknown), slices.Clone(b.retried), slices.Clone(b.retriedKinds)}
 }
 
 func kindOf(run *archive.Run, phase Phase) Kind {
 	k := Kind{Series: Series{run.Module, run.Target, run.Schedule}, Phase: phase, Outcome: run.Outcome, Unhandled: run.UnhandledFailures > 0,
-		hasFile: run.Labels["file"] != "" && run.Labels["trigger"] != "" && run.Parent == "", dismissed: run.IsDismissed(), rerun: run.RerunAt != 0, legacy: len(run.Tries) == 0}
+		hasFile: run.Labels["file"] != "" && run.Labels["trigger"] != "" && run.Parent == "", rerun: run.RerunAt != 0, legacy: len(run.Tries) == 0}
+	k.HasEqualSuccess, k.closed = run.OtherKey, run.IsDismissed() || run.Successor != "" && !run.OtherKey
+	k.hasSucceeded = k.Succeeded() || slices.ContainsFunc(run.Tries, func(try archive.Try) bool { return try.Result == state.ResultValue })
 	k.Backlog = phase == Queued && (len(run.Tries) == 1 || run.Tries[len(run.Tries)-2].EndedAt != 0)
 	k.New = phase != Ended && len(run.Tries) == 1 && run.Tries[0].StartedAt == 0
 	if run.Parent == "" {

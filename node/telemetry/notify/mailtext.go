@@ -40,14 +40,14 @@ func mailBody(n alerts.NotificationContent) string {
 	for _, e := range n.Events {
 		fmt.Fprintf(&b, "== %s ==\n\n", Title(alerts.NotificationContent{Count: 1, Events: []alerts.AlertEvent{e}}))
 		textLabel, schedule := "Details", ""
-		if e.Kind == alerts.AlertFailed || e.Kind == alerts.AlertTaskFailed {
+		if e.Kind == alerts.AlertFailed || e.Kind == alerts.AlertTaskFailed || e.Kind == alerts.AlertRetrying {
 			textLabel = "Error"
 		}
 		if hasNamedSchedule(e) {
 			schedule = e.Schedule
 		}
 		for _, field := range []struct{ label, value string }{
-			{textLabel, e.Text}, {"Repeated", describeRepeats(e)}, {"Call", e.Call}, {"Total", describeFailures(e)}, {"Workflow", e.Workflow}, {"Schedule", schedule}, {"Pool", e.Pool},
+			{textLabel, e.Text}, {"Repeated", describeRepeats(e)}, {"Call", e.Call}, {"Total", describeFailures(e)}, {"Began in", e.FirstVersion}, {"Workflow", e.Workflow}, {"Schedule", schedule}, {"Pool", e.Pool},
 			{"Workspace", e.Workspace}, {"Run", e.Run}, {"Time", formatTime(e.At)},
 		} {
 			if field.value != "" {

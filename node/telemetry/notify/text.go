@@ -17,6 +17,7 @@ const reminderKind = "reminder"
 var titleFormats = map[string][2]string{
 	alerts.AlertFailed:        {"a run of %s failed", "%d runs failed"},
 	alerts.AlertTaskFailed:    {"a run of %s has an unhandled failure", "%d failures were not handled"},
+	alerts.AlertRetrying:      {"%s keeps failing, and is being retried", "%d errors keep recurring, and are being retried"},
 	reminderKind:              {"%s has failed again", "%d failures have repeated"},
 	alerts.AlertRecovered:     {"%s succeeded again", "%d jobs succeeded again"},
 	alerts.AlertMissed:        {"a run of %s was missed", "%d runs were missed"},
@@ -105,10 +106,15 @@ func describeRepeats(e alerts.AlertEvent) string {
 }
 
 func describeFailures(e alerts.AlertEvent) string {
-	if e.Failures < 2 {
-		return ""
+	switch {
+	case e.Runs == 1:
+		return "1 run in group " + e.Group
+	case e.Runs > 1:
+		return fmt.Sprintf("%d runs in group %s", e.Runs, e.Group)
+	case e.Failures > 1:
+		return fmt.Sprintf("%d failed tasks", e.Failures)
 	}
-	return fmt.Sprintf("%d failed tasks", e.Failures)
+	return ""
 }
 
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05 UTC") }
@@ -124,7 +130,11 @@ func formatLines(n alerts.NotificationContent) (lines []string) {
 		if e.Call != "" {
 			call = "in " + e.Call
 		}
-		parts := []string{formatTime(e.At), e.Kind, e.Workspace, e.Workflow, schedule, e.Node, e.Pool, e.Run, e.Text, describeRepeats(e), call, describeFailures(e), e.Link}
+		began := ""
+		if e.FirstVersion != "" {
+			began = "began in " + e.FirstVersion
+		}
+		parts := []string{formatTime(e.At), e.Kind, e.Workspace, e.Workflow, schedule, e.Node, e.Pool, e.Run, e.Text, describeRepeats(e), call, describeFailures(e), began, e.Link}
 		lines = append(lines, escape.Text(strings.Join(slices.DeleteFunc(parts, func(p string) bool { return p == "" }), "  ")))
 		if e.Output != "" {
 			for line := range strings.SplitSeq(e.Output, "\n") {

@@ -16,6 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/retention"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -63,7 +64,7 @@ func newMesh(t *testing.T, s scale) *mesh {
 
 		MaxCachedResults: 5 * s.jobs, MaxDeletedIDs: 30 * s.jobs,
 	})
-	m.retention = retention.New(retention.Config{Archiver: archiver, Collect: func() {}, CollectionDelay: func() string { return "" },
+	m.retention = retention.New(retention.Config{Archiver: archiver, Index: runindex.New(archiver.Reader), Collect: func() {}, CollectionDelay: func() string { return "" },
 		LogUsage: func(context.Context) journal.Usage { return journal.NewUsage() }})
 	var jobs sync.WaitGroup
 	jobs.Go(archiver.Run)

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from typing import Any
 
     from coflux._handles import Execution
-    from coflux._messages import BatchResult, Outcome
+    from coflux._messages import BatchResult, Error, Outcome
     from coflux._target import Target
 
 INITIAL_WINDOW = 64  # steps in flight at first
@@ -491,9 +491,9 @@ class ParallelMap:
             retried = self._is_retried(part, exc)
             self._close(part)
             if retried:
-                parts = [
-                    self._resubmit(part, i, {"status": "error"}) for i in range(len(part.items))
-                ]
+                error: Error = {"type": _errors.type_name(exc), "message": str(exc)}
+                failure: Outcome = {"status": "error", "error": error}
+                parts = [self._resubmit(part, i, failure) for i in range(len(part.items))]
                 for retry in parts:
                     yield from self._results_of(retry)
                 return
@@ -570,11 +570,14 @@ class ParallelMap:
         target = self._retry_target if retried else self._target
         if (delay := failure.get("error", {}).get("retry_after", {}).get("delay_ms")) is not None:
             target = target._with(delay=delay / 1000)
-        part.handle = _failed_items.submit(
-            target,
-            batch.items[position],
-            item={"batch": batch.handle.id, "index": part.first, "retried": retried},
-        )
+        item: dict[str, object] = {
+            "batch": batch.handle.id,
+            "index": part.first,
+            "retried": retried,
+        }
+        if retried and "error" in failure:  # so that users see why, before the retry has run
+            item["retries"] = {**failure, "error": {**failure["error"], "exact": None}}
+        part.handle = _failed_items.submit(target, batch.items[position], item=item)
         self._open.add(part)
         return part
 

@@ -134,6 +134,8 @@ def describe(
         retryable = False
     if kind == "refused":
         retryable = False
+    if retry_after is not None:
+        exc = vars(exc).get("_coflux_reason", exc)  # the error that a Celery task retries
     description: Error = {
         "type": _errors.type_name(exc),
         "message": _failures.text(exc),

@@ -38,14 +38,11 @@ _MAX_CLOCK_SKEW = 600  # seconds; less than any time zone's offset
 
 
 class Retrying(RetryAfter):
-    """An attempt has failed, and another one follows."""
+    """An attempt has failed, and another one follows. It is reported as the error itself."""
 
     def __init__(self, error: BaseException, delay: float | None) -> None:
         super().__init__(delay)
-        self._reason = f"{type(error).__name__}: {error}"
-
-    def __str__(self) -> str:
-        return f"{self._reason} ({super().__str__()})"
+        self._coflux_reason = error
 
 
 @contextmanager

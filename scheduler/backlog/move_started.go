@@ -1,0 +1,128 @@
+package backlog
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// This file counts and moves the started runs on the versions that a rollback has passed.
+
+// Comparison says how the functions of some code differ in the code To.
+type Comparison struct {
+	From, To string
+	Changes  []state.FunctionChange `codec:",omitempty"`
+}
+
+func (c Comparison) row(workspace string) *state.CodeMove {
+	return &state.CodeMove{Workspace: workspace, From: c.From, To: c.To, Changes: c.Changes}
+}
+
+// PassedVersions returns the newest version with each code that a rollback to a version passes, by code ID.
+func PassedVersions(v *state.View, deployment *state.Deployment, restored int) map[string]*state.DeployedVersion {
+	passed := map[string]*state.DeployedVersion{}
+	for version := range v.Versions(deployment) {
+		if restored == 0 || version.Number <= restored {
+			break
+		}
+		if version.Code != deployment.Current().Code && passed[version.Code] == nil {
+			passed[version.Code] = version
+		}
+	}
+	return passed
+}
+
+// WithdrawCode makes all steps leave some code of a deployment for the current code, as far as they
+// can: those that wait now, and later attempts and calls. It is idempotent.
+type WithdrawCode struct {
+	Workspace, Deployment string
+	Comparison            Comparison
+}
+
+func (r *WithdrawCode) Decide(d *core.Decision) (core.Response, error) {
+	deployment := d.Deployment(r.Workspace, r.Deployment)
+	if deployment == nil || deployment.Current().Code != r.Comparison.To {
+		return core.Response{}, &core.Error{Code: core.CodeConcurrentDeploy, Message: r.Deployment + " has changed in the meantime", Hint: "see 'coflux deployments'"}
+	}
+	for _, earlier := range slices.Collect(d.CodeMoves(r.Workspace, r.Comparison.From)) {
+		if earlier.Withdrawn {
+			d.Delete(earlier)
+		}
+	}
+	move := r.Comparison.row(r.Workspace)
+	move.Withdrawn = true
+	d.Put(move)
+	d.Put(newMoveSweep(d, deployment, nil))
+	return core.Response{}, nil
+}
+
+// EndMoves deletes the moves that a new version of a deployment contradicts, and those of code that
+// is no longer retained.
+func EndMoves(d *core.Decision, deployment *state.Deployment, withdrawn []string) {
+	isRetained := func(code string) bool {
+		_, version := d.DeploymentByCode(deployment.Workspace, code)
+		return version != nil
+	}
+	for _, move := range slices.Collect(d.CodeMoves(deployment.Workspace)) {
+		isReversed := move.From == deployment.Current().Code || slices.Contains(withdrawn, move.To)
+		if isReversed || !isRetained(move.From) || !isRetained(move.To) {
+			d.Delete(move)
+		}
+	}
+}
+
+// Started counts the runs with unfinished steps on the versions that a rollback has passed.
+type Started struct {
+	Versions []int
+	// Movable counts the runs that need WithdrawCode or a replay, and Moving those whose next attempts
+	// move. Each run is counted once, in Staying if any of its steps stays.
+	Movable, Moving int
+	Staying         []StayingRuns
+}
+
+// CountStarted covers the versions after a restored one, without the runs that move because they have
+// not started. It reads every unfinished execution, so decisions must not call it.
+func CountStarted(v *state.View, deployment *state.Deployment, restored int) (s Started) {
+	passed := PassedVersions(v, deployment, restored)
+	if len(passed) == 0 {
+		return s
+	}
+	m, sweep := NewMover(v), v.Sweep(moveSweepID(deployment))
+	var runs []string
+	versions, obstacles := map[int]bool{}, map[string]*core.Error{}
+	for e := range v.Unfinished(deployment.Workspace) {
+		if passed[e.Code] == nil || sweep != nil && m.isSwept(sweep, e) {
+			continue
+		}
+		versions[passed[e.Code].Number] = true
+		earlier, isCounted := obstacles[e.Run]
+		if !isCounted {
+			runs = append(runs, e.Run)
+		}
+		if obstacle := m.startedObstacle(e); earlier == nil || earlier == errNeedsReplay && obstacle != nil {
+			obstacles[e.Run] = obstacle
+		}
+	}
+	for _, run := range runs {
+		switch obstacle := obstacles[run]; obstacle {
+		case nil:
+			s.Moving++
+		case errNeedsReplay:
+			s.Movable++
+		default:
+			s.Staying = addStaying(s.Staying, run, obstacle)
+		}
+	}
+	s.Versions = slices.Sorted(maps.Keys(versions))
+	return s
+}
+
+// startedObstacle is like stepObstacle, but also returns errNeedsReplay for code that is not withdrawn.
+func (m *Mover) startedObstacle(e *state.Execution) *core.Error {
+	if move := m.moveOf(e); move != nil {
+		return m.stepObstacle(e, move)
+	}
+	return errNeedsReplay
+}
