@@ -126,7 +126,7 @@ type Execution struct {
 	Resumption *Resumption `codec:"~~~r,omitempty"`
 	// BatchFailure is nil unless it is the first retry of an item. It is written under the same
 	// condition as Step.Signature.
-	BatchFailure *BatchFailure `codec:"~~~~b,omitempty"`
+	BatchFailure *BatchFailure `codec:"~~~~i,omitempty"`
 }
 
 // LeaseEnded is the Lease of an execution whose processes can no longer be alive.

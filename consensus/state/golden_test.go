@@ -187,6 +187,10 @@ func versionRows() []Row {
 		&OldVersion{Workspace: "W1", Deployment: "shop", Version: DeployedVersion{Number: 1, Code: "shop@1"}, FailedAt: 3, Targets: []uint64{TargetHash("m", "t")}},
 		&Session{ID: "S1", Targets: []DeclaredTarget{{Module: "m", Name: "t", Code: "shop@1", Partial: true}}},
 		&OnceRelease{Workspace: "W1", Key: "charge:1", Until: 3},
+		&CodeMove{Workspace: "W1", From: "shop@2", To: "shop@1", Withdrawn: true, Changes: []FunctionChange{{Module: "m", Name: "t", Missing: true, Once: true, Cache: true, Parameters: true, Signature: "a", Retyped: []string{"a"}}}},
+		&Run{ID: "R1", KeyHash: 1, Successor: &Successor{Run: "R2", OtherKey: true, Attempt: 1}},
+		&Execution{Run: "R1", Job: Job{Pinned: true}, BatchFailure: &BatchFailure{Result: Result{Type: ResultTimeout}, Code: "shop@1"}},
+		&TargetHistory{Workspace: "W1", FailedAttempts: 2, FailingSince: 3},
 	}
 }
 

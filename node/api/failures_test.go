@@ -270,13 +270,13 @@ func TestIndexFollowsChanges(t *testing.T) {
 			rewound, _ := state.ClampTimes(q.store.View().Run(runs[len(runs)/2]), q.store.View().Run(runs[0]).CreatedAt)
 			q.putRow(rewound)
 			q.change(apitype.ChangeRunsRequest{Action: []string{"retry", "dismiss", "cancel"}[round%3], RunIDs: runs[random.IntN(len(runs)-9):][:9]})
-			q.s.runIndex.Snapshot(t.Context(), older, runindex.Query{Workspace: q.w}) // a slow request
-			kept, got := q.s.runIndex, documents()
-			q.s.runIndex = runindex.New(q.s.Archive)
+			q.s.RunIndex.Snapshot(t.Context(), older, runindex.Query{Workspace: q.w}) // a slow request
+			kept, got := q.s.RunIndex, documents()
+			q.s.RunIndex = runindex.New(q.s.Archive)
 			if diff := cmp.Diff(documents(), got); diff != "" {
 				t.Fatalf("round %d: %s", round, diff)
 			}
-			q.s.runIndex = kept
+			q.s.RunIndex = kept
 			status, v := statusNames[round%len(statusNames)], q.store.View()
 			var want, listed []string
 			for run := range v.RunsByWorkspace(q.w, 0, "") {

@@ -116,7 +116,7 @@ func TestOverviewRecovery(t *testing.T) {
 	job := func(r archive.Run, arguments uint64) archive.Run { // the others are from older versions
 		r.Job = archive.Job{ArgumentsHash: arguments, Tries: []archive.Try{{DueAt: r.CreatedAt}}}
 		if r.Outcome == failed.String() {
-			r.Failure = &archive.Failure{Type: "OSError"}
+			r.Failure = &archive.Failure{ErrorKey: core.ErrorKey{Type: "OSError"}}
 		}
 		return r
 	}

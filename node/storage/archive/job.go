@@ -13,7 +13,7 @@ import (
 // Job holds what is needed to group the failures of runs and to chart their flow. Files of versions
 // before 0.5.0 lack it.
 type Job struct {
-	// ArgumentsHash is equal for equal arguments. It is 0 until the run has ended.
+	// ArgumentsHash is equal for equal arguments. It is 0 until the run has first ended.
 	ArgumentsHash uint64 `json:"argumentsHash,omitempty"`
 	// Tries has an entry for the submission and for each rerun by a user.
 	Tries   []Try    `json:"tries,omitempty"`
@@ -53,11 +53,12 @@ type Failure struct {
 // NewJob describes a run. root and last are as for NewRunPreview.
 func NewJob(v *state.View, run *state.Run, root, last *state.Execution) Job {
 	job := Job{Tries: tries(v, run), KeyHash: run.KeyHash}
-	if last == nil || last.Result == nil {
-		return job
-	}
-	if step := v.Step(root.ID().StepID()); step != nil {
+	hasEnded := last != nil && last.Result != nil
+	if step := v.Step(state.StepID{Run: run.ID, Number: 1}); step != nil && (hasEnded || len(job.Tries) > 1) {
 		job.ArgumentsHash = hashArguments(step.Arguments)
+	}
+	if !hasEnded {
+		return job
 	}
 	if successor := run.SuccessorOf(root); successor != nil {
 		job.Successor, job.OtherKey = successor.Run, successor.OtherKey

@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
@@ -45,7 +46,7 @@ func newFixture(t *testing.T) *fixture {
 	f := &fixture{T: t, local: local, session: "S", store: state.New(), now: 1_800_000_000_000, random: rand.New(rand.NewPCG(1, 2))}
 	archiver := archive.NewArchiver(t.Context(), archive.Config{Reader: archive.NewReader(local, t.TempDir()), State: f.store, Do: f.decide, DoIf: f.decideIf,
 		LogTime: func() int64 { return f.now }, Clock: func() time.Duration { return 0 }, Logger: hclog.NewNullLogger()})
-	f.m = New(Config{Archiver: archiver, LogUsage: func(context.Context) journal.Usage { return journal.Usage{} },
+	f.m = New(Config{Archiver: archiver, Index: runindex.New(archiver.Reader), LogUsage: func(context.Context) journal.Usage { return journal.Usage{} },
 		ClaimedBytes: func() int64 { return 0 }, Collect: func() {}, CollectionDelay: func() string { return "" }})
 	f.workspace = f.do(&workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
 	f.do(&core.OpenSession{Session: f.session, Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 10})
