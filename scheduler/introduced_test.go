@@ -19,6 +19,7 @@ import (
 // ignorableFields lists the unreleased fields, as "request Field", that older leaders may ignore,
 // and the consequence when they do.
 var ignorableFields = map[string]string{
+	"open_session Previous":    "prefetched executions count as lost attempts",
 	"submit_run Signature":     "the arguments are stored without names",
 	"start_run Signature":      "the arguments are passed by position",
 	"submit_step Signature":    "the arguments are stored without names",

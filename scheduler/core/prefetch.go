@@ -1,12 +1,16 @@
 package core
 
-import "github.com/coflux-mesh/coflux/consensus/state"
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
 
 // A prefetched execution is assigned to an agent that has no free slot, so that it can later start
 // without a commit. The leader withholds it from the agent until then (node/leader/DESIGN.md).
 
 // MayPrefetch reports whether e may be assigned before it can start. After a crash it
-// counts as started, so another attempt must follow.
+// may count as started, so another attempt must follow.
 func MayPrefetch(v *state.View, e *state.Execution) bool {
 	s := v.Step(e.ID().StepID())
 	return s != nil && !s.Once && (s.Durable || retriesLeft(s, e)) &&
@@ -28,4 +32,33 @@ func (d *Decision) Unassign(id state.ExecutionID) {
 		d.Put(&state.Tally{Session: e.Session, Executions: tally.Executions - 1})
 	}
 	d.Emit(EventUnassigned, e.Session, id)
+}
+
+// PreviousSession describes a session whose process has died.
+type PreviousSession struct {
+	Session string
+	// Received includes every unfinished execution that its agent has received.
+	Received []string `codec:",omitempty"`
+}
+
+// maxUnreceived bounds the log entry of unassignUnreceived. It exceeds what the leader withholds from
+// one agent.
+const maxUnreceived = 128
+
+// unassignUnreceived returns the executions that never reached the agent of s to the queue, so that
+// the loss of s costs them no attempt. It does nothing unless previous describes s.
+func (d *Decision) unassignUnreceived(s *state.Session, previous *PreviousSession) {
+	if previous == nil || previous.Session != s.ID || s.State == state.SessionLost {
+		return
+	}
+	received := slices.Sorted(slices.Values(previous.Received))
+	var unreceived []state.ExecutionID
+	for e := range d.Assigned(s.ID) {
+		if _, found := slices.BinarySearch(received, e.ID().String()); !found && MayPrefetch(&d.View, e) && d.Hold(e) == nil {
+			unreceived = append(unreceived, e.ID())
+		}
+	}
+	for _, id := range unreceived[:min(len(unreceived), maxUnreceived)] {
+		d.Unassign(id)
+	}
 }

@@ -40,6 +40,8 @@ type OpenSession struct {
 	Resources state.Amounts `codec:",omitempty"`
 	// Schema is the highest schema number whose frames the agent supports.
 	Schema int
+	// Previous is the session that the node had when it crashed, if its executions are known.
+	Previous *PreviousSession `codec:",omitempty"`
 }
 
 func (r *OpenSession) Decide(d *Decision) (Response, error) {
@@ -64,6 +66,7 @@ func (r *OpenSession) Decide(d *Decision) (Response, error) {
 		}
 	}
 	for s := range d.SessionsByNode(r.Node) {
+		d.unassignUnreceived(s, r.Previous)
 		d.LoseSession(s, "node "+s.NodeName+" was restarted")
 	}
 	if d.isTooOld(r.Schema) {

@@ -58,3 +58,55 @@ func TestPrefetch(t *testing.T) {
 		})
 	}
 }
+
+func TestRestartUnassignsUnreceivedExecutions(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		limits               []state.DeclaredLimit
+		noRetries, received  bool
+		unknown, stale, lost bool
+		wantQueued           bool
+	}{
+		"never received":              {wantQueued: true},
+		"received":                    {received: true},
+		"no record":                   {unknown: true},
+		"a record of another session": {stale: true},
+		"the session is already lost": {lost: true},
+		"no retries":                  {noRetries: true},
+		"a limit":                     {limits: []state.DeclaredLimit{{Name: "db", Max: 9}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := rig.New(t)
+			root := r.StartWithLimits(2, c.limits...)
+			call := rig.Call("S1", root, 1)
+			if !c.noRetries {
+				call.Retries = &state.Retries{Limit: new(1)}
+			}
+			id := r.OK(call).ExecutionID
+			r.WantPlacedOn(id, "S1")
+
+			open := rig.OpenRequest("S2", "node-S1", "2")
+			open.Previous = &core.PreviousSession{Session: "S1", Received: []string{root}}
+			requests := []core.Request{open, open}
+			switch {
+			case c.received:
+				open.Previous.Received = []string{id, root}
+			case c.unknown:
+				open.Previous = nil
+			case c.stale:
+				open.Previous.Session = "S0"
+			case c.lost:
+				requests[0] = &core.LoseSession{Session: "S1"}
+			}
+			r.Step(requests...)
+			r.Drain()
+			if e := r.Execution(id); (e.Result == nil) != c.wantQueued || c.wantQueued && e.Session != "" {
+				t.Errorf("the execution is on %q with result %+v, want queued = %v", e.Session, e.Result, c.wantQueued)
+			}
+			if got := r.Result(root); got != "abandoned" {
+				t.Errorf("the result of the execution that was running is %s, want abandoned", got)
+			}
+		})
+	}
+}
