@@ -90,6 +90,9 @@ type Config struct {
 	// session is opened. Both may be nil.
 	Results            *results
 	BeforeFirstSession func(ctx context.Context)
+	// ReceivedPath is the file in which the agent lists the executions that it has received, or "". It
+	// must be in memory (tmpfs), because a disk can lose the latest writes and keep the earlier ones.
+	ReceivedPath string
 	// Streams is the source of stream items. If nil, they are read from the node to which this
 	// process is attached.
 	Streams streamSource
@@ -201,6 +204,8 @@ type Agent struct {
 	offered       chan struct{} // closed when the leader first acknowledges the targets and manifests
 	offerOnce     sync.Once
 	lease         lease
+	received      receivedFile
+	previous      *core.PreviousSession // from before the restart, until a session is open
 }
 
 // runCache holds the outcomes of a run's executions while any execution of the run is on this
@@ -399,6 +404,10 @@ func (a *Agent) send(f *wire.Frame) {
 
 // run maintains a connection to the leader.
 func (a *Agent) run(ctx context.Context) {
+	if a.ReceivedPath != "" {
+		a.openReceived()
+		defer a.closeReceived()
+	}
 	if a.BeforeFirstSession != nil {
 		a.BeforeFirstSession(ctx)
 	}
@@ -495,6 +504,7 @@ func (a *Agent) hello() *wire.Hello {
 	defer a.mu.Unlock()
 	h := &wire.Hello{Open: a.Open, Fresh: a.fresh, UnderPressure: a.underPressure.Load()}
 	h.Open.Session, h.Open.Targets, h.Open.WorkspaceID = a.session, a.targets, a.workspace
+	h.Open.Previous = a.previous
 	if a.fresh && (a.manifests != nil || a.Deadline != 0 || a.fullDisk != nil) {
 		h.Open.Targets = nil // declared once the manifests are registered, and together with the deadline
 	}
@@ -524,6 +534,10 @@ func (a *Agent) handleWelcome(conn wire.Conn, w *wire.Welcome, sentAt time.Durat
 	}
 	a.leaderIsOld.Store(!w.SupportsHandover)
 	wasFresh := a.fresh
+	if wasFresh {
+		a.previous = nil
+		a.received.begin(a.session)
+	}
 	a.term, a.workspace, a.fresh, a.conn, a.refusalReason = w.Term, w.Workspace, false, conn, ""
 	a.lease.short = wire.Millis(w.LeaseMS)
 	if err := a.useKeys(w.ValuesKeys); err != nil {

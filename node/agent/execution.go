@@ -31,6 +31,8 @@ type execution struct {
 	run string
 	// assign describes what to run.
 	assign *wire.Assign
+	// receivedSlot is its position in Agent.received.
+	receivedSlot int
 	// effects keeps the process's requests in order while values are moved to and from blobs.
 	effects serial
 	// wroteState reports that the function has set a variable. It is accessed only from the effects
@@ -121,6 +123,7 @@ func (a *Agent) handleAssign(w *wire.Assign) {
 	e.ctx, e.cancel = context.WithCancel(e.claim.Context(a.Ctx))
 	e.history = newHistory(e.run, w.Target, w.History, w.Checkpoints)
 	e.series = newSeries(e.storeMetric, e.warnMetric)
+	e.receivedSlot = a.received.add(e.id)
 	a.executions[e.id] = e
 	a.signalBusy()
 	if a.runs[e.run] == nil {
@@ -357,6 +360,9 @@ func (a *Agent) removeIfDoneLocked(e *execution) {
 		return
 	}
 	delete(a.executions, e.id)
+	if !e.sessionLost && !e.migrating { // those may have no committed result, and stay listed until the next session
+		a.received.remove(e.receivedSlot)
+	}
 	a.idleSince = a.Clock()
 	a.recentlyEnded.Add(e.id)
 	a.endClaimLocked(&e.claim)

@@ -105,6 +105,9 @@ func (m *Mesh) close() {
 		wg.Go(func() { <-n.Done })
 	}
 	wg.Wait()
+	for _, n := range m.Nodes {
+		_ = os.Remove("/dev/shm/coflux-received-" + n.ID) // a killed node leaves it for its next start
+	}
 	m.Transport.CloseIdleConnections()
 	if m.T.Failed() {
 		for _, n := range m.Nodes {

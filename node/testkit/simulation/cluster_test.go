@@ -193,7 +193,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 		c.t.Fatal(err)
 	}
 	n.agent = agent.New(agent.Config{
-		Lines: discardedLines{},
+		Lines: discardedLines{}, ReceivedPath: n.receivedPath(),
 
 		Results: savedResults, BeforeFirstSession: func(ctx context.Context) { savedResults.Deliver(ctx, nil, n.report) },
 		Open:   core.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Introduced.MaxSchema()},
@@ -323,8 +323,16 @@ func (n *simNode) kill() {
 	n.coord.Stop()
 	n.host.Stop()
 	n.mux.Stop()
+	received, err := os.ReadFile(n.receivedPath())
 	n.agent.Stop()
+	if err == nil { // Stop deletes the file, but a crash does not
+		if err := os.WriteFile(n.receivedPath(), received, 0o600); err != nil {
+			c.t.Error(err)
+		}
+	}
 }
+
+func (n *simNode) receivedPath() string { return filepath.Join(n.dir.Path(), "received") }
 
 // cutStreams severs all streams of a node.
 func (c *simCluster) cutStreams(n *simNode) {

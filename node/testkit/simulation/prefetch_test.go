@@ -212,6 +212,23 @@ func TestSimPrefetchFaults(t *testing.T) {
 	}
 }
 
+// A node that restarts before its session is lost reports what it had received. The rest uses no attempt.
+func TestSimPrefetchSurvivesRestart(t *testing.T) {
+	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
+		b := newBacklog(c)
+		ids := b.fill(200)
+		b.l.kill()
+		withheld := b.withheld()
+		c.restart(b.l)
+		b.l = c.waitLeader()
+		b.finish(ids)
+		lost := slices.DeleteFunc(slices.Clone(withheld), func(id state.ExecutionID) bool { return len(c.effects.forExecution(id.String())) == 1 })
+		if len(lost) > 2 { // two may have had a slot
+			t.Errorf("%d of %d executions that had not started lost an attempt", len(lost), len(withheld))
+		}
+	})
+}
+
 // The results of a steady sender share the entries of its submissions, and the last one still arrives.
 // A client that waits for each result is never delayed.
 func TestSimResultsPiggyback(t *testing.T) {

@@ -72,6 +72,50 @@ func TestRestartAbandonsRunningExecutions(t *testing.T) {
 	m.Verify(false)
 }
 
+// TestCrashSparesPrefetchedJobs kills a single node under a backlog of short jobs. Only those that had
+// a slot may lose an attempt without starting.
+func TestCrashSparesPrefetchedJobs(t *testing.T) {
+	t.Parallel()
+	const slots, crashes, jobsPerCrash = 2, 4, 200
+	m := e2e.StartMesh(t, 1, "--concurrency", fmt.Sprint(slots))
+	n := m.Nodes[0]
+	for crash := range crashes {
+		before := len(m.Effects())
+		n.ExpectCLI(``, "workspaces", "pause")
+		for i := range jobsPerCrash {
+			m.SubmitWithRetries(n, 1, "single", fmt.Sprintf("job%d.%d", crash, i), "")
+		}
+		n.ExpectCLI(``, "workspaces", "resume")
+		m.AwaitStart(fmt.Sprintf("job%d.%d", crash, jobsPerCrash/4))
+		n.HardKill()
+		n.Start()
+		m.Ready()
+		m.Settle(e2e.WaitTimeout)
+
+		seen, lateStarts := map[string]bool{}, 0
+		for _, e := range m.Effects()[before:] {
+			if e.Event != "start" {
+				continue
+			}
+			if seen[e.Execution] {
+				t.Errorf("execution %s started twice", e.Execution)
+			}
+			if !seen[e.Token] && !strings.HasSuffix(e.Execution, ":1") {
+				lateStarts++
+			}
+			seen[e.Execution], seen[e.Token] = true, true
+		}
+		t.Logf("%d jobs first started as attempt 2", lateStarts)
+		if lateStarts > slots {
+			t.Errorf("want at most %d", slots)
+		}
+	}
+	if _, ended := m.Counts(); len(ended) != crashes*jobsPerCrash {
+		t.Errorf("%d jobs have finished, want %d", len(ended), crashes*jobsPerCrash)
+	}
+	m.Verify(false)
+}
+
 // TestRollingRestart gracefully restarts one node at a time while clients submit continuously. No
 // submission fails, and no task is lost or runs twice.
 func TestRollingRestart(t *testing.T) {
