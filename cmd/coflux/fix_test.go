@@ -108,7 +108,7 @@ func TestRepairOnARealNode(t *testing.T) {
 	expectOutput(1, "The debugger was not started because stdin is not a terminal", "fix", id, "--dir", dir)
 	a, stdout, stderr := plainApp()
 	a.main(t.Context(), []string{"--host", host, "fix", id, "--dir", dir})
-	if text := stdout.String() + stderr.String(); !strings.Contains(text, `shop.py", line`) || strings.Contains(text, "_target.py") {
+	if text := stdout.String() + stderr.String(); !strings.Contains(text, `shop.py", line`) || strings.Contains(text, "_invoke.py") {
 		t.Errorf("want only the user's frames:\n%s", text)
 	}
 	write("fix-"+id+"/code/shop.py", fixed)

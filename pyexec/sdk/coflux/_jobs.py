@@ -14,7 +14,7 @@ import warnings
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from coflux import _context, _target, _trace_context
+from coflux import _context, _registry, _target, _trace_context
 from coflux._signatures import _binding
 
 if TYPE_CHECKING:
@@ -212,7 +212,7 @@ def start_many(jobs: Sequence[tuple[Job, str | None]]) -> list[Exception | None]
 
 def _request_start(job: Job, key: str | None, key_since_run: bool) -> int:
     context = _context.execution()
-    if (workflow := _target.find(job.module, job.target)) is not None:
+    if (workflow := _registry.find(job.module, job.target)) is not None:
         context.serve(workflow)
     source = f"{job.target}() was given"
     arguments = _context.keeping_json(context.serialize_call, job.arguments, source, False)

@@ -10,7 +10,7 @@ from string import Formatter
 
 from coflux import _context, _errors, _identity, _options
 from coflux._channel import RequestFailed
-from coflux._target import _is_generator_function
+from coflux._parameters import is_generator_function
 
 TYPE_CHECKING = False
 
@@ -152,7 +152,7 @@ def check(template: object, target: Target[..., Any]) -> str:
     """Returns the option of a target, or raises an error if it is invalid."""
     if not isinstance(template, str) or not template.strip():
         raise TypeError(f'once must be a key such as "charge:{{order_id}}", not {template!r}')
-    if "recurrent" in target.options.flags or _is_generator_function(target.fn):
+    if "recurrent" in target.options.flags or is_generator_function(target.fn):
         raise TypeError(
             f"{target.name}: a {target.kind} that is recurrent or has yield cannot have once=,"
             " because its work continues after its result"

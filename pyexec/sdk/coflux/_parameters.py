@@ -1,4 +1,4 @@
-"""The parameters of a target, and the wire layout of its arguments.
+"""The parameters and kind of a target's function, and the wire layout of its arguments.
 
 Arguments are sent as a list with one entry per parameter, in definition order. *args is one list in
 it, and **kwargs one dict.
@@ -183,6 +183,25 @@ def unwrapped(fn: Any) -> Any:
     while hasattr(fn, "__wrapped__"):
         fn = fn.__wrapped__
     return fn
+
+
+def is_async(fn: Any) -> bool:
+    # inspect.CO_COROUTINE.
+    return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x80)
+
+
+def has_async_wrapper(fn: Any) -> bool:
+    return bool(getattr(getattr(fn, "__code__", None), "co_flags", 0) & 0x80)
+
+
+def is_async_generator(fn: Any) -> bool:
+    # inspect.CO_ASYNC_GENERATOR.
+    return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x200)
+
+
+def is_generator_function(fn: Any) -> bool:
+    # inspect.CO_GENERATOR, CO_ASYNC_GENERATOR.
+    return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x220)
 
 
 def _has_hydra_main(fn: Any) -> bool:

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from coflux import _failures, _target
+from coflux import _failures, _invoke, _registry, _target
 from coflux._code import _import_hooks
 from coflux._parameters import unwrapped
 
@@ -43,10 +43,10 @@ def body(fn: Callable[..., Any]) -> Any:
 
 def executor_task(module: str) -> _target.Target[..., Any]:
     """Returns a module's task that calls its first argument."""
-    if (task := _target.find(module, EXECUTOR_TASK)) is None:
+    if (task := _registry.find(module, EXECUTOR_TASK)) is None:
         task = _target.Target(_call_first, "task", EXECUTOR_TASK, module, {})
         task.stub = False
-        _target.register(task)
+        _registry.register(task)
     return task
 
 
@@ -55,7 +55,7 @@ def _call_first(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> A
 
 
 def call_chunk(function: Callable[..., Any], items: Iterable[Any]) -> list[Any]:
-    return [_target.run(function, args, {}) for args in items]
+    return [_invoke.run(function, args, {}) for args in items]
 
 
 def call_each(

@@ -7,18 +7,26 @@ from __future__ import annotations
 
 import sys
 
-from coflux import _context, _identity
+from coflux import _context, _registry
 from coflux._generic import C, Generic, P, T
 from coflux._handles import Execution, hide_frames
 from coflux._options import Options
-from coflux._parameters import STUB_PREFIX, Parameters, unwrapped
+from coflux._parameters import (
+    STUB_PREFIX,
+    Parameters,
+    has_async_wrapper,
+    is_async,
+    is_async_generator,
+    is_generator_function,
+    unwrapped,
+)
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Sequence
     from types import FrameType
-    from typing import Any, Literal, Protocol, TypeGuard, TypeVar, overload
+    from typing import Any, Literal, Protocol, TypeVar, overload
 
     from typing_extensions import Self
 
@@ -43,11 +51,6 @@ if TYPE_CHECKING:
         def __format__(self, spec: A, /) -> str: ...  # type: ignore[override]
         def __reduce_ex__(self, protocol: A, /) -> Any: ...  # type: ignore[override]
 
-
-# The targets defined at import time, by module and name. Executors look them up here.
-_importable: dict[tuple[str, str], Target[..., Any]] = {}
-_declared_modules: set[str] = set()  # see declare()
-_replaced: dict[tuple[str, str], Target[..., Any]] = {}  # by a later target with the same name
 
 # The attributes that a target reads from its function. Copies would change the digest of sent code.
 _FORWARDED = ("__defaults__", "__kwdefaults__", "__annotate__", "__type_params__")
@@ -142,7 +145,7 @@ class Target(Generic[P, T, C]):
         self.refusal = _unsupported_reason(fn, kind, self.name)
         self.parameters = Parameters(_any_signature if self.refusal else fn)
         self.stub = module is not None
-        self.module, importable = (module, False) if module else _defining_module(fn)
+        self.module, importable = (module, False) if module else _registry.defining_module(fn)
         self.original = None
         self.changed = ()
         self.limits, self.shared, self.needs = {}, [], {}
@@ -157,20 +160,18 @@ class Target(Generic[P, T, C]):
         self.options = Options(tuple(self.parameters.kinds)).with_changes(
             **({} if self.refusal else options)
         )
-        if "recurrent" in self.options.flags and _is_generator_function(fn):
+        if "recurrent" in self.options.flags and is_generator_function(fn):
             raise TypeError(
                 f"{self.name}: a {kind} with yield cannot be recurrent, as its result is a stream"
                 " and never None. Call suspend() at the end of the function"
             )
         if importable:
-            if (earlier := find(self.module, self.name)) is not None:
-                _replaced[self.module, self.name] = earlier
-            _importable[self.module, self.name] = self  # the last definition wins, as in Python
+            _registry.define(self)
         elif _context.active():
             self.defined_in_run = True
 
     def _allow_cleanup(self, timeout_ms: int) -> None:
-        if _is_generator_function(self.fn):
+        if is_generator_function(self.fn):
             raise TypeError(
                 f"{self.name}: a workflow with yield cannot have cleanup=, because it finishes as"
                 " soon as its stream is open. Write the stream in a task"
@@ -178,7 +179,7 @@ class Target(Generic[P, T, C]):
         self.cleanup_ms = timeout_ms
 
     def _share_process(self, calls: int) -> None:
-        if not (_is_async(self.fn) or _has_async_wrapper(self.fn) or is_async_generator(self.fn)):
+        if not (is_async(self.fn) or has_async_wrapper(self.fn) or is_async_generator(self.fn)):
             raise TypeError(
                 f"{self.name}: share_process needs an `async def` function. For a"
                 " synchronous one, call it with `await asyncio.to_thread(...)` from an async"
@@ -274,6 +275,8 @@ class Target(Generic[P, T, C]):
             [packed], f"{self.name}() was given", self._needs_canonical_key(context)
         )
         if part["index"] == 0 and "name" not in part and _context.active():
+            from coflux import _identity
+
             first = packed[:1] if settings.get("single") else packed[0]
             part["hash"] = _identity.hash_values(_context.execution(), first, context.durable_run)
         arguments = [serialized, context.serialize(settings)]
@@ -309,6 +312,8 @@ class Target(Generic[P, T, C]):
         if "part" in params and not _context.active():
             del params["part"]  # a client is never replayed
         elif "part" in params and "items" not in params:
+            from coflux import _identity
+
             part: Any = params["part"]
             part["hash"] = part.get("hash") or _identity.hash_arguments(arguments)
         group_id = _context.group_id.get()
@@ -334,7 +339,7 @@ class Target(Generic[P, T, C]):
         return Execution(None, self.module, self.name, _submission=submission)
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> C:
-        awaited = _is_async(self.fn) and _is_awaited(sys._getframe(1))
+        awaited = is_async(self.fn) and _is_awaited(sys._getframe(1))
         value: Any
         if _context.active() or _context.remote() is not None:
             if awaited:
@@ -600,14 +605,14 @@ class Target(Generic[P, T, C]):
     def _call_locally(self, args: Any, kwargs: Any) -> Any:
         """Runs a call outside of a run."""
         _context.report_call(self.name)
-        if _context.in_event_loop() and _is_async(self.fn):
+        if _context.in_event_loop() and is_async(self.fn):
             return self.submit(*args, **kwargs).result()  # run it in another thread's event loop
         if found := self._recorded_result(args, kwargs, False):
             return found[0]
-        from coflux import _continuation, _local
+        from coflux import _continuation, _invoke, _local
 
         def call() -> Any:
-            return run(self.fn, *self._resolve_placeholders(args, kwargs))
+            return _invoke.run(self.fn, *self._resolve_placeholders(args, kwargs))
 
         try:
             while True:
@@ -762,7 +767,7 @@ class Target(Generic[P, T, C]):
         """Returns why other processes cannot run the target, with advice, or "" if they can."""
         if (context := _context.entered()) is not None:
             context.serve(self)
-        found = _importable.get((self.module, self.name))
+        found = _registry.find(self.module, self.name)
         if self.refusal:
             reason = self.refusal
         elif self.stub or found is not None and found.fn is self.fn:
@@ -776,85 +781,13 @@ class Target(Generic[P, T, C]):
             )
         else:
             reason = (
-                f"another {found.kind} has the same name{_location(found.fn)}. Give each a unique"
-                f' name, for example with @{self.kind}(name="{self.name}_2")'
+                f"another {found.kind} has the same name{_registry.location(found.fn)}."
+                f' Give each a unique name, for example with @{self.kind}(name="{self.name}_2")'
             )
         return (
-            f"the {self.kind} {self.module}/{self.name}{_location(self.fn)} cannot run in its own"
-            f" process: {reason}"
+            f"the {self.kind} {self.module}/{self.name}{_registry.location(self.fn)}"
+            f" cannot run in its own process: {reason}"
         )
-
-
-# True while the project's setup function runs. Every process repeats it, as it does an import.
-setting_up = False
-
-
-def find(module: str, name: str) -> Target[..., Any] | None:
-    """Returns the target that the module defined under this name at import time."""
-    return _importable.get((module, name))
-
-
-def register(target: Target[..., Any]) -> None:
-    """Registers a target that was sent to this process, under its name."""
-    _importable[target.module, target.name] = target
-
-
-def unregister(target: Target[..., Any]) -> None:
-    """Reverts register()."""
-    if _importable.get((target.module, target.name)) is target:
-        del _importable[target.module, target.name]
-
-
-def importable() -> list[Target[..., Any]]:
-    """Returns the targets of all imported modules."""
-    return [target for (module, _), target in sorted(_importable.items()) if is_loaded(module)]
-
-
-def name_conflicts() -> list[str]:
-    """Describes the targets that cannot be called, because a later one has taken their name."""
-    problems = (target.problem() for target in _replaced.values() if _is_still_defined(target))
-    return [problem for problem in problems if problem]
-
-
-def _is_still_defined(replaced: Target[..., Any]) -> bool:
-    """Reports whether a target's module is loaded, and has not simply been imported again."""
-    current = find(replaced.module, replaced.name)
-    if current is None or not is_loaded(replaced.module):
-        return False
-    old, new = (getattr(unwrapped(target.fn), "__code__", None) for target in (replaced, current))
-    return old is new or _location(replaced.fn) != _location(current.fn)
-
-
-def is_loaded(module: str) -> bool:
-    return module in sys.modules or module in _declared_modules
-
-
-def declare(target: Target[..., Any], module: str) -> None:
-    """Serves a target under the name of a module that need not exist, and is not imported."""
-    unregister(target)
-    target.module = module
-    register(target)
-    _declared_modules.add(module)
-
-
-def _defining_module(fn: Any) -> tuple[str, bool]:
-    """Returns the module whose import defines the target, and whether that import is in progress.
-
-    This is the function's own module, unless it is decorated in another module.
-    """
-    if _is_importing(fn.__module__):
-        return fn.__module__, True
-    frame: FrameType | None = sys._getframe(1)
-    while frame is not None:
-        name = frame.f_globals.get("__name__")
-        if _is_importing(name):
-            return name, True
-        frame = frame.f_back
-    return fn.__module__, setting_up
-
-
-def _is_importing(module: Any) -> TypeGuard[str]:
-    return getattr(getattr(sys.modules.get(module), "__spec__", None), "_initializing", False)
 
 
 def _changed(original: Target[P, T], options: Options, changed: tuple[str, ...]) -> Target[P, T]:
@@ -876,12 +809,7 @@ def _blank() -> Target[..., Any]:
 
 def _imported(module: str, name: str) -> Target[..., Any]:
     __import__(module)
-    return _importable[module, name]
-
-
-def _location(fn: Any) -> str:
-    code = getattr(unwrapped(fn), "__code__", None)
-    return "" if code is None else f" ({code.co_filename}, line {code.co_firstlineno})"
+    return _registry._importable[module, name]
 
 
 def _unsupported_reason(fn: Any, kind: str, name: str) -> str:
@@ -906,25 +834,6 @@ def _unsupported_reason(fn: Any, kind: str, name: str) -> str:
     return ""
 
 
-def _is_async(fn: Any) -> bool:
-    # inspect.CO_COROUTINE.
-    return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x80)
-
-
-def _has_async_wrapper(fn: Any) -> bool:
-    return bool(getattr(getattr(fn, "__code__", None), "co_flags", 0) & 0x80)
-
-
-def is_async_generator(fn: Any) -> bool:
-    # inspect.CO_ASYNC_GENERATOR.
-    return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x200)
-
-
-def _is_generator_function(fn: Any) -> bool:
-    # inspect.CO_GENERATOR, CO_ASYNC_GENERATOR.
-    return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x220)
-
-
 def _is_awaited(frame: FrameType) -> bool:
     """Reports whether the call site of an async target expects a coroutine instead of the value."""
     if "asyncio" not in sys.modules:
@@ -943,55 +852,3 @@ def _is_awaited(frame: FrameType) -> bool:
 
 def _any_signature(*args: object, **kwargs: object) -> None:
     pass
-
-
-def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, object]) -> Any:
-    """Calls a function in this process, and runs a coroutine to completion.
-
-    If a loop is already running, the coroutine is returned for the caller to await.
-    """
-    value = fn(*args, **kwargs)
-    if hasattr(type(value), "cr_await") and not _context.in_event_loop():  # a coroutine
-        if _context.active() and (cleanup := _context.execution().cleanup) is not None:
-            value = cleanup.run_coroutine(value)
-        return run_coroutine(value)
-    if _context.active() and hasattr(type(value), "__next__") and _is_unpicklable_iterator(value):
-        value = (item for item in value)
-    if hasattr(type(value), "gi_frame") or hasattr(type(value), "ag_frame"):  # a generator
-        from coflux import _streams
-
-        return _streams.stream(value)
-    return value
-
-
-def run_coroutine(main: Any) -> Any:
-    """Runs a coroutine in the loop that the calls of this process share, or else in a new one."""
-    import asyncio
-
-    if asyncio.run is not asyncio.runners.run:
-        return asyncio.run(main)  # nest_asyncio runs it in the loop that the module has opened
-    if (shared := _context.shared_loop.get()) is not None and not shared.is_usable():
-        shared = None
-    if _context.active() and _context.execution().history is not None:
-        from coflux._durable import _event_loop
-
-        return _event_loop.run(main) if shared is None else _event_loop.run_shared(shared, main)
-    if shared is None:
-        return asyncio.run(main)
-    return shared.run(shared.get(asyncio.new_event_loop), main)
-
-
-def _is_unpicklable_iterator(value: Any) -> bool:
-    """Reports whether an iterator, such as a csv reader, must be streamed, not pickled."""
-    # sqlite3 cursors are also bound to their thread.
-    if type(value).__module__ in ("builtins", "itertools", "_io", "sqlite3") or hasattr(
-        value, "fileno"
-    ):
-        return False
-    from coflux._serialization import _fragments
-
-    try:
-        _fragments._dumps(value)
-    except Exception:
-        return True
-    return False

@@ -11,7 +11,7 @@ from unittest import mock
 from fake_engine import EngineTest, outcome
 
 import coflux as cf
-from coflux import _target
+from coflux import _invoke
 from coflux._durable._history import History
 
 
@@ -51,7 +51,7 @@ class DurableTest(EngineTest):
 
     def run_step(self, function, *args, strict=False):
         self.context.history = History(self.context, {"next_id": 1, "strict": strict}, None)
-        return _target.run(function, args, {})
+        return _invoke.run(function, args, {})
 
     def warnings(self):
         return [
@@ -125,7 +125,7 @@ class WaitOrderTest(DurableTest):
         async def main():
             return type(asyncio.current_task())
 
-        self.assertIs(_target.run(main, (), {}), asyncio.Task)
+        self.assertIs(_invoke.run(main, (), {}), asyncio.Task)
 
 
 @unittest.skipIf(sys.version_info >= (3, 16), "event loop policies were removed")
@@ -146,7 +146,7 @@ class PolicyTest(DurableTest):
             return asyncio.get_event_loop_policy().get_event_loop()
 
         with foreign_policy():
-            self.assertIsInstance(_target.run(main, (), {}), ForeignLoop)
+            self.assertIsInstance(_invoke.run(main, (), {}), ForeignLoop)
 
     def test_durable_step_can_start_subprocesses(self):
         async def main():

@@ -10,7 +10,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from unittest import mock
 
-from coflux import _target
+from coflux import _registry
 from coflux._isolation._check import Check
 
 SOURCE = """
@@ -105,7 +105,7 @@ class IsolationTest(unittest.TestCase):
                 Path(directory, "iso_config.py").write_text("STAGE = NESTED = 'live'")
                 stack.enter_context(mock.patch.object(sys, "path", [directory, *sys.path]))
                 stack.enter_context(mock.patch.dict(os.environ))
-                stack.enter_context(mock.patch.dict(_target._importable, clear=True))
+                stack.enter_context(mock.patch.dict(_registry._importable, clear=True))
                 # A failure of the check must not pass for the absence of a warning.
                 report = Check._report
                 stack.enter_context(

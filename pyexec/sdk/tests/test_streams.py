@@ -11,7 +11,7 @@ import unittest
 from fake_engine import EngineTest
 
 import coflux as cf
-from coflux import _streams, _target
+from coflux import _invoke, _streams
 from coflux._serialization import _codec
 
 
@@ -73,7 +73,7 @@ class StreamTest(EngineTest):
         self.assertEqual((produced, self.context.open_stream_count), ([0, 1, 2], 0))
 
     def test_unpicklable_iterators_become_streams(self):
-        stream = _target.run(lambda: csv.DictReader(["a,b", "1,2", "3,4"]), (), {})
+        stream = _invoke.run(lambda: csv.DictReader(["a,b", "1,2", "3,4"]), (), {})
         self.push("stream_demand", index=0, n=9)
         self.assertEqual(
             [
@@ -90,7 +90,7 @@ class StreamTest(EngineTest):
             sqlite3.connect(":memory:").execute("SELECT 1"),
             open(__file__),
         ):
-            self.assertIs(_target.run(lambda other=other: other, (), {}), other)
+            self.assertIs(_invoke.run(lambda other=other: other, (), {}), other)
         other.close()
 
     def test_options(self):

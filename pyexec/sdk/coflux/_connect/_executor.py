@@ -18,7 +18,7 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
-from coflux import _context, _decorators, _errors, _initializers, _plain_calls, _target
+from coflux import _context, _decorators, _errors, _initializers, _plain_calls, _registry, _target
 from coflux._client._client import Client
 from coflux._connect import _futures, _link, _run_pool
 from coflux._connect._caller import Map, RemoteExecution
@@ -354,7 +354,7 @@ class Executor(concurrent.futures.Executor):
         target.fn = target.__wrapped__ = Function(fn)
         target.name = target.__name__ = _shorten(re.sub(r"\W", "", name)) or "function"
         target.module, target.refusal = _shorten(module), ""
-        if isinstance(getattr(sys.modules.get(module), name, None), Target) or _target.find(
+        if isinstance(getattr(sys.modules.get(module), name, None), Target) or _registry.find(
             target.module, target.name
         ):
             target.name += "_fn"  # it may call the task that has its name

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import os
 
-from coflux import _target
+from coflux import _registry, _target
 from coflux._isolation import _arguments, _variables
 
 TYPE_CHECKING = False
@@ -111,7 +111,7 @@ class Check:
             return
         own = _usage_of(self._target.fn)
         changes = [c for c in changes if own.may_write(c[0]) and not own.may_read(c[0])]
-        for target in _target.importable() if changes else ():
+        for target in _registry.importable() if changes else ():
             usage = _usage_of(target.fn)
             for variable, name in changes:
                 if usage.may_read(variable) and not usage.may_fill(variable):

@@ -14,7 +14,7 @@ import time
 from _contextvars import copy_context
 from _thread import allocate_lock, start_new_thread
 
-from coflux import _context, _errors, _target
+from coflux import _context, _errors, _invoke, _target
 from coflux._parallel._batching import MAX_REFERENCES, is_reference
 from coflux._runtime import _loader, _log_files, _missing_paths, _shutdown, _sigterm
 from coflux._runtime._execution import NeedsOwnStep
@@ -118,7 +118,7 @@ class _BatchRunner:
         self, context: Context, target: _target.Target[..., Any], first: int, timeout: float | None
     ) -> None:
         self._context, self._target, self._first, self._timeout = context, target, first, timeout
-        self._run: Callable[..., Any] = _run_with_hooks if _context.call_hooks else _target.run
+        self._run: Callable[..., Any] = _run_with_hooks if _context.call_hooks else _invoke.run
         self._has_other_signature = (
             context.job.signature not in target.parameters.equivalent_signatures
         )
@@ -374,7 +374,7 @@ class _BatchRunner:
 
 
 def _run_with_hooks(*call: Any) -> Any:
-    return _context.with_hooks(_target.run, *call)
+    return _context.with_hooks(_invoke.run, *call)
 
 
 def _isolate_arguments(copier: Copier, arguments: Sequence[Any]) -> list[Any]:

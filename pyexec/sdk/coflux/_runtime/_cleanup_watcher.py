@@ -109,4 +109,4 @@ def _is_in_user_code(frame: FrameType | None) -> bool:
         frame = frame.f_back
     if frame is None or frame is top:
         return False
-    return (frame.f_globals["__name__"], frame.f_code.co_name) == ("coflux._target", "run")
+    return (frame.f_globals["__name__"], frame.f_code.co_name) == ("coflux._invoke", "run")

@@ -9,7 +9,7 @@ import sys
 from types import FunctionType, ModuleType
 from typing import Any
 
-from coflux import _context, _errors, _target
+from coflux import _context, _errors, _parameters, _registry
 from coflux._code import _layout, _snapshot
 from coflux._runtime import (
     _deferred_imports,
@@ -56,12 +56,12 @@ def main(names: list[str]) -> int:
     guard.end()
     # A node that serves a module also serves its callees, so include the targets of all imported
     # modules.
-    targets = _target.importable() if loaded else []
+    targets = _registry.importable() if loaded else []
     manifest: dict[str, Any] = {"targets": []}
     calls = list(_import_calls.warnings.values())
     effects = calls + _import_warnings.for_locks()
     warnings = effects + observer.for_values() + _context.setup_warnings + _layout.warnings
-    warnings += _target.name_conflicts()
+    warnings += _registry.name_conflicts()
     for target in targets:
         if not target.refusal:
             manifest["targets"].append(description := describe_target(target))
@@ -71,7 +71,7 @@ def main(names: list[str]) -> int:
             if own := own + effects * (target.kind == "workflow"):
                 description["warnings"] = own
                 warnings += own
-            if "durable" in target.options.flags and _target._is_generator_function(target.fn):
+            if "durable" in target.options.flags and _parameters.is_generator_function(target.fn):
                 warnings.append(
                     f"{target.module}/{target.name} is durable but uses yield, so it is not resumed:"
                     " after a crash, or without a reader, its run fails. Move the yield to a task,"
@@ -159,7 +159,7 @@ def _load(name: str, loaded: set[str], errors: list[dict[str, Any]]) -> None:
         errors.append(_describe_error(name, exc))
         return
     loaded.add(name)
-    for target in _target.importable():
+    for target in _registry.importable():
         _found_through.setdefault(target.module, name)
     skipped = _DJANGO_MODULES if _setup.configured() and "django.apps" in sys.modules else ()
     for submodule in _submodules(module):

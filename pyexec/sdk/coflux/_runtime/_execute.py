@@ -6,7 +6,7 @@ import os
 import sys
 import time
 
-from coflux import _context, _errors, _handles, _json, _limits, _target
+from coflux import _context, _errors, _handles, _json, _limits, _registry, _target
 from coflux._channel import Channel
 from coflux._code import _snapshot
 from coflux._durable import _replay
@@ -340,7 +340,7 @@ def _set_temp_directory(directory: str) -> None:
 
 def find(module_name: str, name: str) -> _target.Target[..., Any]:
     _loader.load_timed(module_name, name)
-    found = _target.find(module_name, name)
+    found = _registry.find(module_name, name)
     if found is None:
         from coflux import _plain_calls
 

@@ -19,7 +19,9 @@ from coflux import (
     _continuation,
     _handles,
     _identity,
+    _invoke,
     _local,
+    _registry,
     _schedules,
     _target,
     _user_frames,
@@ -147,7 +149,7 @@ def _run(folder: str) -> tuple[str, Any]:
     if layout.get("entry"):
         _loader.load(layout["entry"])
     _loader.load(step["module"])
-    target = _target.find(step["module"], step["target"])
+    target = _registry.find(step["module"], step["target"])
     if target is None:
         raise LookupError(f"module {step['module']} has no task or workflow {step['target']}")
     for secret in target.secrets:
@@ -244,7 +246,7 @@ def _formats(document: dict[str, Any]) -> list[list[Any]]:
 
 def _call(target: _target.Target[..., Any], function: Any, arguments: list[Any]) -> Any:
     def call() -> Any:
-        value = _target.run(function, *target._unpack(arguments))
+        value = _invoke.run(function, *target._unpack(arguments))
         return list(value) if _is_generator(function) else value
 
     return _local.call(call, target.kind == "workflow")

@@ -6,7 +6,7 @@ import os
 import sys
 import time
 
-from coflux import _target
+from coflux import _registry
 from coflux._code import _snapshot
 from coflux._runtime import _import_calls, _setup
 
@@ -43,7 +43,7 @@ def load(name: str, even_if_declared: bool = False) -> None:
         sys.argv[:] = _arguments[:] = [_file(name)]
     if not _is_set_up and name != _WARMUP:
         set_up()
-    if not _target.is_loaded(name) or even_if_declared:
+    if not _registry.is_loaded(name) or even_if_declared:
         _run_top_level(lambda: __import__(name))
 
 
@@ -89,9 +89,9 @@ def _run_top_level(run: Callable[[], object]) -> None:
 def load_timed(name: str, target: str) -> None:
     """Imports a target's module unless the fork server already has, and measures the time."""
     global _seconds
-    already_loaded, started = _target.is_loaded(name), time.monotonic()
+    already_loaded, started = _registry.is_loaded(name), time.monotonic()
     load(name)
-    if name not in sys.modules and _target.find(name, target) is None:
+    if name not in sys.modules and _registry.find(name, target) is None:
         load(name, even_if_declared=True)
     if not already_loaded:
         _seconds = time.monotonic() - started

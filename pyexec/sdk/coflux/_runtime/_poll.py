@@ -14,7 +14,7 @@ import time
 from collections.abc import Iterable, Iterator, KeysView, Sequence, Set, ValuesView
 from itertools import islice
 
-from coflux import _context, _target, _triggers
+from coflux import _context, _invoke, _target, _triggers
 from coflux._serialization import _codec
 from coflux._skipped import Skipped
 
@@ -96,7 +96,7 @@ def _update_seen(previous: dict[str, int], present: Iterable[str], remember: int
 def _call_trigger(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]:
     result = source.fn(state) if source.has_state else source.fn()
     if hasattr(result, "cr_await") or hasattr(result, "ag_frame"):
-        result = _target.run_coroutine(_await_result(result))
+        result = _invoke.run_coroutine(_await_result(result))
     if result is None:
         return []
     if not isinstance(result, (Sequence, Set, Iterator, KeysView, ValuesView)) or isinstance(

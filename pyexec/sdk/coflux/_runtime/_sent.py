@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection, Sequence
 from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from coflux import _failures, _plain_calls, _target, _wire
+from coflux import _failures, _plain_calls, _registry, _target, _wire
 from coflux._handles import Execution
 from coflux._runtime import _display, _loader, _sent_modules
 from coflux._serialization import _arrays, _by_value, _classes, _fragments
@@ -78,8 +78,8 @@ class Program:
         self._callee_digests = dict(header.get("callees", {}))
         _send_by_value(loaded.classes.values(), on_definition=self._callee_digests.clear)
         for target in loaded.targets:
-            _registered.append((target, _target.find(target.module, target.name)))
-            _target.register(target)
+            _registered.append((target, _registry.find(target.module, target.name)))
+            _registry.register(target)
         if name == _plain_calls.EXECUTOR_TASK:
             return _plain_calls.executor_task(module)
         found = _by_value._find_target(module, name)
@@ -164,9 +164,9 @@ def _reset(loaded: _LoadedProgram) -> None:
     """Removes what the previous call has defined."""
     while _registered:
         target, shadowed = _registered.pop()
-        _target.unregister(target)
+        _registry.unregister(target)
         if shadowed is not None:
-            _target.register(shadowed)
+            _registry.register(shadowed)
     _classes.reset(loaded.classes)
     sys.modules["__main__"] = main = ModuleType("__main__")
     vars(main).update(loaded.main)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 
-from coflux import _target
+from coflux import _registry, _target
 from coflux._errors import CofluxError
 
 TYPE_CHECKING = False
@@ -33,7 +33,7 @@ def run() -> None:
     if not (setting := configured()):
         return
     function = _find(setting)
-    _target.setting_up = True
+    _registry.setting_up = True
     try:
         result = function()
     except TypeError as exc:
@@ -41,8 +41,8 @@ def run() -> None:
             raise
         raise _error(setting, f"it must be a function without arguments: {exc}") from None
     finally:
-        _target.setting_up = False
-    modules.update(target.module for target in _target.importable())
+        _registry.setting_up = False
+    modules.update(target.module for target in _registry.importable())
     if hasattr(result, "cr_await"):
         result.close()
         raise _error(setting, "it is async. Write a plain function, which may call asyncio.run()")

@@ -14,12 +14,13 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from coflux import _context, _errors, _handles, _timed_out
 from coflux._channel import flush_real_streams
+from coflux._parameters import is_async_generator
 from coflux._runtime import _execute, _open_files, _output, _shutdown, _unwind
 from coflux._runtime._execution import Context
 from coflux._runtime._guest_channel import GuestChannel
 from coflux._runtime._job import Job
 from coflux._runtime._shared_stream import SharedStream
-from coflux._target import Target, is_async_generator
+from coflux._target import Target
 
 if TYPE_CHECKING:
     from weakref import WeakSet

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from coflux import _context, _target
+from coflux import _context, _invoke, _registry, _target
 from coflux._runtime._execution import OTEL_SDK
 
 TYPE_CHECKING = False
@@ -26,7 +26,7 @@ def compose_all() -> None:
     """Composes the stages of the imported targets. A fork server does this before it forks."""
     if OTEL_SDK in sys.modules:
         from coflux._runtime import _spans  # noqa: F401
-    composed.update((target, compose(target)) for target in _target.importable())
+    composed.update((target, compose(target)) for target in _registry.importable())
 
 
 def compose(target: Target) -> tuple[Stage, ...]:
@@ -104,6 +104,6 @@ def wrap(context: Context, target: Target, arguments: list[Any]) -> tuple[Any, .
         from coflux._runtime import _batch
 
         return _batch.run, context, target, *arguments
-    call = (_target.run, target.fn, *target._unpack(arguments))
+    call = (_invoke.run, target.fn, *target._unpack(arguments))
     hooked: tuple[Any, ...] = (_context.with_hooks, *call) if _context.call_hooks else call
     return hooked if context.cleanup is None else (context.cleanup.run, *hooked)

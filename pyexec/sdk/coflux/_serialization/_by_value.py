@@ -19,7 +19,7 @@ from collections.abc import Callable
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, TypeVar
 
-from coflux import _failures, _functions, _target
+from coflux import _failures, _functions, _registry, _target
 from coflux._checkpoints import Checkpoint
 from coflux._code import _lazy_imports
 from coflux._errors import UnsupportedDefinition
@@ -183,7 +183,7 @@ class Dependencies:
     def _reduce_target(self, target: Target[..., Any]) -> Any:
         if target.original is not None:
             return _target._changed, (target.original, target.options, target.changed)
-        found = _target.find(target.module, target.name)
+        found = _registry.find(target.module, target.name)
         is_known = found is not None and found.fn is target.fn
         if is_known:
             self.modules.add(target.module)
@@ -258,9 +258,9 @@ def _target_by_value() -> Target[..., Any]:
 
 def _find_target(module: str, name: str) -> Target[..., Any]:
     """Returns a target of the sent code, of an importable module, or of the main module."""
-    if _target.find(module, name) is None:
+    if _registry.find(module, name) is None:
         __import__(module)
-    found = _target.find(module, name) or getattr(sys.modules[module], name, None)
+    found = _registry.find(module, name) or getattr(sys.modules[module], name, None)
     if not isinstance(found, Target):
         raise LookupError(f"module {module} has no task or workflow {name}")
     return found

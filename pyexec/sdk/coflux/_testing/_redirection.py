@@ -9,7 +9,7 @@ from contextlib import ExitStack, contextmanager
 from typing import Any
 from unittest import mock
 
-from coflux import _context, _jobs, _target
+from coflux import _context, _jobs, _registry
 from coflux._client._client import Client
 from coflux._client._runs import RunPoller
 from coflux._target import Target
@@ -52,7 +52,7 @@ def redirecting_clients(
             resolved = workflow
             if isinstance(workflow, str):
                 module, _, name = workflow.rpartition("/")
-                resolved = _target.find(module, name)
+                resolved = _registry.find(module, name)
             if isinstance(resolved, Target):
                 serve(resolved)
             return method(client, workflow, *args, **kwargs)
@@ -60,7 +60,7 @@ def redirecting_clients(
         return serve_and_call
 
     def serve_and_submit_job(client: Client, job: _jobs.Job, key: str | None = None) -> str:
-        if (workflow := _target.find(job.module, job.target)) is not None:
+        if (workflow := _registry.find(job.module, job.target)) is not None:
             serve(workflow)
         return submit_job(
             client, dataclasses.replace(job, requires={}), key

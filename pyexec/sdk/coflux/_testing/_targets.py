@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 from unittest import mock
 
-from coflux import _context, _target
+from coflux import _context, _registry, _target
 from coflux._parameters import unwrapped
 from coflux._target import Target
 from coflux._testing._worker import Worker
@@ -65,18 +65,18 @@ class Targets:
     def _adopt(self, target: Target[..., Any]) -> bool:
         """Registers a target that the test has defined. Reports whether the target can be found."""
         name = target.module, target.name
-        registered = _target.find(*name)
+        registered = _registry.find(*name)
         if registered is not None and registered.fn is target.fn:
             return True
         is_local = "<locals>" in (target.__qualname__ or "")
         if target.defined_in_run or registered is not None and not is_local:
             return False
         self._shadowed[name] = registered
-        _target._importable[name] = target
+        _registry._importable[name] = target
         return True
 
     def _resolve_stub(self, stub: Target[..., Any]) -> Target[..., Any]:
-        if registered := _target.find(stub.module, stub.name):
+        if registered := _registry.find(stub.module, stub.name):
             return registered
         if (stub.module, stub.name) in self.replacements:
             return stub
@@ -117,8 +117,8 @@ class Targets:
         Their map, imap and submit would otherwise return empty mocks, and each replay of a durable
         workflow would call them again.
         """
-        names = {name for _, name in list(_target._importable)}
-        for module in {module for module, _ in list(_target._importable)}:
+        names = {name for _, name in list(_registry._importable)}
+        for module in {module for module, _ in list(_registry._importable)}:
             for name, value in list(getattr(sys.modules.get(module), "__dict__", {}).items()):
                 if name in names and issubclass(type(value), mock.Mock):
                     self._extend(value, name)
@@ -140,9 +140,9 @@ class Targets:
         with self._lock:
             for name, shadowed in self._shadowed.items():
                 if shadowed is None:
-                    del _target._importable[name]
+                    del _registry._importable[name]
                 else:
-                    _target._importable[name] = shadowed
+                    _registry._importable[name] = shadowed
             for patched, changed in self._mocks.items():
                 del type(patched).__call__
                 for child in changed:

@@ -12,12 +12,13 @@ from contextlib import ExitStack
 from typing import Any, NoReturn, Protocol
 
 from coflux import _context, _local
+from coflux._parameters import is_async_generator
 from coflux._runtime import _execute, _unwind
-from coflux._runtime._job import Job
 from coflux._runtime._execution import DEPLOYED, Context
+from coflux._runtime._job import Job
 from coflux._runtime._project_copy import ProjectCopy, library_defaults
 from coflux._serialization._engine_paths import EnginePaths
-from coflux._target import Target, is_async_generator
+from coflux._target import Target
 from coflux._testing import _moved_clock, _process_state, _project
 from coflux._testing._channel import ThreadChannel
 from coflux._testing._clock import Clock, real_time

@@ -15,7 +15,7 @@ from celery import Celery, Task, signals
 from celery.exceptions import ImproperlyConfigured
 from celery.utils.time import rate
 
-from coflux import _context, _target
+from coflux import _context, _registry, _target
 from coflux._current import current
 from coflux._decorators import workflow
 from coflux._options import Retries
@@ -173,7 +173,7 @@ def _rate(task: Any) -> dict[str, str] | None:
 def _define(
     app: Any, name: tuple[str, str], function: Callable[..., Any], **options: Any
 ) -> _target.Target[..., Any]:
-    if _target.find(*name) is not None:
+    if _registry.find(*name) is not None:
         raise ImproperlyConfigured(
             f"two tasks, workflows or schedules would have the name {'/'.join(name)}: rename one"
         )
@@ -182,5 +182,5 @@ def _define(
     reuse = True if not max_tasks else max_tasks > 1 and max_tasks
     target = workflow(name=name[1], reuse_process=reuse, **options)(function)
     target.process_group = "celery"
-    _target.declare(target, name[0])
+    _registry.declare(target, name[0])
     return target

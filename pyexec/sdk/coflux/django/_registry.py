@@ -13,7 +13,7 @@ from django.conf import settings
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
 
-from coflux import _jobs, _target
+from coflux import _jobs, _registry, _target
 from coflux._current import current
 from coflux._decorators import task as coflux_task
 from coflux._decorators import workflow
@@ -62,7 +62,7 @@ class Entry:
         declared = getattr(sys.modules.get(func.__module__), func.__name__, None)
         if getattr(declared, "func", None) is not func or declared is None:
             return None
-        is_served = _target.find(self.workflow.module, self.workflow.name) is self.workflow
+        is_served = _registry.find(self.workflow.module, self.workflow.name) is self.workflow
         return None if is_served or declared.backend == self.task.backend else str(declared.backend)
 
     def _ignore_envelope(self) -> None:

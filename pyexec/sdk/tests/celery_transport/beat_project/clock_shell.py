@@ -7,7 +7,7 @@ from datetime import timedelta
 from clock import STORE, app
 
 import coflux.celery
-from coflux import _target
+from coflux import _registry
 
 coflux.celery.setup()
 
@@ -68,7 +68,7 @@ def delete(name):
 
 def poll(state):
     try:
-        events = _target.find("celery", "beat-scheduler").on(state)
+        events = _registry.find("celery", "beat-scheduler").on(state)
     except Exception as exc:
         return [repr(exc)], state
     names = [event.get("error", event["entry"]) for event in events]
