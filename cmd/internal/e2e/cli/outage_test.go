@@ -41,7 +41,7 @@ def dunning(name):
 
 @workflow
 def newsletter():
-    send.map([f"item {i}" for i in range(4)], batch=4)
+    send.map([f"item {i}" for i in range(4)], chunksize=4)
 
 @workflow(durable=True)
 def different():
