@@ -31,11 +31,12 @@ their versions, and lists the schedules and triggers that it adds, changes, remo
 With --move-started, all further attempts and calls of the started runs use the restored code. Attempts
 in progress finish on their version, except that durable workflows are replayed. You can also add the
 flag later: if the current version is a rollback, and --to is not given, it only moves the runs.
+After a later deploy, pass the current version as --to.
 
 A step stays if the restored code lacks its function or has another once= key for it, if its arguments
-do not fit or cannot be checked, or if it has a checkpoint. So do a durable workflow whose replay does
-not match, and a task of a durable run that has made calls. The command explains these, and exits
-with status 1.`
+do not fit or cannot be checked, or if it has a checkpoint. So does one whose earlier calls could repeat,
+such as a durable workflow whose replay does not match. The command explains these, and exits with
+status 1.`
 
 const undeployHelp = `Removes a deployment from the workspace. Its workflows can no longer be submitted, the schedules and
 triggers declared in its code are removed, and the nodes delete its code. Removal is refused while
@@ -73,7 +74,8 @@ func (a *app) warnAboutDeployments(deployments map[string]client.Deployment) {
 			}
 		}
 		if d.Started != nil {
-			warnings = append(warnings, describeStarted(name, *deploy.FindVersion(d, d.Version).From, d.Started)...)
+			target := cmp.Or(deploy.FindVersion(d, d.Version).From, &d.Version)
+			warnings = append(warnings, describeStarted(name, *target, d.Started)...)
 		}
 		for _, v := range d.Versions {
 			for _, host := range slices.Sorted(maps.Keys(v.ImportErrors)) {
@@ -164,28 +166,60 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	if !exists {
 		return clierr.WithHint(errors.New("no deployment named "+args[0]+" in this workspace"), "'coflux deployments' lists them")
 	}
-	var result rolledBack
-	if from := deploy.FindVersion(d, d.Version).From; o.moveStarted && from != nil && (o.to == 0 || o.to == *from) {
-		result.Deployed = client.Deployed{Name: args[0], Version: d.Version, From: *from, Started: d.Started}
-	} else if result, err = o.rollBack(ctx, a, c, id, args[0], d); err != nil {
+	onlyMoves, err := o.onlyMoves(args[0], d)
+	if err != nil {
 		return err
 	}
-	restored, from := "an older version", cmp.Or(o.to, result.From)
-	if from != 0 {
-		restored = "version " + strconv.Itoa(from)
+	result := rolledBack{Deployed: client.Deployed{Name: args[0], Version: d.Version, Started: d.Started}}
+	req := client.MoveStartedRequest{WorkspaceID: id, Name: args[0]}
+	if !onlyMoves {
+		if result, err = o.rollBack(ctx, a, c, id, args[0], d); err != nil {
+			return err
+		}
+		req.Version = cmp.Or(o.to, result.From)
 	}
 	var incomplete error
 	if o.moveStarted {
-		if result.Moved, err = a.moveStarted(ctx, c, client.MoveStartedRequest{WorkspaceID: id, Name: args[0], Version: from}); err != nil {
+		if result.Moved, err = a.moveStarted(ctx, c, req, result.Version); err != nil {
 			return err
 		}
 		incomplete = a.reportMoved(result.Started, result.Moved)
 	} else {
-		for _, line := range describeStarted(args[0], from, result.Started) {
+		for _, line := range describeStarted(args[0], req.Version, result.Started) {
 			a.logf("warning: %s", line)
 		}
 	}
-	return cmp.Or(a.report(result, "New runs use version %d of %s, which restores the code of %s.\n", result.Version, result.Name, restored), incomplete)
+	restored := ""
+	if req.Version != 0 {
+		restored = ", which restores the code of version " + strconv.Itoa(req.Version)
+	} else if !onlyMoves {
+		restored = ", which restores the code of an older version"
+	}
+	return cmp.Or(a.report(result, "New runs use version %d of %s%s.\n", result.Version, result.Name, restored), incomplete)
+}
+
+// onlyMoves reports whether the command completes an earlier rollback. It refuses the command that such
+// a rollback has printed if that would now undo a later deploy.
+func (o *rollbackOptions) onlyMoves(name string, d client.Deployment) (bool, error) {
+	switch earlier := newestRollback(d); {
+	case !o.moveStarted || earlier == nil:
+		return false, nil
+	case o.to == d.Version, earlier.Version == d.Version && (o.to == 0 || o.to == *earlier.From):
+		return true, nil
+	case o.to == *earlier.From:
+		return false, clierr.WithHint(fmt.Errorf("version %d of %s was deployed after the rollback to version %d", d.Version, name, o.to),
+			fmt.Sprintf("to keep it, and move the runs to it, use --to %d. To roll it back too, first run the command without --move-started", d.Version))
+	}
+	return false, nil
+}
+
+func newestRollback(d client.Deployment) *client.DeploymentVersion {
+	for i := range d.Versions {
+		if d.Versions[i].From != nil {
+			return &d.Versions[i]
+		}
+	}
+	return nil
 }
 
 // rolledBack is the JSON output of a rollback.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -18,7 +19,7 @@ func describeStarted(name string, restored int, s *client.StartedRuns) (lines []
 		return nil
 	}
 	if s.Movable > 0 {
-		lines = append(lines, fmt.Sprintf("%s will keep using %s, even for retries. To give them the restored code: coflux rollback %s --to %d --move-started",
+		lines = append(lines, fmt.Sprintf("%s will keep using %s, even for retries. To give them the current code: coflux rollback %s --to %d --move-started",
 			human.Count(s.Movable, "unfinished run"), formatVersions(s.Versions), name, restored))
 	}
 	for _, staying := range s.Staying {
@@ -47,7 +48,7 @@ func formatVersions(versions []int) string {
 }
 
 // moveStarted implements --move-started. It returns the replies as one.
-func (a *app) moveStarted(ctx context.Context, c *client.Client, req client.MoveStartedRequest) (*client.MovedStarted, error) {
+func (a *app) moveStarted(ctx context.Context, c *client.Client, req client.MoveStartedRequest, current int) (*client.MovedStarted, error) {
 	total := &client.MovedStarted{Skipped: []client.SkippedRuns{}}
 	progress := a.newProgress(0, "Replaying the durable workflows, to check that they can move.")
 	defer progress.close()
@@ -55,7 +56,7 @@ func (a *app) moveStarted(ctx context.Context, c *client.Client, req client.Move
 		batch, err := c.MoveStarted(ctx, req)
 		if err != nil {
 			return nil, clierr.WithHint(fmt.Errorf("the rollback is done, but moving the started runs has failed: %s", clierr.Message(err)),
-				fmt.Sprintf("to continue, run 'coflux rollback %s --to %d --move-started'", req.Name, req.Version))
+				fmt.Sprintf("to continue, run 'coflux rollback %s --to %d --move-started'", req.Name, cmp.Or(req.Version, current)))
 		}
 		total.Replayed, total.Started = total.Replayed+batch.Replayed, batch.Started
 		for _, s := range batch.Skipped {
@@ -98,7 +99,11 @@ func (a *app) reportMoved(before *client.StartedRuns, moved *client.MovedStarted
 	}
 	staying += left.Movable
 	if count := countStarted(before) - staying; count > 0 {
-		a.logf("%s will use the restored code for every further attempt and call. To end the delays of retries: coflux failures retry --status retrying", human.Count(count, "unfinished run"))
+		a.logf("%s will use the current code for further attempts and calls. To end the delays of retries: coflux failures retry --status retrying", human.Count(count, "unfinished run"))
+	}
+	if n := len(left.Changed); n > 0 {
+		a.logf("warning: attempts in progress may still call %s on the old code, because the current code lacks them or declares them differently, such as %s",
+			human.Count(n, "function"), printable(left.Changed[0]))
 	}
 	if staying == 0 {
 		return nil

@@ -20,7 +20,7 @@ type Job struct {
 	// Unpinned marks a rerun without --same-version, and its retries. It is here so that it is never
 	// archived. If an older node drops it, the run keeps its code.
 	Unpinned bool `codec:"u,omitempty"`
-	// Pinned marks a rerun with --same-version of withdrawn code, and its retries and calls.
+	// Pinned marks a rerun with --same-version, and its retries and calls, which follow no CodeMove.
 	Pinned bool `codec:"p,omitempty"`
 	// CeleryQueue is the queue of a Celery task. If an older node drops it, the task loses its order.
 	CeleryQueue string `codec:"v,omitempty"`

@@ -16,13 +16,13 @@ func queuedRuns(before, after *state.View, workspace, deployment string) *apityp
 	return &apitype.QueuedRuns{Moved: b.Moved, Movable: b.Movable, Staying: stayingRuns(b.Staying)}
 }
 
-// startedRuns returns what is left on the versions of a deployment after a restored one, or nil.
+// startedRuns returns what is left on the backlog.LeftVersions of a deployment, or nil.
 func startedRuns(v *state.View, d *state.Deployment, restored int) *apitype.StartedRuns {
 	s := backlog.CountStarted(v, d, restored)
 	if len(s.Versions) == 0 {
 		return nil
 	}
-	return &apitype.StartedRuns{Versions: s.Versions, Movable: s.Movable, Moving: s.Moving, Staying: stayingRuns(s.Staying)}
+	return &apitype.StartedRuns{Versions: s.Versions, Movable: s.Movable, Moving: s.Moving, Staying: stayingRuns(s.Staying), Changed: s.Changed}
 }
 
 func stayingRuns(staying []backlog.StayingRuns) []apitype.StayingRuns {

@@ -115,7 +115,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 	if !d.Active() {
 		return doc
 	}
-	doc.Started = startedRuns(v, d, current.From)
+	doc.Started = startedRuns(v, d, 0)
 	doc.Unmet = apitype.OrEmpty(why.UnmetRequirements(v, d.Workspace, current.Code))
 	doc.MissingSecrets = missingSecrets(v, d.Workspace, current.Code)
 	for _, host := range hosts {

@@ -42,8 +42,8 @@ func (s *Server) moveStarted(w http.ResponseWriter, r *http.Request, req *apityp
 	if d == nil {
 		return nil, notFound("deployment", req.Name)
 	}
-	restored := cmp.Or(req.Version, d.Current().From)
-	if !isRestored(snap.View, d, restored) {
+	restored := req.Version
+	if restored != 0 && !isRestored(snap.View, d, restored) {
 		return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "the current version of " + d.Name + " does not restore that code", Hint: "roll back first"}
 	}
 	ctx, done, err := s.beginLongRequest(r)
@@ -77,12 +77,12 @@ func (s *Server) moveStarted(w http.ResponseWriter, r *http.Request, req *apityp
 // isRestored reports whether an older version has the current code of a deployment.
 func isRestored(v *state.View, d *state.Deployment, number int) bool {
 	version := olderVersion(v, d, number)
-	return number != 0 && (number == d.Current().From || version != nil && version.Code == d.Current().Code)
+	return number == d.Current().From || version != nil && version.Code == d.Current().Code
 }
 
 // withdraw withdraws the code of the passed versions that are still in use.
 func (s *Server) withdraw(w http.ResponseWriter, r *http.Request, v *state.View, d *state.Deployment, restored int) error {
-	passed, inUse := backlog.PassedVersions(v, d, restored), v.CodeInUse(d.Workspace)
+	passed, inUse := backlog.LeftVersions(v, d, restored), v.CodeInUse(d.Workspace)
 	var requests []core.Request
 	for _, code := range slices.Sorted(maps.Keys(passed)) {
 		if inUse[code] == 0 {

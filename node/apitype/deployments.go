@@ -37,14 +37,17 @@ type StartedRuns struct {
 	// and calls use the restored code.
 	Moving  int           `json:"moving"`
 	Staying []StayingRuns `json:"staying"` // those with a step that cannot move
+	// Changed names the functions whose later calls by the moving runs may stay, because the restored code
+	// lacks them, or has other parameters or once= keys.
+	Changed []string `json:"changed,omitempty"`
 }
 
 // MoveStartedRequest is the body of POST /api/move_started.
 type MoveStartedRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
 	Name        string `json:"name" check:"deployment"`
-	// Version has the current code. The runs of later versions move. It defaults to the one that the
-	// current version has restored.
+	// Version has the current code. The runs of later versions move. Without it, the runs of
+	// the versions that the newest rollback has passed move to the current code.
 	Version int `json:"version,omitempty"`
 	// Cursor is from the previous reply. The first request moves all but the durable workflows that
 	// have made calls, and each later one replays a batch of those.
@@ -106,7 +109,7 @@ type Deployment struct {
 	Unmet []string `json:"unmet"`
 	// MissingSecrets lists the secrets that the current version declares, but that are not set.
 	MissingSecrets []MissingSecret `json:"missingSecrets,omitempty"`
-	// Started is set while runs remain on the versions that the current one has rolled back.
+	// Started is set while runs remain on the versions that the newest rollback has passed.
 	Started *StartedRuns `json:"started,omitempty"`
 }
 

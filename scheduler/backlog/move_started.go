@@ -34,6 +34,22 @@ func PassedVersions(v *state.View, deployment *state.Deployment, restored int) m
 	return passed
 }
 
+// LeftVersions is like PassedVersions. If restored is 0, it applies to the newest rollback, even if other
+// versions have followed it.
+func LeftVersions(v *state.View, deployment *state.Deployment, restored int) map[string]*state.DeployedVersion {
+	if restored != 0 {
+		return PassedVersions(v, deployment, restored)
+	}
+	for rollback := range v.Versions(deployment) {
+		if rollback.From != 0 {
+			passed := PassedVersions(v, deployment, rollback.From)
+			maps.DeleteFunc(passed, func(_ string, version *state.DeployedVersion) bool { return version.Number >= rollback.Number })
+			return passed
+		}
+	}
+	return nil
+}
+
 // WithdrawCode makes all steps leave some code of a deployment for the current code, as far as they
 // can: those that wait now, and later attempts and calls. It is idempotent.
 type WithdrawCode struct {
@@ -80,12 +96,14 @@ type Started struct {
 	// move. Each run is counted once, in Staying if any of its steps stays.
 	Movable, Moving int
 	Staying         []StayingRuns
+	// Changed names the functions whose later calls by the moving runs may stay.
+	Changed []string
 }
 
-// CountStarted covers the versions after a restored one, without the runs that move because they have
+// CountStarted covers the LeftVersions, without the runs that move because they have
 // not started. It reads every unfinished execution, so decisions must not call it.
 func CountStarted(v *state.View, deployment *state.Deployment, restored int) (s Started) {
-	passed := PassedVersions(v, deployment, restored)
+	passed := LeftVersions(v, deployment, restored)
 	if len(passed) == 0 {
 		return s
 	}
@@ -93,10 +111,11 @@ func CountStarted(v *state.View, deployment *state.Deployment, restored int) (s 
 	var runs []string
 	versions, obstacles := map[int]bool{}, map[string]*core.Error{}
 	for e := range v.Unfinished(deployment.Workspace) {
-		if passed[e.Code] == nil || sweep != nil && m.isSwept(sweep, e) {
+		version := passed[state.DeployedCode(e.Code)]
+		if version == nil || sweep != nil && m.isSwept(sweep, e) {
 			continue
 		}
-		versions[passed[e.Code].Number] = true
+		versions[version.Number] = true
 		earlier, isCounted := obstacles[e.Run]
 		if !isCounted {
 			runs = append(runs, e.Run)
@@ -116,11 +135,29 @@ func CountStarted(v *state.View, deployment *state.Deployment, restored int) (s 
 		}
 	}
 	s.Versions = slices.Sorted(maps.Keys(versions))
+	for code, version := range passed {
+		if move := v.Withdrawal(deployment.Workspace, code); move != nil && versions[version.Number] && s.Moving > 0 {
+			s.Changed = append(s.Changed, changedFunctions(move)...)
+		}
+	}
+	s.Changed = slices.Compact(slices.Sorted(slices.Values(s.Changed)))
 	return s
+}
+
+func changedFunctions(move *state.CodeMove) (names []string) {
+	for _, c := range move.Changes {
+		if c.Missing || c.Once || c.Parameters {
+			names = append(names, c.Module+"/"+c.Name)
+		}
+	}
+	return names
 }
 
 // startedObstacle is like stepObstacle, but also returns errNeedsReplay for code that is not withdrawn.
 func (m *Mover) startedObstacle(e *state.Execution) *core.Error {
+	if state.IsSent(e.Code) {
+		return core.Refuse(CodeSameVersion, "its code is from a notebook or script, and keeps the packages that it started with")
+	}
 	if move := m.moveOf(e); move != nil {
 		return m.stepObstacle(e, move)
 	}

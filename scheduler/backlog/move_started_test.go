@@ -34,10 +34,10 @@ func (r *backlogRig) withdraw(changes ...state.FunctionChange) {
 	r.Drain()
 }
 
-// left returns what is left after a rollback to version 1, as "MOVABLE MOVING CODE=COUNT...".
+// left returns what is left after the rollback, as "MOVABLE MOVING CODE=COUNT...".
 func (r *backlogRig) left() string {
 	v := r.Store.View()
-	s := backlog.CountStarted(v, v.Deployment(r.w, "shop"), 1)
+	s := backlog.CountStarted(v, v.Deployment(r.w, "shop"), 0)
 	text := fmt.Sprint(s.Movable, s.Moving)
 	for _, staying := range s.Staying {
 		text += fmt.Sprintf(" %s=%d", staying.Reason.Code, staying.Count)
@@ -128,6 +128,47 @@ func TestWhichStartedStepsMove(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestWorkflowStaysIfItsCallsCouldRepeat(t *testing.T) {
+	t.Parallel()
+	for _, memo := range []bool{false, true} {
+		r := newBacklogRig(t, "{}")
+		root := r.started(withRetry, func(s *core.SubmitRun) { s.Memo = memo })
+		r.OK(rig.ReportValue("S1", r.task(root), "1"))
+		retry := r.fail(root)
+		r.change(r.deploy("good", "{}", 1))
+		r.withdraw(state.FunctionChange{Module: "m", Name: "task", Once: !memo})
+		r.wantBundle(retry, "bad")
+	}
+}
+
+func TestRunsStayCountedAfterLaterDeploy(t *testing.T) {
+	t.Parallel()
+	r := newBacklogRig(t, "{}")
+	r.started()
+	r.change(r.deploy("good", "{}", 1))
+	r.submit()
+	if r.change(r.deploy("fixed", "{}", 0)); r.left() != "1 0" {
+		t.Error(r.left())
+	}
+}
+
+func TestUnassignedExecutionFollowsMove(t *testing.T) {
+	t.Parallel()
+	r := newBacklogRig(t, "{}")
+	task := r.task(r.started())
+	r.change(r.deploy("good", "{}", 1))
+	r.withdraw()
+	r.OK(unassign{r.Execution(task).ID()})
+	r.wantBundle(task, "good")
+}
+
+type unassign struct{ id state.ExecutionID }
+
+func (u unassign) Decide(d *core.Decision) (core.Response, error) {
+	d.Unassign(u.id)
+	return core.Response{}, nil
 }
 
 func TestWithdrawalAppliesToLaterCalls(t *testing.T) {

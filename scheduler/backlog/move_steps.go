@@ -78,13 +78,43 @@ func (m *Mover) stepObstacle(e *state.Execution, move *state.CodeMove) *core.Err
 			return refusal
 		}
 	}
-	switch {
-	case !m.view.Run(e.Run).Durable || !core.HasCalled(m.view, e):
+	return m.earlierCalls(e, move)
+}
+
+// earlierCalls returns why the calls that the step of e has made keep it on its code, or nil.
+func (m *Mover) earlierCalls(e *state.Execution, move *state.CodeMove) *core.Error {
+	run, name := m.view.Run(e.Run), e.Module+"/"+e.Target
+	if !core.HasCalled(m.view, e) {
 		return nil
-	case e.Step == 1:
-		return errNeedsReplay
 	}
-	return core.Refuse(CodeHasCalls, "the task %s has made calls in a durable run, and only workflows can be replayed for a check", name)
+	if slices.ContainsFunc(move.Changes, func(c state.FunctionChange) bool { return c.Once }) {
+		if callee := m.callWithOtherKey(run, move); callee != "" {
+			return core.Refuse(CodeOnceChanged, "it has called %s, which has another once= key there, so that effect could repeat", callee)
+		}
+	}
+	switch {
+	case m.view.Step(e.ID().StepID()).Durable && e.Step == 1:
+		return errNeedsReplay
+	case run.Durable || run.Memo:
+		return core.Refuse(CodeHasCalls, "%s reuses the calls that it has made, and only a durable workflow can be checked against other code", name)
+	}
+	return nil
+}
+
+// callWithOtherKey returns a function with a changed once= option that a run has called, directly or
+// through other workflows, or "".
+func (m *Mover) callWithOtherKey(run *state.Run, move *state.CodeMove) string {
+	for s := range m.view.Steps(run.ID) {
+		if move.ChangeOf(s.Module, s.Target).Once {
+			return s.Module + "/" + s.Target
+		}
+	}
+	for called := range m.view.CalledRuns(run.ID) {
+		if name := m.callWithOtherKey(called, move); name != "" {
+			return name
+		}
+	}
+	return ""
 }
 
 func hasOwnCheckpoint(v *state.View, e *state.Execution) bool {
@@ -130,11 +160,12 @@ func (m *Mover) NeedsReplay(e *state.Execution) bool {
 	return obstacle == errNeedsReplay || obstacle == nil && e.Session != ""
 }
 
-// StayingRetry returns why a task of a run keeps being retried with other code than the current, or nil.
+// StayingRetry returns why a task of a run, or a workflow that it has called, keeps being retried with
+// other code than the current, or nil.
 func StayingRetry(v *state.View, workspace, run string) *core.Error {
 	m := NewMover(v)
 	for e := range v.Retrying(workspace, run) {
-		if e.Step == 1 || e.Code == "" || state.IsSent(e.Code) || e.Code == core.CurrentCode(v, e) {
+		if e.Step == 1 || !hasOldCode(v, e) {
 			continue
 		}
 		if move := m.moveOf(e); move == nil {
@@ -143,5 +174,15 @@ func StayingRetry(v *state.View, workspace, run string) *core.Error {
 			return obstacle
 		}
 	}
+	for called := range v.CalledRuns(run) {
+		root := v.LatestAttempt(state.StepID{Run: called.ID, Number: 1})
+		if root.Result == nil && root.FollowsFailure() && hasOldCode(v, root) || StayingRetry(v, workspace, called.ID) != nil {
+			return core.Refuse(CodeCallerVersion, "it belongs to the called run %s, which must be moved separately", called.ID)
+		}
+	}
 	return nil
+}
+
+func hasOldCode(v *state.View, e *state.Execution) bool {
+	return e.Code != "" && !state.IsSent(e.Code) && e.Code != core.CurrentCode(v, e)
 }

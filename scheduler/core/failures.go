@@ -48,9 +48,10 @@ func (d *Decision) RecordFailure(e *state.Execution) {
 	history.FailingSince = cmp.Or(history.FailingSince, d.Now)
 	history.FailedAttempts++
 	d.Put(&history)
-	if deployment, version := ExecutedVersion(&d.View, e); version != nil {
+	origin := OriginOfAttempt(&d.View, e)
+	if deployment, version := ExecutedVersion(&d.View, origin); version != nil {
 		run := d.Run(e.Run)
-		group := NewErrorKey(e.Result, OriginOfAttempt(&d.View, e)).GroupID(run.Module, run.Target)
+		group := NewErrorKey(e.Result, origin).GroupID(run.Module, run.Target)
 		d.rememberGroup(e.Workspace, group, deployment.Name, version.Number)
 	}
 }

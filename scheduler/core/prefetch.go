@@ -27,6 +27,7 @@ func (d *Decision) Unassign(id state.ExecutionID) {
 	queued := *e
 	queued.Session, queued.Node, queued.AssignedAt = "", "", 0
 	queued.Files, queued.FilesDiffer = d.preferredFiles(e, d.Step(id.StepID())), false
+	d.Hooks.FollowMove(d, &queued)
 	d.Put(&queued)
 	if tally := d.Tally(e.Session); tally != nil {
 		d.Put(&state.Tally{Session: e.Session, Executions: tally.Executions - 1})

@@ -199,7 +199,7 @@ func (r *RerunStep) selectCode(d *Decision, e, latest *state.Execution) error {
 	} else if before := AttemptBeforeStop(&d.View, latest); before != latest && latest.Workspace == r.Workspace {
 		e.Code, e.Files, e.EnvRevision = before.Code, before.Files, before.EnvRevision
 	}
-	e.Job.Pinned = r.SameVersion && d.Withdrawal(e.Workspace, e.Code) != nil
+	e.Job.Pinned = r.SameVersion && state.FeatureCodeMoves.Available(&d.View)
 	if err := d.CheckSentPackages(e.Workspace, e.Code); err != nil || !r.SameVersion {
 		return err
 	}

@@ -134,13 +134,15 @@ func firstWithError(v *state.View, e *state.Execution) *state.Execution {
 
 func newFailure(v *state.View, run *state.Run, root, last *state.Execution) *Failure {
 	f := &Failure{Dismissed: run.DismissedAttempt == root.Attempt, Shared: last.Run != run.ID && last.Workspace == run.Workspace}
-	if deployment, version := core.ExecutedVersion(v, firstWithError(v, last)); version != nil {
-		f.Deployment, f.Version = deployment.Name, version.Number
-	}
 	var origin *state.Execution
 	if last.Result.Error != nil {
 		origin = core.Origin(v, run.ID)
 	}
-	f.ErrorKey = core.NewErrorKey(last.Result, origin)
+	if f.ErrorKey = core.NewErrorKey(last.Result, origin); f.Task != "" { // it may belong to another deployment
+		last = origin
+	}
+	if deployment, version := core.ExecutedVersion(v, firstWithError(v, last)); version != nil {
+		f.Deployment, f.Version = deployment.Name, version.Number
+	}
 	return f
 }

@@ -36,8 +36,9 @@ func FailuresIn(v *state.View, e *state.Execution) (failed []*state.Execution) {
 
 // AttemptFailure describes a failed attempt.
 func AttemptFailure(v *state.View, e *state.Execution) Failure {
-	f := Failure{ErrorKey: core.NewErrorKey(e.Result, core.OriginOfAttempt(v, e))}
-	if deployment, version := core.ExecutedVersion(v, e); version != nil {
+	origin := core.OriginOfAttempt(v, e)
+	f := Failure{ErrorKey: core.NewErrorKey(e.Result, origin)}
+	if deployment, version := core.ExecutedVersion(v, origin); version != nil {
 		f.Deployment, f.Version = deployment.Name, version.Number
 	}
 	return f

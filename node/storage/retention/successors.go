@@ -28,11 +28,14 @@ func (m *Manager) storeSuccessors(ctx context.Context) (changed bool, err error)
 		return false, nil
 	}
 	var failed []failedRun
+	isComplete := true
 	for workspace := range v.WorkspacesOfAllProjects() {
 		if !workspace.Live() {
 			continue
 		}
-		for run, successor := range m.Index.Snapshot(ctx, v, runindex.Query{Workspace: workspace.ID}).NewSuccessors() {
+		runs := m.Index.Snapshot(ctx, v, runindex.Query{Workspace: workspace.ID})
+		isComplete = isComplete && !runs.Incomplete && runs.Err == nil
+		for run, successor := range runs.NewSuccessors() {
 			request := &repair.DismissRun{Workspace: workspace.ID, Run: run.ID(), EndedBy: v.Time(), Successor: successor}
 			failed = append(failed, failedRun{request, run.Pack() != nil})
 		}
@@ -42,7 +45,7 @@ func (m *Manager) storeSuccessors(ctx context.Context) (changed bool, err error)
 			return true, err
 		}
 	}
-	if ctx.Err() == nil { // otherwise the index may lack files
+	if isComplete {
 		m.successorsIndex = v.Index()
 	}
 	return len(failed) > 0, ctx.Err()

@@ -130,6 +130,10 @@ func TestRollbackEndsOutage(t *testing.T) {
 	o.n.ExpectCLI("^6 runs retried", "failures", "retry", "--status=retrying", "--yes")
 	o.awaitEffects("dunning 1", "dunning 2", "item 0", "item 1", "item 2", "item 3", "new", "receipt")
 	o.awaitRetries(2)
+
+	o.deploy("False", "later")
+	o.n.ExpectFailure("deployed after the rollback", "rollback", "shop", "--to=1", "--move-started")
+	o.n.ExpectFailure("New runs use version 5 of shop\\.", "rollback", "shop", "--to=5", "--move-started")
 }
 
 func TestMovedRunTakesItsRetries(t *testing.T) {

@@ -491,7 +491,9 @@ class ParallelMap:
             retried = self._is_retried(part, exc)
             self._close(part)
             if retried:
-                error: Error = {"type": _errors.type_name(exc), "message": str(exc)}
+                from coflux import _failures
+
+                error: Error = {"type": _errors.type_name(exc), "message": _failures.text(exc)}
                 failure: Outcome = {"status": "error", "error": error}
                 parts = [self._resubmit(part, i, failure) for i in range(len(part.items))]
                 for retry in parts:

@@ -1,10 +1,13 @@
 """What a deploy or a change of variables does to queued tasks."""
 
+import json
+import re
 import shutil
 
 import shop
 from conftest import HERE, start_mesh
-from helpers import get
+from harness import wait_for
+from helpers import fails, get
 
 TASKS = """
 @app.task(bind=True, autoretry_for=[OSError])
@@ -31,3 +34,29 @@ def test_queued_tasks_get_the_current_code_and_variables(redis, tmp_path, monkey
         mesh.cli("env", "set", "MODE=fixed")
         mesh.cli("workspaces", "resume")
         assert [get(fits), get(stays)] == [[2, "fixed"], [1, None]]
+
+
+RECEIPT = """
+@app.task(autoretry_for=[KeyError], default_retry_delay=3600)
+def receipt():
+    return {{"receipt": "Thanks"}}["{key}"]
+"""
+
+
+def test_a_rollback_moves_retrying_tasks(redis, tmp_path, monkeypatch):
+    project = shutil.copytree(HERE / "project", tmp_path / "project")
+    source = (project / "shop.py").read_text()
+    for mesh in start_mesh(tmp_path, 1):
+        mesh.use(monkeypatch)
+        for key in "receipt", "receipts":
+            (project / "shop.py").write_text(source + RECEIPT.format(key=key))
+            name = json.loads(mesh.cli("deploy", str(project), "-o", "json"))["name"]
+        result = shop.app.send_task("shop.receipt")
+        fails(shop.app.send_task("shop.receipt", retries=3), KeyError)
+        wait_for(
+            lambda mesh=mesh: re.search(r"shop/receipt +1 +1 .*KeyError", mesh.cli("failures"))
+        )
+        assert json.loads(mesh.cli("rollback", name, "-o", "json"))["started"]["movable"]
+        mesh.cli("rollback", name, "--move-started")
+        mesh.cli("failures", "retry", "--status", "retrying", "--yes")
+        assert get(result) == "Thanks"

@@ -89,13 +89,6 @@ def test_a_retried_task_is_not_completed(mesh):
     assert run["retry"]["error"] == "OSError: down"
 
 
-def test_retries_and_failures_share_their_group(mesh):
-    waiting, failed = shop.flaky.delay(1, countdown=3600), fails(shop.flaky.delay(3), OSError)
-    wait_for(lambda: "retry" in mesh.runs(waiting)[0])
-    group = mesh.runs(waiting)[0]["retry"]["group"]
-    assert mesh.runs(failed)[0]["runId"] in mesh.cli("runs", "list", "--failure", group)
-
-
 def test_a_retry_can_change_the_arguments(mesh):
     result = shop.counts.delay(1)
     assert get(result) == 3
