@@ -417,6 +417,9 @@ class MapTest(EngineTest):
         counter, threads = itertools.count(), _thread._count()
         results = double.imap(iter(lambda: next(counter), None))
         self.assertEqual([next(results) for _ in range(3000)], [2 * n for n in range(3000)])
+        last_read = self.sent("select")[-1]["handles"][0]["id"]
+        while list(self.calls)[-1] == last_read:  # there is nothing to cancel yet
+            time.sleep(0.01)
         results.close()
         while _thread._count() > threads:
             time.sleep(0.01)
