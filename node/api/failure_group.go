@@ -9,7 +9,6 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/why"
@@ -68,9 +67,6 @@ func (x *indexedRuns) describeFailed(g *runindex.Group) apitype.FailureGroup {
 
 // failureGroup responds with the details of one group.
 func (s *Server) failureGroup(w http.ResponseWriter, r *http.Request, params *apitype.FailureGroupQuery) (*apitype.FailureGroupDetails, error) {
-	if !failureGroupID.MatchString(params.ID) {
-		return nil, invalid("id", "invalid", fields.Quote(params.ID)+" is not the ID of a group of failures: 'coflux failures' lists them")
-	}
 	period, err := parsePeriod(params.Period)
 	if err != nil {
 		return nil, err
