@@ -27,6 +27,9 @@ func FirstLine(text string) string {
 // Arguments formats arguments as a user would write them, omitting trailing arguments that were not
 // given.
 func Arguments(arguments []state.Value) string {
+	if text, ok := celeryArguments(arguments); ok {
+		return text
+	}
 	w := writer{maxBytes: MaxBytes}
 	for i := range arguments {
 		if i > 0 {
@@ -65,6 +68,9 @@ func Call(target string, arguments []state.Value) string {
 // Label is like Call without the target, for places with little space. Long records are represented
 // by their name or ID, and the middle of other long arguments is elided.
 func Label(arguments []state.Value) string {
+	if text, ok := celeryArguments(arguments); ok {
+		return truncate.Middle(text, 2*maxLabel)
+	}
 	var labels []string
 	for i := range arguments {
 		labels = append(labels, truncate.Middle(argumentLabel(&arguments[i]), maxLabel))
@@ -132,19 +138,24 @@ type writer struct {
 }
 
 func (w *writer) value(v *state.Value) {
-	if v.BlobKey != "" {
-		w.WriteString("…")
-		return
-	}
-	decoder := json.NewDecoder(bytes.NewReader(v.Data))
-	decoder.UseNumber()
-	var data any
-	if decoder.Decode(&data) != nil {
+	data, ok := decode(v)
+	if !ok {
 		w.WriteString("…")
 		return
 	}
 	w.references = v.References
 	w.any(data)
+}
+
+// decode parses a value, unless it is stored as a blob.
+func decode(v *state.Value) (data any, ok bool) {
+	if v.BlobKey != "" {
+		return nil, false
+	}
+	decoder := json.NewDecoder(bytes.NewReader(v.Data))
+	decoder.UseNumber()
+	err := decoder.Decode(&data)
+	return data, err == nil
 }
 
 func (w *writer) any(data any) {
