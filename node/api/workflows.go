@@ -2,9 +2,7 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -27,13 +25,10 @@ func (s *Server) workflows(w http.ResponseWriter, r *http.Request) (map[string]*
 		return nil, err
 	}
 	doc := newWorkflowSummaries(read.View, workspace)
-	if err := s.addArchived(r.Context(), read.View, workspace, doc); err != nil {
-		return nil, err
-	}
-	for _, summary := range doc {
-		finishSummary(summary)
-	}
-	return doc, nil
+	runs := s.indexRuns(r.Context(), read.View, allRuns(workspace))
+	addArchived(runs, doc)
+	addStatistics(runs, doc)
+	return doc, r.Context().Err()
 }
 
 // newWorkflowSummaries returns summaries of the unarchived runs, keyed by module/target.
@@ -63,14 +58,10 @@ func newWorkflowSummaries(v *state.View, workspace string) map[string]*apitype.W
 
 // addArchived adds archived runs to the summaries until they are full. With few exceptions, these
 // are older than the unarchived runs.
-func (s *Server) addArchived(ctx context.Context, v *state.View, workspace string, doc map[string]*apitype.WorkflowSummary) error {
+func addArchived(runs *indexedRuns, doc map[string]*apitype.WorkflowSummary) {
 	needsMore := func(summary *apitype.WorkflowSummary) bool {
 		return summary != nil && len(summary.Runs) < maxLatestRuns
 	}
-	if v.AnyPack() == nil || !slices.ContainsFunc(slices.Collect(maps.Values(doc)), needsMore) {
-		return nil
-	}
-	runs := s.indexRuns(ctx, v, allRuns(workspace))
 	for run := range runs.NewestRuns(func(k *runindex.Kind) bool { return needsMore(doc[k.Module+"/"+k.Target]) }) {
 		summary := doc[run.Module+"/"+run.Target]
 		if run.Pack() == nil || !needsMore(summary) {
@@ -86,32 +77,43 @@ func (s *Server) addArchived(ctx context.Context, v *state.View, workspace strin
 	}
 	for _, summary := range doc {
 		summary.Truncated = (runs.Incomplete || runs.Err != nil) && needsMore(summary)
+		slices.SortFunc(summary.Runs, func(a, b apitype.LatestRun) int {
+			return cmp.Or(cmp.Compare(b.CreatedAt, a.CreatedAt), strings.Compare(b.RunID, a.RunID))
+		})
 	}
-	return ctx.Err()
 }
 
-// finishSummary sorts the runs and computes their success rate and median duration.
-func finishSummary(summary *apitype.WorkflowSummary) {
-	slices.SortFunc(summary.Runs, func(a, b apitype.LatestRun) int {
-		return cmp.Or(cmp.Compare(b.CreatedAt, a.CreatedAt), strings.Compare(b.RunID, a.RunID))
-	})
-	var durations []int64
-	finished := 0
-	for _, run := range summary.Runs {
-		switch {
-		case run.CompletedAt == nil || run.Status == statusCancelled:
-			continue
-		case run.Status == statusCompleted:
-			durations = append(durations, *run.CompletedAt-max(run.CreatedAt, run.RerunAt)-run.WaitedMs)
+// addStatistics computes the success rate and median duration of each workflow's latest runs that
+// completed or failed. Behind a backlog, these are older than the runs that the summary lists.
+func addStatistics(runs *indexedRuns, doc map[string]*apitype.WorkflowSummary) {
+	isNeeded := func(k *runindex.Kind) bool {
+		if k.Phase != runindex.Ended || kindStatus(k) == statusCancelled {
+			return false
 		}
-		finished++
+		summary := doc[k.Module+"/"+k.Target]
+		return summary != nil && summary.Finished < maxLatestRuns
 	}
-	if finished > 0 {
-		success := float64(len(durations)) / float64(finished)
-		summary.Success = &success
+	durations := map[*apitype.WorkflowSummary][]int64{}
+	for run := range runs.NewestRuns(isNeeded) {
+		if !isNeeded(run.Kind) {
+			continue
+		}
+		summary := doc[run.Module+"/"+run.Target]
+		summary.Finished++
+		if kindStatus(run.Kind) == statusCompleted {
+			idle, _ := run.IdleTime() // for a rerun, this includes the time before it
+			durations[summary] = append(durations[summary], run.EndedAt-run.CreatedAt-idle)
+		}
 	}
-	if len(durations) > 0 {
-		slices.Sort(durations)
-		summary.MedianMs = &durations[len(durations)/2]
+	for _, summary := range doc {
+		completed := durations[summary]
+		if summary.Finished > 0 {
+			success := float64(len(completed)) / float64(summary.Finished)
+			summary.Success = &success
+		}
+		if len(completed) > 0 {
+			slices.Sort(completed)
+			summary.MedianMs = &completed[len(completed)/2]
+		}
 	}
 }

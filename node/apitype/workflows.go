@@ -121,8 +121,10 @@ type WorkflowSummary struct {
 	Runs []LatestRun `json:"runs"`
 	// Truncated means that older archived runs could add to Runs.
 	Truncated bool `json:"truncated,omitempty"`
-	// Success is the fraction of these runs that completed, out of the runs that completed or
-	// failed. It is null if there are none.
+	// Finished is the number of runs that Success and MedianMs describe: the latest 30 that completed
+	// or failed.
+	Finished int `json:"finished,omitempty"`
+	// Success is the fraction of those runs that completed. It is null if there are none.
 	Success *float64 `json:"success"`
 	// MedianMs is the median duration of the completed runs, excluding idle time. It is null if
 	// there are none.

@@ -1,0 +1,24 @@
+package api
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+)
+
+func TestWorkflowStatisticsBehindBacklog(t *testing.T) {
+	t.Parallel()
+	m, s, w, _ := nodeWithRuns(t)
+	m.register(w, "sales", map[string]apitype.Definition{"forecast": {}})
+	for range maxLatestRuns {
+		m.submit(w, "sales", "forecast")
+	}
+	var doc map[string]apitype.WorkflowSummary
+	if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/workflows", "").Body.Bytes(), &doc); err != nil {
+		t.Fatal(err)
+	}
+	if flow := doc["sales/forecast"]; flow.Finished != 2 || flow.Success == nil || *flow.Success != 0.5 || flow.MedianMs == nil {
+		t.Errorf("%+v", flow)
+	}
+}
