@@ -113,7 +113,7 @@ func (s *Server) nodeName(ctx context.Context, id string) string {
 }
 
 // importsCode lists the paths of requests that make a node import user code.
-var importsCode = map[string]bool{"/api/deploy": true, "/api/rollback": true, "/api/move_started": true}
+var importsCode = map[string]bool{"/api/deploy": true, "/api/rollback": true, "/api/move_started": true, "/api/preview_rollback": true}
 
 // ProxyTo proxies a request to the node at host. An error means that the node was not reached or
 // did not respond. It is a *compat.Error if the node does not support a field of the request.

@@ -189,6 +189,9 @@ var sections = []section{
 		call("/api/move_started", permWorker, (*Server).moveStarted,
 			"make the started runs on the versions that a rollback has passed use the restored code").
 			withNotes("Repeat it with the cursor of each reply, until that is null. Any request can be repeated."),
+		call("/api/preview_rollback", permWorker, (*Server).previewRollback,
+			"what a rollback would do to schedules and triggers").
+			withNotes("The node that receives the request imports the version. It changes nothing."),
 		callUnchecked("/api/compare_automation", permRead, (*Server).compareAutomation,
 			"what new code or variables have done to schedules and triggers").
 			withNotes("Call it before the change, and again afterwards with the snapshot from the first response. It changes nothing. Its advice refers to the web UI."),
