@@ -173,4 +173,20 @@ nested.merge({
 });
 assert.equal(nested.reveal(nested.steps.get(10)), nested.steps.get(10));
 
+// The timeline skips a long wait for an answer, whether it has ended or not.
+const approval = new Model();
+approval.merge({
+  run: { createdAt: 1000 },
+  steps: { 1: flow({ ...attempt(1, 1000), questions: ["i1"] }), 2: read([attempt(1, 1100, 2000)]) },
+});
+assert.deepEqual(approval.skippedPeriods(3000), []);
+assert.deepEqual(approval.skippedPeriods(WEEK), [{ from: 2000, to: WEEK, isWait: true }]);
+approval.merge({
+  steps: {
+    1: flow({ ...attempt(1, 1000, WEEK + 900), answered: [{ endedAt: WEEK }] }),
+    3: read([attempt(1, WEEK + 10, WEEK + 800)]),
+  },
+});
+assert.deepEqual(approval.skippedPeriods(WEEK + 900), [{ from: 2000, to: WEEK, isWait: true }]);
+
 process.stdout.write("passed");

@@ -53,7 +53,7 @@ function tickOffsets({ from, to, gaps }) {
 }
 
 function scale({ left, right }, { from, to, gaps }) {
-  const factor = (right - left) / (withoutGaps(gaps, to) - from);
+  const factor = (right - left) / Math.max(1, withoutGaps(gaps, to) - from);
   return (at) => left + (withoutGaps(gaps, at) - from) * factor;
 }
 
@@ -64,9 +64,9 @@ export function drawAxis(axis, area, time) {
     duration(ms).replace(".0 s", " s").replace(" 0 s", "").replace(" 0 min", "");
   const labels = tickOffsets(time).map((ms) => [x(time.from + ms), ms === 0 ? "0" : round(ms)]);
   if (time.gaps.length > 0) {
-    const [{ from, to }] = time.gaps;
+    const [{ from, to, isWait }] = time.gaps;
     const left = Math.min(Math.max(x(from), area.left + 60), area.right - 30);
-    labels.push([left, `${round(to - from)} later`]);
+    labels.push([left, `${round(to - from)} ${isWait ? "wait" : "later"}`]);
   }
   while (axis.childElementCount < labels.length) axis.append(document.createElement("span"));
   [...axis.children].forEach((element, i) => {

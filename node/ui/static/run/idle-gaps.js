@@ -1,4 +1,7 @@
-// A step can be rerun days after its workflow has ended. The timeline skips the time in between.
+// A step can be rerun days after its workflow has ended, and a question can be open for days. The
+// timeline skips these periods.
+
+const MIN_WAIT = 5000; // ms
 
 /**
  * Returns the periods { from, to } after end in which no attempt was queued or running, and which
@@ -16,6 +19,32 @@ export function findIdleGaps(steps, start, end) {
     busyUntil = Math.max(busyUntil, completedAt ?? Infinity);
   }
   return gaps;
+}
+
+/**
+ * Returns the periods { from, to } in which a question was open and no attempt started or ended.
+ * answeredAt has the time of each answer, or Infinity for a question that is still open.
+ */
+export function findWaits(steps, start, answeredAt) {
+  if (answeredAt.length === 0) return [];
+  const events = [...steps]
+    .flatMap((step) => step.attempts.flatMap((a) => [a.createdAt, a.assignedAt, a.completedAt]))
+    .filter((at) => at >= start)
+    .sort((a, b) => b - a);
+  const waits = new Map(); // by start, as consecutive questions can share one
+  for (const to of [...answeredAt].sort((a, b) => a - b)) {
+    const from = events.find((at) => at < to);
+    if (from) waits.set(from, { from, to, isWait: true });
+  }
+  return [...waits.values()];
+}
+
+/** Returns the gaps, and the waits that are longer than all the work from start to end, in order. */
+export function withLongWaits(gaps, waits, start, end) {
+  const clipped = waits.map((wait) => ({ ...wait, to: Math.min(wait.to, end) }));
+  const work = withoutGaps([...gaps, ...clipped], end) - start;
+  const long = clipped.filter(({ from, to }) => to - from > Math.max(work, MIN_WAIT));
+  return [...gaps, ...long].sort((a, b) => a.from - b.from);
 }
 
 /** Returns the timestamp at, minus the gap time that precedes it. */

@@ -3,7 +3,7 @@
 import { runName } from "../format.js";
 import { countStates } from "./calls.js";
 import { findRootCause, isFailed } from "./causes.js";
-import { findIdleGaps, withoutGaps } from "./idle-gaps.js";
+import { findIdleGaps, findWaits, withLongWaits, withoutGaps } from "./idle-gaps.js";
 import { MIN_GROUP_SIZE, StepGroup, groupKey } from "./step-group.js";
 
 const SLOW_FACTOR = 3; // relative to the typical duration
@@ -276,6 +276,16 @@ export class Model {
   /** The idle periods between the end of the workflow and later reruns of its steps. */
   get gaps() {
     return (this.summary.gaps ??= findIdleGaps(this.steps.values(), this.from, this.root.to));
+  }
+
+  /** Returns the periods that the timeline skips, if it ends at the given time. */
+  skippedPeriods(end) {
+    const { summary } = this;
+    summary.waits ??= findWaits(this.steps.values(), this.from, [
+      ...summary.answered.map((question) => question.endedAt),
+      ...(summary.questions.length > 0 ? [Infinity] : []),
+    ]);
+    return withLongWaits(this.gaps, summary.waits, this.from, end);
   }
 
   /** When a step last started or ended. */

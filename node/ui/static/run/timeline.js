@@ -97,7 +97,8 @@ class View {
   #draw() {
     const rows = this.model.rows();
     const endTime = this.model.end(now.peek());
-    const time = { from: this.model.from, to: endTime, now: endTime, gaps: this.model.gaps };
+    const gaps = this.model.skippedPeriods(endTime);
+    const time = { from: this.model.from, to: endTime, now: endTime, gaps };
     const { first, last } = this.pool.show(this.scroller, rows, (row) => row.item.key);
     const area = chartArea(this.scroller);
     drawChart(this.canvas, area, time, rows, first, last, this.scroller.scrollTop);
