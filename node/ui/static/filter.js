@@ -10,6 +10,7 @@ export const STATES = [
   "cancelled",
   "abandoned",
   "backlog",
+  "retrying",
 ];
 
 const UNITS = { m: 60_000, h: 3_600_000, d: 86_400_000 };

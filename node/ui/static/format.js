@@ -47,6 +47,11 @@ export function timeAgo(ms) {
   return ms < 60_000 ? "just now" : `${ago(ms)} ago`;
 }
 
+/** Says when a retry is due, given the time that remains: "in 20 s", "now". */
+export function timeUntil(ms) {
+  return ms > 0 ? `in ${interval(Math.ceil(ms / 1000) * 1000)}` : "now";
+}
+
 const pad = (n) => String(n).padStart(2, "0");
 
 /** Formats a local date as in the CLI, the node's messages and filters: "2026-12-24". */

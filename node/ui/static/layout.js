@@ -17,6 +17,7 @@ import { Toasts } from "./toasts.js";
 import { html, useEffect, useState } from "./view.js";
 
 const STORAGE_KEY = "coflux.workspace";
+const PHONE_TABS = 5; // the number of sections that fit in the tab bar
 
 function loadLastWorkspace() {
   try {
@@ -243,6 +244,30 @@ function StatusBanner({ mesh, workspace }) {
   `;
 }
 
+/** The links to the sections. On a phone, the last ones are in a menu. */
+function Navigation({ current, questions }) {
+  const link = (section) => html`
+    <a
+      key=${section.title}
+      href=${href(section.pages[0].name)}
+      title=${section.hint}
+      aria-current=${section === current ? "page" : null}
+    >
+      ${section.title}
+      ${section.pages[0].name === "questions" && questions > 0 && html`<b>${questions}</b>`}
+    </a>
+  `;
+  return html`
+    <nav aria-label="Views">
+      ${sections.slice(0, PHONE_TABS).map(link)}
+      <button popovertarget="more-views">More</button>
+      <div id="more-views" popover="auto" onClick=${(event) => event.currentTarget.togglePopover(false)}>
+        ${sections.slice(PHONE_TABS).map(link)}
+      </div>
+    </nav>
+  `;
+}
+
 /** Renders the layout around a view. */
 export function Layout({ children }) {
   const { all, selected, requested, problem, loaded } = useWorkspace();
@@ -273,21 +298,7 @@ export function Layout({ children }) {
     <aside class="sidebar">
       <${WorkspacePicker} all=${all} selected=${selected} requested=${requested} />
       <${SearchButton} />
-      <nav aria-label="Views">
-        ${sections.map(
-          (section) => html`
-            <a
-              key=${section.title}
-              href=${href(section.pages[0].name)}
-              title=${section.hint}
-              aria-current=${section === current ? "page" : null}
-            >
-              ${section.title}
-              ${section.pages[0].name === "questions" && questions > 0 && html`<b>${questions}</b>`}
-            </a>
-          `,
-        )}
-      </nav>
+      <${Navigation} current=${current} questions=${questions} />
       <div class="sidebar-footer">
         <a class="link" href="docs/" title=${discovery && `Version ${discovery.node}`}>
           Documentation

@@ -15,7 +15,7 @@ export const sections = [
     title: "Runs",
     pages: [
       { name: "runs", title: "Runs", keywords: "history jobs executions logs" },
-      { name: "failures", title: "Failures", keywords: "errors retry dismiss dead letter" },
+      { name: "failures", title: "Failures", keywords: "errors retrying dismiss dead letter" },
       { name: "events", title: "Events", keywords: "signals messages waiting unconsumed" },
     ],
     details: ["run", "compare", "source", "log"],
@@ -50,6 +50,10 @@ export const sections = [
     pages: [{ name: "questions", title: "Questions", keywords: "approvals inputs prompts" }],
   },
   {
+    title: "Deployments",
+    pages: [{ name: "deployments", title: "Deployments", keywords: "code versions rollback" }],
+  },
+  {
     title: "Nodes",
     pages: [{ name: "nodes", title: "Nodes", keywords: "machines workers cluster mesh drain" }],
   },
@@ -61,7 +65,6 @@ export const sections = [
   {
     title: "Settings",
     pages: [
-      { name: "deployments", title: "Deployments", keywords: "code versions rollback" },
       { name: "environment", title: "Environment", keywords: "env variables configuration" },
       { name: "secrets", title: "Secrets", keywords: "passwords credentials" },
       { name: "tokens", title: "Tokens", keywords: "access api keys roles users" },

@@ -108,5 +108,6 @@ assert.deepEqual(actions("status:failed,completed 47").retry, { status: "failed"
 assert.deepEqual(actions("workflow:mail").retry, { failure: "open", workflow: "mail" });
 assert.deepEqual(actions("failure:f1"), { retry: { failure: "f1" }, dismiss: { failure: "f1" } });
 assert.deepEqual(actions("queued"), { cancel: { status: "queued" }, move: { status: "queued" } });
+assert.deepEqual(actions("retrying failure:f1").retry, { status: "retrying", failure: "f1" });
 process.stdout.write("passed");
 process.exit();

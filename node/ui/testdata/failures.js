@@ -1,21 +1,39 @@
-// The versions that the failures page offers to roll back to.
+// The rows of the failures page, and the versions that it offers to roll back to.
 import assert from "node:assert/strict";
+import { groupError, groupTitle, mergeGroups, rollbackAdvice } from "./failures/groups.js";
 
-globalThis.document = { hidden: true };
-globalThis.location = { hash: "" };
-globalThis.addEventListener = () => {};
-const { suspectVersions } = await import("./pages/failures.js");
+const group = (id, count, firstAt, lastAt, fields) => ({ id, count, firstAt, lastAt, ...fields });
+const retries = { nextAt: 9 };
+assert.deepEqual(
+  mergeGroups(
+    [group("both", 2, 1, 8), group("failed", 3, 4, 4)],
+    [group("both", 30, 5, 6, { retries }), group("retrying", 1, 7, 7, { retries })],
+  ).map((g) => [g.id, g.open, g.retrying, g.firstAt, g.lastAt, g.retries]),
+  [
+    ["retrying", 0, 1, 7, 7, retries],
+    ["failed", 3, 0, 4, 4, undefined],
+    ["both", 2, 30, 1, 8, retries],
+  ],
+);
+assert.equal(
+  groupTitle({ errorType: "MailError", target: "flow", task: "send" }),
+  "MailError in send",
+);
+assert.equal(groupError({ run: { retry: { error: "MailError: 421" } } }), "MailError: 421");
 
-const began = (version, deployment = "shop") => ({ firstVersion: { deployment, version } });
-const v = (version, bundle, from = null) => ({ version, bundle, from });
-const offers = (groups, ...versions) =>
-  suspectVersions(groups, { shop: { versions } }).map((s) => [s.began, s.version]);
-
-assert.deepEqual(offers([began(2), began(2), began(1), {}], v(2, "b"), v(1, "a")), [[2, 1]]);
-assert.deepEqual(offers([began(3)], v(3, "b"), v(2, "b"), v(1, "a")), [[1, 1]]);
-assert.deepEqual(offers([began(1), began(2, "other")], v(2, "b"), v(1, "a")), []);
-assert.deepEqual(offers([began(1)], v(1, "a")), []);
-// The version before a rollback is the bad one.
-assert.deepEqual(offers([began(2), began(3)], v(3, "a", 1), v(2, "b"), v(1, "a")), []);
+const began = (version, rollbackTo, fields) => ({
+  firstVersion: { deployment: "shop", version },
+  rollbackTo,
+  inCurrentVersion: true,
+  open: 0,
+  retrying: 1,
+  ...fields,
+});
+const offers = (...groups) => rollbackAdvice(groups).map((a) => [a.groups, a.version, a.isCurrent]);
+assert.deepEqual(offers(began(5, 4), began(5, 4), began(1), {}), [[2, 4, true]]);
+assert.deepEqual(offers(began(1), began(2, 1, { errorType: "NondeterminismError" })), []);
+assert.deepEqual(offers(began(6, 5), began(5, 4, { retrying: 300 })), [[1, 4, true]]);
+const fixed = began(5, 4, { open: 300, inCurrentVersion: undefined });
+assert.deepEqual(offers(fixed), [[1, 4, false]]);
+assert.deepEqual(offers(fixed, began(7, 6)), [[1, 6, true]]);
 process.stdout.write("passed");
-process.exit();

@@ -1,10 +1,11 @@
-// The forecast for a backlog, and the time range of the run list's histogram.
+// The forecast for a backlog, the default period, and the time range of the run list's histogram.
 import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
 globalThis.location = { hash: "" };
 globalThis.addEventListener = () => {};
 const { forecast } = await import("./flow/flow.js");
+const { defaultPeriod } = await import("./flow/period.js");
 const { histogramRange } = await import("./pages/histogram.js");
 
 for (const [queued, startsPerMinute, doneAt, want] of [
@@ -15,6 +16,21 @@ for (const [queued, startsPerMinute, doneAt, want] of [
   [9000, 1234.5, 430_000, "Done in about 7 min, at 1,230 starts/min"],
 ]) {
   assert.equal(forecast({ queued, startsPerMinute, doneAt }, 0), want);
+}
+
+assert.equal(forecast({ queued: 0 }, 0, 300), "Not counting 300 retrying runs");
+
+/** Returns the minutes of an hour, with n in each of the last ones. */
+const last = (minutes, n) => Array.from({ length: 60 }, (_, i) => (i < 60 - minutes ? 0 : n));
+for (const [series, want] of [
+  [{}, "day"],
+  [{ completed: last(60, 9) }, "hour"],
+  [{ completed: last(5, 9) }, "15m"],
+  [{ completed: last(60, 9), failed: last(1, 1) }, "hour"],
+  [{ completed: last(60, 9), retried: last(2, 150) }, "15m"],
+  [{ failed: last(40, 50) }, "hour"],
+]) {
+  assert.equal(defaultPeriod({ stepMs: 60_000, failed: last(0), ...series }), want);
 }
 
 const NOW = 1_800_000_000_000;

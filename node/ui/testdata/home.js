@@ -192,4 +192,31 @@ assert.equal(summary(jobs, { failedRuns: 450 }), "bad: 2 failing (450 runs)");
 assert.equal(summary({}, { failedRuns: 1 }), "bad: 1 failed run");
 jobs.failures.groupCount++; // the list of errors is incomplete
 assert.equal(assess(jobs, "prod", NOW).failing[0].note, "450 runs failed");
+
+// Retries are never normal, and only those that keep failing are bad.
+const retrying = (...flags) => ({
+  failures: {
+    groups: [],
+    retrying: flags.map((keepsFailing) => ({
+      target: "sync",
+      count: 300,
+      run: run("R1", { retry: { error: "KeyError" } }),
+      retries: { keepsFailing },
+    })),
+  },
+});
+assert.deepEqual(report(retrying(true)), ["keepFailing sync failures: KeyError"]);
+assert.equal(summary(retrying(false), { retryingRuns: 300 }), "retrying: 300 runs retrying");
+assert.equal(summary(retrying(true, true), { retryingRuns: 300 }), "bad: 300 runs keep failing");
+assert.equal(
+  summary(retrying(true, false), { retryingRuns: 600 }),
+  "bad: 300 runs keep failing, 300 runs retrying",
+);
+const rolledBack = (movable) => ({
+  deployments: {
+    shop: { versions: [{}], started: { versions: [5], movable, moving: 1, staying: [] } },
+  },
+});
+assert.equal(summary(rolledBack(2)), "wait: 2 runs on rolled-back code");
+assert.deepEqual(report(rolledBack(0)), []);
 process.stdout.write("passed");

@@ -33,6 +33,7 @@ assert.equal(rank([fallback, ...pageEntries()], "cron").at(-1), fallback);
 const earlierViews =
   "runs workflows schedules questions nodes costs run compare days state triggers events log";
 for (const name of earlierViews.split(" ")) assert.equal(resolveView(name, {}), name);
+assert.equal(resolveView("deployments", {}), "deployments");
 assert.equal(resolveView("settings", {}), "alerts");
 assert.equal(resolveView("", { q: "failed" }), "runs");
 assert.equal(resolveView("", { workspace: "prod" }), "home");

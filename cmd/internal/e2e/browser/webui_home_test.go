@@ -76,7 +76,7 @@ func TestHomePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.ExpectCLI("", "submit", "shop/sync", path)
-	page.awaitText("1 run completed and 2 failed")
+	page.awaitText("1 run completed and 2 remain failed")
 	awaitSection("Failing", "^none$")
 
 	// The disk of the test machine may be nearly full, so the health checks are replaced here.

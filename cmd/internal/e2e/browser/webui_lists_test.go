@@ -85,6 +85,13 @@ func TestWebUILists(t *testing.T) {
 		}
 	}
 
+	page.awaitEval("1", `new Set([...document.querySelectorAll(".sidebar nav > :is(a, button)")].map((e) => e.offsetTop)).size`)
+	page.clickText(".sidebar nav button", "More")
+	page.awaitEval("true", `document.querySelector("#more-views a").checkVisibility()`)
+	page.clickText("#more-views a", "Deployments")
+	page.awaitText("Earlier versions")
+	page.awaitEval("false", `document.querySelector("#more-views a").checkVisibility()`)
+
 	visit("runs?q=workflow:bank/await_payment", "Waiting for the event paid:95120")
 	page.awaitEval("awaiting event", `document.querySelector(".row:has(.run-detail.wait) .duration")?.innerText`)
 

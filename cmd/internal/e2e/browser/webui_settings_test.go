@@ -85,7 +85,7 @@ func TestDeployReportsAutomation(t *testing.T) {
 	}
 }
 
-// TestSettingsInBrowser makes each change under Settings with the keyboard.
+// TestSettingsInBrowser makes each change under Deployments and Settings with the keyboard.
 func TestSettingsInBrowser(t *testing.T) {
 	t.Parallel()
 	chromium(t)
@@ -115,11 +115,10 @@ func TestSettingsInBrowser(t *testing.T) {
 		page.answerDialogs(true)
 	}
 
-	page.answerDialogs(false)
 	page.typeAndPress("Earlier versions")
 	page.typeAndPress("Roll back shop to version 1")
-	page.awaitQuestion("Roll shop back to version 1?")
-	page.awaitQuestion("also declares it: trigger shop/later")
+	page.awaitText("Roll shop back to version 1?", "Adds schedule shop/yearly: 0 3 1 1 *", "Removes trigger shop/later")
+	page.clickText("dialog button", "Cancel")
 	page.answerDialogs(true)
 	page.typeAndPress("Roll back shop to version 1")
 	page.awaitText("New runs use version 3 of shop", "Schedule resumed: shop/yearly", "Trigger renamed: shop/later to shop/follow")
@@ -221,7 +220,7 @@ func TestSettingsInBrowser(t *testing.T) {
 	page.typeAndPress("Delete TLS_KEY")
 	page.awaitText("Deleted secret TLS_KEY")
 	audit := n.ExpectCLI("", "audit", "-o", "json")
-	for _, route := range strings.Fields("rollback set_secret delete_secret change_env set_concurrency clear_concurrency create_alert test_alert delete_alert set_history") {
+	for _, route := range strings.Fields("rollback preview_rollback move_started set_secret delete_secret change_env set_concurrency clear_concurrency create_alert test_alert delete_alert set_history") {
 		if !strings.Contains(audit, route) {
 			t.Errorf("the audit log has no entry for %s", route)
 		}

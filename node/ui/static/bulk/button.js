@@ -40,6 +40,13 @@ export const ACTIONS = {
   },
 };
 
+const RETRY_NOW = {
+  ...ACTIONS.retry,
+  effect:
+    "Their next attempts start without waiting for the backoff, on the version that they use now. Each counts against the limit of retries, so fix the cause first.",
+  none: "No matching run is waiting for a retry.",
+};
+
 /**
  * filter has the parameters of /api/runs, and subject describes the runs that it selects. With a
  * cursor, the button resumes a change.
@@ -48,14 +55,21 @@ export function BulkButton(props) {
   const { workspace, action, filter, subject, cursor, primary, disabled, children } = props;
   const [busy, setBusy] = useState(false);
   const denied = useDeniedReason("submit");
-  const { verb, effect, decline, none = "No run matches." } = ACTIONS[action];
+  const isRetryNow = action === "retry" && filter.status === "retrying";
+  const {
+    verb,
+    effect,
+    decline,
+    none = "No run matches.",
+  } = isRetryNow ? RETRY_NOW : ACTIONS[action];
   const start = async () => {
     const request = { workspaceId: workspace, action, filter };
     const preview = await previewChange(cursor ? { ...request, cursor, dryRun: true } : request);
-    const label = `${verb} ${count(preview.total ?? 0, "run")}`;
+    const label = `${verb} ${count(preview.total ?? 0, "run")}${isRetryNow ? " now" : ""}`;
     const incomplete = preview.archiveError && `Some runs are left out: ${preview.archiveError}.`;
     const scope =
       action === "retry" &&
+      !isRetryNow &&
       !filter.failure &&
       "This includes failures that were dismissed or resolved. To leave them out, add failure:open to the filter.";
     const waiters =

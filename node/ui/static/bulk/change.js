@@ -136,7 +136,7 @@ export function importChanges(text) {
 }
 
 /** Adds up the skipped runs by reason, and keeps the first example of each. */
-function mergeSkipped(earlier, added) {
+export function mergeSkipped(earlier, added) {
   const byReason = new Map();
   for (const entry of [...earlier, ...added]) {
     const first = byReason.get(entry.reason);

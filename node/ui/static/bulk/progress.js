@@ -108,10 +108,11 @@ function report(change, workspace) {
       }
       ${change.archiveError && html`<p class="problem">Some runs are left out: ${change.archiveError}.</p>`}
       ${skipped.map(
-        ({ reason, count: runs, runId }) => html`
+        ({ reason, count: runs, runId, equalRunId }) => html`
           <p key=${reason} class="wait">
             Skipped ${count(runs, "run")}, ${runs > 1 && "such as "}
-            <a class="inline" href=${href("run", [runId], workspace && { workspace })}>${runId}</a>: ${reason}.
+            <a class="inline" href=${href("run", [runId], workspace && { workspace })}>${runId}</a>: ${reason}.${" "}
+            ${equalRunId && html`<a class="inline" href=${href("run", [equalRunId], workspace && { workspace })}>Open the run that succeeded</a>`}
           </p>
         `,
       )}

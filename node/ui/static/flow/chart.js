@@ -17,20 +17,17 @@ const compact = new Intl.NumberFormat("en", { notation: "compact" }).format;
 /**
  * series is a list of { values, color, bars }, drawn in that order. onHover receives the index of
  * the interval under the pointer, or null.
- * @param {Props<{ flow: API["Flow"] }>} props
+ * @param {Props<{ flow: API["Flow"] | API["FailureGroupDetails"] }>} props
  */
 export function FlowChart({ flow, series, isDuration, label, onHover }) {
-  const { start, stepMs, completed } = flow;
+  const { start, stepMs, failed } = flow;
   const deploys = useRef([]);
   deploys.current = flow.deploys ?? [];
-  const tick = completed.length * stepMs > 2 * DAY ? (ms) => isoDate(ms).slice(5) : clockTime;
+  const tick = failed.length * stepMs > 2 * DAY ? (ms) => isoDate(ms).slice(5) : clockTime;
   const box = usePlot({
     shape: stepMs,
     version: flow,
-    data: () => [
-      completed.map((_, i) => start + (i + 0.5) * stepMs),
-      ...series.map((s) => s.values),
-    ],
+    data: () => [failed.map((_, i) => start + (i + 0.5) * stepMs), ...series.map((s) => s.values)],
     options: (Plot) => ({
       height: 132,
       ms: 1,

@@ -1,28 +1,24 @@
-// The flow of work in a workspace or a workflow: finished runs, the backlog and the waiting time.
+// The flow of work in a workspace or a workflow: finished runs, retries, backlog and waiting time.
 
 import { withQuery } from "../api.js";
 import { now } from "../connection.js";
-import { clockTime, count, dueTime, duration, interval, timestamp } from "../format.js";
+import { count, duration, interval, timestamp } from "../format.js";
 import { useLive } from "../live.js";
-import { href, route, updateQuery } from "../router.js";
+import { href, route } from "../router.js";
 import { html, useState } from "../view.js";
 import { FlowChart } from "./chart.js";
+import { PERIODS, PeriodChips, stepText, sum, usePeriod } from "./period.js";
 import { Queues, queueSearch } from "./queues.js";
 
-const PERIODS = { hour: "Hour", day: "Day", week: "Week" };
-
-const sum = (values) => values.reduce((a, b) => a + b, 0);
 const number = (n) => n.toLocaleString("en");
 
-/** @param {API["Flow"]} flow */
-const isIdle = ({ completed, failed, backlog }) => sum([...completed, ...failed, ...backlog]) === 0;
-
 /**
- * Says when the backlog will be done.
+ * Says when the backlog will be done. retrying counts the runs between attempts, which it omits.
  * @param {API["Flow"]} flow
  */
-export function forecast({ queued, doneAt, startsPerMinute }, time) {
-  if (!queued) return "Nothing is queued";
+export function forecast({ queued, doneAt, startsPerMinute }, time, retrying = 0) {
+  if (!queued)
+    return retrying ? `Not counting ${count(retrying, "retrying run")}` : "Nothing is queued";
   if (!startsPerMinute) return "Too few runs are starting for an estimate";
   const rate = `${startsPerMinute.toLocaleString("en", { maximumSignificantDigits: 3 })} starts/min`;
   if (!doneAt) return `Not shrinking, at ${rate}`;
@@ -30,32 +26,24 @@ export function forecast({ queued, doneAt, startsPerMinute }, time) {
   return `Done in ${minutes < 1 ? "under a minute" : `about ${interval(minutes * 60_000)}`}, at ${rate}`;
 }
 
-/** Shows the period in the URL. The default is the last hour, or the last day if that was idle. */
 export function Flow({ workspace, workflow }) {
   const { queue } = route.value.query;
   const scope = { ...(workflow && { workflow }), ...(queue && { queue }) };
-  const path = (period) => withQuery("/api/flow", { workspaceId: workspace, period, ...scope });
-  const requested = Object.keys(PERIODS).find((name) => name === route.value.query.period);
-  const hour = useLive(requested ? "" : path("hour"), 5000).value;
-  const period = requested ?? (hour && isIdle(hour) ? "day" : "hour");
-  const { value: flow, problem } = useLive(path(period), period === "hour" ? 5000 : 15_000);
+  const {
+    period,
+    value: flow,
+    problem,
+  } = usePeriod((period) => withQuery("/api/flow", { workspaceId: workspace, period, ...scope }));
+  const failures = useLive(withQuery("/api/failures", { workspaceId: workspace, ...scope }), 5000);
   return html`
     <section class="work-flow" aria-label="Flow of work">
       <header>
         <h2>Flow of work${queue && ` in the queue ${queue}`}</h2>
-        <span role="group" aria-label="Period">
-          ${Object.entries(PERIODS).map(
-            ([name, text]) => html`
-              <button key=${name} class="chip" aria-pressed=${name === period} onClick=${() => updateQuery({ period: name })}>
-                ${text}
-              </button>
-            `,
-          )}
-        </span>
+        <${PeriodChips} period=${period} />
       </header>
       ${problem && html`<p class="problem">${problem}</p>`}
       ${flow?.archiveError && html`<p class="problem">Some runs may be missing: ${flow.archiveError}</p>`}
-      ${flow && html`<${Charts} key=${period} flow=${flow} period=${period} ...${scope} />`}
+      ${flow && html`<${Charts} key=${period} flow=${flow} period=${period} retrying=${failures.value?.retryingTotal} ...${scope} />`}
       ${flow && html`<${Queues} flow=${flow} workflow=${workflow} selected=${queue} />`}
     </section>
   `;
@@ -65,17 +53,21 @@ export function Flow({ workspace, workflow }) {
  * The figures above the charts show the interval under the pointer, or else a summary.
  * @param {Props<{ flow: API["Flow"] }>} props
  */
-function Charts({ flow, period, workflow, queue }) {
-  const { start, stepMs, completed, failed, backlog, waitMs, queued, deploys } = flow;
+function Charts({ flow, period, retrying, workflow, queue }) {
+  const { stepMs, completed, failed, backlog, waitMs, queued, deploys } = flow;
+  const retried = flow.retried ?? [];
   const [hovered, setHovered] = useState(null);
-  const range = (i) => `${dueTime(start + i * stepMs)} to ${clockTime(start + (i + 1) * stepMs)}`;
+  const range = (i) => stepText(flow, i);
   const pick = (values, summary) => (hovered === null ? summary : values[hovered]);
   const caption = (summary) =>
     html`<p class="muted">${hovered === null ? summary : range(hovered)}</p>`;
   const finished = completed.map((n, i) => n + failed[i]);
   const lastStart = waitMs.findLastIndex((ms) => ms !== null);
   const chart = (props) => html`<${FlowChart} flow=${flow} onHover=${setHovered} ...${props} />`;
-  const search = ["backlog", workflow && `workflow:${workflow}`, queue && queueSearch(queue)];
+  const runs = (status) => {
+    const terms = [status, workflow && `workflow:${workflow}`, queue && queueSearch(queue)];
+    return href("runs", [], { q: terms.filter(Boolean).join(" ") });
+  };
   const latest = deploys?.at(-1);
   return html`
     <div class="flow-charts">
@@ -85,7 +77,7 @@ function Charts({ flow, period, workflow, queue }) {
           <span><i class="state completed"></i><b>${number(pick(completed, sum(completed)))}</b> completed</span>${" "}
           <span><i class="state failed"></i><b>${number(pick(failed, sum(failed)))}</b> failed</span>
         </p>
-        ${caption(`In the last ${period}; ${interval(stepMs)} per bar`)}
+        ${caption(`In the last ${PERIODS[period].span}; ${interval(stepMs)} per bar`)}
         ${chart({
           label: `At most ${count(Math.max(...finished), "run")} finished in ${interval(stepMs)}`,
           // The completed runs cover the lower part of the total.
@@ -95,14 +87,25 @@ function Charts({ flow, period, workflow, queue }) {
           ],
         })}
       </div>
+      ${
+        sum(retried) > 0 &&
+        html`
+          <div class="card">
+            <h3>Automatic retries</h3>
+            <p><span><i class="state retrying"></i><b>${number(pick(retried, sum(retried)))}</b> failed attempts</span></p>
+            ${caption(retrying ? html`<a class="inline" href=${runs("retrying")}>${count(retrying, "run")} retrying now</a>` : "Nothing is retrying now")}
+            ${chart({ label: `At most ${count(Math.max(...retried), "failed attempt")} in ${interval(stepMs)}`, series: [{ values: retried, color: "--wait", bars: true }] })}
+          </div>
+        `
+      }
       <div class="card">
         <h3>Backlog</h3>
         <p>
-          <a href=${href("runs", [], { q: search.filter(Boolean).join(" ") })}>
+          <a href=${runs("backlog")}>
             <b>${number(pick(backlog, queued))}</b> queued
           </a>
         </p>
-        ${caption(forecast(flow, now.peek()))}
+        ${caption(forecast(flow, now.peek(), retrying))}
         ${chart({ label: `At most ${count(Math.max(...backlog), "run")} queued`, series: [{ values: backlog, color: "--run" }] })}
       </div>
       <div class="card">
@@ -112,10 +115,11 @@ function Charts({ flow, period, workflow, queue }) {
         ${chart({ label: `At most ${duration(Math.max(...waitMs))} on average`, isDuration: true, series: [{ values: waitMs, color: "--wait", bars: true }] })}
       </div>
     </div>
+    ${sum(failed) > 0 && html`<p class="muted footnote">The chart counts every failure of a run, even if the run has since been retried.</p>`}
     ${
       latest &&
       html`
-        <p class="muted deploys">
+        <p class="muted footnote">
           Dashed lines mark deploys. The latest is${" "}
           <a class="inline" href=${href("deployments")}>version ${latest.version} of ${latest.deployment}</a>,
           at ${timestamp(latest.at)}.

@@ -1,7 +1,9 @@
 // Decides what needs attention in a workspace, and summarizes it in one line.
 
+import { groupError } from "../failures/groups.js";
 import { count, dueTime, duration, runName, timestamp, userName } from "../format.js";
 import { stripColors } from "../log/ansi.js";
+import { leftBehind, versionsText } from "../pages/started-text.js";
 import { unhandledText } from "../run/unhandled-text.js";
 
 /**
@@ -13,6 +15,7 @@ import { unhandledText } from "../run/unhandled-text.js";
  * @property {Record<string, API["Trigger"]>} [triggers]
  * @property {API["Webhook"][]} [webhooks]
  * @property {API["Alert"][]} [alerts]
+ * @property {Record<string, API["Deployment"]>} [deployments]
  */
 
 const MAX_QUEUE_TIME = 10 * 60_000;
@@ -81,6 +84,35 @@ function failedItems(group, { overview, failures }) {
     : [group];
   const link = { view: "failures", query: { workflow: `${module}/${target}` } };
   return groups.map((g) => ({ ...failedRuns(g), link }));
+}
+
+/** @param {API["FailureGroup"]} group */
+function retryingItem(group) {
+  return {
+    runs: group.count,
+    name: group.target,
+    note: `${count(group.count, "run")} retrying`,
+    text: groupError(group) + (group.task ? ` in ${group.task}` : ""),
+    since: group.firstAt,
+    link: { view: "failures", parts: [group.id] },
+  };
+}
+
+/**
+ * Returns an item for each deployment with runs that a rollback has left on withdrawn code.
+ * @param {Documents} docs
+ */
+function withdrawnItems({ deployments }) {
+  return Object.entries(deployments ?? {})
+    .filter(([, { started }]) => leftBehind(started) > 0)
+    .map(([name, { started, versions }]) => ({
+      runs: leftBehind(started),
+      name,
+      note: "deployment",
+      text: `The rollback has left ${count(leftBehind(started), "started run")} on ${versionsText(started.versions)}`,
+      since: versions[0].createdAt,
+      link: { view: "deployments" },
+    }));
 }
 
 /** @param {API["UnknownEffect"]} effect */
@@ -175,9 +207,8 @@ function pausedItems({ schedules, triggers, webhooks }) {
 }
 
 /**
- * Returns the lists { unknown, failing, unhandled, late, questions, health, paused, muted, advice }
- * of items { name, note, text, since, link }. A missing document contributes nothing. workspace is
- * the workspace's name.
+ * Returns a list of items { name, note, text, since, link } for each section of the page. A missing
+ * document contributes nothing. workspace is the workspace's name.
  * @param {Documents} docs
  */
 export function assess(docs, workspace, now) {
@@ -191,9 +222,13 @@ export function assess(docs, workspace, now) {
       text: `Muted until ${timestamp(mutedUntil)}`,
       link: { view: "alerts" },
     }));
+  const retrying = docs.failures?.retrying ?? [];
   const result = {
     unknown: (docs.failures?.unknown?.effects ?? []).map(unknownItem),
     failing: [],
+    keepFailing: retrying.filter((group) => group.retries.keepsFailing).map(retryingItem),
+    retrying: retrying.filter((group) => !group.retries.keepsFailing).map(retryingItem),
+    withdrawn: withdrawnItems(docs),
     unhandled: [],
     late: [],
     questions: [],
@@ -331,37 +366,46 @@ export function uncheckedParts({ overview, failures, health }) {
 
 /**
  * Returns the verdict { level, text } for an assessment. omitted counts the failures and questions
- * that the node did not list, and failedRuns the open failures. unknown is that of /api/failures.
- * The level is "good" only if nothing is loading or unchecked.
+ * that the node did not list, failedRuns the open failures, and retryingRuns the runs between
+ * attempts. unknown is that of /api/failures. The level is "good" only if nothing is loading,
+ * unchecked or retrying.
  */
 export function verdict(
   items,
-  { omitted, failedRuns = 0, unknown = undefined, loading, unchecked },
+  { omitted, failedRuns = 0, retryingRuns = 0, unknown = undefined, loading, unchecked },
 ) {
   const { failing, late, questions, health } = items;
   const paused = items.paused.length > 0 ? [`${items.paused.length} paused`] : [];
   if (items.muted.length > 0) paused.push(`${count(items.muted.length, "alert")} muted`);
-  const unhandled = items.unhandled.reduce((sum, { runs }) => sum + runs, omitted?.unhandled ?? 0);
+  const countRuns = (list) => list.reduce((sum, { runs }) => sum + runs, 0);
+  const unhandled = countRuns(items.unhandled) + (omitted?.unhandled ?? 0);
+  const keepFailing = Math.min(countRuns(items.keepFailing), retryingRuns); // a run can be in several groups
+  const retrying =
+    retryingRuns > keepFailing ? [`${count(retryingRuns - keepFailing, "run")} retrying`] : [];
+  const withdrawn = countRuns(items.withdrawn);
   const failures = failing.length + (omitted?.failing ?? 0);
   const waiting = questions.length + (omitted?.questions ?? 0);
   const runs = failedRuns > failures ? ` (${count(failedRuns, "run")})` : "";
   // The others are counted with their runs.
   const outcomes = unknown ? unknown.total - unknown.inFailedRuns : 0;
   const parts = [
+    keepFailing > 0 && `${count(keepFailing, "run keeps", "runs keep")} failing`,
     failures > 0 && `${failures.toLocaleString("en")} failing${runs}`,
     failures === 0 && failedRuns > 0 && count(failedRuns, "failed run"),
     unhandled > 0 && `${count(unhandled, "run")} with failed tasks`,
     outcomes > 0 && count(outcomes, `${unknown.inFailedRuns ? "other " : ""}unknown outcome`),
+    withdrawn > 0 && `${count(withdrawn, "run")} on rolled-back code`,
     late.length > 0 && `${late.length} late or stuck`,
     waiting > 0 && `${count(waiting, "question")} waiting`,
     health.length > 0 && count(health.length, "health problem"),
   ].filter(Boolean);
   if (parts.length > 0) {
-    const level = failures + failedRuns + unhandled + outcomes + health.length > 0 ? "bad" : "wait";
-    return { level, text: [...parts, ...paused].join(", ") };
+    const isBad = keepFailing + failures + failedRuns + unhandled + outcomes + health.length > 0;
+    return { level: isBad ? "bad" : "wait", text: [...parts, ...retrying, ...paused].join(", ") };
   }
   if (unchecked) return { level: "wait", text: "Some checks could not be run" };
   if (loading) return { level: "muted", text: "Checking…" };
+  if (retrying.length > 0) return { level: "retrying", text: [...retrying, ...paused].join(", ") };
   const summary = paused.length > 0 ? "No failures" : "Everything is running normally";
   const advice = items.advice.length > 0 ? [count(items.advice.length, "recommendation")] : [];
   return { level: "good", text: [summary, ...paused, ...advice].join(", ") };

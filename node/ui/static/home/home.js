@@ -3,8 +3,9 @@
 import { topic, withQuery } from "../api.js";
 import { now, unreachableSince } from "../connection.js";
 import { Flow } from "../flow/flow.js";
-import { ago, count, dueTime, duration, runName, timestamp } from "../format.js";
+import { ago, count, dueTime, duration, runName, timestamp, timeUntil } from "../format.js";
 import { useCurrent, useLive } from "../live.js";
+import { stripColors } from "../log/ansi.js";
 import { PageHeader } from "../page-header.js";
 import { Welcome } from "../pages/welcome.js";
 import { href } from "../router.js";
@@ -23,6 +24,7 @@ const SOURCE_LABELS = {
   triggers: "triggers",
   webhooks: "webhooks",
   alerts: "alerts",
+  deployments: "deployments",
 };
 
 /** Polls the health checks, and refreshes them as soon as a node or the workspace changes state. */
@@ -58,6 +60,7 @@ export function Home({ workspace }) {
     triggers: useCurrent(topic("workspaces", workspace, "triggers"), 15_000),
     webhooks: useCurrent(topic("workspaces", workspace, "webhooks"), 15_000),
     alerts: useCurrent(topic("workspaces", workspace, "alerts"), 15_000),
+    deployments: useCurrent(topic("workspaces", workspace, "deployments"), 10_000),
   };
   /** @type {import("./assess.js").Documents} */
   const docs = Object.fromEntries(Object.entries(sources).map(([key, s]) => [key, s.value]));
@@ -76,6 +79,7 @@ export function Home({ workspace }) {
       : verdict(items, {
           omitted,
           failedRuns: docs.failures?.total,
+          retryingRuns: docs.failures?.retryingTotal,
           unknown,
           loading: !name || Object.values(docs).includes(null),
           unchecked: unchecked.length > 0,
@@ -93,12 +97,12 @@ export function Home({ workspace }) {
           ? html`<${Welcome} workspace=${workspace} />`
           : html`
             <div class=${`verdict is-${level}`}>
-              <i aria-hidden="true">${{ good: "✓", muted: "?" }[level] ?? "!"}</i>
+              <i aria-hidden="true">${{ good: "✓", muted: "?", retrying: "↻" }[level] ?? "!"}</i>
               <div>
                 <p role="status">${text.split(/(?<=,) /).map((part) => html`<span>${part}</span>${" "}`)}</p>
                 ${overview && html`<${LastDay} overview=${overview} />`}
               </div>
-              ${(docs.failures?.total > 0 || unknown) && html`<a class="button" href=${href("failures")}>Review failures</a>`}
+              ${(docs.failures?.total > 0 || items.keepFailing.length > 0 || unknown) && html`<a class="button" href=${href("failures")}>Review failures</a>`}
             </div>
           `
       }
@@ -110,6 +114,13 @@ export function Home({ workspace }) {
         items=${items.unknown}
         omitted=${unknown && unknown.total - unknown.effects.length}
         all=${{ text: "All unknown outcomes", to: href("failures") }}
+      />
+      <${Items}
+        title="Failing despite retries"
+        state="failed"
+        headings=${["Name", "Latest error", "Failing for"]}
+        items=${items.keepFailing}
+        all=${{ text: "All groups", to: href("failures") }}
       />
       <${Items}
         title="Failing"
@@ -126,6 +137,13 @@ export function Home({ workspace }) {
         items=${items.unhandled}
         omitted=${omitted?.unhandled}
         all=${{ text: "Review or dismiss", to: href("runs", [], { q: "failure:unhandled" }) }}
+      />
+      <${Items}
+        title="On rolled-back code"
+        state="waiting"
+        headings=${["Name", "Status", "Elapsed"]}
+        items=${items.withdrawn}
+        all=${{ text: "Review or move", to: href("deployments") }}
       />
       <${Items}
         title="Late or stuck"
@@ -146,6 +164,14 @@ export function Home({ workspace }) {
         state="failed"
         headings=${["Check", "Problem and remedy"]}
         items=${items.health}
+      />
+      <${Items}
+        title="Retrying"
+        state="retrying"
+        headings=${["Name", "Latest error", "Elapsed"]}
+        items=${items.retrying}
+        omitted=${docs.failures?.retryingGroupCount - docs.failures?.retrying?.length}
+        all=${{ text: "All retrying runs", to: href("runs", [], { q: "retrying" }) }}
       />
       <${Items}
         title="Paused"
@@ -186,7 +212,7 @@ function LastDay({ overview: { lastDay, unhandledCount, truncated } }) {
   return html`
     <p class="muted">
       In the last 24 hours, ${link("completed", `${count(counts.completed, "run")} completed`)}
-      ${counts.failed > 0 && html` and ${link("failed", `${counts.failed.toLocaleString("en")} failed`)}`}
+      ${counts.failed > 0 && html` and ${link("failed", `${count(counts.failed, "remains", "remain")} failed`)}`}
       ${!counts.failed && !unhandledCount && " and none remains failed"}.
     </p>
   `;
@@ -275,11 +301,14 @@ function Running({ overview: { running, runningCount, queued, queuedCount } }) {
     mesh?.nodes.some((n) => n.name === name && n.state !== "alive") ? `${name} (offline)` : name;
   /** @param {API["ActiveRun"]} entry */
   const location = ({ run, nodes, reason }) => {
+    const isBackingOff = run.retry?.nextAt > now.value;
     const blocker = run.cleanupDeadline
       ? "cleaning up"
       : run.event
         ? `waiting for the event ${run.event}`
-        : reason;
+        : isBackingOff
+          ? `retry ${timeUntil(run.retry.nextAt - now.value)}, after ${stripColors(run.retry.error)}`
+          : reason;
     return html`
       ${nodes.map(nodeLabel).join(", ") || (!blocker && html`<span class="muted">suspended</span>`)}
       ${blocker && html`<span class="wait clamp" title=${blocker}>${blocker}</span>`}
@@ -291,7 +320,7 @@ function Running({ overview: { running, runningCount, queued, queuedCount } }) {
       note: entry.run.completedAt
         ? `${entry.run.status}, but steps are still running`
         : entry.run.arguments,
-      state: entry.run.completedAt ? "running" : entry.run.status,
+      state: entry.run.completedAt ? "running" : entry.run.retry ? "retrying" : entry.run.status,
       to: href("run", [entry.run.runId]),
       cells: [location(entry), html`<${Age} since=${entry.run.rerunAt ?? entry.run.createdAt} />`],
     })),

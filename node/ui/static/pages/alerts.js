@@ -12,6 +12,7 @@ import { SettingsList } from "./settings-list.js";
 const EVENTS = {
   failed: "a run failed, after all retries",
   "task-failed": "a submitted task failed, and nothing received its error",
+  retrying: "a group of calls keeps failing while it is retried, by default for 1 minute",
   recovered: "a schedule or workflow succeeded again",
   missed: "a schedule or trigger could not start a run",
   "not-started": "a run did not start in time",
@@ -28,6 +29,7 @@ const EVENTS = {
 const DEFAULT_EVENTS = [
   "failed",
   "task-failed",
+  "retrying",
   "recovered",
   "missed",
   "not-started",

@@ -11,6 +11,7 @@ import { html, useEffect, useRef, useState } from "../view.js";
 
 const STATES = {
   failed: "Failed",
+  retrying: "Retrying",
   queued: "Queued",
   running: "Running",
   waiting: "Waiting for you",

@@ -16,6 +16,12 @@ const BUTTONS = [
 
 /** Returns the actions that fit a filter, each with the filter narrowed to the states it changes. */
 export function matchingActions(filter) {
+  if (filter.statuses.join() === "retrying") {
+    return [
+      { action: "retry", label: "Retry all now", filter: toParams(filter) },
+      { action: "cancel", label: "Cancel all", filter: toParams(filter) },
+    ];
+  }
   return BUTTONS.flatMap(({ action, label, states }) => {
     if (filter.failure === "unhandled" && action !== "dismiss") return [];
     if (filter.failure) return states === FAILED ? { action, label, filter: toParams(filter) } : [];

@@ -1,26 +1,27 @@
 // Rolls a deployment back to an earlier version.
 
-import { get, postIdempotent, topic } from "../api.js";
+import { errorMessage, get, post, postIdempotent, topic } from "../api.js";
 import { warning } from "../changes.js";
 import { showDialog } from "../dialog.js";
-import { html } from "../view.js";
+import { html, useEffect, useState } from "../view.js";
 import { prepareReport } from "./automation-report.js";
 import { queuedReport } from "./queued-report.js";
+import { startedReport } from "./started-runs.js";
 
 /** How long a node may take to import a version, in ms. */
 const IMPORT_TIMEOUT = 10 * 60_000;
 
-/**
- * An action for useChanges. It fails unless expects is still the current version. modules are those
- * that the deployment serves now.
- */
-export async function rollBack({ workspace, name, version, expects, modules }, showProgress) {
-  const current = await readAutomation(workspace);
+/** An action for useChanges. It fails unless expects is still the current version. */
+export async function rollBack({ workspace, name, version, expects }, showProgress) {
   const answer = await showDialog({
     action: "Roll back",
     question: `Roll ${name} back to version ${version}?`,
-    details: rollbackEffects(version, modules, current),
-    fields: checkbox("moveQueued", "Also move the runs that have not started"),
+    details:
+      "New runs will use its code. Runs that have started keep their version, until you move them.",
+    fields: html`
+      <${Comparison} workspace=${workspace} name=${name} version=${version} />
+      ${checkbox("moveQueued", "Also move the runs that have not started")}
+    `,
   });
   if (!answer) return null;
   showProgress(`A node is importing version ${version} of ${name}…`);
@@ -39,10 +40,11 @@ export async function rollBack({ workspace, name, version, expects, modules }, s
     deployed = await send({ confirmRenames: true });
   } catch (error) {
     if (error.code !== "trigger_renamed") throw error;
+    const triggers = await get(topic("workspaces", workspace, "triggers")).catch(() => ({}));
     const choice = await showDialog({
       action: "Roll back",
       question: "Roll back with renamed triggers?",
-      details: renameEffects(error.details, (await readAutomation(workspace))?.triggers ?? {}),
+      details: renameEffects(error.details, triggers),
       fields: checkbox("carryOver", "Carry over the state and paused status"),
     });
     if (!choice) return null;
@@ -52,38 +54,42 @@ export async function rollBack({ workspace, name, version, expects, modules }, s
   return [
     `New runs use version ${deployed.version} of ${name}, which restores the code of version ${version}.`,
     ...queuedReport(workspace, deployed.queued),
+    ...startedReport(deployed.started),
     ...(deployed.warnings ?? []).map(warning),
     ...(lines.length > 0 ? lines : ["No schedule or trigger was added or removed."]),
   ];
 }
 
-/** Fetches the schedules and triggers. Resolves to null if that fails. */
-function readAutomation(workspace) {
-  const read = async (name) => [name, await get(topic("workspaces", workspace, name))];
-  return Promise.all(["schedules", "triggers"].map(read)).then(Object.fromEntries, () => null);
-}
-
 const checkbox = (name, label) =>
   html`<label class="choice"><input type="checkbox" name=${name} defaultChecked />${label}</label>`;
 
-/** What an earlier version declares is known only after a node has imported it. */
-function rollbackEffects(version, modules, automation) {
-  const declared = [
-    ...Object.entries(automation?.schedules ?? {})
-      .filter(([, s]) => s.declared && modules.includes(s.module))
-      .map(([schedule]) => `schedule ${schedule}`),
-    ...Object.keys(automation?.triggers ?? {})
-      .filter((trigger) => modules.includes(trigger.split("/")[0]))
-      .map((trigger) => `trigger ${trigger}`),
+/** The comparison needs an import of the version, which must not delay an urgent rollback. */
+function Comparison({ workspace, name, version }) {
+  const [lines, setLines] = useState(["Comparing the schedules and triggers of the versions…"]);
+  useEffect(() => {
+    post("/api/preview_rollback", { workspaceId: workspace, name, version }, IMPORT_TIMEOUT).then(
+      (preview) => setLines(comparisonLines(preview)),
+      (error) =>
+        setLines([`The schedules and triggers could not be compared: ${errorMessage(error)}`]),
+    );
+  }, []);
+  return html`<div role="status">${lines.map((line) => html`<p>${line}</p>`)}</div>`;
+}
+
+/** @param {API["RollbackPreview"]} preview */
+export function comparisonLines({ schedules, triggers }) {
+  /** @type {(kind: string, change: API["DeclarationChange"]) => string} */
+  const describe = (kind, { name, before, after }) => {
+    if (!before) return `Adds ${kind} ${name}: ${after}.`;
+    if (!after) return `Removes ${kind} ${name}: ${before}.`;
+    if (before === after) return `Changes the options of ${kind} ${name}.`;
+    return `Changes ${kind} ${name} from ${before} to ${after}.`;
+  };
+  const lines = [
+    ...schedules.map((change) => describe("schedule", change)),
+    ...triggers.map((change) => describe("trigger", change)),
   ];
-  return [
-    "New runs will use its code. Runs that have started keep their version.",
-    `The schedules and triggers that version ${version} declares replace the current ones, so some may be added, changed or removed.`,
-    declared.length > 0 &&
-      `Each of these is removed unless version ${version} also declares it: ${declared.join(", ")}.`,
-  ]
-    .filter(Boolean)
-    .join("\n\n");
+  return lines.length > 0 ? lines : ["No schedule or trigger changes."];
 }
 
 /** renamed maps the new names of triggers to their old ones. */

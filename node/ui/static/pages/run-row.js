@@ -1,7 +1,16 @@
 // A run in a list.
 
 import { now } from "../connection.js";
-import { dueTime, duration, runName, timeAgo, timestamp, userName } from "../format.js";
+import {
+  count,
+  dueTime,
+  duration,
+  runName,
+  timeAgo,
+  timestamp,
+  timeUntil,
+  userName,
+} from "../format.js";
 import { stripColors } from "../log/ansi.js";
 import { href } from "../router.js";
 import { unhandledText } from "../run/unhandled-text.js";
@@ -28,8 +37,7 @@ export function RunHeadings({ children }) {
  */
 export function RunRow({ run, median, selected, onSelect }) {
   const finished = run.completedAt !== null;
-  const elapsed = (finished ? run.completedAt : now.value) - (run.rerunAt ?? run.createdAt);
-  const idle = run.status === "queued" || run.status === "waiting"; // nothing is executing
+  const state = run.retry && !finished && !run.question ? "retrying" : run.status;
   return html`
     <div class=${selected ? "row is-selected" : "row"} role="listitem">
       ${
@@ -46,10 +54,10 @@ export function RunRow({ run, median, selected, onSelect }) {
       <a href=${href("run", [run.runId])}>
         <span class="run-name">
           <i
-            class=${`state ${run.status}`}
+            class=${`state ${state}`}
             role="img"
-            aria-label=${run.status}
-            title=${run.status}
+            aria-label=${state}
+            title=${state}
           ></i>
           <b>${runName(run)}</b>${" "}
           <span class="muted">
@@ -60,35 +68,10 @@ export function RunRow({ run, median, selected, onSelect }) {
             ${run.priority !== undefined && !finished && ` · priority ${run.priority}`}
           </span>
         </span>
-        <span
-          class=${`run-detail ${run.question || run.event ? "wait" : run.status === "cancelled" ? "muted" : "bad"}`}
-        >
-          ${(run.cleanupDeadline && "Cleaning up") ?? run.question ?? (run.error && stripColors(run.error)) ?? unhandledText(run) ?? (run.event ? `Waiting for the event ${run.event}` : "")}
-          ${run.call && html` <span class="muted" title=${run.call}>in ${run.call}</span>`}
-        </span>
         ${
-          run.startsAt
-            ? html`
-              <span class="duration muted" title=${`starts ${dueTime(run.startsAt)}`}>
-                starts in ${duration(Math.max(0, run.startsAt - now.value))}
-              </span>
-            `
-            : idle
-              ? html`
-                <span
-                  class="duration muted"
-                  title=${`Created or rerun ${duration(elapsed)} ago`}
-                >
-                  ${run.cleanupDeadline ? "cleaning up" : run.event && !run.question ? "awaiting event" : run.status}
-                </span>
-              `
-              : html`
-                <${Duration}
-                  ms=${elapsed - (run.waitedMs ?? 0)}
-                  waited=${run.waitedMs ?? 0}
-                  median=${median}
-                />
-              `
+          state === "retrying"
+            ? html`<${Retry} retry=${run.retry} />`
+            : html`<${Details} run=${run} median=${median} />`
         }
         <time
           class="muted"
@@ -98,6 +81,63 @@ export function RunRow({ run, median, selected, onSelect }) {
         </time>
       </a>
     </div>
+  `;
+}
+
+/**
+ * The cells for the details and the duration.
+ * @param {Props<{ run: API["RunSummary"] }>} props
+ */
+function Details({ run, median }) {
+  const elapsed = (run.completedAt ?? now.value) - (run.rerunAt ?? run.createdAt);
+  const idle = run.status === "queued" || run.status === "waiting"; // nothing is executing
+  return html`
+    <span
+      class=${`run-detail ${run.question || run.event ? "wait" : run.status === "cancelled" ? "muted" : "bad"}`}
+    >
+      ${(run.cleanupDeadline && "Cleaning up") ?? run.question ?? (run.error && stripColors(run.error)) ?? unhandledText(run) ?? (run.event ? `Waiting for the event ${run.event}` : "")}
+      ${run.call && html` <span class="muted" title=${run.call}>in ${run.call}</span>`}
+    </span>
+    ${
+      run.startsAt
+        ? html`
+          <span class="duration muted" title=${`starts ${dueTime(run.startsAt)}`}>
+            starts in ${duration(Math.max(0, run.startsAt - now.value))}
+          </span>
+        `
+        : idle
+          ? html`
+            <span
+              class="duration muted"
+              title=${`Created or rerun ${duration(elapsed)} ago`}
+            >
+              ${run.cleanupDeadline ? "cleaning up" : run.event && !run.question ? "awaiting event" : run.status}
+            </span>
+          `
+          : html`
+            <${Duration}
+              ms=${elapsed - (run.waitedMs ?? 0)}
+              waited=${run.waitedMs ?? 0}
+              median=${median}
+            />
+          `
+    }
+  `;
+}
+
+/**
+ * Like Details, with the last error and the next attempt.
+ * @param {Props<{ retry: API["RunRetry"] }>} props
+ */
+function Retry({ retry: { error, call, failures, nextAt, running } }) {
+  return html`
+    <span class="run-detail wait" title=${stripColors(error)}>
+      ${stripColors(error)}
+      ${call && html` <span class="muted" title=${call}>in ${call}</span>`}
+    </span>
+    <span class="duration muted" title=${`After ${count(failures, "failed attempt")}; due at ${timestamp(nextAt)}`}>
+      attempt ${failures + 1} ${running ? "running" : nextAt > now.value ? timeUntil(nextAt - now.value) : "queued"}
+    </span>
   `;
 }
 

@@ -93,12 +93,16 @@ export function Workflow({ workspace, module, target, like, recurring }) {
 }
 
 function OpenFailures({ workspace, name }) {
-  const path = withQuery("/api/failures", { workspaceId: workspace, workflow: name, limit: 1 });
-  const total = useLive(path, 5000).value?.total;
+  const path = withQuery("/api/failures", { workspaceId: workspace, workflow: name });
+  const { total, retryingTotal } = useLive(path, 5000).value ?? {};
+  const parts = [
+    total > 0 && count(total, "open failure"),
+    retryingTotal > 0 && `${count(retryingTotal, "run")} retrying`,
+  ].filter(Boolean);
   return (
-    total > 0 &&
+    parts.length > 0 &&
     html`
-      <p><a class="bad inline" href=${href("failures", [], { workflow: name })}>${count(total, "open failure")}</a></p>
+      <p><a class=${`inline ${total ? "bad" : "wait"}`} href=${href("failures", [], { workflow: name })}>${parts.join(", ")}</a></p>
     `
   );
 }
@@ -218,18 +222,18 @@ function RecentRuns({ workspace, name }) {
 }
 
 /** @param {Props<{ summary: API["WorkflowSummary"] }>} props */
-function Statistics({ summary: { runs, medianMs } }) {
-  const finished = runs.filter((r) => r.completedAt !== null && r.status !== "cancelled");
-  const failed = finished.filter((r) => r.status !== "completed").length;
-  const unhandled = finished.filter((r) => r.status === "completed" && r.unhandledFailures).length;
+function Statistics({ summary: { runs, finished = 0, success, medianMs } }) {
+  const failed = Math.round((1 - success) * finished);
+  const completed = runs.filter((r) => r.status === "completed");
+  const unhandled = completed.filter((r) => r.unhandledFailures).length;
   return html`
     <div class="statistics">
       ${
-        finished.length > 0 &&
+        finished > 0 &&
         html`
           <p title="Of the latest runs that completed or failed">
-            <b class=${failed > 0 ? "bad" : ""}>${Math.ceil((100 * failed) / finished.length)} % failed</b>
-            <span class="muted">${failed} of ${count(finished.length, "run")}</span>
+            <b class=${failed > 0 ? "bad" : ""}>${Math.ceil((100 * failed) / finished)} % failed</b>
+            <span class="muted">${failed} of ${count(finished, "run")}</span>
           </p>
         `
       }
@@ -238,7 +242,7 @@ function Statistics({ summary: { runs, medianMs } }) {
         html`
           <p>
             <b class="bad">${unhandled} with failed tasks</b>
-            <span class="muted">of ${count(finished.length - failed, "completed run")}</span>
+            <span class="muted">of ${count(completed.length, "completed run")}</span>
           </p>
         `
       }

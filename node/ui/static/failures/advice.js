@@ -1,0 +1,66 @@
+// What to do about bad code before retrying: roll back, and then move the started runs.
+
+import { topic } from "../api.js";
+import { Report, useChanges } from "../changes.js";
+import { count } from "../format.js";
+import { useLive } from "../live.js";
+import { rollBack } from "../pages/rollback.js";
+import { changedText } from "../pages/settings-list.js";
+import { StartedRuns } from "../pages/started-runs.js";
+import { html } from "../view.js";
+import { rollbackAdvice } from "./groups.js";
+
+/**
+ * Returns the cards with the advice for some groups, and the props for the buttons that retry them.
+ * @param {string} workspace
+ * @param {import("./groups.js").MergedGroup[]} groups
+ */
+export function useAdvice(workspace, groups) {
+  const { value, refresh } = useLive(topic("workspaces", workspace, "deployments"), 5000);
+  const deployments = value ?? {};
+  const changes = useChanges("worker", refresh);
+  const rollbacks = rollbackAdvice(groups).filter(({ name }) => deployments[name]);
+  const shared = { workspace, changes };
+  const cards = html`
+    <${Report} changes=${changes} />
+    ${rollbacks.map((advice) => html`<${Rollback} key=${advice.name} deployment=${deployments[advice.name]} ...${advice} ...${shared} />`)}
+    <${StartedRuns} deployments=${deployments} ...${shared} />
+  `;
+  return {
+    cards,
+    // Until these changes have finished, a retry gets the bad code.
+    disabled: changes.report.busy,
+    primary:
+      !rollbacks.some((advice) => advice.isCurrent) &&
+      !Object.values(deployments).some(({ started }) => started?.movable > 0),
+  };
+}
+
+/** @param {Props<{ deployment: API["Deployment"] }>} props */
+function Rollback({ workspace, changes, deployment, name, version, began, groups, isCurrent }) {
+  const current = deployment.version;
+  const bad = deployment.versions.find((v) => v.version === began);
+  const status =
+    began === current
+      ? "It is still current."
+      : `The current version, ${current}, ${isCurrent ? "fails in the same way" : "has not failed in this way"}. A rollback undoes it too.`;
+  return html`
+    <div class="card advice">
+      <div>
+        <p>
+          <b>${count(groups, "group")} began in version ${began} of ${name}${bad ? "," : "."}</b>${" "}
+          ${bad && `deployed ${changedText(bad.createdAt, bad.createdBy)}. `}
+          ${status} ${changes.denied && "Rolling back requires the worker role."}
+        </p>
+      </div>
+      <button
+        class=${isCurrent ? "primary" : null}
+        disabled=${changes.denied !== ""}
+        aria-disabled=${changes.report.busy}
+        onClick=${() => changes.run((show) => rollBack({ workspace, name, version, expects: current }, show))}
+      >
+        Roll back to version ${version}
+      </button>
+    </div>
+  `;
+}

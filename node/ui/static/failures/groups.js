@@ -1,0 +1,80 @@
+// Combines the node's groups of open failures and of retrying runs, and derives advice from them.
+
+import { stripColors } from "../log/ansi.js";
+
+/**
+ * A group with both kinds of runs. Its own fields are those of the kind that has failed last.
+ * @typedef {API["FailureGroup"] & { open: number, retrying: number }} MergedGroup
+ */
+
+/**
+ * Returns one entry per group ID, the newest group first. The node's orders depend on the latest
+ * failure and on the counts, which would move the buttons while runs are failing.
+ * @param {API["FailureGroup"][]} open
+ * @param {API["FailureGroup"][]} retrying
+ * @returns {MergedGroup[]}
+ */
+export function mergeGroups(open = [], retrying = []) {
+  const byID = new Map(
+    open.map((group) => [group.id, { ...group, open: group.count, retrying: 0 }]),
+  );
+  for (const group of retrying) {
+    const failed = byID.get(group.id);
+    byID.set(group.id, {
+      ...(failed?.open && failed.lastAt > group.lastAt ? failed : group),
+      firstAt: Math.min(group.firstAt, failed?.firstAt || Infinity),
+      open: failed?.open ?? 0,
+      retrying: group.count,
+      retries: group.retries,
+    });
+  }
+  return [...byID.values()].sort((a, b) => b.firstAt - a.firstAt || a.id.localeCompare(b.id));
+}
+
+/**
+ * Returns a title that is the same for all runs of a group.
+ * @param {API["FailureGroup"]} group
+ */
+export const groupTitle = ({ errorType, task, target }) => `${errorType} in ${task || target}`;
+
+/**
+ * Returns the error of a group's latest failure.
+ * @param {API["FailureGroup"]} group
+ */
+export function groupError({ run, errorType }) {
+  if (run.status === "cancelled") return "Failed, and its retry was cancelled";
+  return stripColors(run.error ?? run.retry?.error ?? errorType);
+}
+
+/**
+ * Returns at most one rollback per deployment, as { name, version, began, groups, isCurrent }: the one
+ * that helps the most runs. began is the first bad version, and isCurrent reports that the current
+ * version fails too.
+ * @param {MergedGroup[]} groups
+ */
+export function rollbackAdvice(groups) {
+  const byVersion = new Map();
+  for (const group of groups) {
+    const { rollbackTo: version, firstVersion, errorType } = group;
+    // A strict run also stops at a correct fix.
+    if (!version || errorType === "cancelled" || errorType === "NondeterminismError") continue;
+    const { deployment: name, version: began } = firstVersion;
+    const key = `${name}@${version}`;
+    const advice = byVersion.get(key) ?? {
+      name,
+      version,
+      began,
+      groups: 0,
+      runs: 0,
+      isCurrent: false,
+    };
+    advice.groups++;
+    advice.runs += group.open + group.retrying;
+    advice.isCurrent ||= Boolean(group.inCurrentVersion);
+    byVersion.set(key, advice);
+  }
+  const ranked = [...byVersion.values()].sort(
+    (a, b) => b.isCurrent - a.isCurrent || b.runs - a.runs,
+  );
+  return ranked.filter((advice) => advice === ranked.find(({ name }) => name === advice.name));
+}
