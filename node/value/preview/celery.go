@@ -3,7 +3,6 @@ package preview
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -48,12 +47,10 @@ func celeryArguments(arguments []state.Value) (text string, ok bool) {
 	return truncate.FitBytes(strings.Join(parts, ", "), MaxBytes, "…"), true
 }
 
-// pickledEnvelope matches the description of an envelope whose body may run code.
-var pickledEnvelope = regexp.MustCompile(`"text": ?"<application/\S+ message [^"]+>"`)
-
 func isEnvelope(v *state.Value) bool {
 	if !bytes.Contains(v.Data, []byte(`"headers"`)) {
-		return pickledEnvelope.Match(v.Data)
+		// An envelope whose body may run code is a pickle of the class Trusted.
+		return len(v.References) == 1 && bytes.Contains(v.References[0].Metadata, []byte(`"Trusted"`)) && bytes.Contains(v.Data, []byte(`"coflux"`))
 	}
 	data, _ := decode(v)
 	headers := dictItem(data, "headers")

@@ -10,7 +10,7 @@ func TestCeleryArguments(t *testing.T) {
 	t.Parallel()
 	const (
 		envelope = `{"type":"dict","items":["headers",{"type":"dict","items":["task","shop.send","id","7"]},"properties",{"type":"dict","items":[]},"queue","celery"]}`
-		pickled  = `{"type":"ref","index":0,"text":"<application/x-python-serialize message 7>"}`
+		pickled  = `{"type":"ref","index":0,"made":["coflux","0.11.0","",null]}`
 		empty    = `{"type":"dict","items":[]}`
 	)
 	for want, data := range map[string][3]string{
@@ -22,6 +22,9 @@ func TestCeleryArguments(t *testing.T) {
 		`[1], {}, {"headers": 2}`: {`[1]`, empty, `{"type":"dict","items":["headers",2]}`},
 	} {
 		arguments := []state.Value{{Data: []byte(data[0])}, {Data: []byte(data[1])}, {Data: []byte(data[2])}}
+		if data[2] == pickled {
+			arguments[2].References = []state.Reference{{Metadata: []byte(`{"type":"Trusted"}`)}}
+		}
 		if got, label := Arguments(arguments), Label(arguments); got != want || label != want {
 			t.Errorf("%q and the label %q, want %q", got, label, want)
 		}
