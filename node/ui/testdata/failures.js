@@ -1,6 +1,12 @@
 // The rows of the failures page, and the versions that it offers to roll back to.
 import assert from "node:assert/strict";
-import { groupError, groupTitle, mergeGroups, rollbackAdvice } from "./failures/groups.js";
+import {
+  groupError,
+  groupTitle,
+  isUrgent,
+  mergeGroups,
+  rollbackAdvice,
+} from "./failures/groups.js";
 
 const group = (id, count, firstAt, lastAt, fields) => ({ id, count, firstAt, lastAt, ...fields });
 const retries = { nextAt: 9 };
@@ -36,4 +42,11 @@ assert.deepEqual(offers(began(6, 5), began(5, 4, { retrying: 300 })), [[1, 4, tr
 const fixed = began(5, 4, { open: 300, inCurrentVersion: undefined });
 assert.deepEqual(offers(fixed), [[1, 4, false]]);
 assert.deepEqual(offers(fixed, began(7, 6)), [[1, 6, true]]);
+assert.equal(rollbackAdvice([began(2, 3)])[0].hasReturned, true);
+
+// After a rollback, an older error does not distract from the runs of the outage.
+const remaining = [began(5, undefined, { retrying: 300, inCurrentVersion: false }), began(2, 1)];
+const urgentIf = (from) =>
+  isUrgent(rollbackAdvice(remaining)[0], remaining, { versions: [{ from }] });
+assert.deepEqual([urgentIf(null), urgentIf(4)], [true, false]);
 process.stdout.write("passed");

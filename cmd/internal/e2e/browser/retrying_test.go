@@ -40,7 +40,7 @@ func TestRetryingOutageInWebUI(t *testing.T) {
 	page.call("Runtime.enable", nil)
 	page.awaitText("No runs match")
 	page.submitMails(0, 4)
-	page.awaitText("4 runs match", "421 <b>try later</b>", "attempt 2 in ")
+	page.awaitText("4 runs match", "421 <b>try later</b>", "retry in ")
 	page.checkLayouts("retrying-runs")
 	deploy("True", "unrelated")
 	page.submitMails(4, 8)
@@ -52,7 +52,7 @@ func TestRetryingOutageInWebUI(t *testing.T) {
 
 	const primary = `[...document.querySelectorAll("main .primary")].map((e) => e.innerText).join()`
 	page.eval(`location.hash = "#/failures"`)
-	page.awaitText("8 runs retrying in 1 group", "began in version 2 of shop", "next attempt in ")
+	page.awaitText("8 runs retrying in 1 group", "began in version 2 of shop", "retry in ")
 	page.awaitEval("Roll back to version 1", primary)
 	page.checkLayouts("retrying-failures")
 	page.clickText("a b", "OSError in send")

@@ -8,7 +8,7 @@ import { rollBack } from "../pages/rollback.js";
 import { changedText } from "../pages/settings-list.js";
 import { StartedRuns } from "../pages/started-runs.js";
 import { html } from "../view.js";
-import { rollbackAdvice } from "./groups.js";
+import { isUrgent, rollbackAdvice } from "./groups.js";
 
 /**
  * Returns the cards with the advice for some groups, and the props for the buttons that retry them.
@@ -19,7 +19,9 @@ export function useAdvice(workspace, groups) {
   const { value, refresh } = useLive(topic("workspaces", workspace, "deployments"), 5000);
   const deployments = value ?? {};
   const changes = useChanges("worker", refresh);
-  const rollbacks = rollbackAdvice(groups).filter(({ name }) => deployments[name]);
+  const rollbacks = rollbackAdvice(groups)
+    .filter(({ name }) => deployments[name])
+    .map((advice) => ({ ...advice, primary: isUrgent(advice, groups, deployments[advice.name]) }));
   const shared = { workspace, changes };
   const cards = html`
     <${Report} changes=${changes} />
@@ -31,13 +33,15 @@ export function useAdvice(workspace, groups) {
     // Until these changes have finished, a retry gets the bad code.
     disabled: changes.report.busy,
     primary:
-      !rollbacks.some((advice) => advice.isCurrent) &&
+      !rollbacks.some((advice) => advice.primary) &&
       !Object.values(deployments).some(({ started }) => started?.movable > 0),
   };
 }
 
 /** @param {Props<{ deployment: API["Deployment"] }>} props */
-function Rollback({ workspace, changes, deployment, name, version, began, groups, isCurrent }) {
+function Rollback({ workspace, changes, deployment, primary, ...advice }) {
+  const { name, version, groups, isCurrent, hasReturned } = advice;
+  const began = version + 1;
   const current = deployment.version;
   const bad = deployment.versions.find((v) => v.version === began);
   const status =
@@ -48,13 +52,13 @@ function Rollback({ workspace, changes, deployment, name, version, began, groups
     <div class="card advice">
       <div>
         <p>
-          <b>${count(groups, "group")} began in version ${began} of ${name}${bad ? "," : "."}</b>${" "}
+          <b>${count(groups, "group")} ${hasReturned ? "returned" : "began"} in version ${began} of ${name}${bad ? "," : "."}</b>${" "}
           ${bad && `deployed ${changedText(bad.createdAt, bad.createdBy)}. `}
           ${status} ${changes.denied && "Rolling back requires the worker role."}
         </p>
       </div>
       <button
-        class=${isCurrent ? "primary" : null}
+        class=${primary ? "primary" : null}
         disabled=${changes.denied !== ""}
         aria-disabled=${changes.report.busy}
         onClick=${() => changes.run((show) => rollBack({ workspace, name, version, expects: current }, show))}

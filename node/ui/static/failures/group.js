@@ -79,7 +79,7 @@ function Runs({ workspace, group, disabled, primary }) {
         <div class="matching">
           <p>
             <a class="inline" href=${links.retrying}><b>${count(retrying, "run")} retrying</b></a>,${" "}
-            <${NextAttempt} retries=${retries} />.${" "}
+            next attempt <${NextAttempt} retries=${retries} />.${" "}
             ${retries.keepsFailing && html`<span class="bad">The retries keep failing.</span>`}
           </p>
           <${BulkButton} ...${bulk} filter=${{ failure: id, status: "retrying" }} action="retry" primary=${primary && !open}>Retry now<//>

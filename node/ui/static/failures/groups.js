@@ -47,9 +47,9 @@ export function groupError({ run, errorType }) {
 }
 
 /**
- * Returns at most one rollback per deployment, as { name, version, began, groups, isCurrent }: the one
- * that helps the most runs. began is the first bad version, and isCurrent reports that the current
- * version fails too.
+ * Returns at most one rollback per deployment, as { name, version, groups, runs, isCurrent,
+ * hasReturned }: the one that helps the most runs. isCurrent reports that the current version fails
+ * too, and hasReturned that the errors are older, but an earlier rollback had ended them.
  * @param {MergedGroup[]} groups
  */
 export function rollbackAdvice(groups) {
@@ -58,17 +58,17 @@ export function rollbackAdvice(groups) {
     const { rollbackTo: version, firstVersion, errorType } = group;
     // A strict run also stops at a correct fix.
     if (!version || errorType === "cancelled" || errorType === "NondeterminismError") continue;
-    const { deployment: name, version: began } = firstVersion;
+    const name = firstVersion.deployment;
     const key = `${name}@${version}`;
     const advice = byVersion.get(key) ?? {
       name,
       version,
-      began,
       groups: 0,
       runs: 0,
       isCurrent: false,
     };
     advice.groups++;
+    advice.hasReturned = (advice.hasReturned ?? true) && firstVersion.version <= version;
     advice.runs += group.open + group.retrying;
     advice.isCurrent ||= Boolean(group.inCurrentVersion);
     byVersion.set(key, advice);
@@ -77,4 +77,18 @@ export function rollbackAdvice(groups) {
     (a, b) => b.isCurrent - a.isCurrent || b.runs - a.runs,
   );
   return ranked.filter((advice) => advice === ranked.find(({ name }) => name === advice.name));
+}
+
+/**
+ * Reports whether a rollback is the next step. After one that has ended a larger outage, the next
+ * step is to recover its runs, even if an older error remains.
+ * @param {MergedGroup[]} groups
+ * @param {API["Deployment"]} deployment
+ */
+export function isUrgent(advice, groups, { versions: [current] }) {
+  const ended = groups.filter(
+    (g) => g.firstVersion?.deployment === advice.name && !g.inCurrentVersion,
+  );
+  const endedRuns = ended.reduce((sum, g) => sum + g.open + g.retrying, 0);
+  return advice.isCurrent && !(current.from && endedRuns > advice.runs);
 }

@@ -22,7 +22,7 @@ export const Ago = ({ at }) => html`<time title=${timestamp(at)}>${timeAgo(now.v
 
 /** @param {Props<{ retries: API["GroupRetries"] }>} props */
 export function NextAttempt({ retries: { nextAt } }) {
-  return html`<time title=${timestamp(nextAt)}>next attempt ${timeUntil(nextAt - now.value)}</time>`;
+  return html`<time title=${timestamp(nextAt)}>${timeUntil(nextAt - now.value)}</time>`;
 }
 
 /**
@@ -67,7 +67,7 @@ export function GroupRow({ workspace, group, disabled, search }) {
       </div>
       <div data-label="Last">
         <${Ago} at=${group.lastAt} />
-        ${retries && html`<p class="muted"><${NextAttempt} retries=${retries} /></p>`}
+        ${retries && html`<p class="muted">retry <${NextAttempt} retries=${retries} /></p>`}
       </div>
       <div class="buttons">
         ${retrying > 0 && html`<${BulkButton} ...${bulk} filter=${{ ...filter, status: "retrying" }} action="retry">Retry now<//>`}

@@ -136,7 +136,7 @@ function Retry({ retry: { error, call, failures, nextAt, running } }) {
       ${call && html` <span class="muted" title=${call}>in ${call}</span>`}
     </span>
     <span class="duration muted" title=${`After ${count(failures, "failed attempt")}; due at ${timestamp(nextAt)}`}>
-      attempt ${failures + 1} ${running ? "running" : nextAt > now.value ? timeUntil(nextAt - now.value) : "queued"}
+      retry ${running ? "running" : nextAt > now.value ? timeUntil(nextAt - now.value) : "queued"}
     </span>
   `;
 }
