@@ -47,9 +47,9 @@ export function timeAgo(ms) {
   return ms < 60_000 ? "just now" : `${ago(ms)} ago`;
 }
 
-/** Says when a retry is due, given the time that remains: "in 20 s", "now". */
+/** Says when a retry is due, given the time that remains: "in 20 s", "due now". */
 export function timeUntil(ms) {
-  return ms > 0 ? `in ${interval(Math.ceil(ms / 1000) * 1000)}` : "now";
+  return ms > 0 ? `in ${interval(Math.ceil(ms / 1000) * 1000)}` : "due now";
 }
 
 const pad = (n) => String(n).padStart(2, "0");

@@ -47,6 +47,6 @@ const lines = await moveStarted({ workspace: "W", name: "shop" }, (text) => prog
 assert.deepEqual(cursors, [undefined, "a", "b"]);
 assert.match(progress.at(-1), /2 moved, 2 remaining/);
 assert.match(lines[0], /except in 3 runs/);
-assert.match(lines[1].text, /2 durable workflows did not move, such as R1: it has diverged/);
+assert.match(lines[2].text, /2 durable workflows did not move, such as R1: it has diverged/);
 process.stdout.write("passed");
 process.exit();

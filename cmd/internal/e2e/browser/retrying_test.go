@@ -66,6 +66,7 @@ func TestRetryingOutageInWebUI(t *testing.T) {
 	page.awaitText("No schedule or trigger changes")
 	page.clickText("dialog button", "Roll back")
 	page.awaitText("8 started runs keep versions 2 and 3")
+	page.awaitEval("Move 8 runs to the restored code", primary)
 	page.eval(`location.hash = "#/home"`)
 	page.awaitText("8 runs on rolled-back code")
 	page.clickText("a", "Review or move")

@@ -25,8 +25,8 @@ export function useAdvice(workspace, groups) {
   const shared = { workspace, changes };
   const cards = html`
     <${Report} changes=${changes} />
-    ${rollbacks.map((advice) => html`<${Rollback} key=${advice.name} deployment=${deployments[advice.name]} ...${advice} ...${shared} />`)}
     <${StartedRuns} deployments=${deployments} ...${shared} />
+    ${rollbacks.map((advice) => html`<${Rollback} key=${advice.name} deployment=${deployments[advice.name]} ...${advice} ...${shared} />`)}
   `;
   return {
     cards,

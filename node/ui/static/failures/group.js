@@ -82,7 +82,7 @@ function Runs({ workspace, group, disabled, primary }) {
             next attempt <${NextAttempt} retries=${retries} />.${" "}
             ${retries.keepsFailing && html`<span class="bad">The retries keep failing.</span>`}
           </p>
-          <${BulkButton} ...${bulk} filter=${{ failure: id, status: "retrying" }} action="retry" primary=${primary && !open}>Retry now<//>
+          <${BulkButton} ...${bulk} filter=${{ failure: id, status: "retrying" }} action="retry" primary=${primary && open < retrying}>Retry now<//>
         </div>
       `
     }
@@ -91,7 +91,7 @@ function Runs({ workspace, group, disabled, primary }) {
       html`
         <div class="matching">
           <p><a class="inline" href=${links.open}><b>${count(open, "failed run")}</b></a></p>
-          <${BulkButton} ...${bulk} action="retry" primary=${primary}>Retry<//>
+          <${BulkButton} ...${bulk} action="retry" primary=${primary && open >= retrying}>Retry<//>
           <${BulkButton} ...${bulk} action="dismiss">Dismiss<//>
         </div>
       `

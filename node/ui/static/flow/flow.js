@@ -115,7 +115,7 @@ function Charts({ flow, period, retrying, workflow, queue }) {
         ${chart({ label: `At most ${duration(Math.max(...waitMs))} on average`, isDuration: true, series: [{ values: waitMs, color: "--wait", bars: true }] })}
       </div>
     </div>
-    ${sum(failed) > 0 && html`<p class="muted footnote">The chart counts every failure of a run, even if the run has since been retried.</p>`}
+    ${sum(failed) > 0 && html`<p class="muted footnote">Finished runs include the failures of runs that have since been retried.</p>`}
     ${
       latest &&
       html`

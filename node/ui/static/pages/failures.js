@@ -70,7 +70,7 @@ function List({ workspace, workflow, queue }) {
         html`
           <div class="matching">
             <p><b>${count(total, "failed run")}</b> in ${count(groupCount, "group")}</p>
-            <${BulkButton} ...${all} action="retry" primary=${primary}>Retry all<//>
+            <${BulkButton} ...${all} action="retry" primary=${primary && total >= retryingTotal}>Retry all<//>
             <${BulkButton} ...${all} action="dismiss">Dismiss all<//>
           </div>
         `
@@ -80,7 +80,7 @@ function List({ workspace, workflow, queue }) {
         html`
           <div class="matching">
             <p><b>${count(retryingTotal, "run")} retrying</b> in ${count(retryingGroupCount, "group")}</p>
-            <${BulkButton} ...${allRetrying} action="retry" primary=${primary && !total}>Retry all now<//>
+            <${BulkButton} ...${allRetrying} action="retry" primary=${primary && total < retryingTotal}>Retry all now<//>
           </div>
         `
       }

@@ -51,9 +51,11 @@ export async function rollBack({ workspace, name, version, expects }, showProgre
     deployed = await send(choice.has("carryOver") ? { carryOver: true } : {});
   }
   const lines = await report(deployed.resumed);
+  // Runs between retries are in both counts, and the button for started runs moves them too.
+  const queued = deployed.started?.movable ? { ...deployed.queued, movable: 0 } : deployed.queued;
   return [
     `New runs use version ${deployed.version} of ${name}, which restores the code of version ${version}.`,
-    ...queuedReport(workspace, deployed.queued),
+    ...queuedReport(workspace, queued),
     ...startedReport(deployed.started),
     ...(deployed.warnings ?? []).map(warning),
     ...(lines.length > 0 ? lines : ["No schedule or trigger was added or removed."]),

@@ -38,6 +38,7 @@ export async function moveStarted({ workspace, name }, showProgress) {
   const left = leftBehind(batch.started);
   return [
     `The next attempts and calls of the started runs use the restored code${left ? `, except in ${count(left, "run")}` : ""}.`,
+    "Retries still wait for their backoff. To start them earlier, use Retry now under Failures.",
     ...skipped.map(({ count: runs, runId, reason }) =>
       warning(
         `${count(runs, "durable workflow")} did not move, ${runs > 1 ? "such as " : ""}${runId}: ${reason}.`,
