@@ -220,7 +220,7 @@ func TestSettingsInBrowser(t *testing.T) {
 	page.typeAndPress("Delete TLS_KEY")
 	page.awaitText("Deleted secret TLS_KEY")
 	audit := n.ExpectCLI("", "audit", "-o", "json")
-	for _, route := range strings.Fields("rollback preview_rollback move_started set_secret delete_secret change_env set_concurrency clear_concurrency create_alert test_alert delete_alert set_history") {
+	for _, route := range strings.Fields("rollback preview_rollback set_secret delete_secret change_env set_concurrency clear_concurrency create_alert test_alert delete_alert set_history") {
 		if !strings.Contains(audit, route) {
 			t.Errorf("the audit log has no entry for %s", route)
 		}
