@@ -85,10 +85,10 @@ export function rollbackAdvice(groups) {
  * @param {MergedGroup[]} groups
  * @param {API["Deployment"]} deployment
  */
-export function isUrgent(advice, groups, { versions: [current] }) {
+export function isUrgent(advice, groups, deployment) {
   const ended = groups.filter(
     (g) => g.firstVersion?.deployment === advice.name && !g.inCurrentVersion,
   );
   const endedRuns = ended.reduce((sum, g) => sum + g.open + g.retrying, 0);
-  return advice.isCurrent && !(current.from && endedRuns > advice.runs);
+  return advice.isCurrent && !(deployment.versions[0].from && endedRuns > advice.runs);
 }
