@@ -7,7 +7,7 @@ import { href } from "../router.js";
 import { html } from "../view.js";
 import { groupError, groupTitle } from "./groups.js";
 
-export const HEADINGS = ["Failed", "Retrying", "Error", "First", "Last", ""];
+export const HEADINGS = ["Failed", "Retrying", "Error", "Oldest", "Latest", ""];
 
 /**
  * Returns the URLs that list a group's open failures and its retrying runs.
@@ -54,18 +54,18 @@ export function GroupRow({ workspace, group, disabled, search }) {
           Latest: <a href=${href("run", [run.runId])}>${error}</a>
         </p>
       </div>
-      <div data-label="First">
+      <div data-label="Oldest">
         <${Ago} at=${group.firstAt} />
         ${
           firstVersion &&
           html`
             <p class="muted">
-              in <a class="inline" href=${href("deployments")}>version ${firstVersion.version} of ${firstVersion.deployment}</a>
+              began in <a class="inline" href=${href("deployments")}>version ${firstVersion.version} of ${firstVersion.deployment}</a>
             </p>
           `
         }
       </div>
-      <div data-label="Last">
+      <div data-label="Latest">
         <${Ago} at=${group.lastAt} />
         ${retries && html`<p class="muted">retry <${NextAttempt} retries=${retries} /></p>`}
       </div>
