@@ -85,7 +85,7 @@ func (a *app) adviseOnGroups(failures client.Failures, groups []errorGroup) {
 		if g.RollbackTo != 0 && !isOccasional {
 			if command := fmt.Sprintf("coflux rollback %s --to %d", g.FirstVersion.Deployment, g.RollbackTo); !suggested[command] {
 				suggested[command] = true
-				a.logf("Version %d of %s did not have the error of %s. If a later one has caused it: %s", g.RollbackTo, g.FirstVersion.Deployment, g.ID, command)
+				a.logf("%s began after version %d of %s. If a deploy has caused it: %s", g.ID, g.RollbackTo, g.FirstVersion.Deployment, command)
 			}
 		}
 		if g.Count > 0 && strings.HasSuffix(g.ErrorType, "NondeterminismError") {

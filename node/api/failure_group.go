@@ -35,7 +35,9 @@ func (x *indexedRuns) describeGroup(module, target string, key core.ErrorKey) ap
 		for version := range x.View.VersionsWithCode(d, d.Current().Code) {
 			g.InCurrentVersion = g.InCurrentVersion || version.Number == versions.First || version.Number == versions.Last
 		}
-		g.RollbackTo = rollbackTarget(x.View, d, versions, x.now)
+		if key.Type != state.ResultAbandoned.String() { // a lost node says nothing about the code
+			g.RollbackTo = rollbackTarget(x.View, d, versions, x.now)
+		}
 	}
 	return g
 }

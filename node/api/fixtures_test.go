@@ -361,6 +361,7 @@ var notAccepted = map[string]string{
 	"GET /debug/pprof/{name...}": "--pprof is not set",
 	"GET /api/worker":            "requires a WebSocket; see TestWorkerConnects",
 	"GET /api/audit":             "the node has no audit log",
+	"GET /api/failure_group":     "no run has failed; see TestRetryingRunsAreListed",
 	"POST /api/lose_node":        "the node is reachable",
 	"POST /api/open_link":        "the token is not a link token",
 	"POST /api/rotate_epoch":     "needs the super token",
