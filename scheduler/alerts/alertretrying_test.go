@@ -19,6 +19,7 @@ func TestRetryingAlert(t *testing.T) {
 	}{
 		"outage":                   {50, 30_000, always, 1},
 		"outage with long backoff": {50, 30 * rig.Minute, always, 1},
+		"more than a sample":       {2100, 30 * rig.Minute, always, 1},
 		"one job that keeps on":    {1, 30_000, always, 1},
 		"some inputs":              {50, 30_000, func(job, _ int) bool { return job%10 == 0 }, 1},
 		"one failure":              {1, 30 * rig.Minute, always, 0},
@@ -29,7 +30,7 @@ func TestRetryingAlert(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := rig.New(t)
 			w := r.Workspace()
-			r.Session("S1", 100)
+			r.Session("S1", 2*tt.jobs)
 			r.Subscribe(alerts.AlertRetrying, 0)
 			var roots []string
 			for range tt.jobs {
@@ -53,7 +54,7 @@ func TestRetryingAlert(t *testing.T) {
 				}
 				r.Drain()
 			}
-			if len(events) != tt.alerts || len(events) > 0 && (events[0].Runs == 0 || events[0].Group == "") {
+			if len(events) != tt.alerts || len(events) > 0 && (events[0].Runs < tt.jobs/10 || events[0].Group == "") {
 				t.Errorf("%+v", events)
 			}
 		})

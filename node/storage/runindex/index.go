@@ -3,7 +3,7 @@
 // It keeps a record of 64 bytes for each retained run, whatever its outcome, in immutable segments: one
 // for each archive file, and one for each few hundred runs in the tables that were created together.
 // A request rebuilds the segments that have changed, and scans the rest. The index is local to a
-// node, is built on first use, and is never stored.
+// node, is built on first use, and is never stored. The leader always uses it, to find resolved failures.
 package runindex
 
 import (
