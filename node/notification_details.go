@@ -39,7 +39,9 @@ func (n *Node) withDetails(ctx context.Context, content []byte) []byte {
 		if e.Run == "" {
 			continue
 		}
-		e.Link = n.runURL(e.Run, e.Workspace)
+		if e.Link = n.runURL(e.Run, e.Workspace); e.Group != "" {
+			e.Link = n.pageURL("failures", e.Group, e.Workspace)
+		}
 		if e.Kind != alerts.AlertFailed && e.Execution == "" || failed == maxDetailedRuns {
 			continue
 		}
@@ -65,12 +67,15 @@ func failedCall(v *state.View, e *alerts.AlertEvent) *state.Execution {
 }
 
 // runURL returns the URL of a run in the web UI.
-func (n *Node) runURL(run, workspace string) string {
+func (n *Node) runURL(run, workspace string) string { return n.pageURL("run", run, workspace) }
+
+// pageURL returns the URL of a page in the web UI.
+func (n *Node) pageURL(page, id, workspace string) string {
 	base := n.URL()
 	if names := n.cfg.AllowHosts; len(n.cfg.BehindProxy) > 0 && len(names) > 0 {
 		base = "https://" + names[0]
 	}
-	return base + "/#/run/" + url.PathEscape(run) + "?" + url.Values{"workspace": {workspace}}.Encode()
+	return base + "/#/" + page + "/" + url.PathEscape(id) + "?" + url.Values{"workspace": {workspace}}.Encode()
 }
 
 // formatCall formats an execution's call and step, showing the arguments that are short strings,

@@ -31,7 +31,8 @@ their versions, and lists the schedules and triggers that it adds, changes, remo
 With --move-started, all further attempts and calls of the started runs use the restored code. Attempts
 in progress finish on their version, except that durable workflows are replayed. You can also add the
 flag later: if the current version is a rollback, and --to is not given, it only moves the runs.
-After a later deploy, pass the current version as --to.
+If you have deployed a fix instead, pass the current version as --to: nothing is rolled back, and the
+runs of all other versions move to it.
 
 A step stays if the restored code lacks its function or has another once= key for it, if its arguments
 do not fit or cannot be checked, or if it has a checkpoint. So does one whose earlier calls could repeat,
@@ -170,9 +171,11 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	if err != nil {
 		return err
 	}
-	result := rolledBack{Deployed: client.Deployed{Name: args[0], Version: d.Version, Started: d.Started}}
-	req := client.MoveStartedRequest{WorkspaceID: id, Name: args[0]}
-	if !onlyMoves {
+	result := rolledBack{Deployed: client.Deployed{Name: args[0], Version: d.Version}}
+	req := client.MoveStartedRequest{WorkspaceID: id, Name: args[0], Version: o.to}
+	if onlyMoves && o.to == 0 {
+		req.Version = *newestRollback(d).From
+	} else if !onlyMoves {
 		if result, err = o.rollBack(ctx, a, c, id, args[0], d); err != nil {
 			return err
 		}
@@ -180,31 +183,33 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	}
 	var incomplete error
 	if o.moveStarted {
-		if result.Moved, err = a.moveStarted(ctx, c, req, result.Version); err != nil {
+		if result.Moved, err = a.moveStarted(ctx, c, req); err != nil {
 			return err
 		}
-		incomplete = a.reportMoved(result.Started, result.Moved)
+		incomplete = a.reportMoved(result.Moved)
 	} else {
 		for _, line := range describeStarted(args[0], req.Version, result.Started) {
 			a.logf("warning: %s", line)
 		}
 	}
 	restored := ""
-	if req.Version != 0 {
-		restored = ", which restores the code of version " + strconv.Itoa(req.Version)
-	} else if !onlyMoves {
+	if req.Version == 0 {
 		restored = ", which restores the code of an older version"
+	} else if req.Version != result.Version {
+		restored = ", which restores the code of version " + strconv.Itoa(req.Version)
 	}
 	return cmp.Or(a.report(result, "New runs use version %d of %s%s.\n", result.Version, result.Name, restored), incomplete)
 }
 
-// onlyMoves reports whether the command completes an earlier rollback. It refuses the command that such
-// a rollback has printed if that would now undo a later deploy.
+// onlyMoves reports whether the command needs no new version. It refuses the command that an
+// earlier rollback has printed if that would now undo a later deploy.
 func (o *rollbackOptions) onlyMoves(name string, d client.Deployment) (bool, error) {
 	switch earlier := newestRollback(d); {
+	case o.moveStarted && o.to == d.Version:
+		return true, nil
 	case !o.moveStarted || earlier == nil:
 		return false, nil
-	case o.to == d.Version, earlier.Version == d.Version && (o.to == 0 || o.to == *earlier.From):
+	case earlier.Version == d.Version && (o.to == 0 || o.to == *earlier.From):
 		return true, nil
 	case o.to == *earlier.From:
 		return false, clierr.WithHint(fmt.Errorf("version %d of %s was deployed after the rollback to version %d", d.Version, name, o.to),

@@ -81,11 +81,22 @@ func (a *app) adviseOnGroups(failures client.Failures, groups []errorGroup) {
 	}
 	suggested := map[string]bool{}
 	for _, g := range groups {
+		if g.Retries != nil && g.Retries.MoveVersion != nil && !g.InCurrentVersion {
+			target := g.Retries.MoveVersion
+			if command := fmt.Sprintf("coflux rollback %s --to %d --move-started", target.Deployment, target.Version); !suggested[command] {
+				suggested[command] = true
+				a.logf("warning: retries in %s still use older code. If the current version fixes the error, first move the started runs to it: %s", g.ID, command)
+			}
+		}
 		isOccasional := g.Count == 0 && !g.Retries.KeepsFailing
 		if g.RollbackTo != 0 && !isOccasional {
 			if command := fmt.Sprintf("coflux rollback %s --to %d", g.FirstVersion.Deployment, g.RollbackTo); !suggested[command] {
 				suggested[command] = true
-				a.logf("%s began after version %d of %s. If a deploy has caused it: %s", g.ID, g.RollbackTo, g.FirstVersion.Deployment, command)
+				verb := "began"
+				if g.RollbackTo >= g.FirstVersion.Version {
+					verb = "returned"
+				}
+				a.logf("%s %s after version %d of %s. If a deploy has caused it: %s", g.ID, verb, g.RollbackTo, g.FirstVersion.Deployment, command)
 			}
 		}
 		if g.Count > 0 && strings.HasSuffix(g.ErrorType, "NondeterminismError") {

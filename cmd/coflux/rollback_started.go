@@ -48,17 +48,17 @@ func formatVersions(versions []int) string {
 }
 
 // moveStarted implements --move-started. It returns the replies as one.
-func (a *app) moveStarted(ctx context.Context, c *client.Client, req client.MoveStartedRequest, current int) (*client.MovedStarted, error) {
+func (a *app) moveStarted(ctx context.Context, c *client.Client, req client.MoveStartedRequest) (*client.MovedStarted, error) {
 	total := &client.MovedStarted{Skipped: []client.SkippedRuns{}}
 	progress := a.newProgress(0, "Replaying the durable workflows, to check that they can move.")
 	defer progress.close()
 	for {
 		batch, err := c.MoveStarted(ctx, req)
 		if err != nil {
-			return nil, clierr.WithHint(fmt.Errorf("the rollback is done, but moving the started runs has failed: %s", clierr.Message(err)),
-				fmt.Sprintf("to continue, run 'coflux rollback %s --to %d --move-started'", req.Name, cmp.Or(req.Version, current)))
+			return nil, clierr.WithHint(fmt.Errorf("new runs use the current version, but moving the started runs has failed: %s", clierr.Message(err)),
+				fmt.Sprintf("to continue, run 'coflux rollback %s --to %d --move-started'", req.Name, req.Version))
 		}
-		total.Replayed, total.Started = total.Replayed+batch.Replayed, batch.Started
+		total.Replayed, total.Before, total.Started = total.Replayed+batch.Replayed, cmp.Or(total.Before, batch.Before), batch.Started
 		for _, s := range batch.Skipped {
 			if i := slices.IndexFunc(total.Skipped, func(known client.SkippedRuns) bool { return known.Code == s.Code }); i >= 0 {
 				total.Skipped[i].Count += s.Count
@@ -74,11 +74,10 @@ func (a *app) moveStarted(ctx context.Context, c *client.Client, req client.Move
 	}
 }
 
-// reportMoved prints the result of moveStarted, and returns an error if runs stay. before is what the
-// rollback had left.
-func (a *app) reportMoved(before *client.StartedRuns, moved *client.MovedStarted) error {
-	if before == nil {
-		a.logf("No unfinished run is left on the versions that the rollback has passed.")
+// reportMoved prints the result of moveStarted, and returns an error if runs stay.
+func (a *app) reportMoved(moved *client.MovedStarted) error {
+	if moved.Before == nil {
+		a.logf("There are no unfinished runs to move.")
 		return nil
 	}
 	left, staying := client.StartedRuns{}, 0
@@ -98,7 +97,7 @@ func (a *app) reportMoved(before *client.StartedRuns, moved *client.MovedStarted
 		a.logf("warning: %s began a durable workflow on the old code in the meantime: repeat the command", human.Count(unexplained, "run"))
 	}
 	staying += left.Movable
-	if count := countStarted(before) - staying; count > 0 {
+	if count := countStarted(moved.Before) - staying; count > 0 {
 		a.logf("%s will use the current code for further attempts and calls. To end the delays of retries: coflux failures retry --status retrying", human.Count(count, "unfinished run"))
 	}
 	if n := len(left.Changed); n > 0 {

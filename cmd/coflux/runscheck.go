@@ -236,7 +236,7 @@ func (o *runsMoveOptions) run(ctx context.Context, a *app, args []string) error 
 	}
 	different := slices.DeleteFunc(slices.Clone(checks), isMatch)
 	if len(checks) < len(runs) || slices.ContainsFunc(different, func(c client.RunCheck) bool { return c.Status == checkUnknown }) {
-		a.logf("note: --queued moves runs that have not started, even if they are not durable")
+		a.logf("note: --queued moves runs that have not started, even if they are not durable. For started ones, see --move-started in 'coflux help rollback'")
 	}
 	if !a.json() {
 		a.printChecks(different)

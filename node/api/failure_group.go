@@ -45,20 +45,17 @@ func (x *indexedRuns) describeGroup(module, target string, key core.ErrorKey) ap
 // rollbackTarget returns the newest version before an error began or returned, or 0 if a rollback is
 // unlikely to help.
 func rollbackTarget(v *state.View, d *state.Deployment, failed core.GroupVersions, now int64) int {
-	var next *state.DeployedVersion
-	for version := range v.Versions(d) {
-		isRestored := version.From != 0 && version.From < failed.First && version.Number > failed.First
-		if !isRestored && version.Number >= failed.First {
-			next = version
-			continue
-		}
-		beganAfter := version.Number == failed.First-1 || isRestored && version.Number < failed.Last
-		if beganAfter && next != nil && now-next.At < rollbackWindow && version.Code != d.Current().Code {
-			return version.Number
-		}
-		break
+	if failed.RolledBackIn(v, d) != 0 {
+		return 0
 	}
-	return 0
+	began, before := olderVersion(v, d, failed.Began()), olderVersion(v, d, failed.Began()-1)
+	if failed.Began() == d.Current().Number {
+		began = d.Current()
+	}
+	if failed.Began() == 1 || began == nil || before == nil || before.Code == d.Current().Code || now-began.At >= rollbackWindow {
+		return 0
+	}
+	return before.Number
 }
 
 func (x *indexedRuns) describeFailed(g *runindex.Group) apitype.FailureGroup {

@@ -55,6 +55,7 @@ func (s *Server) moveStarted(w http.ResponseWriter, r *http.Request, req *apityp
 	r = r.WithContext(ctx)
 	doc, last := &apitype.MovedStarted{Skipped: []apitype.SkippedRuns{}}, firstReplayCursor
 	if req.Cursor == "" {
+		doc.Before = startedRuns(snap.View, d, restored)
 		err = s.withdraw(w, r, snap.View, d, restored)
 	} else {
 		last, err = s.replayBatch(w, r, req.WorkspaceID, needReplay(snap.View, d, req.Cursor), doc)
@@ -74,10 +75,10 @@ func (s *Server) moveStarted(w http.ResponseWriter, r *http.Request, req *apityp
 	return doc, nil
 }
 
-// isRestored reports whether an older version has the current code of a deployment.
+// isRestored reports whether a version has the current code of a deployment.
 func isRestored(v *state.View, d *state.Deployment, number int) bool {
 	version := olderVersion(v, d, number)
-	return number == d.Current().From || version != nil && version.Code == d.Current().Code
+	return number == d.Current().From || number == d.Current().Number || version != nil && version.Code == d.Current().Code
 }
 
 // withdraw withdraws the code of the passed versions that are still in use.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -69,12 +70,29 @@ func (x *indexedRuns) describeRetrying(groups []*why.RetryGroup) (list []apitype
 		entry := x.describeGroup(run.Module, run.Target, g.Latest.Key)
 		entry.Count, entry.FirstAt, entry.LastAt = g.Runs, g.FirstAt, g.Latest.Failed.CompletedAt
 		entry.Retries = &apitype.GroupRetries{Calls: g.Calls, NextAt: g.NextAt, KeepsFailing: g.KeepsFailing(x.now, why.RetryPatience)}
+		x.addOutdated(entry.Retries, g.Codes)
 		if entry.Run = x.waiting.summary(x.View, run); entry.Run.Retry != nil { // the run may have later errors in other groups
 			entry.Run.Retry = describeRetry(x.View, g.Latest, entry.Run.Retry.Calls)
 		}
 		list = append(list, entry)
 	}
 	return list
+}
+
+// addOutdated adds the calls with older code, given the counts by code ID.
+func (x *indexedRuns) addOutdated(doc *apitype.GroupRetries, codes map[string]int) {
+	for _, code := range slices.Sorted(maps.Keys(codes)) {
+		d, version := x.View.DeploymentByCode(x.Workspace, code)
+		if d == nil || code == d.Current().Code {
+			continue
+		}
+		doc.Outdated += codes[code]
+		target := d.Current().Number
+		if from := d.Current().From; from != 0 && from < version.Number && (doc.MoveVersion == nil || doc.MoveVersion.Version == from) {
+			target = from
+		}
+		doc.MoveVersion = &apitype.VersionName{Deployment: d.Name, Version: target}
+	}
 }
 
 // runRetry describes the retries of a run, or returns nil if it has none.

@@ -128,26 +128,26 @@ func TestSuccessWithAnotherKeyHidesNothing(t *testing.T) {
 func TestRollbackTarget(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
-		codes             string // a repeated letter is a rollback
-		first, last, want int
-		age               int64
+		codes                 string // a repeated letter is a rollback
+		first, returned, want int
+		age                   int64
 	}{
-		"regression":            {"ab", 2, 2, 1, 0},
-		"after another deploy":  {"abcd", 2, 3, 1, 0},
-		"in every version":      {"abc", 1, 3, 0, 0},
-		"rolled back":           {"abca", 2, 3, 0, 0},
-		"deployed since":        {"abcad", 2, 3, 0, 0},
-		"has returned":          {"abcad", 2, 5, 4, 0},
-		"the rollback has it":   {"abcad", 2, 4, 0, 0},
-		"rolled back too short": {"abcb", 2, 4, 1, 0},
-		"long after the deploy": {"ab", 2, 2, 0, rollbackWindow},
+		"regression":            {"ab", 2, 0, 1, 0},
+		"after another deploy":  {"abcd", 2, 0, 1, 0},
+		"in every version":      {"abc", 1, 0, 0, 0},
+		"rolled back":           {"abca", 2, 0, 0, 0},
+		"deployed since":        {"abcad", 2, 0, 0, 0},
+		"has returned":          {"abcade", 2, 6, 5, 0},
+		"rolled back again":     {"abcaded", 2, 6, 0, 0},
+		"rolled back too short": {"abcb", 2, 0, 1, 0},
+		"long after the deploy": {"ab", 2, 0, 0, rollbackWindow},
 	} {
 		d, numbers := &state.Deployment{}, map[rune]int{}
 		for i, code := range tt.codes {
 			d.Versions = append(d.Versions, state.DeployedVersion{Number: i + 1, Code: string(code), From: numbers[code]})
 			numbers[code] = i + 1
 		}
-		if got := rollbackTarget(state.New().View(), d, core.GroupVersions{First: tt.first, Last: tt.last}, tt.age); got != tt.want {
+		if got := rollbackTarget(state.New().View(), d, core.GroupVersions{First: tt.first, Returned: tt.returned}, tt.age); got != tt.want {
 			t.Errorf("%s: got %d, want %d", name, got, tt.want)
 		}
 	}

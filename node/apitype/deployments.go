@@ -46,7 +46,8 @@ type StartedRuns struct {
 type MoveStartedRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
 	Name        string `json:"name" check:"deployment"`
-	// Version has the current code. The runs of later versions move. Without it, the runs of
+	// Version has the current code. The runs of later versions move or, if it is the current
+	// version, those of all others. Without it, the runs of
 	// the versions that the newest rollback has passed move to the current code.
 	Version int `json:"version,omitempty"`
 	// Cursor is from the previous reply. The first request moves all but the durable workflows that
@@ -60,6 +61,8 @@ type MovedStarted struct {
 	Skipped   []SkippedRuns `json:"skipped"`   // those that stay. The code is the status of their check, or that of an error
 	Remaining int           `json:"remaining"` // the number that have yet to be replayed
 	Cursor    *string       `json:"cursor"`    // null after the last batch
+	// Before is set in the first reply if there are runs to move.
+	Before *StartedRuns `json:"before,omitempty"`
 	// Started is what remains after the last batch, if anything. Its movable runs are the skipped ones.
 	Started *StartedRuns `json:"started,omitempty"`
 }

@@ -66,6 +66,10 @@ type GroupRetries struct {
 	NextAt int64 `json:"nextAt"`
 	// KeepsFailing reports that the retries have not helped for a minute.
 	KeepsFailing bool `json:"keepsFailing"`
+	// Outdated is the number of calls whose next attempts have older code than the current version. To move
+	// them, pass MoveVersion to POST /api/move_started.
+	Outdated    int          `json:"outdated,omitempty"`
+	MoveVersion *VersionName `json:"moveVersion,omitempty"`
 }
 
 // RunRetry describes the calls of a run that have failed, and get another attempt. Except for Calls,

@@ -263,7 +263,7 @@ type AlertEvent struct {
 	// were held back.
 	Repeats int `json:"repeats,omitempty"`
 	// The remaining fields are added when the notification is sent: the failed call, the last lines
-	// that it printed, and the run's URL in the web UI.
+	// that it printed, and the URL of the run or the group in the web UI.
 	Call   string `json:"call,omitempty"`
 	Output string `json:"output,omitempty"`
 	Link   string `json:"link,omitempty"`

@@ -35,8 +35,11 @@ func PassedVersions(v *state.View, deployment *state.Deployment, restored int) m
 }
 
 // LeftVersions is like PassedVersions. If restored is 0, it applies to the newest rollback, even if other
-// versions have followed it.
+// versions have followed it. If it is the current version, all others are left.
 func LeftVersions(v *state.View, deployment *state.Deployment, restored int) map[string]*state.DeployedVersion {
+	if restored == deployment.Current().Number {
+		return PassedVersions(v, deployment, -1)
+	}
 	if restored != 0 {
 		return PassedVersions(v, deployment, restored)
 	}

@@ -230,6 +230,12 @@ func TestGroupRemembersItsVersions(t *testing.T) {
 	if got := core.RememberedVersions(r.Store.View(), r.w, group); got != (core.GroupVersions{Deployment: "shop", First: 2, Last: 3}) {
 		t.Errorf("%+v", got)
 	}
+	r.change(r.deploy("good", "{}", 1))
+	r.change(r.deploy("also good", "{}", 0))
+	r.change(r.deploy("unrelated", "{}", 0))
+	if r.fail(r.submit()); core.RememberedVersions(r.Store.View(), r.w, group).Began() != 6 {
+		t.Error("the error has not returned in version 6")
+	}
 	count := func() (n int) {
 		for range r.Store.View().Requests(state.RequestFailureGroup, r.w) {
 			n++

@@ -21,6 +21,8 @@ const (
 type GroupVersions struct {
 	Deployment  string
 	First, Last int
+	// Returned is the version with which it last came back after a rollback had ended it, or 0.
+	Returned int
 }
 
 // Add includes a version, unless it is zero. One of another deployment replaces the others.
@@ -30,14 +32,14 @@ func (g *GroupVersions) Add(deployment string, version int) {
 	case g.Deployment:
 		g.First, g.Last = min(g.First, version), max(g.Last, version)
 	default:
-		*g = GroupVersions{deployment, version, version}
+		*g = GroupVersions{Deployment: deployment, First: version, Last: version}
 	}
 }
 
 // RememberedVersions returns the versions of a group, which are zero if it is not remembered.
 func RememberedVersions(v *state.View, workspace, group string) (g GroupVersions) {
 	if row := v.Request(state.RequestFailureGroup, workspace, group); row != nil {
-		_, _ = fmt.Sscan(row.Result, &g.Deployment, &g.First, &g.Last) // only rememberGroup writes it
+		_, _ = fmt.Sscan(row.Result, &g.Deployment, &g.First, &g.Last, &g.Returned) // only rememberGroup writes it
 	}
 	return g
 }
@@ -52,15 +54,38 @@ func (d *Decision) RecordFailure(e *state.Execution) {
 	if deployment, version := ExecutedVersion(&d.View, origin); version != nil {
 		run := d.Run(e.Run)
 		group := NewErrorKey(e.Result, origin).GroupID(run.Module, run.Target)
-		d.rememberGroup(e.Workspace, group, deployment.Name, version.Number)
+		d.rememberGroup(group, deployment, version.Number)
 	}
 }
 
-func (d *Decision) rememberGroup(workspace, group, deployment string, version int) {
+// Began returns the version with which the error began, or last returned.
+func (g GroupVersions) Began() int { return max(g.First, g.Returned) }
+
+// RolledBackIn returns the newest version of a deployment that has restored code from before the error
+// began, or 0.
+func (g GroupVersions) RolledBackIn(v *state.View, deployment *state.Deployment) int {
+	for version := range v.Versions(deployment) {
+		if version.Number <= g.Began() {
+			break
+		}
+		if version.From != 0 && version.From < g.Began() {
+			return version.Number
+		}
+	}
+	return 0
+}
+
+func (d *Decision) rememberGroup(group string, deployment *state.Deployment, version int) {
+	workspace := deployment.Workspace
 	versions := RememberedVersions(&d.View, workspace, group)
-	versions.Add(deployment, version)
+	if versions.Deployment == deployment.Name && version > versions.Last {
+		if rollback := versions.RolledBackIn(&d.View, deployment); versions.Last < rollback && rollback < version {
+			versions.Returned = version
+		}
+	}
+	versions.Add(deployment.Name, version)
 	row := &state.Request{Kind: state.RequestFailureGroup, Workspace: workspace, ID: group, ExpiresAt: d.Now + groupMemory,
-		Result: fmt.Sprintf("%s %d %d", versions.Deployment, versions.First, versions.Last)}
+		Result: fmt.Sprintf("%s %d %d %d", versions.Deployment, versions.First, versions.Last, versions.Returned)}
 	old := d.Request(row.Kind, workspace, group)
 	if old == nil {
 		d.makeRoomForGroup(workspace)

@@ -85,7 +85,9 @@ type RetryGroup struct {
 	FirstAt, NextAt int64
 	// FailingSince is the time since which retries have not helped, or 0 if they may be occasional.
 	FailingSince int64
-	lastRun      string
+	// Codes counts the calls by the code of their next attempts.
+	Codes   map[string]int
+	lastRun string
 }
 
 // KeepsFailing reports whether the retries have not helped for a number of milliseconds.
@@ -103,7 +105,7 @@ func GroupRetries(v *state.View, retries iter.Seq[Retry]) []*RetryGroup {
 	for r := range retries {
 		k := key{r.Run.Module, r.Run.Target, r.Key}
 		if groups[k] == nil {
-			groups[k] = &RetryGroup{ID: r.GroupID(), Latest: r, FirstAt: r.Failed.CompletedAt, NextAt: r.DueAt()}
+			groups[k] = &RetryGroup{ID: r.GroupID(), Latest: r, FirstAt: r.Failed.CompletedAt, NextAt: r.DueAt(), Codes: map[string]int{}}
 		}
 		groups[k].add(v, r)
 	}
@@ -119,6 +121,7 @@ func (g *RetryGroup) add(v *state.View, r Retry) {
 	if r.Failed.CompletedAt > g.Latest.Failed.CompletedAt {
 		g.Latest = r
 	}
+	g.Codes[r.Next.Code]++
 	failures, since := r.Streak(v)
 	g.FirstAt, g.NextAt = min(g.FirstAt, since), min(g.NextAt, r.DueAt())
 	if failures >= repeatedFailures {

@@ -86,6 +86,7 @@ func (s *Snapshot) GroupVersions(group string) core.GroupVersions {
 	versions, remembered := s.versions[group], core.RememberedVersions(s.View, s.Workspace, group)
 	versions.Add(remembered.Deployment, remembered.First)
 	versions.Add(remembered.Deployment, remembered.Last)
+	versions.Returned = remembered.Returned
 	return versions
 }
 

@@ -16,9 +16,9 @@ assert.deepEqual(
     [group("both", 30, 5, 6, { retries }), group("retrying", 1, 7, 7, { retries })],
   ).map((g) => [g.id, g.open, g.retrying, g.firstAt, g.lastAt, g.retries]),
   [
-    ["retrying", 0, 1, 7, 7, retries],
     ["failed", 3, 0, 4, 4, undefined],
     ["both", 2, 30, 1, 8, retries],
+    ["retrying", 0, 1, 7, 7, retries],
   ],
 );
 assert.equal(

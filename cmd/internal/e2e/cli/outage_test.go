@@ -150,6 +150,20 @@ func TestMovedRunTakesItsRetries(t *testing.T) {
 	o.awaitEffects("dunning 1", "dunning 2")
 }
 
+func TestFixReachesRetryingRuns(t *testing.T) {
+	t.Parallel()
+	m := e2e.StartMesh(t, 1)
+	o := outage{t, m, m.Leader()}
+	o.deploy("True", "")
+	e2e.SubmitNoWait(o.n, "jobs/newsletter")
+	o.awaitRetries(4)
+	o.deploy("False", "")
+	o.n.ExpectOutput(0, "coflux rollback shop --to 2 --move-started", "failures")
+	o.n.ExpectOutput(0, `(?s)1 unfinished run will use .*New runs use version 2 of shop\.`, "rollback", "shop", "--to=2", "--move-started")
+	o.n.ExpectCLI("^1 run retried", "failures", "retry", "--status=retrying", "--yes")
+	o.awaitEffects("item 0", "item 1", "item 2", "item 3")
+}
+
 const bankModule = `
 import os
 import coflux

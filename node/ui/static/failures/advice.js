@@ -47,7 +47,7 @@ function Rollback({ workspace, changes, deployment, primary, ...advice }) {
   const status =
     began === current
       ? "It is still current."
-      : `The current version, ${current}, ${isCurrent ? "fails in the same way" : "has not failed in this way"}. A rollback undoes it too.`;
+      : `The current version, ${current}, ${isCurrent ? "fails in the same way" : "has not failed in this way"}. The rollback also undoes the versions after ${began}.`;
   return html`
     <div class="card advice">
       <div>

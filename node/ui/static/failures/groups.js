@@ -8,8 +8,8 @@ import { stripColors } from "../log/ansi.js";
  */
 
 /**
- * Returns one entry per group ID, the newest group first. The node's orders depend on the latest
- * failure and on the counts, which would move the buttons while runs are failing.
+ * Returns one entry per group ID, the newest group first, and occasional retries last. The node's orders
+ * depend on the latest failure and on the counts, which would move the buttons while runs are failing.
  * @param {API["FailureGroup"][]} open
  * @param {API["FailureGroup"][]} retrying
  * @returns {MergedGroup[]}
@@ -28,7 +28,10 @@ export function mergeGroups(open = [], retrying = []) {
       retries: group.retries,
     });
   }
-  return [...byID.values()].sort((a, b) => b.firstAt - a.firstAt || a.id.localeCompare(b.id));
+  const rank = (group) => Number(!group.open && !group.retries?.keepsFailing);
+  return [...byID.values()].sort(
+    (a, b) => rank(a) - rank(b) || b.firstAt - a.firstAt || a.id.localeCompare(b.id),
+  );
 }
 
 /**
