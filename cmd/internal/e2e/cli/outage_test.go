@@ -67,6 +67,13 @@ type outage struct {
 	n *e2e.Node
 }
 
+// newOutage starts a mesh, and uses a node that is not the leader if there is one.
+func newOutage(t *testing.T, nodes int) outage {
+	m := e2e.StartMesh(t, nodes)
+	m.Write("effects", "")
+	return outage{t, m, append(m.Others(m.Leader()), m.Leader())[0]}
+}
+
 func (o outage) deploy(broken, comment string) {
 	o.n.ExpectCLI("", "deploy", "--yes", o.m.WriteProject("shop", map[string]string{"jobs.py": fmt.Sprintf(outageModule, o.m.Code+"/effects", broken, comment)}))
 }
@@ -95,11 +102,10 @@ func (o outage) awaitEffects(want ...string) {
 	})
 }
 
-// TestRollbackEndsOutage has a bad deploy and an unrelated one after it, and uses a node that is not the leader.
+// TestRollbackEndsOutage has a bad deploy and an unrelated one after it.
 func TestRollbackEndsOutage(t *testing.T) {
 	t.Parallel()
-	m := e2e.StartMesh(t, 3)
-	o := outage{t, m, m.Others(m.Leader())[0]}
+	o := newOutage(t, 3)
 	o.deploy("False", "")
 	o.deploy("True", "")
 	for _, workflow := range []string{"receipt", "newsletter", "different", "billing", "export"} {
@@ -138,8 +144,7 @@ func TestRollbackEndsOutage(t *testing.T) {
 
 func TestMovedRunTakesItsRetries(t *testing.T) {
 	t.Parallel()
-	m := e2e.StartMesh(t, 1)
-	o := outage{t, m, m.Leader()}
+	o := newOutage(t, 1)
 	o.deploy("True", "")
 	e2e.SubmitNoWait(o.n, "jobs/dunning", `"dunning"`)
 	group := o.awaitRetries(1)[0].ID
@@ -152,8 +157,7 @@ func TestMovedRunTakesItsRetries(t *testing.T) {
 
 func TestFixReachesRetryingRuns(t *testing.T) {
 	t.Parallel()
-	m := e2e.StartMesh(t, 1)
-	o := outage{t, m, m.Leader()}
+	o := newOutage(t, 1)
 	o.deploy("True", "")
 	e2e.SubmitNoWait(o.n, "jobs/newsletter")
 	o.awaitRetries(4)
