@@ -54,6 +54,9 @@ func groupRows(groups []errorGroup, showRetrying bool, now time.Time) [][]string
 		if v := g.FirstVersion; v != nil {
 			version = fmt.Sprintf("%s@%d", v.Deployment, v.Version)
 		}
+		if g.ReturnedIn != 0 {
+			version += fmt.Sprintf(", again in %d", g.ReturnedIn)
+		}
 		if g.Retries != nil && g.Retries.NextAt > now.UnixMilli() {
 			next = human.FormatTime(g.Retries.NextAt)
 		} else if g.Retries != nil {
@@ -73,34 +76,52 @@ func (a *app) adviseOnGroups(failures client.Failures, groups []errorGroup) {
 	if len(failures.Retrying) < failures.RetryingGroupCount {
 		a.logf("Showing %d of %d groups with retrying runs: --limit shows more.", len(failures.Retrying), failures.RetryingGroupCount)
 	}
+	a.adviseOnVersions(groups)
 	if failures.Total > 0 {
 		a.logf("%s in all. Deal with them with 'coflux failures retry GROUP' or 'coflux failures dismiss GROUP'.", human.Count(failures.Total, "failed run"))
 	}
 	if failures.RetryingTotal > 0 {
 		a.logf("%s in all. 'coflux failures retry GROUP --status retrying' starts their next attempts now.", human.Count(failures.RetryingTotal, "retrying run"))
 	}
-	suggested := map[string]bool{}
 	for _, g := range groups {
-		if g.Retries != nil && g.Retries.MoveVersion != nil && !g.InCurrentVersion {
-			target := g.Retries.MoveVersion
-			if command := fmt.Sprintf("coflux rollback %s --to %d --move-started", target.Deployment, target.Version); !suggested[command] {
-				suggested[command] = true
-				a.logf("warning: retries in %s still use older code. If the current version fixes the error, first move the started runs to it: %s", g.ID, command)
-			}
-		}
-		isOccasional := g.Count == 0 && !g.Retries.KeepsFailing
-		if g.RollbackTo != 0 && !isOccasional {
-			if command := fmt.Sprintf("coflux rollback %s --to %d", g.FirstVersion.Deployment, g.RollbackTo); !suggested[command] {
-				suggested[command] = true
-				verb := "began"
-				if g.RollbackTo >= g.FirstVersion.Version {
-					verb = "returned"
-				}
-				a.logf("%s %s after version %d of %s. If a deploy has caused it: %s", g.ID, verb, g.RollbackTo, g.FirstVersion.Deployment, command)
-			}
-		}
 		if g.Count > 0 && strings.HasSuffix(g.ErrorType, "NondeterminismError") {
 			a.logf("The strict runs in %s may stop again on a retry. 'coflux runs result %s' shows how to continue them.", g.ID, g.Run.RunID)
 		}
 	}
+}
+
+// adviseOnVersions prints what to do about bad code before a retry, once for all groups that share it.
+func (a *app) adviseOnVersions(groups []errorGroup) {
+	var advice []string
+	concerned := map[string][]string{}
+	for _, g := range groups {
+		if text := versionAdvice(g); text != "" {
+			if concerned[text] == nil {
+				advice = append(advice, text)
+			}
+			concerned[text] = append(concerned[text], g.ID)
+		}
+	}
+	for _, text := range advice {
+		a.logf("%s: %s", strings.Join(concerned[text], ", "), text)
+	}
+}
+
+func versionAdvice(g errorGroup) string {
+	if g.Retries != nil && g.Retries.MoveVersion != nil && !g.InCurrentVersion {
+		target := g.Retries.MoveVersion
+		text := fmt.Sprintf("the retries still use older code. If the current version fixes the error, first move the started runs to it: coflux rollback %s --to %d --move-started", target.Deployment, target.Version)
+		if g.RollbackTo != 0 {
+			text += fmt.Sprintf("\nIf it does not, use --to %d, which undoes all later versions.", g.RollbackTo)
+		}
+		return text
+	}
+	if isOccasional := g.Count == 0 && !g.Retries.KeepsFailing; g.RollbackTo == 0 || isOccasional {
+		return ""
+	}
+	condition := "If that deploy has caused it"
+	if !g.InCurrentVersion {
+		condition += ", and the current version does not fix it"
+	}
+	return fmt.Sprintf("the error appeared in version %d. %s: coflux rollback %s --to %d", g.RollbackTo+1, condition, g.FirstVersion.Deployment, g.RollbackTo)
 }

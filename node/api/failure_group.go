@@ -31,6 +31,7 @@ func (x *indexedRuns) describeGroup(module, target string, key core.ErrorKey) ap
 		return g
 	}
 	g.FirstVersion = &apitype.VersionName{Deployment: versions.Deployment, Version: versions.First}
+	g.ReturnedIn = versions.Returned
 	if d := x.View.Deployment(x.Workspace, versions.Deployment); d != nil {
 		for version := range x.View.VersionsWithCode(d, d.Current().Code) {
 			g.InCurrentVersion = g.InCurrentVersion || version.Number == versions.First || version.Number == versions.Last

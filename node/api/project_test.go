@@ -55,7 +55,7 @@ func TestRoutesIsolateProjects(t *testing.T) {
 				if m.store.Index() != indexBefore || len(m.logs.list) != entries || len(m.metrics.list) != points {
 					t.Error("another project changed the state")
 				}
-				if own := doRequest(s, q.method, q.path, q.body); own.Code >= 300 {
+				if own := doRequest(s, q.method, q.path, q.body); own.Code >= 300 && notAccepted[name] == "" {
 					t.Errorf("its own project got %d %s", own.Code, own.Body)
 				}
 			})

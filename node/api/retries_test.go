@@ -91,6 +91,9 @@ func TestRetryingRunsAreListed(t *testing.T) {
 		if want := fmt.Sprint(1, 1, 1, many+1, 2, many); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
+		if foreign := doRequest(q.s, "GET", "/api/failure_group?workspaceId="+q.w+"&id="+g.ID, "", "X-Project", "acme"); foreign.Code != 404 {
+			t.Errorf("another project got %d", foreign.Code)
+		}
 		if flow := decodeReply[apitype.Flow](t, doRequest(q.s, "GET", "/api/flow?workspaceId="+q.w, "")); sum(flow.Retried) != many+2 {
 			t.Errorf("%d failed attempts", sum(flow.Retried))
 		}

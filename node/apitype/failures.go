@@ -49,6 +49,8 @@ type FailureGroup struct {
 	// FirstVersion is the oldest deployed code that has failed in this way, even if those runs have
 	// since been retried, dismissed or deleted.
 	FirstVersion *VersionName `json:"firstVersion,omitempty"`
+	// ReturnedIn is the version with which the error last came back after a rollback had ended it.
+	ReturnedIn int `json:"returnedIn,omitempty"`
 	// RollbackTo is the version before the error began, or returned after a rollback. It is omitted unless
 	// that version is retained, was replaced within the last week, and does not have the current code.
 	RollbackTo int `json:"rollbackTo,omitempty"`

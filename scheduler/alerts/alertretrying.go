@@ -73,7 +73,7 @@ func (w *alertEvaluator) retryingEvent(g *why.RetryGroup) AlertEvent {
 		event.Execution = failed.ID().String()
 	}
 	if versions := core.RememberedVersions(&w.View, run.Workspace, g.ID); versions.Deployment != "" {
-		event.FirstVersion = fmt.Sprintf("%s@%d", versions.Deployment, versions.First)
+		event.FirstVersion = fmt.Sprintf("%s@%d", versions.Deployment, versions.Began())
 	}
 	return event
 }

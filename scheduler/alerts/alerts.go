@@ -254,7 +254,7 @@ type AlertEvent struct {
 	Failures  int    `json:"failures,omitempty"`
 	Execution string `json:"execution,omitempty"`
 	// Group is the group of failures that a retrying event reports, Runs its number of retrying runs, and
-	// FirstVersion the version in which it began, such as shop@5. Run and Execution have failed last.
+	// FirstVersion the version in which it began or last returned, such as shop@5. Run and Execution have failed last.
 	Group        string `json:"group,omitempty"`
 	Runs         int    `json:"runs,omitempty"`
 	FirstVersion string `json:"firstVersion,omitempty"`

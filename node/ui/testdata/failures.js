@@ -5,6 +5,7 @@ import {
   groupTitle,
   isUrgent,
   mergeGroups,
+  moveAdvice,
   rollbackAdvice,
 } from "./failures/groups.js";
 
@@ -50,3 +51,10 @@ const urgentIf = (from) =>
   isUrgent(rollbackAdvice(remaining)[0], remaining, { versions: [{ from }] });
 assert.deepEqual([urgentIf(null), urgentIf(4)], [true, false]);
 process.stdout.write("passed");
+
+const outdated = { retries: { outdated: 2, moveVersion: { deployment: "shop", version: 3 } } };
+const fixed = [outdated, outdated, { ...outdated, inCurrentVersion: true }];
+assert.deepEqual(moveAdvice(fixed, { shop: { version: 3 } }), [
+  { name: "shop", version: 3, calls: 4 },
+]);
+assert.deepEqual(moveAdvice(fixed, { shop: { version: 3, started: {} } }), []);

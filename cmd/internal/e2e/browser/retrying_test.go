@@ -83,4 +83,17 @@ func TestRetryingOutageInWebUI(t *testing.T) {
 	page.eval(`location.hash = "#/runs?q=completed"`)
 	page.awaitText("8 runs match")
 	page.checkLayouts("recovered")
+
+	deploy("True", "again")
+	page.submitMails(8, 10)
+	page.eval(`location.hash = "#/failures"`)
+	page.awaitText("2 runs retrying in 1 group", "returned in version 5 of shop")
+	deploy("False", "fixed")
+	page.awaitText("2 calls are retried with older code than version 6")
+	page.checkLayouts("fixed")
+	page.clickText("button", "Move started runs to version 6")
+	page.awaitText("use the current code.")
+	page.clickText("button", "Retry now")
+	page.clickText("dialog button", "Retry 2 runs now")
+	page.awaitText("There are no open failures, and nothing is retrying")
 }

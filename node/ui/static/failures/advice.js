@@ -6,9 +6,9 @@ import { count } from "../format.js";
 import { useLive } from "../live.js";
 import { rollBack } from "../pages/rollback.js";
 import { changedText } from "../pages/settings-list.js";
-import { StartedRuns } from "../pages/started-runs.js";
+import { moveStarted, StartedRuns } from "../pages/started-runs.js";
 import { html } from "../view.js";
-import { isUrgent, rollbackAdvice } from "./groups.js";
+import { isUrgent, moveAdvice, rollbackAdvice } from "./groups.js";
 
 /**
  * Returns the cards with the advice for some groups, and the props for the buttons that retry them.
@@ -22,10 +22,12 @@ export function useAdvice(workspace, groups) {
   const rollbacks = rollbackAdvice(groups)
     .filter(({ name }) => deployments[name])
     .map((advice) => ({ ...advice, primary: isUrgent(advice, groups, deployments[advice.name]) }));
+  const moves = moveAdvice(groups, deployments);
   const shared = { workspace, changes };
   const cards = html`
     <${Report} changes=${changes} />
     <${StartedRuns} deployments=${deployments} ...${shared} />
+    ${moves.map((advice) => html`<${Move} key=${advice.name} ...${advice} ...${shared} />`)}
     ${rollbacks.map((advice) => html`<${Rollback} key=${advice.name} deployment=${deployments[advice.name]} ...${advice} ...${shared} />`)}
   `;
   return {
@@ -33,6 +35,7 @@ export function useAdvice(workspace, groups) {
     // Until these changes have finished, a retry gets the bad code.
     disabled: changes.report.busy,
     primary:
+      moves.length === 0 &&
       !rollbacks.some((advice) => advice.primary) &&
       !Object.values(deployments).some(({ started }) => started?.movable > 0),
   };
@@ -64,6 +67,27 @@ function Rollback({ workspace, changes, deployment, primary, ...advice }) {
         onClick=${() => changes.run((show) => rollBack({ workspace, name, version, expects: current }, show))}
       >
         Roll back to version ${version}
+      </button>
+    </div>
+  `;
+}
+
+function Move({ workspace, changes, name, version, calls }) {
+  return html`
+    <div class="card advice">
+      <div>
+        <p><b>${count(calls, "call is", "calls are")} retried with older code than version ${version} of ${name}.</b></p>
+        <p>
+          If that version fixes the error, move the started runs of all other versions to it.${" "}
+          ${changes.denied && "That requires the worker role."}
+        </p>
+      </div>
+      <button
+        disabled=${changes.denied !== ""}
+        aria-disabled=${changes.report.busy}
+        onClick=${() => changes.run((show) => moveStarted({ workspace, name, version }, show))}
+      >
+        Move started runs to version ${version}
       </button>
     </div>
   `;

@@ -95,3 +95,21 @@ export function isUrgent(advice, groups, deployment) {
   const endedRuns = ended.reduce((sum, g) => sum + g.open + g.retrying, 0);
   return advice.isCurrent && !(deployment.versions[0].from && endedRuns > advice.runs);
 }
+
+/**
+ * Returns { name, version, calls } for each deployment whose current version may have fixed an error,
+ * while its retries still use older code. After a rollback, the deployment reports that itself.
+ * @param {MergedGroup[]} groups
+ * @param {Record<string, API["Deployment"]>} deployments
+ */
+export function moveAdvice(groups, deployments) {
+  const byName = new Map();
+  for (const { retries, inCurrentVersion } of groups) {
+    const name = retries?.moveVersion?.deployment;
+    const deployment = deployments[name];
+    if (!deployment || deployment.started || inCurrentVersion) continue;
+    const calls = (byName.get(name)?.calls ?? 0) + retries.outdated;
+    byName.set(name, { name, version: deployment.version, calls });
+  }
+  return [...byName.values()];
+}

@@ -30,7 +30,7 @@ export function NextAttempt({ retries: { nextAt } }) {
  * @param {Props<{ group: import("./groups.js").MergedGroup }>} props
  */
 export function GroupRow({ workspace, group, disabled, search }) {
-  const { id, module, target, open, retrying, retries, firstVersion, run } = group;
+  const { id, module, target, open, retrying, retries, firstVersion, returnedIn, run } = group;
   const links = runLinks(group, search);
   const subject = `${target}: ${groupTitle(group)}`;
   const filter = { failure: id, ...(search && { search }) };
@@ -60,7 +60,7 @@ export function GroupRow({ workspace, group, disabled, search }) {
           firstVersion &&
           html`
             <p class="muted">
-              began in <a class="inline" href=${href("deployments")}>version ${firstVersion.version} of ${firstVersion.deployment}</a>
+              ${returnedIn ? "returned" : "began"} in <a class="inline" href=${href("deployments")}>version ${returnedIn ?? firstVersion.version} of ${firstVersion.deployment}</a>
             </p>
           `
         }

@@ -22,9 +22,9 @@ export function startedReport(started) {
 }
 
 /** An action for useChanges. */
-export async function moveStarted({ workspace, name }, showProgress) {
+export async function moveStarted({ workspace, name, version = undefined }, showProgress) {
   const send = (cursor) =>
-    post("/api/move_started", { workspaceId: workspace, name, cursor }, BATCH_TIMEOUT);
+    post("/api/move_started", { workspaceId: workspace, name, version, cursor }, BATCH_TIMEOUT);
   showProgress(`Moving the started runs of ${name}…`);
   let batch = await send(undefined);
   let { replayed, skipped } = batch;
@@ -37,7 +37,7 @@ export async function moveStarted({ workspace, name }, showProgress) {
   }
   const left = leftBehind(batch.started);
   return [
-    `The next attempts and calls of the started runs use the restored code${left ? `, except in ${count(left, "run")}` : ""}.`,
+    `The next attempts and calls of the started runs use the ${version ? "current" : "restored"} code${left ? `, except in ${count(left, "run")}` : ""}.`,
     "Retries still wait for their backoff. To start them earlier, use Retry now under Failures.",
     ...skipped.map(({ count: runs, runId, reason }) =>
       warning(
