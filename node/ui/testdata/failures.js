@@ -53,8 +53,8 @@ assert.deepEqual([urgentIf(null), urgentIf(4)], [true, false]);
 process.stdout.write("passed");
 
 const outdated = { retries: { outdated: 2, moveVersion: { deployment: "shop", version: 3 } } };
-const fixed = [outdated, outdated, { ...outdated, inCurrentVersion: true }];
-assert.deepEqual(moveAdvice(fixed, { shop: { version: 3 } }), [
+const afterFix = [outdated, outdated, { ...outdated, inCurrentVersion: true }];
+assert.deepEqual(moveAdvice(afterFix, { shop: { version: 3 } }), [
   { name: "shop", version: 3, calls: 4 },
 ]);
-assert.deepEqual(moveAdvice(fixed, { shop: { version: 3, started: {} } }), []);
+assert.deepEqual(moveAdvice(afterFix, { shop: { version: 3, started: {} } }), []);
