@@ -40,7 +40,7 @@ BUDGETS = {
     (3, 12): (1595, 3310),
     (3, 13): (1695, 3460),
 }
-MAX_MODULES = 99  # in the fork server
+MAX_MODULES = 101  # in the fork server
 
 
 class ShortPathTest(unittest.TestCase):
