@@ -95,6 +95,10 @@ type Target struct {
 	CeleryQueue   string          `json:"celery_queue,omitempty"`
 	CeleryQueues  map[string]*int `json:"celery_queues,omitempty"` // concurrency limits
 
+	// Edition is that of its project, or "" if none covers it. EditionChanges lists the options that it adds.
+	Edition        string   `json:"edition,omitempty"`
+	EditionChanges []string `json:"edition_changes,omitempty"`
+
 	ProjectSecrets []string `json:"-"` // the secrets that its project lists
 	QueuedRuns     string   `json:"-"` // as in project.Settings
 }

@@ -33,7 +33,7 @@ func (py *python) forProject(log hclog.Logger, dirs ...string) *python {
 	// Empty values override those of a node that another node's task has started.
 	c.env = append(slices.Clone(py.env), "COFLUX_SETUP="+c.project.Setup, "COFLUX_PROJECT_ERROR="+c.projectError, "COFLUX_WORKING_DIRECTORY="+c.project.WorkingDirectory,
 		"COFLUX_IMPORT_CALLS="+c.project.ImportCalls, "COFLUX_PROJECT_DIR="+c.project.Dir, "COFLUX_PROJECT_SECRETS="+strings.Join(c.project.Secrets, ","),
-		"COFLUX_RELEASE_WAITING="+strconv.FormatBool(c.project.ReleaseWaiting))
+		"COFLUX_RELEASE_WAITING="+strconv.FormatBool(c.project.ReleaseWaiting), "COFLUX_EDITION="+c.project.Edition)
 	return &c
 }
 
@@ -87,6 +87,6 @@ func (p *Pool) warnIfProjectsChanged(stamp *string) {
 		return py.sameProject(py.forProject(hclog.NewNullLogger(), project.ModuleDirs(name, py.path)...))
 	})
 	if len(changed) > 0 {
-		p.log.Warn("release-waiting, working-directory, setup, secrets or import-calls have changed in "+project.FileName+": restart this program to apply them", "modules", strings.Join(changed, ", "))
+		p.log.Warn("edition, release-waiting, working-directory, setup, secrets or import-calls have changed in "+project.FileName+": restart this program to apply them", "modules", strings.Join(changed, ", "))
 	}
 }

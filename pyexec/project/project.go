@@ -3,6 +3,7 @@
 package project
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,8 +22,13 @@ const FileName = "pyproject.toml"
 // LayoutFile is the name of the generated file that describes how a project is imported.
 const LayoutFile = ".coflux-layout.json"
 
-// Settings holds the import settings in the [tool.coflux] table.
+// Edition is the only edition so far. It selects defaults: those of the settings here, and those of
+// functions in sdk/coflux/_edition.py.
+const Edition = "2027"
+
+// Settings holds the import settings in the [tool.coflux] table, with the defaults of its edition.
 type Settings struct {
+	Edition string   // Edition, or ""
 	Dir     string   // the directory of pyproject.toml; "" if no file has any of these settings
 	Setup   string   // "module:function", called before the project's modules are imported
 	Secrets []string // the names of the secrets that imports can read, sorted
@@ -38,7 +44,7 @@ type Settings struct {
 }
 
 // Keys lists the keys of these settings.
-var Keys = []string{"setup", "secrets", "import-calls", "queued-runs", "release-waiting", "working-directory"}
+var Keys = []string{"edition", "setup", "secrets", "import-calls", "queued-runs", "release-waiting", "working-directory"}
 
 // SetupModule returns the module of the setup function, or "".
 func (s Settings) SetupModule() string {
@@ -51,7 +57,7 @@ func (s Settings) NeedsSetup() bool { return s.Setup != "" || len(s.Secrets) > 0
 
 // Equal reports whether two settings are the same.
 func (s Settings) Equal(other Settings) bool {
-	return s.Dir == other.Dir && s.Setup == other.Setup && s.ImportCalls == other.ImportCalls && s.QueuedRuns == other.QueuedRuns &&
+	return s.Dir == other.Dir && s.Edition == other.Edition && s.Setup == other.Setup && s.ImportCalls == other.ImportCalls && s.QueuedRuns == other.QueuedRuns &&
 		s.ReleaseWaiting == other.ReleaseWaiting && s.WorkingDirectory == other.WorkingDirectory && slices.Equal(s.Secrets, other.Secrets)
 }
 
@@ -121,6 +127,14 @@ func HasModule(dir, module string) bool {
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasSuffix(e.Name(), ".py") })
 }
 
+// ParseEdition checks the value of edition in a file. It may be a string or a number.
+func ParseEdition(file string, value any) (string, error) {
+	if edition := fmt.Sprint(value); edition != Edition {
+		return "", fmt.Errorf(`%s has an unknown edition %q in [tool.coflux]: this version of coflux knows only edition = %q`, file, edition, Edition)
+	}
+	return Edition, nil
+}
+
 // Read returns the settings in the pyproject.toml of a directory. A missing file has none.
 func Read(dir string) (Settings, error) {
 	file := filepath.Join(dir, FileName)
@@ -134,6 +148,7 @@ func Read(dir string) (Settings, error) {
 	var document struct {
 		Tool struct {
 			Coflux struct {
+				Edition          any
 				Setup, Secrets   any
 				ImportCalls      any `toml:"import-calls"`
 				QueuedRuns       any `toml:"queued-runs"`
@@ -156,6 +171,14 @@ func Read(dir string) (Settings, error) {
 	}
 	var s Settings
 	table := document.Tool.Coflux
+	if table.Edition != nil {
+		if s.Edition, err = ParseEdition(file, table.Edition); err != nil {
+			return Settings{}, err
+		}
+		table.ImportCalls = cmp.Or[any](table.ImportCalls, "error")
+		table.QueuedRuns = cmp.Or[any](table.QueuedRuns, "latest")
+		table.ReleaseWaiting = cmp.Or[any](table.ReleaseWaiting, true)
+	}
 	if table.Setup != nil {
 		if s.Setup, _ = table.Setup.(string); !setupValue.MatchString(s.Setup) {
 			return Settings{}, fmt.Errorf(`%s has an invalid setup %#v in [tool.coflux]: name a module and a function, such as setup = "shop.config:setup"`, file, table.Setup)
@@ -166,8 +189,12 @@ func Read(dir string) (Settings, error) {
 			return Settings{}, fmt.Errorf(`%s has an invalid import-calls %#v in [tool.coflux]: use "warn", "error" or "allow"`, file, table.ImportCalls)
 		}
 	}
-	if s.QueuedRuns, _ = table.QueuedRuns.(string); table.QueuedRuns != nil && s.QueuedRuns != "latest" {
-		return Settings{}, fmt.Errorf(`%s has an invalid queued-runs %#v in [tool.coflux]: use "latest", or remove it so that queued runs keep their version`, file, table.QueuedRuns)
+	switch table.QueuedRuns {
+	case nil, "keep":
+	case "latest":
+		s.QueuedRuns = "latest"
+	default:
+		return Settings{}, fmt.Errorf(`%s has an invalid queued-runs %#v in [tool.coflux]: use "latest", or "keep" so that queued runs keep their version`, file, table.QueuedRuns)
 	}
 	if s.WorkingDirectory, _ = table.WorkingDirectory.(string); table.WorkingDirectory != nil && s.WorkingDirectory != "project" {
 		return Settings{}, fmt.Errorf(`%s has an invalid working-directory %#v in [tool.coflux]: use "project", or remove it so that executions start in an empty directory`, file, table.WorkingDirectory)
