@@ -141,7 +141,7 @@ func samples() []core.Request {
 		&schedules.DeleteSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s"},
 		&schedules.RunSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s"},
 		&core.SetLimit{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Most: 1, Rate: &state.Rate{Count: 1, Period: 2}, Clear: true, By: "who"},
-		&deployments.Deploy{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Expects: 1, HasSetup: true, PackagesOnly: true, KeepQueued: true, QueuedLatest: true, HasLayout: true, From: 2, BlobKey: "ab", Size: 3, Imports: []string{"m"},
+		&deployments.Deploy{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Expects: 1, HasSetup: true, PackagesOnly: true, KeepQueued: true, QueuedLatest: true, HasLayout: true, Edition: "2027", From: 2, BlobKey: "ab", Size: 3, Imports: []string{"m"},
 			Modules: []core.ModuleManifest{{Module: "m"}}, Environment: []byte("{}"), Replace: true, By: "who", Script: true, Repair: true, ConfirmRenames: true, PauseSchedules: true, CarryOver: true,
 			Git: &state.GitCommit{Commit: "c0ffee", Dirty: true}},
 		&deployments.RemoveDeployment{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n"},

@@ -235,6 +235,10 @@ var Introduced = Formats{
 	{Schema: 7, Release: "0.6.0", Feature: "moving the steps of started runs", Table: TableCodeMoves},
 	{Schema: 7, Release: "0.6.0", Feature: "moving the steps of started runs", Request: "withdraw_code"},
 	{Schema: 7, Release: "0.6.0", Feature: "moving the steps of started runs", Request: "move_run", Field: "Comparisons"},
+	{Schema: 7, Release: "0.6.0", Feature: `edition = "2027"`, Request: "deploy", Field: "Edition"},
+	{Schema: 7, Release: "0.6.0", Feature: `edition = "2027"`, Request: "deploy", Field: "Modules.Workflows.Edition"},
+	{Schema: 7, Release: "0.6.0", Feature: `edition = "2027"`, Request: "register_manifests", Field: "Modules.Workflows.Edition"},
+	{Schema: 7, Release: "0.6.0", Feature: `edition = "2027"`, Request: "redefine_code", Field: "Modules.Workflows.Edition"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

@@ -25,6 +25,9 @@ type WorkflowDefinition struct {
 	// CeleryQueue and QueueLimits are as in state.Workflow.
 	CeleryQueue string                `codec:",omitempty"`
 	QueueLimits []state.DeclaredLimit `codec:",omitempty"`
+	// Edition is that of its project, or "". It only makes a mesh with older nodes refuse the request:
+	// the edition has already been resolved into options.
+	Edition string `codec:",omitempty"`
 }
 
 // DefaultArgument makes Python use the default of a parameter.

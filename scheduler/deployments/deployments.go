@@ -72,6 +72,8 @@ type Deploy struct {
 	QueuedLatest bool `codec:",omitempty"`
 	// HasLayout is like QueuedLatest, for a bundle.Layout or working-directory = "project".
 	HasLayout bool `codec:",omitempty"`
+	// Edition is as in core.WorkflowDefinition. It also covers a project that has only tasks.
+	Edition string `codec:",omitempty"`
 }
 
 // HasSchedules reports whether the version would activate any schedule or trigger.
