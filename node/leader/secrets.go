@@ -62,6 +62,9 @@ func (c Config) ResolveSecret(view *state.View, workspace, name string) wire.Sec
 		}
 	}
 	row := view.InheritedSecret(workspace, name)
+	if row == nil && c.TestClock != nil { // a test's workspace is out of reach of the CLI
+		return wire.Secret{Name: name, Missing: fmt.Sprintf("the test has no secret %s: set it with coflux_mesh.set_secret(%[1]q, VALUE)", name)}
+	}
 	if row == nil {
 		return wire.Secret{Name: name, Missing: fmt.Sprintf("%s has no secret %s: set it with '%s'", scope, name, command)}
 	}

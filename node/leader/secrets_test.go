@@ -58,6 +58,10 @@ func TestSecretsForExecutions(t *testing.T) {
 	if diff := cmp.Diff(want, secretsFor("pay")); diff != "" {
 		t.Error(diff)
 	}
+	testNode := Config{Vault: ownVault, TestClock: func() int64 { return 0 }}
+	if got := testNode.ResolveSecret(store.View(), "W2", "D").Missing; got != `the test has no secret D: set it with coflux_mesh.set_secret("D", VALUE)` {
+		t.Errorf("in a test node: %s", got)
+	}
 	for secrets, want := range map[string][]wire.Secret{"A B C D": want, "": nil} { // regardless of the served target's secrets
 		code := state.SentCodeID(state.Runtime{Python: "3.12"}, state.Declaration{Secrets: secrets})
 		got := c.secretsFor(store.View(), &state.Execution{Workspace: "W2", Session: "S", Module: "m", Target: "pay", Type: state.TypeTask, Code: code})
