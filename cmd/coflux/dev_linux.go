@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -11,11 +12,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/debugger"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/layout"
 	"github.com/coflux-mesh/coflux/cmd/internal/localmesh"
@@ -29,9 +33,17 @@ Starts real nodes on loopback, with their state in a temporary directory, and wa
 is ready.
 
 With --run, the command serves MODULE, runs its workflow TARGET, shows the steps and output, and
-then stops the mesh. The exit status is 0 if the workflow returned a value, and 1 otherwise. Without
---run, the mesh stays up until Ctrl-C. Without --path, modules are found as in a deploy.
+then stops the mesh. The exit status is 0 if the workflow returned a value, and 1 otherwise. On a
+terminal, breakpoint() in a task or workflow opens pdb. Timeouts keep running at its prompt, and
+quitting it ends the command.
 
+Without --run, the mesh stays up until Ctrl-C. It serves the modules that a deploy of the current
+directory would, unless you pass --repo or --empty. Without --path, modules are found as in a deploy.
+
+In a project with the edition, each durable run is replayed once when it returns, and fails if the
+replay makes other calls. The replay also stops at a breakpoint() in the workflow.
+
+  coflux dev                                       # the project in this directory
   coflux dev --run shop/report 2026-12             # the function report in shop.py
   coflux dev --nodes 3 --repo shop
   coflux dev --nodes 3 --empty                     # for coflux.connect()
@@ -49,11 +61,13 @@ type devOptions struct {
 	repos                        []string
 	module, listen               string
 	keep, reload, empty          bool
+
+	debugger *debugger.Server // nil unless breakpoint() can use the terminal
 }
 
 func (o *devOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.nodes, "nodes", 1, "start `N` nodes")
-	f.StringSliceVar(&o.repos, "repo", nil, "serve this `MODULE` (repeatable)")
+	f.StringSliceVar(&o.repos, "repo", nil, "serve this `MODULE` (repeatable); defaults to the modules of the project")
 	f.StringVar(&o.module, "run", "", "run the workflow `MODULE/TARGET` with the arguments that follow, and stop")
 	f.BoolVar(&o.empty, "empty", false, "serve no modules, only notebooks and deployments")
 	o.moduleOptions.AddFlags(f)
@@ -68,6 +82,11 @@ func (o *devOptions) run(ctx context.Context, a *app, args []string) error {
 	target, arguments, err := o.validateArgs(args)
 	if err != nil {
 		return err
+	}
+	if o.module == "" && len(o.repos) == 0 && !o.empty {
+		if o.repos, err = o.projectModules(); err != nil {
+			return err
+		}
 	}
 	out := a.stdout
 	if a.json() {
@@ -90,6 +109,15 @@ func (o *devOptions) run(ctx context.Context, a *app, args []string) error {
 			return err
 		}
 	}
+	if o.module != "" {
+		o.debugger = a.startDebugger()
+	}
+	closeDebugger := sync.OnceFunc(func() {
+		if o.debugger != nil {
+			o.debugger.Close()
+		}
+	})
+	defer closeDebugger()
 	mesh, err := o.start(a, o.module == "")
 	if err != nil {
 		return err
@@ -99,6 +127,7 @@ func (o *devOptions) run(ctx context.Context, a *app, args []string) error {
 		go forward(ln, mesh.Nodes[0].HTTP)
 	}
 	err = o.runMesh(ctx, a, out, mesh, target, arguments)
+	closeDebugger() // the nodes would wait for the processes at breakpoints
 	if o.keep {
 		fmt.Fprintf(out, "State and logs are kept in %s\n", mesh.Dir)
 	}
@@ -127,9 +156,6 @@ func (o *devOptions) validateArgs(args []string) (target string, arguments []str
 		if len(args) > 0 {
 			return "", nil, fmt.Errorf("unexpected argument %q: specify what to run with --run MODULE/TARGET ARGUMENTS", args[0])
 		}
-		if len(o.repos) == 0 && !o.empty {
-			return "", nil, errors.New("nothing to serve: specify a module with --repo MODULE, run a workflow with --run MODULE/TARGET ARGUMENTS, or pass --empty for notebooks and deployments")
-		}
 		return "", nil, nil
 	}
 	if name, isFile := strings.CutSuffix(o.module, ".py"); isFile {
@@ -144,6 +170,23 @@ func (o *devOptions) validateArgs(args []string) (target string, arguments []str
 	return args[0], args[1:], nil
 }
 
+// projectModules returns the modules that a deploy of the current directory would serve.
+func (o *devOptions) projectModules() ([]string, error) {
+	const choices = "specify a module with --repo MODULE, run a workflow with --run MODULE/TARGET ARGUMENTS, or pass --empty for notebooks and deployments"
+	if len(o.path) > 0 {
+		return nil, errors.New("nothing to serve: with --path, " + choices)
+	}
+	dir, err := os.Getwd()
+	if err != nil {
+		return nil, err
+	}
+	modules, err := deploy.FindModules(dir)
+	if err == nil && len(modules) == 0 {
+		err = clierr.WithHint(fmt.Errorf("nothing to serve: no module in %s imports coflux", dir), "create a project with 'coflux init', "+choices)
+	}
+	return modules, err
+}
+
 func (o *devOptions) start(a *app, defaultPorts bool) (*localmesh.Mesh, error) {
 	repos, required := o.repos, []string{}
 	if o.module != "" {
@@ -152,10 +195,14 @@ func (o *devOptions) start(a *app, defaultPorts bool) (*localmesh.Mesh, error) {
 	if o.module != "" && !slices.Contains(repos, o.module) {
 		repos = append(append([]string{}, repos...), o.module)
 	}
+	env := []string{"COFLUX_REPLAY_CHECK=1"}
+	if o.debugger != nil {
+		env = append(env, o.debugger.Environment()...)
+	}
 	return localmesh.Start(localmesh.Config{
 		Nodes: o.nodes, Repos: repos, Required: required, Path: o.path, Python: o.python, Concurrency: o.concurrency,
 		Workspace: a.opts.workspace, Project: a.opts.project, Reload: o.reload, BasePort: o.basePort, DefaultPorts: defaultPorts,
-		Temporary: true, DrainTimeout: devDrainTimeout, Progress: func(s string) { fmt.Fprintln(a.stderr, s) },
+		Env: env, Temporary: true, DrainTimeout: devDrainTimeout, Progress: func(s string) { fmt.Fprintln(a.stderr, s) },
 	})
 }
 
@@ -337,8 +384,15 @@ func (o *devOptions) runOnce(ctx context.Context, a *app, out io.Writer, mesh *l
 		route += fmt.Sprintf("; the leader is %s", leader.Name)
 	}
 	fmt.Fprintf(out, "\nRun %s of %s/%s, %s\n", submitted.RunID, o.module, target, route)
+	ctx, quit := context.WithCancel(ctx)
+	defer quit()
 	defer awaitMeshIdle(ctx, a, mesh)
-	return a.showRun(ctx, out, via.Client, workspace, submitted.RunID)
+	return a.showRun(ctx, out, via.Client, workspace, submitted.RunID, func(live *liveRun) runView {
+		if o.debugger == nil {
+			return newDevView(a, out, submitted.RunID, live)
+		}
+		return &debugView{treeView: a.newTreeView(submitted.RunID, live), ctx: ctx, stdin: bufio.NewReader(a.stdin), stops: o.debugger.Stops, quit: quit}
+	})
 }
 
 // awaitMeshIdle waits for threads and exit handlers that are still running after the result, as
@@ -370,10 +424,10 @@ func isBusy(ctx context.Context, n *localmesh.Node) bool {
 }
 
 // showRun shows the progress and output of a run, and then its result.
-func (a *app) showRun(ctx context.Context, out io.Writer, c *client.Client, workspace, run string) error {
+func (a *app) showRun(ctx context.Context, out io.Writer, c *client.Client, workspace, run string, newView func(*liveRun) runView) error {
 	live, stop := a.follow(ctx, c, workspace, run, newOutput(c, workspace, run))
 	defer stop()
-	doc, err := a.watch(ctx, c, workspace, run, newDevView(a, out, run, live), allDone)
+	doc, err := a.watch(ctx, c, workspace, run, newView(live), allDone)
 	switch {
 	case ctx.Err() != nil:
 		return clierr.Failed(fmt.Errorf("interrupted: run %s was left unfinished", run))

@@ -21,7 +21,7 @@ const module = "github.com/coflux-mesh/coflux"
 // comment above a row describes the package.
 var allowedImports = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
-	"cmd/coflux":         {"node/docs", "node/api/activation", "node/text/durations", "cmd/internal/layout", "pyexec/confine", "consensus/trust", "node/api/client", "node/telemetry/health", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/parts", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/...", "consensus/atomicfile", "node/text/truncate", "node/text/bytesize"},
+	"cmd/coflux":         {"node/docs", "node/api/activation", "node/text/durations", "cmd/internal/layout", "pyexec/confine", "consensus/trust", "node/api/client", "node/telemetry/health", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/parts", "pyexec/project", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/...", "consensus/atomicfile", "node/text/truncate", "node/text/bytesize"},
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their
 	// errors, transport to query the mesh about a damaged node, and trust to recognize tokens.
@@ -60,6 +60,10 @@ var allowedImports = map[string][]string{
 	"cmd/internal/e2e": {"cmd/internal/checker", "cmd/internal/contract", "consensus/trust", "node/api/client", "node/testkit/faulttest", "pyexec/testpython", "node/testkit/datadir", "node/testkit/sandbox"},
 	// Runs tests for CI.
 	"cmd/internal/testrun": {"node/testkit/faulttest"},
+	// Writes the files of a new project.
+	"cmd/internal/scaffold": {"consensus/atomicfile", "pyexec/project"},
+	// Connects breakpoint() to the terminal.
+	"cmd/internal/debugger": nil,
 	// Parses iCalendar files.
 	"cmd/internal/ics": {"scheduler/timezones"},
 	"cmd/internal/...": {"node", "node/api/client", "node/text/suggest", "consensus/trust", "pyexec", "pyexec/sdk", "cmd/internal/..."},

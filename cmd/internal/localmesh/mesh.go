@@ -30,6 +30,8 @@ type Config struct {
 	Workspace   string
 	Project     string
 	Reload      bool
+	// Env adds NAME=VALUE variables to the environment of the nodes and their Python processes.
+	Env []string
 	// Temporary passes --temporary, which an older Program does not accept.
 	Temporary bool
 	// BasePort, if nonzero, assigns node i (from 0) the ports BasePort+3i for clients, +1 for
@@ -95,7 +97,7 @@ func (m *Mesh) start() error {
 			return err
 		}
 		n := m.newNode(i, p)
-		if err := m.starter.start(n, m.cfg.Program, m.argv(n, p, join)); err != nil {
+		if err := m.starter.start(n, m.cfg.Program, m.argv(n, p, join), m.cfg.Env); err != nil {
 			return err
 		}
 		m.Nodes = append(m.Nodes, n)
@@ -349,6 +351,19 @@ func serves(targets map[string][]string, repo string) bool {
 	return false
 }
 
+// definingModules returns repo and the modules whose targets it imports. It may define none itself.
+func definingModules(view client.Nodes, repo string) []string {
+	names := []string{repo}
+	for _, n := range view.Nodes {
+		for _, module := range n.Modules {
+			if module.Name == repo {
+				names = append(names, module.Provides...)
+			}
+		}
+	}
+	return names
+}
+
 // unservedReason describes the first module that lacks a session on a node where it has not failed.
 // It returns "" if there is none.
 func (m *Mesh) unservedReason(ctx context.Context, failed map[string]int) (string, error) {
@@ -364,10 +379,14 @@ func (m *Mesh) unservedReason(ctx context.Context, failed map[string]int) (strin
 	if err != nil {
 		return fmt.Sprintf("cannot list sessions (%v)", err), nil
 	}
+	nodes, err := c.Nodes(ctx)
+	if err != nil {
+		return fmt.Sprintf("cannot list the nodes (%v)", err), nil
+	}
 	for _, repo := range m.modules() {
-		serving := 0
+		serving, defining := 0, definingModules(nodes.Value, repo)
 		for _, s := range sessions.Value {
-			if s.Connected && serves(s.Targets, repo) {
+			if s.Connected && slices.ContainsFunc(defining, func(module string) bool { return serves(s.Targets, module) }) {
 				serving++
 			}
 		}

@@ -101,7 +101,7 @@ func (s *starter) stop() {
 
 // start runs argv with its output redirected to the node's log file. The process gets its own
 // process group, so that Ctrl-C reaches only its parent, and it dies with the parent.
-func (s *starter) start(n *Node, program string, argv []string) error {
+func (s *starter) start(n *Node, program string, argv, env []string) error {
 	if program == "" {
 		var err error
 		if program, err = os.Executable(); err != nil {
@@ -114,7 +114,7 @@ func (s *starter) start(n *Node, program string, argv []string) error {
 	}
 	defer func() { _ = log.Close() }()
 	n.cmd = &exec.Cmd{
-		Path: program, Args: argv, Stdout: log, Stderr: log,
+		Path: program, Args: argv, Env: append(os.Environ(), env...), Stdout: log, Stderr: log,
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL},
 	}
 	if err := s.do(n.cmd.Start); err != nil {
