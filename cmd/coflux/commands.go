@@ -44,7 +44,7 @@ type group struct {
 // groups returns the command table, by section.
 func groups() []group {
 	return []group{
-		{"Start", "dev, deploy, submit, backfill", startCommands()},
+		{"Start", "init, dev, deploy, submit, backfill", startCommands()},
 		{"View", "runs, workflows, queue, logs, why, costs, open", viewCommands()},
 		{"Control", "fix, runs cancel, runs rerun, inputs respond, workspaces pause", controlCommands()},
 		{"Schedules", "schedules, schedules set, schedules pause", scheduleCommands()},
@@ -66,6 +66,7 @@ func commands() (all []command) {
 // startCommands returns the commands that start work and deploy code.
 func startCommands() []command {
 	return []command{
+		{name: "init", offline: true, args: "[DIR]", short: "Create a project, or add the edition to an existing one", long: initHelp, max: 1, make: func() options { return &initOptions{} }},
 		{name: "submit", args: "MODULE/TARGET [ARGUMENT...]", short: "Start a workflow and wait for it",
 			long: submitHelp, min: 1, max: -1, make: func() options { return &submitOptions{} }},
 		{name: "workflow.run", args: "MODULE TARGET [ARGUMENT...]", short: "Same as submit, with module and target as separate arguments",
@@ -92,7 +93,7 @@ func startCommands() []command {
 			run: inWorkspace(archiveManifest)},
 		{name: "sdk install", short: "Install the coflux Python package, for editors, scripts, tests and notebooks", long: sdkInstallHelp,
 			make: func() options { return &sdkInstallOptions{} }},
-		{name: "dev", args: "[--run MODULE/TARGET [ARGUMENT...]]", short: "Start a mesh on this machine, for experiments or a single run", max: -1,
+		{name: "dev", args: "[--run MODULE/TARGET [ARGUMENT...]]", short: "Start a mesh on this machine, for development or a single run", max: -1,
 			long: devHelp, make: func() options { return &devOptions{} }},
 	}
 }
@@ -316,7 +317,7 @@ func miscCommands() []command {
 			long: completionHelp, run: printCompletionScript},
 		{name: "__complete", hidden: true, rawArgs: true, run: printCompletions},
 		{name: "docs", offline: true, args: "[PAGE|WORDS...]", short: "Print or search the manual, without a node", max: -1, long: docsHelp, run: showDocs},
-		{name: "help", offline: true, args: "[COMMAND]", short: "Show help for a command", max: 2, run: showHelp},
+		{name: "help", offline: true, args: "[COMMAND]", short: "Show help for a command; 'help all' lists every command", max: 2, run: showHelp},
 		{name: "version", offline: true, short: "Print the version", run: printVersion},
 	}
 }

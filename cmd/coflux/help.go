@@ -8,6 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
 )
 
+const helpTitle = "coflux - start workflows on a mesh of nodes and see their results"
+
 const helpFooter = `
 Flags may appear anywhere; "--" ends them, so that an argument can start with "-".
 Every global flag can also be set with COFLUX_<NAME> or in the file specified by --config.
@@ -18,9 +20,6 @@ invalid, and would fail again; 3 no node responded, or the mesh has no quorum: t
 Quick start, on Linux:
   coflux-node    # a first workflow, on three nodes
 `
-
-// firstCommands are those that a new user needs, in that order.
-var firstCommands = []string{"dev", "submit", "runs list", "logs", "why", "open", "fix", "deploy", "docs"}
 
 // printOverview lists the most common commands.
 func (a *app) printOverview() {
@@ -51,11 +50,7 @@ func (a *app) printHelp(cmd *command) {
 		fmt.Fprint(a.stdout, b.String())
 		return
 	}
-	b.WriteString(flaghelp.Lines("coflux - start workflows on a mesh of nodes and see their results", width) + "\n\nUsage:\n  coflux COMMAND [flags]\n")
-	b.WriteString("\nFirst steps:\n")
-	for _, name := range firstCommands {
-		b.WriteString(commandList([]command{*lookupCommand(name)}, "", width))
-	}
+	b.WriteString(flaghelp.Lines(helpTitle, width) + "\n\nUsage:\n  coflux COMMAND [flags]\n")
 	for _, g := range groups() {
 		b.WriteString("\n" + g.title + ":\n" + commandList(g.commands, "", width))
 	}
@@ -105,7 +100,11 @@ func formatUsage(cmd *command, width int) string {
 
 // showHelp implements 'coflux help'.
 func showHelp(_ context.Context, a *app, args []string) error {
-	if len(args) == 0 || args[0] == "all" {
+	if len(args) == 0 {
+		a.printShortHelp()
+		return nil
+	}
+	if args[0] == "all" {
 		a.printHelp(nil)
 		return nil
 	}

@@ -90,7 +90,7 @@ func (a *app) dispatch(ctx context.Context, args []string, stdout *output.Writer
 			return printVersion(ctx, a, nil)
 		}
 		if a.opts.help {
-			a.printHelp(nil)
+			a.printShortHelp()
 		} else {
 			a.printOverview()
 		}

@@ -51,13 +51,27 @@ func (o *discoverOptions) discover(ctx context.Context, a *app, args []string) (
 	if len(modules) == 0 {
 		return pyexec.Discovery{}, clierr.WithHint(errors.New("no modules: specify the modules that contain the workflows"), "for example: example1.repo")
 	}
+	d, err := o.importModules(ctx, a, firstNonEmpty(o.adapter, a.getenvList("COFLUX_WORKER_ADAPTER"), a.file.Worker.Adapter), modules)
+	if err != nil {
+		return d, err
+	}
+	for _, m := range d.Modules {
+		if m.Error != "" {
+			return d, fmt.Errorf("discovery failed: module %s: %s", m.Name, m.Error)
+		}
+	}
+	return d, nil
+}
+
+// importModules imports modules in local processes, and returns the targets or the error of each.
+func (o *moduleOptions) importModules(ctx context.Context, a *app, adapter, modules []string) (pyexec.Discovery, error) {
 	scratch, err := os.MkdirTemp("", "coflux-discover-")
 	if err != nil {
 		return pyexec.Discovery{}, fmt.Errorf("create the scratch directory: %w", err)
 	}
 	defer func() { _ = os.RemoveAll(scratch) }()
 	pool, err := pyexec.New(pyexec.Config{
-		Adapter: firstNonEmpty(o.adapter, a.getenvList("COFLUX_WORKER_ADAPTER"), a.file.Worker.Adapter), Python: o.python, Path: o.path,
+		Adapter: adapter, Python: o.python, Path: o.path,
 		Modules: modules, Scratch: scratch, BootID: "discover/" + rand.Text(), Executor: "spawn",
 		Logger: hclog.New(&hclog.LoggerOptions{Name: "coflux", Level: hclog.Warn, Output: a.stderr}), // warns about slow modules
 	})
@@ -73,11 +87,6 @@ func (o *discoverOptions) discover(ctx context.Context, a *app, args []string) (
 	}
 	if err != nil {
 		return d, fmt.Errorf("discovery failed: %w", err)
-	}
-	for _, m := range d.Modules {
-		if m.Error != "" {
-			return d, fmt.Errorf("discovery failed: module %s: %s", m.Name, m.Error)
-		}
 	}
 	return d, nil
 }

@@ -53,4 +53,8 @@ func (o *backupSaveOptions) saveOffline(ctx context.Context, a *app, _ string) e
 	return (&unsupportedOptions{}).run(ctx, a, nil)
 }
 
+func (*editionPreview) addFunctions(context.Context, *app, string, string, []string) error {
+	return errors.New("importing the modules requires Linux")
+}
+
 var runNode, runLaunchedWorker runFunc = (&unsupportedOptions{}).run, (&unsupportedOptions{}).run

@@ -24,7 +24,7 @@ func TestOutputFitsTerminalWidth(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()
 	defer n.Close()
-	lines := append([]string{"help all", "submit example1.repo/cached", "runs inspect Rnone", "workflows inspect nothing"}, views...)
+	lines := append([]string{"help", "help all", "submit example1.repo/cached", "runs inspect Rnone", "workflows inspect nothing"}, views...)
 	for _, c := range commands() {
 		if !c.hidden {
 			lines = append(lines, "help "+c.name, c.name+" --no-such-flag")
