@@ -8,6 +8,8 @@ type CleanupRequest struct {
 	Timeout Millis `json:"timeout_ms"`
 	// Started is set in later requests, once the interruption has reached the function.
 	Started bool `json:"started"`
+	// Default is as in state.Interruption.
+	Default bool `json:"default"`
 }
 
 // CleanupReply is the reply to a CleanupRequest.

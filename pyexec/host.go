@@ -224,6 +224,8 @@ type CheckpointUpdate struct {
 	Observations json.RawMessage `json:"observations"`
 	// Strict is the workflow's option, or nil if the run already has it.
 	Strict *bool `json:"strict"`
+	// NoExemption is as in state.Run. It accompanies Strict.
+	NoExemption bool `json:"no_exemption"`
 	// Warnings are added to the run.
 	Warnings []string `json:"warnings"`
 	// KeyRead reports that the function has read its idempotency key.
@@ -252,6 +254,7 @@ type OnceRequest struct {
 	Window       int64    `json:"window"`
 	Signature    string   `json:"signature"`
 	Digests      []string `json:"digests"`
+	StopsCallers bool     `json:"stops"`
 }
 
 // UndoRequest reports that the effect of one generation of a key has been undone.

@@ -57,6 +57,7 @@ type History struct {
 	// Calls is how many recorded calls the execution is expected to make again.
 	Calls       int  `json:"calls,omitempty"`
 	Strict      bool `json:"strict,omitempty"`
+	NoExemption bool `json:"no_exemption,omitempty"`
 	Suspensions int  `json:"suspensions,omitempty"`
 	// Changed reports that the code or the arguments have changed since the recorded calls.
 	Changed bool `json:"changed,omitempty"`

@@ -56,6 +56,7 @@ type Error struct {
 type RetryAfter struct {
 	Delay *int64 `json:"delay_ms"`
 	Pause string `json:"pause"`
+	Free  bool   `json:"free"`
 }
 
 // TypeInternal is the type of failures that user code did not raise.

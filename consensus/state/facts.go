@@ -25,6 +25,10 @@ type Facts struct {
 	Once *OnceGeneration `codec:"g,omitempty"`
 	// Dismissed reports that a user has checked its unknown outcome, and left it as it is.
 	Dismissed bool `codec:"d,omitempty"`
+	// StopsCallers reports that its function has on_unknown="stop".
+	StopsCallers bool `codec:"s,omitempty"`
+	// FreeRetries is how many of the consecutive failures up to its own have used no retry.
+	FreeRetries int `codec:"w,omitempty"`
 }
 
 // OnceGeneration identifies a generation of a key (once=).

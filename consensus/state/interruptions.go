@@ -10,6 +10,8 @@ type Interruption struct {
 	Deadline int64 `codec:"d"`
 	// Raised reports that it has reached the function.
 	Raised bool `codec:"r,omitempty"`
+	// Default reports that the function has not asked for cleanup= itself. It is set with Raised.
+	Default bool `codec:"x,omitempty"`
 }
 
 // CleaningUp reports whether the execution was interrupted, and has not finished.

@@ -29,6 +29,8 @@ const (
 	ReasonCancelledByExecution
 	// ReasonFilledDisk marks an attempt that its node has killed to keep its disk reserve.
 	ReasonFilledDisk
+	// ReasonUnknownCall means that it was stopped at the unknown outcome of a task with on_unknown="stop".
+	ReasonUnknownCall
 
 	reasonCodeCount
 )
@@ -54,6 +56,8 @@ func (c ReasonCode) Text() string {
 		return "cancelled by execution "
 	case ReasonFilledDisk:
 		return "it was filling its node's disk"
+	case ReasonUnknownCall:
+		return "the outcome of a call is unknown"
 	default:
 		return ""
 	}

@@ -71,6 +71,8 @@ type Run struct {
 	KeyHash uint64 `codec:"~~~~k,omitempty"`
 	// Successor is nil unless the run has failed, and a later one has succeeded at equal work.
 	Successor *Successor `codec:"~~~~s,omitempty"`
+	// NoExemption reports that a strict run owes its recorded calls even after a change.
+	NoExemption bool `codec:"~~~~x,omitempty"`
 }
 
 // Successor is a run that has succeeded after another has failed. The field names are part of the wire

@@ -29,13 +29,17 @@ func (e *execution) Cleanup(req pyexec.CleanupRequest, reply func(pyexec.Cleanup
 			e.applyLocked(e.history.attempt.Interrupt())
 			e.a.mu.Unlock()
 		}
-		e.sendRequest(&core.SyncCleanup{Execution: e.id, Timeout: int64(req.Timeout), Raised: req.Started}, func(p core.Reply) {
+		e.sendRequest(&core.SyncCleanup{Execution: e.id, Timeout: int64(req.Timeout), Raised: req.Started, Default: req.Default}, func(p core.Reply) {
 			if p.Err != nil {
 				reply(pyexec.CleanupReply{}, &pyexec.RequestError{Code: "cleanup_error", Message: p.Err.Message})
 				return
 			}
 			e.do(func() {
 				e.interrupt(p.Response.Interruption)
+				if p.Response.Stop != "" {
+					e.stopAtUnknown(p.Response.Stop)
+					return
+				}
 				reply(pyexec.CleanupReply{Ready: p.Response.Ready}, nil)
 			})
 		})

@@ -19,6 +19,9 @@ import (
 
 // describeStop explains why a strict execution has stopped, and how to continue.
 func (e *execution) describeStop(c *replay.Conflict) string {
+	if text := e.describeOwedChange(c); text != "" {
+		return text
+	}
 	switch c.Kind {
 	case replay.ReplacesCall:
 		recorded, advice := e.readEarlier(c).Recorded, acceptAllAdvice(e.run)
@@ -58,6 +61,32 @@ func (e *execution) describeStop(c *replay.Conflict) string {
 			e.assign.Target, change, preview.Call(recorded.Target, recorded.Arguments), advice)
 	}
 	panic(fmt.Sprintf("conflict of kind %d has no error message", c.Kind))
+}
+
+// describeOwedChange explains a stop that the exemption would have allowed, and for which nondeterminism is
+// not the likely cause. It returns "" for any other.
+func (e *execution) describeOwedChange(c *replay.Conflict) string {
+	attempt := e.history.attempt
+	change := attempt.Change()
+	isOwed := c.Kind == replay.ReplacesOperation || c.Kind == replay.ReturnsEarly
+	if !attempt.NoExemption || change == calls.NoChange || !isOwed {
+		return ""
+	}
+	before, now, outcome, advice := "", "return", "Its result was not recorded.", "To let it end early, run 'coflux runs rerun --accept-changes "+e.run+"'."
+	if c.EarlierOperation != nil {
+		before = formatOperation(*c.EarlierOperation)
+	} else {
+		recorded := e.readEarlier(c).Recorded
+		before = preview.Call(recorded.Target, recorded.Arguments)
+	}
+	if c.Kind == replay.ReplacesOperation {
+		now, outcome, advice = formatNew(c), "The new one was not started.", acceptAllAdvice(e.run)
+	}
+	if change == calls.ChangeOfCode {
+		advice = e.oldCodeAdvice(e.run) + "\n" + advice
+	}
+	return fmt.Sprintf("%s was stopped: %s, and it has not made an earlier call, question or wait again.\n  before: %s\n  now:    %s\n%s\n%s",
+		e.assign.Target, change, before, now, outcome, advice)
 }
 
 // describeWarning explains a conflict past which the execution has continued. It returns "" if there is
@@ -210,6 +239,8 @@ func explainRepetition(earlier calls.ChangedCall, target string) string {
 		return ""
 	case replay.IncludesTarget(earlier, target):
 		return fmt.Sprintf("%s has already called %s.\n", earlier.Target, target)
+	case !earlier.Exclusive && !earlier.Gone:
+		return fmt.Sprintf("%s has not been called again, so any new call before it could be its replacement.\n", earlier.Target)
 	case earlier.Gone:
 		return fmt.Sprintf("%s no longer exists, so any new call before it could be its replacement.\n", earlier.Target)
 	}

@@ -98,7 +98,7 @@ func (e *execution) historyForPython() *pyexec.History {
 	case h == nil:
 		return &pyexec.History{Unavailable: "recording the history of a durable run requires version 0.2.0 or newer on every node, but the leader is running an older version"}
 	}
-	out := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls) + len(h.ChangedCalls),
+	out := &pyexec.History{NextID: h.NextID, Strict: h.Strict, NoExemption: h.NoExemption, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls) + len(h.ChangedCalls),
 		Recurrent: e.assign.Recurrent, Changed: h.Change != calls.NoChange}
 	if h.Journal != nil {
 		out.Calls += len(h.Journal.Operations)
@@ -173,8 +173,13 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 		return nil, nil
 	}
 	if update.Strict != nil {
+		if update.NoExemption != h.attempt.NoExemption { // this precedes the first call
+			declared := *e.assign.History
+			declared.NoExemption = update.NoExemption
+			*h.attempt = *replay.New(e.run, e.assign.Target, &declared)
+		}
 		h.attempt.Strict = *update.Strict
-		e.sendRequestLocked(&calls.SaveCheckpoints{Execution: e.id, Observed: &calls.Observed{Strict: update.Strict}}, nil)
+		e.sendRequestLocked(&calls.SaveCheckpoints{Execution: e.id, Observed: &calls.Observed{Strict: update.Strict, NoExemption: update.NoExemption}}, nil)
 	}
 	if h.deadlineLost = h.deadlineLost || update.DeadlineLost; len(update.BlockedOn) > 0 {
 		e.applyLocked(h.attempt.Blocked(update.BlockedOn))

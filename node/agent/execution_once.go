@@ -18,7 +18,7 @@ func (e *execution) ClaimOnce(req pyexec.OnceRequest, reply func(pyexec.OnceRepl
 		}
 		claim := &calls.ClaimOnce{Execution: e.id, Key: req.Key, Arguments: req.Arguments, Parameters: req.Parameters,
 			ComparesSome: req.ComparesSome, AllArguments: req.AllArguments, SimilarKeys: req.SimilarKeys, Window: req.Window}
-		claim.Signature, claim.Digests = state.Signature(req.Signature), req.Digests
+		claim.Signature, claim.Digests, claim.StopsCallers = state.Signature(req.Signature), req.Digests, req.StopsCallers
 		e.sendRequest(claim, func(p core.Reply) {
 			permit := pyexec.OnceReply{IdempotencyKey: p.Response.Key}
 			if once := p.Response.Once; once != nil {

@@ -193,8 +193,13 @@ func (e *execution) failStrict(message string) { e.stop(message, "") }
 func (e *execution) failChanged(message string) { e.stop(message, state.ReasonChangedCode.Text()) }
 
 func (e *execution) stop(message, reason string) {
+	e.abortWith(core.ErrorNondeterminism, message, reason)
+}
+
+// abortWith reports an error of the given type that is not retried, and kills the process.
+func (e *execution) abortWith(errorType, message, reason string) {
 	e.report(state.Result{Type: state.ResultError, Reason: reason,
-		Error: &state.Error{Type: core.ErrorNondeterminism, Message: e.mask.Load().Text(message), Retryable: new(false), Location: e.location()}})
+		Error: &state.Error{Type: errorType, Message: e.mask.Load().Text(message), Retryable: new(false), Location: e.location()}})
 	e.diverged.Store(true)
 	e.a.Runner.Kill(e.id)
 }

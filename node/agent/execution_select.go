@@ -149,7 +149,7 @@ func (q *pendingSelect) respond(winner int, o *wire.Outcome, reply func(*pyexec.
 		reply(nil, unknownHandle(o.Execution, isInput))
 		return
 	}
-	if q.e.stopWithCallee(o.Result) {
+	if q.e.stopWithUnknown(o) || q.e.stopWithCallee(o.Result) {
 		return
 	}
 	var out *pyexec.Outcome

@@ -464,7 +464,7 @@ func lookupOutcome(view *state.View, workspace, name string) *wire.Outcome {
 		return &wire.Outcome{Execution: name, Unknown: true}
 	}
 	if last := core.Last(view, e.ID()); last != nil && last.Result != nil {
-		return &wire.Outcome{Execution: name, Result: last.Result, At: last.CompletedAt}
+		return &wire.Outcome{Execution: name, Result: last.Result, At: last.CompletedAt, Stop: core.CallerStop(view, last)}
 	}
 	return nil
 }

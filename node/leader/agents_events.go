@@ -131,9 +131,10 @@ func (a *agents) handleFinishedLocked(view *state.View, id state.ExecutionID) {
 	if last == nil || last.Result == nil {
 		return
 	}
+	stop := core.CallerStop(view, last)
 	for e := range core.Chain(view, id) {
 		name := e.ID().String()
-		outcome := &wire.Outcome{Execution: name, Result: last.Result, At: last.CompletedAt}
+		outcome := &wire.Outcome{Execution: name, Result: last.Result, At: last.CompletedAt, Stop: stop}
 		notified := a.resolveLocked(outcome)
 		if e.Attempt > 1 {
 			continue // the parent has a handle to the first attempt, and requests the outcome of any other attempt itself

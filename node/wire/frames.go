@@ -249,6 +249,8 @@ type Outcome struct {
 	Response  *state.Response `codec:"p,omitempty"` // set for an input
 	// At is the log time at which the outcome arrived, or 0 if it is unknown.
 	At int64 `codec:"t,omitempty"`
+	// Stop is as in core.CallerStop.
+	Stop string `codec:"s,omitempty"`
 }
 
 // SelectDone terminates the response to a polling Select.

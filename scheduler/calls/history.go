@@ -43,6 +43,8 @@ type History struct {
 	Workflow string `codec:"k,omitempty"`
 	// Strict reports that the run fails instead of diverging.
 	Strict bool `codec:"s,omitempty"`
+	// NoExemption is as in state.Run.
+	NoExemption bool `codec:"z,omitempty"`
 	// DiscardedFailure describes a discarded failure: one that an earlier attempt handled and this
 	// attempt does not replay.
 	DiscardedFailure string `codec:"f,omitempty"`
@@ -104,6 +106,7 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 		h.Observations = append(r.unknownOutcomes(), h.Observations...)
 		h.Reusable, h.Journal = r.reusable, r.journal(e, h.ChangedCalls)
 	}
+	h.NoExemption = run.NoExemption
 	h.Now, h.Accepted, h.Moved, h.Workflow = deadlineClock(v), core.AcceptedDifferences(v, run), run.Moved, run.Module+"/"+run.Target
 	return h
 }
@@ -304,6 +307,7 @@ func countBefore(calls []positionedCall, at position) int {
 func (r *replay) restart(prev, next *state.Execution) {
 	r.discardedFailure, r.asOf = "", cmp.Or(next.AssignedAt, math.MaxInt64)
 	defer func() { r.asOf = math.MaxInt64 }()
+	hasExemption := !r.v.Run(next.Run).NoExemption
 	r.operations.forgetChanged()
 	switch {
 	case core.ResumesCleanup(prev, next):
@@ -333,7 +337,9 @@ func (r *replay) restart(prev, next *state.Execution) {
 		if accepted {
 			r.operations.drop(position{}, nil)
 		}
-		r.operations.markChanged()
+		if hasExemption {
+			r.operations.markChanged()
+		}
 		r.done = slices.DeleteFunc(r.done, func(o state.Observation) bool { return o.Key != "" })
 	}
 }

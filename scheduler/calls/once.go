@@ -1,6 +1,7 @@
 package calls
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -43,6 +44,8 @@ type ClaimOnce struct {
 	// Digests has a hash for each parameter of Signature, or "" if it has its default or is not compared.
 	Signature state.Signature `codec:",omitempty"`
 	Digests   []string        `codec:",omitempty"`
+	// StopsCallers is as in state.Facts.
+	StopsCallers bool `codec:",omitempty"`
 }
 
 func (r *ClaimOnce) SessionField() *string { return &r.Session }
@@ -52,6 +55,18 @@ func (r *ClaimOnce) Decide(d *core.Decision) (core.Response, error) {
 	if err != nil {
 		return core.Response{}, err
 	}
+	if !r.StopsCallers {
+		return r.claim(d, e)
+	}
+	d.Put(e.WithFacts(func(f *state.Facts) { f.StopsCallers = true }))
+	resp, err := r.claim(d, d.Execution(e.ID()))
+	if refusal, ok := errors.AsType[*core.Error](err); ok && refusal.Code == CodeOnceUnknown { // an error would discard that fact
+		return core.Response{Once: &core.OnceResponse{Refusal: refusal}}, nil
+	}
+	return resp, err
+}
+
+func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, error) {
 	if err := CheckOnceKey(r.Key); err != nil {
 		return core.Response{}, err
 	}

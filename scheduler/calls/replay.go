@@ -164,6 +164,8 @@ type Observed struct {
 	More   bool                `codec:"m,omitempty"`
 	// Strict is the workflow's option, or nil if it is unchanged. Only the root step sets it.
 	Strict *bool `codec:"s,omitempty"`
+	// NoExemption is as in state.Run. It accompanies Strict.
+	NoExemption bool `codec:"x,omitempty"`
 	// Warning is added to the execution's warnings.
 	Warning string `codec:"w,omitempty"`
 	// KeyRead is as in state.Facts.
@@ -181,8 +183,8 @@ func record(d *core.Decision, e *state.Execution, o *Observed) {
 	if len(o.List) > 0 {
 		d.Put(&state.ObservationBatch{Run: e.Run, Step: e.Step, Attempt: e.Attempt, Number: o.Number, List: o.List, More: o.More})
 	}
-	if run := *d.Run(e.Run); o.Strict != nil && e.Step == 1 && run.Strict != *o.Strict {
-		run.Strict = *o.Strict
+	if run := *d.Run(e.Run); o.Strict != nil && e.Step == 1 {
+		run.Strict, run.NoExemption = *o.Strict, o.NoExemption
 		d.Put(&run)
 	}
 	if o.KeyRead {

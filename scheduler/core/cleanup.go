@@ -19,7 +19,7 @@ const (
 )
 
 // SyncCleanup records the cleanup option of a running workflow, and what has happened to its
-// process. It sets Response.Interruption and Response.Ready. It is idempotent.
+// process. It sets Response.Interruption, Ready and Stop. It is idempotent.
 type SyncCleanup struct {
 	Session, Execution string
 	// Timeout is the option, in milliseconds.
@@ -28,6 +28,8 @@ type SyncCleanup struct {
 	TimedOut string
 	// Raised reports that the interruption has reached the function.
 	Raised bool
+	// Default is as in state.Interruption.
+	Default bool `codec:",omitempty"`
 }
 
 func (r *SyncCleanup) SessionField() *string { return &r.Session }
@@ -45,7 +47,7 @@ func (r *SyncCleanup) Decide(d *Decision) (Response, error) {
 	updated := *e
 	if updated.CleanupTimeout = r.Timeout; r.Raised && e.Interruption != nil && !e.Interruption.Raised {
 		updated.Interruption = new(*e.Interruption)
-		updated.Interruption.Raised = true
+		updated.Interruption.Raised, updated.Interruption.Default = true, r.Default
 	}
 	if updated.CleanupTimeout != e.CleanupTimeout || updated.Interruption != e.Interruption {
 		d.Put(&updated)
@@ -54,7 +56,11 @@ func (r *SyncCleanup) Decide(d *Decision) (Response, error) {
 		d.startCleanup(&updated, state.ResultTimeout, r.TimedOut)
 	}
 	e = d.Execution(e.ID())
-	return Response{Interruption: e.Interruption, Ready: r.Raised && e.Interruption != nil && d.isReadyToCleanUp(e)}, nil
+	resp := Response{Interruption: e.Interruption, Ready: r.Raised && e.Interruption != nil && d.isReadyToCleanUp(e)}
+	if resp.Ready {
+		resp.Stop = cleanupStop(&d.View, e.Run, e.Workspace)
+	}
+	return resp, nil
 }
 
 // cleansUp reports whether a cancellation starts a clean-up of e instead of ending it.
@@ -188,7 +194,8 @@ func (d *Decision) finishCleanup(e *state.Execution, result *state.Result) {
 	var warnings []string
 	if next == nil {
 		problem := d.cleanupProblem(e, result)
-		if e.Interruption.Raised && result.Type != state.ResultValue && result.Type != state.ResultCancelled && d.Step(e.ID().StepID()).Durable {
+		isDue := e.Interruption.Raised || result.ReasonCode() == state.ReasonUnknownCall
+		if isDue && result.Type != state.ResultValue && result.Type != state.ResultCancelled && d.Step(e.ID().StepID()).Durable {
 			e = e.WithFacts(func(f *state.Facts) { f.CleanupFailed = true })
 			problem += "\nTo finish it, run 'coflux runs rerun " + e.Run + "'."
 		}
@@ -203,7 +210,7 @@ func (d *Decision) finishCleanup(e *state.Execution, result *state.Result) {
 		}
 		if len(d.cleanupCalls(e)) == 0 {
 			next, delay = d.retry(e, result)
-		} else if result.Type.Failed() && retriesLeft(d.Step(e.ID().StepID()), e) {
+		} else if result.Type.Failed() && retriesLeft(&d.View, d.Step(e.ID().StepID()), e) {
 			warnings = append(warnings, e.Target+" is not retried, because it would reuse the results or idempotency keys of calls that its clean-up may have undone.")
 		}
 	}
@@ -219,13 +226,15 @@ func (d *Decision) finishCleanup(e *state.Execution, result *state.Result) {
 func (d *Decision) cleanupProblem(e *state.Execution, result *state.Result) string {
 	calls := d.cleanupCalls(e)
 	switch returned, raised := result.Type == state.ResultValue, e.Interruption.Raised; {
+	case result.ReasonCode() == state.ReasonUnknownCall:
+		return "The clean-up was stopped. " + result.Error.Message
 	case returned && !raised:
 		return e.Target + " had finished its work before it could be interrupted."
 	case !raised:
 		return fmt.Sprintf("%s ended before it could be interrupted, so it may not have cleaned up: %s", e.Target, describeFailure(result))
 	case !returned:
 		return fmt.Sprintf("The clean-up of %s did not finish: %s", e.Target, describeFailure(result))
-	case len(calls) == 0:
+	case len(calls) == 0 && !e.Interruption.Default:
 		return e.Target + " made no clean-up call. If it was interrupted during its teardown, put that in 'with coflux.shield():'."
 	}
 	for _, s := range calls {

@@ -20,7 +20,7 @@ const MaxExcusedLosses = 30
 // process. The length of its lease also depends on this.
 func (d *Decision) willRestart(e *state.Execution) bool {
 	step := d.Step(e.ID().StepID())
-	return !step.Once && (step.Durable || retriesLeft(step, e)) && !HasOpenedStream(&d.View, e)
+	return !step.Once && (step.Durable || retriesLeft(&d.View, step, e)) && !HasOpenedStream(&d.View, e)
 }
 
 // lacksLossPolicy reports whether the execution's step specifies no policy for a lost execution.

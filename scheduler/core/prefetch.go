@@ -13,7 +13,7 @@ import (
 // may count as started, so another attempt must follow.
 func MayPrefetch(v *state.View, e *state.Execution) bool {
 	s := v.Step(e.ID().StepID())
-	return s != nil && !s.Once && (s.Durable || retriesLeft(s, e)) &&
+	return s != nil && !s.Once && (s.Durable || retriesLeft(v, s, e)) &&
 		e.Attempt == 1 && s.Items == 0 && e.DeferKey == "" && e.BlockedBy == "" && e.Interruption == nil && !state.IsSent(e.Code)
 }
 

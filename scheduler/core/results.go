@@ -117,6 +117,9 @@ func (d *Decision) Finish(e *state.Execution, result *state.Result) {
 // finishWithDelay is like finish. If requested is not nil, it applies to the retry. progressed is
 // as in ReportResult.
 func (d *Decision) finishWithDelay(e *state.Execution, result *state.Result, requested *RetryAfter, progressed bool) {
+	if result.Type.Failed() {
+		e = d.withFreeRetries(e, requested)
+	}
 	if e.Interruption != nil {
 		d.finishCleanup(e, result)
 		return

@@ -42,7 +42,7 @@ func normalizeRetries(r *state.Retries) (*state.Retries, error) {
 // cancelled.
 func (d *Decision) retry(e *state.Execution, result *state.Result) (next *state.Execution, delay int64) {
 	step := d.Step(e.ID().StepID())
-	if !result.Type.Failed() || !retriesLeft(step, e) || d.Archived(e.Workspace) {
+	if !result.Type.Failed() || !retriesLeft(&d.View, step, e) || d.Archived(e.Workspace) {
 		return nil, 0
 	}
 	if r := result.Error; r != nil && r.Retryable != nil && !*r.Retryable {
@@ -52,18 +52,27 @@ func (d *Decision) retry(e *state.Execution, result *state.Result) (next *state.
 	next.Failures = e.Failures + 1
 	next.RecurrenceStart = e.RecurrenceStart
 	next.ExecuteAfter = d.Now // shown even if the retry has no delay
+	result.Retry = next.Attempt
+	if step.Retries == nil { // a free retry, whose delay RetryAfter sets
+		return next, 0
+	}
 	jitter := 0.0
 	if step.Retries.Limit == nil || step.Retries.Exponential {
 		jitter = d.random.Float64()
 	}
-	result.Retry = next.Attempt
-	return next, RetryDelay(step.Retries, e.Failures, jitter)
+	return next, RetryDelay(step.Retries, e.Failures-earlierFreeRetries(&d.View, e), jitter)
 }
 
 // retriesLeft reports whether the step's retries allow another attempt after a failure of the
 // execution.
-func retriesLeft(s *state.Step, e *state.Execution) bool {
-	return s.Retries != nil && (s.Retries.Limit == nil || e.Failures < *s.Retries.Limit)
+func retriesLeft(v *state.View, s *state.Step, e *state.Execution) bool {
+	limit := 0
+	if s.Retries != nil && s.Retries.Limit == nil {
+		return true
+	} else if s.Retries != nil {
+		limit = *s.Retries.Limit
+	}
+	return e.Failures < limit+max(FactsOf(e).FreeRetries, earlierFreeRetries(v, e))
 }
 
 // RetryDelay returns the delay before the next attempt, in milliseconds, given the number of

@@ -2,6 +2,7 @@ package core
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -15,6 +16,36 @@ type RetryAfter struct {
 	// Pause names a rate limit of the target, as it is declared, that allows no start during the
 	// delay. It is "" for none.
 	Pause string `codec:",omitempty"`
+	// Free means that the next attempt uses none of the step's retries, up to MaxFreeRetries times.
+	Free bool `codec:",omitempty"`
+}
+
+// MaxFreeRetries is how often RetryAfter may delay a call without using one of its retries.
+const MaxFreeRetries = 100
+
+// withFreeRetries returns e with its Facts.FreeRetries, given that it has failed. r may be nil.
+func (d *Decision) withFreeRetries(e *state.Execution, r *RetryAfter) *state.Execution {
+	count := earlierFreeRetries(&d.View, e)
+	if r != nil && r.Free && count < MaxFreeRetries {
+		count++
+	}
+	if count == 0 {
+		return e
+	}
+	return e.WithFacts(func(f *state.Facts) { f.FreeRetries = count })
+}
+
+// earlierFreeRetries returns how many of the consecutive failures before e have used no retry.
+func earlierFreeRetries(v *state.View, e *state.Execution) int {
+	if e.Failures == 0 {
+		return 0
+	}
+	for earlier := range EarlierAttempts(v, e) {
+		if earlier.Failures < e.Failures {
+			return FactsOf(earlier).FreeRetries
+		}
+	}
+	return 0
 }
 
 var defaultBackoff = &state.Retries{BackoffMin: 1000, BackoffMax: 60_000, Exponential: true}
@@ -30,10 +61,18 @@ func (d *Decision) applyRetryAfter(e *state.Execution, result *state.Result, r *
 		delay = RetryDelay(defaultBackoff, e.Failures, d.random.Float64())
 	case !isRetried:
 		delay = RetryDelay(step.Retries, e.Failures, 0)
+	case r.Free && step.Retries.Exponential: // it grows although no retry is used
+		delay = RetryDelay(step.Retries, e.Failures, d.random.Float64())
 	}
-	if step.Retries == nil && step.Item == nil && result.Error != nil {
+	note := ""
+	if !isRetried && FactsOf(e).FreeRetries == MaxFreeRetries {
+		note = fmt.Sprintf(". The call has already been delayed %d times, after which RetryAfter uses a retry: raise retries=, or lower rate=", MaxFreeRetries)
+	} else if !isRetried && step.Retries == nil && step.Item == nil {
+		note = ". The call is not retried, because it has no retries: set retries="
+	}
+	if note != "" && result.Error != nil {
 		annotated := *result.Error
-		annotated.Message += ". The call is not retried, because it has no retries: set retries="
+		annotated.Message += note
 		result.Error = &annotated
 	}
 	limits := NewDeclaredLimits(&d.View)

@@ -31,6 +31,9 @@ func (a *Attempt) acceptsCall(c *Call) bool {
 		step, _ := strconv.Atoi(recorded) // there is no step 0
 		if earlier := a.exempt.unmatched[step]; earlier.Target == c.Target || earlier.Gone {
 			a.exempt.remove(step)
+			if a.NoExemption {
+				a.owed.remove(step)
+			}
 		}
 	}
 	return len(shown) > 0
@@ -42,9 +45,11 @@ func (a *Attempt) acceptsOperation(o *Operation) bool {
 		return false
 	}
 	shown := a.accepted[a.operationHash(o)]
-	a.operations.decided = slices.DeleteFunc(a.operations.decided, func(earlier calls.Operation) bool {
-		return earlier.Kind == o.Kind && slices.Contains(shown, decisionName(&earlier))
-	})
+	for _, earlier := range slices.Clone(a.operations.decided) {
+		if earlier.Kind == o.Kind && slices.Contains(shown, decisionName(&earlier)) {
+			a.operations.match(&Operation{Operation: earlier})
+		}
+	}
 	return len(shown) > 0
 }
 

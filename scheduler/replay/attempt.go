@@ -13,6 +13,9 @@ type Attempt struct {
 	// declares its option.
 	Strict bool
 
+	// NoExemption reports that the attempt owes the calls and operations from before a change too.
+	NoExemption bool
+
 	run, target string
 	operations  operations
 	owed        owedCalls
@@ -40,7 +43,7 @@ type Attempt struct {
 
 // New returns an attempt of the function target in a run. It never modifies the history.
 func New(run, target string, h *calls.History) *Attempt {
-	return &Attempt{Strict: h.Strict, run: run, target: target, operations: newOperations(h.Journal), owed: newOwedCalls(h),
+	return &Attempt{Strict: h.Strict, NoExemption: h.NoExemption, run: run, target: target, operations: newOperations(h.Journal, h.NoExemption), owed: newOwedCalls(h),
 		exempt: newExemptCalls(h), reusable: slices.Clone(h.Reusable), accepted: parseAccepted(h.Accepted), undecided: map[string]int{},
 		returnedEarly: h.ReturnedEarly}
 }

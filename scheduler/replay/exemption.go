@@ -10,11 +10,18 @@ import (
 )
 
 // The one exemption from the rule: after a change, a function may add, remove and reorder calls. What it
-// has not made again since then holds back only a call that may repeat or contradict it.
+// has not made again since then holds back only a call that may repeat or contradict it. An attempt
+// with NoExemption owes all of that as well.
 
 // hasConflict reports whether conflictOf would find a conflict. It is cheap.
 func (a *Attempt) hasConflict(c *Call) bool {
-	return !c.Replay.Accepted && (a.exempt.mayBeRepeatedBy(c) || a.exempt.nestedRepeatedBy(c).Step != "" || a.contradictedByCall(c) != nil)
+	return !c.Replay.Accepted && (a.mayRepeat(c) || a.exempt.nestedRepeatedBy(c).Step != "" || a.contradictedByCall(c) != nil)
+}
+
+// mayRepeat reports whether a new call may repeat one from before the change. Without the exemption, the
+// rule already holds it, unless it is a later item of a map whose task was renamed.
+func (a *Attempt) mayRepeat(c *Call) bool {
+	return (!a.NoExemption || a.exempt.gone > 0) && a.exempt.mayBeRepeatedBy(c)
 }
 
 // conflictOf returns the recorded effect that a new call may repeat, or the recorded decision that it
@@ -23,7 +30,7 @@ func (a *Attempt) conflictOf(c *Call) *Conflict {
 	if !a.hasConflict(c) {
 		return nil
 	}
-	if a.exempt.mayBeRepeatedBy(c) {
+	if a.mayRepeat(c) {
 		return a.repetition(c, a.exempt.repeatedBy(c))
 	}
 	if step := a.exempt.nestedRepeatedBy(c).Step; step != "" {

@@ -70,6 +70,11 @@ func (a *Attempt) HeldConflict() *Conflict {
 	return found
 }
 
+// precedesChange reports whether an owed call is one that the exemption would cover.
+func (a *Attempt) precedesChange(call calls.ChangedCall) bool {
+	return a.NoExemption && !call.Owed && a.exempt.unmatched[call.Step].Step != 0
+}
+
 func (a *Attempt) conflictOfHeld(c *Call) *Conflict {
 	if len(a.owed.unmatched) == 0 && a.operations.precede(c) {
 		if found := a.replacementBy(&Operation{call: c}); found != nil {
@@ -78,7 +83,7 @@ func (a *Attempt) conflictOfHeld(c *Call) *Conflict {
 	}
 	switch earlier := a.owedBefore(c); {
 	case earlier.Step == 0 || !a.owesBefore(c):
-	case earlier.Owed && IncludesTarget(earlier, c.Target):
+	case earlier.Owed && IncludesTarget(earlier, c.Target), a.precedesChange(earlier):
 		return a.repetition(c, earlier)
 	case earlier.Target == c.Target:
 		return &Conflict{Kind: ReplacesCall, Call: c, Earlier: earlier, Remedy: ReuseResult}

@@ -18,7 +18,7 @@ type operations struct {
 	replacement *Operation
 }
 
-func newOperations(j *calls.Journal) operations {
+func newOperations(j *calls.Journal, owesChanged bool) operations {
 	if j == nil {
 		return operations{}
 	}
@@ -26,7 +26,7 @@ func newOperations(j *calls.Journal) operations {
 	for i, o := range j.Operations {
 		for _, name := range o.Names {
 			indexes := ops.byName[name]
-			if o.Expected {
+			if o.Expected || o.Changed && owesChanged {
 				indexes, ops.missing[i] = append(indexes, i), true
 			} else if o.Changed {
 				indexes, ops.changed[i] = append(indexes, i), true

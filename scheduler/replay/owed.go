@@ -41,7 +41,7 @@ func newOwedCalls(h *calls.History) owedCalls {
 		o.add(calls.ChangedCall{RecordedCall: call})
 	}
 	for _, call := range h.ChangedCalls {
-		if call.Owed = call.Owed || h.Change == calls.NoChange; call.Owed { // older leaders do not mark them
+		if call.Owed = call.Owed || h.Change == calls.NoChange; call.Owed || h.NoExemption { // older leaders do not mark them
 			o.add(call)
 		}
 	}

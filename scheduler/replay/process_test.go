@@ -50,30 +50,17 @@ func newProcess(w *world, e *state.Execution) *process {
 	v, body := w.store.View(), w.code[e.Target]
 	p := &process{w: w, execution: e, id: e.ID().String(), call: formatCall(e.Target, v.Step(e.ID().StepID()).Arguments), hasEffect: body == "",
 		history: calls.HistoryOf(v, e), threads: parseThreads(body), counts: map[string]int{}}
-	if w.noExemption {
-		dropExemption(p.history)
-	}
+	p.history.NoExemption = w.noExemption
 	p.attempt = replay.New(e.Run, e.Target, p.history)
 	p.log("starts")
 	if e.Step == 1 {
 		p.attempt.Strict = w.strict
-		p.save(calls.Observed{Strict: &w.strict})
+		p.save(calls.Observed{Strict: &w.strict, NoExemption: w.noExemption})
 	}
 	if strings.HasSuffix(e.Target, "_key") {
 		p.claim(strings.Trim(strings.TrimPrefix(p.call, e.Target), "()"))
 	}
 	return p
-}
-
-// dropExemption rewrites a history as if nothing had changed, so that only the rule applies.
-func dropExemption(h *calls.History) {
-	h.Change = calls.NoChange
-	if j := h.Journal; j != nil {
-		j.Operations, j.Decided, j.Task = append(j.Operations, j.Decided...), nil, 0
-		for i, o := range j.Operations {
-			j.Operations[i].Expected = o.Expected || o.Changed || o.Decision != nil
-		}
-	}
 }
 
 // claim keeps the function from starting until it owns a key.

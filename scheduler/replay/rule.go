@@ -15,7 +15,7 @@ import (
 // owesBefore reports whether the function has yet to make something that the new call c must follow.
 func (a *Attempt) owesBefore(c *Call) bool {
 	switch {
-	case a.owed.isRenewedBy(c):
+	case a.owed.isRenewedBy(c), a.NoExemption && c.Replay.Accepted:
 		return false
 	case a.interrupted:
 		return a.owed.byTarget[c.Target] > 0
@@ -73,7 +73,11 @@ func (a *Attempt) omission() *Conflict {
 	if call := a.owed.unmatched.oldest(a.isOutsideMaps); call.Step != 0 {
 		return &Conflict{Kind: OmitsCall, Earlier: call}
 	}
-	if o := a.operations.firstMissing(""); o != nil && !hasGenerator(a.ahead, a.sized) {
+	o := a.operations.firstMissing("")
+	if o == nil && a.NoExemption {
+		o = a.contradicted(true)
+	}
+	if o != nil && !hasGenerator(a.ahead, a.sized) {
 		return &Conflict{Kind: OmitsCall, EarlierOperation: o}
 	}
 	return nil

@@ -1,0 +1,37 @@
+package agent
+
+import (
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// This file ends the callers of a task with on_unknown="stop". See scheduler/core/once_stops.go.
+
+// stopWithUnknown fails the execution if it must not receive an outcome, and reports whether it did so.
+func (e *execution) stopWithUnknown(o *wire.Outcome) bool {
+	switch {
+	case o.Stop != "":
+		e.do(func() { e.stopAtUnknown(o.Stop) })
+	case o.Result.ReasonCode() == state.ReasonUnknownCall && o.Result.Error != nil:
+		e.do(func() { e.failUnknown(e.describeCalleeStop(o.Result.Error.Message)) })
+	default:
+		return false
+	}
+	return true
+}
+
+// stopAtUnknown fails the execution with a result of core.CallerStop. It is called only from the effects queue.
+func (e *execution) stopAtUnknown(reason string) {
+	lines := []string{e.assign.Target + " was stopped, because the outcome of a call is unknown.", reason}
+	if e.cleanup.interruption == nil { // otherwise the leader says how to finish the clean-up
+		lines = append(lines, "Then continue with 'coflux runs rerun "+e.run+"'.")
+	}
+	e.failUnknown(strings.Join(lines, "\n"))
+}
+
+func (e *execution) failUnknown(message string) {
+	e.abortWith(core.ErrorEffectUnknown, message, state.ReasonUnknownCall.Text())
+}
