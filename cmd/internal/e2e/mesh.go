@@ -48,6 +48,9 @@ func NewMesh(t *testing.T) *Mesh {
 		t.Fatal(err)
 	}
 	m.Write("flows.py", Flows)
+	if UsesEdition {
+		m.Write(settingsFile, withEdition(""))
+	}
 	t.Cleanup(m.close)
 	return m
 }

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+import sys
+
 from coflux import _limits, _schedules, _sharing
 from coflux._options import max_calls, milliseconds, secret_names, shared_calls
 from coflux._target import Target
@@ -68,12 +71,29 @@ def _optional_parentheses(factory: Callable[O, Decorator]) -> Decorators[O]:
         for name in options:
             if name not in valid_options:
                 raise TypeError(_unknown_option_message(factory.__name__, name))
-        return factory(**options) if fn is None else factory(**options)(fn)  # type: ignore[call-arg]
+        decorate = _with_edition(factory, factory.__name__, options)
+        return decorate if fn is None else decorate(fn)
 
     for attribute in ("__module__", "__name__", "__qualname__", "__doc__"):
         setattr(decorator, attribute, getattr(factory, attribute))
     decorator.__wrapped__ = factory  # type: ignore[attr-defined]
     return decorator  # type: ignore[return-value]
+
+
+def _with_edition(factory: Callable[..., Decorator], kind: str, given: dict[str, Any]) -> Decorator:
+    """Returns the decorator with the given options, and the defaults of the function's edition."""
+    plain = factory(**given)
+    # A node's process, for a project without one. Sent modules that have one import _edition first.
+    if os.environ.get("COFLUX_EDITION") == "" and "coflux._edition" not in sys.modules:
+        return plain
+    from coflux import _edition
+
+    def decorate(fn: Any) -> Any:
+        if _edition.of_function(fn):
+            return _edition.decorate(factory, kind, given, fn)
+        return plain(fn)
+
+    return decorate
 
 
 _SAME_NODE_ERROR = (
@@ -134,6 +154,7 @@ def task(
     once: str | None = None,
     once_compare: Names | None = None,
     once_window: Duration | None = None,
+    on_unknown: Literal["raise", "stop"] = "raise",
     lease: Duration = 0,
     secrets: Names = (),
     reuse_process: bool | int = False,
@@ -153,9 +174,10 @@ def task(
     wait: parameters whose executions must have finished before the task starts; True means all of
         them.
     cache: reuse the result of an earlier call with equal arguments, if it is at most this old; True
-        means any age.
-    retries: how many times the task is retried, immediately, after a failure; True means forever,
-        with a backoff of 1 to 60 seconds. For finer control, pass Retries.
+        means any age. With the edition, changed code computes a new result.
+    retries: how many times the task is retried after a failure; True means forever. With the
+        edition, the delay is 5 to 10 seconds, and doubles up to 10 minutes. Without it, a number
+        retries immediately, and True after 1 to 60 seconds. For finer control, pass Retries.
     recurrent: run the task again whenever it returns None.
     defer: if several calls are waiting to start, run only the newest one.
     delay: the time before the start, and between recurrences.
@@ -193,7 +215,10 @@ def task(
     once_window: how long after its first try a task with once= may send its idempotency key again,
         such as "23h". Choose less than the time for which the receiver remembers that key. After
         that, the outcome is unknown. By default there is no limit, and a repeat after more than a
-        day gets a warning.
+        day gets a warning. The edition sets "23h".
+    on_unknown: what happens to the callers of a task with once= whose outcome is unknown. With
+        "raise", they get an exception. With "stop", which the edition sets, they fail at once, so
+        that no handler or clean-up acts on a guess.
     lease: how long the task may continue while its node is disconnected, before it is killed and
         abandoned. 0 means ten seconds if another attempt would follow, otherwise an hour, and the
         task is only paused at first. In its first five seconds, a task always has ten seconds.
@@ -236,6 +261,7 @@ def task(
         once=once,
         once_compare=once_compare,
         once_window=once_window,
+        on_unknown=on_unknown,
         share_process=share_process,
     )
 
@@ -295,8 +321,7 @@ def workflow(
         of them.
     cache: reuse the result of an earlier call with equal arguments, if it is at most this old; True
         means any age.
-    retries: how many times the workflow is retried, immediately, after a failure; True means
-        forever, with a backoff of 1 to 60 seconds.
+    retries: how many times the workflow is retried after a failure, as for a task.
     recurrent: run the workflow again whenever it returns None.
     defer: if several runs are waiting to start, run only the newest one.
     delay: the time before the start, and between recurrences.
@@ -306,11 +331,13 @@ def workflow(
     timeout: the time after which an attempt is terminated; 0 means no timeout.
     cleanup: how long the workflow may call tasks after a cancellation or a timeout, such as "5m".
         Its current wait raises Interrupted, or CancelledError in an async function, so its
-        `except` and `finally` blocks can undo its work. With 0, such calls are refused.
+        `except` and `finally` blocks can undo its work. With 0, such calls are refused. The edition
+        gives durable workflows "5m".
     concurrency: named limits on the number of concurrent calls, as for a task.
     keep_limits: True keeps the concurrency limits while the workflow waits without a process, as in
         a long sleep, a wait for an event, or before a retry. Use it if a limit is a lock. False
-        releases them. By default they are released, and a durable run gets a warning.
+        releases them. By default they are released, and a durable run gets a warning. The edition
+        sets True for a durable workflow that has a limit of 1.
     rate: named rate limits on starts, as for a task.
     needs: the resources that an execution reserves on its node, as for a task.
     limits: resource limits for each process, as for a task.
@@ -323,7 +350,7 @@ def workflow(
     strict: stop the run before it starts a call that may repeat an earlier effect or contradict an
         earlier decision, or if a replay returns before it has made its earlier calls. Otherwise, it
         continues with a warning. Failures that the workflow has handled also stay failures when it
-        is retried or rerun. It implies durable=True.
+        is retried or rerun. It implies durable=True. With the edition, durable=True implies it.
     once: a key that only one run can have, as for a task. If that run has failed, a later one
         resumes it. It implies strict=True.
     once_compare: the parameters that are compared for once=, as for a task.
@@ -475,7 +502,7 @@ def stub(
         restart=restart,
         same_node=same_node,
     )
-    return _decorator(type, name, module, options)
+    return _with_edition(lambda **given: _decorator(type, name, module, given), "stub", options)
 
 
 def _decorator(
@@ -499,7 +526,12 @@ def _decorator(
     once_compare: Names | None = None,
     share_process: int = 0,
     once_window: Duration | None = None,
+    on_unknown: str = "raise",
 ) -> Decorator:
+    if on_unknown not in ("raise", "stop"):
+        raise ValueError(f'on_unknown must be "raise" or "stop", not {on_unknown!r}')
+    if on_unknown == "stop" and once is None:
+        raise TypeError('on_unknown="stop" requires once=')
     if keep_limits is not None and not isinstance(keep_limits, bool):
         raise TypeError(f"keep_limits must be True or False, not {keep_limits!r}")
     if keep_limits is not None and not shared[0]:
@@ -544,6 +576,8 @@ def _decorator(
             target.keep_limits = keep_limits
         if cleanup_ms:
             target._allow_cleanup(cleanup_ms)
+        if on_unknown == "stop":
+            target.stops_callers = True
         if concurrent_calls:
             target._share_process(concurrent_calls)
         if once is not None or once_compare is not None or once_window is not None:

@@ -213,6 +213,8 @@ def claim(context: Context, target: Target[..., Any], arguments: Sequence[object
         params |= {"compares_some": True, "all_arguments": _combine(digests.values())}
     if target.once_window:
         params["window"] = int(target.once_window)
+    if target.stops_callers:
+        params["stops"] = True
     try:
         reply: Any = context.channel.wait(context.start("claim_once", params))
     except RequestFailed as refusal:

@@ -22,7 +22,17 @@ if TYPE_CHECKING:
 class _Frozen:
     """A substitute for dataclass(frozen=True), which is slow to import."""
 
-    __slots__ = ()
+    __slots__ = ("_given",)
+    _given: frozenset[str]
+
+    def __new__(cls, *args: Any, **options: Any) -> Any:
+        self = super().__new__(cls)
+        self._set(_given=frozenset(options))
+        return self
+
+    def _was_given(self, name: str) -> bool:
+        """Reports whether a keyword argument was passed, even with its default value."""
+        return name in self._given
 
     def _set(self, **values: object) -> None:
         for name, value in values.items():
@@ -354,6 +364,7 @@ class Options:
             value = Retries() if value else Retries(0)
         elif isinstance(value, int):
             value = Retries(value, backoff=(0, 0))
+            value._set(_given=frozenset())  # the user has chosen no backoff
         elif not isinstance(value, Retries):
             raise TypeError(f"retries must be a number, a bool or Retries, not {value!r}")
         self.retries = None if value.limit == 0 else value

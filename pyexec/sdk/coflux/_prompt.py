@@ -11,7 +11,7 @@ import sys
 from collections.abc import Mapping
 from typing import Any, Generic, TypeVar
 
-from coflux import _context, _json, _wire
+from coflux import _context, _edition, _json, _wire
 from coflux._handles import Input
 from coflux._options import tags
 from coflux._serialization import _codec
@@ -53,7 +53,7 @@ class Prompt(Generic[T]):
     requires: tags that are shown with the question. They are not enforced.
     reuse_answer: whether equal questions in a run share one answer. Pass False if the answer guards
         a side effect or is requested in a loop: each call then asks a new question. A restarted
-        step still reuses the answers that it already received.
+        step still reuses the answers that it already received. The edition sets False.
     """
 
     _reuse_answer = True  # a class default, because pickles of version 0.1.0 lack the attribute
@@ -81,6 +81,9 @@ class Prompt(Generic[T]):
         self._requires = tags(requires)
         self._key: str | None = None
         self._initial: dict[str, Any] = {}  # empty, or {"initial": value}
+
+    if not TYPE_CHECKING:
+        __init__ = _edition.with_prompt_defaults(__init__)
 
     def submit(self, **placeholders: object) -> Input[T]:
         """Asks the question and returns a handle immediately.

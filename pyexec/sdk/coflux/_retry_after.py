@@ -23,8 +23,9 @@ _MAX_HEADER_SECONDS = 32 * 24 * 3600  # a monthly quota
 class RetryAfter(CofluxError):
     """Raise it to fail this attempt, and to start the next one after a delay.
 
-    The attempt counts toward `retries`, without which the call fails. `Retries(when=...)` does not
-    apply to it. The attribute seconds is the delay, or None.
+    With the edition, the first 100 of a call use none of its `retries`. Any other counts toward
+    `retries`, without which the call fails. `Retries(when=...)` does not apply to it. The attribute
+    seconds is the delay, or None.
 
     If no retry is left, the caller receives the exception, which does not delay the caller's own
     retry. Without a usable delay or a backoff, the delay is 1 to 2 seconds, and doubles up to a
@@ -114,7 +115,9 @@ def read(exc: BaseException, target: Target[..., Any]) -> dict[str, object] | No
             + (f"Use {' or '.join(map(repr, names))}" if names else "Declare it with rate=")
         )
     delay = None if request.seconds is None else math.ceil(request.seconds * 1000)
-    return {"delay_ms": delay, "pause": request.pause if request.pause in names else ""}
+    pause = request.pause if request.pause in names else ""
+    fields: dict[str, object] = {"delay_ms": delay, "pause": pause}
+    return {**fields, "free": True} if target.has_free_retries else fields
 
 
 def find(exc: BaseException) -> RetryAfter | None:

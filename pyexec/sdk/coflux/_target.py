@@ -107,6 +107,12 @@ class Target(Generic[P, T, C]):
     once = ""  # the template of the key that its effect has
     once_compare: tuple[str, ...] | None = None  # the parameters that calls with one key share
     once_window = 0  # how long it may send its idempotency key again, in milliseconds
+    stops_callers = False  # on_unknown="stop"
+    edition = ""  # that of its project, if it covers the function
+    edition_changes: tuple[str, ...] = ()  # the options that the edition has added
+    has_exemption = True  # a strict run may add, remove and reorder calls after a change
+    has_free_retries = False  # RetryAfter uses none of its retries
+    has_default_cleanup = False  # it may have nothing to clean up
     cleanup_ms = 0  # how long it may clean up after a cancellation or a timeout
     reuse: int  # max calls per process; 0 disables reuse
     shared_calls = 0  # max concurrent calls per process; 0 gives each its own
@@ -206,9 +212,11 @@ class Target(Generic[P, T, C]):
                 )
             from coflux._code import _hash
 
+            # The function of a Django task's workflow belongs to this package.
+            fn = self.wrapped_task[1] if self.wrapped_task and self.edition else self.fn
             options["cache"] = {
                 **cache.wire(tuple(self.parameters.kinds)),
-                "version": f"{cache.version or ''}+{_hash.digest(self.fn)}",
+                "version": f"{cache.version or ''}+{_hash.digest(fn)}",
             }
         return options
 
@@ -704,14 +712,14 @@ class Target(Generic[P, T, C]):
 
         cache: same as in `@task`.
         """
-        return self._with(cache=cache)
+        return self._with_defaults(cache=cache)
 
     def with_retries(self, retries: int | bool | Retries) -> Self:
         """Returns a copy with different retries: `build.with_retries(3)(part)`.
 
         retries: same as in `@task`.
         """
-        return self._with(retries=retries)
+        return self._with_defaults(retries=retries)
 
     def with_defer(self, defer: bool | Defer) -> Self:
         """Returns a copy with a different defer option.
@@ -757,6 +765,13 @@ class Target(Generic[P, T, C]):
         if streams is None:
             raise TypeError("with_streams() requires a Streams() object")
         return self._with(streams=streams)
+
+    def _with_defaults(self, **changes: object) -> Self:
+        if self.edition:
+            from coflux import _edition
+
+            changes.update(_edition.call_defaults(changes, self.stub))
+        return self._with(**changes)
 
     def _with(self, **changes: object) -> Self:
         return _changed(

@@ -11,6 +11,7 @@ from fake_engine import new_context
 # Runs a no-op task and a workflow that calls it, as an executor does after its fork server.
 SCRIPT = """
 import os, sys
+os.environ["COFLUX_EDITION"] = ""  # as a node sets it
 from coflux._runtime import _fork_server, _preload, _serve, _stages, _warmup
 
 _preload.load()
@@ -35,10 +36,10 @@ os.write(1, str([*counts[2:], sum(name.startswith("coflux") for name in sys.modu
 # The bytecode instructions of the two calls, by Python version. Raise one only with a reason: compare
 # the builds with 'coflux bench --cost-against'.
 BUDGETS = {
-    (3, 10): (1730, 3550),
-    (3, 11): (1785, 3650),
-    (3, 12): (1595, 3310),
-    (3, 13): (1695, 3460),
+    (3, 10): (1735, 3555),
+    (3, 11): (1790, 3655),
+    (3, 12): (1600, 3315),
+    (3, 13): (1700, 3465),
 }
 MAX_MODULES = 101  # in the fork server
 

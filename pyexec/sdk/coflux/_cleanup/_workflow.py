@@ -52,8 +52,10 @@ _INTERRUPTED_EXIT = (
 class Cleanup:
     """The waits of a workflow with the cleanup option. It must be created on the main thread."""
 
-    def __init__(self, context: Context, timeout_ms: int, history: dict[str, Any]) -> None:
-        self._context, self.timeout_ms = context, timeout_ms
+    def __init__(
+        self, context: Context, timeout_ms: int, history: dict[str, Any], is_default: bool = False
+    ) -> None:
+        self._context, self.timeout_ms, self._is_default = context, timeout_ms, is_default
         self.point, self.callers = Point(context, history), _callers.Callers()
         self.is_running = False  # the function has started, and has not ended
         self._location: list[str] = []  # the stack at which the function was interrupted
@@ -61,7 +63,10 @@ class Cleanup:
         self._warnings: set[str] = set()
         self._start_lock = threading.Lock()
         self._notification = context.start("await_interruption", {})
-        self._refresh()
+        if context.job.cleanup_ms or not is_default:  # it may be interrupted, or refused
+            self._refresh()
+        else:  # the leader records the option before any call, so the function need not wait
+            context.start("cleanup", {"timeout_ms": timeout_ms})
 
     @property
     def interruption(self) -> dict[str, Any] | None:
@@ -72,6 +77,8 @@ class Cleanup:
     def _refresh(self, started: bool = False) -> bool:
         """Fetches the interruption, and reports whether the cancelled calls have stopped."""
         params: dict[str, object] = {"timeout_ms": self.timeout_ms, "started": started}
+        if self._is_default:
+            params["default"] = True
         return bool(self._context.request("cleanup", params)["ready"])
 
     def run(self, function: Callable[..., Any], *args: Any) -> Any:

@@ -111,12 +111,12 @@ class History:
         self._deadline_names = [name for name in self._recorded if name[0] == "deadline"]
         self._recorded_calls: int = data.get("calls", 0)
         self._awaited = context.job.awaited  # until this attempt waits for it too
-        self._follows_change: bool = data.get("changed", False)
+        self.follows_change: bool = data.get("changed", False)
         self._clock_reads = [q for (kind, _), q in self._recorded.items() if kind in _CLOCK_READS]
 
     def is_replaying(self) -> bool:
         """Reports whether an earlier attempt got further, with the same code and arguments."""
-        if self._follows_change or self._loop_checkpoints:
+        if self.follows_change or self._loop_checkpoints:
             return False
         return self.has_calls_ahead() or bool(self._awaited) or any(reversed(self._clock_reads))
 
@@ -190,6 +190,11 @@ class History:
         """
         name = f"timeout {key[1]}"
         return bool(self._replay("empty", name) or not stale and self.add("empty", name, 1))
+
+    def recorded_keys(self, kind: str) -> list[str]:
+        """Returns the keys of the earlier attempts' observations of a kind."""
+        with self._lock:
+            return [key for other, key in self._recorded if other == kind]
 
     def recorded_inputs(self) -> list[int]:
         """Returns the sorted numbers of the inputs that the recorded observations refer to."""

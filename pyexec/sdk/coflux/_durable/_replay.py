@@ -16,10 +16,13 @@ if TYPE_CHECKING:
     from typing import Any
 
     from coflux._context import Context
+    from coflux._messages import Value
     from coflux._target import Target
 
 if _RELEASES_WAITING := os.environ.get("COFLUX_RELEASE_WAITING") == "true":
     from coflux._durable._release import Releaser
+
+_CHECKS_REPLAY = os.environ.get("COFLUX_REPLAY_CHECK") == "1"
 
 _LOST_VARIABLE = (
     "{} has resumed after the iterations of a loop that its checkpoint had completed, so the"
@@ -40,9 +43,11 @@ def begin(context: Context, target: Target[..., Any], data: dict[str, Any]) -> N
     context.history = history = History(
         context, data, getattr(unwrapped(target.fn), "__code__", None)
     )
-    if context.is_workflow and history.strict != target.strict:
+    no_exemption = target.strict and not target.has_exemption
+    recorded = history.strict, data.get("no_exemption", False)
+    if context.is_workflow and recorded != (target.strict, no_exemption):
         history.strict = target.strict
-        history.flush({"strict": target.strict})
+        history.flush({"strict": target.strict, "no_exemption": no_exemption})
     context.reports_key_use = True
     history.watch_blocking()
     for name in history.lost_variables():
@@ -54,6 +59,15 @@ def begin(context: Context, target: Target[..., Any], data: dict[str, Any]) -> N
         from coflux import _time
 
         _time.sleep_until(end)
+
+
+def end(context: Context, target: Target[..., Any], value: object, result: Value) -> None:
+    """Handles the result of a function. Under 'coflux dev', it may end the attempt instead."""
+    is_checked = _CHECKS_REPLAY and target.edition and target.strict and context.owns_process
+    if is_checked and context.history is not None:
+        from coflux._durable import _final_replay
+
+        _final_replay.check(context, context.history, target.name, value, result)
 
 
 def _watch_asyncio() -> None:

@@ -561,7 +561,7 @@ class ParallelMap:
             self._target.options.retries is not None
             and failure.get("error", {}).get("retryable") is not False
         )
-        return failure["status"] != "alone" and not retried
+        return failure["status"] != "alone" and not retried and not _has_free_retry(failure)
 
     def _resubmit(self, batch: _Part, position: int, failure: Outcome) -> _Part:
         """Submits a batch item that needs its own step or is being retried."""
@@ -569,7 +569,7 @@ class ParallelMap:
         part = _Part(batch.first + position, [()])
         part.unbatched = True
         retried = failure["status"] != "alone"
-        target = self._retry_target if retried else self._target
+        target = self._retry_target if retried and not _has_free_retry(failure) else self._target
         if (delay := failure.get("error", {}).get("retry_after", {}).get("delay_ms")) is not None:
             target = target._with(delay=delay / 1000)
         item: dict[str, object] = {
@@ -723,6 +723,11 @@ class ParallelMap:
                 handle.cancel()
         elif _context.execution().is_connected():
             _context.execution().cancel([handle._key for handle in handles])
+
+
+def _has_free_retry(failure: Outcome) -> bool:
+    """Reports whether an item has raised a RetryAfter that uses none of its retries."""
+    return bool(failure.get("error", {}).get("retry_after", {}).get("free"))
 
 
 def _has_ended(handle: Execution[Any], seconds: float, interruptible: bool = True) -> bool:

@@ -26,9 +26,9 @@ _WAIT_TIMEOUT = 1.0
 _POLL_INTERVAL = 0.05
 
 
-def begin(context: Context, timeout_ms: int, job: Job) -> None:
+def begin(context: Context, timeout_ms: int, job: Job, is_default: bool) -> None:
     """Attaches a Cleanup to the context. Call it before the History counts the threads."""
-    context.cleanup = Cleanup(context, timeout_ms, job.history or {})
+    context.cleanup = Cleanup(context, timeout_ms, job.history or {}, is_default)
     _Watcher(context, context.cleanup, job.grace_ms / 1000).start()
 
 

@@ -173,7 +173,7 @@ def for_any_code(exc: BaseException | None) -> str:
     if (type(exc).__module__, type(exc).__name__) == ("bdb", "BdbQuit"):
         return (
             "A node has no terminal for a debugger. 'coflux fix RUN' runs this step on your machine"
-            " with the same arguments, and stops at breakpoint()."
+            " with the same arguments, and stops at breakpoint(). So does 'coflux dev --run'."
         )
     if type(exc) is EOFError and exc.args == ("EOF when reading a line",):
         return (

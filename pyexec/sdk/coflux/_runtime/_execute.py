@@ -133,6 +133,8 @@ def run_job(context: Context, find: Callable[[str, str], Target]) -> bool:
         if context.tested_handles:
             _handles.warn_if_only_tested(context)
         context.settle()
+        if job.history is not None:
+            _replay.end(context, target, value, result)
         if context.timed_out_waits:
             from coflux import _timed_out
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 
 from coflux import _context, _invoke, _registry, _target
+from coflux._runtime import _preload
 from coflux._runtime._execution import OTEL_SDK
 
 TYPE_CHECKING = False
@@ -27,6 +28,8 @@ def compose_all() -> None:
     if OTEL_SDK in sys.modules:
         from coflux._runtime import _spans  # noqa: F401
     composed.update((target, compose(target)) for target in _registry.importable())
+    if any(target.cleanup_ms for target in composed):
+        _preload.import_isolated(lambda: __import__("coflux._runtime._cleanup_watcher"))
 
 
 def compose(target: Target) -> tuple[Stage, ...]:
@@ -72,7 +75,7 @@ def _begin_cleanup(context: Context, target: Target, arguments: list[Any]) -> No
     if (cleanup_ms := target.cleanup_ms or context.job.cleanup_ms) and not context.job.look:
         from coflux._runtime import _cleanup_watcher
 
-        _cleanup_watcher.begin(context, cleanup_ms, context.job)
+        _cleanup_watcher.begin(context, cleanup_ms, context.job, target.has_default_cleanup)
 
 
 def _warn_if_sent(context: Context, target: Target, arguments: list[Any]) -> None:

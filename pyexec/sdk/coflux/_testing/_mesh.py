@@ -14,6 +14,7 @@ from zoneinfo import ZoneInfo
 from coflux._client import _values
 from coflux._client._client import Client
 from coflux._client._runs import Run, RunPoller
+from coflux._errors import NondeterminismError
 from coflux._options import milliseconds
 from coflux._prompt import Prompt
 from coflux._state import State
@@ -52,6 +53,8 @@ class MeshRun(Generic[T]):
             self._mesh._wait_for(self)
             self._outcome = self._run._fetch_status()
         if (error := _values.failure(client._mesh, self._outcome)) is not None:
+            if isinstance(error, NondeterminismError):
+                self._mesh._session.raise_divergence()  # it names the line
             raise error from self._mesh._session.original_error(error) or error.__cause__
         value: T = _values.receive(client._mesh, self._outcome, client._find_workspace())
         return value

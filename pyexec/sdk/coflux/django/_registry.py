@@ -70,7 +70,11 @@ class Entry:
         options, names = self.workflow.options, self.signature.names
         if (cache := options.cache) is not None and cache.params is None:
             options.cache = Cache(
-                cache.max_age, params=names, namespace=cache.namespace, version=cache.version
+                cache.max_age,
+                params=names,
+                namespace=cache.namespace,
+                version=cache.version,
+                code=cache.code and bool(self.workflow.edition),
             )
         if options.defer is not None and options.defer.params is None:
             options.defer = Defer(params=names)
