@@ -45,6 +45,13 @@ func TestReleasedLeadersRestoreRows(t *testing.T) {
 	}
 }
 
+// storedWithSignatures lists the fields that stay empty unless core.StoresSignatures allows them.
+var storedWithSignatures = map[state.Table][]string{
+	state.TableSteps:      {"Signature", "Map"},
+	state.TableRuns:       {"KeyHash", "Successor"},
+	state.TableExecutions: {"BatchFailure"},
+}
+
 // sampleRun is a run that has one row.
 type sampleRun struct {
 	ID  string
@@ -55,8 +62,8 @@ type sampleRun struct {
 func sampleRuns(t *testing.T, schema int) (runs []sampleRun) {
 	t.Helper()
 	isGated := func(table state.Table, field string) bool {
-		if table == state.TableSteps && (field == "Signature" || field == "Map") {
-			return !state.FeatureSignatures.SupportedBy(schema) // see core.StoresSignatures
+		if slices.Contains(storedWithSignatures[table], field) {
+			return !state.FeatureSignatures.SupportedBy(schema)
 		}
 		return slices.ContainsFunc(state.Introduced, func(f state.Format) bool {
 			return f.Schema > schema && f.Table == table && f.Field == field
