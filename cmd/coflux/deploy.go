@@ -32,14 +32,13 @@ The deployment contains the files that Git tracks or does not ignore. .venv, cof
 coflux.toml, .env*, *.pem and *.key are excluded, unless pyproject.toml lists them:
 
   [tool.coflux]
+  edition = "2027"             # safe defaults: see 'coflux docs reference-edition'
   name = "shop"                # default: the project's name
   modules = ["shop.flows"]     # default: all modules that import coflux
   include = ["models/*.bin"]   # files to add even though they are ignored
   packages = false             # the nodes already have the packages
   setup = "shop.config:setup"  # a function to call before the modules are imported
   secrets = ["DATABASE_URL"]   # secrets that the modules read when they are imported
-  import-calls = "error"       # refuse a module that calls a task when it is imported
-  release-waiting = true       # durable workflows release their processes in long waits
   requirements = "base.txt"    # the file that lists the packages
   exclude-packages = ["uwsgi"] # packages that the tasks do not need
 
@@ -58,7 +57,8 @@ command shows the error and nothing changes. New runs use the new version. Runs 
 started keep their version.
 
 The command lists the workflows that the version serves. It warns about workflows and settings files
-that it leaves out, and if it replaces a newer Git commit.
+that it leaves out, and if it replaces a newer Git commit. If the edition changes, it lists the
+functions whose options change.
 
 If the current version is a repair made by 'coflux fix --done' that is missing from your files, the
 command warns you and, on a terminal, asks for confirmation.

@@ -252,6 +252,11 @@ func (o *rollbackOptions) rollBack(ctx context.Context, a *app, c *client.Client
 			a.logf("warning: %s", printable(warning))
 		}
 	}
+	if deployed.Notes != nil {
+		for _, note := range *deployed.Notes {
+			a.logf("note: %s", printable(note))
+		}
+	}
 	warnAboutSchedules(ctx, a, c, id)
 	if queued := deployed.Queued; queued != nil && deployed.Started != nil && deployed.Started.Movable >= queued.Movable {
 		a.reportQueued(&client.QueuedRuns{Moved: queued.Moved, Staying: queued.Staying}) // --move-started covers the others

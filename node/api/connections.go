@@ -9,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -54,6 +55,13 @@ func (s *Server) submitCalls(w http.ResponseWriter, r *http.Request, b *fields.O
 		}
 		if q.Calls, err = s.parseCalls(r.Context(), runtime, req.Calls); err != nil {
 			return nil, err
+		}
+		for i, doc := range req.Calls {
+			if call := &q.Calls[i]; call.Sent == nil {
+				definition.ApplyEdition(snap.View, req.WorkspaceID, call.Module, call.Target, &call.Options, doc.EditionDefaults)
+			} else if err := definition.CheckSentEdition(snap.View, req.WorkspaceID, call.Module, doc.Edition); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return s.decideCalls(w, r, q)

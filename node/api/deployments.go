@@ -33,6 +33,8 @@ type Modules interface {
 	ImportWarnings(code string) []string
 	// KeyWarnings describes how imported code for a deployment changes the once= keys of the current code.
 	KeyWarnings(v *state.View, workspace, deployment, code string) []string
+	// EditionNotes is like KeyWarnings, for a change of the edition.
+	EditionNotes(v *state.View, workspace, deployment, code string) []string
 	// CompareCode returns the functions that are declared differently in the code to. TryCode must
 	// hold both.
 	CompareCode(from, to string) []state.FunctionChange
@@ -155,9 +157,12 @@ var commitPattern = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 func (s *Server) deploy(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeployRequest) (*apitype.Deployed, error) {
 	q := &deployments.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		BlobKey: req.Bundle, By: PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, Imports: req.Modules, Environment: req.Environment,
-		Replace: req.Replace, Script: req.Script, Repair: req.Repair, HasSetup: req.HasSetup, QueuedLatest: req.QueuedLatest, HasLayout: req.HasLayout, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
+		Replace: req.Replace, Script: req.Script, Repair: req.Repair, HasSetup: req.HasSetup, QueuedLatest: req.QueuedLatest, HasLayout: req.HasLayout, Edition: req.Edition, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
 	if q.Git = (*state.GitCommit)(req.Git); q.Git != nil && !commitPattern.MatchString(q.Git.Commit) {
 		b.Invalid("git", "an object whose commit is a full Git hash")
+	}
+	if err := definition.CheckEdition(q.Edition); err != nil {
+		b.Reject("edition", "invalid", err.Error())
 	}
 	if len(q.Imports) == 0 && len(q.Environment) == 0 {
 		b.Missing("modules")
@@ -256,6 +261,7 @@ func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *deploy
 	}
 	code := state.CodeID(q.Name, q.BlobKey, q.Imports, q.Environment)
 	keyWarnings := s.Modules.KeyWarnings(before.View, q.Workspace, q.Name, code) // while the node still has the current version
+	notes := s.Modules.EditionNotes(before.View, q.Workspace, q.Name, code)
 	reply, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {
 		return nil, err
@@ -280,6 +286,9 @@ func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *deploy
 	}
 	if len(warnings) > 0 {
 		deployed.Warnings = &warnings
+	}
+	if len(notes) > 0 {
+		deployed.Notes = &notes
 	}
 	return deployed, nil
 }

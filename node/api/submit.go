@@ -20,14 +20,15 @@ import (
 // non-nil, even if empty, the workflow must be registered.
 type submission struct {
 	core.SubmitRun
-	positional    []bind.Argument
-	named         map[string]bind.Argument
-	givenFor      state.Signature // the sender's parameters, or ""
-	reloaded      bool            // the workflow was just re-registered
-	omitsDefaults bool            // skipped parameters get the default of the code that runs
-	applyLimits   bool            // see bind.ApplyLimits
-	staleWarning  string          // see reloadChanges
-	renameWarning string          // see describeRename
+	positional      []bind.Argument
+	named           map[string]bind.Argument
+	givenFor        state.Signature // the sender's parameters, or ""
+	editionDefaults []string        // see definition.ApplyEdition
+	reloaded        bool            // the workflow was just re-registered
+	omitsDefaults   bool            // skipped parameters get the default of the code that runs
+	applyLimits     bool            // see bind.ApplyLimits
+	staleWarning    string          // see reloadChanges
+	renameWarning   string          // see describeRename
 }
 
 // submitWorkflow starts a run.
@@ -85,6 +86,13 @@ func (s *Server) prepareSubmission(r *http.Request, sub *submission, workspaceNa
 	if err != nil {
 		return err
 	}
+	if len(sub.editionDefaults) > 0 {
+		snap, err := s.readState(ctx, !sub.reloaded)
+		if err != nil {
+			return err
+		}
+		definition.ApplyEdition(snap.View, sub.Workspace, sub.Module, sub.Target, &sub.Options, sub.editionDefaults)
+	}
 	principal := PrincipalFromContext(r.Context())
 	for _, a := range arguments {
 		if a.RunsCode() && !principal.Allows(core.RoleWorker) {
@@ -128,6 +136,8 @@ func parseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*sub
 		positional: bind.ParseList(b, req.Arguments),
 		named:      bind.ParseNamed(b, req.NamedArguments),
 		givenFor:   state.Signature(req.Signature),
+
+		editionDefaults: req.EditionDefaults,
 	}
 	if sub.named == nil && slices.ContainsFunc(sub.positional, bind.Argument.IsTyped) { // a typed argument's meaning depends on its parameter
 		sub.named = map[string]bind.Argument{}

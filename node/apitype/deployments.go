@@ -15,6 +15,8 @@ type Deployed struct {
 	// Warnings describe values that the import has read, and that are wrong for runs, such as the
 	// current time. They are set only in the response to a deploy or a rollback.
 	Warnings *[]string `json:"warnings,omitempty"` // a pointer, so that Deployed stays comparable
+	// Notes is set only in the response to a deploy or a rollback that changes the edition.
+	Notes *[]string `json:"notes,omitempty"`
 	// Resumed is set only in the response to a deploy or a rollback that has resumed something.
 	Resumed *Resumed `json:"resumed,omitempty"`
 	// Queued is set only in the response to a deploy or a rollback that concerns queued runs.
@@ -169,6 +171,9 @@ type DeployRequest struct {
 	// HasLayout declares that the bundle's imports depend on its .coflux-layout.json, or that it has
 	// working-directory in [tool.coflux]. It is then refused while any node is too old for that.
 	HasLayout bool `json:"hasLayout,omitempty"`
+	// Edition declares the project's edition in [tool.coflux]. It is then refused while any node is
+	// too old to apply it.
+	Edition string `json:"edition,omitempty"`
 	RenameOptions
 	Idempotent
 }

@@ -209,7 +209,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 				progress("a node is importing " + cmp.Or(strings.Join(p.Modules, ", "), "the packages") + " (times out after 10 minutes)")
 				result.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
 					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script, Repair: deployer.Repair, HasSetup: p.hasSetup, QueuedLatest: p.queuedLatest,
-					HasLayout: p.layout.AffectsImports() || p.settings.WorkingDirectory != "", Git: git, Renames: renames})
+					Edition: p.edition, HasLayout: p.layout.AffectsImports() || p.settings.WorkingDirectory != "", Git: git, Renames: renames})
 				warning := p.skipFailedModules(err, current)
 				if warning == "" {
 					return result.Deployed, err
@@ -244,6 +244,9 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	}
 	if result.Deployed.Warnings != nil {
 		result.Warnings = append(result.Warnings, *result.Deployed.Warnings...)
+	}
+	if result.Deployed.Notes != nil {
+		result.Notes = append(result.Notes, *result.Deployed.Notes...)
 	}
 	seen.Record(workspace, p.Name, result.Version)
 	if !deployer.Repair {

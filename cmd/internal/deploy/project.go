@@ -39,6 +39,7 @@ type Project struct {
 	packages     *environment.Source // nil if the project needs no packages
 	hasSetup     bool                // it has a setup function or secrets
 	queuedLatest bool                // it has queued-runs = "latest"
+	edition      string              // "" if it has none
 	secrets      []string            // the secrets that all of its code gets
 	listsModules bool                // pyproject.toml lists the Modules
 	singleFile   bool                // a single file rather than a project
@@ -137,7 +138,7 @@ func ReadSettings(dir string) (s Settings, err error) {
 	}
 	for _, key := range meta.Undecoded() {
 		if len(key) == 3 && key[0] == "tool" && key[1] == "coflux" && !slices.Contains(project.Keys, key[2]) {
-			return s, fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: valid settings are name, modules, include, packages, requirements, exclude-packages, setup, secrets, import-calls, queued-runs, release-waiting and working-directory", file, key[2])
+			return s, fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: valid settings are edition, name, modules, include, packages, requirements, exclude-packages, setup, secrets, import-calls, queued-runs, release-waiting and working-directory", file, key[2])
 		}
 	}
 	s.Import, err = project.Read(dir)
@@ -164,7 +165,7 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Project{Dir: dir, Name: name, Modules: s.Tool.Coflux.Modules, listsModules: len(s.Tool.Coflux.Modules) > 0, hasSetup: s.Import.NeedsSetup(), secrets: s.Import.Secrets, queuedLatest: s.Import.QueuedRuns != ""}
+	p := &Project{Dir: dir, Name: name, Modules: s.Tool.Coflux.Modules, listsModules: len(s.Tool.Coflux.Modules) > 0, hasSetup: s.Import.NeedsSetup(), secrets: s.Import.Secrets, queuedLatest: s.Import.QueuedRuns != "", edition: s.Import.Edition}
 	for _, fallback := range []string{s.Tool.Coflux.Name, s.Project.Name, invalidNameChars.ReplaceAllString(filepath.Base(dir), "-")} {
 		if p.Name == "" {
 			p.Name = fallback

@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -44,14 +43,17 @@ func ReadScript(file string) (*Project, error) {
 		return nil, err
 	}
 	generated, root := map[string]string{}, enclosingProject(filepath.Clean(dir))
+	applied, err := readScriptSettings(file, root)
+	if err != nil {
+		return nil, err
+	}
+	if p.edition, _ = applied.Edition.(string); applied != (scriptSettings{}) {
+		if generated[project.FileName], err = applied.encode(); err != nil {
+			return nil, err
+		}
+	}
 	// The other settings need the project's files, so they do not apply, and neither do errors in them.
 	settings, _ := project.Read(root)
-	if settings.ImportCalls != "" {
-		generated[project.FileName] = fmt.Sprintf("[tool.coflux]\nimport-calls = %q\n", settings.ImportCalls)
-	}
-	if settings.ReleaseWaiting {
-		generated[project.FileName] = cmp.Or(generated[project.FileName], "[tool.coflux]\n") + "release-waiting = true\n"
-	}
 	if settings.WorkingDirectory != "" {
 		p.readWarnings = []string{fmt.Sprintf(`'coflux run' sends only one file, so working-directory = "project" does not apply, and relative paths find nothing. Use 'coflux deploy %s'`, human.ShortPath(root))}
 	}

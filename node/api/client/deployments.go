@@ -32,6 +32,8 @@ type Deploy struct {
 	QueuedLatest bool `json:"queuedLatest,omitempty"`
 	// HasLayout is like HasSetup, for a generated layout or working-directory = "project".
 	HasLayout bool `json:"hasLayout,omitempty"`
+	// Edition is the project's edition in [tool.coflux], or "". It is refused like HasSetup.
+	Edition string `json:"edition,omitempty"`
 	// Git is the commit that the code is from, or nil.
 	Git *GitCommit `json:"git,omitempty"`
 	// Renames controls what happens if a trigger appears to have been renamed.
@@ -63,7 +65,7 @@ const (
 // as the import.
 func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out Deployed, err error) {
 	req := apitype.DeployRequest{WorkspaceID: workspace, Name: d.Name, Bundle: d.Bundle, Modules: d.Modules, Expects: d.Expects,
-		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair, HasSetup: d.HasSetup, QueuedLatest: d.QueuedLatest, HasLayout: d.HasLayout, Git: d.Git, RenameOptions: d.Renames.options()}
+		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair, HasSetup: d.HasSetup, QueuedLatest: d.QueuedLatest, HasLayout: d.HasLayout, Edition: d.Edition, Git: d.Git, RenameOptions: d.Renames.options()}
 	err = c.changeWith(ctx, importCall("/api/deploy"), req, &out)
 	return out, err
 }

@@ -20,17 +20,23 @@ var Added = Table{
 		{Name: "workspace", Ignorable: true}, // older nodes reject a request without workspaceId
 		{Name: "retries.exponential"},
 		{Name: "refresh", Flag: "--refresh"},
-		{Name: "signature", Ignorable: true}, // older nodes pass arguments by position, and a deploy warns about them
+		{Name: "editionDefaults", Ignorable: true}, // a mesh with older nodes has no edition
+		{Name: "signature", Ignorable: true},       // older nodes pass arguments by position, and a deploy warns about them
 	},
 	"POST /api/submit_workflows": {
 		{Name: "submissions.*.signature", Ignorable: true},
+		{Name: "submissions.*.editionDefaults", Ignorable: true},
 	},
 	"POST /api/submit_calls": {
 		{Name: "calls.*.options.retries.exponential"},
+		{Name: "calls.*.edition"},
+		{Name: "calls.*.editionDefaults", Ignorable: true},
 		{Name: "calls.*.code.cacheDigest", Ignorable: true}, // older nodes use the digest
 	},
 	"POST /api/submit_code": {
 		{Name: "call.options.retries.exponential"},
+		{Name: "call.edition"},
+		{Name: "call.editionDefaults", Ignorable: true},
 		{Name: "call.code.cacheDigest", Ignorable: true},
 	},
 	"POST /api/worker_code": {
@@ -68,6 +74,7 @@ var Added = Table{
 	"POST /api/deploy": {
 		{Name: "hasSetup", Flag: "setup or secrets in [tool.coflux]"},
 		{Name: "queuedLatest", Flag: "queued-runs in [tool.coflux]"},
+		{Name: "edition", Flag: "edition in [tool.coflux]"},
 		{Name: "hasLayout", Flag: "the project's layout, or working-directory in [tool.coflux]"},
 		{Name: "git", Ignorable: true},            // it is only displayed
 		{Name: "git.time", Ignorable: true},       // the next deployment compares with the time of this one instead
@@ -101,6 +108,7 @@ var Added = Table{
 		{Name: "manifests.*.*.schedules"},
 		{Name: "manifests.*.*.retries.exponential"},
 		{Name: "manifests.*.*.queuedRuns"},
+		{Name: "manifests.*.*.edition", Flag: "edition in [tool.coflux]"},
 		{Name: "manifests.*.*.taskSignature", Ignorable: true}, // older nodes move no runs
 		{Name: "manifests.*.*.celeryQueue", Ignorable: true},   // older nodes go by the label
 		{Name: "manifests.*.*.celeryQueues"},

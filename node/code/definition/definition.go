@@ -5,6 +5,7 @@ package definition
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -37,12 +38,12 @@ func Registration(name string, d apitype.Definition) (w core.WorkflowDefinition,
 		return w, err
 	}
 	b := fields.New()
-	w = core.WorkflowDefinition{Name: name, Definition: bytes.TrimSpace(buf.Bytes()), Options: newOptions(b, d)}
+	w = core.WorkflowDefinition{Name: name, Definition: bytes.TrimSpace(buf.Bytes()), Options: newOptions(b, d), Edition: d.Edition}
 	w.Options.Requires = checkTags(b, "requires", d.Requires)
 	if b.Err() != nil {
 		return w, errors.New("its options are invalid: " + b.Message())
 	}
-	if err := core.CheckPriority(w.Options.Priority); err != nil {
+	if err := cmp.Or(core.CheckPriority(w.Options.Priority), CheckEdition(d.Edition)); err != nil {
 		return w, err
 	}
 	if w.Schedule, err = parseSchedule(d.Schedule); err != nil {

@@ -270,6 +270,16 @@ func (s *Source) DependsOn(dir, name string) bool {
 // (PEP 723).
 var scriptMetadataPattern = regexp.MustCompile(`(?m)^# /// script\r?\n((?:#(?: .*)?\r?\n)+?)# ///\s*$`)
 
+// ScriptMetadata returns the TOML document in the inline metadata of a Python file, or nil.
+func ScriptMetadata(text string) []byte {
+	if match := scriptMetadataPattern.FindSubmatch([]byte(text)); match != nil {
+		return commentPrefix.ReplaceAll(match[1], nil)
+	}
+	return nil
+}
+
+var commentPrefix = regexp.MustCompile(`(?m)^# ?`)
+
 // FindInScript reads the dependencies from the comment in a single Python file. It returns nil if
 // there are none.
 func FindInScript(dir, name string) (*Source, error) {
@@ -285,7 +295,7 @@ func FindInScript(dir, name string) (*Source, error) {
 		Dependencies []string
 		Python       string `toml:"requires-python"`
 	}
-	if err := toml.Unmarshal(regexp.MustCompile(`(?m)^# ?`).ReplaceAll(match[1], nil), &metadata); err != nil {
+	if err := toml.Unmarshal(ScriptMetadata(text), &metadata); err != nil {
 		return nil, fmt.Errorf("read the dependencies of %s: %w", name, err)
 	}
 	if len(metadata.Dependencies) == 0 {

@@ -16,8 +16,17 @@ const maxKeyWarnings = 20
 // KeyWarnings implements api.Modules. This node has imported both versions, so nothing is stored. It
 // skips a current version that it could not import.
 func (mods *Modules) KeyWarnings(v *state.View, workspace, deployment, code string) []string {
-	var before []pyexec.Target
 	now := mods.importedTargets(code)
+	before := mods.replacedTargets(v, workspace, deployment, now)
+	warnings := append(describeKeyChanges(before, now), describeSignatureChanges(v, workspace, before, now)...)
+	if total := len(warnings); total > maxKeyWarnings {
+		return append(warnings[:maxKeyWarnings], fmt.Sprintf("showing %d of %d changes of once= or of parameters: compare the two versions for the others", maxKeyWarnings, total))
+	}
+	return warnings
+}
+
+// replacedTargets returns the current targets that a new version of a deployment would replace.
+func (mods *Modules) replacedTargets(v *state.View, workspace, deployment string, now []pyexec.Target) (before []pyexec.Target) {
 	for d := range v.Deployments(workspace) {
 		for _, t := range mods.importedTargets(d.Current().Code) {
 			isReplaced := d.Name == deployment || slices.ContainsFunc(now, func(n pyexec.Target) bool { return n.Module == t.Module })
@@ -26,11 +35,7 @@ func (mods *Modules) KeyWarnings(v *state.View, workspace, deployment, code stri
 			}
 		}
 	}
-	warnings := append(describeKeyChanges(before, now), describeSignatureChanges(v, workspace, before, now)...)
-	if total := len(warnings); total > maxKeyWarnings {
-		return append(warnings[:maxKeyWarnings], fmt.Sprintf("showing %d of %d changes of once= or of parameters: compare the two versions for the others", maxKeyWarnings, total))
-	}
-	return warnings
+	return before
 }
 
 // importedTargets returns the tasks and workflows of some code, or nil if it has not been imported.

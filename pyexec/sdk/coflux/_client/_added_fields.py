@@ -64,6 +64,7 @@ ADDED: dict[str, dict[str, str]] = {
     "POST /api/deploy": {
         "hasSetup": "",
         "queuedLatest": "",
+        "edition": "",
         "hasLayout": "",
         "carryOver": "",
     },
@@ -90,6 +91,7 @@ ADDED: dict[str, dict[str, str]] = {
         "manifests.*.*.schedules": "",
         "manifests.*.*.retries.exponential": "",
         "manifests.*.*.queuedRuns": "",
+        "manifests.*.*.edition": "",
         "manifests.*.*.celeryQueues": "",
     },
     "POST /api/repair_step": {
@@ -120,9 +122,11 @@ ADDED: dict[str, dict[str, str]] = {
     },
     "POST /api/submit_calls": {
         "calls.*.options.retries.exponential": "",
+        "calls.*.edition": "",
     },
     "POST /api/submit_code": {
         "call.options.retries.exponential": "",
+        "call.edition": "",
     },
     "POST /api/submit_workflow": {
         "at": "/api/remove_deployment",

@@ -14,7 +14,15 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any, overload
 
 from coflux import _context, _costs, _state
-from coflux._client import _as_data, _cost_report, _credentials, _errors, _outcome, _values
+from coflux._client import (
+    _as_data,
+    _cost_report,
+    _credentials,
+    _edition_defaults,
+    _errors,
+    _outcome,
+    _values,
+)
 from coflux._client._runs import Run, RunPoller
 from coflux._client._schedules import ScheduleMethods
 from coflux._client._submit_many import Keys, SubmitMany
@@ -705,7 +713,7 @@ def _options(workflow: Target[..., Any]) -> dict[str, object]:
             if name in ("cache", "defer", "retries"):
                 value = {_camel(key): part for key, part in value.items()}  # type: ignore[attr-defined]
             options[_camel(name)] = value
-    return options
+    return options | _edition_defaults.request_fields(workflow, options)
 
 
 def _camel(name: str) -> str:

@@ -21,6 +21,8 @@ from importlib.machinery import EXTENSION_SUFFIXES
 from types import CodeType
 from typing import NamedTuple
 
+from coflux import _edition
+
 MAX_BYTES, MAX_FILES = 50 << 20, 10_000
 
 # The other files of a package are sent up to this size, unless they are hidden, are likely to hold
@@ -35,7 +37,10 @@ Stamp = tuple[int, int] | None  # the modification time and the size
 
 
 class Archive(NamedTuple):
-    """A zip file of modules. Its paths.json maps the names of their files to the local paths."""
+    """A zip file of modules. Its paths.json maps the names of their files to the local paths.
+
+    If an edition covers any of them, editions.json maps the names to their editions.
+    """
 
     data: bytes
     key: str  # its SHA-256
@@ -124,6 +129,9 @@ class LocalModules:
             files.update(sources)
             pending |= imports - modules.keys()
         files["paths.json"] = json.dumps(paths, sort_keys=True).encode()
+        editions = {name: _edition.of_file(path) for name, path in paths.items()}
+        if any(editions.values()):
+            files["editions.json"] = json.dumps(editions, sort_keys=True).encode()
         if files != self._files:
             self._archive, self._files = _zip(files), files
         now = time.time_ns()

@@ -9,12 +9,12 @@ import logging
 import os
 import pickle
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 from coflux import _files, _json, _plain_calls
-from coflux._client import _values
+from coflux._client import _edition_defaults, _values
 from coflux._client._errors import ClientError, reword
 from coflux._client._local_modules import LocalModules
 from coflux._client._token_check import TokenCheck
@@ -77,6 +77,7 @@ class Call(NamedTuple):
     arguments: list[str]
     code: dict[str, str] | None
     blobs: set[str]
+    extra_fields: Mapping[str, object] | None = None
 
     def document(self, number: int) -> dict[str, object]:
         """Returns the call in the format of the HTTP API."""
@@ -85,6 +86,7 @@ class Call(NamedTuple):
             "options": self.options,
             "arguments": self.arguments,
             "code": self.code,
+            **(self.extra_fields or {}),
         }
 
 
@@ -218,7 +220,8 @@ class Packer:
         encoded_arguments = [argument.text for argument in arguments]
         blobs = {key for argument in arguments for key in argument.blobs}
         if target.stub:
-            return Call(options, encoded_arguments, None, blobs)
+            fields = _edition_defaults.request_fields(target, options)
+            return Call(options, encoded_arguments, None, blobs, fields)
         needs = [argument.dependencies for argument in arguments]
         original = target.original or target
         argument_definitions = dict.fromkeys(
@@ -278,7 +281,9 @@ class Packer:
         if code.cache_digest:
             sent["cacheDigest"] = with_environment(code.cache_digest)
         options = {**options, "sent": _manifest.declaration(target)}
-        return Call(options, encoded_arguments, sent, blobs | {key for key, _ in stored})
+        blobs |= {key for key, _ in stored}
+        edition = {"edition": target.edition} if target.edition else None
+        return Call(options, encoded_arguments, sent, blobs, edition)
 
 
 def _callee_digest(callee: Target[..., Any], program: Dependencies, arrays: Arrays) -> str | None:

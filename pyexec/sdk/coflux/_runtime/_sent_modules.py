@@ -27,6 +27,11 @@ def install(archive: str, directory: str) -> None:
         files.extractall(directory)
         names.update(name.partition("/")[0].removesuffix(".py") for name in files.namelist())
         paths = _json.loads(files.read("paths.json"))
+        if "editions.json" in files.namelist():
+            from coflux import _edition
+
+            for name, edition in _json.loads(files.read("editions.json")).items():
+                _edition._by_directory[os.path.dirname(os.path.join(directory, name))] = edition
     for name in list(sys.modules):
         if name.partition(".")[0] in names:
             del sys.modules[name]
