@@ -16,7 +16,7 @@ func QueueDueExecution(d *core.Decision) {
 	e := *d.NextDue()
 	e.Due = true
 	if NewMover(&d.View).movesWhenDue(&e) {
-		d.UseCurrentCode(&e) // not the code from when it was scheduled (../RULES.md 9)
+		useCurrentCode(d, &e) // not the code from when it was scheduled (../RULES.md 9)
 	} else if startsNewWork(&d.View, &e) {
 		e.EnvRevision = d.EnvRevision(e.Workspace)
 	}

@@ -70,7 +70,7 @@ func (r *MoveRun) moveWorkflow(d *core.Decision) (core.Response, error) {
 		return core.Response{}, err
 	}
 	moved := *e
-	d.UseCurrentCode(&moved)
+	useCurrentCode(d, &moved)
 	moved.CreatedBy, moved.Job.Pinned = d.Creator(), false
 	if err := d.CheckSentPackages(moved.Workspace, moved.Code); err != nil {
 		return core.Response{}, err

@@ -160,10 +160,23 @@ func putWithCode(d *core.Decision, e *state.Execution, code string, cacheChanged
 func setCode(d *core.Decision, e *state.Execution, code string, cacheChanged bool) {
 	e.Code, e.BlockedBy = code, "" // the other code declares its own limits
 	if e.CacheKey != "" && cacheChanged {
-		step := *d.Step(e.ID().StepID())
-		if e.CacheKey, step.CacheKey = "", ""; d.Run(e.Run).Workspace == e.Workspace {
-			d.Put(&step)
-		}
+		dropCacheKey(d, e)
+	}
+}
+
+// useCurrentCode is like UseCurrentCode, for a root that may have the cache key of its old code.
+func useCurrentCode(d *core.Decision, e *state.Execution) {
+	old := e.Code
+	if d.UseCurrentCode(e); e.Code != old && !state.IsSent(old) && e.Step == 1 && e.CacheKey != "" && cacheHasChanged(d, e) {
+		dropCacheKey(d, e)
+	}
+}
+
+// dropCacheKey makes an execution that the caller writes neither read from the cache nor add to it.
+func dropCacheKey(d *core.Decision, e *state.Execution) {
+	step := *d.Step(e.ID().StepID())
+	if e.CacheKey, step.CacheKey = "", ""; d.Run(e.Run).Workspace == e.Workspace {
+		d.Put(&step)
 	}
 }
 

@@ -280,6 +280,22 @@ func TestMovedRunLeavesGateAndCache(t *testing.T) {
 	}
 }
 
+func TestDelayedRunLeavesCacheOfOldCode(t *testing.T) {
+	t.Parallel()
+	for version, keepsKey := range map[string]bool{"bad": true, "next": false} {
+		r := newBacklogRig(t, "{}")
+		id := r.submit(func(s *core.SubmitRun) { s.Cache, s.Delay = &state.Cache{All: true, Version: "bad"}, 1000 })
+		d := r.deploy("next", "{}", 0)
+		d.Modules[0].Workflows[0].Options.Cache = &state.Cache{All: true, Version: version}
+		r.OK(d)
+		r.Now += 1000
+		r.Drain()
+		if e := r.Execution(id); r.Bundle(id) != "next" || (e.CacheKey != "") != keepsKey {
+			t.Errorf("with the version %s, the run is %+v", version, e)
+		}
+	}
+}
+
 func TestQueuedRunsStayBesideAnOlderNode(t *testing.T) {
 	t.Parallel()
 	r := newBacklogRig(t, "{}")
