@@ -47,6 +47,7 @@ func (t *Table) SaveAddresses() {
 			peerCount++
 		}
 	}
+	peerCount = max(peerCount, len(t.Host.Servers())-1) // after a restart, the table lags until there is a leader
 	addresses = withMissing(addresses, t.known, peerCount)
 	if slices.Equal(addresses, t.known) {
 		return
@@ -60,10 +61,11 @@ func (t *Table) SaveAddresses() {
 
 // withMissing adds previously known addresses to seen until there is one for each other member of
 // the mesh. A node that starts while some members are down must keep their addresses, because they
-// may be the only members that are up when it next starts.
+// may be the only members that are up when it next starts. It keeps all if peerCount is too low.
 func withMissing(seen, previous []string, peerCount int) []string {
+	isCountTooLow := peerCount < len(seen)
 	for _, address := range previous {
-		if len(seen) < peerCount && !slices.Contains(seen, address) {
+		if (isCountTooLow || len(seen) < peerCount) && !slices.Contains(seen, address) {
 			seen = append(seen, address)
 		}
 	}
