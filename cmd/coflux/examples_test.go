@@ -13,6 +13,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
+// editionSettings is the pyproject.toml that the documentation assumes.
+const editionSettings = "[tool.coflux]\nedition = \"2027\"\n"
+
 // The examples in the documentation run on a node and return the results that their annotations
 // specify.
 func TestExamplesInDocs(t *testing.T) {
@@ -21,6 +24,9 @@ func TestExamplesInDocs(t *testing.T) {
 	all, _ := examples(t)
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "documents"), 0o700); err != nil { // one package starts faster than many modules
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "pyproject.toml"), []byte(editionSettings), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for i, e := range all {

@@ -22,8 +22,9 @@ const tutorialRun = "RmpbFxG"
 
 var (
 	fencedBlock = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```")
-	// varyingOutput matches durations, nodes, addresses, process IDs, slots and failure groups.
-	varyingOutput = regexp.MustCompile(`\b((\d+m ?)?[\d.]+m?s|n\d|127\.0\.0\.1:\d+|pid \d+|slots \d+/\d+|F[\da-f]{10})\b`)
+	// varyingOutput matches durations, nodes, addresses, process IDs, slots, failure groups, and the
+	// attempts of the workflow, which also releases its process if its tasks are slow.
+	varyingOutput = regexp.MustCompile(`\b((\d+m ?)?[\d.]+m?s|n\d|127\.0\.0\.1:\d+|pid \d+|slots \d+/\d+|F[\da-f]{10}|1:\d)\b`)
 )
 
 // TestTutorial follows node/docs/tutorial.md. It writes the files, applies the diffs, runs the
@@ -87,9 +88,9 @@ func (r *tutorialReader) enter(command, want string) {
 		r.env = append(r.env, "COFLUX_HOST="+strings.Join(hosts, ","))
 		return
 	case strings.HasPrefix(command, "kill -9 "):
-		command = "kill -9 " + r.find(r.find(`\] +(n\d)`, r.output)+` +http.* pid (\d+)`, r.meshOutput)
+		command = "kill -9 " + r.find(`leader +pid (\d+)`, r.meshOutput)
 	}
-	unfinished := strings.Contains(want, "Waiting for")
+	unfinished := strings.Contains(want, "suspended")
 	wantFailure := unfinished || strings.Contains(want, "\nNameError")
 	var timeout time.Duration // only the inspection of a run in progress is repeated
 	if unfinished {
