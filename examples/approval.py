@@ -13,7 +13,6 @@ approve = Prompt(
     bool,
     title="Refund",
     actions=("Decide", "Forward"),
-    reuse_answer=False,
 )
 
 

@@ -52,7 +52,7 @@ def ship(reservation: str):
     return f"{reservation} is on its way"
 
 
-@workflow(strict=True)
+@workflow(durable=True)
 def place(item: str, count: int = 1, order_id: str = ""):
     reservation = reserve(item, count)
     try:

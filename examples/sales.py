@@ -7,7 +7,7 @@ from coflux import task, workflow
 
 @task(retries=8)
 def fetch(store):
-    if random.random() < 0.2:
+    if random.random() < 0.1:
         raise ConnectionError(f"store {store} is not responding")
     return [random.randint(1, 100) for _ in range(5)]
 

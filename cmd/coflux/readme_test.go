@@ -54,6 +54,7 @@ def randint(low, high):
     return high
 
 random.randint = randint
+random.random = lambda: 0.5
 `
 
 // The README promises that any machine may die. This test kills the one that matters most: it is
@@ -69,6 +70,7 @@ func TestReadmeExampleSurvivesFailover(t *testing.T) {
 		}
 	}
 	write := func(name, text string) { must(os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)) }
+	write("pyproject.toml", editionSettings)
 	write("sales.py", readmeExample(t)+randintGate)
 	mesh, err := localmesh.Start(localmesh.Config{Nodes: 3, Path: []string{dir}, Repos: []string{"sales"}, Required: []string{"sales"}, Temporary: true})
 	must(err)

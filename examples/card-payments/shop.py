@@ -5,23 +5,22 @@ import services
 from coflux import EffectRefused, Retries, current, forget_undone, task, workflow
 
 # Only a response tells whether a request has had its effect, so there is no limit on the attempts.
+# They end after 23 hours, before the services may forget an idempotency key.
 UNTIL_ANSWERED = Retries(backoff=(1, 60), when=services.Unavailable)
-# But they must end before the services forget an idempotency key, which they may after 24 hours.
-WINDOW = "23h"
 
 
-@task(once="charge:{order}", once_compare=["cents"], once_window=WINDOW, retries=UNTIL_ANSWERED)
+@task(once="charge:{order}", once_compare=["cents"], retries=UNTIL_ANSWERED)
 def charge(order: str, cents: int, card: str) -> str:
     return services.post("charge", current().idempotency_key, order=order, cents=cents, card=card)
 
 
-@task(once="ship:{order}", once_window=WINDOW, retries=UNTIL_ANSWERED)
+@task(once="ship:{order}", retries=UNTIL_ANSWERED)
 def ship(order: str, payment: str, address: str) -> str:
     key = current().idempotency_key
     return services.post("ship", key, order=order, payment=payment, address=address)
 
 
-@task(once="refund:{payment}", once_window=WINDOW, retries=UNTIL_ANSWERED)
+@task(once="refund:{payment}", retries=UNTIL_ANSWERED)
 def refund(order: str, payment: str) -> None:
     if services.is_shipped(payment):  # by a later run, while this one was cancelled
         return
@@ -31,7 +30,7 @@ def refund(order: str, payment: str) -> None:
 
 
 # The runs of one order take turns, so that one does not refund while another ships.
-@workflow(strict=True, concurrency={"order:{order}": 1}, keep_limits=True)
+@workflow(durable=True, concurrency={"order:{order}": 1})
 def place(order: str, cents: int, card: str, address: str) -> str:
     payment = charge(order, cents, card)
     try:

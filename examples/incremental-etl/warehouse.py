@@ -11,7 +11,7 @@ from typing import NamedTuple
 from coflux import Retries, State, log_warning, task, workflow
 
 BATCH_SIZE = 1000
-RETRIES = Retries(5, backoff=(1, 60), when=sqlite3.OperationalError)
+RETRIES = Retries(5, when=sqlite3.OperationalError)
 
 last_id = State("last_sale_id", default=0)
 
@@ -71,7 +71,7 @@ def load(sales: list[Sale]) -> None:
                 db.execute("DELETE FROM rejected WHERE id = ?", (sale.id,))
 
 
-@workflow(schedule="0 2 * * *", strict=True)
+@workflow(schedule="0 2 * * *", durable=True)
 def sync() -> int:
     """Loads the sales since the last successful run, and returns the number of sales read."""
     after = last_id.get()

@@ -57,7 +57,7 @@ def wait_for_payment(order: str) -> Payment:
     return payment
 
 
-@workflow(strict=True, once="order:{order}")
+@workflow(durable=True, once="order:{order}")
 def place(order: str, item: str, cents: int, address: str) -> str:
     undo: list[str] = []
     try:

@@ -18,14 +18,14 @@ INSTRUCTIONS = "You are the support agent of a shop. Look up an order before you
 TOOLS = {"get_order": "Look up an order.", "refund_order": "Refund an order in full."}
 PARAMETERS = {"type": "object", "properties": {"order": {"type": "integer"}}, "required": ["order"]}
 
-approve = Prompt("Refund {cents} cents for order {order} to {customer}?", bool, reuse_answer=False)
+approve = Prompt("Refund {cents} cents for order {order} to {customer}?", bool)
 
 
 class Unavailable(Exception):
     """A server error or a lost connection."""
 
 
-RETRIES = Retries(8, backoff=(1, 120), when=Unavailable)
+RETRIES = Retries(8, when=Unavailable)
 
 
 def post(url: str, body: dict[str, Any], key: str = "", limit: str | None = None) -> Any:
@@ -93,7 +93,7 @@ def use_tool(customer: str, name: str, arguments: str) -> Any:
     return refund_order(number) if approved else {"error": "the refund was declined"}
 
 
-@workflow(strict=True)
+@workflow(durable=True)
 def answer(customer: str, question: str) -> str:
     messages: list[Message] = [
         {"role": "system", "content": INSTRUCTIONS},

@@ -5,7 +5,6 @@ import pytest
 from mock_api import MockAPI, tool_call
 from support import MAX_TURNS, Unavailable, answer, approve, complete, get_order, refund_order
 
-from coflux import RetryAfter
 from coflux.pytest_plugin import Mesh
 
 QUESTION = "Order 7 arrived broken"
@@ -76,11 +75,10 @@ def test_retries(
     assert coflux_mesh.calls(complete) == attempts
 
 
-def test_rate_limit_uses_retries(coflux_mesh: Mesh, api: MockAPI) -> None:
+def test_rate_limit_uses_no_retries(coflux_mesh: Mesh, api: MockAPI) -> None:
     api.errors = [429] * 20
-    with pytest.raises(RetryAfter, match="2 s"):
-        coflux_mesh.run(answer, "ann", QUESTION)
-    assert len(api.errors) == 20 - 9
+    coflux_mesh.answer(approve, True)
+    assert coflux_mesh.run(answer, "ann", QUESTION) == "Your order has been refunded."
 
 
 def test_survives_crashes(coflux_mesh: Mesh, api: MockAPI) -> None:

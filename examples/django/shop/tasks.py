@@ -26,18 +26,14 @@ def fulfill(order_id: str) -> str:
     return "shipped"
 
 
-@coflux.task(retries=coflux.Retries(10, backoff=(1, 300), exponential=True))
+@coflux.task(retries=10)
 def set_status(order_id: str, status: str) -> None:
     """A step of fulfill(). Its result is recorded, so it is not repeated when the run resumes."""
     Order.objects.filter(id=order_id).update(status=status)
 
 
 @task
-@options(
-    retries=coflux.Retries(8, backoff=(1, 600), exponential=True, when=OSError),
-    timeout="1m",
-    rate={"mail": "10/s"},
-)
+@options(retries=coflux.Retries(8, when=OSError), timeout="1m", rate={"mail": "10/s"})
 def notify(order_id: str, subject: str) -> None:
     order = Order.objects.get(id=order_id)
     send_mail(subject, f"Order {order.id}", "shop@example.com", [order.email])

@@ -134,9 +134,11 @@ func (s *shop) startNode(m *e2e.Mesh) {
 	if s.node != nil {
 		s.addCoupons(m)
 	}
+	copyExample(m, "card-payments/pyproject.toml", "")
 	copyExample(m, "card-payments/services.py", "")
 	copyExample(m, "card-payments/shop.py", "\nimport shop_variants\n")
-	m.Write("shop.py", strings.NewReplacer("backoff=(1, 60)", "backoff=(0.01, 0.3)", `"23h"`, strconv.Quote(keyLifetime.String())).Replace(m.Read("shop.py")))
+	window := "@task(once_window=" + strconv.Quote(keyLifetime.String()) + ", "
+	m.Write("shop.py", strings.NewReplacer("backoff=(1, 60)", "backoff=(0.01, 0.3)", "@task(", window).Replace(m.Read("shop.py")))
 	m.Env = append(m.Env, "SERVICES_URL="+s.url)
 	s.node = m.Add("--repo", "shop", "--repo", "shop_variants", "--repo", "shop_signature", "--concurrency", "200")
 	m.Ready()
