@@ -129,7 +129,7 @@ var allowedImports = map[string][]string{
 	// Decodes JSON objects field by field.
 	"node/internal/fields": {"node/apitype", "node/text/truncate"},
 	// Validates workflow definitions.
-	"node/code/definition": {"consensus/state", "node/api/bind", "node/apitype", "node/internal/fields", "node/storage/filescan", "node/value/schema", "scheduler/core", "scheduler/schedules", "scheduler/triggers"},
+	"node/code/definition": {"consensus/state", "node/api/bind", "node/apitype", "node/internal/fields", "node/storage/filescan", "node/value/schema", "pyexec/project", "scheduler/core", "scheduler/schedules", "scheduler/triggers"},
 	// The Go client of the HTTP API.
 	"node/api/client": {"node/api/compat", "consensus/trust", "node/apitype", "node/internal/fields"},
 	// Prevents older nodes from ignoring request fields.

@@ -14,11 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// The edition's backoff in milliseconds, as in pyexec/sdk/coflux/_edition.py.
-const (
-	editionBackoffMin = 5_000
-	editionBackoffMax = 600_000
-)
+// editionRetries has the edition's backoff, as in pyexec/sdk/coflux/_edition.py.
+var editionRetries = state.Retries{BackoffMin: 5_000, BackoffMax: 600_000, Exponential: true}
 
 // codeHash matches what Cache(code=True) appends to a version.
 var codeHash = regexp.MustCompile(`\+[0-9a-f]{16}$`)
@@ -61,7 +58,8 @@ func ApplyEdition(v *state.View, workspace, module, target string, o *state.Opti
 		return
 	}
 	if r := o.Retries; r != nil && slices.Contains(defaults, "backoff") {
-		r.BackoffMin, r.BackoffMax, r.Exponential = editionBackoffMin, editionBackoffMax, true
+		completed := editionRetries
+		completed.Limit, o.Retries = r.Limit, &completed
 	}
 	if c := o.Cache; c != nil && c.Namespace == "" && slices.Contains(defaults, "code") && !codeHash.MatchString(c.Version) {
 		if registered := v.Workflow(workspace, module, target).Options.Cache; registered != nil {
