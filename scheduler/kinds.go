@@ -148,7 +148,7 @@ var kinds = []requestKind{
 	{123, "close_connection", new(connections.CloseConnection), inWorkspace(core.RoleWorker), ordinary},
 	{132, "move_run", new(backlog.MoveRun), custom(moveRunAccess), ordinary},
 	{133, "keep_limits", new(core.KeepLimits), inMesh(core.RoleAdmin), conditional},
-	{134, "sync_cleanup", new(core.SyncCleanup), inMesh(core.RoleAdmin), ordinary},
+	{134, "sync_cleanup", new(core.SyncCleanup), inMesh(core.RoleAdmin), conditional},
 	{135, "reject_cached", new(calls.RejectCached), inMesh(core.RoleAdmin), ordinary},
 	{145, "delete_events", new(calls.DeleteEvents), inWorkspace(core.RoleSubmit), ordinary},
 	{146, "evict_cached", new(packs.EvictCached), inMesh(core.RoleAdmin), ordinary},
@@ -225,6 +225,11 @@ func admissionOf(r core.Request) admission {
 			return ordinary // it checks whether earlier ones are stored
 		}
 		return deferrable
+	case *core.SyncCleanup:
+		if r.Default && !r.Raised {
+			return deferrable // the function has not waited for the reply
+		}
+		return ordinary
 	case *connections.SubmitCalls:
 		if len(r.Calls) == 0 {
 			return ordinary // it only keeps the connection open

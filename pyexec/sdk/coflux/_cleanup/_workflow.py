@@ -66,7 +66,7 @@ class Cleanup:
         if context.job.cleanup_ms or not is_default:  # it may be interrupted, or refused
             self._refresh()
         else:  # the leader records the option before any call, so the function need not wait
-            context.start("cleanup", {"timeout_ms": timeout_ms})
+            context.start("cleanup", {"timeout_ms": timeout_ms, "default": True})
 
     @property
     def interruption(self) -> dict[str, Any] | None:
@@ -77,7 +77,7 @@ class Cleanup:
     def _refresh(self, started: bool = False) -> bool:
         """Fetches the interruption, and reports whether the cancelled calls have stopped."""
         params: dict[str, object] = {"timeout_ms": self.timeout_ms, "started": started}
-        if self._is_default:
+        if self._is_default and started:
             params["default"] = True
         return bool(self._context.request("cleanup", params)["ready"])
 

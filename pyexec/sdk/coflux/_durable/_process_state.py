@@ -101,8 +101,11 @@ def _descriptors() -> dict[int, str]:
 
 
 def _is_locked(fd: str) -> bool:
-    with open(f"/proc/self/fdinfo/{fd}", "rb") as info:
-        return b"\nlock:" in info.read()
+    info = os.open(f"/proc/self/fdinfo/{fd}", os.O_RDONLY)  # a file object is slower after a fork
+    try:
+        return b"\nlock:" in os.read(info, 4096)
+    finally:
+        os.close(info)
 
 
 def _non_daemons() -> set[int]:

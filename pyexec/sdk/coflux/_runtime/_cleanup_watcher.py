@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _signal  # type: ignore[import-not-found]
 import signal
 import sys
 import threading
@@ -24,6 +25,8 @@ if TYPE_CHECKING:
 # Seconds in which the function may still reach a wait, where a replay finds it exactly.
 _WAIT_TIMEOUT = 1.0
 _POLL_INTERVAL = 0.05
+# Seconds in which a short workflow reads its own replies, instead of getting them from the watcher.
+_START_DELAY = 0.2
 
 
 def begin(context: Context, timeout_ms: int, job: Job, is_default: bool) -> None:
@@ -41,16 +44,18 @@ class _Watcher:
     def start(self) -> None:
         if threading.current_thread() is threading.main_thread():  # it is not under pytest
             self._signal = signal.SIGRTMAX - 1
-            signal.signal(self._signal, self._on_signal)
+            _signal.signal(self._signal, self._on_signal)  # signal.signal() is slow, for its enums
             if any(name.startswith(LINES) for name in self._cleanup.point.recorded):
                 sys.settrace(self._trace)
-        started = threading.Event()
-        self._context.start_thread(self._watch, started)
-        started.wait()
+        (starting := threading.Lock()).acquire()
+        self._context.start_thread(self._watch, starting)
+        starting.acquire()
 
-    def _watch(self, started: threading.Event) -> None:
+    def _watch(self, starting: threading.Lock) -> None:
         context, cleanup = self._context, self._cleanup
-        started.set()
+        starting.release()
+        if self._signal and not self._is_resumed:
+            time.sleep(_START_DELAY)
         with suppress(Disconnected, Interrupted):
             context.channel.read_until(lambda: cleanup.interruption is not None)
             since, pause = time.monotonic(), threading.Event()

@@ -52,9 +52,10 @@ def exit_process(context: Context | None = None) -> None:
             flush()
             os._exit(0)
     threading = sys.modules.get("threading")
-    if threading is not None and (_thread._count() or threading._threading_atexits):
+    watchers = 0 if context is None or context.cleanup is None else 1  # see _cleanup_watcher.py
+    if threading is not None and (_thread._count() > watchers or threading._threading_atexits):
         # Without threads or their exit handlers, there is nothing to wait for.
-        if context is not None and _thread._count():
+        if context is not None and _thread._count() > watchers:
             try:
                 _thread.start_new_thread(_enforce_linger, (context,))
             except RuntimeError:
