@@ -33,6 +33,9 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 			reply(pyexec.SubmitReply{}, optionsErr)
 			return
 		}
+		if r.Cleanup && e.stopCleanup() {
+			return
+		}
 		for i, v := range req.Arguments {
 			arg, err := e.storeValue(e.ctx, &v)
 			if err != nil {

@@ -15,6 +15,7 @@ type cleanup struct {
 	timeoutMS    int64
 	interruption *pyexec.Interruption
 	notify       func(pyexec.Interruption) // nil unless the process awaits the interruption
+	stop         string                    // as in core.Response
 }
 
 // errInterrupted refuses the requests of a workflow that has to clean up.
@@ -36,10 +37,7 @@ func (e *execution) Cleanup(req pyexec.CleanupRequest, reply func(pyexec.Cleanup
 			}
 			e.do(func() {
 				e.interrupt(p.Response.Interruption)
-				if p.Response.Stop != "" {
-					e.stopAtUnknown(p.Response.Stop)
-					return
-				}
+				e.cleanup.stop = cmp.Or(e.cleanup.stop, p.Response.Stop)
 				reply(pyexec.CleanupReply{Ready: p.Response.Ready}, nil)
 			})
 		})

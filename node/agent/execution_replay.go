@@ -32,6 +32,9 @@ func (e *execution) callLocked(r *calls.SubmitStep, hints replay.CallHints, done
 
 // sendOperation is like callLocked for a question or an event.
 func (e *execution) sendOperation(r core.Request, hints pyexec.OperationHints, done func(core.Reply)) {
+	if e.stopCleanup() {
+		return
+	}
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	if e.history == nil {

@@ -32,6 +32,15 @@ func (e *execution) stopAtUnknown(reason string) {
 	e.failUnknown(strings.Join(lines, "\n"))
 }
 
+// stopCleanup fails the execution if its clean-up would act on a guess, and reports whether it did so. A
+// workflow that makes no call after its interruption needs no stop. It is called only from the effects queue.
+func (e *execution) stopCleanup() bool {
+	if e.cleanup.stop != "" {
+		e.stopAtUnknown(e.cleanup.stop)
+	}
+	return e.cleanup.stop != ""
+}
+
 func (e *execution) failUnknown(message string) {
 	e.abortWith(core.ErrorEffectUnknown, message, state.ReasonUnknownCall.Text())
 }

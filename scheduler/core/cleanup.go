@@ -58,7 +58,7 @@ func (r *SyncCleanup) Decide(d *Decision) (Response, error) {
 	e = d.Execution(e.ID())
 	resp := Response{Interruption: e.Interruption, Ready: r.Raised && e.Interruption != nil && d.isReadyToCleanUp(e)}
 	if resp.Ready {
-		resp.Stop = cleanupStop(&d.View, e.Run, e.Workspace)
+		resp.Stop = cleanupStop(&d.View, e)
 	}
 	return resp, nil
 }
@@ -149,8 +149,8 @@ func (d *Decision) cleanupPredecessor(e *state.Execution) *state.Execution {
 	return PredecessorOf(&d.View, e)
 }
 
-// hasFailedCleanup reports whether a rerun of e can finish a clean-up that has begun.
-func (d *Decision) hasFailedCleanup(e *state.Execution) bool {
+// HasFailedCleanup reports whether a rerun of e can finish a clean-up that has begun.
+func (d *Decision) HasFailedCleanup(e *state.Execution) bool {
 	return e.Result != nil && FactsOf(e).CleanupFailed && d.Step(e.ID().StepID()).Durable
 }
 
@@ -194,7 +194,11 @@ func (d *Decision) finishCleanup(e *state.Execution, result *state.Result) {
 	var warnings []string
 	if next == nil {
 		problem := d.cleanupProblem(e, result)
-		isDue := e.Interruption.Raised || result.ReasonCode() == state.ReasonUnknownCall
+		wasStopped := result.ReasonCode() == state.ReasonUnknownCall
+		if wasStopped {
+			d.reportKeysInDoubt(e)
+		}
+		isDue := e.Interruption.Raised || wasStopped
 		if isDue && result.Type != state.ResultValue && result.Type != state.ResultCancelled && d.Step(e.ID().StepID()).Durable {
 			e = e.WithFacts(func(f *state.Facts) { f.CleanupFailed = true })
 			problem += "\nTo finish it, run 'coflux runs rerun " + e.Run + "'."

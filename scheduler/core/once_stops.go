@@ -16,11 +16,11 @@ const ErrorEffectUnknown = "coflux._errors.EffectUnknown"
 // CallerStop returns why the callers of a call must stop instead of receiving its outcome, or "". last
 // is the attempt that has that outcome.
 func CallerStop(v *state.View, last *state.Execution) string {
-	if last.Result.Type == state.ResultValue || v.OnceKeyCount() == 0 {
+	if last.Result.Type == state.ResultValue || v.OnceKeyCount() == 0 || wasCancelledForCleanup(v, last) {
 		return ""
 	}
-	if reason := keyStop(v, last); reason != "" {
-		return reason
+	if k := keyInDoubt(v, last); k != nil {
+		return describeKeyInDoubt(v, k, k.Status == state.OnceFailed)
 	}
 	if err := last.Result.Error; err != nil && err.Type == ErrorEffectUnknown && FactsOf(last).StopsCallers && !FactsOf(last).Claimed {
 		return err.Message // it was not run, because of another call with its key
@@ -28,9 +28,20 @@ func CallerStop(v *state.View, last *state.Execution) string {
 	return ""
 }
 
-// keyStop is like CallerStop, for a step that owns its key. A key that may be sent again counts too if an
-// attempt was interrupted: the receiver would recognize a repetition, but a handler cannot know the outcome.
-func keyStop(v *state.View, last *state.Execution) string {
+// wasCancelledForCleanup reports whether the interruption of its workflow has ended a call. The workflow
+// then receives the interruption, and cleanupStop applies.
+func wasCancelledForCleanup(v *state.View, last *state.Execution) bool {
+	if last.Result.Type != state.ResultCancelled || v.Step(last.ID().StepID()).Cleanup {
+		return false
+	}
+	root := v.LatestAttempt(state.StepID{Run: last.Run, Number: 1})
+	return root != nil && root.Interruption != nil && last.CompletedAt >= root.Interruption.At
+}
+
+// keyInDoubt returns the key of a step with on_unknown="stop" if its outcome is unknown, or nil. A key that
+// may be sent again counts too if an attempt was interrupted: the receiver would recognize a repetition,
+// but a handler cannot know the outcome.
+func keyInDoubt(v *state.View, last *state.Execution) *state.OnceKey {
 	step := last.ID().StepID()
 	for k := range v.OnceKeysByStep(step) {
 		if k.Workspace != last.Workspace || k.Status != state.OnceUnknown && k.Status != state.OnceFailed {
@@ -43,44 +54,60 @@ func keyStop(v *state.View, last *state.Execution) string {
 			inDoubt = inDoubt || facts.Claimed && wasInterrupted(attempt.Result)
 		}
 		if stops && inDoubt {
-			return describeKeyInDoubt(v, k, last)
+			return k
 		}
 	}
-	return ""
+	return nil
 }
 
 func wasInterrupted(r *state.Result) bool {
 	return r != nil && r.Type != state.ResultSuspended && !HasKnownOutcome(r)
 }
 
-func describeKeyInDoubt(v *state.View, k *state.OnceKey, last *state.Execution) string {
-	step, cause := last.ID().StepID(), describeFailure(last.Result)
-	if cause != "" {
-		cause = " (" + cause + ")"
+func describeKeyInDoubt(v *state.View, k *state.OnceKey, canResend bool) string {
+	step, cause := k.Owner().StepID(), ""
+	if last := v.LatestAttempt(step); last.Result != nil && describeFailure(last.Result) != "" {
+		cause = " (" + describeFailure(last.Result) + ")"
 	}
-	text := fmt.Sprintf("%s, step %s, with the key %s, may or may not have had its effect%s.\n", last.Target, step, strconv.Quote(k.Key), cause)
-	if k.Status == state.OnceFailed {
+	text := fmt.Sprintf("%s, step %s, with the key %s, may or may not have had its effect%s.\n", k.Target, step, strconv.Quote(k.Key), cause)
+	if canResend {
 		text += "It has read its idempotency key, so a rerun can safely send it again. Otherwise:\n"
 	}
 	return text + fmt.Sprintf("Find out what has happened. If it has had its effect, provide its result with 'coflux runs repair %s --value VALUE'. If it has had none, run: coflux %s",
 		step, UndoCommand(v, k))
 }
 
-// cleanupStop is like CallerStop, for all calls of a run and of the runs that it has called.
-func cleanupStop(v *state.View, run, workspace string) string {
-	if v.OnceKeyCount() == 0 {
-		return ""
-	}
-	for e := range v.RunExecutions(run, 2) {
-		reason := ""
-		if root := SpawnedRoot(v, e); root != nil {
-			reason = cleanupStop(v, root.Run, workspace)
-		} else if e.Workspace == workspace && e.Result != nil && e.Result.Retry == 0 {
-			reason = keyStop(v, e)
-		}
-		if reason != "" {
-			return reason
-		}
+// cleanupStop returns why a clean-up must not make calls, or "".
+func cleanupStop(v *state.View, root *state.Execution) string {
+	if keys := keysInDoubt(v, root.Run, root.Workspace); len(keys) > 0 {
+		return describeKeyInDoubt(v, keys[0], false)
 	}
 	return ""
+}
+
+// keysInDoubt is like keyInDoubt, for all calls of a run and of the runs that it has called.
+func keysInDoubt(v *state.View, run, workspace string) (keys []*state.OnceKey) {
+	if v.OnceKeyCount() == 0 {
+		return nil
+	}
+	for e := range v.RunExecutions(run, 2) {
+		if root := SpawnedRoot(v, e); root != nil {
+			keys = append(keys, keysInDoubt(v, root.Run, workspace)...)
+		} else if e.Workspace == workspace && e.Result != nil && e.Result.Retry == 0 {
+			if k := keyInDoubt(v, e); k != nil {
+				keys = append(keys, k)
+			}
+		}
+	}
+	return keys
+}
+
+// reportKeysInDoubt makes the keys that have stopped a clean-up unknown. Nothing will send them again, so
+// a person has to resolve them.
+func (d *Decision) reportKeysInDoubt(root *state.Execution) {
+	for _, k := range keysInDoubt(&d.View, root.Run, root.Workspace) {
+		if k.Status != state.OnceUnknown {
+			d.PutOnceStatus(k, state.OnceUnknown, nil)
+		}
+	}
 }

@@ -99,7 +99,7 @@ func (r *RerunStep) Check(d *Decision, id state.StepID) error {
 		}
 	}
 	if previous := r.previous(d, latest); previous != nil {
-		return d.CheckCleanup(previous, r.forgetsFailures() || d.hasFailedCleanup(previous))
+		return d.CheckCleanup(previous, r.forgetsFailures() || d.HasFailedCleanup(previous))
 	}
 	return nil
 }
@@ -132,7 +132,7 @@ func (r *RerunStep) Start(d *Decision, id state.StepID) (*state.Execution, error
 	e := d.NewAttempt(step, r.Workspace, latest.Attempt+1, latest.Tier)
 	e.RecurrenceStart, e.CreatedBy, e.ExpectedMemory = latest.RecurrenceStart, d.Creator(), d.ExpectedMemoryAfter(latest)
 	r.recordDecisions(d, e)
-	if previous != nil && !r.forgetsFailures() && d.hasFailedCleanup(previous) {
+	if previous != nil && !r.forgetsFailures() && d.HasFailedCleanup(previous) {
 		d.resumeCleanup(previous, e)
 	} else if previous != nil && len(d.cleanupCalls(previous)) > 0 {
 		e.Warnings = append(e.Warnings, step.Target+" was rerun after its clean-up, so it reuses the results or idempotency keys of calls that may have been undone.")

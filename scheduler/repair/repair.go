@@ -57,6 +57,7 @@ func (r *RepairStep) Decide(d *core.Decision) (core.Response, error) {
 	if err != nil {
 		return core.Response{}, err
 	}
+	chain, cleanups := r.splitAtCleanup(d, chain)
 	r, signature, err := r.resolveArguments(d, chain[0])
 	if err != nil {
 		return core.Response{}, err
@@ -98,6 +99,12 @@ func (r *RepairStep) Decide(d *core.Decision) (core.Response, error) {
 		if e.Step == 1 {
 			resp.RunID = e.Run
 		}
+	}
+	for _, root := range cleanups {
+		if _, err := (&core.RerunStep{Workspace: r.Workspace}).Start(d, root.ID().StepID()); err != nil {
+			return core.Response{}, err
+		}
+		resp.RunID = root.Run
 	}
 	d.RecordResponse(r.RequestID, resp.ExecutionID+" "+resp.RunID)
 	return resp, nil
@@ -155,6 +162,23 @@ func (r *RepairStep) chain(d *core.Decision) ([]*state.Execution, error) {
 		chain = chain[1:] // the mistake may have been in its arguments
 	}
 	return chain, nil
+}
+
+// splitAtCleanup keeps a provided result from continuing the work of a workflow whose clean-up has yet to
+// finish. It returns the steps that get a new attempt, and the workflows that resume their clean-up instead.
+func (r *RepairStep) splitAtCleanup(d *core.Decision, chain []*state.Execution) (steps, cleanups []*state.Execution) {
+	for _, e := range chain[1:] {
+		if d.HasFailedCleanup(e) {
+			cleanups = append(cleanups, e)
+		}
+	}
+	if r.Result == nil || len(cleanups) == 0 {
+		return chain, nil
+	}
+	end := 1 + slices.IndexFunc(chain[1:], func(e *state.Execution) bool {
+		return e == cleanups[0] || core.Outcome(&d.View, e.ID()).Type == state.ResultCancelled
+	})
+	return chain[:end], cleanups
 }
 
 // checkNotReplaced checks the innermost step that the repair runs.

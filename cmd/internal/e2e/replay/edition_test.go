@@ -84,14 +84,36 @@ func TestEditionStopsAtUnknownOutcome(t *testing.T) {
 func TestEditionCleanup(t *testing.T) {
 	t.Parallel()
 	s := startEditionShop(t)
-	run := e2e.SubmitNoWait(s.Node, "shop/order", s.log, "hang")
+	for _, c := range []struct{ workflow, how, remedy, effects string }{
+		{"order", "hang", "forget", "release"},
+		{"order", "hang with key", "forget", "release"},
+		{"order", "repaired with key", "repair", "release"},
+		{"direct", "repaired", "repair", "release"},
+		{"parent", "nested", "repair", "release release"},
+	} {
+		run := e2e.SubmitNoWait(s.Node, "shop/"+c.workflow, s.log, c.how)
+		s.expectEffects("charge")
+		s.ExpectCLI(``, "runs", "cancel", run)
+		s.AwaitMention("The clean-up was stopped", "runs", "inspect", run)
+		s.AwaitMention("charge:"+c.how, "failures")
+		s.expectEffects("")
+		if c.remedy == "forget" {
+			s.ExpectCLI(``, "once", "forget", "--yes", "--undone", "charge:"+c.how)
+			s.CLI(s.advice(run, "runs rerun")...)
+		} else {
+			s.CLI(s.advice(run, "runs repair")...)
+		}
+		s.expectEffects(c.effects)
+		s.AwaitMention(run, "runs", "list", "--status", "cancelled")
+	}
+
+	run := e2e.SubmitNoWait(s.Node, "shop/unguarded", s.log, "unguarded")
 	s.expectEffects("charge")
 	s.ExpectCLI(``, "runs", "cancel", run)
-	s.AwaitMention("The clean-up was stopped", "runs", "inspect", run)
-	s.expectEffects("")
-	s.ExpectCLI(``, "once", "forget", "--yes", "--undone", "charge:hang")
-	s.CLI(s.advice(run, "runs rerun")...)
-	s.expectEffects("release")
+	s.AwaitMention(run, "runs", "list", "--status", "cancelled")
+	if out := s.CLI("runs", "inspect", run).String(); strings.Contains(out, "clean-up") {
+		t.Error(out)
+	}
 
 	run = e2e.SubmitNoWait(s.Node, "shop/idle", s.log)
 	s.expectEffects("idle")

@@ -26,6 +26,12 @@ def sleep_name(end: float) -> str:
     return f"sleep until {end:.3f}"
 
 
+def without_attempt(name: str) -> str:
+    """Returns a name of a wait that stays the same if a user repairs or reruns the awaited step."""
+    is_execution = name.count(":") == 2 and " " not in name
+    return name.rpartition(":")[0] if is_execution else name
+
+
 class Point:
     """The waits at which earlier attempts were interrupted, and the rules for finding them.
 
@@ -36,14 +42,14 @@ class Point:
         self._context = context
         self._calls: int = history.get("calls", 0)  # those that precede the interruption
         self._earlier_failures: set[str] = set()
-        self.recorded: set[str] = set()  # the names of the waits
+        self.recorded: set[str] = set()  # the names of the waits, without attempts
         self._is_found = False
         self.first_id = math.inf  # of the observations that record them
         for observation in history.get("observations", ()):
             if observation["kind"] == "interrupt":
                 if not self.recorded:
                     self.first_id, self._calls = observation["id"], observation.get("value", 0)
-                self.recorded.add(observation["key"])
+                self.recorded.add(without_attempt(observation["key"]))
             elif observation["kind"] == "failure" and not self.recorded:
                 self._earlier_failures.add(observation["key"])
 
@@ -51,14 +57,17 @@ class Point:
         """Records the waits at which the function, or else a thread or task, is interrupted."""
         if (history := self._context.history) is None:
             return
-        self._is_found = self._is_found or not self.recorded.isdisjoint(names)
+        self._is_found = self._is_found or any(map(self.is_recorded, names))
         if is_main and self.recorded and not self._is_found:
             history.warn_once(_MOVED)
         elif self._is_found and names[0].startswith(LINES):
             history.warn_once(_INEXACT)
         for name in names:
-            if name not in self.recorded:
+            if not self.is_recorded(name):
                 history.add("interrupt", name, history.call_count)
+
+    def is_recorded(self, name: str) -> bool:
+        return without_attempt(name) in self.recorded
 
     def has_caught_up(self) -> bool:
         """Reports whether this attempt has replayed the calls that precede the interruption."""

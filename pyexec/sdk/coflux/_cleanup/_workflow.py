@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from coflux import _context
 from coflux._cleanup import _callers
-from coflux._cleanup._point import LINES, Point, sleep_name
+from coflux._cleanup._point import LINES, Point, sleep_name, without_attempt
 from coflux._durable._stack import current_frames, frame_location, stack
 from coflux._errors import Interrupted
 
@@ -158,7 +158,7 @@ class Cleanup:
         return selected
 
     def _is_too_late(self, keys: list[Key], selected: tuple[int, Outcome] | None) -> bool:
-        if selected is None or any(name in self.point.recorded for _, name in keys):
+        if selected is None or any(self.point.is_recorded(name) for _, name in keys):
             return True
         index, outcome = selected
         if outcome["status"] == "cancelled" and self.interruption is None:
@@ -274,8 +274,8 @@ class Cleanup:
 
     def has_replayed(self) -> bool:
         """Reports whether the loop is known to have reached the point of the interruption."""
-        recorded = self.point.recorded
-        return self.point.has_caught_up() or bool(recorded) and recorded <= {*self._parked.values()}
+        recorded, parked = self.point.recorded, set(map(without_attempt, self._parked.values()))
+        return self.point.has_caught_up() or bool(recorded) and recorded <= parked
 
     def cancel_main(self) -> None:
         """Interrupts the function from a callback of its event loop, once."""

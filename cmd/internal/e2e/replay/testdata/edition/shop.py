@@ -16,7 +16,7 @@ def note(log, text):
 
 def transfer(log, how):
     note.fn(log, "charge")
-    if how == "keyed":
+    if "key" in how:
         assert coflux.current().idempotency_key
     if how == "crash":
         os._exit(1)
@@ -59,6 +59,21 @@ def saga(log, call):
 @workflow(durable=True)
 def order(log, how):
     return saga(log, lambda: pay(log, how))
+
+
+@workflow(durable=True)
+def direct(log, how):
+    return saga(log, lambda: charge(log, how))
+
+
+@workflow(durable=True)
+def parent(log, how):
+    return saga(log, lambda: direct(log, how))
+
+
+@workflow(durable=True)
+def unguarded(log, how):
+    return charge(log, how)
 
 
 @workflow
