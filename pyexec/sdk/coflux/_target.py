@@ -216,7 +216,7 @@ class Target(Generic[P, T, C]):
             fn = self.wrapped_task[1] if self.wrapped_task and self.edition else self.fn
             options["cache"] = {
                 **cache.wire(tuple(self.parameters.kinds)),
-                "version": f"{cache.version or ''}+{_hash.digest(fn)}",
+                "version": f"{cache.version or ''}+{_hash.digest(fn, bool(self.edition))}",
             }
         return options
 

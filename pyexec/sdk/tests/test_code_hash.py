@@ -169,6 +169,28 @@ class CodeHashTest(unittest.TestCase):
             self.assertNotIn("errors", manifest)
             return {target["name"]: target for target in manifest["targets"]}
 
+    def test_named_files_count_with_the_edition(self):
+        files = {
+            "pyproject.toml": '[tool.coflux]\nedition = "2027"\n',
+            "flows.py": (
+                "import pathlib, coflux\n"
+                "RATES = pathlib.Path(__file__).parent / 'data' / 'rates.csv'\n"
+                "@coflux.task(cache=coflux.Cache(code=True))\n"
+                "def build():\n"
+                "    return RATES.read_text(), (RATES.parents[1] / 'sql/daily.sql').read_text()\n"
+            ),
+            "data/rates.csv": "old",
+            "data/other.csv": "old",
+            "sql/daily.sql": "old",
+        }
+        baseline = self.version(files=files)
+        self.assertEqual(self.version("data/other.csv", "old", "new", files=files), baseline)
+        for file in "data/rates.csv", "sql/daily.sql":
+            self.assertNotEqual(self.version(file, "old", "new", files=files), baseline)
+        del files["pyproject.toml"]
+        changed = self.version("data/rates.csv", "old", "new", files=files)
+        self.assertEqual(changed, self.version(files=files))
+
     def test_changes(self):
         baseline = self.version()
         self.assertEqual(self.version(seed="2"), baseline)

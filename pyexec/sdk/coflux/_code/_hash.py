@@ -67,25 +67,27 @@ _MAPPING_TYPES = (dict, MappingProxyType, getattr(builtins, "frozendict", dict))
 _NAMED_CALLABLES = {"builtin_function_or_method", "method", "method_descriptor", "ufunc"}
 _MAX_ITEMS = 1000  # larger collections are data: only their size is hashed
 
-_digests: dict[Any, str] = {}
+_digests: dict[tuple[Any, bool], str] = {}
 
 
-def digest(fn: Any) -> str:
-    if fn not in _digests:
+def digest(fn: Any, with_files: bool = False) -> str:
+    """with_files includes the deployed files whose names appear in the code."""
+    if (key := (fn, with_files)) not in _digests:
         import hashlib
 
-        hasher = _Hasher()
+        hasher = _Hasher(with_files)
         hasher.visit(fn)
         hasher.placeholders(fn)
-        _digests[fn] = hashlib.sha256(
+        _digests[key] = hashlib.sha256(
             "\n".join(hasher.lines).encode("utf-8", "surrogatepass")
         ).hexdigest()[:16]
-    return _digests[fn]
+    return _digests[key]
 
 
 class _Hasher:
-    def __init__(self) -> None:
+    def __init__(self, with_files: bool = False) -> None:
         self.lines: list[str] = []
+        self._with_files = with_files and "COFLUX_DEPLOYED" in os.environ
         # Keyed by id or name. Holds references to the objects, so that no id is reused.
         self._seen: dict[Any, Any] = {}
         self._root = os.environ.get("COFLUX_DEPLOYED") or "\0"  # differs between nodes and versions
@@ -96,6 +98,10 @@ class _Hasher:
             return
         if isinstance(value, _PRIMITIVE_TYPES) or isinstance(type(value), enum.EnumMeta):
             self.lines.append(repr(value).replace(self._root, ""))
+            if self._with_files and isinstance(value, (str, os.PathLike)):
+                from coflux._code import _data_files
+
+                self.lines += _data_files.describe(self._root, str(value))
             return
         if id(value) in self._seen:
             self.lines.append("again")
