@@ -269,6 +269,9 @@ func (o *rollbackOptions) rollBack(ctx context.Context, a *app, c *client.Client
 	if deployed.From == 0 && deployed.Version != d.Version && !o.keepQueued && deploy.FindVersion(d, d.Version).Executions > 0 {
 		a.logf("warning: queued runs may stay on version %d, because moving them requires 0.5.0 or newer on every node", d.Version)
 	}
+	if deployed.Version != d.Version {
+		a.logf("note: results of version %d stay, also in runs that are retried. If they may be wrong, see 'coflux runs list version:%s@%[1]d'", d.Version, deployed.Name)
+	}
 	return rolledBack{Deployed: deployed, Changes: changes}, nil
 }
 
