@@ -68,6 +68,9 @@ func TestReferencesResolve(t *testing.T) {
 			t.Errorf("%s cites %q, which is not in the repository: state the reason, or add the rule to a RULES.md", name, found)
 		}
 		for _, m := range reference.FindAllStringSubmatch(text, -1) {
+			if m[1] == "AGENTS.md" { // a file of the projects that coflux init creates
+				continue
+			}
 			document, ok := all[strings.TrimPrefix(filepath.ToSlash(filepath.Join(filepath.Dir(name), m[1])), "./")]
 			if !ok {
 				document, ok = all[m[1]] // relative to the root
