@@ -56,6 +56,9 @@ func rollbackTarget(v *state.View, d *state.Deployment, failed core.GroupVersion
 	if failed.Began() == 1 || began == nil || before == nil || before.Code == d.Current().Code || now-began.At >= rollbackWindow {
 		return 0
 	}
+	if began.From != 0 && began.From < before.Number { // a user has already rejected that version
+		return 0
+	}
 	return before.Number
 }
 

@@ -143,6 +143,7 @@ func TestRollbackTarget(t *testing.T) {
 		"has returned":          {"abcade", 2, 6, 5, 0},
 		"rolled back again":     {"abcaded", 2, 6, 0, 0},
 		"rolled back too short": {"abcb", 2, 0, 1, 0},
+		"began in a rollback":   {"aba", 3, 0, 0, 0},
 		"long after the deploy": {"ab", 2, 0, 0, rollbackWindow},
 	} {
 		d, numbers := &state.Deployment{}, map[rune]int{}
