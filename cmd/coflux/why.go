@@ -39,6 +39,6 @@ func explainWait(ctx context.Context, a *app, c *client.Client, workspace string
 		a.note("%s has finished, but steps that it started are still running: 'coflux runs inspect %s' shows them, 'coflux runs cancel %s' cancels them.", args[0], e.run, e.run)
 		return nil
 	}
-	a.note("%s has finished and is not waiting for anything: 'coflux runs result %s' shows its result.", args[0], args[0])
+	a.note("%s has finished and is not waiting for anything: 'coflux runs result %s' shows its result or its error.", args[0], args[0])
 	return nil
 }
