@@ -52,6 +52,9 @@ const (
 	ErrorEffectUnknown ErrorKind = "unknown"
 	// ErrorEffectRefused is coflux.EffectRefused.
 	ErrorEffectRefused ErrorKind = "refused"
+	// ErrorInDoubt is a lost response, or a bug after a request, in a task with on_unknown="stop" that has
+	// read its idempotency key.
+	ErrorInDoubt ErrorKind = "doubt"
 	// ErrorOther is any other exception.
 	ErrorOther ErrorKind = "other"
 )

@@ -39,8 +39,8 @@ func wasCancelledForCleanup(v *state.View, last *state.Execution) bool {
 }
 
 // keyInDoubt returns the key of a step with on_unknown="stop" if its outcome is unknown, or nil. A key that
-// may be sent again counts too if an attempt was interrupted: the receiver would recognize a repetition,
-// but a handler cannot know the outcome.
+// may be sent again counts too if an attempt may have had its effect: the receiver would recognize a
+// repetition, but a handler cannot know the outcome.
 func keyInDoubt(v *state.View, last *state.Execution) *state.OnceKey {
 	step := last.ID().StepID()
 	for k := range v.OnceKeysByStep(step) {
@@ -51,7 +51,8 @@ func keyInDoubt(v *state.View, last *state.Execution) *state.OnceKey {
 		for attempt := range v.Attempts(step) {
 			facts := FactsOf(attempt)
 			stops = stops || facts.StopsCallers
-			inDoubt = inDoubt || facts.Claimed && wasInterrupted(attempt.Result)
+			isOpen := facts.Raised == state.ErrorInDoubt || wasInterrupted(attempt.Result)
+			inDoubt = inDoubt || facts.Claimed && isOpen
 		}
 		if stops && inDoubt {
 			return k

@@ -218,7 +218,8 @@ def task(
         day gets a warning. The edition sets "23h".
     on_unknown: what happens to the callers of a task with once= whose outcome is unknown. With
         "raise", they get an exception. With "stop", which the edition sets, they fail at once, so
-        that no handler or clean-up acts on a guess.
+        that no handler or clean-up acts on a guess. A lost response, or a bug after a request,
+        then counts as an unknown outcome too.
     lease: how long the task may continue while its node is disconnected, before it is killed and
         abandoned. 0 means ten seconds if another attempt would follow, otherwise an hour, and the
         task is only paused at first. In its first five seconds, a task always has ten seconds.

@@ -49,14 +49,24 @@ class Claim:
         self.target, self.key = target, key
         self.generation = generation  # 0 if the mesh has a node without generations
         self.repeats = repeats  # an earlier attempt may have had the effect
+        self._earlier_requests = 0
+        if target.stops_callers:
+            from coflux._runtime import _doubt
+
+            self._earlier_requests = _doubt.count_requests()
 
     def describe_error(
         self, context: Context, exc: BaseException, describe: Callable[..., Error]
     ) -> Error:
         """Describes the function's exception. A refusal counts only if it covers every attempt."""
+        doubt = self._explain_doubt(exc)
         if isinstance(exc, _errors.EffectRefused) and self.repeats:
             exc = self._unknown_outcome(context, exc)
+        elif doubt and context.reports_key_use:  # it has not read its idempotency key
+            exc = _caused_by(exc, _errors.EffectUnknown(f"{self.target.name} {doubt}"))
         error = describe(exc, self.target, context.has_had_effect)
+        if doubt and error["kind"] != "unknown":
+            error["kind"] = "doubt"
         if error["kind"] == "refused" and not self.generation:
             error["kind"] = "other"
             context.warn_once(
@@ -64,6 +74,14 @@ class Claim:
                 " idempotency key until every node and worker runs version 0.5.0 or newer"
             )
         return error
+
+    def _explain_doubt(self, exc: BaseException) -> str:
+        states_outcome = isinstance(exc, (_errors.EffectRefused, _errors.EffectUnknown))
+        if states_outcome or not self.target.stops_callers:
+            return ""
+        from coflux._runtime import _doubt
+
+        return _doubt.explain(exc, _doubt.count_requests() > self._earlier_requests)
 
     def _unknown_outcome(self, context: Context, refusal: Exception) -> Exception:
         from shlex import quote
@@ -77,8 +95,12 @@ class Claim:
             f" effect, provide its result with 'coflux runs repair {step} --value VALUE'. If it has"
             f" had none, run: coflux once forget --undone {generation}{key}"
         )
-        unknown.__cause__ = refusal
-        return unknown.with_traceback(refusal.__traceback__)
+        return _caused_by(refusal, unknown)
+
+
+def _caused_by(cause: BaseException, exc: Exception) -> Exception:
+    exc.__cause__ = cause
+    return exc.with_traceback(cause.__traceback__)
 
 
 def forget_undone(key: str, generation: int | None = None) -> None:

@@ -81,6 +81,21 @@ func TestEditionStopsAtUnknownOutcome(t *testing.T) {
 	s.expectEffects("charge release charge release")
 }
 
+func TestEditionStopsAtDoubtfulExceptions(t *testing.T) {
+	t.Parallel()
+	s := startEditionShop(t)
+	for how, effects := range map[string]string{"reset": "charge", "reset with key": "charge charge", "late bug": "charge"} {
+		run := e2e.SubmitNoWait(s.Node, "shop/retrying", s.log, how)
+		s.AwaitFailure(run, "the outcome of a call is unknown")
+		s.expectEffects(effects)
+		s.ExpectCLI(``, s.advice(run, "runs repair")...)
+		s.ExpectResult(run, `"paid"`)
+		s.expectEffects("ship")
+	}
+	s.ExpectResult(e2e.SubmitNoWait(s.Node, "shop/retrying", s.log, "early bug"), `"released"`)
+	s.expectEffects("charge charge release")
+}
+
 func TestEditionCleanup(t *testing.T) {
 	t.Parallel()
 	s := startEditionShop(t)

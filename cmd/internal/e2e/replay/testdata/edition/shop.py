@@ -1,6 +1,7 @@
 """Workflows of a project with the edition. Each effect appends a line to a file."""
 
 import os
+import subprocess
 import time
 from pathlib import Path
 
@@ -22,6 +23,12 @@ def transfer(log, how):
         os._exit(1)
     if how == "doubt":
         raise coflux.EffectUnknown("no response")
+    if "reset" in how:
+        raise ConnectionResetError("by peer")
+    if how == "late bug":
+        subprocess.run(["true"], check=True)
+    if "bug" in how:
+        return {}["receipt"]
     if how == "error":
         raise ValueError("declined")
     time.sleep(600)
@@ -29,6 +36,11 @@ def transfer(log, how):
 
 @task(once="charge:{how}")
 def charge(log, how):
+    transfer(log, how)
+
+
+@task(once="retried:{how}", retries=coflux.Retries(1, backoff=(0, 0)))
+def retried_charge(log, how):
     transfer(log, how)
 
 
@@ -69,6 +81,11 @@ def direct(log, how):
 @workflow(durable=True)
 def parent(log, how):
     return saga(log, lambda: direct(log, how))
+
+
+@workflow(durable=True)
+def retrying(log, how):
+    return saga(log, lambda: retried_charge(log, how))
 
 
 @workflow(durable=True)
