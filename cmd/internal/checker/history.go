@@ -29,6 +29,8 @@ type Event struct {
 	Token  string `json:"token,omitempty"`
 	Error  string `json:"error,omitempty"`
 	Stale  bool   `json:"stale,omitempty"`
+	// MayCleanUp marks a cancellation after which the run may stay unfinished while it cleans up.
+	MayCleanUp bool `json:"mayCleanUp,omitempty"`
 
 	Run       string `json:"run,omitempty"`
 	Step      string `json:"step,omitempty"`

@@ -34,7 +34,7 @@ func stepRun(s runState, op Operation) (bool, runState) {
 		if op.Phase == "info" && !s.exists {
 			return true, s
 		}
-		s.ended = s.ended || s.exists
+		s.ended = s.ended || s.exists && !op.MayCleanUp
 		return s.exists, s
 	}
 	switch {
