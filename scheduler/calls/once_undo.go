@@ -147,11 +147,19 @@ func noteEarlierUsers(d *core.Decision, k *state.OnceKey) error {
 }
 
 // receivedGeneration returns the generation of a key whose result the run of e had received when it
-// made the call e.
+// made the call e. It includes a result that a user has recorded for an unsuccessful call of that run.
 func receivedGeneration(d *core.Decision, e *state.Execution, key string) (int, error) {
 	calledAt, byStep := d.Step(e.ID().StepID()).CreatedAt, map[int]int{}
+	recorded := 0
+	if k := d.OnceKey(e.Workspace, key); k != nil && k.Status == state.OnceSucceeded && k.Execution == "" {
+		recorded = k.Generation()
+	}
 	for user := range d.ExecutionsByOnceKey(e.Workspace, key) {
-		if outcome := core.Outcome(&d.View, user.ID()); user.Run == e.Run && user.CreatedAt <= calledAt && outcome != nil && outcome.Type == state.ResultValue {
+		outcome := core.Outcome(&d.View, user.ID())
+		if user.Run != e.Run || user.CreatedAt > calledAt || outcome == nil {
+			continue
+		}
+		if outcome.Type == state.ResultValue || user.Facts.Once.Number == recorded {
 			byStep[user.Step] = user.Facts.Once.Number
 		}
 	}

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,7 +27,7 @@ type ErrorKey struct {
 func NewErrorKey(result *state.Result, origin *state.Execution) ErrorKey {
 	key, err := ErrorKey{Type: result.Type.String()}, result.Error
 	if origin != nil && origin.Step > 1 {
-		key.Task, err = origin.Target, origin.Result.Error
+		key.Task, err = origin.Target, cmp.Or(origin.Result.Error, err)
 	}
 	if err == nil {
 		return key

@@ -13,6 +13,11 @@ func Origin(v *state.View, run string) (first *state.Execution) {
 	if root == nil {
 		return nil
 	}
+	if root.ReasonCode() == state.ReasonUnknownCall {
+		if call := stoppingCall(v, run); call != nil {
+			return call
+		}
+	}
 	for e := range v.RunExecutions(run, 0) {
 		if e.Result != nil && e.Result.Type == root.Type && e.Result.Reason == root.Reason && sameError(e.Result.Error, root.Error) &&
 			(first == nil || e.CompletedAt < first.CompletedAt || e.CompletedAt == first.CompletedAt && e.Step > first.Step) {
@@ -20,6 +25,18 @@ func Origin(v *state.View, run string) (first *state.Execution) {
 		}
 	}
 	return first
+}
+
+// stoppingCall returns the last call of a run that may have stopped its callers, or nil. It ignores the
+// keys, so that the result stays the same once a user has resolved them.
+func stoppingCall(v *state.View, run string) (last *state.Execution) {
+	for e := range v.RunExecutions(run, 2) {
+		hasFailed := e.Result != nil && e.Result.Type != state.ResultValue && e.Result.Retry == 0
+		if hasFailed && FactsOf(e).StopsCallers && (last == nil || e.CompletedAt > last.CompletedAt) {
+			last = e
+		}
+	}
+	return last
 }
 
 // latestOutcome returns the outcome of the latest finished attempt of a run's workflow in the run's

@@ -65,10 +65,22 @@ func NewJob(v *state.View, run *state.Run, root, last *state.Execution) Job {
 	}
 	if last.Result.Type.Failed() || RetryCancelled(v, root, last) {
 		job.Failure = newFailure(v, run, root, last)
+	} else if hasUnfinishedCleanup(v, last) {
+		job.Failure = newFailure(v, run, root, last)
+		job.Failure.Type = errorCleanupFailed
 	} else {
 		job.TasksDismissed = run.DismissedAttempt == root.Attempt
 	}
 	return job
+}
+
+// errorCleanupFailed is the error type of a cancelled run whose clean-up has not finished.
+const errorCleanupFailed = "CleanupFailed"
+
+// hasUnfinishedCleanup reports whether a cancelled run counts as failed. Without the edition, it only has
+// a warning, as in 0.5.0.
+func hasUnfinishedCleanup(v *state.View, last *state.Execution) bool {
+	return last.Result.Type == state.ResultCancelled && core.FactsOf(last).CleanupFailed && v.Run(last.Run).NoExemption
 }
 
 // IsDismissed reports whether a user has dismissed the failure of the run, or those of its tasks.

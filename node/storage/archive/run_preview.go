@@ -71,6 +71,8 @@ func NewRunPreview(v *state.View, run string, root, last *state.Execution) (p Ru
 				p.Call = preview.Call(origin.Target, step.Arguments)
 			}
 		}
+	} else if hasUnfinishedCleanup(v, last) {
+		p.Error = errorCleanupFailed + ": the run was cancelled, but its clean-up has not finished"
 	} else if last.Result.Type != state.ResultValue {
 		p.Error = preview.FirstLine(last.Result.Reason)
 	}

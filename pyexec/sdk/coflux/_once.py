@@ -114,6 +114,8 @@ def forget_undone(key: str, generation: int | None = None) -> None:
     waits for this task. If it fails or is cancelled, the effect may remain, so that call raises
     `EffectUnknown` until you have decided.
 
+    It raises `OnceError` if this run has no result for the key, and no generation is given.
+
     key: the key of the effect, such as "charge:A-17".
     generation: by default, the one whose result this run has received. In any other run, pass the
         `current().generation` of the call that had the effect.

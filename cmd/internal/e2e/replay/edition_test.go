@@ -94,6 +94,12 @@ func TestEditionStopsAtDoubtfulExceptions(t *testing.T) {
 	}
 	s.ExpectResult(e2e.SubmitNoWait(s.Node, "shop/retrying", s.log, "early bug"), `"released"`)
 	s.expectEffects("charge charge release")
+
+	// Each cause has its own group, so that a bad deploy does not hide behind an earlier crash.
+	for _, how := range []string{"crash", "second reset"} {
+		s.AwaitFailure(e2e.SubmitNoWait(s.Node, "shop/retrying", s.log, how), "the outcome of a call is unknown")
+	}
+	s.AwaitMention(`"groupCount": 2`, "failures", "-o", "json")
 }
 
 func TestEditionCleanup(t *testing.T) {
@@ -105,6 +111,8 @@ func TestEditionCleanup(t *testing.T) {
 		{"order", "repaired with key", "repair", "release"},
 		{"direct", "repaired", "repair", "release"},
 		{"parent", "nested", "repair", "release release"},
+		{"refunding", "refunded", "repair", "refund"},
+		{"refunding", "recorded", "record", "refund"},
 	} {
 		run := e2e.SubmitNoWait(s.Node, "shop/"+c.workflow, s.log, c.how)
 		s.expectEffects("charge")
@@ -112,14 +120,19 @@ func TestEditionCleanup(t *testing.T) {
 		s.AwaitMention("The clean-up was stopped", "runs", "inspect", run)
 		s.AwaitMention("charge:"+c.how, "failures")
 		s.expectEffects("")
-		if c.remedy == "forget" {
+		s.AwaitMention("CleanupFailed", "failures")
+		switch c.remedy {
+		case "forget":
 			s.ExpectCLI(``, "once", "forget", "--yes", "--undone", "charge:"+c.how)
 			s.CLI(s.advice(run, "runs rerun")...)
-		} else {
+		case "record":
+			s.ExpectCLI(``, "once", "record", "--value", "paid", "charge:"+c.how)
+			s.ExpectCLI(``, "failures", "retry", "--all", "--yes")
+		default:
 			s.CLI(s.advice(run, "runs repair")...)
 		}
 		s.expectEffects(c.effects)
-		s.AwaitMention(run, "runs", "list", "--status", "cancelled")
+		s.AwaitMention("No open failures", "failures")
 	}
 
 	run := e2e.SubmitNoWait(s.Node, "shop/unguarded", s.log, "unguarded")

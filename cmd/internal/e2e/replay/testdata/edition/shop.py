@@ -88,6 +88,20 @@ def retrying(log, how):
     return saga(log, lambda: retried_charge(log, how))
 
 
+@task
+def refund(log, how):
+    coflux.forget_undone(f"charge:{how}")
+    note.fn(log, "refund")
+
+
+@workflow(durable=True)
+def refunding(log, how):
+    try:
+        return charge(log, how)
+    except coflux.Interrupted:
+        refund(log, how)
+
+
 @workflow(durable=True)
 def unguarded(log, how):
     return charge(log, how)
