@@ -140,7 +140,7 @@ var mutations = []mutation.Bug{
 	{"same node: a run-once step is called again", "", "scheduler/calls/matching_keys.go", "&& c.usesCallerFiles()", "&& c.SameNode"},
 	{"a tag that no session provides hides other tags", "", "scheduler/placement/placement.go", "return nil, c.PositionAfter(prefix + r.Name + \":\")", "return nil, c.PositionAfter(\"\")"},
 	{"a tag value that no session provides hides other values", "", "scheduler/placement/placement.go", "return nil, c.PositionAfter(prefix)\n", "return nil, c.PositionAfter(\"\")\n"},
-	{"retry: the limit is ignored", "", "scheduler/core/retries.go", "e.Failures < *s.Retries.Limit", "true"},
+	{"retry: the limit is ignored", "", "scheduler/core/retries.go", "s.Retries != nil && s.Retries.Limit == nil", "s.Retries != nil"},
 	{"retry: failures are not counted", "", "scheduler/core/retries.go", "next.Failures = e.Failures + 1", "next.Failures = 1"},
 	{"retry: a rerun resets the failure count", "", "scheduler/core/rerun.go", "e.Failures = FailuresAfter(", "e.Failures = 0 * FailuresAfter("},
 	{"retry: non-retryable errors are retried", "", "scheduler/core/retries.go", "!*r.Retryable {", "false {"},
