@@ -51,7 +51,7 @@ class Claim:
         self.repeats = repeats  # an earlier attempt may have had the effect
         self._earlier_requests = 0
         if target.stops_callers:
-            from coflux._runtime import _doubt
+            from coflux import _doubt
 
             self._earlier_requests = _doubt.count_requests()
 
@@ -79,7 +79,7 @@ class Claim:
         states_outcome = isinstance(exc, (_errors.EffectRefused, _errors.EffectUnknown))
         if states_outcome or not self.target.stops_callers:
             return ""
-        from coflux._runtime import _doubt
+        from coflux import _doubt
 
         return _doubt.explain(exc, _doubt.count_requests() > self._earlier_requests)
 

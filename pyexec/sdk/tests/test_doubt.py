@@ -9,7 +9,7 @@ import threading
 import unittest
 import urllib.request
 
-from coflux._runtime import _doubt
+from coflux import _doubt
 
 TIMEOUT = 0.2
 
