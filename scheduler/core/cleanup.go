@@ -194,11 +194,7 @@ func (d *Decision) finishCleanup(e *state.Execution, result *state.Result) {
 	var warnings []string
 	if next == nil {
 		problem := d.cleanupProblem(e, result)
-		wasStopped := result.ReasonCode() == state.ReasonUnknownCall
-		if wasStopped {
-			d.reportKeysInDoubt(e)
-		}
-		isDue := e.Interruption.Raised || wasStopped
+		isDue := e.Interruption.Raised || result.ReasonCode() == state.ReasonUnknownCall
 		if isDue && result.Type != state.ResultValue && result.Type != state.ResultCancelled && d.Step(e.ID().StepID()).Durable {
 			e = e.WithFacts(func(f *state.Facts) { f.CleanupFailed = true })
 			problem += "\nTo finish it, run 'coflux runs rerun " + e.Run + "'."
@@ -217,6 +213,9 @@ func (d *Decision) finishCleanup(e *state.Execution, result *state.Result) {
 		} else if result.Type.Failed() && retriesLeft(&d.View, d.Step(e.ID().StepID()), e) {
 			warnings = append(warnings, e.Target+" is not retried, because it would reuse the results or idempotency keys of calls that its clean-up may have undone.")
 		}
+	}
+	if next == nil {
+		d.reportKeysInDoubt(e)
 	}
 	d.CloseEventWaits(e, next)
 	d.End(e, result, next, delay)

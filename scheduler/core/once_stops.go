@@ -103,7 +103,7 @@ func keysInDoubt(v *state.View, run, workspace string) (keys []*state.OnceKey) {
 	return keys
 }
 
-// reportKeysInDoubt makes the keys that have stopped a clean-up unknown. Nothing will send them again, so
+// reportKeysInDoubt makes the doubtful keys of an interrupted run unknown. Nothing will send them again, so
 // a person has to resolve them.
 func (d *Decision) reportKeysInDoubt(root *state.Execution) {
 	for _, k := range keysInDoubt(&d.View, root.Run, root.Workspace) {

@@ -66,8 +66,8 @@ func NewJob(v *state.View, run *state.Run, root, last *state.Execution) Job {
 	if last.Result.Type.Failed() || RetryCancelled(v, root, last) {
 		job.Failure = newFailure(v, run, root, last)
 	} else if hasUnfinishedCleanup(v, last) {
-		job.Failure = newFailure(v, run, root, last)
-		job.Failure.Type = errorCleanupFailed
+		// It has no version, because the first cancellation says little about when the cause began.
+		job.Failure = &Failure{ErrorKey: core.ErrorKey{Type: errorCleanupFailed}, Dismissed: run.DismissedAttempt == root.Attempt, Shared: last.Run != run.ID}
 	} else {
 		job.TasksDismissed = run.DismissedAttempt == root.Attempt
 	}

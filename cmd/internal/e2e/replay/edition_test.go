@@ -135,13 +135,14 @@ func TestEditionCleanup(t *testing.T) {
 		s.AwaitMention("No open failures", "failures")
 	}
 
-	run := e2e.SubmitNoWait(s.Node, "shop/unguarded", s.log, "unguarded")
+	run := e2e.SubmitNoWait(s.Node, "shop/unguarded", s.log, "unguarded with key")
 	s.expectEffects("charge")
 	s.ExpectCLI(``, "runs", "cancel", run)
 	s.AwaitMention(run, "runs", "list", "--status", "cancelled")
 	if out := s.CLI("runs", "inspect", run).String(); strings.Contains(out, "clean-up") {
 		t.Error(out)
 	}
+	s.AwaitMention("charge:unguarded with key", "failures")
 
 	run = e2e.SubmitNoWait(s.Node, "shop/idle", s.log)
 	s.expectEffects("idle")
