@@ -30,7 +30,7 @@ var (
 		`limits={"files": 500}`, `linger=10`, `lease=30`, `secrets="PASSWORD"`, `reuse_process=True`, `streams=Streams(buffer=1)`, `once="$"`,
 		`share_process=10`, `once_compare=[], once="$"`,
 	}
-	taskOptions     = []string{`same_node=True`, `restart=False`, `once_window="23h", once="$"`}
+	taskOptions     = []string{`same_node=True`, `restart=False`, `once_window="23h", once="$"`, `on_unknown="stop", once="$"`}
 	workflowOptions = []string{
 		`durable=False`, `strict=True`, `cleanup="5m"`, `priority=7`, `share="office"`, `on=finished("upstream")`, `on_failure="handler"`,
 		`late_after="1h"`, `deadline="1h"`, `every="300d"`, leapDaySchedule,
@@ -123,6 +123,9 @@ var documentedExceptions = map[string]string{
 	"crash-task task_once":            "EffectUnknown",
 	"crash-task task_once_compare":    "EffectUnknown",
 	"crash-task task_once_window":     "EffectUnknown",
+	"crash-task task_on_unknown":      "EffectUnknown",
+	"drain task_on_unknown":           "EffectUnknown",
+	"cancel task_on_unknown":          "EffectUnknown",
 	"drain task_once":                 "EffectUnknown",
 	"drain task_once_compare":         "EffectUnknown",
 	"drain task_once_window":          "EffectUnknown",
@@ -251,7 +254,7 @@ func (x *matrix) define(kind, option string) {
 	default:
 		workflowArgs += ", " + option
 	}
-	if strings.HasPrefix(p.name, "task_once") {
+	if strings.HasPrefix(p.name, "task_once") || p.name == "task_on_unknown" {
 		taskArgs = strings.Replace(taskArgs, `"$"`, `"$:{name}"`, 1)
 	}
 	if p.name == "task_streams" {
