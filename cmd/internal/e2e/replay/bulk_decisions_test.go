@@ -53,7 +53,8 @@ func TestDecisionForAllStoppedRuns(t *testing.T) {
 		n.AwaitFailure(run, "AssertionError")
 	}
 	deploy(adviceSource(2) + editPattern.ReplaceAllString(stoppedOrders, "${2}"))
-	n.ExpectCLI("4 runs retried", "failures", "retry", "--all", "--yes")
+	// The called run counts as retried if its caller has already resumed it, and is otherwise skipped.
+	n.ExpectCLI("[45] runs retried", "failures", "retry", "--all", "--yes")
 	for _, run := range append(runs, other) {
 		n.AwaitFailure(run, "now:    debit")
 	}
@@ -69,12 +70,12 @@ func TestDecisionForAllStoppedRuns(t *testing.T) {
 	if o := n.CLI("runs", "list", "--failure", reuse[3]); !strings.Contains(o.Stdout, runs[1]) || strings.Contains(o.Stdout, other) {
 		t.Errorf("the list has the wrong runs: %s", o)
 	}
-	n.ExpectCLI("3 runs retried", append(reuse, "--yes")...)
+	n.ExpectCLI("[34] runs retried", append(reuse, "--yes")...)
 	for _, run := range runs {
 		n.AwaitFailure(run, "now:    transfer")
 	}
 	n.ExpectFailure("no open failure", append(reuse, "--yes")...)
-	n.ExpectCLI("3 runs retried", append(suggestion(t, n, runs[2], `failures retry --accept D\w+`), "--yes")...)
+	n.ExpectCLI("[34] runs retried", append(suggestion(t, n, runs[2], `failures retry --accept D\w+`), "--yes")...)
 	for i, run := range runs {
 		n.ExpectResult(run, "null")
 		expectEffects(t, log(fmt.Sprint(i+1)), fmt.Sprintf("debit %d old, transfer 1, transfer 2", i+1))
