@@ -29,6 +29,7 @@ from coflux.celery._options import Options, start_time
 _NEXT = "_celery/next"  # [attempt, arguments of the next delivery or None, whether it is requeued]
 _STARTED = "_celery/started"  # an attempt; scheduler/core/celery.go reads it too
 _STARTED_AT = "_celery/started-at"  # a Unix time
+_DELAYED = "_celery/delayed"  # the last attempt that has left its retry's delay to the scheduler
 _LOST_POLLS = "_celery/lost-polls"  # how often the poller of a chord has been interrupted
 
 _MAX_RESULT_BYTES = 4096  # the result backend has larger results
@@ -138,7 +139,7 @@ class Attempt:
         if self._context.job.revoked:
             _internals.announce_revoked(request, terminated=False)
             self._cancel("the task has been revoked")
-        if self._follows not in ("submission", "rerun", ""):  # it may have ended without the delay
+        if self._may_have_lost_delay():
             if (delay := start_time(self._message) - time.time()) > 0:
                 raise _context.EndAttempt(int(delay * 1000) + 1)
         if _internals.is_expired(request):
@@ -154,6 +155,12 @@ class Attempt:
         pool = _pool.Pool(_process.settings(self._task.app))
         request.execute_using_pool(pool)
         return pool.state, pool.value
+
+    def _may_have_lost_delay(self) -> bool:
+        """Reports whether an early start is an accident, and not a user's request to retry now."""
+        if self._follows == "error":
+            return bool(_checkpoints.read(_DELAYED, 0) != self._number - 1)
+        return self._follows not in ("submission", "rerun", "")
 
     def _report_interruption(self, request: Any) -> tuple[str, Any]:
         """Does what a worker does when a process of its pool has died or exceeded its time limit."""
@@ -234,6 +241,8 @@ class Attempt:
             delay = max(self._next_start - time.time(), 0)
             if state == states.SUCCESS or not isinstance(error, BaseException):  # it is polling
                 raise _context.EndAttempt(int(delay * 1000) + 1)
+            if delay:
+                _checkpoints.store(_DELAYED, self._number)
             # A requeued task gets the run's backoff, because it may fail in the same way forever.
             raise Retrying(error, round(delay, 3) + 0.001 if self._next_start else None) from error
         if self._has_moved and state == states.RETRY:  # it is REJECTED if sending has failed
