@@ -72,7 +72,9 @@ func (e *execution) describeOwedChange(c *replay.Conflict) string {
 	if !attempt.NoExemption || change == calls.NoChange || !isOwed {
 		return ""
 	}
-	before, now, outcome, advice := "", "return", "Its result was not recorded.", "To let it end early, run 'coflux runs rerun --accept-changes "+e.run+"'."
+	before, now, outcome := "", "return", "Its result was not recorded."
+	advice := "If a condition such as 'if already_done(): return' has skipped it, remove that condition, and run 'coflux runs rerun " + e.run + "'.\n" +
+		"To let it end early, run 'coflux runs rerun --accept-changes " + e.run + "'."
 	if c.EarlierOperation != nil {
 		before = formatOperation(*c.EarlierOperation)
 	} else {

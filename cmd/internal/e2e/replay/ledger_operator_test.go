@@ -50,6 +50,7 @@ func (s *shop) attend(o *shopOrder, run string) {
 	for range 12 {
 		result, messages := s.await(o, run)
 		if result.Type == "cancelled" {
+			s.resolveCleanup(o, run)
 			o.addCancelled(run)
 		}
 		if result.Type == "value" || result.Type == "cancelled" {
@@ -75,6 +76,13 @@ func (s *shop) attend(o *shopOrder, run string) {
 		}
 	}
 	o.giveUp("run " + run + " keeps failing")
+}
+
+// resolveCleanup resolves the unknown outcome that has stopped the clean-up of a run, if there is one.
+func (s *shop) resolveCleanup(o *shopOrder, run string) {
+	if advice := unknownOutcomeAdvice.FindStringSubmatch(strings.Join(s.warnings(run), "\n")); advice != nil {
+		s.resolve(o.name, advice)
+	}
 }
 
 // rerun reports whether the run continues.

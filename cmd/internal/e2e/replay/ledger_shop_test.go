@@ -235,8 +235,12 @@ func (s *shop) trade(interrupt func()) {
 }
 
 func (s *shop) rerunCancelled(o *shopOrder) {
-	for len(o.cancelled) > 0 {
+	for reruns := 0; len(o.cancelled) > 0; reruns++ {
 		run := o.cancelled[0]
+		if reruns == 50 {
+			o.giveUp("run " + run + " stays cancelled")
+			return
+		}
 		if o.cancelled = o.cancelled[1:]; s.rerun(o, run) {
 			s.attend(o, run)
 		}
