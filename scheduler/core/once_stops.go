@@ -22,10 +22,19 @@ func CallerStop(v *state.View, last *state.Execution) string {
 	if k := keyInDoubt(v, last); k != nil {
 		return describeKeyInDoubt(v, k, k.Status == state.OnceFailed)
 	}
-	if err := last.Result.Error; err != nil && err.Type == ErrorEffectUnknown && FactsOf(last).StopsCallers && !FactsOf(last).Claimed {
-		return err.Message // it was not run, because of another call with its key
+	err := last.Result.Error
+	wasNotRun := err != nil && err.Type == ErrorEffectUnknown && FactsOf(last).StopsCallers && !FactsOf(last).Claimed
+	if wasNotRun && !isReplayedByCleanup(v, last) { // because of another call with its key
+		return err.Message
 	}
 	return ""
+}
+
+// isReplayedByCleanup reports whether a later attempt of an interrupted workflow receives the outcome of a
+// call. It cannot make that call again, so a stop would be permanent. cleanupStop applies instead.
+func isReplayedByCleanup(v *state.View, last *state.Execution) bool {
+	root := v.LatestAttempt(state.StepID{Run: last.Run, Number: 1})
+	return root != nil && root.Interruption != nil && root.CreatedAt > last.CompletedAt
 }
 
 // wasCancelledForCleanup reports whether the interruption of its workflow has ended a call. The workflow

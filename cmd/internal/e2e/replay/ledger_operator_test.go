@@ -80,7 +80,9 @@ func (s *shop) attend(o *shopOrder, run string) {
 
 // resolveCleanup resolves the unknown outcome that has stopped the clean-up of a run, if there is one.
 func (s *shop) resolveCleanup(o *shopOrder, run string) {
-	if advice := unknownOutcomeAdvice.FindStringSubmatch(strings.Join(s.warnings(run), "\n")); advice != nil {
+	warnings := strings.Join(s.warnings(run), "\n")
+	s.logf(o.name, "%s has the warnings: %s", run, warnings)
+	if advice := unknownOutcomeAdvice.FindStringSubmatch(warnings); advice != nil {
 		s.resolve(o.name, advice)
 	}
 }
