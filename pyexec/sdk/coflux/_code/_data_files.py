@@ -10,7 +10,7 @@ _CHUNK_BYTES = 1 << 20
 
 
 def describe(root: str, text: str) -> list[str]:
-    """Returns a line for each file below root whose name is the last component of a text."""
+    """Returns a line for each file below root whose name is the last component of a string."""
     name = text.rpartition("/")[2]
     extension = os.path.splitext(name)[1][1:]
     if not extension.isalnum():  # most texts need no listing
