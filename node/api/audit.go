@@ -14,21 +14,6 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// unauditedRoutes lists the routes other than GET and HEAD that are not audited, because they
-// change nothing that a user controls: queries, and data produced by executions. The calls of a
-// connection are listed in its run, whose start is audited.
-var unauditedRoutes = map[string]bool{
-	"POST /api/get_input": true, "POST /api/await_runs": true, "POST /api/hold_blobs": true, "POST /api/release_blobs": true, "PUT /blobs/{key...}": true,
-	"POST /api/check_runtime": true, "POST /api/await_calls": true, "POST /api/submit_calls": true, "POST /api/compare_automation": true,
-	"POST /api/inspect_celery":  true,
-	"POST /api/preview_history": true, "POST /logs": true, "POST /metrics": true, "POST /api/worker_code": true, "POST /api/sync_pool": true,
-}
-
-// auditedGetRoutes lists the GET routes that are audited even though they are reads: a worker adds
-// a machine that runs code, a backup exports all data, and /login/done completes a login with an
-// identity provider.
-var auditedGetRoutes = map[string]bool{"GET /api/worker": true, "GET /api/backup": true, "GET /login/done": true}
-
 // denialCodes lists the error codes that are audited for every request, because they mean that
 // access was denied.
 var denialCodes = map[string]bool{
@@ -48,8 +33,8 @@ type auditRecordKey struct{}
 // it. All methods are no-ops on a nil receiver.
 type auditRecord struct {
 	audit.Entry
-	route string // from the route table; "" if none
-	done  bool
+	traits traits // of the route, once the request has reached it
+	done   bool
 	// parts replace Entry if the request has several submissions.
 	parts []audit.Entry
 	// intent and identifiesRun are for audit.Log.Finish.
@@ -69,7 +54,7 @@ func (s *Server) withAudit(next http.Handler) http.Handler {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if isForwarded(r) && r.URL.Path != "/api/submit_workflows" {
+		if isForwarded(r) && !hasTrait(r, auditedItems) {
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -96,7 +81,8 @@ func (s *Server) writeAudit(rec *auditRecord) {
 	rec.done = true
 	method, _, _ := strings.Cut(rec.Request, " ")
 	isRead := method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions
-	if !denialCodes[rec.Outcome] && (isRead && !auditedGetRoutes[rec.route] || unauditedRoutes[rec.route]) {
+	isChange := !isRead && rec.traits&unaudited == 0
+	if !isChange && rec.traits&auditedRead == 0 && !denialCodes[rec.Outcome] {
 		return
 	}
 	entries, now := rec.parts, time.Now().UnixMilli()
@@ -118,10 +104,9 @@ func (s *Server) writeAudit(rec *auditRecord) {
 }
 
 // setRoute records the matched route.
-func (rec *auditRecord) setRoute(matched route) {
+func (rec *auditRecord) setRoute(name string, t traits) {
 	if rec != nil {
-		rec.route = matched.name()
-		rec.Request = rec.route
+		rec.Request, rec.traits = name, t
 	}
 }
 
@@ -163,7 +148,7 @@ func (rec *auditRecord) addResponseSubjects(a core.Response) {
 }
 
 // addSubmission records the outcome of one of several submissions. sub and refusal may be nil.
-func (rec *auditRecord) addSubmission(sub *submission, response core.Response, refusal *apitype.Error) {
+func (rec *auditRecord) addSubmission(sub *core.SubmitRun, response core.Response, refusal *apitype.Error) {
 	if rec == nil {
 		return
 	}

@@ -107,20 +107,3 @@ func TestAudit(t *testing.T) {
 		t.Errorf("a reader gets %d", r.Code)
 	}
 }
-
-// Every name that is excluded from or added to the audit log is an existing route.
-func TestAuditedRoutes(t *testing.T) {
-	t.Parallel()
-	unmatched := map[string]bool{}
-	for _, set := range []map[string]bool{unauditedRoutes, auditedGetRoutes} {
-		for name := range set {
-			unmatched[name] = true
-		}
-	}
-	for _, r := range routes {
-		delete(unmatched, r.method+" "+r.path)
-	}
-	if len(unmatched) > 0 {
-		t.Errorf("these routes do not exist: %v", unmatched)
-	}
-}

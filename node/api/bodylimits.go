@@ -13,16 +13,15 @@ import (
 const (
 	// maxBody limits the size of JSON bodies.
 	maxBody = 1 << 20
-	// maxStateBody replaces maxBody for setStatePath. It leaves room for indentation.
+	// maxStateBody replaces maxBody for the trait stateBody. It leaves room for indentation.
 	maxStateBody = 2 * core.MaxVariableBytes
-	setStatePath = "/api/set_state"
 	// maxDiscarded is how much of an oversized body is read beyond its limit.
 	maxDiscarded = 256 << 20
 )
 
 // limitBody returns the JSON body of a request, limited to the size that its route allows.
 func limitBody(w http.ResponseWriter, r *http.Request) io.ReadCloser {
-	if r.URL.Path == setStatePath { // may take longer than bodyTimeout
+	if hasTrait(r, stateBody) { // may take longer than bodyTimeout
 		body := struct {
 			io.Reader
 			io.Closer

@@ -40,7 +40,7 @@ func TestOversizedBodiesNameTheLimit(t *testing.T) {
 	}{
 		{"POST", "/api/send_event", maxBody + 1, "1 MiB"},
 		{"POST", "/api/submit_workflow", 3 * maxBody, "1 MiB"},
-		{"POST", setStatePath, maxStateBody + 1, "16 MiB"},
+		{"POST", "/api/set_state", maxStateBody + 1, "16 MiB"},
 		{"PUT", "/blobs/" + strings.Repeat("a", 64), apitype.MaxBlobSize + 1, "5 GiB"},
 		{"PUT", "/api/upload_file?name=a&workspaceId=" + workspace, apitype.MaxBlobSize + 1, "5 GiB"},
 	} {

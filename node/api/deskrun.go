@@ -173,7 +173,7 @@ func pdfHeaders(r *http.Request, name string) http.Header {
 // redirectToDesk redirects a user who opened the URL of a desk file to the desk, which prompts for
 // a login or explains the refusal. It reports whether it redirected.
 func redirectToDesk(w http.ResponseWriter, r *http.Request, e *apitype.Error) bool {
-	if r.URL.Path != "/api/desk/file" || r.Header.Get("Sec-Fetch-Dest") != "document" || e.Code != core.CodeUnauthorized && e.Code != core.CodeNotFound {
+	if !hasTrait(r, opensDesk) || r.Header.Get("Sec-Fetch-Dest") != "document" || e.Code != core.CodeUnauthorized && e.Code != core.CodeNotFound {
 		return false
 	}
 	w.Header().Set("Location", "../../do/result?"+url.Values{"run": {r.URL.Query().Get("runId")}}.Encode()) // relative, for proxies with a path prefix

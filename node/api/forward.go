@@ -91,7 +91,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, cause error) er
 		if reached {
 			requestWriteRecord(r).mayBeApplied = true
 		}
-		if reached && importsCode[r.URL.Path] { // the import may have crashed that node, so the client must not retry on another
+		if reached && hasTrait(r, importsCode) {
 			return &apitype.Error{Code: apitype.CodeImportFailed, Message: "the node that the request was forwarded to did not respond: " + err.Error(), Hint: "'coflux nodes' shows whether it is alive, and its log shows what happened"}
 		}
 		return cause
@@ -111,9 +111,6 @@ func (s *Server) nodeName(ctx context.Context, id string) string {
 	}
 	return cmp.Or(id, "the leader")
 }
-
-// importsCode lists the paths of requests that make a node import user code.
-var importsCode = map[string]bool{"/api/deploy": true, "/api/rollback": true, "/api/move_started": true, "/api/preview_rollback": true}
 
 // ProxyTo proxies a request to the node at host. An error means that the node was not reached or
 // did not respond. It is a *compat.Error if the node does not support a field of the request.

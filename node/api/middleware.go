@@ -73,7 +73,7 @@ func (s *Server) withGuards(next http.Handler) http.Handler {
 			w.WriteHeader(http.StatusNoContent)
 			return
 		}
-		if r.Method == http.MethodPost && !isHook(r) { // a webhook has its own limit
+		if r.Method == http.MethodPost && !hasTrait(r, ownBodyLimit) {
 			r.Body = limitBody(w, r)
 		}
 		next.ServeHTTP(negotiateGzip(w, r), r)
@@ -99,7 +99,7 @@ func isHook(r *http.Request) bool { return strings.HasPrefix(r.URL.EscapedPath()
 // provider.
 func isCrossOrigin(r *http.Request, origins *http.CrossOriginProtection) bool {
 	probe := *r
-	if isRoute(r.URL.Path) && r.URL.Path != loginCallbackPath && r.Method != http.MethodOptions {
+	if isRoute(r.URL.Path) && !hasTrait(r, anyReferrer) && r.Method != http.MethodOptions {
 		probe.Method = http.MethodPost // CrossOriginProtection allows all reads
 	}
 	return origins.Check(&probe) != nil
@@ -139,7 +139,7 @@ func (s *Server) admit(r *http.Request, origins *http.CrossOriginProtection, tru
 // this node. A client that sends a token in the header is not a cross-origin page, so it may use
 // any name. So may probes, and clients that fetch the CA certificate before they send their token.
 func (s *Server) hostAllowed(r *http.Request) bool {
-	if path := r.URL.Path; path == "/healthz" || path == "/readyz" || path == "/ca.pem" {
+	if hasTrait(r, anyHost) {
 		return true
 	}
 	if s.NeedsToken && strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ") {

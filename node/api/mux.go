@@ -10,18 +10,40 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// mux registers one handler per path, to distinguish a wrong method from a wrong path.
-func (s *Server) mux() http.Handler {
-	byPath := map[string]map[string]handler{}
-	for _, r := range routes {
-		if byPath[r.path] == nil {
-			byPath[r.path] = map[string]handler{}
+// resource serves the routes of one path.
+type resource struct {
+	http.Handler
+	routes []route
+}
+
+// traits returns the traits of the route for a method, or of the first route if there is none.
+func (res *resource) traits(method string) traits {
+	i := slices.IndexFunc(res.routes, func(rt route) bool { return rt.method == method })
+	return res.routes[max(i, 0)].traits
+}
+
+// withRouteTraits wraps next so that each request has the traits of the route that mux selects.
+func withRouteTraits(mux *http.ServeMux, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		inner := r
+		h, _ := mux.Handler(r)
+		if res, ok := h.(*resource); ok {
+			inner = withTraits(r, res.traits(r.Method))
 		}
-		byPath[r.path][r.method] = withAuthorization(r)
+		next.ServeHTTP(w, inner)
+		r.Pattern = inner.Pattern // the mux set it on the copy, but callers read it from r
+	})
+}
+
+// mux registers one handler per path, to distinguish a wrong method from a wrong path.
+func (s *Server) mux() *http.ServeMux {
+	byPath := map[string][]route{}
+	for _, r := range routes {
+		byPath[r.path] = append(byPath[r.path], r)
 	}
 	mux := http.NewServeMux()
-	for path, methods := range byPath {
-		mux.Handle(path, s.serve(dispatch(methods)))
+	for path, pathRoutes := range byPath {
+		mux.Handle(path, &resource{s.serve(dispatch(pathRoutes)), pathRoutes})
 	}
 	for _, prefix := range []string{"/api/", "/topics/", "/debug/", hookPath} {
 		mux.Handle(prefix, s.serve(unknownPath))
@@ -40,7 +62,7 @@ func withAuthorization(rt route) handler {
 		panic("route " + rt.path + " does not specify a required permission") // a bug that every test would hit
 	}
 	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
-		requestAuditRecord(r).setRoute(rt)
+		requestAuditRecord(r).setRoute(rt.name(), rt.traits)
 		authorized, err := s.authorize(r, rt.required)
 		if err == nil {
 			err = rt.handle(s, w, authorized)
@@ -54,10 +76,12 @@ func unknownPath(_ *Server, _ http.ResponseWriter, r *http.Request) error {
 	return notFound("path", r.URL.Path)
 }
 
-func dispatch(methods map[string]handler) handler {
+func dispatch(pathRoutes []route) handler {
+	methods := map[string]handler{}
 	var names []string
-	for m := range methods {
-		names = append(names, m)
+	for _, rt := range pathRoutes {
+		methods[rt.method] = withAuthorization(rt)
+		names = append(names, rt.method)
 	}
 	if methods["GET"] != nil && methods["HEAD"] == nil {
 		names = append(names, "HEAD")

@@ -15,6 +15,7 @@ type route struct {
 	method, path string
 	required     permission
 	handle       handler
+	traits       traits
 
 	// The other fields describe the route in the OpenAPI document.
 	summary, notes string
@@ -30,6 +31,7 @@ type content string
 // name returns the method and path, such as "GET /healthz".
 func (r route) name() string { return r.method + " " + r.path }
 
+func (r route) withTraits(t traits) route    { r.traits = t; return r }
 func (r route) withNotes(notes string) route { r.notes = notes; return r }
 func (r route) withQuery(query any) route    { r.query = query; return r }
 func (r route) withBody(body any) route      { r.body = body; return r }

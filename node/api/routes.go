@@ -25,6 +25,7 @@ var sections = []section{
 			withNotes("Omitted options default to the workflow's registered options; null disables an option."),
 		callUnchecked("/api/submit_workflows", permSubmit, (*Server).submitWorkflows,
 			"start several runs, in order").
+			withTraits(auditedItems).
 			withNotes("Check each result: a refused submission does not stop the others. After a result with a status above 500, no later submission has a run in this response; send those again with the same request IDs."),
 		get("/api/runs", permRead, (*Server).listRuns,
 			"the runs of a workspace, newest first, filtered by status, workflow and time").
@@ -68,8 +69,9 @@ var sections = []section{
 		get("/topics/workspaces/{workspace}/runs/{run}/steps/{step}/observations", permRead, (*Server).stepObservations,
 			"the observations that a step of a durable run replays").
 			withQuery(apitype.ReadQuery{}),
-		get(stepValuesPath, permRead, (*Server).stepValues,
+		get("/topics/workspaces/{workspace}/runs/{run}/steps/{step}/values", permRead, (*Server).stepValues,
 			"the values that a step needs to run on another machine").
+			withTraits(readByPython).
 			withQuery(apitype.ReadQuery{}),
 		getQuery("/api/await_run", permRead, (*Server).awaitRun,
 			"wait until a run has finished"),
@@ -83,7 +85,8 @@ var sections = []section{
 			"the status of a stream, with its newest items").
 			withNotes("This is for inspecting a stream: it returns at most 100 items, and the caller does not count as a reader."),
 		callUnchecked("/api/await_runs", permRead, (*Server).awaitRuns,
-			"wait until one of several runs has finished"),
+			"wait until one of several runs has finished").
+			withTraits(unaudited),
 		call("/api/unmask_result", permWorker, (*Server).unmaskResult,
 			"the result of a run or an execution, with its secrets instead of ***").
 			withNotes("Each request is recorded in the audit log. Errors and the items of streams stay masked."),
@@ -94,6 +97,7 @@ var sections = []section{
 			withNotes("Tasks that are waiting are cancelled, and so are tasks and retries with these IDs that would start in the next three hours."),
 		call("/api/inspect_celery", permRead, (*Server).inspectCelery,
 			"the workers, queues or unfinished tasks of a Celery application").
+			withTraits(unaudited).
 			withNotes("Repeat the request with next as its cursor, and add up the pages."),
 		call("/api/purge_celery_queue", permSubmit, (*Server).purgeCeleryQueue,
 			"cancel the Celery tasks that wait in a queue").
@@ -162,6 +166,7 @@ var sections = []section{
 			withNotes("Its runs continue."),
 		raw("POST", hookPath+"{webhook}", permOpen, (*Server).callWebhook,
 			"start the workflow of a webhook").
+			withTraits(ownBodyLimit).
 			withQuery(apitype.CallWebhookQuery{}).withBody(content("*/*")).withReply(apitype.WebhookResponse{}).
 			withNotes("Requires the webhook's secret or a signature instead of a token. The body is JSON, a form or plain text. The status is 202 if the response does not include the outcome of the run. " +
 				"With the sender slack or jira, the status is 200, and the response to a form from Slack is the result as a Slack message, or has no body."),
@@ -181,19 +186,24 @@ var sections = []section{
 			"the changes to the deployed Python files between two runs"),
 		callUnchecked("/api/deploy", permWorker, (*Server).deploy,
 			"deploy a new version of some modules to all nodes of a workspace").
+			withTraits(importsCode).
 			withNotes("The node that receives the request imports the modules first, so the request takes as long as the import. The version then becomes current, and the other nodes of the workspace import it too. " +
 				"Anyone who deploys can run arbitrary code on the nodes, so this requires the worker role."),
 		callUnchecked("/api/rollback", permWorker, (*Server).rollback,
 			"roll back to an older version of a deployment").
+			withTraits(importsCode).
 			withNotes("The version gets a new number. The node that receives the request imports it first."),
 		call("/api/move_started", permWorker, (*Server).moveStarted,
 			"make the started runs on the versions that a rollback has passed use the restored code").
+			withTraits(importsCode).
 			withNotes("Repeat it with the cursor of each reply, until that is null. Any request can be repeated."),
 		call("/api/preview_rollback", permWorker, (*Server).previewRollback,
 			"what a rollback would do to schedules and triggers").
+			withTraits(importsCode).
 			withNotes("The node that receives the request imports the version. It changes nothing."),
 		callUnchecked("/api/compare_automation", permRead, (*Server).compareAutomation,
 			"what new code or variables have done to schedules and triggers").
+			withTraits(unaudited).
 			withNotes("Call it before the change, and again afterwards with the snapshot from the first response. It changes nothing. Its advice refers to the web UI."),
 		action("/api/remove_deployment", permWorker, (*Server).removeDeployment,
 			"remove a deployment with all its versions").
@@ -202,14 +212,17 @@ var sections = []section{
 	{"Notebooks and scripts", []route{
 		call("/api/check_runtime", permWorker, (*Server).checkRuntime,
 			"the nodes that can run code from a client").
+			withTraits(unaudited).
 			withNotes("The routes in this section serve the Python package. They run arbitrary code on the nodes, so they require the worker role."),
 		call("/api/open_connection", permWorker, (*Server).openConnection,
 			"start a run to which the client adds calls"),
 		callUnchecked("/api/submit_calls", permWorker, (*Server).submitCalls,
 			"add calls to the run of a connection, and keep the connection open").
+			withTraits(unaudited).
 			withNotes("Either all of the calls are accepted, or none. If the run has ended, the error is connection_closed."),
 		callUnchecked("/api/await_calls", permWorker, (*Server).awaitCalls,
-			"wait until one of several calls has finished"),
+			"wait until one of several calls has finished").
+			withTraits(unaudited),
 		callUnchecked("/api/cancel_calls", permWorker, (*Server).cancelCalls,
 			"cancel calls, and list those that are now cancelled"),
 		action("/api/close_connection", permWorker, (*Server).closeConnection,
@@ -283,7 +296,8 @@ var sections = []section{
 			"a question, and whether a run is waiting for the answer").
 			withQuery(apitype.ReadQuery{}),
 		call("/api/get_input", permRead, (*Server).getInput,
-			"a question, and its answer if there is one"),
+			"a question, and its answer if there is one").
+			withTraits(unaudited),
 		call("/api/respond_input", permSubmit, (*Server).respondInput,
 			"answer a question"),
 		call("/api/dismiss_input", permSubmit, (*Server).dismissInput,
@@ -327,11 +341,13 @@ var sections = []section{
 			withReply(content("")),
 		raw("PUT", "/blobs/{key...}", permSubmit, (*Server).putBlob,
 			"store a blob; its key is the SHA-256 of its content").
+			withTraits(unaudited).
 			withQuery(apitype.PutBlobQuery{}).withBody(content("application/octet-stream")),
 		get("/api/value_formats", permRead, (*Server).valueFormats,
 			"the formats in which a Python client may send values"),
 		raw("PUT", "/api/upload_file", permDesk, (*Server).uploadFile,
 			"upload a file for use as an argument").
+			withTraits(claimsBlobs).
 			withQuery(apitype.UploadFileQuery{}).withBody(content("application/octet-stream")).withReply(apitype.File{}).
 			withNotes("The reply is the JSON argument for a parameter that is annotated with File. A file can be at most 5 GiB, and is kept for a day unless a run uses it."),
 	}},
@@ -346,6 +362,7 @@ var sections = []section{
 			"the status of one of the caller's runs, with its arguments and result"),
 		raw("GET", "/api/desk/file", permDesk, (*Server).deskFile,
 			"a file in the arguments or result of one of the caller's runs").
+			withTraits(opensDesk).
 			withQuery(apitype.DeskFileQuery{}).withReply(content("application/octet-stream")),
 		action("/api/desk/stop", permDesk, (*Server).stopAtDesk,
 			"cancel one of the caller's runs"),
@@ -376,7 +393,8 @@ var sections = []section{
 			"change when finished runs are archived, and how long they are kept").
 			withNotes("At least one setting is required."),
 		callUnchecked("/api/preview_history", permAdmin, (*Server).previewHistory,
-			"what keepDisk and keepValuesMs would remove, without changing them"),
+			"what keepDisk and keepValuesMs would remove, without changing them").
+			withTraits(unaudited),
 		get("/api/disk_usage", permRead, (*Server).diskUsage,
 			"the disk space of finished runs by workspace, workflow and kind, and the largest runs").
 			withQuery(apitype.ReadQuery{}),
@@ -403,6 +421,7 @@ var sections = []section{
 			withQuery(apitype.ReadQuery{}),
 		actionUnchecked("/api/set_state", permOperate, (*Server).setVariable,
 			"set a state variable").
+			withTraits(stateBody).
 			withNotes("The request is refused with the error code locked while a run holds the lock."),
 		action("/api/delete_state", permOperate, (*Server).deleteVariable,
 			"delete the value of a state variable").
@@ -468,6 +487,7 @@ var sections = []section{
 			"remove a pool that has no launcher and no workers"),
 		call("/api/sync_pool", permWorker, (*Server).syncPool,
 			"register a pool, report its jobs, and get those to start and stop").
+			withTraits(unaudited).
 			withNotes("This serves 'coflux pools run'."),
 	}},
 	{"Tokens", []route{
@@ -502,6 +522,7 @@ var sections = []section{
 			withNotes("For browsers."),
 		raw("GET", loginCallbackPath, permOpen, (*Server).finishLogin,
 			"the callback to which the provider redirects the browser").
+			withTraits(auditedRead | anyReferrer).
 			withQuery(apitype.FinishLoginQuery{}).withReply(content("text/html")).
 			withNotes("For browsers. Sets a cookie, as a login with a token does, and redirects to the web UI."),
 	}},
@@ -532,6 +553,7 @@ var sections = []section{
 			"resume work in a mesh that was recovered or restored"),
 		raw("GET", "/api/backup", permAdminMesh, (*Server).backup,
 			"a backup of the whole mesh, as one file").
+			withTraits(auditedRead).
 			withQuery(apitype.BackupQuery{}).withReply(content("application/zstd")),
 		raw("POST", "/api/rotate_epoch", permSuper, (*Server).rotate,
 			"does nothing; exists for scripts written for Coflux 0.11"),
@@ -542,12 +564,15 @@ var sections = []section{
 		get("/api/discover", permRead, (*Server).discover,
 			"the versions of the node, and the caller's access"),
 		get("/healthz", permOpen, (*Server).healthz,
-			"whether the process is alive: always 200"),
+			"whether the process is alive: always 200").
+			withTraits(anyHost),
 		raw("GET", "/readyz", permOpen, (*Server).readyz,
 			"whether the node can serve requests: 200 once a leader is known and the node has caught up, otherwise 503").
+			withTraits(anyHost).
 			withReply(apitype.Readiness{}),
 		raw("GET", "/ca.pem", permOpen, (*Server).caCertificate,
 			"the CA certificate of the mesh").
+			withTraits(anyHost).
 			withQuery(apitype.CertificateQuery{}).withReply(content("application/x-pem-file")),
 		raw("GET", "/debug/pprof/{name...}", permAdminMesh, (*Server).profile,
 			"the Go profiles of this node, if it was started with --pprof").
@@ -555,22 +580,28 @@ var sections = []section{
 	}},
 	{"Workers", []route{
 		callUnchecked("/logs", permWorker, (*Server).postLogs,
-			"store a worker's log lines"),
+			"store a worker's log lines").
+			withTraits(unaudited),
 		callUnchecked("/metrics", permWorker, (*Server).postMetrics,
-			"store a worker's metric points"),
+			"store a worker's metric points").
+			withTraits(unaudited),
 		raw("GET", "/api/worker", permWorker, (*Server).worker,
 			"attach an agent-only process over a WebSocket").
+			withTraits(auditedRead).
 			withReply(content("websocket")),
 		call("/api/worker_secrets", permWorker, (*Server).workerSecrets,
 			"the secrets with which a worker imports its modules").
 			withNotes("The response contains their values, as the assignments of a worker do. Each request is audited."),
 		call("/api/worker_code", permWorker, (*Server).workerCode,
-			"the deployed code that a worker must serve"),
+			"the deployed code that a worker must serve").
+			withTraits(unaudited),
 		actionUnchecked("/api/worker_died", permWorker, (*Server).workerDied,
 			"report that a worker has died, along with everything that it was running"),
 		actionUnchecked("/api/hold_blobs", permWorker, (*Server).holdBlobs,
-			"protect blobs from garbage collection for an hour, until a row refers to them"),
+			"protect blobs from garbage collection for an hour, until a row refers to them").
+			withTraits(unaudited | holdsBlobs),
 		action("/api/release_blobs", permWorker, (*Server).releaseBlobs,
-			"end the protection of the blobs that were stored or held with some claims"),
+			"end the protection of the blobs that were stored or held with some claims").
+			withTraits(unaudited),
 	}},
 }

@@ -167,7 +167,8 @@ func New(c Config) *Server {
 		s.RunIndex = runindex.New(c.Archive)
 	}
 	s.providers = openid.New(s.stopCtx)
-	s.handler = s.withAudit(s.withGuards(s.mux()))
+	mux := s.mux()
+	s.handler = withRouteTraits(mux, s.withAudit(s.withGuards(mux)))
 	return s
 }
 

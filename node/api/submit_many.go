@@ -38,6 +38,14 @@ type bulkItem struct {
 	err          error
 }
 
+// request returns the scheduler request of the item, or nil if it has no submission.
+func (item *bulkItem) request() *core.SubmitRun {
+	if item.submission == nil {
+		return nil
+	}
+	return &item.SubmitRun
+}
+
 // submitWorkflows starts several runs. A refusal affects only its submission. A temporary failure
 // also affects all later ones, so that a retry keeps their order.
 func (s *Server) submitWorkflows(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SubmitWorkflowsRequest) (*apitype.SubmitWorkflowsResponse, error) {
@@ -60,7 +68,7 @@ func (s *Server) submitWorkflows(w http.ResponseWriter, r *http.Request, b *fiel
 	}
 	if failure != nil && items[0].isUndecided() {
 		for _, item := range items {
-			requestAuditRecord(r).addSubmission(item.submission, item.response, item.refusal(failure))
+			requestAuditRecord(r).addSubmission(item.request(), item.response, item.refusal(failure))
 		}
 		return nil, failure // clients retry it
 	}
@@ -70,7 +78,7 @@ func (s *Server) submitWorkflows(w http.ResponseWriter, r *http.Request, b *fiel
 			item.err = asError(failure) // without the outcome, which differs between items
 		}
 		doc.Results[i] = item.result(r)
-		requestAuditRecord(r).addSubmission(item.submission, item.response, doc.Results[i].Error)
+		requestAuditRecord(r).addSubmission(item.request(), item.response, doc.Results[i].Error)
 		if e := doc.Results[i].Error; e != nil && e.Outcome == apitype.OutcomeUnknown {
 			requestWriteRecord(r).keepsClaim = true
 		}

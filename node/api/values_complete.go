@@ -22,8 +22,6 @@ const (
 	maxHashedBytes = 2 << 30
 )
 
-const stepValuesPath = "/topics/workspaces/{workspace}/runs/{run}/steps/{step}/values"
-
 // writeReply responds with a document that may contain values.
 func (s *Server) writeReply(w http.ResponseWriter, r *http.Request, doc any) {
 	body, err := encodeJSON(doc)
@@ -48,7 +46,7 @@ func hasJoinedKeys(doc []byte) bool { return bytes.Contains(doc, []byte(`"joined
 // 'coflux fix'. Its older versions are recognized by their lack of a User-Agent.
 func loadsParts(r *http.Request) bool {
 	return r.Header.Get(apitype.JoinedKeysHeader) == "parts" ||
-		r.Header.Get("X-API-Version") != "" && (r.UserAgent() == "" || r.Pattern == stepValuesPath)
+		r.Header.Get("X-API-Version") != "" && (r.UserAgent() == "" || hasTrait(r, readByPython))
 }
 
 // splitPickle is a reference to a pickle with parts, and its position in an encoded document.

@@ -25,7 +25,8 @@ type writeRecordKey struct{}
 func withWriteRecord(r *http.Request) *http.Request {
 	record := &writeRecord{}
 	ctx := context.WithValue(r.Context(), writeRecordKey{}, record)
-	if r.Method == http.MethodPost && r.URL.Path != "/api/hold_blobs" || r.URL.Path == "/api/upload_file" { // other requests store blobs for later ones
+	storesForItself := r.Method == http.MethodPost && !hasTrait(r, holdsBlobs)
+	if storesForItself || hasTrait(r, claimsBlobs) { // other requests store blobs for later ones
 		ctx = record.claim.Context(ctx)
 	}
 	return r.WithContext(ctx)
