@@ -16,7 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/automation"
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
@@ -63,7 +63,7 @@ func TestNextLeaderDeliversNotifications(t *testing.T) {
 			t.Fatal(err, reply.Err)
 		}
 	}
-	mustDecide(&alerts.PutAlert{RequestID: ulid.Make().String(), Name: "ops", On: []string{alerts.AlertFailed}, To: nodes[0].keys.Vault.Seal("", api.AlertSecret("ops"), receiver.URL)})
+	mustDecide(&alerts.PutAlert{RequestID: ulid.Make().String(), Name: "ops", On: []string{alerts.AlertFailed}, To: nodes[0].keys.Vault.Seal("", automation.AlertSecret("ops"), receiver.URL)})
 	mustDecide(&alerts.TestAlert{Name: "ops"})
 	wait := func(from chan string) (id string) {
 		select {
@@ -113,7 +113,7 @@ def report():
 `), "nightly")[0]
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	sealedURL := n.keys.Vault.Seal("", api.AlertSecret("ops"), receiver.URL)
+	sealedURL := n.keys.Vault.Seal("", automation.AlertSecret("ops"), receiver.URL)
 	if reply, err := decideWithRetry(ctx, n, &alerts.PutAlert{RequestID: ulid.Make().String(), Name: "ops", On: []string{alerts.AlertFailed}, To: sealedURL}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}

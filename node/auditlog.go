@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/api/audit"
+	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
@@ -28,7 +28,7 @@ func (n *Node) localAudit(q audit.Query) ([]audit.Entry, error) {
 
 // restoreAudit completes the audit entries that a crash has interrupted.
 func (n *Node) restoreAudit(ctx context.Context) {
-	if err := api.RestoreAudit(ctx, n.audit, replica{n}, n.archive); err != nil {
+	if err := base.RestoreAudit(ctx, n.audit, replica{n}, n.archive); err != nil {
 		n.log.Error("failed to restore the last submissions in the audit log; the next start retries", "error", err)
 	}
 }

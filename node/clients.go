@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/docs"
 	"github.com/coflux-mesh/coflux/node/mesh/recovery"
@@ -35,7 +36,7 @@ func newAPI(n *Node) *api.Server {
 		Scratch:    n.dir.Path(),
 		Log:        n.log,
 	}
-	return api.New(api.Config{
+	return api.New(base.Config{
 		State:      replica{n},
 		Archive:    n.archive,
 		RunIndex:   n.runIndex,
@@ -110,13 +111,13 @@ func (r replica) Decide(ctx context.Context, q core.Request) (core.Reply, error)
 
 // Read returns this node's current state if stale is set, and otherwise a state that includes
 // everything committed before the call.
-func (r replica) Read(ctx context.Context, stale bool) (api.ReadResult, error) {
+func (r replica) Read(ctx context.Context, stale bool) (base.ReadResult, error) {
 	if stale {
 		view, age, err := r.staleView()
-		return api.ReadResult{View: view, StaleFor: age}, err
+		return base.ReadResult{View: view, StaleFor: age}, err
 	}
 	view, err := r.router.LinearizableView(ctx)
-	return api.ReadResult{View: view}, err
+	return base.ReadResult{View: view}, err
 }
 
 // notifyStreamRead notifies a stream's writer that a client of this node is waiting for an item.
@@ -132,14 +133,14 @@ func (n *Node) notifyStreamRead(stream string, item int64) (done func(), err err
 }
 
 // poller returns the leader, or an error if this node is not the leader.
-func (n *Node) poller() (api.Poller, error) {
+func (n *Node) poller() (base.Poller, error) {
 	if l := n.coord.Leader(); l != nil {
 		return l, nil
 	}
 	return nil, n.lagError()
 }
 
-// checkRun implements api.CheckFunc.
+// checkRun implements base.CheckFunc.
 func (n *Node) checkRun(ctx context.Context, q scheduler.RunCheck) (*apitype.RunCheck, error) {
 	l := n.coord.Leader()
 	if l == nil {
@@ -158,7 +159,7 @@ func (n *Node) checkRun(ctx context.Context, q scheduler.RunCheck) (*apitype.Run
 
 // attachWorker serves the connection of an agent-only process until it ends.
 func (n *Node) attachWorker(ctx context.Context, project string, conn *websocket.Conn) {
-	if err := worker.Relay(ctx, project, api.PrincipalFromContext(ctx), wire.NewSocketConn(conn), n.router.Open, n.streams(), &n.workerReports); err != nil {
+	if err := worker.Relay(ctx, project, base.PrincipalFromContext(ctx), wire.NewSocketConn(conn), n.router.Open, n.streams(), &n.workerReports); err != nil {
 		n.log.Debug("worker stream ended", "error", err)
 	}
 }
@@ -168,4 +169,4 @@ func (n *Node) streams() streams.Source {
 }
 
 // lagError returns an error that explains why this node is behind the others.
-func (n *Node) lagError() error { return api.BehindError(n.disk.CheckSpace(false)) }
+func (n *Node) lagError() error { return base.BehindError(n.disk.CheckSpace(false)) }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/machines"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
@@ -157,7 +158,7 @@ func (c Config) Validate() error {
 			return fmt.Errorf("--allow-origin %q is not a valid origin: specify scheme, host and port, for example https://flows.example.com or http://localhost:*", o)
 		}
 	}
-	if c.SuperTokenHash != "" && !api.ValidTokenHash(c.SuperTokenHash) {
+	if c.SuperTokenHash != "" && !machines.ValidTokenHash(c.SuperTokenHash) {
 		return errors.New("--super-token-hash is not a SHA-256 hash of 64 hex digits: generate one with 'printf %s TOKEN | sha256sum'")
 	}
 	if err := c.checkBuckets(); err != nil {

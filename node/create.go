@@ -8,7 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/machines"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
@@ -97,7 +97,7 @@ type JoinInstructions struct {
 func (n *Node) announceNewMesh(ctx context.Context) {
 	token := trust.NewToken(trust.JoinPrefix, n.keys.Fingerprint())
 	self, _ := n.gossip.Lookup(n.dir.Identity().NodeID)
-	instructions := JoinInstructions{JoinToken: token.Text(), JoinAddress: self.GossipAddr, URL: n.URL(), Uses: api.DefaultJoinUses, TTL: api.DefaultJoinTTL}
+	instructions := JoinInstructions{JoinToken: token.Text(), JoinAddress: self.GossipAddr, URL: n.URL(), Uses: machines.DefaultJoinUses, TTL: machines.DefaultJoinTTL}
 	if token, err := keys.FirstToken(n.keys.Current()); err == nil && n.cfg.secured() {
 		instructions.AdminToken = token.Text()
 	}

@@ -11,7 +11,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/base"
+	"github.com/coflux-mesh/coflux/node/api/machines"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
@@ -79,7 +80,7 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 	for i := range out.Nodes {
 		out.Nodes[i].Past = isDeparted(view.Member(out.Nodes[i].ID), out.Nodes[i], time.Now())
 	}
-	out.Drains = api.Drains(n.store.View())
+	out.Drains = machines.Drains(n.store.View())
 	if d := view.Downgrade(); d.Release != "" {
 		out.Downgrade = &apitype.Downgrade{Version: d.Release, Possible: d.Possible, Until: core.DowngradeDeadline(view, d)}
 	}
@@ -134,7 +135,7 @@ func withResources(view *state.View, nodes []apitype.Node) []apitype.Node {
 	for i := range nodes {
 		for s := range view.SessionsByNode(nodes[i].ID) {
 			if s.State != state.SessionLost {
-				nodes[i].Resources, nodes[i].Provides, nodes[i].Draining = api.SessionResources(s, allocations), s.Provides, s.State == state.SessionDraining && !s.Drained
+				nodes[i].Resources, nodes[i].Provides, nodes[i].Draining = machines.SessionResources(s, allocations), s.Provides, s.State == state.SessionDraining && !s.Drained
 				nodes[i].BlockingWorkflows += blocking[s.ID]
 			}
 		}
@@ -225,7 +226,7 @@ func (n nodes) Forward(w http.ResponseWriter, r *http.Request, id string) error 
 		}
 		id = leader
 	}
-	return api.ProxyTo(id, n.peers.LongRunning, w, r)
+	return base.ProxyTo(id, n.peers.LongRunning, w, r)
 }
 
 // readyTimeout bounds a readiness check.

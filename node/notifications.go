@@ -6,7 +6,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent"
-	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/access"
+	"github.com/coflux-mesh/coflux/node/api/automation"
 	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
@@ -25,7 +26,7 @@ const (
 // deliverNotification delivers a notification to its alert's destination.
 func (n *Node) deliverNotification(ctx context.Context, notification *state.Notification) error {
 	if notification.Alert == auth.DeskAlert {
-		server, err := api.MailServer(n.store.View(), n.keys.Vault, notification.Workspace)
+		server, err := access.MailServer(n.store.View(), n.keys.Vault, notification.Workspace)
 		if err != nil {
 			return err
 		}
@@ -49,7 +50,7 @@ func (n *Node) alertDestination(a *state.Alert) (notify.Address, error) {
 	if a.FailureHandler != "" {
 		return notify.Workflow(a.FailureHandler)
 	}
-	text, err := n.keys.Vault.Open(a.Workspace, api.AlertSecret(a.Name), a.To)
+	text, err := n.keys.Vault.Open(a.Workspace, automation.AlertSecret(a.Name), a.To)
 	if err != nil {
 		return notify.Address{}, fmt.Errorf("cannot read the alert's destination: %w", err)
 	}
@@ -105,7 +106,7 @@ func (n *Node) startForNotification(ctx context.Context, a *state.Alert, destina
 	content := n.withDetails(ctx, notification.Content)
 	if destination.IsWorkflow() {
 		var err error
-		if content, err = n.api.WithRunArguments(ctx, n.store.View(), workspace, content, current.LogTime()); err != nil {
+		if content, err = automation.WithRunArguments(ctx, n.api.Service, n.store.View(), workspace, content, current.LogTime()); err != nil {
 			return err
 		}
 	}

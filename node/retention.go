@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/storage/retention"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -26,8 +26,8 @@ func (n *Node) runRetention(ctx context.Context) {
 	m.Run(ctx)
 }
 
-// leaderRetention implements api.Config.Retention.
-func (n *Node) leaderRetention() (api.Retention, error) {
+// leaderRetention implements base.Config.Retention.
+func (n *Node) leaderRetention() (base.Retention, error) {
 	if m := n.retention.Load(); m != nil {
 		return m, nil
 	}

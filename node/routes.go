@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/api/audit"
+	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
 	"github.com/coflux-mesh/coflux/node/storage/joined"
 )
@@ -42,12 +42,12 @@ func (n *Node) routes() peers.Routes {
 		"GET " + pathLogUsage:    n.serveLogUsage,
 		// Client requests forwarded by another node, which has already checked their Host header.
 		"/": func(w http.ResponseWriter, r *http.Request) {
-			if !api.HasForwardedHeader(r) {
+			if !base.HasForwardedHeader(r) {
 				http.NotFound(w, r)
 				return
 			}
 			r.Host = "localhost"
-			apiHandler.ServeHTTP(w, api.MarkForwarded(r))
+			apiHandler.ServeHTTP(w, base.MarkForwarded(r))
 		},
 	}
 }

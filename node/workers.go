@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/machines"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/node/wire"
@@ -26,7 +26,7 @@ func (n *Node) listWorkers(ctx context.Context, v *state.View) (workers []apityp
 			continue
 		}
 		w := describeWorker(v, s)
-		w.Resources, w.BlockingWorkflows = api.SessionResources(s, allocations), blocking[s.ID]
+		w.Resources, w.BlockingWorkflows = machines.SessionResources(s, allocations), blocking[s.ID]
 		if r := reports()[s.ID]; r != nil {
 			w.Version, w.Used, w.Machine, w.Pressure = r.Version, &r.Used, r.Machine, r.Pressure
 		}
@@ -50,7 +50,7 @@ func describeWorker(v *state.View, s *state.Session) apitype.Node {
 	if l := v.LaunchByNode(s.Node); l != nil {
 		w.Pool = l.Pool
 	}
-	targets := api.SessionTargets(s)
+	targets := machines.SessionTargets(s)
 	for _, module := range slices.Sorted(maps.Keys(targets)) {
 		w.Modules = append(w.Modules, apitype.NodeModule{Name: module, Targets: len(targets[module]), Serving: true})
 	}

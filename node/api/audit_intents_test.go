@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"errors"
@@ -6,25 +6,26 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
+	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/node/api/audit"
+	"github.com/coflux-mesh/coflux/node/api/base"
+	"github.com/google/go-cmp/cmp"
 )
 
 // An intent restores the entry of a submission, but never turns a refusal into a run.
 func TestRestoreAudit(t *testing.T) {
 	t.Parallel()
-	m, dir := newMemoryNode(t), t.TempDir()
-	open, w := m.server(nil)
+	m, dir := apitest.NewMemoryNode(t), t.TempDir()
+	open, w := m.Server(nil)
 	log, err := audit.Open(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	log.Begin(audit.Intent{Entry: audit.Entry{Who: "stuck"}}) // prevents checkpoints
-	s := m.serve(Config{Logger: open.Logger, Audit: log})
-	submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": []any{}})
-	m.busy = true
-	doRequest(s, "POST", "/api/submit_workflow", `{"workspace":"default","module":"m","target":"t","arguments":[]}`)
+	s := m.Serve(base.Config{Logger: open.Logger, Audit: log})
+	apitest.Submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": []any{}})
+	m.Busy = true
+	apitest.DoRequest(s, "POST", "/api/submit_workflow", `{"workspace":"default","module":"m","target":"t","arguments":[]}`)
 	byOutcome := func() map[string]audit.Entry {
 		entries, err := log.Read(audit.Query{Who: "anonymous", Limit: 10})
 		if err != nil || len(entries) != 2 {
@@ -41,7 +42,7 @@ func TestRestoreAudit(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	if err := RestoreAudit(t.Context(), log, m, m.archive); err != nil {
+	if err := base.RestoreAudit(t.Context(), log, m, m.Archive); err != nil {
 		t.Fatal(err)
 	}
 	refused := before["overloaded"]

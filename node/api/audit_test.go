@@ -1,60 +1,34 @@
-package api
+package api_test
 
 import (
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/node/api/audit"
+	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/apitest"
+	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-func openAudit(t *testing.T) *audit.Log {
-	t.Helper()
-	l, err := audit.Open(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close() })
-	return l
-}
-
-// auditLines returns the entries of l, one line each, without times and IDs.
-func auditLines(t *testing.T, l *audit.Log) (lines []string) {
-	t.Helper()
-	entries, err := l.Read(audit.Query{Limit: 1000})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, e := range entries {
-		subject := fmt.Sprint(e.About["name"], e.About["module"])
-		if e.Time == 0 || e.From != "192.0.2.1" {
-			t.Errorf("an entry has no time or source address: %+v", e)
-		}
-		lines = append(lines, strings.TrimSpace(fmt.Sprintf("%s %s %s %s %s", e.Who, e.Role, e.Request, e.Outcome, subject)))
-	}
-	return lines
-}
-
 // Each change and each refusal is recorded once, by the node that the client connected to, even if
 // another node handles it.
 func TestAudit(t *testing.T) {
 	t.Parallel()
-	m, noAuth, w, run := nodeWithInputs(t)
-	reader, _ := m.token(core.RoleRead, 0, "*")
-	admin, _ := m.token(core.RoleAdmin, 0, "*")
-	revoked, id := m.token(core.RoleAdmin, 0, "*")
-	m.must(&auth.RevokeToken{Token: id})
-	leaderLog, laggingLog := openAudit(t), openAudit(t)
-	m.nodes.audit = leaderLog
-	leader := m.serve(Config{Logger: noAuth.Logger, NeedsToken: true, Audit: leaderLog})
-	follower := newMemoryNode(t)
-	follower.behind, follower.nodes.leader = true, leader
-	lagging := follower.serve(Config{Logger: noAuth.Logger, NeedsToken: true, Audit: laggingLog})
+	m, noAuth, w, run := apitest.NodeWithInputs(t)
+	reader, _ := m.Token(core.RoleRead, 0, "*")
+	admin, _ := m.Token(core.RoleAdmin, 0, "*")
+	revoked, id := m.Token(core.RoleAdmin, 0, "*")
+	m.Must(&auth.RevokeToken{Token: id})
+	leaderLog, laggingLog := apitest.OpenAudit(t), apitest.OpenAudit(t)
+	m.Nodes.Audit = leaderLog
+	leader := m.Serve(base.Config{Logger: noAuth.Logger, NeedsToken: true, Audit: leaderLog})
+	follower := apitest.NewMemoryNode(t)
+	follower.Behind, follower.Nodes.Leader = true, leader
+	lagging := follower.Serve(base.Config{Logger: noAuth.Logger, NeedsToken: true, Audit: laggingLog})
 
 	for _, c := range []struct{ token, method, path, body, want string }{
 		{admin, "POST", "/api/create_workspace", `{"name":"fresh-$at"}`, "admin POST /api/create_workspace allowed fresh-$at"},
@@ -69,14 +43,14 @@ func TestAudit(t *testing.T) {
 		{reader, "POST", "/api/get_input", `{"inputId":"` + run + `/i1"}`, ""},
 		{admin, "POST", "/api/nonsense", `{}`, "POST /api/nonsense not_found"},
 	} {
-		for nodeName, s := range map[string]*Server{"leader": leader, "lagging": lagging} {
-			before := [2][]string{auditLines(t, leaderLog), auditLines(t, laggingLog)}
+		for nodeName, s := range map[string]*api.Server{"leader": leader, "lagging": lagging} {
+			before := [2][]string{apitest.AuditLines(t, leaderLog), apitest.AuditLines(t, laggingLog)}
 			var header []string
 			if c.token != "" {
 				header = []string{"Authorization", "Bearer " + c.token}
 			}
-			doRequest(s, c.method, c.path, strings.ReplaceAll(c.body, "$at", nodeName), header...)
-			added := [2][]string{auditLines(t, leaderLog)[len(before[0]):], auditLines(t, laggingLog)[len(before[1]):]}
+			apitest.DoRequest(s, c.method, c.path, strings.ReplaceAll(c.body, "$at", nodeName), header...)
+			added := [2][]string{apitest.AuditLines(t, leaderLog)[len(before[0]):], apitest.AuditLines(t, laggingLog)[len(before[1]):]}
 			local, remote := added[0], added[1]
 			if s == lagging {
 				local, remote = remote, local
@@ -95,7 +69,7 @@ func TestAudit(t *testing.T) {
 		}
 	}
 
-	body := doRequest(leader, "GET", "/api/audit?limit=3&since=1", "", "Authorization", "Bearer "+admin).Body.String()
+	body := apitest.DoRequest(leader, "GET", "/api/audit?limit=3&since=1", "", "Authorization", "Bearer "+admin).Body.String()
 	var doc apitype.Audit
 	if err := json.Unmarshal([]byte(body), &doc); err != nil || len(doc.Entries) != 3 || doc.Total <= 3 || doc.Missing == nil {
 		t.Errorf("%v: %s", err, body)
@@ -103,7 +77,7 @@ func TestAudit(t *testing.T) {
 	if strings.Contains(body, admin) {
 		t.Error("a token is in the audit log")
 	}
-	if r := doRequest(leader, "GET", "/api/audit", "", "Authorization", "Bearer "+reader); r.Code != 403 {
+	if r := apitest.DoRequest(leader, "GET", "/api/audit", "", "Authorization", "Bearer "+reader); r.Code != 403 {
 		t.Errorf("a reader gets %d", r.Code)
 	}
 }

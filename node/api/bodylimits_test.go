@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"net/http"
@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/api/apitest"
+	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
@@ -15,7 +17,7 @@ import (
 func TestStateSizeLimit(t *testing.T) {
 	heavy.Skip(t)
 	t.Parallel()
-	s, workspace := newMemoryNode(t).server(nil)
+	s, workspace := apitest.NewMemoryNode(t).Server(nil)
 	server := httptest.NewServer(s.Handler())
 	defer server.Close()
 	c := &client.Client{Base: server.URL}
@@ -32,15 +34,15 @@ func TestStateSizeLimit(t *testing.T) {
 
 func TestOversizedBodiesNameTheLimit(t *testing.T) {
 	t.Parallel()
-	s, workspace := newMemoryNode(t).server(nil)
+	s, workspace := apitest.NewMemoryNode(t).Server(nil)
 	for _, tt := range []struct {
 		method, path string
 		size         int64
 		want         string
 	}{
-		{"POST", "/api/send_event", maxBody + 1, "1 MiB"},
-		{"POST", "/api/submit_workflow", 3 * maxBody, "1 MiB"},
-		{"POST", "/api/set_state", maxStateBody + 1, "16 MiB"},
+		{"POST", "/api/send_event", base.MaxBody + 1, "1 MiB"},
+		{"POST", "/api/submit_workflow", 3 * base.MaxBody, "1 MiB"},
+		{"POST", "/api/set_state", base.MaxStateBody + 1, "16 MiB"},
 		{"PUT", "/blobs/" + strings.Repeat("a", 64), apitype.MaxBlobSize + 1, "5 GiB"},
 		{"PUT", "/api/upload_file?name=a&workspaceId=" + workspace, apitype.MaxBlobSize + 1, "5 GiB"},
 	} {

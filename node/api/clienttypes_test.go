@@ -1,10 +1,12 @@
-package api
+package api_test
 
 import (
 	"reflect"
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/health"
 )
@@ -12,16 +14,16 @@ import (
 // Routes use only the types of apitype. That package is a leaf, so the same holds for nested types.
 func TestRoutesUseAPITypes(t *testing.T) {
 	t.Parallel()
-	for _, r := range routes {
-		for _, value := range []any{r.query, r.body, r.reply, r.events} {
+	for _, r := range api.Routes {
+		for _, value := range []any{r.Query, r.Body, r.Reply, r.Events} {
 			switch value.(type) {
-			case nil, content, struct{}:
+			case nil, api.Content, struct{}:
 				continue
 			case health.Report: // declared with the checks, which the CLI also runs itself
 				continue
 			}
 			if _, element := typeShape(reflect.TypeOf(value)); element.PkgPath() != reflect.TypeFor[apitype.Error]().PkgPath() {
-				t.Errorf("%s uses %T: declare it in node/apitype", r.name(), value)
+				t.Errorf("%s uses %T: declare it in node/apitype", r.Name(), value)
 			}
 		}
 	}
@@ -49,11 +51,11 @@ func TestClientTypesMatchServerTypes(t *testing.T) {
 					}
 					found = true
 					shape, element := typeShape(serverField.Type)
-					switch u, isUnion := unions[server.Name()+"."+serverField.Name]; {
+					switch u, isUnion := apitest.Unions[server.Name()+"."+serverField.Name]; {
 					case shape != readShape:
 						t.Errorf("%q is %s in %s, but %s in %s", name, serverField.Type, server, clientField.Type, client)
 					case isUnion:
-						check(readElement, u.variants)
+						check(readElement, u.Variants)
 					case element.Kind() == reflect.Struct && element != readElement:
 						check(readElement, []any{reflect.Zero(element).Interface()})
 					}

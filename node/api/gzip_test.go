@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"compress/gzip"
@@ -7,22 +7,23 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 // Large documents are compressed for clients that accept gzip. Small documents, and responses to
 // other clients, are not.
 func TestCompression(t *testing.T) {
-	m := newMemoryNode(t)
-	s, _ := m.server(nil)
+	m := apitest.NewMemoryNode(t)
+	s, _ := m.Server(nil)
 	const short, long = "/api/discover", "/topics/workspaces"
 	for i := range 50 {
-		m.must(&workspaces.CreateWorkspace{Project: "default", Name: fmt.Sprintf("workspace%d", i)})
+		m.Must(&workspaces.CreateWorkspace{Project: "default", Name: fmt.Sprintf("workspace%d", i)})
 	}
 	for _, c := range []struct{ path, acceptEncoding, want string }{
 		{long, "gzip, deflate, br", "gzip"}, {long, "", ""}, {long, "br", ""}, {short, "gzip", ""},
 	} {
-		plain := doRequest(s, "GET", c.path, "").Body.String()
+		plain := apitest.DoRequest(s, "GET", c.path, "").Body.String()
 		r := httptest.NewRequest("GET", "http://localhost:7777"+c.path, nil)
 		r.Header.Set("Accept-Encoding", c.acceptEncoding)
 		w := httptest.NewRecorder()

@@ -4,40 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"mime"
-	"net"
 	"net/http"
-	"net/netip"
 	"runtime/debug"
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/compat"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/core"
-)
-
-const (
-	// APIVersion is the version of the API. fullVersion is the same version in the format that its
-	// clients expect.
-	APIVersion  = compat.APIVersion
-	fullVersion = "0.11.0"
-)
-
-// bodyTimeout limits the time to receive a JSON body, and replyTimeout the time to write a regular
-// response.
-const (
-	bodyTimeout  = 10 * time.Second
-	replyTimeout = 30 * time.Second
-)
-
-// Content security policies: uiPolicy applies to the web UI, reportPolicy to an HTML report written
-// by a task, and plainPolicy to everything else. A report may have inline styles and images, but
-// cannot run scripts, load resources or navigate elsewhere.
-const (
-	uiPolicy = "default-src 'self'; img-src 'self' data:; object-src 'none'; base-uri 'none'; form-action 'self'; " +
-		"frame-ancestors 'none'"
-	reportPolicy = "default-src 'none'; style-src 'unsafe-inline'; img-src data:; font-src data:; frame-ancestors 'self'; sandbox"
-	plainPolicy  = "default-src 'none'; frame-ancestors 'none'; sandbox"
 )
 
 // withGuards wraps next with the checks that apply to every request: limits, Host, Origin and API
@@ -49,16 +24,16 @@ func (s *Server) withGuards(next http.Handler) http.Handler {
 		h := w.Header()
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
-		h.Set("Content-Security-Policy", plainPolicy)
-		if s.UI != nil && !isRoute(r.URL.Path) {
-			h.Set("Content-Security-Policy", uiPolicy)
+		h.Set("Content-Security-Policy", base.PlainPolicy)
+		if s.UI != nil && !IsRoute(r.URL.Path) {
+			h.Set("Content-Security-Policy", base.UIPolicy)
 		}
 		control := http.NewResponseController(w)
-		_ = control.SetWriteDeadline(time.Now().Add(replyTimeout)) // some test writers do not support deadlines
+		_ = control.SetWriteDeadline(time.Now().Add(base.ReplyTimeout)) // some test writers do not support deadlines
 		if r.ContentLength != 0 {
 			// Cleared once the body has been read, because a read deadline that expires later
 			// cancels the request's context.
-			_ = control.SetReadDeadline(time.Now().Add(bodyTimeout))
+			_ = control.SetReadDeadline(time.Now().Add(base.BodyTimeout))
 		}
 		unsupported := compat.Added.Check(h, r)
 		if err := s.admit(r, origins, s.setCORSHeaders(h, r)); err != nil {
@@ -66,23 +41,23 @@ func (s *Server) withGuards(next http.Handler) http.Handler {
 			return
 		}
 		if unsupported != nil {
-			s.refuse(w, r, upgradeNeeded("this node", unsupported))
+			s.refuse(w, r, base.UpgradeNeeded("this node", unsupported))
 			return
 		}
 		if r.Method == http.MethodOptions {
 			w.WriteHeader(http.StatusNoContent)
 			return
 		}
-		if r.Method == http.MethodPost && !hasTrait(r, ownBodyLimit) {
-			r.Body = limitBody(w, r)
+		if r.Method == http.MethodPost && !base.HasTrait(r, base.OwnBodyLimit) {
+			r.Body = base.LimitBody(w, r)
 		}
-		next.ServeHTTP(negotiateGzip(w, r), r)
+		next.ServeHTTP(base.NegotiateGzip(w, r), r)
 	})
 }
 
-// isRoute reports whether a path belongs to the API rather than the web UI.
-func isRoute(path string) bool {
-	for _, p := range []string{"/api/", "/topics/", "/blobs/", "/logs", "/metrics", "/debug/", "/healthz", "/readyz", "/ca.pem", "/login/", hookPath} {
+// IsRoute reports whether a path belongs to the API rather than the web UI.
+func IsRoute(path string) bool {
+	for _, p := range []string{"/api/", "/topics/", "/blobs/", "/logs", "/metrics", "/debug/", "/healthz", "/readyz", "/ca.pem", "/login/", base.HookPath} {
 		if strings.HasPrefix(path, p) {
 			return true
 		}
@@ -90,16 +65,13 @@ func isRoute(path string) bool {
 	return false
 }
 
-// isHook reports whether a request is for a webhook.
-func isHook(r *http.Request) bool { return strings.HasPrefix(r.URL.EscapedPath(), hookPath) }
-
 // isCrossOrigin reports whether a browser sent the request on behalf of a page of another origin.
 // Reads count too, since an image on another page could otherwise trigger a backup. The exceptions
 // are the web UI itself, which may be opened from a link, and the redirect back from a login
 // provider.
 func isCrossOrigin(r *http.Request, origins *http.CrossOriginProtection) bool {
 	probe := *r
-	if isRoute(r.URL.Path) && !hasTrait(r, anyReferrer) && r.Method != http.MethodOptions {
+	if IsRoute(r.URL.Path) && !base.HasTrait(r, base.AnyReferrer) && r.Method != http.MethodOptions {
 		probe.Method = http.MethodPost // CrossOriginProtection allows all reads
 	}
 	return origins.Check(&probe) != nil
@@ -108,23 +80,23 @@ func isCrossOrigin(r *http.Request, origins *http.CrossOriginProtection) bool {
 // admit returns an error if a request must be rejected before routing. trusted indicates that
 // cross-origin requests from the request's origin are allowed.
 func (s *Server) admit(r *http.Request, origins *http.CrossOriginProtection, trusted bool) error {
-	if isHook(r) { // authenticated by a secret that no cross-origin page has, not by token or cookie
+	if base.IsHook(r) { // authenticated by a secret that no cross-origin page has, not by token or cookie
 		return nil
 	}
 	if !s.hostAllowed(r) {
 		return &apitype.Error{Code: apitype.CodeMisdirected, Message: fmt.Sprintf("this node does not accept the host name %.200q", r.Host),
-			Hint: fmt.Sprintf("use its address or its name, or start it with --allow-host %.200s", hostName(r.Host))}
+			Hint: fmt.Sprintf("use its address or its name, or start it with --allow-host %.200s", base.HostName(r.Host))}
 	}
 	if isCrossOrigin(r, origins) && !trusted {
 		return &apitype.Error{Code: apitype.CodeForbiddenOrigin, Message: "cross-origin requests from web pages to this node are not allowed",
 			Hint: "start the node with --allow-origin if you trust that origin"}
 	}
 	requested := compat.Version(r)
-	if requested != "" && requested != APIVersion && strings.HasPrefix(r.URL.Path, "/api/") {
+	if requested != "" && requested != base.APIVersion && strings.HasPrefix(r.URL.Path, "/api/") {
 		return &apitype.Error{Code: apitype.CodeVersionMismatch,
-			Message: fmt.Sprintf("the client uses API version %.40q, but this node uses %s", requested, APIVersion),
+			Message: fmt.Sprintf("the client uses API version %.40q, but this node uses %s", requested, base.APIVersion),
 			Hint:    "use a client that matches the node's version",
-			Details: map[string]string{"server": fullVersion, "expected": requested}}
+			Details: map[string]string{"server": base.FullVersion, "expected": requested}}
 	}
 	if r.Method == http.MethodPost && r.ContentLength != 0 {
 		if mediaType, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || mediaType != "application/json" {
@@ -139,40 +111,13 @@ func (s *Server) admit(r *http.Request, origins *http.CrossOriginProtection, tru
 // this node. A client that sends a token in the header is not a cross-origin page, so it may use
 // any name. So may probes, and clients that fetch the CA certificate before they send their token.
 func (s *Server) hostAllowed(r *http.Request) bool {
-	if hasTrait(r, anyHost) {
+	if base.HasTrait(r, base.AnyHost) {
 		return true
 	}
 	if s.NeedsToken && strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ") {
 		return true
 	}
-	return s.isOwnHost(r)
-}
-
-// isOwnHost reports whether the request's host is a name or address of this node.
-func (s *Server) isOwnHost(r *http.Request) bool {
-	host := hostName(r.Host)
-	if host == "localhost" || strings.HasSuffix(host, ".localhost") || s.hosts[host] {
-		return true
-	}
-	ip, err := netip.ParseAddr(host)
-	if err != nil {
-		return false
-	}
-	if ip.Unmap().IsLoopback() {
-		return true
-	}
-	local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-	return ok && local.AddrPort().Addr().Unmap().WithZone("") == ip.Unmap().WithZone("")
-}
-
-// hostName returns the lowercase host without port, brackets or trailing dot.
-func hostName(hostport string) string {
-	host := hostport
-	if h, _, err := net.SplitHostPort(hostport); err == nil {
-		host = h
-	}
-	host = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
-	return strings.ToLower(strings.TrimSuffix(host, "."))
+	return s.IsOwnHost(r)
 }
 
 // recoverPanic responds to a request whose handler panicked.
@@ -185,6 +130,6 @@ func (s *Server) recoverPanic(w http.ResponseWriter, r *http.Request) {
 		panic(p)
 	}
 	s.Logger.Error("request panicked", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
-	requestAuditRecord(r).setErrorCode(core.CodeInternal)
-	writeJSON(w, http.StatusInternalServerError, errorWithOutcome(r, &apitype.UnknownOutcomeError{Err: fmt.Errorf("panic: %v", p)}))
+	base.RequestAuditRecord(r).SetErrorCode(core.CodeInternal)
+	base.WriteJSON(w, http.StatusInternalServerError, base.ErrorWithOutcome(r, &apitype.UnknownOutcomeError{Err: fmt.Errorf("panic: %v", p)}))
 }

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"net/http"
@@ -10,12 +10,15 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
+	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/apitest"
+	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 func TestHosts(t *testing.T) {
 	t.Parallel()
-	s, _ := newMemoryNode(t).server(nil)
+	s, _ := apitest.NewMemoryNode(t).Server(nil)
 	s.MeshFingerprints = func() []trust.Fingerprint { return []trust.Fingerprint{{}} }
 	s.CACertificate = func(trust.Fingerprint) []byte { return nil }
 	tests := []struct {
@@ -29,17 +32,17 @@ func TestHosts(t *testing.T) {
 	}
 	for _, tt := range tests {
 		for _, path := range []string{"/healthz", "/readyz", "/ca.pem"} {
-			if w := doRequest(s, "GET", path, "", "Host", tt.host); w.Code == 421 {
+			if w := apitest.DoRequest(s, "GET", path, "", "Host", tt.host); w.Code == 421 {
 				t.Errorf("host %q, path %s: refused", tt.host, path)
 			}
 		}
 		for _, path := range []string{"/topics/workspaces", "/"} {
-			w := doRequest(s, "GET", path, "", "Host", tt.host)
+			w := apitest.DoRequest(s, "GET", path, "", "Host", tt.host)
 			if (w.Code != 421) != tt.ok {
 				t.Errorf("host %q, path %s: %d", tt.host, path, w.Code)
 			}
 			if !tt.ok {
-				checkRefusal(t, w, 421, "misdirected", nil)
+				apitest.CheckRefusal(t, w, 421, "misdirected", nil)
 			}
 		}
 	}
@@ -49,19 +52,19 @@ func TestHosts(t *testing.T) {
 // by a browser, such as cookies, are not enough.
 func TestAnyHostIsAllowedWithToken(t *testing.T) {
 	t.Parallel()
-	m := newMemoryNode(t)
-	plain, _ := m.server(nil)
-	s := m.serve(Config{Logger: plain.Logger, NeedsToken: true})
-	token, _ := m.token(core.RoleRead, 0, "*")
+	m := apitest.NewMemoryNode(t)
+	plain, _ := m.Server(nil)
+	s := m.Serve(base.Config{Logger: plain.Logger, NeedsToken: true})
+	token, _ := m.Token(core.RoleRead, 0, "*")
 	for _, tt := range []struct {
-		server *Server
+		server *api.Server
 		header []string
 		want   int
 	}{
 		{s, []string{"Authorization", "Bearer " + token}, 200}, {s, []string{"Authorization", "Bearer wrong"}, 401}, {s, nil, 421},
-		{s, []string{"Cookie", cookieName(trust.Fingerprint{}) + "=" + token}, 421}, {plain, []string{"Authorization", "Bearer " + token}, 421},
+		{s, []string{"Cookie", base.CookieName(trust.Fingerprint{}) + "=" + token}, 421}, {plain, []string{"Authorization", "Bearer " + token}, 421},
 	} {
-		if w := doRequest(tt.server, "GET", "/api/discover", "", append([]string{"Host", "evil.test"}, tt.header...)...); w.Code != tt.want {
+		if w := apitest.DoRequest(tt.server, "GET", "/api/discover", "", append([]string{"Host", "evil.test"}, tt.header...)...); w.Code != tt.want {
 			t.Errorf("%v: %d, want %d", tt.header, w.Code, tt.want)
 		}
 	}
@@ -69,7 +72,7 @@ func TestAnyHostIsAllowedWithToken(t *testing.T) {
 
 func TestConnectionAddressIsAllowedHost(t *testing.T) {
 	t.Parallel()
-	s, _ := newMemoryNode(t).server(nil)
+	s, _ := apitest.NewMemoryNode(t).Server(nil)
 	srv := httptest.NewServer(s.Handler())
 	defer srv.Close()
 	for host, want := range map[string]int{"": 200, "evil.test": 421, "192.0.2.7": 421} {
@@ -88,8 +91,8 @@ func TestConnectionAddressIsAllowedHost(t *testing.T) {
 
 func TestOrigins(t *testing.T) {
 	t.Parallel()
-	m := newMemoryNode(t)
-	s, w := m.server(nil)
+	m := apitest.NewMemoryNode(t)
+	s, w := m.Server(nil)
 	body := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[]}`
 	tests := []struct {
 		name, method, path string
@@ -119,12 +122,12 @@ func TestOrigins(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			indexBefore := m.store.Index()
-			w := doRequest(s, tt.method, tt.path, body, tt.header...)
+			indexBefore := m.Store.Index()
+			w := apitest.DoRequest(s, tt.method, tt.path, body, tt.header...)
 			if w.Code != tt.status || !strings.Contains(w.Body.String(), tt.code) {
 				t.Errorf("%d %s", w.Code, w.Body)
 			}
-			if changed := m.store.Index() != indexBefore; changed != (tt.method == "POST" && tt.status == 200) {
+			if changed := m.Store.Index() != indexBefore; changed != (tt.method == "POST" && tt.status == 200) {
 				t.Errorf("changed %v", changed)
 			}
 			if w.Header().Get("Access-Control-Allow-Origin") != "" {
@@ -137,20 +140,20 @@ func TestOrigins(t *testing.T) {
 func TestHeaders(t *testing.T) {
 	t.Parallel()
 	ui := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("page")) })
-	s, _ := newMemoryNode(t).server(ui)
-	for path, policy := range map[string]string{"/": uiPolicy, "/app.js": uiPolicy, "/api/nodes": plainPolicy, "/logs?run=R": plainPolicy} {
-		w := doRequest(s, "GET", path, "")
+	s, _ := apitest.NewMemoryNode(t).Server(ui)
+	for path, policy := range map[string]string{"/": base.UIPolicy, "/app.js": base.UIPolicy, "/api/nodes": base.PlainPolicy, "/logs?run=R": base.PlainPolicy} {
+		w := apitest.DoRequest(s, "GET", path, "")
 		if w.Code != 200 || w.Header().Get("Content-Security-Policy") != policy || w.Header().Get("X-Content-Type-Options") != "nosniff" {
 			t.Errorf("%s: %d %v", path, w.Code, w.Header())
 		}
 	}
 	for _, path := range []string{"/", "/app.js"} {
-		if w := doRequest(s, "GET", path, "", "Sec-Fetch-Site", "cross-site"); w.Body.String() != "page" {
+		if w := apitest.DoRequest(s, "GET", path, "", "Sec-Fetch-Site", "cross-site"); w.Body.String() != "page" {
 			t.Errorf("%s does not open from a link: %s", path, w.Body)
 		}
 	}
 	for _, bad := range []string{"'unsafe-inline'", "'unsafe-eval'", "*"} {
-		if strings.Contains(uiPolicy, bad) {
+		if strings.Contains(base.UIPolicy, bad) {
 			t.Errorf("the web UI's policy allows %s", bad)
 		}
 	}
@@ -172,7 +175,7 @@ func (d *deadlineRecorder) SetWriteDeadline(t time.Time) error { return nil }
 // later.
 func TestReadDeadlines(t *testing.T) {
 	t.Parallel()
-	s, _ := newMemoryNode(t).server(nil)
+	s, _ := apitest.NewMemoryNode(t).Server(nil)
 	get := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
 	s.Handler().ServeHTTP(get, httptest.NewRequest("GET", "http://localhost/healthz", nil))
 	if len(get.readDeadlines) != 0 {
@@ -192,14 +195,14 @@ func TestReadDeadlines(t *testing.T) {
 	if len(broken.readDeadlines) != 1 || broken.Header().Get("Connection") != "close" {
 		t.Errorf("the server waits again for a body that timed out: %v %v", broken.readDeadlines, broken.Header())
 	}
-	checkRefusal(t, broken.ResponseRecorder, 400, "bad_request", nil)
+	apitest.CheckRefusal(t, broken.ResponseRecorder, 400, "bad_request", nil)
 }
 
 func TestPanicReturnsInternalError(t *testing.T) {
 	t.Parallel()
 	ui := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("bug") })
-	s, _ := newMemoryNode(t).server(ui)
-	checkRefusal(t, doRequest(s, "GET", "/", ""), 500, "internal", nil)
+	s, _ := apitest.NewMemoryNode(t).Server(ui)
+	apitest.CheckRefusal(t, apitest.DoRequest(s, "GET", "/", ""), 500, "internal", nil)
 }
 
 func TestRoutes(t *testing.T) {
@@ -207,17 +210,17 @@ func TestRoutes(t *testing.T) {
 	seen := map[string]bool{}
 	// Reads that take a body, because input IDs contain a slash and there can be many run IDs.
 	readOnlyPosts := map[string]bool{"/api/inspect_celery": true, "/api/get_input": true, "/api/await_runs": true, "/api/compare_automation": true, "/api/login": true, "/api/logout": true, "/api/open_link": true}
-	for _, r := range routes {
-		if r.required.role == "" || r.handle == nil || r.summary == "" || seen[r.method+r.path] {
-			t.Errorf("%s %s has an incomplete or duplicate row in the route table", r.method, r.path)
+	for _, r := range api.Routes {
+		if r.Required.Role == "" || r.Handle == nil || r.Summary == "" || seen[r.Method+r.Path] {
+			t.Errorf("%s %s has an incomplete or duplicate row in the route table", r.Method, r.Path)
 		}
-		if r.method != "GET" && r.method != "HEAD" && (r.required == permRead || r.required == permOpen) && !readOnlyPosts[r.path] && !strings.HasPrefix(r.path, hookPath) { // a webhook has its own secret
-			t.Errorf("%s %s changes state with permission %q", r.method, r.path, r.required.role)
+		if r.Method != "GET" && r.Method != "HEAD" && (r.Required == base.PermRead || r.Required == base.PermOpen) && !readOnlyPosts[r.Path] && !strings.HasPrefix(r.Path, base.HookPath) { // a webhook has its own secret
+			t.Errorf("%s %s changes state with permission %q", r.Method, r.Path, r.Required.Role)
 		}
-		if !isRoute(strings.ReplaceAll(r.path, "{", "x")) {
-			t.Errorf("%s is mistaken for a web UI path", r.path)
+		if !api.IsRoute(strings.ReplaceAll(r.Path, "{", "x")) {
+			t.Errorf("%s is mistaken for a web UI path", r.Path)
 		}
-		seen[r.method+r.path] = true
+		seen[r.Method+r.Path] = true
 	}
 }
 
@@ -230,7 +233,7 @@ func TestValidOrigin(t *testing.T) {
 		"https://a.test/": false, "https://a.test/x": false, "https://*.*.test": false, "https://u@a.test": false,
 		"https://a.test?x": false, "https://*:443": false, "https://*.": false,
 	} {
-		if ValidOrigin(pattern) != want {
+		if api.ValidOrigin(pattern) != want {
 			t.Errorf("%q: %v", pattern, !want)
 		}
 	}
@@ -240,9 +243,9 @@ func TestValidOrigin(t *testing.T) {
 // read anything.
 func TestCORS(t *testing.T) {
 	t.Parallel()
-	m := newMemoryNode(t)
-	plain, w := m.server(nil)
-	s := m.serve(Config{Logger: plain.Logger, AllowedOrigins: []string{"https://Flows.example.com", "http://localhost:*", "https://*.dev.test"}})
+	m := apitest.NewMemoryNode(t)
+	plain, w := m.Server(nil)
+	s := m.Serve(base.Config{Logger: plain.Logger, AllowedOrigins: []string{"https://Flows.example.com", "http://localhost:*", "https://*.dev.test"}})
 	body := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[]}`
 	for origin, ok := range map[string]bool{
 		"https://flows.example.com": true, "http://localhost:3000": true, "https://a.dev.test": true, "https://a.b.dev.test": true,
@@ -256,14 +259,14 @@ func TestCORS(t *testing.T) {
 			allowed = origin
 		}
 		for _, method := range []string{"OPTIONS", "GET", "POST"} {
-			w := doRequest(s, method, map[bool]string{true: "/api/submit_workflow", false: "/topics/workspaces"}[method == "POST"], body, header...)
+			w := apitest.DoRequest(s, method, map[bool]string{true: "/api/submit_workflow", false: "/topics/workspaces"}[method == "POST"], body, header...)
 			want := map[string]int{"OPTIONS": 204, "GET": 200, "POST": 200}[method]
 			if method != "OPTIONS" && !ok {
 				want = 403
 			}
 			h := w.Header()
 			if w.Code != want || h.Get("Access-Control-Allow-Origin") != allowed || h.Get("Vary") != "Origin" ||
-				h.Get("Access-Control-Allow-Methods") != corsMethods || h.Get("Access-Control-Allow-Headers") != corsHeaders || h.Get("Access-Control-Max-Age") != "86400" {
+				h.Get("Access-Control-Allow-Methods") != api.CORSMethods || h.Get("Access-Control-Allow-Headers") != api.CORSHeaders || h.Get("Access-Control-Max-Age") != "86400" {
 				t.Errorf("%s from %q: %d %v %s", method, origin, w.Code, h, w.Body)
 			}
 			if h.Get("Access-Control-Allow-Credentials") != "" {
@@ -271,17 +274,17 @@ func TestCORS(t *testing.T) {
 			}
 		}
 	}
-	checkRefusal(t, doRequest(s, "OPTIONS", "/api/submit_workflow", "", "Host", "evil.test", "Origin", "http://localhost:1"), 421, "misdirected", nil)
+	apitest.CheckRefusal(t, apitest.DoRequest(s, "OPTIONS", "/api/submit_workflow", "", "Host", "evil.test", "Origin", "http://localhost:1"), 421, "misdirected", nil)
 }
 
 func TestStoppingNodeIsNotReady(t *testing.T) {
 	t.Parallel()
-	s, _ := newMemoryNode(t).server(nil)
+	s, _ := apitest.NewMemoryNode(t).Server(nil)
 	s.IsStopping = func() bool { return true }
-	if w := doRequest(s, "GET", "/readyz", ""); w.Code != 503 || !strings.Contains(w.Body.String(), "stopping") {
+	if w := apitest.DoRequest(s, "GET", "/readyz", ""); w.Code != 503 || !strings.Contains(w.Body.String(), "stopping") {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
-	if w := doRequest(s, "GET", "/healthz", ""); w.Code != 200 {
+	if w := apitest.DoRequest(s, "GET", "/healthz", ""); w.Code != 200 {
 		t.Errorf("the liveness probe gets %d", w.Code)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/node/api/access"
+	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -13,12 +15,12 @@ import (
 // resource serves the routes of one path.
 type resource struct {
 	http.Handler
-	routes []route
+	routes []Route
 }
 
 // traits returns the traits of the route for a method, or of the first route if there is none.
-func (res *resource) traits(method string) traits {
-	i := slices.IndexFunc(res.routes, func(rt route) bool { return rt.method == method })
+func (res *resource) traits(method string) base.Traits {
+	i := slices.IndexFunc(res.routes, func(rt Route) bool { return rt.Method == method })
 	return res.routes[max(i, 0)].traits
 }
 
@@ -28,7 +30,7 @@ func withRouteTraits(mux *http.ServeMux, next http.Handler) http.Handler {
 		inner := r
 		h, _ := mux.Handler(r)
 		if res, ok := h.(*resource); ok {
-			inner = withTraits(r, res.traits(r.Method))
+			inner = base.WithTraits(r, res.traits(r.Method))
 		}
 		next.ServeHTTP(w, inner)
 		r.Pattern = inner.Pattern // the mux set it on the copy, but callers read it from r
@@ -37,15 +39,15 @@ func withRouteTraits(mux *http.ServeMux, next http.Handler) http.Handler {
 
 // mux registers one handler per path, to distinguish a wrong method from a wrong path.
 func (s *Server) mux() *http.ServeMux {
-	byPath := map[string][]route{}
-	for _, r := range routes {
-		byPath[r.path] = append(byPath[r.path], r)
+	byPath := map[string][]Route{}
+	for _, r := range Routes {
+		byPath[r.Path] = append(byPath[r.Path], r)
 	}
 	mux := http.NewServeMux()
 	for path, pathRoutes := range byPath {
 		mux.Handle(path, &resource{s.serve(dispatch(pathRoutes)), pathRoutes})
 	}
-	for _, prefix := range []string{"/api/", "/topics/", "/debug/", hookPath} {
+	for _, prefix := range []string{"/api/", "/topics/", "/debug/", base.HookPath} {
 		mux.Handle(prefix, s.serve(unknownPath))
 	}
 	if s.UI != nil {
@@ -57,38 +59,38 @@ func (s *Server) mux() *http.ServeMux {
 }
 
 // withAuthorization wraps the handler of a route with its permission check.
-func withAuthorization(rt route) handler {
-	if rt.required.role == "" {
-		panic("route " + rt.path + " does not specify a required permission") // a bug that every test would hit
+func withAuthorization(rt Route) handler {
+	if rt.Required.Role == "" {
+		panic("route " + rt.Path + " does not specify a required permission") // a bug that every test would hit
 	}
-	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
-		requestAuditRecord(r).setRoute(rt.name(), rt.traits)
-		authorized, err := s.authorize(r, rt.required)
+	return func(s *base.Service, w http.ResponseWriter, r *http.Request) error {
+		base.RequestAuditRecord(r).SetRoute(rt.Name(), rt.traits)
+		authorized, err := s.Authorize(r, rt.Required)
 		if err == nil {
-			err = rt.handle(s, w, authorized)
+			err = rt.Handle(s, w, authorized)
 			r.Body = authorized.Body // lets forward reread a consumed body
 		}
 		return err
 	}
 }
 
-func unknownPath(_ *Server, _ http.ResponseWriter, r *http.Request) error {
-	return notFound("path", r.URL.Path)
+func unknownPath(_ *base.Service, _ http.ResponseWriter, r *http.Request) error {
+	return base.NotFound("path", r.URL.Path)
 }
 
-func dispatch(pathRoutes []route) handler {
+func dispatch(pathRoutes []Route) handler {
 	methods := map[string]handler{}
 	var names []string
 	for _, rt := range pathRoutes {
-		methods[rt.method] = withAuthorization(rt)
-		names = append(names, rt.method)
+		methods[rt.Method] = withAuthorization(rt)
+		names = append(names, rt.Method)
 	}
 	if methods["GET"] != nil && methods["HEAD"] == nil {
 		names = append(names, "HEAD")
 	}
 	slices.Sort(names)
 	allow := strings.Join(names, ", ")
-	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
+	return func(s *base.Service, w http.ResponseWriter, r *http.Request) error {
 		h := methods[r.Method]
 		if h == nil && r.Method == http.MethodHead {
 			h = methods[http.MethodGet]
@@ -104,13 +106,13 @@ func dispatch(pathRoutes []route) handler {
 // serve adapts h to an http.Handler that responds with the error that h returns.
 func (s *Server) serve(h handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r = withWriteRecord(r)
-		err := h(s, w, r)
-		if record := requestWriteRecord(r); err == nil && record.mayBeApplied && !record.keepsClaim { // rows now refer to its blobs
-			record.claim.Release()
+		r = base.WithWriteRecord(r)
+		err := h(s.Service, w, r)
+		if record := base.RequestWriteRecord(r); err == nil && record.MayBeApplied && !record.KeepsClaim { // rows now refer to its blobs
+			record.Claim.Release()
 		}
-		if needsForwarding(err) {
-			err = s.forward(w, r, err)
+		if base.NeedsForwarding(err) {
+			err = s.Forward(w, r, err)
 		}
 		if err != nil {
 			s.refuse(w, r, err)
@@ -120,23 +122,23 @@ func (s *Server) serve(h handler) http.Handler {
 
 // refuse writes an error reply. Internal errors are logged, because the reply hides their cause.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	e := errorWithOutcome(r, err)
+	e := base.ErrorWithOutcome(r, err)
 	if e.Code == apitype.CodeNoQuorum && s.FullDisks != nil {
-		attributeToDisks(e, s.FullDisks(r.Context()))
+		base.AttributeToDisks(e, s.FullDisks(r.Context()))
 	}
-	requestAuditRecord(r).setErrorCode(e.Code)
-	if redirectToDesk(w, r, e) {
+	base.RequestAuditRecord(r).SetErrorCode(e.Code)
+	if access.RedirectToDesk(w, r, e) {
 		return
 	}
-	if isForwarded(r) {
-		w.Header().Set(errorCodeHeader, e.Code)
+	if base.IsForwarded(r) {
+		w.Header().Set(base.ErrorCodeHeader, e.Code)
 	}
 	if e.Code == core.CodeInternal && r.Context().Err() == nil {
 		s.Logger.Error("request failed", "method", r.Method, "path", r.URL.Path, "error", err)
 	}
-	status := errorStatus(e)
+	status := base.ErrorStatus(e)
 	if status == http.StatusServiceUnavailable && e.Code != apitype.CodeNoQuorum {
 		w.Header().Set("Retry-After", "1")
 	}
-	writeJSON(w, status, e)
+	base.WriteJSON(w, status, e)
 }

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/node/api/compat"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/environment"
@@ -44,7 +45,7 @@ func TestOpenAPIAddedFields(t *testing.T) {
 		fmt.Fprintln(&list, strings.Join(append([]string{route + ":"}, current[route]...), " "))
 	}
 	for file, want := range map[string]string{knownFieldsFile: list.String(), pythonTableFile: pythonTable(compat.Added)} {
-		if *update {
+		if *apitest.Update {
 			if err := os.WriteFile(file, []byte(want), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -124,18 +125,18 @@ func tableProblems(table compat.Table, known, current map[string][]string) (prob
 // compat.Field.
 func requestFields() map[string][]string {
 	routes := map[string][]string{}
-	for path, methods := range openAPI().document["paths"].(object) {
-		for method, operation := range methods.(object) {
+	for path, methods := range apitest.OpenAPI().Document["paths"].(apitest.Object) {
+		for method, operation := range methods.(apitest.Object) {
 			var names []string
-			parameters, _ := operation.(object)["parameters"].([]object)
+			parameters, _ := operation.(apitest.Object)["parameters"].([]apitest.Object)
 			for _, p := range parameters {
 				if p["in"] == "query" {
 					names = append(names, "?"+p["name"].(string))
 				}
 			}
-			schema := operation.(object)
+			schema := operation.(apitest.Object)
 			for _, key := range []string{"requestBody", "content", "application/json", "schema"} {
-				schema, _ = schema[key].(object)
+				schema, _ = schema[key].(apitest.Object)
 			}
 			routes[strings.ToUpper(method)+" "+path] = append(names, schemaFields("", schema)...)
 		}
@@ -152,20 +153,20 @@ func requestFields() map[string][]string {
 	return routes
 }
 
-func schemaFields(prefix string, schema object) (names []string) {
+func schemaFields(prefix string, schema apitest.Object) (names []string) {
 	if ref, ok := schema["$ref"].(string); ok {
-		schema = openAPI().schemas.components[strings.TrimPrefix(ref, "#/components/schemas/")].(object)
+		schema = apitest.OpenAPI().Schemas.Components[strings.TrimPrefix(ref, "#/components/schemas/")].(apitest.Object)
 	}
-	variants, _ := schema["anyOf"].([]object)
+	variants, _ := schema["anyOf"].([]apitest.Object)
 	for _, variant := range variants {
 		names = append(names, schemaFields(prefix, variant)...)
 	}
-	properties, _ := schema["properties"].(object)
+	properties, _ := schema["properties"].(apitest.Object)
 	for name, property := range properties {
-		names = append(append(names, prefix+name), schemaFields(prefix+name+".", property.(object))...)
+		names = append(append(names, prefix+name), schemaFields(prefix+name+".", property.(apitest.Object))...)
 	}
 	for _, key := range []string{"items", "additionalProperties"} {
-		if element, ok := schema[key].(object); ok {
+		if element, ok := schema[key].(apitest.Object); ok {
 			names = append(names, schemaFields(prefix+"*.", element)...)
 		}
 	}

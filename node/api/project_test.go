@@ -1,9 +1,12 @@
-package api
+package api_test
 
 import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/apitest"
 )
 
 // projectlessRoutes lists the routes that expose no project data, with the reason for each.
@@ -36,26 +39,26 @@ var projectlessRoutes = map[string]string{
 // project and from the same one.
 func TestRoutesIsolateProjects(t *testing.T) {
 	t.Parallel()
-	for _, route := range routes {
-		name := route.method + " " + route.path
+	for _, route := range api.Routes {
+		name := route.Method + " " + route.Path
 		if projectlessRoutes[name] != "" {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { // some routes block
-				m, s, fixtures := newPopulatedNode(t, "shop")
-				q := (&requestBuilder{route: route, value: fixtures.value, extraFields: []string{"workspaceId", "baseId"}}).build()
-				indexBefore := m.store.Index()
-				entries, points := len(m.logs.list), len(m.metrics.list)
-				foreign := doRequest(s, q.method, q.path, q.body, "X-Project", "acme")
+				m, s, fixtures := apitest.NewPopulatedNode(t, "shop")
+				q := (&apitest.RequestBuilder{Route: route, Value: fixtures.Value, ExtraFields: []string{"workspaceId", "baseId"}}).Build()
+				indexBefore := m.Store.Index()
+				entries, points := len(m.Logs.List), len(m.Metrics.List)
+				foreign := apitest.DoRequest(s, q.Method, q.Path, q.Body, "X-Project", "acme")
 				if foreign.Code >= 500 || foreign.Code < 400 && (strings.Contains(foreign.Body.String(), "shop") || strings.Contains(foreign.Body.String(), fixtures["workspaceId"].(string))) {
 					t.Errorf("another project sees %d %s", foreign.Code, foreign.Body)
 				}
-				if m.store.Index() != indexBefore || len(m.logs.list) != entries || len(m.metrics.list) != points {
+				if m.Store.Index() != indexBefore || len(m.Logs.List) != entries || len(m.Metrics.List) != points {
 					t.Error("another project changed the state")
 				}
-				if own := doRequest(s, q.method, q.path, q.body); own.Code >= 300 && notAccepted[name] == "" {
+				if own := apitest.DoRequest(s, q.Method, q.Path, q.Body); own.Code >= 300 && notAccepted[name] == "" {
 					t.Errorf("its own project got %d %s", own.Code, own.Body)
 				}
 			})
@@ -65,6 +68,6 @@ func TestRoutesIsolateProjects(t *testing.T) {
 
 func TestHistoryOfOtherProjects(t *testing.T) {
 	t.Parallel()
-	_, s, w, _ := nodeWithInputs(t)
-	checkRefusal(t, doRequest(s, "POST", "/api/set_history", `{"workspaceId":"`+w+`","keepRuns":1}`, "X-Project", "acme"), 404, "not_found", nil)
+	_, s, w, _ := apitest.NodeWithInputs(t)
+	apitest.CheckRefusal(t, apitest.DoRequest(s, "POST", "/api/set_history", `{"workspaceId":"`+w+`","keepRuns":1}`, "X-Project", "acme"), 404, "not_found", nil)
 }

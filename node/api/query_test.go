@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"encoding/json"
@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/api/apitest"
+	"github.com/coflux-mesh/coflux/node/api/monitoring"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
@@ -38,7 +40,7 @@ func TestPartialQueriesMatch(t *testing.T) {
 // Struct tags cannot refer to these constants, so they duplicate their values.
 func TestLogsQueryRanges(t *testing.T) {
 	t.Parallel()
-	for name, limit := range map[string]int64{"Last": journal.MaxPage, "Patience": searchTimeout.Milliseconds()} {
+	for name, limit := range map[string]int64{"Last": journal.MaxPage, "Patience": monitoring.SearchTimeout.Milliseconds()} {
 		f, _ := reflect.TypeFor[apitype.LogsQuery]().FieldByName(name)
 		if got, want := f.Tag.Get("range"), fmt.Sprint("1,", limit); got != want {
 			t.Errorf("the range of LogsQuery.%s is %s, want %s", name, got, want)
@@ -50,7 +52,7 @@ func TestLogsQueryRanges(t *testing.T) {
 // parameters that it does not document.
 func TestRefusedParameter(t *testing.T) {
 	t.Parallel()
-	s, _ := newMemoryNode(t).server(nil)
+	s, _ := apitest.NewMemoryNode(t).Server(nil)
 	for target, want := range map[string]string{
 		"/api/runs?status=x":                       "workspaceId",
 		"/api/runs?workspaceId=W&since=x&status=x": "status",
@@ -63,7 +65,7 @@ func TestRefusedParameter(t *testing.T) {
 		"/logs?run=R&until=x&last=x":               "last",
 		"/logs/text?run=R&patience=x":              "patience",
 	} {
-		w := doRequest(s, "GET", target, "")
+		w := apitest.DoRequest(s, "GET", target, "")
 		var got struct{ Details map[string]string }
 		if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || len(got.Details) != 1 || got.Details[want] == "" {
 			t.Errorf("%s: got %s, want a refusal of %s", target, w.Body, want)

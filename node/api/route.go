@@ -4,60 +4,61 @@ import (
 	"net/http"
 	"reflect"
 
+	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
 // handler serves a request, or returns the error to respond with.
-type handler func(*Server, http.ResponseWriter, *http.Request) error
+type handler func(*base.Service, http.ResponseWriter, *http.Request) error
 
-// route is an entry in the route table.
-type route struct {
-	method, path string
-	required     permission
-	handle       handler
-	traits       traits
+// Route is an entry in the route table.
+type Route struct {
+	Method, Path string
+	Required     base.Permission
+	Handle       handler
+	traits       base.Traits
 
 	// The other fields describe the route in the OpenAPI document.
-	summary, notes string
-	query          any // a struct of the parameters
-	body           any // a struct or a value of type content; nil for none
-	reply          any // a document or a value of type content; nil for 204
-	events         any // the data of each event, if the route can stream
+	Summary, Notes string
+	Query          any // a struct of the parameters
+	Body           any // a struct or a value of type content; nil for none
+	Reply          any // a document or a value of type content; nil for 204
+	Events         any // the data of each event, if the route can stream
 }
 
-// content is the media type of a body that is not JSON.
-type content string
+// Content is the media type of a body that is not JSON.
+type Content string
 
-// name returns the method and path, such as "GET /healthz".
-func (r route) name() string { return r.method + " " + r.path }
+// Name returns the method and path, such as "GET /healthz".
+func (r Route) Name() string { return r.Method + " " + r.Path }
 
-func (r route) withTraits(t traits) route    { r.traits = t; return r }
-func (r route) withNotes(notes string) route { r.notes = notes; return r }
-func (r route) withQuery(query any) route    { r.query = query; return r }
-func (r route) withBody(body any) route      { r.body = body; return r }
-func (r route) withReply(reply any) route    { r.reply = reply; return r }
-func (r route) withEvents(events any) route  { r.events = events; return r }
+func (r Route) withTraits(t base.Traits) Route { r.traits = t; return r }
+func (r Route) withNotes(notes string) Route   { r.Notes = notes; return r }
+func (r Route) withQuery(query any) Route      { r.Query = query; return r }
+func (r Route) withBody(body any) Route        { r.Body = body; return r }
+func (r Route) withReply(reply any) Route      { r.Reply = reply; return r }
+func (r Route) withEvents(events any) Route    { r.Events = events; return r }
 
 // raw returns a route whose handler reads the request and writes the reply itself, as for streams,
 // blobs, browser logins and webhook calls.
-func raw(method, path string, required permission, h handler, summary string) route {
-	return route{method: method, path: path, required: required, handle: h, summary: summary}
+func raw(method, path string, required base.Permission, h handler, summary string) Route {
+	return Route{Method: method, Path: path, Required: required, Handle: h, Summary: summary}
 }
 
 // get returns a GET route whose handler returns the reply.
-func get[Reply any](path string, required permission, h func(*Server, http.ResponseWriter, *http.Request) (Reply, error), summary string) route {
-	return raw(http.MethodGet, path, required, func(s *Server, w http.ResponseWriter, r *http.Request) error {
+func get[Reply any](path string, required base.Permission, h func(*base.Service, http.ResponseWriter, *http.Request) (Reply, error), summary string) Route {
+	return raw(http.MethodGet, path, required, func(s *base.Service, w http.ResponseWriter, r *http.Request) error {
 		reply, err := h(s, w, r)
 		if err == nil {
-			s.writeReply(w, r, reply)
+			s.WriteReply(w, r, reply)
 		}
 		return err
 	}, summary).withReply(zero[Reply]())
 }
 
 // getQuery is like get for a route with parameters; see [fields.DecodeQuery].
-func getQuery[Query, Reply any](path string, required permission, h func(*Server, http.ResponseWriter, *http.Request, *Query) (Reply, error), summary string) route {
-	return get(path, required, func(s *Server, w http.ResponseWriter, r *http.Request) (reply Reply, err error) {
+func getQuery[Query, Reply any](path string, required base.Permission, h func(*base.Service, http.ResponseWriter, *http.Request, *Query) (Reply, error), summary string) Route {
+	return get(path, required, func(s *base.Service, w http.ResponseWriter, r *http.Request) (reply Reply, err error) {
 		var params Query
 		if err := fields.DecodeQuery(r.URL.Query(), &params); err != nil {
 			return reply, err
@@ -68,8 +69,8 @@ func getQuery[Query, Reply any](path string, required permission, h func(*Server
 
 // call returns a POST route with a JSON body and reply. The handler is called only if the body is
 // valid according to the tags of Req; see [fields.Object.Decode].
-func call[Req, Reply any](path string, required permission, h func(*Server, http.ResponseWriter, *http.Request, *Req) (Reply, error), summary string) route {
-	return callUnchecked(path, required, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) (reply Reply, err error) {
+func call[Req, Reply any](path string, required base.Permission, h func(*base.Service, http.ResponseWriter, *http.Request, *Req) (Reply, error), summary string) Route {
+	return callUnchecked(path, required, func(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) (reply Reply, err error) {
 		if err := b.Err(); err != nil {
 			return reply, err
 		}
@@ -78,8 +79,8 @@ func call[Req, Reply any](path string, required permission, h func(*Server, http
 }
 
 // action is like call for a route that replies 204.
-func action[Req any](path string, required permission, h func(*Server, http.ResponseWriter, *http.Request, *Req) error, summary string) route {
-	return actionUnchecked(path, required, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
+func action[Req any](path string, required base.Permission, h func(*base.Service, http.ResponseWriter, *http.Request, *Req) error, summary string) Route {
+	return actionUnchecked(path, required, func(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
 		if err := b.Err(); err != nil {
 			return err
 		}
@@ -90,19 +91,19 @@ func action[Req any](path string, required permission, h func(*Server, http.Resp
 // callUnchecked is like call for a handler that validates more than tags can express. The handler
 // is also called for an invalid body, adds its own validation errors to b, and must return b.Err()
 // before it acts. A single refusal then names all invalid fields.
-func callUnchecked[Req, Reply any](path string, required permission, h func(*Server, http.ResponseWriter, *http.Request, *fields.Object, *Req) (Reply, error), summary string) route {
-	return post(path, required, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
+func callUnchecked[Req, Reply any](path string, required base.Permission, h func(*base.Service, http.ResponseWriter, *http.Request, *fields.Object, *Req) (Reply, error), summary string) Route {
+	return post(path, required, func(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
 		reply, err := h(s, w, r, b, req)
 		if err == nil {
-			s.writeReply(w, r, reply)
+			s.WriteReply(w, r, reply)
 		}
 		return err
 	}, summary).withReply(zero[Reply]())
 }
 
 // actionUnchecked is like callUnchecked for a route that replies 204.
-func actionUnchecked[Req any](path string, required permission, h func(*Server, http.ResponseWriter, *http.Request, *fields.Object, *Req) error, summary string) route {
-	return post(path, required, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
+func actionUnchecked[Req any](path string, required base.Permission, h func(*base.Service, http.ResponseWriter, *http.Request, *fields.Object, *Req) error, summary string) Route {
+	return post(path, required, func(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
 		err := h(s, w, r, b, req)
 		if err == nil {
 			w.WriteHeader(http.StatusNoContent)
@@ -112,15 +113,15 @@ func actionUnchecked[Req any](path string, required permission, h func(*Server, 
 }
 
 // post returns a route that decodes the body for a handler, which writes the reply.
-func post[Req any](path string, required permission, h func(*Server, http.ResponseWriter, *http.Request, *fields.Object, *Req) error, summary string) route {
-	return raw(http.MethodPost, path, required, func(s *Server, w http.ResponseWriter, r *http.Request) error {
-		b, err := readBody(w, r)
+func post[Req any](path string, required base.Permission, h func(*base.Service, http.ResponseWriter, *http.Request, *fields.Object, *Req) error, summary string) Route {
+	return raw(http.MethodPost, path, required, func(s *base.Service, w http.ResponseWriter, r *http.Request) error {
+		b, err := base.ReadBody(w, r)
 		if err != nil {
 			return err
 		}
 		var req Req
 		b.Decode(&req)
-		requestWriteRecord(r).requestID = suppliedRequestID(&req)
+		base.RequestWriteRecord(r).RequestID = base.SuppliedRequestID(&req)
 		return h(s, w, r, b, &req)
 	}, summary).withBody(zero[Req]())
 }

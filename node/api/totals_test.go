@@ -5,6 +5,10 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/automation"
+	"github.com/coflux-mesh/coflux/node/api/runs"
+	stateapi "github.com/coflux-mesh/coflux/node/api/state"
+	"github.com/coflux-mesh/coflux/node/api/workflows"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/google/go-cmp/cmp"
@@ -31,7 +35,7 @@ func backlogStore(t testing.TB, n int) (*state.Store, func(...state.Row)) {
 
 func TestTotalsOfABacklog(t *testing.T) {
 	t.Parallel()
-	const n = maxLimitNames + 50
+	const n = stateapi.MaxLimitNames + 50
 	store, put := backlogStore(t, n)
 	for i, e := range []state.Execution{{Workspace: "W", Session: "S"}, {Workspace: "W"}, {Workspace: "W", Due: true, Wait: state.WaitNone + 1}, {Workspace: "other"}} {
 		e.Run, e.Step, e.Attempt, e.Module, e.Target = "R0", i+2, 1, "m", "task"
@@ -40,11 +44,11 @@ func TestTotalsOfABacklog(t *testing.T) {
 	jobs := apitype.QueueCounts{Queued: n, OldestAt: 5}
 	want := &apitype.QueueTotals{Total: apitype.QueueCounts{Running: 1, Queued: n, Waiting: 1, Scheduled: 1, OldestAt: 5},
 		Targets: map[string]apitype.QueueCounts{"m/job": jobs, "m/task": {Running: 1, Waiting: 1, Scheduled: 1}}, Queues: map[string]apitype.QueueCounts{"mail": jobs}}
-	if diff := cmp.Diff(want, newQueueTotals(store.View(), "W")); diff != "" {
+	if diff := cmp.Diff(want, runs.NewQueueTotals(store.View(), "W")); diff != "" {
 		t.Error(diff)
 	}
-	limits := newLimitsDoc(store.View(), "W")
-	if all, unlisted := limits["all"].Waiting, limits["customer:{id}"].Waiting; len(limits) != maxLimitNames || all != n || unlisted != n-(maxLimitNames-2) {
+	limits := stateapi.NewLimitsDoc(store.View(), "W")
+	if all, unlisted := limits["all"].Waiting, limits["customer:{id}"].Waiting; len(limits) != stateapi.MaxLimitNames || all != n || unlisted != n-(stateapi.MaxLimitNames-2) {
 		t.Errorf("%d limits are listed; %d calls wait, %d of them for unlisted names", len(limits), all, unlisted)
 	}
 }
@@ -55,12 +59,12 @@ func TestTotalsOfTruncatedLists(t *testing.T) {
 	var due apitype.DueTimes
 	for i := range 250 {
 		put(&state.Workflow{Workspace: "W", Module: "m", Name: fmt.Sprint("job_", i)})
-		due = insertDueTime(due, int64(i))
+		due = automation.InsertDueTime(due, int64(i))
 	}
-	if doc := newMatches(store.View(), "W", "job"); len(doc.Matches) != maxMatches || doc.Total != 250 {
+	if doc := workflows.NewMatches(store.View(), "W", "job"); len(doc.Matches) != workflows.MaxMatches || doc.Total != 250 {
 		t.Errorf("the search lists %d of %d matches", len(doc.Matches), doc.Total)
 	}
-	if len(due.Times) != maxDueTimes || due.Total != 250 {
+	if len(due.Times) != automation.MaxDueTimes || due.Total != 250 {
 		t.Errorf("%d of %d delayed runs are listed", len(due.Times), due.Total)
 	}
 }
@@ -69,12 +73,12 @@ func BenchmarkBacklogTotals(b *testing.B) {
 	store, _ := backlogStore(b, 100_000)
 	b.Run("queue", func(b *testing.B) {
 		for b.Loop() {
-			newQueueTotals(store.View(), "W")
+			runs.NewQueueTotals(store.View(), "W")
 		}
 	})
 	b.Run("limits", func(b *testing.B) {
 		for b.Loop() {
-			newLimitsDoc(store.View(), "W")
+			stateapi.NewLimitsDoc(store.View(), "W")
 		}
 	})
 }

@@ -1,0 +1,3 @@
+// Package access has the handlers for tokens, logins, identity providers, the audit log and the
+// desk.
+package access

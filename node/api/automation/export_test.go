@@ -1,0 +1,8 @@
+package automation
+
+const (
+	ArgumentsGracePeriod = argumentsGracePeriod
+	MaxUnverifiedBytes   = maxUnverifiedBytes
+)
+
+var WriteMessage = writeMessage

@@ -1,0 +1,3 @@
+// Package control has the handlers for changing runs that have started: rerun, repair, replay
+// checks and bulk changes.
+package control

@@ -1,0 +1,3 @@
+// Package deploy has the handlers for deployments, rollbacks, environment variables and the code of
+// workers.
+package deploy

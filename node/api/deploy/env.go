@@ -1,0 +1,74 @@
+package deploy
+
+import (
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/base"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+)
+
+func Env(s *base.Service, w http.ResponseWriter, r *http.Request) (map[string]apitype.EnvVar, error) {
+	id := r.PathValue("workspace")
+	snap, err := s.ReadWorkspace(w, r, id)
+	if err != nil {
+		return nil, err
+	}
+	doc := map[string]apitype.EnvVar{}
+	for workspace := range snap.View.Lineage(id) {
+		for _, v := range snap.View.LatestEnv(workspace.ID).Vars {
+			if _, overridden := doc[v.Name]; !overridden {
+				doc[v.Name] = apitype.EnvVar{Value: v.Value, WorkspaceID: workspace.ID, SetAt: v.SetAt, SetBy: apitype.OrNil(v.SetBy)}
+			}
+		}
+	}
+	return doc, nil
+}
+
+func ChangeEnv(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.ChangeEnvRequest) (*apitype.EnvChanged, error) {
+	q := &deployments.ChangeEnv{RequestID: req.RequestID, Workspace: req.WorkspaceID, Delete: req.Delete}
+	names := slices.Sorted(maps.Keys(req.Set))
+	for _, name := range names {
+		q.Set = append(q.Set, state.EnvVar{Name: name, Value: req.Set[name]})
+	}
+	base.RequestAuditRecord(r).AddNames("set", names)
+	base.RequestAuditRecord(r).AddNames("delete", req.Delete)
+	if err := s.ChangeWorkspace(w, r, q.Workspace, q, &q.RequestID); err != nil {
+		return nil, err
+	}
+	// The change has been made, so a failed read must not fail the request.
+	var queued *apitype.QueuedRuns
+	snap, err := s.State.Read(r.Context(), true)
+	if err == nil {
+		queued = queuedRuns(snap.View, snap.View, q.Workspace, "") // the change itself rewrites no run
+	}
+	warnings := apitype.OrEmpty(s.Modules.AwaitEnv(r.Context(), q.Workspace))
+	if err == nil && snap.View.HasCachedResults(q.Workspace) {
+		warnings = append(warnings, "tasks with cache= still return results from before this change. If one depends on these variables, "+
+			"pass them as arguments, or read them into module-level constants and use Cache(code=True)")
+	}
+	return &apitype.EnvChanged{Warnings: warnings, Queued: queued}, nil
+}
+
+// WorkerSecrets returns the secrets that a worker's project lists. A worker can get the same values
+// by declaring them for a task.
+func WorkerSecrets(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.WorkerSecretsRequest) ([]apitype.WorkerSecret, error) {
+	base.RequestAuditRecord(r).AddNames("names", req.Names)
+	snap, err := s.ReadWorkspace(w, r, req.WorkspaceID)
+	if err != nil {
+		return nil, err
+	}
+	secrets := []apitype.WorkerSecret{}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(req.Names))) {
+		if !auth.ValidSecret(name) {
+			return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "a secret's name must consist of letters, digits and _, and must not start with a digit"}
+		}
+		secrets = append(secrets, s.ResolveSecret(snap.View, req.WorkspaceID, name))
+	}
+	return secrets, nil
+}

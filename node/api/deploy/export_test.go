@@ -1,0 +1,6 @@
+package deploy
+
+var (
+	ScheduleChanges = scheduleChanges
+	TriggerChanges  = triggerChanges
+)

@@ -1,0 +1,6 @@
+package api
+
+const (
+	CORSHeaders = corsHeaders
+	CORSMethods = corsMethods
+)

@@ -1,0 +1,5 @@
+package machines
+
+const NameReuseWindow = nameReuseWindow
+
+var AddStuckRuns = addStuckRuns

@@ -1,0 +1,8 @@
+package monitoring
+
+const MaxOverviewEntries = maxOverviewEntries
+
+var (
+	DayBefore        = dayBefore
+	NewUnknownEffect = newUnknownEffect
+)

@@ -1,0 +1,13 @@
+package runs
+
+const (
+	MaxAwaited       = maxAwaited
+	MaxQuestionFiles = maxQuestionFiles
+)
+
+var (
+	NewRunDoc        = newRunDoc
+	NewRunWatch      = newRunWatch
+	RequiredTags     = requiredTags
+	StepDependencies = stepDependencies
+)

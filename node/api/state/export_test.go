@@ -1,0 +1,7 @@
+package state
+
+const (
+	ForgetPageSize = forgetPageSize
+	MaxSecretBytes = maxSecretBytes
+	OnceSampleSize = onceSampleSize
+)

@@ -1,0 +1,173 @@
+package state
+
+import (
+	"iter"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/base"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/value/preview"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+var onceStatuses = []state.OnceStatus{state.OnceRunning, state.OnceSucceeded, state.OnceFailed, state.OnceUnknown,
+	state.OnceRefused, state.OnceUndone, state.OnceForgotten, state.OnceClosed, state.OnceErased, onceStatusHeld}
+
+// OnceKeys serves a page of the keys of a workspace.
+func OnceKeys(s *base.Service, w http.ResponseWriter, r *http.Request, q *apitype.OnceKeysQuery) (*apitype.OnceKeys, error) {
+	status := state.OnceStatus(q.Status)
+	if status != "" && !slices.Contains(onceStatuses, status) {
+		return nil, base.Invalid("status", "invalid", strconv.Quote(q.Status)+" is not the status of a key: use running, succeeded, failed, unknown, refused, undone, forgotten, closed, erased or held")
+	}
+	snap, err := s.ReadWorkspace(w, r, q.WorkspaceID)
+	if err != nil {
+		return nil, err
+	}
+	if status == onceStatusHeld {
+		return heldOnceKeys(snap.View, q), nil
+	}
+	doc, count := &apitype.OnceKeys{Keys: []apitype.OnceKey{}}, 0
+	for k := range selectOnceKeys(snap.View, q) {
+		if status != "" && k.Status != status {
+			continue
+		}
+		if count++; count <= int(q.Limit) {
+			doc.Keys = append(doc.Keys, newOnceKeyDoc(snap.View, k))
+			continue
+		}
+		if doc.Next = doc.Keys[len(doc.Keys)-1].Key; q.After != "" {
+			break // counting on every page would take quadratic time
+		}
+		doc.Total = count
+	}
+	return doc, nil
+}
+
+// selectOnceKeys walks the keys that a query selects by prefix, cursor and run, in order.
+func selectOnceKeys(v *state.View, q *apitype.OnceKeysQuery) iter.Seq[*state.OnceKey] {
+	if q.RunID == "" {
+		return v.OnceKeys(q.WorkspaceID, q.Prefix, q.After)
+	}
+	keys := slices.SortedFunc(v.OnceKeysByRun(q.RunID), func(a, b *state.OnceKey) int { return strings.Compare(a.Key, b.Key) })
+	return slices.Values(slices.DeleteFunc(keys, func(k *state.OnceKey) bool {
+		return k.Workspace != q.WorkspaceID || !strings.HasPrefix(k.Key, q.Prefix) || k.Key <= q.After
+	}))
+}
+
+// OnceKey serves one key.
+func OnceKey(s *base.Service, w http.ResponseWriter, r *http.Request, q *apitype.OnceKeyQuery) (*apitype.OnceKey, error) {
+	snap, err := s.ReadWorkspace(w, r, q.WorkspaceID)
+	if err != nil {
+		return nil, err
+	}
+	k := snap.View.OnceKey(q.WorkspaceID, q.Key)
+	if k == nil {
+		if held := heldOnceKey(snap.View, q.WorkspaceID, q.Key); held != nil {
+			return held, nil
+		}
+		return nil, calls.OnceKeyNotFound(q.Key)
+	}
+	return new(newOnceKeyDoc(snap.View, k)), nil
+}
+
+func newOnceKeyDoc(v *state.View, k *state.OnceKey) apitype.OnceKey {
+	doc := apitype.OnceKey{Key: k.Key, Status: string(k.Status), Target: k.Target, ChangedAt: k.UsedAt,
+		WindowEndsAt: k.WindowEnd(), Generation: k.Generation(), IdempotencyKey: core.OnceIdempotencyKey(k)}
+	if k.Execution != "" {
+		doc.StepID = k.Owner().StepID().String()
+	}
+	if k.Status != state.OnceRunning {
+		doc.ExpiresAt = calls.OnceKeyExpiry(v, k)
+	}
+	if k.Value != nil {
+		doc.Result = preview.Arguments([]state.Value{*k.Value})
+	}
+	return doc
+}
+
+// onceSampleSize is the length of apitype.OnceSummary.Sample.
+const onceSampleSize = 10
+
+// OnceSummary serves the preview for ForgetOnceKeys and SetOnceLifetime.
+func OnceSummary(s *base.Service, w http.ResponseWriter, r *http.Request, q *apitype.OnceSummaryQuery) (*apitype.OnceSummary, error) {
+	snap, err := s.ReadWorkspace(w, r, q.WorkspaceID)
+	if err != nil {
+		return nil, err
+	}
+	v := snap.View
+	now := max(v.Time(), time.Now().UnixMilli()) // log time stands still in an idle mesh
+	doc := &apitype.OnceSummary{Sample: []apitype.OnceKey{}, Before: min(now-q.OlderThanMS, v.Time()) + 1, LifetimeMS: calls.OnceLifetime(v, q.WorkspaceID)}
+	for k := range v.OnceKeys(q.WorkspaceID, q.Prefix, "") {
+		switch {
+		case calls.IsForgettable(k, doc.Before):
+			if doc.Count++; doc.Count <= onceSampleSize {
+				doc.Sample = append(doc.Sample, newOnceKeyDoc(v, k))
+			}
+		case k.UsedAt >= doc.Before, k.IsOpen():
+		case k.IsUnresolved():
+			doc.Unknown++
+		default:
+			doc.Running++
+		}
+	}
+	return doc, nil
+}
+
+// How many keys one log entry and one HTTP request forget.
+const forgetBatchSize, forgetPageSize = 1000, 10_000
+
+// ForgetOnceKeys selects the keys on this node, so that no decision has to scan them.
+func ForgetOnceKeys(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.ForgetOnceKeysRequest) (*apitype.ForgottenOnceKeys, error) {
+	snap, err := s.ReadWorkspace(w, r, req.WorkspaceID)
+	if err != nil {
+		return nil, err
+	}
+	doc, before := &apitype.ForgottenOnceKeys{}, min(req.Before, snap.View.Time()+1)
+	record := base.RequestAuditRecord(r)
+	record.AddSubject("prefix", req.Prefix)
+	record.AddSubject("before", time.UnixMilli(before).UTC().Format(time.RFC3339))
+	defer func() { record.AddSubject("count", strconv.Itoa(doc.Count)) }()
+	var keys []string
+	for k := range snap.View.OnceKeys(req.WorkspaceID, req.Prefix, req.After) {
+		if !calls.IsForgettable(k, before) {
+			continue
+		}
+		if keys = append(keys, k.Key); len(keys) == forgetPageSize {
+			doc.Next = k.Key
+			break
+		}
+	}
+	for batch := range slices.Chunk(keys, forgetBatchSize) {
+		reply, err := s.DecideAsCaller(w, r, &calls.ForgetOnceKeys{Workspace: req.WorkspaceID, Keys: batch, Before: before})
+		if err != nil {
+			return nil, err
+		}
+		doc.Count += reply.Deletion.Count
+	}
+	return doc, s.WaitApplied(r.Context(), w)
+}
+
+func SetOnceLifetime(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.SetOnceLifetimeRequest) error {
+	snap, err := s.ReadWorkspace(w, r, req.WorkspaceID)
+	if err != nil {
+		return err
+	}
+	if err := calls.CheckOnceLifetime(req.LifetimeMS); err != nil {
+		return err
+	}
+	if err := state.FeatureOnceLifetime.Require(snap.View); err != nil { // an older leader would not name the cause
+		return &core.Error{Code: core.CodeUpgradeNeeded, Message: err.Error(), Hint: "upgrade them"}
+	}
+	base.RequestAuditRecord(r).AddSubject("lifetimeMs", strconv.FormatInt(req.LifetimeMS, 10))
+	name := state.ScopedName(state.SettingOnceLifetime, req.WorkspaceID, "")
+	if _, err := s.DecideAsCaller(w, r, &core.PutSetting{Name: name, Value: req.LifetimeMS}); err != nil {
+		return err
+	}
+	return s.WaitApplied(r.Context(), w)
+}

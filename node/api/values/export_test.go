@@ -1,0 +1,3 @@
+package values
+
+const MaxFileName = maxFileName
