@@ -10,6 +10,11 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/automation"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/runs"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/values"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/workflows"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -34,17 +39,17 @@ var meshReaders = map[string]meshReader{
 var filePlaceholders = []string{"FILE", "BASE", "DIRECTORY", "DIR", "INTERPRETER"}
 
 // argument returns the usage placeholder for the next argument, or "" if there is none.
-func (c *completer) argument(cmd *command) string {
-	placeholders := strings.Fields(cmd.args)
+func (c *completer) argument(cmd *cli.Command) string {
+	placeholders := strings.Fields(cmd.Args)
 	i := len(c.args)
-	if last := len(placeholders) - 1; i > last && last >= 0 && (cmd.max < 0 || i < cmd.max) {
+	if last := len(placeholders) - 1; i > last && last >= 0 && (cmd.Max < 0 || i < cmd.Max) {
 		i = last // the last placeholder repeats
 	}
 	if i >= len(placeholders) || strings.HasPrefix(placeholders[i], "[ARGUMENT") {
 		return "" // no argument, or one with arbitrary values
 	}
 	placeholder := strings.Trim(placeholders[i], "[].")
-	if group, word, _ := strings.Cut(cmd.name, " "); placeholder == "NAME" && word != "create" { // NAME refers to an existing object
+	if group, word, _ := strings.Cut(cmd.Name, " "); placeholder == "NAME" && word != "create" { // NAME refers to an existing object
 		placeholder = group + " " + placeholder
 	}
 	return placeholder
@@ -65,13 +70,13 @@ func (c *completer) placeholderCandidates(ctx context.Context, word, prefix stri
 	case slices.Contains(filePlaceholders, word):
 		return []candidate{filesCandidate}
 	case word == "LEVEL":
-		word = strings.Join(levelNames, "|")
+		word = strings.Join(runs.LevelNames, "|")
 	case word == "STATUS":
-		word = strings.Join(slices.Concat(openStatuses, finalStatuses), "|")
+		word = strings.Join(slices.Concat(runs.OpenStatuses, runs.FinalStatuses), "|")
 	case word == "PAGE|WORDS":
 		return docsPageCandidates()
 	case word == "COMMAND":
-		help := &completer{app: c.app, words: c.args}
+		help := &completer{App: c.App, words: c.args}
 		return help.commandWords(strings.Join(c.args, " "))
 	case strings.HasPrefix(word, "RUN[:"):
 		return c.steps(ctx, prefix)
@@ -89,15 +94,15 @@ func (c *completer) placeholderCandidates(ctx context.Context, word, prefix stri
 // fetch calls read on the configured node, without waiting for a leader. Candidates that cannot be
 // read are omitted.
 func (c *completer) fetch(ctx context.Context, read meshReader) []candidate {
-	if read == nil || c.resolve(c.globals) != nil {
+	if read == nil || c.Resolve(c.globals) != nil {
 		return nil
 	}
-	api, err := c.client()
+	api, err := c.Client()
 	if err != nil {
 		return nil
 	}
 	api.Stale = true
-	workspace, _ := c.workspaceID(ctx, api) // nodes and workspaces can be listed without one
+	workspace, _ := c.WorkspaceID(ctx, api) // nodes and workspaces can be listed without one
 	return read(ctx, c, api, workspace)
 }
 
@@ -130,7 +135,7 @@ func readRuns(ctx context.Context, c *completer, api *client.Client, workspace s
 		return nil
 	}
 	for _, r := range doc.Value.Runs {
-		ago := human.FormatElapsed(c.now().Sub(time.UnixMilli(r.CreatedAt)))
+		ago := human.FormatElapsed(c.Now().Sub(time.UnixMilli(r.CreatedAt)))
 		found = append(found, candidate{r.RunID, fmt.Sprintf("%s/%s %s, %s ago", r.Module, r.Target, r.Status, ago)})
 	}
 	return found
@@ -153,17 +158,17 @@ func readInputs(ctx context.Context, _ *completer, api *client.Client, workspace
 
 // readManifests calls fn for every module and its workflows, in sorted order, and concatenates the
 // results.
-func readManifests(ctx context.Context, api *client.Client, workspace string, fn func(module string, workflows []candidate) []candidate) (found []candidate) {
+func readManifests(ctx context.Context, api *client.Client, workspace string, fn func(module string, defined []candidate) []candidate) (found []candidate) {
 	doc, err := api.Manifests(ctx, workspace)
 	if err != nil {
 		return nil
 	}
 	for _, module := range slices.Sorted(maps.Keys(doc.Value)) {
-		var workflows []candidate
+		var defined []candidate
 		for _, name := range slices.Sorted(maps.Keys(doc.Value[module])) {
-			workflows = append(workflows, candidate{name, parameterNames(doc.Value[module][name])})
+			defined = append(defined, candidate{name, workflows.ParameterNames(doc.Value[module][name])})
 		}
-		found = append(found, fn(module, workflows)...)
+		found = append(found, fn(module, defined)...)
 	}
 	return found
 }
@@ -201,7 +206,7 @@ func readParameters(ctx context.Context, c *completer, api *client.Client, works
 	}
 	i := max(strings.LastIndexByte(c.args[0], '/'), 0)
 	for _, p := range doc.Value[c.args[0][:i]][strings.TrimPrefix(c.args[0][i:], "/")].Parameters {
-		description := typeAnnotation(p)
+		description := values.TypeAnnotation(p)
 		if p.Default != nil {
 			description += " = " + *p.Default
 		}
@@ -305,4 +310,20 @@ func readAlerts(ctx context.Context, _ *completer, api *client.Client, workspace
 		found = append(found, candidate{a.Name, a.To})
 	}
 	return found
+}
+
+func readTriggers(ctx context.Context, _ *completer, api *client.Client, workspace string) []candidate {
+	doc, err := api.Triggers(ctx, workspace, "")
+	return readNamed(doc, err, func(t client.Trigger) string { return t.Watches })
+}
+
+func readWebhooks(ctx context.Context, _ *completer, api *client.Client, workspace string) (candidates []candidate) {
+	doc, err := api.Webhooks(ctx, workspace)
+	if err != nil {
+		return nil
+	}
+	for _, h := range doc.Value {
+		candidates = append(candidates, candidate{h.Name, automation.WebhookTarget(h)})
+	}
+	return candidates
 }

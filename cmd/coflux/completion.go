@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
 )
 
@@ -29,12 +30,12 @@ The Debian and Red Hat packages install the scripts. Otherwise, enable completio
 var completionScripts embed.FS
 
 // printCompletionScript prints the script for a shell.
-func printCompletionScript(_ context.Context, a *app, args []string) error {
+func printCompletionScript(_ context.Context, a *cli.App, args []string) error {
 	script, err := completionScripts.ReadFile("completion/" + args[0])
 	if err != nil {
 		return fmt.Errorf("completion is not available for %q: use bash, zsh or fish", args[0])
 	}
-	_, err = a.stdout.Write(script)
+	_, err = a.Stdout.Write(script)
 	return err
 }
 
@@ -43,12 +44,12 @@ const completionTimeout = 250 * time.Millisecond
 
 // printCompletions prints the completions for a command line, one candidate and description per
 // line. The last word is the one that is being typed, and may be empty.
-func printCompletions(ctx context.Context, a *app, args []string) error {
+func printCompletions(ctx context.Context, a *cli.App, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
-	a.stderr = io.Discard // messages would garble the command line
-	for _, match := range a.complete(ctx, args) {
-		if _, err := fmt.Fprintf(a.stdout, "%s\t%s\n", match.text, printable(strings.Join(strings.Fields(match.description), " "))); err != nil {
+	a.Stderr = io.Discard // messages would garble the command line
+	for _, match := range complete(ctx, a, args) {
+		if _, err := fmt.Fprintf(a.Stdout, "%s\t%s\n", match.text, cli.Printable(strings.Join(strings.Fields(match.description), " "))); err != nil {
 			return err
 		}
 	}
@@ -56,12 +57,12 @@ func printCompletions(ctx context.Context, a *app, args []string) error {
 }
 
 // complete returns the candidates for the last of words.
-func (a *app) complete(ctx context.Context, words []string) []candidate {
+func complete(ctx context.Context, a *cli.App, words []string) []candidate {
 	if len(words) == 0 {
 		words = []string{""}
 	}
 	prefix := words[len(words)-1]
-	c := &completer{app: a, globals: a.opts.flags()}
+	c := &completer{App: a, globals: a.Opts.Flags()}
 	c.parseWords(words[:len(words)-1])
 	return slices.DeleteFunc(c.find(ctx, prefix), func(match candidate) bool {
 		return match != filesCandidate && (!strings.HasPrefix(match.text, prefix) || strings.ContainsFunc(match.text, isShellSpecial))
@@ -82,7 +83,7 @@ var filesCandidate = candidate{text: ":files"}
 
 // completer holds the parsed words that precede the word being typed.
 type completer struct {
-	*app
+	*cli.App
 	globals    *pflag.FlagSet
 	words      []string    // the command's name
 	args       []string    // the command's arguments
@@ -110,7 +111,7 @@ func (c *completer) parseWords(words []string) {
 }
 
 func (c *completer) isCommand(name string) bool {
-	return slices.ContainsFunc(commands(), func(cmd command) bool { return cmd.name == name })
+	return slices.ContainsFunc(commands(), func(cmd cli.Command) bool { return cmd.Name == name })
 }
 
 func (c *completer) parseFlag(word string) {
@@ -170,8 +171,8 @@ func (c *completer) find(ctx context.Context, prefix string) []candidate {
 }
 
 // command returns the command named by c.words, or nil if they name none yet.
-func (c *completer) command() *command {
-	i := slices.IndexFunc(commands(), func(cmd command) bool { return cmd.name == strings.Join(c.words, " ") })
+func (c *completer) command() *cli.Command {
+	i := slices.IndexFunc(commands(), func(cmd cli.Command) bool { return cmd.Name == strings.Join(c.words, " ") })
 	if i < 0 {
 		return nil
 	}
@@ -185,14 +186,14 @@ func (c *completer) flags() *pflag.FlagSet {
 	if cmd == nil {
 		return subcommandFlags(strings.Join(c.words, " "))
 	}
-	flagSet := newFlagSet(cmd.name)
-	cmd.options().AddFlags(flagSet)
-	flagSet.AddFlagSet((&globalOptions{}).flags())
+	flagSet := cli.NewFlagSet(cmd.Name)
+	cmd.Options().AddFlags(flagSet)
+	flagSet.AddFlagSet((&cli.GlobalOptions{}).Flags())
 	return flagSet
 }
 
 func (c *completer) flagNames() (found []candidate) {
-	all := (&globalOptions{}).flags()
+	all := (&cli.GlobalOptions{}).Flags()
 	if c.command() != nil {
 		all = c.flags()
 	}
@@ -209,7 +210,7 @@ func (c *completer) commandWords(name string) (found []candidate) {
 		return nil
 	}
 	for _, cmd := range commands() {
-		rest := cmd.name
+		rest := cmd.Name
 		if name != "" {
 			suffix, hasPrefix := strings.CutPrefix(rest, name+" ")
 			if !hasPrefix {
@@ -220,17 +221,17 @@ func (c *completer) commandWords(name string) (found []candidate) {
 		word, subcommand, hasSubcommand := strings.Cut(rest, " ")
 		i := slices.IndexFunc(found, func(f candidate) bool { return f.text == word })
 		switch {
-		case cmd.hidden:
+		case cmd.Hidden:
 		case i < 0 && hasSubcommand:
 			found = append(found, candidate{word, subcommand})
 		case i < 0:
-			found = append(found, candidate{word, cmd.short})
+			found = append(found, candidate{word, cmd.Short})
 		case hasSubcommand && !c.isCommand(word):
 			found[i].description += ", " + subcommand
 		}
 	}
-	if list := listCommandFor(name); list != nil && len(found) > 0 && !strings.HasSuffix(list.name, " list") {
-		found = append(found, candidate{"list", list.short})
+	if list := listCommandFor(name); list != nil && len(found) > 0 && !strings.HasSuffix(list.Name, " list") {
+		found = append(found, candidate{"list", list.Short})
 	}
 	return found
 }

@@ -13,11 +13,13 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
 )
 
 func TestCompletion(t *testing.T) {
 	t.Parallel()
-	n := newFakeNode()
+	n := clitest.NewFakeNode()
 	defer n.Close()
 	for line, want := range map[string]string{
 		"ru":                          "run runs",
@@ -63,9 +65,9 @@ func TestCompletion(t *testing.T) {
 		"nonsense ":                      "",
 		"runs list --limit ":             "",
 	} {
-		a, _, _ := terminalApp(n, 24)
+		a, _, _ := clitest.TerminalApp(n, 24)
 		var got []string
-		for _, candidate := range a.complete(t.Context(), strings.Split(line, " ")) {
+		for _, candidate := range complete(t.Context(), a, strings.Split(line, " ")) {
 			got = append(got, candidate.text)
 		}
 		if diff := cmp.Diff(want, strings.Join(got, " ")); diff != "" {
@@ -82,11 +84,11 @@ func TestCompletionWithUnresponsiveNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unresponsive.Close()
-	n := newFakeNode()
+	n := clitest.NewFakeNode()
 	defer n.Close()
-	a, stdout, stderr := terminalApp(n, 24)
+	a, stdout, stderr := clitest.TerminalApp(n, 24)
 	startTime := time.Now()
-	if code := a.main(t.Context(), []string{"__complete", "--host", unresponsive.Addr().String(), "runs", "inspect", ""}); code != 0 || stdout.Len()+stderr.Len() > 0 {
+	if code := execute(t.Context(), a, []string{"__complete", "--host", unresponsive.Addr().String(), "runs", "inspect", ""}); code != 0 || stdout.Len()+stderr.Len() > 0 {
 		t.Errorf("status %d: %s%s", code, stdout, stderr)
 	}
 	if elapsed := time.Since(startTime); elapsed > 10*time.Second { // other commands have longer timeouts; a busy machine adds a few seconds

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/cmd/internal/contract"
 )
 
@@ -13,16 +14,16 @@ import (
 func TestContractCommands(t *testing.T) {
 	t.Parallel()
 	err := contract.Check(os.DirFS("../.."), "commands", func(name string) (contract.Properties, bool) {
-		commandFlags := newFlagSet("")
+		commandFlags := cli.NewFlagSet("")
 		if words := strings.Fields(name)[1:]; len(words) > 0 {
 			var rest []string
 			cmd := findCommand(words, &rest)
 			if cmd == nil || len(rest) > 0 {
 				return nil, false
 			}
-			cmd.options().AddFlags(commandFlags)
+			cmd.Options().AddFlags(commandFlags)
 		}
-		return contract.Flags((&globalOptions{}).flags(), commandFlags), true
+		return contract.Flags((&cli.GlobalOptions{}).Flags(), commandFlags), true
 	})
 	if err != nil {
 		t.Error(err)

@@ -13,13 +13,15 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/automation"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
 	"github.com/coflux-mesh/coflux/cmd/internal/crontab"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// cronNode is a fakeNode that records the schedules created on it.
+// cronNode is a FakeNode that records the schedules created on it.
 type cronNode struct {
-	*fakeNode
+	*clitest.FakeNode
 	mu        sync.Mutex
 	schedules map[string]map[string]any
 	user      string   // the user that runs commands; "" = not reported
@@ -27,7 +29,7 @@ type cronNode struct {
 }
 
 func newCronNode(t *testing.T) *cronNode {
-	inner := newFakeNode()
+	inner := clitest.NewFakeNode()
 	t.Cleanup(inner.Close)
 	n := &cronNode{schedules: map[string]map[string]any{}}
 	mux := http.NewServeMux()
@@ -58,7 +60,7 @@ func newCronNode(t *testing.T) *cronNode {
 	mux.HandleFunc("POST /api/submit_workflow", func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		if text := string(body); !strings.Contains(text, `"requires":{"node":["alpha"]}`) || !strings.Contains(text, `"target":"whoami"`) {
-			refuse(w, 400, `{"error":"bad_request","message":"expected a whoami request for alpha"}`)
+			clitest.Refuse(w, 400, `{"error":"bad_request","message":"expected a whoami request for alpha"}`)
 			return
 		}
 		_, _ = io.WriteString(w, `{"runId":"R","stepId":"R:1","executionId":"R:1:1","workspaceId":"W1"}`)
@@ -67,7 +69,7 @@ func newCronNode(t *testing.T) *cronNode {
 		_, _ = fmt.Fprintf(w, `{"done":true,"index":9,"result":{"type":"value","value":{"type":"raw","data":%q,"references":[]}}}`, n.user)
 	})
 	mux.Handle("/", inner.Config.Handler)
-	n.fakeNode = &fakeNode{Server: httptest.NewServer(mux)}
+	n.FakeNode = &clitest.FakeNode{Server: httptest.NewServer(mux)}
 	t.Cleanup(n.Close)
 	return n
 }
@@ -82,11 +84,11 @@ func (n *cronNode) createSchedule(w http.ResponseWriter, r *http.Request) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.schedules[body.Name] != nil {
-		refuse(w, 400, `{"error":"bad_request","message":"","details":{"name":"exists"}}`)
+		clitest.Refuse(w, 400, `{"error":"bad_request","message":"","details":{"name":"exists"}}`)
 		return
 	}
 	if strings.HasPrefix(body.Cron, "61 ") {
-		refuse(w, 400, `{"error":"bad_request","message":"it has no valid minute"}`)
+		clitest.Refuse(w, 400, `{"error":"bad_request","message":"it has no valid minute"}`)
 		return
 	}
 	command := map[string]any{"type": "raw", "data": json.RawMessage(body.NamedArguments["command"][1]), "references": []any{}}
@@ -110,9 +112,9 @@ func (n *cronNode) updateSchedule(w http.ResponseWriter, r *http.Request) {
 // importCrontab imports a crontab from standard input and returns the exit status and all output.
 func (n *cronNode) importCrontab(t *testing.T, tab string, flags ...string) (status int, output string) {
 	t.Helper()
-	a, stdout, stderr := terminalApp(n.fakeNode, 24)
-	a.stdin, a.stdoutTTY, a.stderrTTY = strings.NewReader(tab), false, false
-	status = a.main(t.Context(), append([]string{"schedules", "import", "crontab", "-", "--node", "alpha", "--timezone", "UTC"}, flags...))
+	a, stdout, stderr := clitest.TerminalApp(n.FakeNode, 24)
+	a.Stdin, a.StdoutTTY, a.StderrTTY = strings.NewReader(tab), false, false
+	status = execute(t.Context(), a, append([]string{"schedules", "import", "crontab", "-", "--node", "alpha", "--timezone", "UTC"}, flags...))
 	return status, stdout.String() + stderr.String()
 }
 
@@ -222,9 +224,9 @@ func TestImportForNodesWithSameName(t *testing.T) {
 // The list of schedules that are not in the crontab is truncated.
 func TestImportTruncatesScheduleList(t *testing.T) {
 	t.Parallel()
-	a, stdout, _ := terminalApp(newCronNode(t).fakeNode, 24)
+	a, stdout, _ := clitest.TerminalApp(newCronNode(t).FakeNode, 24)
 	names := strings.Fields("n.a n.b n.c n.d n.e n.f n.g n.h n.i n.j n.k n.l")
-	if err := a.printEarlierImports(crontab.Result{Unmatched: names}); err != nil || !strings.Contains(stdout.String(), "n.j, and 2 more, which") {
+	if err := automation.PrintEarlierImports(a, crontab.Result{Unmatched: names}); err != nil || !strings.Contains(stdout.String(), "n.j, and 2 more, which") {
 		t.Errorf("%v\n%s", err, stdout)
 	}
 }

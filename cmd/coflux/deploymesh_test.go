@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
@@ -32,10 +33,10 @@ func TestDeployToRealNodes(t *testing.T) {
 	write("project/src/shop/flows.py", "import pathlib\n"+workflow+"price(): return int((pathlib.Path(__file__).parent / 'prices.txt').read_text())\n")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	dev, out, errs := plainApp()
+	dev, out, errs := clitest.PlainApp()
 	exitCode := make(chan int, 1)
 	go func() {
-		exitCode <- dev.main(ctx, []string{"dev", "--nodes", "2", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
+		exitCode <- execute(ctx, dev, []string{"dev", "--nodes", "2", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
 	}()
 	host := waitForHost(t, exitCode, out, errs)
 	expectOutput := func(want string, args ...string) {
@@ -55,12 +56,12 @@ func TestDeployToRealNodes(t *testing.T) {
 	projectFile := write("tried/trial.py", "from coflux import workflow\n@workflow(name='daily-etl')\ndef f(): return 4\n")
 	expectOutput("tried 1 → ", "deploy", filepath.Dir(projectFile))
 	expectOutput("4\n", "submit", "--result", "trial/daily-etl")
-	a, _, stderr := plainApp()
-	if code := a.main(t.Context(), []string{"--host", host, "run", filepath.Join(dir, "trial", "trial.py")}); code == 0 || !strings.Contains(stderr.String(), "the schedules in that module's code stop") {
+	a, _, stderr := clitest.PlainApp()
+	if code := execute(t.Context(), a, []string{"--host", host, "run", filepath.Join(dir, "trial", "trial.py")}); code == 0 || !strings.Contains(stderr.String(), "the schedules in that module's code stop") {
 		t.Errorf("running a file whose module now belongs to a project: status %d: %s", code, stderr.String())
 	}
-	a, _, stderr = plainApp()
-	if code := a.main(t.Context(), []string{"--host", host, "run", write("third.py", workflow+"third(n: int): return n // 3\n"), "1", "2"}); code == 0 || !strings.Contains(stderr.String(), "third takes one argument, but 2 were given") {
+	a, _, stderr = clitest.PlainApp()
+	if code := execute(t.Context(), a, []string{"--host", host, "run", write("third.py", workflow+"third(n: int): return n // 3\n"), "1", "2"}); code == 0 || !strings.Contains(stderr.String(), "third takes one argument, but 2 were given") {
 		t.Errorf("status %d: %s", code, stderr.String())
 	}
 	if got := run(t, host, "deployments"); strings.Contains(got, "third") || !strings.Contains(got, "double") {
@@ -72,13 +73,13 @@ func TestDeployToRealNodes(t *testing.T) {
 	expectOutput("43\n", "submit", "--result", "shop.flows/price")
 	// Under 'coflux dev', deployed schedules start paused, as they do for served modules.
 	nightly := write("nightly/mail.py", "from coflux import workflow\n@workflow(schedule='@daily')\ndef send(): pass\n")
-	a, _, stderr = plainApp()
-	if code := a.main(t.Context(), []string{"--host", host, "deploy", filepath.Dir(nightly)}); code != 0 || !strings.Contains(stderr.String(), "schedule mail/send starts paused") {
+	a, _, stderr = clitest.PlainApp()
+	if code := execute(t.Context(), a, []string{"--host", host, "deploy", filepath.Dir(nightly)}); code != 0 || !strings.Contains(stderr.String(), "schedule mail/send starts paused") {
 		t.Errorf("deploying a schedule: status %d: %s", code, stderr.String())
 	}
 	expectOutput("paused", "schedules", "list")
-	a, _, stderr = plainApp()
-	if code := a.main(t.Context(), []string{"--host", host, "deploy", write("analysis.ipynb", "{}")}); code == 0 || !strings.Contains(stderr.String(), "analysis.ipynb is a file") {
+	a, _, stderr = clitest.PlainApp()
+	if code := execute(t.Context(), a, []string{"--host", host, "deploy", write("analysis.ipynb", "{}")}); code == 0 || !strings.Contains(stderr.String(), "analysis.ipynb is a file") {
 		t.Errorf("deploying a notebook: status %d: %s", code, stderr.String())
 	}
 	cancel()

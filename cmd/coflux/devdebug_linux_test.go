@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
@@ -81,7 +82,7 @@ func TestBreakpointUnderDevRun(t *testing.T) {
 // pseudoTerminal is the terminal of a command.
 type pseudoTerminal struct {
 	master *os.File
-	output lockedBuffer
+	output clitest.LockedBuffer
 	seen   int           // how much of output expect has consumed
 	ended  chan struct{} // closed when the command has exited and all output has been read
 }

@@ -7,6 +7,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
 	"github.com/coflux-mesh/coflux/node/docs"
@@ -35,68 +36,68 @@ const docsIntroduction = `The manual of coflux-node, a workflow engine for plain
 const maxDocsMatches = 10
 
 // showDocs implements 'coflux docs'.
-func showDocs(_ context.Context, a *app, args []string) error {
+func showDocs(_ context.Context, a *cli.App, args []string) error {
 	query := strings.TrimSpace(strings.Join(args, " "))
 	if query == "" {
-		return a.printDocsContents()
+		return printDocsContents(a)
 	}
 	file, heading, _ := strings.Cut(strings.ToLower(query), "#")
 	page := strings.TrimSuffix(path.Base(file), ".md")
 	if strings.Contains(query, " ") || !docs.Exists(page) {
-		return a.searchDocs(query)
+		return searchDocs(a, query)
 	}
 	markdown, err := docs.Markdown(page, heading)
 	if err != nil {
-		return clierr.WithHint(notFound(err.Error()), "'coflux docs "+page+"' prints the whole page")
+		return clierr.WithHint(cli.NotFound(err.Error()), "'coflux docs "+page+"' prints the whole page")
 	}
-	return a.report(map[string]string{"page": page, "markdown": markdown}, "%s", markdown)
+	return a.Report(map[string]string{"page": page, "markdown": markdown}, "%s", markdown)
 }
 
-func (a *app) printDocsContents() error {
+func printDocsContents(a *cli.App) error {
 	pages := docs.Pages()
-	if a.json() {
-		return a.printJSONValue(pages)
+	if a.JSON() {
+		return a.PrintJSONValue(pages)
 	}
 	var out strings.Builder
-	out.WriteString(flaghelp.Lines(docsIntroduction, a.helpWidth()) + "\n")
+	out.WriteString(flaghelp.Lines(docsIntroduction, helpWidth(a)) + "\n")
 	part := ""
 	for _, p := range pages {
 		if p.Part != part {
 			part = p.Part
 			fmt.Fprintf(&out, "\n%s:\n", part)
 		}
-		fmt.Fprintf(&out, "  %-24s %s\n", p.Name, flaghelp.Wrap(p.Title+": "+p.Summary, a.helpWidth(), 27, 27))
+		fmt.Fprintf(&out, "  %-24s %s\n", p.Name, flaghelp.Wrap(p.Title+": "+p.Summary, helpWidth(a), 27, 27))
 	}
-	_, err := io.WriteString(a.stdout, out.String())
+	_, err := io.WriteString(a.Stdout, out.String())
 	return err
 }
 
-func (a *app) searchDocs(query string) error {
+func searchDocs(a *cli.App, query string) error {
 	results := docs.Search(query)
 	if results.Total == 0 {
 		return clierr.WithHint(clierr.Failed(fmt.Errorf("the manual has nothing on %q", query)), "try other words; 'coflux docs' lists the pages")
 	}
 	results.Matches = results.Matches[:min(len(results.Matches), maxDocsMatches)]
-	if a.json() {
-		return a.printJSONValue(results)
+	if a.JSON() {
+		return a.PrintJSONValue(results)
 	}
 	if results.Corrected {
-		a.note("Showing results for %q.\n", results.Query)
+		a.Note("Showing results for %q.\n", results.Query)
 	}
 	if results.Partial {
-		a.note("No section has all the words.\n")
+		a.Note("No section has all the words.\n")
 	}
 	for _, m := range results.Matches {
-		fmt.Fprintf(a.stdout, "%s\n  %s\n", m.Section, flaghelp.Wrap(m.Title, a.helpWidth(), 2, 2))
+		fmt.Fprintf(a.Stdout, "%s\n  %s\n", m.Section, flaghelp.Wrap(m.Title, helpWidth(a), 2, 2))
 		if m.Excerpt != "" {
-			fmt.Fprintf(a.stdout, "  %s\n", flaghelp.Wrap(m.Excerpt, a.helpWidth(), 2, 2))
+			fmt.Fprintf(a.Stdout, "  %s\n", flaghelp.Wrap(m.Excerpt, helpWidth(a), 2, 2))
 		}
-		fmt.Fprintln(a.stdout)
+		fmt.Fprintln(a.Stdout)
 	}
 	if results.Total > len(results.Matches) {
-		a.note("These are the best %d of %d sections. More words narrow the search.", len(results.Matches), results.Total)
+		a.Note("These are the best %d of %d sections. More words narrow the search.", len(results.Matches), results.Total)
 	}
-	a.note("To read one: coflux docs %s", results.Matches[0].Section)
+	a.Note("To read one: coflux docs %s", results.Matches[0].Section)
 	return nil
 }
 

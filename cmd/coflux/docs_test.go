@@ -20,6 +20,8 @@ import (
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/machines"
 	"github.com/coflux-mesh/coflux/cmd/internal/daemon"
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/cmd/internal/pool"
@@ -151,7 +153,7 @@ func checkPoolFile(t *testing.T, s snippet) {
 	err := errors.Join(os.CopyFS(dir, os.DirFS("../../examples/pools")), os.Symlink("slurm.sbatch", filepath.Join(dir, "gpu.sbatch")),
 		os.WriteFile(path, []byte(s.code), 0o600))
 	if err == nil {
-		_, err = pool.Load(path, checkWorkerArgs)
+		_, err = pool.Load(path, machines.CheckWorkerArgs)
 	}
 	if err != nil {
 		t.Errorf("%s: %v", s.location, err)
@@ -210,16 +212,16 @@ func checkCommand(args []string, inline bool) error {
 	if c == nil {
 		return errors.New("unknown command")
 	}
-	flags := newFlagSet(c.name)
-	c.options().AddFlags(flags)
-	flags.AddFlagSet((&globalOptions{}).flags())
-	if err := flags.Parse(rest); err != nil || c.rawArgs {
+	flags := cli.NewFlagSet(c.Name)
+	c.Options().AddFlags(flags)
+	flags.AddFlagSet((&cli.GlobalOptions{}).Flags())
+	if err := flags.Parse(rest); err != nil || c.RawArgs {
 		return err
 	}
 	if inline && flags.NArg() == 0 {
 		return nil
 	}
-	return c.checkArgs(flags.NArg())
+	return c.CheckArgs(flags.NArg())
 }
 
 // example is a module with a workflow, and the expected result of calling it. A Python block in a

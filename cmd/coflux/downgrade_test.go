@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
@@ -21,15 +23,15 @@ func TestEndOfDowngradeIsConfirmed(t *testing.T) {
 		status, applied int
 	}{
 		"confirmed":      {answer: "y\n", asks: true, applied: 1},
-		"declined":       {answer: "\n", asks: true, status: statusFailed},
-		"Ctrl-C":         {asks: true, status: statusFailed},
+		"declined":       {answer: "\n", asks: true, status: cli.StatusFailed},
+		"Ctrl-C":         {asks: true, status: cli.StatusFailed},
 		"script":         {script: true, applied: 1},
 		"JSON":           {command: "workspaces pause -o json", applied: 1},
-		"Ctrl-C in bulk": {command: "failures retry Rbad", asks: true, status: statusFailed},
+		"Ctrl-C in bulk": {command: "failures retry Rbad", asks: true, status: cli.StatusFailed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := newFakeNode()
+			n := clitest.NewFakeNode()
 			defer n.Close()
 			var applied atomic.Int32
 			others := n.Config.Handler
@@ -41,18 +43,18 @@ func TestEndOfDowngradeIsConfirmed(t *testing.T) {
 				case r.URL.Path == "/api/change_runs" && !bytes.Contains(body, []byte("the cursor")): // it only counts
 					_, _ = io.WriteString(w, `{"total":1,"cursor":"the cursor"}`)
 				case r.Header.Get(apitype.KeepDowngradeHeader) == "true":
-					refuse(w, http.StatusConflict, `{"error":"would_end_downgrade","message":"no way back"}`)
+					clitest.Refuse(w, http.StatusConflict, `{"error":"would_end_downgrade","message":"no way back"}`)
 				default:
 					applied.Add(1)
 					w.Header().Set(apitype.DowngradeEndedHeader, "no way back")
 					_, _ = io.WriteString(w, "{}")
 				}
 			})
-			a, _, stderr := terminalApp(n, 24)
+			a, _, stderr := clitest.TerminalApp(n, 24)
 			ctx, interrupt := context.WithCancel(t.Context())
 			defer interrupt()
 			if !c.script {
-				a.readLine = func() (string, error) {
+				a.ReadLine = func() (string, error) {
 					if c.answer == "" {
 						interrupt()
 						<-t.Context().Done()
@@ -60,7 +62,7 @@ func TestEndOfDowngradeIsConfirmed(t *testing.T) {
 					return c.answer, nil
 				}
 			}
-			status := a.main(ctx, strings.Fields(cmp.Or(c.command, "workspaces pause")))
+			status := execute(ctx, a, strings.Fields(cmp.Or(c.command, "workspaces pause")))
 			if status != c.status || int(applied.Load()) != c.applied {
 				t.Errorf("status %d, applied %d times; want %d and %d\n%s", status, applied.Load(), c.status, c.applied, stderr)
 			}

@@ -9,8 +9,13 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/runs"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/workflows"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // editionSettings is the pyproject.toml that the documentation assumes.
@@ -72,9 +77,9 @@ func runExamples(t *testing.T, all []example, args ...string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	dev, out, errs := plainApp()
+	dev, out, errs := clitest.PlainApp()
 	exitCode := make(chan int, 1)
-	go func() { exitCode <- dev.main(ctx, append([]string{"dev"}, args...)) }()
+	go func() { exitCode <- execute(ctx, dev, append([]string{"dev"}, args...)) }()
 	host := waitForHost(t, exitCode, out, errs)
 	t.Run("run", func(t *testing.T) {
 		for _, e := range all {
@@ -91,19 +96,19 @@ func runExamples(t *testing.T, all []example, args ...string) {
 }
 
 func (e example) run(t *testing.T, host string) {
-	a, _, _ := plainApp()
-	a.opts.host, a.opts.workspace = host, "default"
-	c, workspace, err := a.workspace(t.Context())
+	a, _, _ := clitest.PlainApp()
+	a.Opts.Host, a.Opts.Workspace = host, "default"
+	c, workspace, err := a.Workspace(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	submit := &submitOptions{flags: newFlagSet("submit")}
-	submitted, err := submit.submitStepwise(t.Context(), c, workspace, e.module, e.workflow, e.arguments)
+	submit := &workflows.SubmitOptions{Flags: cli.NewFlagSet("submit")}
+	submitted, err := submit.SubmitStepwise(t.Context(), c, workspace, e.module, e.workflow, e.arguments)
 	if err != nil {
 		t.Fatalf("%s: %v", e.location, err)
 	}
 	for {
-		got, err := c.AwaitRun(t.Context(), workspace, submitted.RunID, initialPollTimeout)
+		got, err := c.AwaitRun(t.Context(), workspace, submitted.RunID, runs.InitialPollTimeout)
 		if err != nil {
 			t.Fatalf("%s: %v", e.location, err)
 		}
@@ -115,7 +120,7 @@ func (e example) run(t *testing.T, host string) {
 		if !got.Done {
 			continue
 		}
-		text, err := a.formatResult(t.Context(), c, got.Result)
+		text, err := runs.FormatResult(t.Context(), a, c, got.Result)
 		var value any
 		if err != nil || json.Unmarshal([]byte(text), &value) != nil {
 			t.Fatalf("%s: %s %v", e.location, text, err)

@@ -9,13 +9,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
 )
 
 // A node dies while it handles a submission. The command fails over to another node that it
 // discovered earlier.
 func TestSubmitSurvivesNodeFailure(t *testing.T) {
 	t.Parallel()
-	other := newFakeNode()
+	other := clitest.NewFakeNode()
 	defer other.Close()
 	discovered := make(chan struct{})
 	var first *httptest.Server
@@ -33,29 +35,29 @@ func TestSubmitSurvivesNodeFailure(t *testing.T) {
 		}
 	}))
 	defer first.Close()
-	a, stdout, stderr := terminalApp(other, 24)
-	a.stdoutTTY = false
-	if code := a.main(t.Context(), []string{"--host", first.Listener.Addr().String(), "submit", "--result", "example1.repo/my_workflow"}); code != 0 {
+	a, stdout, stderr := clitest.TerminalApp(other, 24)
+	a.StdoutTTY = false
+	if code := execute(t.Context(), a, []string{"--host", first.Listener.Addr().String(), "submit", "--result", "example1.repo/my_workflow"}); code != 0 {
 		t.Fatalf("status %d: %s", code, stderr)
 	}
-	if stdout.String() != "\"Hello, Joe!\"\n" || !strings.Contains(other.report(t), `"target": "my_workflow"`) {
-		t.Errorf("%s %s", stdout, other.report(t))
+	if stdout.String() != "\"Hello, Joe!\"\n" || !strings.Contains(other.Report(t), `"target": "my_workflow"`) {
+		t.Errorf("%s %s", stdout, other.Report(t))
 	}
 }
 
 // The command works even if the first of several hosts is already down.
 func TestSeveralHosts(t *testing.T) {
 	t.Parallel()
-	n, dead := newFakeNode(), httptest.NewServer(nil)
+	n, dead := clitest.NewFakeNode(), httptest.NewServer(nil)
 	defer n.Close()
 	dead.Close()
-	a, stdout, stderr := terminalApp(n, 24)
+	a, stdout, stderr := clitest.TerminalApp(n, 24)
 	hosts := dead.Listener.Addr().String() + ", " + n.Listener.Addr().String()
-	if code := a.main(t.Context(), []string{"--host", hosts, "runs", "result", "Rgood"}); code != 0 || stdout.String() != "\"Hello, Joe!\"\n" {
+	if code := execute(t.Context(), a, []string{"--host", hosts, "runs", "result", "Rgood"}); code != 0 || stdout.String() != "\"Hello, Joe!\"\n" {
 		t.Errorf("status %d: %s%s", code, stdout, stderr)
 	}
 	stdout.Reset()
-	if code := a.main(t.Context(), []string{"--host", hosts, "open", "Rgood"}); code != 0 || !strings.HasPrefix(stdout.String(), n.URL) {
+	if code := execute(t.Context(), a, []string{"--host", hosts, "open", "Rgood"}); code != 0 || !strings.HasPrefix(stdout.String(), n.URL) {
 		t.Errorf("the web UI URL points to a dead node: status %d: %s%s", code, stdout, stderr)
 	}
 }
@@ -63,15 +65,15 @@ func TestSeveralHosts(t *testing.T) {
 // Without quorum no run can finish, so a waiting command reports the reason.
 func TestWaitingWithoutQuorum(t *testing.T) {
 	t.Parallel()
-	n := newFakeNode()
+	n := clitest.NewFakeNode()
 	defer n.Close()
-	a, _, stderr := terminalApp(n, 24)
-	a.stdoutTTY = false
+	a, _, stderr := clitest.TerminalApp(n, 24)
+	a.StdoutTTY = false
 	ctx, cancel := context.WithCancel(t.Context())
 	notifier := &notifyingWriter{Writer: stderr, match: "waiting for the mesh to regain quorum", onMatch: cancel}
-	a.stderr = notifier
+	a.Stderr = notifier
 	defer time.AfterFunc(20*time.Second, cancel).Stop()
-	a.main(ctx, []string{"--host", n.Listener.Addr().String(), "--project", "minority", "runs", "inspect", "--wait", "Rwait"})
+	execute(ctx, a, []string{"--host", n.Listener.Addr().String(), "--project", "minority", "runs", "inspect", "--wait", "Rwait"})
 	if !strings.Contains(stderr.String(), notifier.match) {
 		t.Errorf("the command did not report why it is waiting: %s", stderr)
 	}

@@ -7,8 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/tidwall/gjson"
+
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 const brokenShop = `import dataclasses, datetime, time
@@ -81,16 +83,16 @@ func TestRepairOnARealNode(t *testing.T) {
 	write("shop/shop.py", brokenShop)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	dev, out, errs := plainApp()
+	dev, out, errs := clitest.PlainApp()
 	exitCode := make(chan int, 1)
 	go func() {
-		exitCode <- dev.main(ctx, []string{"dev", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
+		exitCode <- execute(ctx, dev, []string{"dev", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
 	}()
 	host := waitForHost(t, exitCode, out, errs)
 	expectOutput := func(status int, want string, args ...string) {
 		t.Helper()
-		a, out, errs := plainApp()
-		if got := a.main(t.Context(), append([]string{"--host", host}, args...)); got != status || !strings.Contains(out.String()+errs.String(), want) {
+		a, out, errs := clitest.PlainApp()
+		if got := execute(t.Context(), a, append([]string{"--host", host}, args...)); got != status || !strings.Contains(out.String()+errs.String(), want) {
 			t.Errorf("coflux %s: status %d, want %d and %q:\n%s%s", strings.Join(args, " "), got, status, want, out, errs)
 		}
 	}
@@ -106,8 +108,8 @@ func TestRepairOnARealNode(t *testing.T) {
 	fixed := strings.Replace(brokenShop, "float(row.amount)", `float(row.amount.replace(",", "."))`, 1)
 	expectOutput(1, "could not convert string to float: '0,5'", "fix", id, "--dir", dir)
 	expectOutput(1, "The debugger was not started because stdin is not a terminal", "fix", id, "--dir", dir)
-	a, stdout, stderr := plainApp()
-	a.main(t.Context(), []string{"--host", host, "fix", id, "--dir", dir})
+	a, stdout, stderr := clitest.PlainApp()
+	execute(t.Context(), a, []string{"--host", host, "fix", id, "--dir", dir})
 	if text := stdout.String() + stderr.String(); !strings.Contains(text, `shop.py", line`) || strings.Contains(text, "_invoke.py") {
 		t.Errorf("want only the user's frames:\n%s", text)
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 )
 
 // Within a command group, a given flag takes a value either in every command or in none, so that
@@ -14,13 +16,13 @@ func TestFlagValuesAreConsistent(t *testing.T) {
 	t.Parallel()
 	noOptDefaults := map[string]string{}
 	for _, c := range commands() {
-		commandFlags := newFlagSet(c.name)
-		c.options().AddFlags(commandFlags)
+		commandFlags := cli.NewFlagSet(c.Name)
+		c.Options().AddFlags(commandFlags)
 		commandFlags.VisitAll(func(f *pflag.Flag) {
-			word, _, _ := strings.Cut(c.name, " ")
+			word, _, _ := strings.Cut(c.Name, " ")
 			for _, name := range []string{"--" + f.Name, "-" + f.Shorthand} {
 				if other, seen := noOptDefaults[word+name]; seen && name != "-" && other != f.NoOptDefVal {
-					t.Errorf("flag %s of command %s takes a different kind of value than in other commands", name, c.name)
+					t.Errorf("flag %s of command %s takes a different kind of value than in other commands", name, c.Name)
 				}
 				noOptDefaults[word+name] = f.NoOptDefVal
 			}
@@ -58,10 +60,10 @@ func TestNegativeNumbersAreArguments(t *testing.T) {
 		{"m/t -- -5 -x", "m/t -5 -x", "0", "default"},
 	} {
 		cmd := findCommand([]string{"submit"}, nil)
-		flags := newFlagSet(cmd.name)
-		cmd.options().AddFlags(flags)
-		flags.AddFlagSet((&globalOptions{}).flags())
-		args, err := cmd.parse(flags, strings.Fields(c.words))
+		flags := cli.NewFlagSet(cmd.Name)
+		cmd.Options().AddFlags(flags)
+		flags.AddFlagSet((&cli.GlobalOptions{}).Flags())
+		args, err := cmd.Parse(flags, strings.Fields(c.words))
 		if err != nil || !slices.Equal(args, strings.Fields(c.args)) || flags.Lookup("priority").Value.String() != c.priority || flags.Lookup("workspace").Value.String() != c.workspace {
 			t.Errorf("%s: %q, priority %s, workspace %s, %v", c.words, args, flags.Lookup("priority").Value, flags.Lookup("workspace").Value, err)
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
 )
 
@@ -22,76 +23,76 @@ Quick start, on Linux:
 `
 
 // printOverview lists the most common commands.
-func (a *app) printOverview() {
-	a.note("coflux starts workflows on a mesh of nodes and shows their results.\n")
+func printOverview(a *cli.App) {
+	a.Note("coflux starts workflows on a mesh of nodes and shows their results.\n")
 	for _, g := range groups() {
 		if g.common != "" {
-			fmt.Fprintf(a.stdout, "  %-10s %s\n", g.title, flaghelp.Wrap(g.common, a.helpWidth(), 13, 13))
+			fmt.Fprintf(a.Stdout, "  %-10s %s\n", g.title, flaghelp.Wrap(g.common, helpWidth(a), 13, 13))
 		}
 	}
-	a.note("\nUse 'coflux help COMMAND' for help on a command, or 'coflux help all' to list all commands.\n'coflux docs' has the manual.")
+	a.Note("\nUse 'coflux help COMMAND' for help on a command, or 'coflux help all' to list all commands.\n'coflux docs' has the manual.")
 }
 
 // printHelp prints the help for cmd, or for all commands if cmd is nil.
-func (a *app) printHelp(cmd *command) {
-	width := a.helpWidth()
+func printHelp(a *cli.App, cmd *cli.Command) {
+	width := helpWidth(a)
 	var b strings.Builder
 	if cmd != nil {
-		b.WriteString(flaghelp.Lines(cmd.short, width) + "\n\n" + formatUsage(cmd, width))
-		if cmd.long != "" {
-			b.WriteString("\n" + flaghelp.Prose(cmd.long, width))
+		b.WriteString(flaghelp.Lines(cmd.Short, width) + "\n\n" + formatUsage(cmd, width))
+		if cmd.Long != "" {
+			b.WriteString("\n" + flaghelp.Prose(cmd.Long, width))
 		}
-		if isGroup(cmd.name) {
-			b.WriteString("\nMore commands:\n" + commandList(commands(), cmd.name+" ", width))
+		if isGroup(cmd.Name) {
+			b.WriteString("\nMore commands:\n" + commandList(commands(), cmd.Name+" ", width))
 		}
-		if !cmd.rawArgs {
-			b.WriteString("\nGlobal flags:\n" + flaghelp.Text(width, flaghelp.Visible((&globalOptions{}).flags())...))
+		if !cmd.RawArgs {
+			b.WriteString("\nGlobal flags:\n" + flaghelp.Text(width, flaghelp.Visible((&cli.GlobalOptions{}).Flags())...))
 		}
-		fmt.Fprint(a.stdout, b.String())
+		fmt.Fprint(a.Stdout, b.String())
 		return
 	}
 	b.WriteString(flaghelp.Lines(helpTitle, width) + "\n\nUsage:\n  coflux COMMAND [flags]\n")
 	for _, g := range groups() {
 		b.WriteString("\n" + g.title + ":\n" + commandList(g.commands, "", width))
 	}
-	b.WriteString("\nGlobal flags:\n" + flaghelp.Text(width, flaghelp.Visible((&globalOptions{}).flags())...))
+	b.WriteString("\nGlobal flags:\n" + flaghelp.Text(width, flaghelp.Visible((&cli.GlobalOptions{}).Flags())...))
 	b.WriteString("\n" + flaghelp.Prose(helpFooter, width))
-	fmt.Fprint(a.stdout, b.String())
+	fmt.Fprint(a.Stdout, b.String())
 }
 
 // helpWidth returns the width at which help text is wrapped.
-func (a *app) helpWidth() int {
-	if !a.stdoutTTY {
+func helpWidth(a *cli.App) int {
+	if !a.StdoutTTY {
 		return flaghelp.DefaultWidth
 	}
-	width, _ := a.size()
+	width, _ := a.Size()
 	return min(width, flaghelp.DefaultWidth)
 }
 
-func (a *app) printGroup(word string) {
+func printGroup(a *cli.App, word string) {
 	text := ""
 	if listCommandFor(word) != nil {
 		text = fmt.Sprintf("\n'coflux %s' without a command lists them.\n", word)
 	}
-	fmt.Fprintf(a.stdout, "Usage:\n  coflux %s COMMAND [flags]\n\nCommands:\n%s%s", word, commandList(commands(), word+" ", a.helpWidth()), text)
+	fmt.Fprintf(a.Stdout, "Usage:\n  coflux %s COMMAND [flags]\n\nCommands:\n%s%s", word, commandList(commands(), word+" ", helpWidth(a)), text)
 }
 
-func commandList(cmds []command, prefix string, width int) string {
+func commandList(cmds []cli.Command, prefix string, width int) string {
 	var b strings.Builder
 	for _, c := range cmds {
-		if !c.hidden && strings.HasPrefix(c.name, prefix) {
-			fmt.Fprintf(&b, "  %-20s %s\n", c.name, flaghelp.Wrap(c.short, width, 23, 23))
+		if !c.Hidden && strings.HasPrefix(c.Name, prefix) {
+			fmt.Fprintf(&b, "  %-20s %s\n", c.Name, flaghelp.Wrap(c.Short, width, 23, 23))
 		}
 	}
 	return b.String()
 }
 
 // formatUsage formats the usage line and the command's own flags.
-func formatUsage(cmd *command, width int) string {
+func formatUsage(cmd *cli.Command, width int) string {
 	var b strings.Builder
-	b.WriteString("Usage:\n  " + flaghelp.Wrap(strings.Join(strings.Fields("coflux "+cmd.name+" "+cmd.args+" [flags]"), " "), width, 2, 6) + "\n")
-	cmdFlags := newFlagSet(cmd.name)
-	cmd.options().AddFlags(cmdFlags)
+	b.WriteString("Usage:\n  " + flaghelp.Wrap(strings.Join(strings.Fields("coflux "+cmd.Name+" "+cmd.Args+" [flags]"), " "), width, 2, 6) + "\n")
+	cmdFlags := cli.NewFlagSet(cmd.Name)
+	cmd.Options().AddFlags(cmdFlags)
 	if cmdFlags.HasAvailableFlags() {
 		b.WriteString("\nFlags:\n" + flaghelp.Text(width, flaghelp.Visible(cmdFlags)...))
 	}
@@ -99,27 +100,27 @@ func formatUsage(cmd *command, width int) string {
 }
 
 // showHelp implements 'coflux help'.
-func showHelp(_ context.Context, a *app, args []string) error {
+func showHelp(_ context.Context, a *cli.App, args []string) error {
 	if len(args) == 0 {
-		a.printShortHelp()
+		printShortHelp(a)
 		return nil
 	}
 	if args[0] == "all" {
-		a.printHelp(nil)
+		printHelp(a, nil)
 		return nil
 	}
 	var rest []string
 	cmd := findCommand(args, &rest)
 	if cmd == nil && len(args) == 1 && isGroup(args[0]) {
-		a.printGroup(args[0])
+		printGroup(a, args[0])
 		return nil
 	}
 	if cmd == nil || len(rest) > 0 {
 		return unknownCommand(args)
 	}
-	if cmd.rawArgs {
-		return cmd.options().run(context.Background(), a, []string{"--help"})
+	if cmd.RawArgs {
+		return cmd.Options().Run(context.Background(), a, []string{"--help"})
 	}
-	a.printHelp(cmd)
+	printHelp(a, cmd)
 	return nil
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/control"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
@@ -66,21 +68,21 @@ func TestRepairBatchItems(t *testing.T) {
 	write("shop/shop.py", billing)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	dev, out, errs := plainApp()
+	dev, out, errs := clitest.PlainApp()
 	exitCode := make(chan int, 1)
 	go func() {
-		exitCode <- dev.main(ctx, []string{"dev", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
+		exitCode <- execute(ctx, dev, []string{"dev", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
 	}()
 	host := waitForHost(t, exitCode, out, errs)
 	answer := "" // terminal input; "" = no terminal
 	expectOutput := func(status int, want, wantCalls string, args ...string) string {
 		t.Helper()
 		write("ledger", "")
-		a, out, errs := plainApp()
+		a, out, errs := clitest.PlainApp()
 		if answer != "" {
-			a.readLine = func() (string, error) { return answer, nil }
+			a.ReadLine = func() (string, error) { return answer, nil }
 		}
-		got := a.main(t.Context(), append([]string{"--host", host}, args...))
+		got := execute(t.Context(), a, append([]string{"--host", host}, args...))
 		text, _ := os.ReadFile(ledger)
 		gotCalls := strings.Join(slices.Sorted(slices.Values(strings.Fields(string(text)))), " ")
 		if answer = ""; got != status || !strings.Contains(out.String()+errs.String(), want) || gotCalls != wantCalls {
@@ -91,8 +93,8 @@ func TestRepairBatchItems(t *testing.T) {
 	submitFailing := func(workflow string) string {
 		t.Helper()
 		id := gjson.Get(run(t, host, "submit", "--no-wait", "-o", "json", workflow, "3"), "runId").String()
-		a, _, _ := plainApp()
-		if status := a.main(t.Context(), []string{"--host", host, "runs", "inspect", "--wait", id}); status != 1 {
+		a, _, _ := clitest.PlainApp()
+		if status := execute(t.Context(), a, []string{"--host", host, "runs", "inspect", "--wait", id}); status != 1 {
 			t.Fatalf("run %s: exit status %d", id, status)
 		}
 		return id
@@ -150,7 +152,7 @@ func TestParentBatchAfterTimeout(t *testing.T) {
 		"R:2": {"stepNumber": 2, "target": "slow", "items": 4, "executions": {"1": {"failedItems": 1}}}}}`), &doc); err != nil {
 		t.Fatal(err)
 	}
-	if got := parentBatch(&doc, doc.Steps["R:1"]); got != doc.Steps["R:2"] {
+	if got := control.ParentBatch(&doc, doc.Steps["R:1"]); got != doc.Steps["R:2"] {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -8,13 +8,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/runs"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 func TestQueueStatus(t *testing.T) {
 	t.Parallel()
-	now := time.UnixMilli(fakeCreated)
-	at, later, reason := int64(fakeCreated), int64(fakeCreated+5000), "no node serves the task m/t in this workspace"
+	now := time.UnixMilli(clitest.FakeCreated)
+	at, later, reason := int64(clitest.FakeCreated), int64(clitest.FakeCreated+5000), "no node serves the task m/t in this workspace"
 	for _, tt := range []struct {
 		q      client.Queued
 		paused bool
@@ -29,7 +31,7 @@ func TestQueueStatus(t *testing.T) {
 		{client.Queued{Reason: &reason}, true, "paused for 'coflux workspaces resume'"},
 		{client.Queued{Reason: &reason}, false, "queued: " + reason + " for -"},
 	} {
-		if status, waitingFor := queueStatus(tt.q, tt.paused, now); status+" for "+waitingFor != tt.want {
+		if status, waitingFor := runs.QueueStatus(tt.q, tt.paused, now); status+" for "+waitingFor != tt.want {
 			t.Errorf("%+v, paused = %v: got %s for %s, want %s", tt.q, tt.paused, status, waitingFor, tt.want)
 		}
 	}
@@ -52,19 +54,19 @@ func (w *cancelAfterRedraw) Write(p []byte) (int, error) {
 // NO_COLOR disables colors on a terminal, but not redrawing.
 func TestNoColor(t *testing.T) {
 	t.Parallel()
-	n := newFakeNode()
+	n := clitest.NewFakeNode()
 	defer n.Close()
 	for _, command := range []string{"submit example1.repo/my_workflow", "logs Rgood", "manifests inspect"} {
 		for noColor, styled := range map[string]bool{"": true, "1": false} {
-			a, stdout, stderr := terminalApp(n, 24)
-			baseEnv := a.env
-			a.env = func(name string) (string, bool) {
+			a, stdout, stderr := clitest.TerminalApp(n, 24)
+			baseEnv := a.Env
+			a.Env = func(name string) (string, bool) {
 				if name == "NO_COLOR" {
 					return noColor, true
 				}
 				return baseEnv(name)
 			}
-			if code := a.main(t.Context(), strings.Fields(command)); code != 0 {
+			if code := execute(t.Context(), a, strings.Fields(command)); code != 0 {
 				t.Errorf("%s: status %d: %s", command, code, stderr)
 			}
 			if text := stdout.String(); text == "" || regexp.MustCompile(`\x1b\[\d*m`).MatchString(text) != styled {
@@ -78,16 +80,16 @@ func TestNoColor(t *testing.T) {
 // failure.
 func TestLiveViews(t *testing.T) {
 	t.Parallel()
-	n := newFakeNode()
+	n := clitest.NewFakeNode()
 	defer n.Close()
 	for command, want := range map[string]string{"queue": "Rwait:2:1", "sessions list --watch": "7vZHRdsHcFtSl", "manifests inspect --watch": "my_workflow(name, n)",
 		"queue -w staging": "Queue is empty."} {
-		a, _, stderr := terminalApp(n, 24)
+		a, _, stderr := clitest.TerminalApp(n, 24)
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
 		out := &cancelAfterRedraw{cancel: cancel}
-		a.stdout = out
-		if code := a.main(ctx, strings.Fields(command)); code != 0 {
+		a.Stdout = out
+		if code := execute(ctx, a, strings.Fields(command)); code != 0 {
 			t.Errorf("%s: status %d: %s", command, code, stderr)
 		}
 		if text := out.buf.String(); strings.Count(text, "\x1b[J") < 2 || !strings.Contains(text, want) {

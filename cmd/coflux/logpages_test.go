@@ -6,13 +6,16 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/monitoring"
 )
 
 // TestLogsWithUnresponsiveNodes checks that the logs command reports nodes that did not respond,
 // even if others did, because lines may be missing.
 func TestLogsWithUnresponsiveNodes(t *testing.T) {
 	t.Parallel()
-	fake := newFakeNode()
+	fake := clitest.NewFakeNode()
 	defer fake.Close()
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Coflux-Checks-Fields", "true")
@@ -25,8 +28,8 @@ func TestLogsWithUnresponsiveNodes(t *testing.T) {
 	}))
 	defer node.Close()
 	for _, args := range [][]string{{"logs", "Rgood"}, {"logs", "--tail", "5", "Rgood"}} {
-		a, stdout, stderr := terminalApp(fake, 24)
-		if code := a.main(t.Context(), append(args, "--host", node.Listener.Addr().String())); code != 0 || !strings.Contains(plainText(stdout.String()), "hello") {
+		a, stdout, stderr := clitest.TerminalApp(fake, 24)
+		if code := execute(t.Context(), a, append(args, "--host", node.Listener.Addr().String())); code != 0 || !strings.Contains(clitest.PlainText(stdout.String()), "hello") {
 			t.Errorf("%v: %d, %s", args, code, stdout)
 		}
 		if !strings.Contains(stderr.String(), "2 nodes did not respond and may have more lines") {
@@ -40,7 +43,7 @@ func TestLogsFromAcceptsAnyNumber(t *testing.T) {
 	t.Parallel()
 	now := time.UnixMilli(1_798_131_600_000)
 	for text, want := range map[string]int64{"": 0, "0": 0, "1": 1, "1798131600000": 1_798_131_600_000, "1m": 1_798_131_540_000} {
-		if got, err := parseLogsFrom(text, now); err != nil || got != want {
+		if got, err := monitoring.ParseLogsFrom(text, now); err != nil || got != want {
 			t.Errorf("--from %s: got %d, %v", text, got, err)
 		}
 	}

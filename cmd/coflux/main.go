@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 	xterm "golang.org/x/term"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghint"
 	"github.com/coflux-mesh/coflux/cmd/internal/output"
@@ -36,10 +36,10 @@ func Main() int {
 	defer stop()
 	// A second signal kills the process.
 	context.AfterFunc(ctx, stop)
-	a := &app{
-		stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, env: os.LookupEnv, now: time.Now,
-		stdoutTTY: xterm.IsTerminal(int(os.Stdout.Fd())), stderrTTY: xterm.IsTerminal(int(os.Stderr.Fd())),
-		size: func() (int, int) {
+	a := &cli.App{
+		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Env: os.LookupEnv, Now: time.Now,
+		StdoutTTY: xterm.IsTerminal(int(os.Stdout.Fd())), StderrTTY: xterm.IsTerminal(int(os.Stderr.Fd())),
+		Size: func() (int, int) {
 			for _, f := range []*os.File{os.Stdout, os.Stderr} {
 				if w, h, err := xterm.GetSize(int(f.Fd())); err == nil && w > 0 && h > 0 {
 					return w, h
@@ -49,50 +49,51 @@ func Main() int {
 		},
 	}
 	if xterm.IsTerminal(int(os.Stdin.Fd())) {
-		a.password = readPassword
-		if a.stdoutTTY {
-			a.readLine = readLine
+		a.Password = cli.ReadPassword
+		if a.StdoutTTY {
+			a.ReadLine = cli.ReadLine
 		}
 	}
-	status := a.main(ctx, os.Args[1:])
+	status := execute(ctx, a, os.Args[1:])
 	if warning := interpreter.RepairHint(); warning != "" && !slices.Contains(os.Args, "__complete") {
 		fmt.Fprintln(os.Stderr, "warning:", warning)
 	}
 	return status
 }
 
-// main runs one command line.
-func (a *app) main(ctx context.Context, args []string) int {
-	stdout := output.Stdout(a.stdout)
-	a.stdout, a.interrupted = stdout, ctx.Done()
-	err := a.dispatch(ctx, args, stdout)
-	a.refreshNodeURLs(ctx)
-	err = a.withOutputError(err, stdout.Err())
-	if err != nil && (!errors.Is(err, errQuiet) || a.operation.Status().Unknown) && !errors.As(err, new(*exitError)) {
-		a.printError(err)
+// execute runs one command line.
+func execute(ctx context.Context, a *cli.App, args []string) int {
+	stdout := output.Stdout(a.Stdout)
+	a.Stdout, a.Interrupted = stdout, ctx.Done()
+	a.IsCommand = func(name string) bool { return findCommand([]string{name}, nil) != nil }
+	err := dispatch(ctx, a, args, stdout)
+	a.RefreshNodeURLs(ctx)
+	err = a.WithOutputError(err, stdout.Err())
+	if err != nil && (!errors.Is(err, cli.ErrQuiet) || a.Operation.Status().Unknown) && !errors.As(err, new(*cli.ExitError)) {
+		a.PrintError(err)
 	}
-	return exitStatus(err)
+	return cli.ExitStatus(err)
 }
 
 // dispatch finds the command in args and runs it. Flags may appear before, between and after the
 // command's words.
-func (a *app) dispatch(ctx context.Context, args []string, stdout *output.Writer) error {
-	globals := a.opts.flags()
+func dispatch(ctx context.Context, a *cli.App, args []string, stdout *output.Writer) error {
+	globals := a.Opts.Flags()
 	words, rest, err := commandWords(args)
 	if err != nil {
 		return err
 	}
 	if len(words) == 0 {
 		if err := globals.Parse(rest); err != nil {
-			return &usageError{nil, err.Error()}
+			return &cli.UsageError{Cmd: nil, Msg: err.Error()}
 		}
-		if a.opts.version {
+		if a.Opts.Version {
 			return printVersion(ctx, a, nil)
 		}
-		if a.opts.help {
-			a.printShortHelp()
+		if a.Opts.Help {
+			printShortHelp(a)
 		} else {
-			a.printOverview()
+			printOverview(a)
 		}
 		return nil
 	}
@@ -103,54 +104,54 @@ func (a *app) dispatch(ctx context.Context, args []string, stdout *output.Writer
 	}
 	switch {
 	case cmd == nil && len(words) == 1 && isGroup(words[0]):
-		a.printGroup(words[0])
+		printGroup(a, words[0])
 		return nil
 	case cmd == nil:
 		return unknownCommand(words)
 	}
-	flags := newFlagSet(cmd.name)
-	opts := cmd.options()
+	flags := cli.NewFlagSet(cmd.Name)
+	opts := cmd.Options()
 	opts.AddFlags(flags)
 	flags.AddFlagSet(globals)
-	if cmd.rawArgs {
-		return opts.run(ctx, a, rest)
+	if cmd.RawArgs {
+		return opts.Run(ctx, a, rest)
 	}
-	args, err = cmd.parse(flags, rest)
+	args, err = cmd.Parse(flags, rest)
 	if err != nil {
 		return err
 	}
 	flags.Visit(func(f *pflag.Flag) {
 		if warning := flaghint.DeprecationWarning(f); warning != "" {
-			a.logf("%s", warning)
+			a.Logf("%s", warning)
 		}
 	})
-	if a.opts.version {
+	if a.Opts.Version {
 		return printVersion(ctx, a, nil)
 	}
-	if a.opts.help && noun != "" {
-		a.printGroup(noun)
+	if a.Opts.Help && noun != "" {
+		printGroup(a, noun)
 		return nil
 	}
-	if a.opts.help {
-		a.printHelp(cmd)
+	if a.Opts.Help {
+		printHelp(a, cmd)
 		return nil
 	}
-	if err := cmd.checkArgs(len(args)); err != nil {
+	if err := cmd.CheckArgs(len(args)); err != nil {
 		return err
 	}
-	if err := a.resolve(globals); err != nil && !(cmd.offline && errors.As(err, new(settingsError))) {
+	if err := a.Resolve(globals); err != nil && !(cmd.Offline && errors.As(err, new(cli.SettingsError))) {
 		return err
 	}
-	if ctx, err = a.beginOperation(ctx); err != nil {
+	if ctx, err = a.BeginOperation(ctx); err != nil {
 		return err
 	}
-	a.downgradePrompt = a.newDowngradePrompt(flags)
+	a.DowngradePrompt = a.NewDowngradePrompt(flags)
 	// Other commands continue without their output, so that they leave no change half done.
 	if follow, _ := flags.GetBool("follow"); follow {
 		ctx, stdout.OnError = context.WithCancelCause(ctx)
 	}
-	if err := opts.run(ctx, a, args); err != nil {
-		return a.addNameSuggestion(ctx, cmd, args, err)
+	if err := opts.Run(ctx, a, args); err != nil {
+		return addNameSuggestion(ctx, a, cmd, args, err)
 	}
 	return nil
 }
@@ -166,7 +167,7 @@ func commandWords(args []string) (words, rest []string, err error) {
 			if len(words) == 1 && findCommand(words, &rest) != nil {
 				break // the command reports the error
 			}
-			return nil, nil, &usageError{nil, flaghint.Explain(flagSet, err).Error()}
+			return nil, nil, &cli.UsageError{Cmd: nil, Msg: flaghint.Explain(flagSet, err).Error()}
 		}
 		remaining := flagSet.Args()
 		flags = append(flags, rest[:len(rest)-len(remaining)]...)
@@ -181,14 +182,14 @@ func commandWords(args []string) (words, rest []string, err error) {
 // subcommandFlags returns the global flags and the flags of all commands that begin with word. They
 // are needed to distinguish flags and their values from the next command word.
 func subcommandFlags(word string) *pflag.FlagSet {
-	all := (&globalOptions{}).flags()
+	all := (&cli.GlobalOptions{}).Flags()
 	all.SetInterspersed(false)
 	for _, c := range commands() {
-		if !strings.HasPrefix(c.name, word) {
+		if !strings.HasPrefix(c.Name, word) {
 			continue
 		}
-		cmdFlags := newFlagSet(c.name)
-		c.options().AddFlags(cmdFlags)
+		cmdFlags := cli.NewFlagSet(c.Name)
+		c.Options().AddFlags(cmdFlags)
 		cmdFlags.VisitAll(func(f *pflag.Flag) {
 			if all.Lookup(f.Name) != nil {
 				return
@@ -200,14 +201,6 @@ func subcommandFlags(word string) *pflag.FlagSet {
 		})
 	}
 	return all
-}
-
-func newFlagSet(name string) *pflag.FlagSet {
-	f := pflag.NewFlagSet(name, pflag.ContinueOnError)
-	f.SetOutput(io.Discard)
-	f.Usage = func() {}
-	f.SortFlags = false
-	return f
 }
 
 func unknownCommand(words []string) error {

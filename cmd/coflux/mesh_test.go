@@ -6,12 +6,13 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // TestMeshScripts runs the commands that start nodes.
@@ -31,24 +32,6 @@ func TestMeshScripts(t *testing.T) {
 	})
 }
 
-// lockedBuffer is written by the command and read by the test.
-type lockedBuffer struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (b *lockedBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
-
-func (b *lockedBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.String()
-}
-
 // TestDevRunsUntilInterrupted starts a mesh, follows the printed instructions, and stops it as
 // Ctrl-C does.
 func TestDevRunsUntilInterrupted(t *testing.T) {
@@ -63,10 +46,10 @@ func TestDevRunsUntilInterrupted(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	dev, out, errs := plainApp()
+	dev, out, errs := clitest.PlainApp()
 	exitCode := make(chan int, 1)
 	go func() {
-		exitCode <- dev.main(ctx, []string{"dev", "--path", dir, "--repo", "flows", "--repo", "broken"})
+		exitCode <- execute(ctx, dev, []string{"dev", "--path", dir, "--repo", "flows", "--repo", "broken"})
 	}()
 	host := waitForHost(t, exitCode, out, errs)
 	if !strings.Contains(out.String(), "n1: module broken failed to load (not served):\n  ModuleNotFoundError: ") {
@@ -79,16 +62,9 @@ func TestDevRunsUntilInterrupted(t *testing.T) {
 	}
 }
 
-// plainApp returns an app with no terminal and no environment variables.
-func plainApp() (a *app, stdout, stderr *lockedBuffer) {
-	stdout, stderr = &lockedBuffer{}, &lockedBuffer{}
-	return &app{stdout: stdout, stderr: stderr, env: func(string) (string, bool) { return "", false }, now: time.Now,
-		size: func() (int, int) { return 80, 24 }}, stdout, stderr
-}
-
 // waitForHost waits until dev reports that the mesh is up, and returns the first node's address. If
 // the mesh does not start, dev exits on its own.
-func waitForHost(t *testing.T, exitCode <-chan int, stdout, stderr *lockedBuffer) string {
+func waitForHost(t *testing.T, exitCode <-chan int, stdout, stderr *clitest.LockedBuffer) string {
 	t.Helper()
 	for !strings.Contains(stdout.String(), "Ctrl-C stops them.") {
 		select {
@@ -129,8 +105,8 @@ func exerciseMesh(t *testing.T, host string) {
 // run runs a command that must succeed and returns its output.
 func run(t *testing.T, host string, args ...string) string {
 	t.Helper()
-	a, out, errs := plainApp()
-	if code := a.main(t.Context(), append([]string{"--host", host}, args...)); code != 0 {
+	a, out, errs := clitest.PlainApp()
+	if code := execute(t.Context(), a, append([]string{"--host", host}, args...)); code != 0 {
 		t.Fatalf("%v: status %d: %s", args, code, errs.String())
 	}
 	return out.String()

@@ -10,12 +10,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/runs"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 // promptingNode starts a node on which run R1 has one prompt, R1/i1, that stays open until it is
 // answered with a boolean.
-func promptingNode(t *testing.T) (a *app, stderr *bytes.Buffer, c *client.Client) {
+func promptingNode(t *testing.T) (a *cli.App, stderr *bytes.Buffer, c *client.Client) {
 	t.Helper()
 	answered := make(chan struct{})
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -24,7 +27,7 @@ func promptingNode(t *testing.T) (a *app, stderr *bytes.Buffer, c *client.Client
 		case "/api/await_run":
 			select {
 			case <-answered:
-				_, _ = io.WriteString(w, `{"done":true,"index":2,"result":`+valueOK+`}`)
+				_, _ = io.WriteString(w, `{"done":true,"index":2,"result":`+clitest.ValueOK+`}`)
 			default:
 				_, _ = io.WriteString(w, `{"done":false,"index":1,"result":null,"questions":["R1/i1"]}`)
 			}
@@ -32,19 +35,19 @@ func promptingNode(t *testing.T) (a *app, stderr *bytes.Buffer, c *client.Client
 			_, _ = io.WriteString(w, `{"template":"Ship {n}?","placeholders":{"n":{"type":"raw","data":7,"references":[]}},"schema":"{\"type\":\"boolean\"}","title":"Ship?"}`)
 		case "/api/respond_input":
 			if !strings.Contains(string(body), `"value":true`) {
-				refuse(w, 422, `{"error":"validation_failed","message":"want boolean"}`)
+				clitest.Refuse(w, 422, `{"error":"validation_failed","message":"want boolean"}`)
 				return
 			}
 			close(answered)
 			_, _ = io.WriteString(w, "{}")
 		default:
-			refuse(w, 404, `{"error":"not_found","message":""}`)
+			clitest.Refuse(w, 404, `{"error":"not_found","message":""}`)
 		}
 	}))
 	t.Cleanup(node.Close)
-	a, _, stderr = terminalApp(&fakeNode{Server: node}, 24)
-	a.opts.host = node.Listener.Addr().String()
-	c, err := a.client()
+	a, _, stderr = clitest.TerminalApp(&clitest.FakeNode{Server: node}, 24)
+	a.Opts.Host = node.Listener.Addr().String()
+	c, err := a.Client()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,14 +60,14 @@ func TestWaitReportsPendingInput(t *testing.T) {
 	t.Parallel()
 	a, stderr, c := promptingNode(t)
 	reported := make(chan struct{})
-	a.stderr = writerFunc(func(p []byte) (int, error) {
+	a.Stderr = writerFunc(func(p []byte) (int, error) {
 		if n, err := stderr.Write(p); !strings.Contains(string(p), "inputs respond") {
 			return n, err
 		}
 		close(reported) // closing it twice would panic
 		return len(p), c.RespondInput(t.Context(), "R1/i1", []byte("true"))
 	})
-	if got, err := a.awaitRoot(t.Context(), c, "W1", "R1", nil); err != nil || !got.OK() {
+	if got, err := runs.AwaitRoot(t.Context(), a, c, "W1", "R1", nil); err != nil || !got.OK() {
 		t.Errorf("%+v %v", got, err)
 	}
 	<-reported
@@ -82,21 +85,21 @@ func TestTerminalPrompts(t *testing.T) {
 	t.Parallel()
 	a, _, c := promptingNode(t)
 	answers := []string{"perhaps\n", "y\n"}
-	a.readLine = func() (string, error) {
+	a.ReadLine = func() (string, error) {
 		text := answers[0]
 		answers = answers[1:]
 		return text, nil
 	}
 	var out bytes.Buffer
-	a.stdout = &out
-	live := &liveRun{questions: a.newQuestions(c)}
-	view := a.newTreeView("R1", live)
-	doc := decodeRun(t, fakeRun(fakeStep("R1", 1, "ship", "null", "", "")))
-	live.questions.set(t.Context(), []string{"R1/i1"})
-	for len(live.questions.all()) > 0 {
-		view.tick(doc, time.UnixMilli(fakeCreated))
+	a.Stdout = &out
+	live := &runs.LiveRun{Questions: runs.NewQuestions(a, c)}
+	view := runs.NewTreeView(a, "R1", live)
+	doc := clitest.DecodeRun(t, clitest.FakeRun(clitest.FakeStep("R1", 1, "ship", "null", "", "")))
+	live.Questions.Set(t.Context(), []string{"R1/i1"})
+	for len(live.Questions.All()) > 0 {
+		view.Tick(doc, time.UnixMilli(clitest.FakeCreated))
 	}
-	text := plainText(out.String())
+	text := clitest.PlainText(out.String())
 	if strings.Count(text, "Your answer (yes or no; Enter leaves it open): ") != 2 || strings.Count(text, "validation_failed: want boolean") != 1 ||
 		!strings.Contains(text, "? Ship 7?\n  answer it with: ") {
 		t.Errorf("%s", text)
@@ -107,12 +110,12 @@ func TestTerminalPrompts(t *testing.T) {
 // commands that change several runs.
 func TestTerminalConfirms(t *testing.T) {
 	t.Parallel()
-	n := newFakeNode()
+	n := clitest.NewFakeNode()
 	defer n.Close()
 	for input, want := range map[string]string{"y\n": "1 run could not be cancelled", "\n": "nothing was changed"} {
-		a, _, stderr := terminalApp(n, 24)
-		a.stdin, a.password = strings.NewReader(input), func(context.Context) ([]byte, error) { return nil, nil }
-		if a.main(t.Context(), []string{"runs", "cancel", "--workflow", "fails"}); !strings.Contains(stderr.String(), want) {
+		a, _, stderr := clitest.TerminalApp(n, 24)
+		a.Stdin, a.Password = strings.NewReader(input), func(context.Context) ([]byte, error) { return nil, nil }
+		if execute(t.Context(), a, []string{"runs", "cancel", "--workflow", "fails"}); !strings.Contains(stderr.String(), want) {
 			t.Errorf("%q: %s", input, stderr)
 		}
 	}
@@ -141,10 +144,10 @@ func TestAnswerSpec(t *testing.T) {
 		if c.schema == "" {
 			in.Schema = nil
 		}
-		spec := parseAnswerSpec(in)
-		got, err := spec.parse(c.input)
-		if spec.example() != c.example || string(got) != c.parsed || (err != nil) != (c.parsed == "") {
-			t.Errorf("%s: %s, %s %v", c.schema, spec.example(), got, err)
+		spec := runs.ParseAnswerSpec(in)
+		got, err := spec.Parse(c.input)
+		if spec.Example() != c.example || string(got) != c.parsed || (err != nil) != (c.parsed == "") {
+			t.Errorf("%s: %s, %s %v", c.schema, spec.Example(), got, err)
 		}
 	}
 }

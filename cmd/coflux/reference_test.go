@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
 	"github.com/coflux-mesh/coflux/node/docs/reference"
 )
@@ -29,11 +30,11 @@ Every command accepts these flags. Each can also be set as an environment variab
 func TestReference(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	out.WriteString(referenceHeader + reference.Flags(flaghelp.Visible((&globalOptions{}).flags())))
+	out.WriteString(referenceHeader + reference.Flags(flaghelp.Visible((&cli.GlobalOptions{}).Flags())))
 	var groups []string
 	written := map[string]bool{} // long help texts already written
 	for _, c := range commands() {
-		if word, _, _ := strings.Cut(c.name, " "); !c.hidden && !slices.Contains(groups, word) {
+		if word, _, _ := strings.Cut(c.Name, " "); !c.Hidden && !slices.Contains(groups, word) {
 			groups = append(groups, word)
 		}
 	}
@@ -44,21 +45,21 @@ func TestReference(t *testing.T) {
 			level = "###"
 		}
 		for _, c := range commands() {
-			if first, _, _ := strings.Cut(c.name, " "); first != word || c.hidden {
+			if first, _, _ := strings.Cut(c.Name, " "); first != word || c.Hidden {
 				continue
 			}
-			if c.name != word || level == "##" { // otherwise the group's heading has already been written
-				fmt.Fprintf(&out, "\n%s coflux %s\n", level, c.name)
+			if c.Name != word || level == "##" { // otherwise the group's heading has already been written
+				fmt.Fprintf(&out, "\n%s coflux %s\n", level, c.Name)
 			}
-			fmt.Fprintf(&out, "\n%s.\n\n```text\n%s\n```\n", reference.Sentence(c.short), strings.TrimSpace("coflux "+c.name+" "+c.args))
-			if c.long != "" && written[c.long] {
+			fmt.Fprintf(&out, "\n%s.\n\n```text\n%s\n```\n", reference.Sentence(c.Short), strings.TrimSpace("coflux "+c.Name+" "+c.Args))
+			if c.Long != "" && written[c.Long] {
 				continue // its help text is the same as another command's
 			}
-			if written[c.long] = true; c.long != "" {
-				out.WriteString("\n" + reference.Prose(c.long))
+			if written[c.Long] = true; c.Long != "" {
+				out.WriteString("\n" + reference.Prose(c.Long))
 			}
-			commandFlags := newFlagSet(c.name)
-			c.options().AddFlags(commandFlags)
+			commandFlags := cli.NewFlagSet(c.Name)
+			c.Options().AddFlags(commandFlags)
 			if commandFlags.HasAvailableFlags() {
 				out.WriteString("\n" + reference.Flags(flaghelp.Visible(commandFlags)))
 			}

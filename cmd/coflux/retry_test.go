@@ -8,6 +8,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
 )
 
 // The last write of a command loses its response, and is then refused. With the key from the error,
@@ -20,7 +23,7 @@ func TestRetryKey(t *testing.T) {
 		"events delete E1 E2 E3":                     3,
 	} {
 		t.Run(command, func(t *testing.T) {
-			n := newFakeNode()
+			n := clitest.NewFakeNode()
 			defer n.Close()
 			var mu sync.Mutex
 			requests, ids := 0, map[string]bool{}
@@ -44,20 +47,20 @@ func TestRetryKey(t *testing.T) {
 				}
 			}))
 			defer server.Close()
-			run := func(want int, flags string) (doc errorDocument) {
-				a, _, stderr := terminalApp(n, 24)
-				if status := a.main(t.Context(), strings.Fields(command+" -o json --host "+server.URL+flags)); status != want {
+			run := func(want int, flags string) (doc cli.ErrorDocument) {
+				a, _, stderr := clitest.TerminalApp(n, 24)
+				if status := execute(t.Context(), a, strings.Fields(command+" -o json --host "+server.URL+flags)); status != want {
 					t.Fatalf("status %d, want %d: %s", status, want, stderr)
 				}
 				lines := strings.Split(strings.TrimSpace(stderr.String()), "\n")
 				_ = json.Unmarshal([]byte(lines[len(lines)-1]), &doc)
 				return doc
 			}
-			doc := run(statusUsage, "")
+			doc := run(cli.StatusUsage, "")
 			if doc.Error != "forbidden" || doc.Outcome != "unknown" || strings.Count(doc.Message, "may have") != 1 || !strings.HasSuffix(doc.Hint, "--retry-key "+doc.RetryKey) {
 				t.Fatalf("got %+v", doc)
 			}
-			run(statusUsage, " --retry-key null")
+			run(cli.StatusUsage, " --retry-key null")
 			run(0, " --retry-key "+doc.RetryKey)
 			mu.Lock()
 			defer mu.Unlock()

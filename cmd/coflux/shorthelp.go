@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
 )
 
@@ -43,8 +44,8 @@ var commonCommands = []struct {
 }
 
 // printShortHelp prints the common commands, and the names of the groups of commands.
-func (a *app) printShortHelp() {
-	width := a.helpWidth()
+func printShortHelp(a *cli.App) {
+	width := helpWidth(a)
 	var b strings.Builder
 	b.WriteString(flaghelp.Lines(helpTitle, width) + "\n\nUsage: coflux COMMAND [flags]\n")
 	for _, section := range commonCommands {
@@ -55,13 +56,13 @@ func (a *app) printShortHelp() {
 	}
 	b.WriteString("\nGroups of commands:\n  " + flaghelp.Wrap(strings.Join(groupNames(), ", "), width, 2, 2) + "\n\n")
 	b.WriteString(flaghelp.Lines("'coflux help NAME' explains a command or group; 'coflux help all' lists all.", width) + "\n")
-	fmt.Fprint(a.stdout, b.String())
+	fmt.Fprint(a.Stdout, b.String())
 }
 
 // groupNames returns the words that have subcommands, sorted.
 func groupNames() (names []string) {
 	for _, c := range commands() {
-		if word, _, ok := strings.Cut(c.name, " "); ok && !c.hidden {
+		if word, _, ok := strings.Cut(c.Name, " "); ok && !c.Hidden {
 			names = append(names, word)
 		}
 	}

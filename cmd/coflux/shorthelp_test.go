@@ -3,13 +3,15 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
 )
 
 func TestShortHelpFitsOneScreen(t *testing.T) {
 	t.Parallel()
-	a, stdout, _ := plainApp()
-	a.stdoutTTY = true // of 80 columns
-	if code := a.main(t.Context(), []string{"--help"}); code != 0 || strings.Count(stdout.String(), "\n") > 40 {
+	a, stdout, _ := clitest.PlainApp()
+	a.StdoutTTY = true // of 80 columns
+	if code := execute(t.Context(), a, []string{"--help"}); code != 0 || strings.Count(stdout.String(), "\n") > 40 {
 		t.Errorf("status %d:\n%s", code, stdout)
 	}
 	for _, section := range commonCommands {

@@ -1,9 +1,14 @@
 package main
 
 import (
+	"context"
 	"regexp"
+	"slices"
 	"strings"
+	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
+	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/suggest"
 )
 
@@ -51,11 +56,40 @@ func similarCommand(words []string) string {
 	}
 	best, minDistance := "", 3 // edit distance
 	for _, c := range commands() {
-		rest, inGroup := strings.CutPrefix(c.name, group)
+		rest, inGroup := strings.CutPrefix(c.Name, group)
 		known, _, _ := strings.Cut(rest, " ")
-		if distance := suggest.Distance(word, known); inGroup && !c.hidden && distance < min(minDistance, len(word)) {
+		if distance := suggest.Distance(word, known); inGroup && !c.Hidden && distance < min(minDistance, len(word)) {
 			best, minDistance = group+known, distance
 		}
 	}
 	return best
+}
+
+// addNameSuggestion adds the name that was probably intended to a not-found error. The command's
+// usage determines the kind of name.
+func addNameSuggestion(ctx context.Context, a *cli.App, cmd *cli.Command, args []string, cmdErr error) error {
+	if a.ActiveClient == nil || !client.IsCode(cmdErr, client.CodeNotFound) || strings.Contains(cli.HintFor(cmdErr), "did you mean") {
+		return cmdErr
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // the command fails in any case
+	defer cancel()
+	api := *a.ActiveClient
+	api.Stale = true
+	workspace, _ := a.WorkspaceID(ctx, &api) // nodes and tokens can be listed without one
+	for i, arg := range args {
+		c := &completer{App: a, words: strings.Fields(cmd.Name), args: args[:i]}
+		argPlaceholder, _, _ := strings.Cut(c.argument(cmd), "[")
+		read := meshReaders[argPlaceholder]
+		if read == nil {
+			continue
+		}
+		var known []string
+		for _, match := range read(ctx, c, &api, workspace) {
+			known = append(known, match.text)
+		}
+		if !slices.Contains(known, arg) {
+			return cli.DidYouMean(cmdErr, arg, known, cli.HintFor(cmdErr))
+		}
+	}
+	return cmdErr
 }

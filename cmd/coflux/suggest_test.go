@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 )
 
 func TestSimilarCommands(t *testing.T) {
@@ -23,8 +25,8 @@ func TestTargetSuggestions(t *testing.T) {
 		"shop.flows.echo": "did you mean shop.flows/echo? ", "shop.flows:echo": "did you mean shop.flows/echo? ", "shop.py:echo": "did you mean shop/echo? ",
 		"echo": "", "shop/": "", "/echo": "", ".echo": "",
 	} {
-		err := invalidWorkflowName(input)
-		if got, _, _ := strings.Cut(hintFor(err), "'coflux"); got != want {
+		err := cli.InvalidWorkflowName(input)
+		if got, _, _ := strings.Cut(cli.HintFor(err), "'coflux"); got != want {
 			t.Errorf("%s: got %q, want %q", input, got, want)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
 	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
@@ -22,20 +23,20 @@ var views = []string{
 func TestOutputFitsTerminalWidth(t *testing.T) {
 	heavy.Skip(t)
 	t.Parallel()
-	n := newFakeNode()
+	n := clitest.NewFakeNode()
 	defer n.Close()
 	lines := append([]string{"help", "help all", "submit example1.repo/cached", "runs inspect Rnone", "workflows inspect nothing"}, views...)
 	for _, c := range commands() {
-		if !c.hidden {
-			lines = append(lines, "help "+c.name, c.name+" --no-such-flag")
+		if !c.Hidden {
+			lines = append(lines, "help "+c.Name, c.Name+" --no-such-flag")
 		}
 	}
 	for _, width := range []int{60, 80, 120} {
 		for _, line := range lines {
-			a, stdout, stderr := terminalApp(n, 24)
-			a.size = func() (int, int) { return width, 24 }
-			code := a.main(t.Context(), strings.Fields(line))
-			text := plainText(stdout.String() + stderr.String())
+			a, stdout, stderr := clitest.TerminalApp(n, 24)
+			a.Size = func() (int, int) { return width, 24 }
+			code := execute(t.Context(), a, strings.Fields(line))
+			text := clitest.PlainText(stdout.String() + stderr.String())
 			if strings.TrimSpace(text) == "" {
 				t.Errorf("coflux %s printed nothing: status %d", line, code)
 			}
@@ -53,7 +54,7 @@ func TestTableFits(t *testing.T) {
 	rows := [][]string{{"Run", "Workflow", "Created", "Status", "Steps", "Error or question"},
 		{"R1", "shop.flows/report", "2026-11-24 18:30:05", "failed", "12", "ValueError: " + strings.Repeat("long ", 20)},
 		{"R2", "shop.flows/夜間", "2025-12-24 18:30:05", "completed", "3", ""}}
-	a, stdout, stderr := terminalApp(&fakeNode{}, 24)
+	a, stdout, stderr := clitest.TerminalApp(&clitest.FakeNode{}, 24)
 	for width, want := range map[int]string{
 		80: `Run  Workflow           Created      Status     Steps  Error or question
 R1   shop.flows/report  11-24 18:30  failed     12     ValueError: long long lo…
@@ -72,13 +73,13 @@ Steps, Created,
 Workflow.
 `,
 	} {
-		a.size = func() (int, int) { return width, 24 }
+		a.Size = func() (int, int) { return width, 24 }
 		stdout.Reset()
 		stderr.Reset()
-		if err := a.table(rows); err != nil {
+		if err := a.Table(rows); err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(want, plainText(stdout.String()+stderr.String())); diff != "" {
+		if diff := cmp.Diff(want, clitest.PlainText(stdout.String()+stderr.String())); diff != "" {
 			t.Errorf("%d columns: %s", width, diff)
 		}
 		if !strings.Contains(stdout.String(), "\x1b[31m") {

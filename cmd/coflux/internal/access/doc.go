@@ -1,0 +1,3 @@
+// Package access has the commands for tokens, logins, identity providers, the audit log and desk
+// links.
+package access

@@ -1,0 +1,2 @@
+// Package automation has the commands for schedules, calendars, triggers, webhooks and alerts.
+package automation

@@ -1,0 +1,14 @@
+//go:build !linux
+
+package deploy
+
+import (
+	"context"
+	"errors"
+
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
+)
+
+func (*editionPreview) addFunctions(context.Context, *cli.App, string, string, []string) error {
+	return errors.New("importing the modules requires Linux")
+}

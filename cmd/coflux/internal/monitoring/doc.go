@@ -1,0 +1,2 @@
+// Package monitoring has the commands for logs, failures and costs.
+package monitoring

@@ -1,0 +1,96 @@
+package values
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/escape"
+	"github.com/coflux-mesh/coflux/node/value/schema"
+)
+
+// ParseArgument converts a value typed on the command line to JSON.
+func ParseArgument(input string, p client.Parameter) (string, error) {
+	return schema.ParseArgument(input, string(p.Schema), TypeAnnotation(p))
+}
+
+// PositionalArguments converts command-line arguments to JSON, in parameter order.
+func PositionalArguments(args []string, parameters []client.Parameter) ([]string, error) {
+	values := make([]string, 0, len(args))
+	for i, arg := range args {
+		var parameter client.Parameter
+		if i < len(parameters) {
+			parameter = parameters[i]
+		}
+		text, err := ParseArgument(arg, parameter)
+		if err != nil {
+			return nil, invalidJSONError(fmt.Sprintf("argument %d", i+1), fmt.Sprintf("arguments.%d", i), arg, err)
+		}
+		values = append(values, text)
+	}
+	return values, nil
+}
+
+// WarnIfMeantByName warns about positional arguments of the form NAME=VALUE that are passed as text.
+func WarnIfMeantByName(a *cli.App, args []string, parameters []client.Parameter) {
+	for _, arg := range args {
+		name, _, hasValue := strings.Cut(arg, "=")
+		if hasValue && slices.ContainsFunc(parameters, func(p client.Parameter) bool { return p.Name == name }) {
+			a.Logf("warning: %q is passed as text, including %q. To pass an argument by name, use --arg %s", arg, name+"=", cli.Printable(escape.ShellQuote(arg)))
+		}
+	}
+}
+
+// NamedArguments converts NAME=VALUE arguments to JSON, keyed by name.
+func NamedArguments(args []string, parameters []client.Parameter) (map[string]string, error) {
+	byName := map[string]client.Parameter{}
+	for _, p := range parameters {
+		byName[p.Name] = p
+	}
+	named, err := ParseNamedArguments(args)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(named)) {
+		text, err := ParseArgument(named[name], byName[name])
+		if err != nil {
+			return nil, invalidJSONError("argument "+name, "namedArguments."+name, named[name], err)
+		}
+		named[name] = text
+	}
+	return named, nil
+}
+
+// ParseNamedArguments splits NAME=VALUE.
+func ParseNamedArguments(args []string) (map[string]string, error) {
+	named := map[string]string{}
+	for _, arg := range args {
+		name, value, ok := strings.Cut(arg, "=")
+		if _, duplicate := named[name]; !ok || name == "" || duplicate {
+			return nil, fmt.Errorf("--arg %s: pass each argument once, as NAME=VALUE", arg)
+		}
+		named[name] = value
+	}
+	return named, nil
+}
+
+func TypeAnnotation(p client.Parameter) string {
+	if p.Annotation == nil {
+		return ""
+	}
+	return *p.Annotation
+}
+
+// invalidJSONError returns the error that the node would return for an argument that is not JSON.
+func invalidJSONError(subject, field, input string, cause error) error {
+	details, err := json.Marshal(map[string]string{field: "not_json"})
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("failed to submit workflow: %w", &client.Error{Status: 400, Code: client.CodeBadRequest,
+		Message: fmt.Sprintf("%s is not valid JSON: %s", subject, input), Details: details, Hint: cause.Error()})
+}

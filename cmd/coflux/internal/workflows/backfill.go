@@ -1,0 +1,310 @@
+package workflows
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/values"
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/crontab"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const BackfillHelp = `
+The mesh starts the runs, so the backfill continues after this command exits. The command shows the
+progress; repeat it to resume watching. If all runs have finished and some failed, it reruns the
+failed runs. A durable run resumes, as with 'coflux runs rerun'. The command warns about values that
+have succeeded in another backfill and, on a terminal, asks before it runs them again.
+
+  coflux backfill shop.flows/day --each day=2026-01-01..2026-01-31 --at-most 4
+  coflux backfill shop.flows/report 2026 --each region=eu,us,asia
+
+A range can span days, with or without hyphens (20260101..20260131), months (2026-01..2026-12) or
+integers, which keep their leading zeros (007..012). 'coflux schedules' also lists, pauses, resumes
+and deletes backfills. To run a schedule for its past times, use 'coflux schedules backfill'.
+`
+
+// BackfillOptions implements 'coflux backfill', which runs a workflow once for each of many values.
+type BackfillOptions struct {
+	each, name    string
+	maxConcurrent int
+	named         []string
+	labels        []string
+	noWait, yes   bool
+	priority      int
+	refresh       RefreshFlags
+	flags         *pflag.FlagSet
+}
+
+func (o *BackfillOptions) AddFlags(f *pflag.FlagSet) {
+	o.flags = f
+	f.StringVar(&o.each, "each", "", "run once for each value of an argument, `NAME=VALUES`: a range, FIRST..LAST, or a comma-separated list")
+	f.IntVar(&o.maxConcurrent, "at-most", 4, "allow at most `N` concurrent runs, up to 100")
+	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
+	f.StringVar(&o.name, "name", "", "name the backfill `NAME`; by default, the name is derived from the workflow and its arguments")
+	f.StringArrayVarP(&o.named, "arg", "a", nil, "pass another argument by name, as `NAME=VALUE` (repeatable)")
+	o.refresh.AddFlags(f)
+	cli.AddLabelFlag(f, &o.labels, "each run")
+	f.BoolVar(&o.noWait, "no-wait", false, "return immediately")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before running values again that have succeeded in another backfill")
+}
+
+func (o *BackfillOptions) Run(ctx context.Context, a *cli.App, args []string) error {
+	argument, rawValues, err := parseEach(o.each)
+	if err != nil {
+		return err
+	}
+	refresh, err := o.refresh.Option()
+	if err != nil {
+		return err
+	}
+	r := client.ScheduleRequest{}
+	if r.Module, r.Target, err = a.ResolveWorkflow(ctx, args[0]); err != nil {
+		return err
+	}
+	c, workspace, err := a.Workspace(ctx)
+	if err != nil {
+		return err
+	}
+	parameters, err := cli.RegisteredParameters(ctx, c, workspace, r.Module, r.Target)
+	if err != nil {
+		return err
+	}
+	encoded := make([]json.RawMessage, len(rawValues))
+	for i, text := range rawValues {
+		value, err := values.NamedArguments([]string{argument + "=" + text}, parameters)
+		if err != nil {
+			return err
+		}
+		encoded[i] = json.RawMessage(value[argument])
+	}
+	if strings.Contains(o.each, "..") && encoded[0][0] == '"' { // 08 and 09 are not valid JSON, so 10 is a string too
+		for i, text := range rawValues {
+			if encoded[i][0] != '"' {
+				encoded[i] = json.RawMessage(values.Quoted(text))
+			}
+		}
+	}
+	if r.Arguments, err = values.PositionalArguments(args[1:], parameters); err != nil {
+		return err
+	}
+	values.WarnIfMeantByName(a, args[1:], parameters)
+	if r.Named, err = values.NamedArguments(o.named, parameters); err != nil {
+		return err
+	}
+	r.WorkspaceID, r.Name = workspace, o.name
+	each := map[string]any{"argument": argument, "values": encoded, "atMost": o.maxConcurrent}
+	identity := []any{r.Module, r.Arguments, r.Named, o.each}
+	if refresh != nil {
+		each["refresh"], identity = refresh, append(identity, slices.Sorted(slices.Values(refresh.Tasks)))
+	}
+	if r.Name == "" {
+		r.Name = r.Target + "-" + crontab.Fingerprint(identity...)
+	}
+	r.Options = map[string]any{"each": each}
+	if o.flags.Changed("priority") {
+		r.Options["priority"] = o.priority
+	}
+	if len(o.labels) > 0 {
+		if r.Options["labels"], err = cli.ParseLabels(o.labels); err != nil {
+			return err
+		}
+	}
+	if repeated := succeededElsewhere(ctx, c, r, parameters, argument, encoded); repeated != "" {
+		if a.Logf("warning: %s", repeated); !o.yes && a.TerminalInput() != nil {
+			if err := a.ConfirmAction("run them again"); err != nil {
+				return err
+			}
+		}
+	}
+	if err := startBackfill(ctx, a, c, r); err != nil || o.noWait {
+		return WithArgumentHint(err, args[1:], append(o.named, argument+"="), parameters)
+	}
+	return WatchBackfill(ctx, a, c, r)
+}
+
+// startBackfill creates the backfill. If it already exists and has finished, its failed runs are
+// rerun.
+func startBackfill(ctx context.Context, a *cli.App, c *client.Client, r client.ScheduleRequest) error {
+	submitCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	err := c.CreateSchedule(submitCtx, r)
+	if err == nil {
+		a.Logf("Started backfill '%s'.", r.Name)
+	}
+	if !clierr.AlreadyExists(err) {
+		return err
+	}
+	return ContinueBackfill(ctx, a, c, r)
+}
+
+// ContinueBackfill reruns the failed runs of an existing backfill, if it has finished.
+func ContinueBackfill(ctx context.Context, a *cli.App, c *client.Client, r client.ScheduleRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	progress, err := backfillProgress(ctx, c, r)
+	if err != nil || progress.Done+len(progress.Failed) < progress.Total {
+		return err
+	}
+	if len(progress.Failed) == 0 {
+		return clierr.WithHint(fmt.Errorf("backfill %s has already succeeded", r.Name), "to rerun it, delete it first: coflux schedules delete "+r.Name)
+	}
+	if _, err = c.RunSchedule(ctx, r.WorkspaceID, r.Name); err == nil {
+		a.Logf("Rerunning %s.", human.Count(len(progress.Failed), "failed run"))
+	}
+	return err
+}
+
+// backfillProgress fetches the progress of a backfill.
+func backfillProgress(ctx context.Context, c *client.Client, r client.ScheduleRequest) (*client.Each, error) {
+	doc, err := c.Schedules(ctx, r.WorkspaceID)
+	if err != nil {
+		return nil, fmt.Errorf("failed to get schedules: %w", err)
+	}
+	s, ok := doc.Value[r.Name]
+	switch {
+	case !ok:
+		return nil, fmt.Errorf("backfill %s was deleted", r.Name)
+	case s.Each == nil:
+		return nil, fmt.Errorf("%s is not a backfill: choose another --name", r.Name)
+	case s.Paused:
+		return nil, clierr.WithHint(fmt.Errorf("backfill %s is %s", r.Name, FormatNextRun(s)), "to continue: coflux schedules resume "+r.Name)
+	}
+	return s.Each, nil
+}
+
+// WatchBackfill prints the progress of a backfill until it finishes.
+func WatchBackfill(ctx context.Context, a *cli.App, c *client.Client, r client.ScheduleRequest) error {
+	for last := ""; ; {
+		progress, err := backfillProgress(ctx, c, r)
+		if ctx.Err() != nil {
+			a.Logf("interrupted: the backfill continues; 'coflux schedules pause %s' stops it", r.Name)
+			return ctx.Err()
+		}
+		if err != nil {
+			return err
+		}
+		text, finished := formatBackfill(progress), progress.Done+len(progress.Failed) == progress.Total
+		if finished {
+			defer printBackfillWarnings(ctx, a, c, r)
+		}
+		switch {
+		case a.JSON() && finished:
+			return a.PrintJSONValue(progress)
+		case a.JSON() || text == last:
+		case a.StdoutTTY:
+			fmt.Fprint(a.Stdout, "\r\x1b[K"+text)
+		default:
+			fmt.Fprintln(a.Stdout, text)
+		}
+		if last = text; !finished {
+			_ = wait.Sleep(ctx, time.Second) // cancellation is handled above
+			continue
+		}
+		if a.StdoutTTY {
+			fmt.Fprintln(a.Stdout)
+		}
+		if len(progress.Failed) > 0 {
+			return clierr.WithHint(clierr.Failed(fmt.Errorf("%s failed", human.Count(len(progress.Failed), "run"))), "'coflux schedules inspect "+r.Name+"' lists them. Once the cause is fixed, repeat the same command to rerun them")
+		}
+		return nil
+	}
+}
+
+// printBackfillWarnings prints the distinct warnings of a backfill's successful runs, such as that a
+// task was not refreshed, or that a run could not be resumed.
+func printBackfillWarnings(ctx context.Context, a *cli.App, c *client.Client, r client.ScheduleRequest) {
+	doc, err := c.ScheduleRuns(ctx, client.ScheduleRunsQuery{WorkspaceID: r.WorkspaceID, Name: r.Name, Limit: 1000})
+	if err != nil && !client.IsCode(err, client.CodeNotFound) { // an older node has no such route
+		a.Logf("warning: cannot read the warnings of the runs: %v", err)
+		return
+	}
+	const maxWarnings = 20
+	seen := map[string]bool{}
+	for _, entry := range doc.Value.Entries {
+		if entry.Status != "completed" || seen[entry.Detail] || entry.Detail == "" {
+			continue
+		}
+		if seen[entry.Detail] = true; len(seen) <= maxWarnings {
+			a.Logf("warning: run %s: %s", entry.RunID, human.OneLine(entry.Detail))
+		}
+	}
+	if len(seen) > maxWarnings {
+		a.Logf("showing %d of %d warnings: 'coflux schedules inspect %s' lists every run", maxWarnings, len(seen), r.Name)
+	}
+}
+
+// formatBackfill formats the progress of a backfill.
+func formatBackfill(progress *client.Each) string {
+	text := fmt.Sprintf("%d of %d done", progress.Done, progress.Total)
+	if progress.Running > 0 {
+		text += fmt.Sprintf(", %d running", progress.Running)
+	}
+	if len(progress.Failed) > 0 {
+		text += fmt.Sprintf(", %d failed", len(progress.Failed))
+	}
+	return text
+}
+
+// zeroPadded matches an integer with leading zeros.
+var zeroPadded = regexp.MustCompile(`^-?0\d`)
+
+// parseEach parses the NAME=VALUES argument of --each.
+func parseEach(text string) (name string, values []string, err error) {
+	name, list, _ := strings.Cut(text, "=")
+	if name == "" || list == "" {
+		return "", nil, errors.New("use --each to specify the values to run the workflow for, as in --each day=2026-01-01..2026-01-31")
+	}
+	from, to, isRange := strings.Cut(list, "..")
+	if !isRange {
+		return name, strings.Split(list, ","), nil
+	}
+	next := func(int) (string, bool) { return "", false }
+	if first, err := strconv.Atoi(from); err == nil {
+		if last, err := strconv.Atoi(to); err == nil {
+			width := 0
+			if zeroPadded.MatchString(from) || zeroPadded.MatchString(to) { // like {007..012} in a shell
+				width = max(len(from), len(to))
+			}
+			next = func(i int) (string, bool) { return fmt.Sprintf("%0*d", width, first+i), first+i <= last }
+		}
+	}
+	for layout, months := range map[string]int{time.DateOnly: 0, "20060102": 0, "2006-01": 1} {
+		first, err := time.Parse(layout, from)
+		last, err2 := time.Parse(layout, to)
+		if layout == "20060102" && (first.Year() < 1900 || last.Year() >= 2200) {
+			continue // 10480520 is an order number, not a date in the year 1048
+		}
+		if err == nil && err2 == nil {
+			next = func(i int) (string, bool) {
+				at := first.AddDate(0, i*months, i*(1-months))
+				return at.Format(layout), !at.After(last)
+			}
+		}
+	}
+	for {
+		value, inRange := next(len(values))
+		if !inRange {
+			break
+		}
+		if values = append(values, value); len(values) > 1000 {
+			return "", nil, errors.New("a backfill can have at most 1000 values: split it into several")
+		}
+	}
+	if len(values) == 0 {
+		return "", nil, fmt.Errorf("%q is not a valid range: use 2026-01-01..2026-01-31, 2026-01..2026-12 or 1..10, with the smaller value first", list)
+	}
+	return name, values, nil
+}

@@ -1,0 +1,10 @@
+//go:build !linux
+
+package workflows
+
+import "github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
+
+type (
+	ManifestsDiscoverOptions struct{ cli.UnsupportedOptions }
+	ManifestsRegisterOptions struct{ cli.UnsupportedOptions }
+)
