@@ -10,8 +10,11 @@ import (
 // isPure reports whether the results of a package must depend only on its arguments. Time and
 // randomness are passed in as arguments too.
 func isPure(dir string) bool {
-	exempt := []string{"scheduler/cron", "scheduler/holidays", "scheduler/timezones"}
-	return dir == "consensus/state" || dir == "scheduler" || covers("scheduler/...", dir) && !slices.Contains(exempt, dir)
+	pure := patterns{
+		"consensus/state", "scheduler/...",
+		"!scheduler/cron", "!scheduler/holidays", "!scheduler/timezones", "!scheduler/internal/rig",
+	}
+	return pure.contain(dir)
 }
 
 // impureImports lists the packages that pure packages must not import.
