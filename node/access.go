@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"net/url"
 	"slices"
 	"time"
 
@@ -49,6 +50,18 @@ func (n *Node) URL() string {
 		return "https://" + self.HTTPAddr
 	}
 	return "http://" + self.HTTPAddr
+}
+
+// runURL returns the URL of a run in the web UI.
+func (n *Node) runURL(run, workspace string) string { return n.pageURL("run", run, workspace) }
+
+// pageURL returns the URL of a page in the web UI.
+func (n *Node) pageURL(page, id, workspace string) string {
+	base := n.URL()
+	if names := n.cfg.AllowHosts; len(n.cfg.BehindProxy) > 0 && len(names) > 0 {
+		base = "https://" + names[0]
+	}
+	return base + "/#/" + page + "/" + url.PathEscape(id) + "?" + url.Values{"workspace": {workspace}}.Encode()
 }
 
 // firstTokenRequests returns the request that creates the first token of a mesh whose clients need

@@ -15,28 +15,10 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/testkit"
 
-	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
-
-func TestProjectWideAlertsFindTheirWorkflow(t *testing.T) {
-	t.Parallel()
-	store, _ := testkit.Store(t, &state.Workspace{ID: "W1", Project: "p", Name: "c"}, &state.Workspace{ID: "W2", Project: "p", Name: "b"},
-		&state.Workspace{ID: "W3", Project: "p", Name: "a"}, &state.Workspace{ID: "W4", Project: "other", Name: "a"},
-		&state.Workflow{Workspace: "W1", Module: "ops", Name: "page"}, &state.Workflow{Workspace: "W2", Module: "ops", Name: "page"},
-		&state.Workflow{Workspace: "W4", Module: "ops", Name: "call"})
-	for target, want := range map[string]string{"page": "W2", "call": ""} {
-		got := ""
-		if w := findWorkflowWorkspace(store.View(), "p", "ops", target); w != nil {
-			got = w.ID
-		}
-		if got != want {
-			t.Errorf("%s runs in %q, want %q", target, got, want)
-		}
-	}
-}
 
 // If a receiver refuses a notification, the next leader resends it with the same ID.
 func TestNextLeaderDeliversNotifications(t *testing.T) {

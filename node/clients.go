@@ -14,7 +14,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/docs"
 	"github.com/coflux-mesh/coflux/node/mesh/recovery"
 	"github.com/coflux-mesh/coflux/node/storage/streams"
-	"github.com/coflux-mesh/coflux/node/telemetry/prom"
 	"github.com/coflux-mesh/coflux/node/ui"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/node/worker"
@@ -85,7 +84,7 @@ func newAPI(n *Node) *api.Server {
 		CACertificate:    n.keys.Authority,
 		AllowedOrigins:   n.cfg.AllowOrigins,
 		UI:               uiHandler(),
-		Prometheus:       prom.Handler(n.log.Named("prometheus"), n.executions, n.metricsCollector(), n.trace.Commits),
+		Prometheus:       n.metricsHandler(),
 	})
 }
 

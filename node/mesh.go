@@ -111,6 +111,7 @@ func (n *Node) openMesh() (err error) {
 // openLeader creates the components that run on the leader or send requests to it.
 func (n *Node) openLeader() {
 	id := n.dir.Identity()
+	notifier := n.newNotifier()
 	n.coord = leader.New(leader.Config{
 		Host:               n.host,
 		Store:              n.store,
@@ -124,9 +125,9 @@ func (n *Node) openLeader() {
 		Archive:            n.archive,
 		Fence:              n.fenceFrom,
 		Disks:              n.voterDisks,
-		Notify:             n.deliverNotification,
+		Notify:             notifier.Deliver,
 		AuditUndo:          n.auditUndo,
-		UnmarkedHandlers:   n.unmarkedHandlers,
+		UnmarkedHandlers:   notifier.UnmarkedHandlers,
 		TransferLeadership: n.host.TransferLeadershipTo,
 		Vault:              n.keys.Vault,
 		ValuesKeys:         func() []byte { return bytes.Join(n.keys.Secrets().Keys("values"), nil) },

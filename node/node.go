@@ -35,7 +35,6 @@ type Node struct {
 	keys  *keys.Ring
 	trace *trace.Tracer
 
-	handlerStarts chan struct{} // holds a token for each handler that is being started
 	workerReports worker.Reports
 	stalls        *stalls.Monitor
 
@@ -62,8 +61,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
 		return nil, err
 	}
 	timezones.Refresh()
-	n := &Node{cfg: cfg, log: logger, store: state.New(), trace: trace.New(cfg.Name), fatal: make(chan error, 1), done: make(chan struct{}),
-		handlerStarts: make(chan struct{}, maxHandlerStarts)}
+	n := &Node{cfg: cfg, log: logger, store: state.New(), trace: trace.New(cfg.Name), fatal: make(chan error, 1), done: make(chan struct{})}
 	n.executions = prom.NewExecutions(n.store)
 	n.lifetimeCtx, n.stop = context.WithCancel(context.Background())
 	defer func() {

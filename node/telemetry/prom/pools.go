@@ -1,4 +1,4 @@
-package node
+package prom
 
 import (
 	"time"
@@ -10,7 +10,7 @@ import (
 // followed by those that values adds.
 func poolSamples(values func(pools.PoolReport) []sample) func(*snapshot) []sample {
 	return func(n *snapshot) (all []sample) {
-		v := n.store.View()
+		v := n.Store.View()
 		if n.pools == nil {
 			n.pools = map[string]map[string]pools.PoolReport{}
 			for p := range v.AllPools() {

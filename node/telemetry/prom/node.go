@@ -1,20 +1,41 @@
-package node
+package prom
 
 import (
 	"context"
 
 	"github.com/coflux-mesh/coflux/consensus"
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/node/mesh/members"
+	"github.com/coflux-mesh/coflux/node/storage/disk"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
+	"github.com/coflux-mesh/coflux/node/telemetry/logs"
 	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
 	"github.com/coflux-mesh/coflux/scheduler/quotas"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metricDef defines a Prometheus metric in addition to those in node/telemetry/prom. Its help text
-// states whether it describes this node or the whole mesh. Only metrics about this node have names
-// that begin with coflux_node_.
+// Node holds the components of a node that are read at each scrape.
+type Node struct {
+	Name, ID, Version         string
+	Store                     *state.Store
+	Host                      *consensus.Host
+	Coordinator               *leader.Coordinator
+	Gossip                    *gossip.Gossip
+	Health                    *members.FaultTolerance
+	Disk                      *disk.Disk
+	Pool                      *pyexec.Pool // nil on a node without Python
+	LogJournal, MetricJournal *journal.Journal
+	Logs, Metrics             *logs.Journals
+	Load                      func() wire.Load
+}
+
+// metricDef defines a Prometheus metric that is read from a Node. Its help text states whether it
+// describes this node or the whole mesh. Only metrics about this node have names that begin with
+// coflux_node_.
 type metricDef struct {
 	name, help string
 	kind       prometheus.ValueType
@@ -46,39 +67,39 @@ var metricDefs = []metricDef{
 		func(n *snapshot) []sample {
 			ctx, cancel := context.WithTimeout(context.Background(), 2*members.LeaderTimeout)
 			defer cancel()
-			return single(n.health.Current(ctx).Survives)
+			return single(n.Health.Current(ctx).Survives)
 		}},
 	{"coflux_schema", "Schema number of the data formats in use across the mesh. A version that supports only a lower number cannot join.", gauge, nil,
-		func(n *snapshot) []sample { return single(n.store.View().Schema()) }},
+		func(n *snapshot) []sample { return single(n.Store.View().Schema()) }},
 	{"coflux_node_schema_supported", "Highest schema number that this node's version supports.", gauge, nil,
-		func(n *snapshot) []sample { return single(n.store.Formats().MaxSchema()) }},
+		func(n *snapshot) []sample { return single(n.Store.Formats().MaxSchema()) }},
 	{"coflux_node_info", "Always 1, labeled with the name, ID and version of this node.", gauge, []string{"name", "id", "version"},
 		func(n *snapshot) []sample {
-			return []sample{{1, []string{n.cfg.Name, n.dir.Identity().NodeID, n.cfg.Version}}}
+			return []sample{{1, []string{n.Name, n.ID, n.Version}}}
 		}},
 	{"coflux_node_leader", "1 on the leader, 0 on other nodes.", gauge, nil, func(n *snapshot) []sample { return single(boolValue(n.isLeader)) }},
 	{"coflux_node_requests_waiting", "Requests waiting for a decision by this node. Nonzero only on the leader.", gauge, nil,
-		func(n *snapshot) []sample { return single(n.coord.Waiting()) }},
+		func(n *snapshot) []sample { return single(n.Coordinator.Waiting()) }},
 	{"coflux_node_slots", "Maximum number of executions that this node may run concurrently.", gauge, nil, func(n *snapshot) []sample { return single(n.load.Slots) }},
 	{"coflux_node_slots_used", "Executions currently running on this node. An execution that is waiting for others uses no slot.", gauge, nil,
 		func(n *snapshot) []sample { return single(n.load.Used) }},
 	{"coflux_node_python_processes", "Python processes on this node, by state: busy with an execution, idle and ready for the next one, or fork server.", gauge, []string{"state"},
 		func(n *snapshot) []sample {
-			if n.pool == nil {
+			if n.Pool == nil {
 				return nil
 			}
-			busy, idle, servers := n.pool.Processes()
+			busy, idle, servers := n.Pool.Processes()
 			return []sample{{float64(busy), []string{"busy"}}, {float64(idle), []string{"idle"}}, {float64(servers), []string{"fork_server"}}}
 		}},
 	{"coflux_node_disk_free_bytes", "Free space on the disk of this node's data directory.", gauge, nil, func(n *snapshot) []sample {
-		free, err := n.disk.Free()
+		free, err := n.Disk.Free()
 		if err != nil {
 			return nil
 		}
 		return single(free)
 	}},
 	{"coflux_node_disk_reserve_bytes", "Free space that this node reserves for the state (--disk-reserve). Below it, the node refuses values, files and log lines.", gauge, nil,
-		func(n *snapshot) []sample { return single(n.disk.Reserve) }},
+		func(n *snapshot) []sample { return single(n.Disk.Reserve) }},
 	{"coflux_node_diverged", "1 when this node's copy of the state differs from the others and no majority agrees on one, which is a bug: please report it.", gauge, nil,
 		func(n *snapshot) []sample { return single(boolValue(n.load.Divided)) }},
 	{"coflux_node_raft_term", "Current Raft term on this node. It increases with each election.", gauge, nil, func(n *snapshot) []sample { return single(n.raft.Term) }},
@@ -102,8 +123,8 @@ var metricDefs = []metricDef{
 		func(n *snapshot) []sample { return single(n.load.Append.Seconds()) }},
 	{"coflux_node_gossip_members", "Other nodes as this node sees them, by state.", gauge, []string{"state"}, func(n *snapshot) []sample {
 		members := map[gossip.State]int{}
-		for _, m := range n.gossip.Members() {
-			if m.ID != n.dir.Identity().NodeID {
+		for _, m := range n.Gossip.Members() {
+			if m.ID != n.ID {
 				members[m.State]++
 			}
 		}
@@ -115,15 +136,15 @@ var metricDefs = []metricDef{
 	}},
 	{"coflux_node_journal_bytes", "Disk space used on this node by the log lines and metric points that executions recorded.", gauge, []string{"journal"},
 		func(n *snapshot) []sample {
-			return []sample{{float64(n.logJournal.Stats().Bytes), []string{"logs"}}, {float64(n.metricJournal.Stats().Bytes), []string{"metrics"}}}
+			return []sample{{float64(n.LogJournal.Stats().Bytes), []string{"logs"}}, {float64(n.MetricJournal.Stats().Bytes), []string{"metrics"}}}
 		}},
 	{"coflux_node_journal_damaged_total", "Corrupt regions that this node found in its journals. Their contents are read from other nodes.", counter, []string{"journal"},
 		func(n *snapshot) []sample {
-			return []sample{{float64(n.logJournal.Stats().CorruptRegions), []string{"logs"}}, {float64(n.metricJournal.Stats().CorruptRegions), []string{"metrics"}}}
+			return []sample{{float64(n.LogJournal.Stats().CorruptRegions), []string{"logs"}}, {float64(n.MetricJournal.Stats().CorruptRegions), []string{"metrics"}}}
 		}},
 	{"coflux_node_journal_dropped_total", "Entries recorded by executions on this node that were dropped because no node accepted them in time.", counter, []string{"journal"},
 		func(n *snapshot) []sample {
-			return []sample{{float64(n.logs.Dropped()), []string{"logs"}}, {float64(n.metrics.Dropped()), []string{"metrics"}}}
+			return []sample{{float64(n.Logs.Dropped()), []string{"logs"}}, {float64(n.Metrics.Dropped()), []string{"metrics"}}}
 		}},
 	{"coflux_pool_launches", "Launches of each pool across the mesh, by state: connected, pending, or wanted but not yet made.", gauge, poolLabels("state"),
 		poolSamples(func(r pools.PoolReport) []sample {
@@ -143,7 +164,7 @@ var metricDefs = []metricDef{
 }
 
 func quotaSamples(n *snapshot) (samples []sample) {
-	v := n.store.View()
+	v := n.Store.View()
 	add := func(id, project, name string) {
 		for _, q := range quotas.Quotas(v, id, 0) {
 			if q.Used > 0 || id == "" {
@@ -175,7 +196,8 @@ type nodeCollector struct {
 	descs []*prometheus.Desc
 }
 
-func (n *Node) metricsCollector() prometheus.Collector {
+// Collector returns the collector of the node's metrics.
+func (n *Node) Collector() prometheus.Collector {
 	var all []*prometheus.Desc
 	for _, def := range metricDefs {
 		all = append(all, prometheus.NewDesc(def.name, def.help, def.labels, nil))
@@ -190,8 +212,8 @@ func (c nodeCollector) Describe(ch chan<- *prometheus.Desc) {
 }
 
 func (c nodeCollector) Collect(ch chan<- prometheus.Metric) {
-	_, _, isLeader := c.host.Leader()
-	snap := &snapshot{Node: c.Node, load: c.load(), raft: c.host.Stats(), isLeader: isLeader}
+	_, _, isLeader := c.Host.Leader()
+	snap := &snapshot{Node: c.Node, load: c.Load(), raft: c.Host.Stats(), isLeader: isLeader}
 	for i, def := range metricDefs {
 		for _, v := range def.values(snap) {
 			ch <- prometheus.MustNewConstMetric(c.descs[i], def.kind, v.v, v.labels...)

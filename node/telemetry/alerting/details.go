@@ -1,10 +1,9 @@
-package node
+package alerting
 
 import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/url"
 	"strings"
 	"time"
 
@@ -26,21 +25,21 @@ const (
 
 // withDetails adds context for failures to a notification: the run's URL in the web UI, the failed
 // call, and its last output.
-func (n *Node) withDetails(ctx context.Context, content []byte) []byte {
+func (n *Notifier) withDetails(ctx context.Context, content []byte) []byte {
 	var notification alerts.NotificationContent
 	if json.Unmarshal(content, &notification) != nil {
 		return content // the receiver reports the error
 	}
 	ctx, cancel := context.WithTimeout(ctx, outputTimeout)
 	defer cancel()
-	view, failed := n.store.View(), 0
+	view, failed := n.cfg.Store.View(), 0
 	for i := range notification.Events {
 		e := &notification.Events[i]
 		if e.Run == "" {
 			continue
 		}
-		if e.Link = n.runURL(e.Run, e.Workspace); e.Group != "" {
-			e.Link = n.pageURL("failures", e.Group, e.Workspace)
+		if e.Link = n.cfg.PageURL("run", e.Run, e.Workspace); e.Group != "" {
+			e.Link = n.cfg.PageURL("failures", e.Group, e.Workspace)
 		}
 		if e.Kind != alerts.AlertFailed && e.Execution == "" || failed == maxDetailedRuns {
 			continue
@@ -66,18 +65,6 @@ func failedCall(v *state.View, e *alerts.AlertEvent) *state.Execution {
 	return core.Origin(v, e.Run)
 }
 
-// runURL returns the URL of a run in the web UI.
-func (n *Node) runURL(run, workspace string) string { return n.pageURL("run", run, workspace) }
-
-// pageURL returns the URL of a page in the web UI.
-func (n *Node) pageURL(page, id, workspace string) string {
-	base := n.URL()
-	if names := n.cfg.AllowHosts; len(n.cfg.BehindProxy) > 0 && len(names) > 0 {
-		base = "https://" + names[0]
-	}
-	return base + "/#/" + page + "/" + url.PathEscape(id) + "?" + url.Values{"workspace": {workspace}}.Encode()
-}
-
 // formatCall formats an execution's call and step, showing the arguments that are short strings,
 // numbers, dates, paths and the like, as in read("b.csv"). Notifications leave the mesh, so they
 // omit dicts and shell commands, which may contain passwords.
@@ -98,10 +85,10 @@ func formatCall(v *state.View, e *state.Execution) string {
 }
 
 // lastOutput returns the last lines of an execution's log, if they can be read in time.
-func (n *Node) lastOutput(ctx context.Context, e *state.Execution) (lines []string) {
-	page, err := n.logs.Query(ctx, journal.Query{RunID: e.Run, ExecutionID: e.ID().String(), Last: maxOutputLines})
+func (n *Notifier) lastOutput(ctx context.Context, e *state.Execution) (lines []string) {
+	page, err := n.cfg.Logs.Query(ctx, journal.Query{RunID: e.Run, ExecutionID: e.ID().String(), Last: maxOutputLines})
 	if err != nil {
-		n.log.Warn("sending a notification without its run's last output lines", "run", e.Run, "error", err)
+		n.cfg.Log.Warn("sending a notification without its run's last output lines", "run", e.Run, "error", err)
 		return nil
 	}
 	for _, entry := range page.Entries[max(0, len(page.Entries)-maxOutputLines):] {
