@@ -1,6 +1,8 @@
 package scheduler_test
 
 import (
+	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -43,16 +45,36 @@ func TestNewFieldsAreIntroduced(t *testing.T) {
 	}
 	known := strings.Split(string(text), "\n")
 	for _, k := range scheduler.Kinds {
+		isNewRequest := !slices.ContainsFunc(known, func(line string) bool { return strings.HasPrefix(line, k.Name+" ") })
 		for _, f := range reflect.VisibleFields(reflect.TypeOf(k.NewRequest()).Elem()) {
 			name := k.Name + " " + f.Name
 			introduced := func(f state.Format) bool {
 				return f.Schema > state.Released && f.Request == k.Name && (f.Field == "" || k.Name+" "+f.Field == name)
 			}
-			if !f.Anonymous && f.IsExported() && !slices.Contains(known, name) && ignorableFields[name] == "" && !slices.ContainsFunc(state.Introduced, introduced) {
-				t.Errorf("%s is not in a released schema: add a row with Schema: %d to state.Introduced, or list it in ignorableFields", name, state.Released+1)
+			isKnown := slices.Contains(known, name) || ignorableFields[name] != ""
+			if f.Anonymous || !f.IsExported() || isKnown || slices.ContainsFunc(state.Introduced, introduced) {
+				continue
 			}
+			if isNewRequest {
+				t.Errorf("request %s is not in a released schema. %s", k.Name, missingRow(k.Name, ""))
+				break
+			}
+			t.Errorf("%s is not in a released schema. %s\n"+
+				"If older leaders may ignore the field, add this to ignorableFields in scheduler/introduced_test.go instead:\n\t%[1]q: \"THE CONSEQUENCE\",",
+				name, missingRow(k.Name, f.Name))
 		}
 	}
+}
+
+// missingRow returns the instruction to add a request, or one of its fields, to state.Introduced.
+func missingRow(request, field string) string {
+	schema := state.Released + 1
+	release := cmp.Or(state.Introduced.Release(schema), "NEXT VERSION")
+	row := fmt.Sprintf("Schema: %d, Release: %q, Feature: %q, Request: %q", schema, release, cmp.Or(field, request), request)
+	if field != "" {
+		row += fmt.Sprintf(", Field: %q", field)
+	}
+	return "Add this row to Introduced in consensus/state/schema.go, and word its Feature for users:\n\t{" + row + "},"
 }
 
 func TestMissingCalendarIsReported(t *testing.T) {

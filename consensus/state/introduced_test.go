@@ -1,10 +1,12 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -24,17 +26,46 @@ func TestNewFieldsAreIntroduced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	known := append(strings.Split(string(data), "\n"), preservedFields...)
+	released := strings.Split(string(data), "\n")
+	known := slices.Concat(released, preservedFields)
 	for _, s := range specs {
+		isNewTable := !slices.ContainsFunc(released, func(line string) bool { return strings.HasPrefix(line, s.name+" ") })
 		for _, f := range reflect.VisibleFields(reflect.TypeOf(s.newRow()).Elem()) {
 			introduced := func(format Format) bool {
 				return format.Schema > Released && format.Table == s.number && (format.Field == "" || format.Field == f.Name)
 			}
-			if name := s.name + " " + f.Name; !f.Anonymous && f.IsExported() && !slices.Contains(known, name) && !slices.ContainsFunc(Introduced, introduced) {
-				t.Errorf("%s is not in a released schema: add a row with Schema: %d to Introduced, or list it in preservedFields", name, Released+1)
+			name := s.name + " " + f.Name
+			if f.Anonymous || !f.IsExported() || slices.Contains(known, name) || slices.ContainsFunc(Introduced, introduced) {
+				continue
 			}
+			if isNewTable {
+				t.Errorf("table %s is not in a released schema. %s", s.name, missingRow(t, s.number, ""))
+				break
+			}
+			t.Errorf("%s is not in a released schema. %s\n"+
+				"If no decision depends on the field, add this to preservedFields in consensus/state/introduced_test.go instead:\n\t%[1]q,",
+				name, missingRow(t, s.number, f.Name))
 		}
 	}
+}
+
+// missingRow returns the instruction to add a table, or one of its fields, to Introduced.
+func missingRow(t *testing.T, table Table, field string) string {
+	t.Helper()
+	source, err := os.ReadFile("tables.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	constant := regexp.MustCompile(fmt.Sprintf(`(\w+) +Table = %d\b`, int(table))).FindSubmatch(source)
+	if constant == nil {
+		t.Fatalf("tables.go has no constant for table %d", int(table))
+	}
+	release := cmp.Or(Introduced.Release(Released+1), "NEXT VERSION")
+	row := fmt.Sprintf("Schema: %d, Release: %q, Feature: %q, Table: %s", Released+1, release, cmp.Or(field, table.String()), constant[1])
+	if field != "" {
+		row += fmt.Sprintf(", Field: %q", field)
+	}
+	return "Add this row to Introduced in consensus/state/schema.go, and word its Feature for users:\n\t{" + row + "},"
 }
 
 // A node that supports a released schema number accepts every format with that number, so the rows
@@ -59,7 +90,8 @@ func TestReleasedSchemasAreFrozen(t *testing.T) {
 	}
 	for _, row := range rows {
 		if !slices.Contains(frozen, row) {
-			t.Errorf("%q was added to a released schema, or changed in it: use the next number, Schema: %d", row, Released+1)
+			t.Errorf("%q was added to a released schema, or changed in it: use the next number, Schema: %d.\n"+
+				"If you have just raised Released, add this line to consensus/state/testdata/schemas.released instead:\n\t%[1]s", row, Released+1)
 		}
 	}
 	for _, row := range frozen {

@@ -66,6 +66,8 @@ func TestTableProblems(t *testing.T) {
 		want        string // a substring of the only expected problem, or "" for none
 	}{
 		{"new field", submit, []string{"color"}, compat.Field{}, `"color" is new`},
+		{"row for a new field", submit, []string{"color"}, compat.Field{Name: "retries"}, "added.go:\n\t{Name: \"color\"},\n"},
+		{"entry for a new field", submit, []string{"color"}, compat.Field{}, "\t\"POST /api/submit\": {\n\t\t{Name: \"color\"},\n\t},\n"},
 		{"new parameter", submit, []string{"?color"}, compat.Field{}, `"?color" is new`},
 		{"new field with a row", submit, []string{"color"}, compat.Field{Name: "color"}, ""},
 		{"new map with a row", submit, []string{"tags"}, compat.Field{Name: "tags.*"}, ""},
@@ -113,11 +115,21 @@ func tableProblems(table compat.Table, known, current map[string][]string) (prob
 				return name == parent || strings.HasPrefix(name, parent+".") && !slices.Contains(knownFields, parent)
 			}
 			if exists && !slices.Contains(knownFields, name) && !slices.ContainsFunc(table[route], covers) {
-				problems = append(problems, fmt.Sprintf("%s: %q is new, and older nodes would ignore it: add {Name: %[2]q} to Added in node/api/compat/added.go", route, name))
+				problems = append(problems, missingRow(table, route, name))
 			}
 		}
 	}
 	return problems
+}
+
+// missingRow returns the instruction to add a field of a route to the table.
+func missingRow(table compat.Table, route, name string) string {
+	row, place := fmt.Sprintf("{Name: %q},", name), "to the route's entry in Added"
+	if _, hasEntry := table[route]; !hasEntry {
+		row, place = fmt.Sprintf("%q: {\n\t\t%s\n\t},", route, row), "to Added"
+	}
+	return fmt.Sprintf("%s: %q is new, and older nodes would ignore it. Add this %s in node/api/compat/added.go:\n\t%s\n"+
+		"Set Flag if a flag sets the field, and Ignorable if ignoring it does no harm.", route, name, place, row)
 }
 
 // requestFields returns the sorted query parameters and body fields of each route, named as in

@@ -57,7 +57,10 @@ func TestReferenceOfLimits(t *testing.T) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		if all[key].isCap && !classified[key] {
-			t.Errorf("%s (%s) caps something: see Limits in CONTRIBUTING.md, then add it to %s or %s", key, all[key].file, limitsTemplate, internalLimits)
+			scope := all[key].scope
+			t.Errorf("%s (%s) caps something: see Limits in CONTRIBUTING.md. Add a row with {%[1]s} to cmd/internal/layers/%[3]s,\n"+
+				"or this line to the matching section of cmd/internal/layers/%s:\n\t%s: %s",
+				key, all[key].file, limitsTemplate, internalLimits, scope, strings.TrimPrefix(key, scope+"."))
 		}
 	}
 	docs.CheckUpToDate(t, "quotas.md", page, "./cmd/internal/layers -run TestReference", *update)
