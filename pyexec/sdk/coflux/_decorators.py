@@ -12,7 +12,7 @@ from coflux._target import Target
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine, Sequence
+    from collections.abc import Callable, Coroutine, Mapping, Sequence
     from typing import Any, Literal, ParamSpec, Protocol, overload
 
     from coflux._generic import P, T, T_co
@@ -99,6 +99,9 @@ def _with_edition(factory: Callable[..., Decorator], kind: str, given: dict[str,
 _SAME_NODE_ERROR = (
     "same_node is only for tasks: a submitted workflow has no caller whose node it could share"
 )
+
+# The options of a workflow that define its schedules and its trigger.
+_START_OPTIONS = "schedule every timezone calendar free_day overlap catch_up jitter on".split()
 
 _MOVE_IT = "Move that part to a task without share_process"
 
@@ -232,39 +235,7 @@ def task(
         and event loop, which uses one slot. It is for calls that mostly wait, as for a web API.
     streams: the buffer size and idle timeout of its streams, for example `Streams(buffer=50)`.
     """
-    options = dict(
-        wait=wait,
-        cache=cache,
-        retries=retries,
-        recurrent=recurrent,
-        defer=defer,
-        delay=delay,
-        memo=memo,
-        requires=requires,
-        same_node=same_node,
-        timeout=timeout,
-        restart=restart,
-        lease=lease,
-        streams=streams,
-    )
-    return _decorator(
-        "task",
-        name,
-        None,
-        options,
-        limits,
-        linger,
-        secrets,
-        shared=(concurrency, rate),
-        needs=needs,
-        reuse=reuse_process,
-        keep_limits=keep_limits,
-        once=once,
-        once_compare=once_compare,
-        once_window=once_window,
-        on_unknown=on_unknown,
-        share_process=share_process,
-    )
+    return _decorator("task", None, locals())
 
 
 @_optional_parentheses
@@ -392,23 +363,13 @@ def workflow(
     share_process: run up to this many calls concurrently in one process, as for a task. Not allowed
         for durable workflows.
     """
+    options = dict(locals())  # the parameters, so this must be the first statement
     if memo is not None and not isinstance(memo, bool):
         raise TypeError(f"a workflow's memo must be True or False, not {memo!r}")
-    options = dict(
-        wait=wait,
-        cache=cache,
-        retries=retries,
-        recurrent=recurrent,
-        defer=defer,
-        delay=delay,
-        memo=memo,
-        requires=requires,
-        timeout=timeout,
-        durable=durable or strict or once is not None,
-        lease=lease,
-        priority=priority,
-        streams=streams,
-    )
+    options["strict"] = strict or once is not None
+    options["durable"] = durable or options["strict"]
+    for option in _START_OPTIONS:
+        del options[option]
     calendar_settings: dict[str, object] = {}
     if on is not None:
         from coflux import _triggers
@@ -427,28 +388,7 @@ def workflow(
         calendar=calendar,
         free_day=free_day,
     )
-    alerting = (late_after, deadline, on_failure)
-    decorator = _decorator(
-        "workflow",
-        name,
-        None,
-        options,
-        limits,
-        linger,
-        secrets,
-        parsed_schedule,
-        (concurrency, rate),
-        alerting,
-        needs,
-        reuse_process,
-        share,
-        strict or once is not None,
-        keep_limits,
-        cleanup,
-        once,
-        once_compare,
-        share_process,
-    )
+    decorator = _decorator("workflow", None, options, parsed_schedule)
     return decorator if on is None else _triggers.with_trigger(on, decorator, calendar_settings)
 
 
@@ -486,70 +426,65 @@ def stub(
     restart: as for a task.
     same_node: as for a task. Not allowed for workflows.
     """
+    options = dict(locals())  # the parameters, so this must be the first statement
+    del options["module"], options["type"]
     if not isinstance(module, str):
         raise TypeError(f"stub needs the name of the target's module, not {module!r}")
     if type not in ("task", "workflow"):
         raise ValueError(f"the type of a stub must be 'task' or 'workflow', not {type!r}")
     if same_node and type == "workflow":
         raise TypeError(_SAME_NODE_ERROR)
-    options = dict(
-        wait=wait,
-        cache=cache,
-        retries=retries,
-        recurrent=recurrent,
-        defer=defer,
-        delay=delay,
-        memo=memo,
-        restart=restart,
-        same_node=same_node,
-    )
-    return _with_edition(lambda **given: _decorator(type, name, module, given), "stub", options)
+    return _with_edition(lambda **given: _decorator(type, module, given), "stub", options)
 
 
 def _decorator(
     kind: str,
-    name: str | None,
     module: str | None,
-    options: dict[str, Any],
-    limits: Limits | None = None,
-    linger: Duration | None = None,
-    secrets: Names = (),
+    arguments: Mapping[str, Any],
     schedule: dict[str, object] | list[dict[str, Any]] | None = None,
-    shared: tuple[Concurrency | None, Rates | None] = (None, None),
-    alerting: tuple[object, object, object] = (None, None, None),
-    needs: Needs | None = None,
-    reuse: bool | int = False,
-    share: Names = (),
-    strict: bool = False,
-    keep_limits: bool | None = None,
-    cleanup: Duration = 0,
-    once: str | None = None,
-    once_compare: Names | None = None,
-    share_process: int = 0,
-    once_window: Duration | None = None,
-    on_unknown: str = "raise",
 ) -> Decorator:
+    """Returns the decorator for the arguments of task, workflow or stub.
+
+    The options that are removed here become attributes of the Target. All others go to Options.
+    """
+    options = dict(arguments)
+    name = options.pop("name")
+    once = options.pop("once", None)
+    once_compare = options.pop("once_compare", None)
+    once_window = options.pop("once_window", None)
+    on_unknown = options.pop("on_unknown", "raise")
+    strict = options.pop("strict", False)
+    cleanup = options.pop("cleanup", 0)
+    reuse = options.pop("reuse_process", False)
+    linger = options.pop("linger", None)
+    keep_limits = options.pop("keep_limits", None)
+    concurrency = options.pop("concurrency", None)
+    rate = options.pop("rate", None)
+    late_after = options.pop("late_after", None)
+    deadline = options.pop("deadline", None)
+    on_failure = options.pop("on_failure", None)
     if on_unknown not in ("raise", "stop"):
         raise ValueError(f'on_unknown must be "raise" or "stop", not {on_unknown!r}')
     if on_unknown == "stop" and once is None:
         raise TypeError('on_unknown="stop" requires once=')
     if keep_limits is not None and not isinstance(keep_limits, bool):
         raise TypeError(f"keep_limits must be True or False, not {keep_limits!r}")
-    if keep_limits is not None and not shared[0]:
+    if keep_limits is not None and not concurrency:
         raise TypeError('keep_limits applies to concurrency limits: add concurrency={"name": 1}')
     if cleanup is True:
         raise TypeError('cleanup must be a duration, such as "5m", not True')
     cleanup_ms = milliseconds("cleanup", cleanup)
     if cleanup_ms and reuse:
         raise TypeError("a workflow with cleanup= needs its own process: remove reuse_process")
-    groups = _sharing.groups(share)
+    groups = _sharing.groups(options.pop("share", ()))
     calls_per_process = max_calls(reuse)
-    process_limits, resources = _limits.parse(limits), _limits.resources(needs)
+    process_limits = _limits.parse(options.pop("limits", None))
+    resources = _limits.resources(options.pop("needs", None))
     if "memory" in resources:
         process_limits.setdefault("memory", int(resources["memory"]))
-    variables = secret_names(secrets)
+    variables = secret_names(options.pop("secrets", ()))
     linger_seconds = None if linger is None else milliseconds("linger", linger) / 1000
-    if concurrent_calls := shared_calls(share_process):
+    if concurrent_calls := shared_calls(options.pop("share_process", 0)):
         given = {
             "once": once is not None,
             "durable": options.get("durable"),
@@ -594,11 +529,11 @@ def _decorator(
         elif not target.refusal:
             _schedules.check_arguments(schedule, target.name, target.parameters)
             target.schedules = schedule
-        target.watch = _schedules.alert_settings(*alerting, target.module)
+        target.watch = _schedules.alert_settings(late_after, deadline, on_failure, target.module)
         target.shared = (
             []
             if target.refusal
-            else _limits.parse_named_limits(*shared, target.parameters, target.name)
+            else _limits.parse_named_limits(concurrency, rate, target.parameters, target.name)
         )
         return target
 
