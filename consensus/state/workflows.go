@@ -57,26 +57,29 @@ type AlertSettings struct {
 
 // Options define how a workflow is run. The field names match those of the HTTP API, apart from
 // case. They are part of the wire format of scheduler requests and must not change.
+//
+// The agent decodes the options of a call into the fields with a JSON name. It converts the others,
+// which Python represents differently, in node/agent/options.go.
 type Options struct {
 	// WaitFor holds the indexes of the arguments whose handles must have a final outcome before the
 	// workflow starts.
-	WaitFor []int    `codec:",omitempty"`
-	Cache   *Cache   `codec:",omitempty"`
-	Defer   *Params  `codec:",omitempty"`
-	Retries *Retries `codec:",omitempty"`
+	WaitFor []int    `json:"wait_for" codec:",omitempty"`
+	Cache   *Cache   `json:"-" codec:",omitempty"`
+	Defer   *Params  `json:"-" codec:",omitempty"`
+	Retries *Retries `json:"-" codec:",omitempty"`
 	// Delay and Timeout are in milliseconds; 0 = none.
-	Delay     int64 `codec:",omitempty"`
-	Timeout   int64 `codec:",omitempty"`
-	Requires  Tags  `codec:",omitempty"`
-	Recurrent bool  `codec:",omitempty"`
-	Memo      bool  `codec:",omitempty"`
-	Durable   bool  `codec:",omitempty"`
+	Delay     int64 `json:"-" codec:",omitempty"`
+	Timeout   int64 `json:"-" codec:",omitempty"`
+	Requires  Tags  `json:"requires" codec:",omitempty"`
+	Recurrent bool  `json:"recurrent" codec:",omitempty"`
+	Memo      bool  `json:"-" codec:",omitempty"`
+	Durable   bool  `json:"durable" codec:",omitempty"`
 	// Lease is how long an execution may be out of contact, in milliseconds; 0 = the mesh's
 	// setting.
-	Lease int64 `codec:",omitempty"`
+	Lease int64 `json:"-" codec:",omitempty"`
 	// Priority is the priority of its runs, from 0 to MaxPriority; nil = NormalPriority. Runs
 	// called by other runs inherit their caller's priority.
-	Priority *int `codec:",omitempty"`
+	Priority *int `json:"-" codec:",omitempty"`
 }
 
 // Params selects arguments of a call: all of them, or those at Indexes, in that order.

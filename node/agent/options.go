@@ -14,22 +14,19 @@ import (
 // options are the options of a call, in the form in which Python sends them (Options.wire in
 // pyexec/sdk/coflux/_options.py).
 type options struct {
-	// CallOptions is shared with the scheduler, so adding an option there requires no change here.
+	// These are shared with the scheduler, so adding an option there requires no change here.
+	state.Options
 	calls.CallOptions
 	replay.CallHints
-	WaitFor   []int               `json:"wait_for"`
-	Cache     *pyexec.Cache       `json:"cache"`
-	Defer     *pyexec.Defer       `json:"defer"`
-	Retries   *pyexec.Retries     `json:"retries"`
-	Memo      json.RawMessage     `json:"memo"` // absent | true | false | [indexes]
-	Delay     pyexec.Millis       `json:"delay"`
-	Timeout   pyexec.Millis       `json:"timeout"`
-	Lease     pyexec.Millis       `json:"lease"`
-	Requires  map[string][]string `json:"requires"`
-	Recurrent bool                `json:"recurrent"`
-	Durable   bool                `json:"durable"`
-	Restart   *bool               `json:"restart"` // false = do not restart after a loss
-	Streams   json.RawMessage     `json:"streams"` // how the streams of the target are written: {"buffer": n or null, "timeout_ms"?: ms}
+	Cache   *pyexec.Cache   `json:"cache"`
+	Defer   *pyexec.Defer   `json:"defer"`
+	Retries *pyexec.Retries `json:"retries"`
+	Memo    json.RawMessage `json:"memo"` // absent | true | false | [indexes]
+	Delay   pyexec.Millis   `json:"delay"`
+	Timeout pyexec.Millis   `json:"timeout"`
+	Lease   pyexec.Millis   `json:"lease"`
+	Restart *bool           `json:"restart"` // false = do not restart after a loss
+	Streams json.RawMessage `json:"streams"` // how the streams of the target are written: {"buffer": n or null, "timeout_ms"?: ms}
 }
 
 // readOptions decodes the options of a call into r. This is the only place where they are decoded.
@@ -46,8 +43,8 @@ func readOptions(r *calls.SubmitStep, raw json.RawMessage) (replay.CallHints, er
 // fill copies the options into a request.
 func (o *options) fill(r *calls.SubmitStep) (err error) {
 	r.CallOptions, r.Once = o.CallOptions, o.Restart != nil && !*o.Restart
-	r.Options = state.Options{WaitFor: o.WaitFor, Delay: int64(o.Delay), Timeout: int64(o.Timeout), Lease: int64(o.Lease), Requires: o.Requires,
-		Recurrent: o.Recurrent, Durable: o.Durable}
+	r.Options = o.Options
+	r.Delay, r.Timeout, r.Lease = int64(o.Delay), int64(o.Timeout), int64(o.Lease)
 	if string(o.Streams) != "null" {
 		r.Streams = string(o.Streams)
 	}
