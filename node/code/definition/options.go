@@ -44,8 +44,10 @@ func newRetryOptions(b *fields.Object, r *apitype.Retries) *state.Retries {
 	if r.Exponential && (r.BackoffMin <= 0 || r.BackoffMax <= r.BackoffMin) {
 		b.Invalid("retries.exponential", "a backoffMin above 0 and a larger backoffMax")
 	}
-	return &state.Retries{Limit: r.Limit, BackoffMin: b.CheckMillis("retries.backoffMin", r.BackoffMin), BackoffMax: b.CheckMillis("retries.backoffMax", r.BackoffMax),
-		Exponential: r.Exponential}
+	retries := state.Retries(*r)
+	retries.BackoffMin = b.CheckMillis("retries.backoffMin", r.BackoffMin)
+	retries.BackoffMax = b.CheckMillis("retries.backoffMax", r.BackoffMax)
+	return &retries
 }
 
 // newDeferOptions returns the arguments that must match for a later submission to replace this one,
