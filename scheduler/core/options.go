@@ -66,3 +66,16 @@ func SetOptions(s *state.Step, o state.Options) (err error) {
 	s.CacheKey, err = cacheKey(s)
 	return err
 }
+
+// inheritOptions copies the options of a workflow call to the root of the run that it starts.
+// WaitFor and DeferKey apply only to the call.
+func inheritOptions(root, call *state.Step) {
+	root.Cache, root.CacheKey = call.Cache, call.CacheKey
+	root.Delay = call.Delay
+	root.Durable = call.Durable
+	root.Lease = call.Lease
+	root.Recurrent = call.Recurrent
+	root.Retries = call.Retries
+	root.Streams = call.Streams
+	root.Timeout = call.Timeout
+}

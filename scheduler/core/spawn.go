@@ -79,10 +79,9 @@ func (d *Decision) createCalledRun(caller *state.Run, e *state.Execution, call *
 	}
 	root := &state.Step{
 		Run: run.ID, Number: 1, Module: call.Module, Target: call.Target, Type: state.TypeWorkflow, Arguments: call.Arguments,
-		Timeout: call.Timeout, Delay: call.Delay, Recurrent: call.Recurrent, Retries: call.Retries, Cache: call.Cache, CacheKey: call.CacheKey, CreatedAt: d.Now,
-		Durable: call.Durable, Lease: call.Lease, Streams: call.Streams, Sent: call.Sent,
-		Key: d.calledRunKey(caller, e), Trace: call.Trace, Signature: call.Signature,
+		CreatedAt: d.Now, Sent: call.Sent, Key: d.calledRunKey(caller, e), Trace: call.Trace, Signature: call.Signature,
 	}
+	inheritOptions(root, call)
 	root.Edited = call.Edited && skipsArgument(call.Arguments) // Python fills in defaults only for edited and submitted steps
 	d.Put(run)
 	d.Put(root)

@@ -241,7 +241,7 @@ var mutations = []mutation.Bug{
 	{"spawn: the run does not inherit required tags", "", "scheduler/core/spawn.go", "effectiveTags(caller, call)", "nil"},
 	{"spawn: awaited roots are scheduled last", "", "scheduler/core/spawn.go", "state.TierChild", "state.TierRoot"},
 	{"spawn: the run is not memoized", "", "scheduler/core/spawn.go", "Memo: call.Memo, ", ""},
-	{"spawn: the retry policy is dropped", "", "scheduler/core/spawn.go", "Retries: call.Retries, ", ""},
+	{"spawn: the retry policy is dropped", "", "scheduler/core/options.go", "root.Retries = call.Retries", ""},
 	{"spawn: a rerun does not cancel the spawned run", "", "scheduler/core/rerun.go", " || d.Spawned(e) != nil && Outcome(&d.View, e.ID()) == nil", ""},
 	{"input: a duplicate request creates a new input", "", "scheduler/calls/inputs.go", "InputByCause(caller.ID(), r.Number); in != nil", "InputByCause(caller.ID(), r.Number); in != nil && false"},
 	{"input: a request that reused an input is not recorded", "", "scheduler/calls/inputs.go", "d.Put(&state.Hit{Parent: caller.ID().String(), Request: r.Number, Input: existing.ID().String()})", "run := *d.Run(caller.Run)\n\t\trun.Inputs++\n\t\td.Put(&run)"},
