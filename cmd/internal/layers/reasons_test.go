@@ -16,7 +16,7 @@ var reasonFiles = []string{
 	"cmd/internal/runview/fold.go",         // selects what to display; the API has no code
 	"consensus/state/reasons.go",           // defines the codes
 	"consensus/trust/authority.go",         // of a certificate error
-	"node/api/bulk.go",                     // groups skipped runs
+	"node/api/control/bulk.go",             // groups skipped runs
 }
 
 func TestDecisionsUseReasonCodes(t *testing.T) {

@@ -28,7 +28,7 @@ _WARNING = (
 )
 
 # After this many samples without an iteration of the loop, each run in the process logs the loop's
-# status. `coflux why` reads those lines (node/api/blocked_loops.go).
+# status. `coflux why` reads those lines (node/api/runs/blocked_loops.go).
 _STATUS_SAMPLES = 40
 _BLOCKED = "the shared event loop is blocked by step {} at {}, line {}"
 _RESUMED = "the shared event loop is running again"

@@ -47,7 +47,7 @@ def rows(
         _column_types.convert(table, column, kind)
     _column_types.warn_about_totals(table, types)
     for warning in table.warnings:
-        # node/api/deskwarnings.go uses this value to find the warnings in the log.
+        # node/api/access/deskwarnings.go uses this value to find the warnings in the log.
         _context.logger().log(_WARNING, warning, {"shown_to": "sender"})
     return [*table.rows.values()]
 
