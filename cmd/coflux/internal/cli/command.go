@@ -22,7 +22,7 @@ type Command struct {
 	HasListAlias bool // 'NOUN list' is an alias
 	Offline      bool // contacts no mesh, so errors in the configuration file are ignored
 
-	// Exactly one of run and make is set.
+	// Exactly one of Run and Make is set.
 	Run  RunFunc        // a command without flags
 	Make func() Options // a command with flags
 }
