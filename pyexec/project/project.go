@@ -1,5 +1,5 @@
-// Package project reads the settings in a project's pyproject.toml that apply whenever its modules
-// are imported.
+// Package project reads a Python project's pyproject.toml: our settings, the workspace that it
+// belongs to, and the tables of other tools.
 package project
 
 import (
@@ -12,8 +12,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/BurntSushi/toml"
 )
 
 // FileName is the name of the file that holds a project's settings.
@@ -141,10 +139,7 @@ func Read(dir string) (Settings, error) {
 	if info, err := os.Stat(dir); err == nil && !info.IsDir() { // such as a zip file on the search path
 		return Settings{}, nil
 	}
-	text, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return Settings{}, nil
-	}
+	p, err := Load(dir)
 	var document struct {
 		Tool struct {
 			Coflux struct {
@@ -158,12 +153,9 @@ func Read(dir string) (Settings, error) {
 		}
 	}
 	if err == nil {
-		err = toml.Unmarshal(text, &document)
+		_, err = p.Decode(&document)
 	}
-	if err != nil && slices.Contains(text[:min(len(text), 4)], 0) {
-		err = errors.New("it is encoded as UTF-16: save it as UTF-8")
-	}
-	if err != nil && hasSetting.Match(text) {
+	if err != nil && p.Contains(hasSetting) {
 		return Settings{}, fmt.Errorf("cannot read %s: %w", file, err)
 	}
 	if err != nil {

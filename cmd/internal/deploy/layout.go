@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/coflux-mesh/coflux/cmd/internal/layout"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy/layout"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 )

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/coflux-mesh/coflux/cmd/internal/layout"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy/layout"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 )
 

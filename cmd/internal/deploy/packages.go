@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy/resolve"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/environment"
@@ -85,13 +86,13 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 	}
 	progress("resolving packages from " + source.From)
 	source.CheckLock(ctx)
-	var wheels []environment.Wheel
+	var wheels []resolve.Wheel
 	if !hasSpec || spec.Lock != source.Lock || !spec.Covers(targets) {
 		if spec, wheels, err = source.Resolve(ctx, environment.MinimalTargets(targets)); err != nil {
 			return nil, err
 		}
 	}
-	added, err := spec.AddPathOrder()
+	added, err := resolve.AddPathOrder(spec)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +134,7 @@ func installTargets(nodes []client.Node, workspace string) (targets []environmen
 
 // uploadWheels downloads the wheels that the mesh lacks and uploads them to it. It returns the
 // number uploaded.
-func uploadWheels(ctx context.Context, c *client.Client, wheels []environment.Wheel, progress func(string)) (int, error) {
+func uploadWheels(ctx context.Context, c *client.Client, wheels []resolve.Wheel, progress func(string)) (int, error) {
 	var uploaded atomic.Int32
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(4)

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -15,11 +14,11 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
-	"github.com/coflux-mesh/coflux/cmd/internal/layout"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy/layout"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy/resolve"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
-	"github.com/coflux-mesh/coflux/node/text/decode"
 	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
@@ -36,13 +35,13 @@ type Project struct {
 	Modules      []string
 	Misnamed     []bundle.MisnamedFile
 	Bundle       *bundle.Bundle
-	packages     *environment.Source // nil if the project needs no packages
-	hasSetup     bool                // it has a setup function or secrets
-	queuedLatest bool                // it has queued-runs = "latest"
-	edition      string              // "" if it has none
-	secrets      []string            // the secrets that all of its code gets
-	listsModules bool                // pyproject.toml lists the Modules
-	singleFile   bool                // a single file rather than a project
+	packages     *resolve.Source // nil if the project needs no packages
+	hasSetup     bool            // it has a setup function or secrets
+	queuedLatest bool            // it has queued-runs = "latest"
+	edition      string          // "" if it has none
+	secrets      []string        // the secrets that all of its code gets
+	listsModules bool            // pyproject.toml lists the Modules
+	singleFile   bool            // a single file rather than a project
 
 	// Edited lists the files that 'coflux fix' has changed in a copy of the current version. The
 	// packages stay as they are unless they depend on one.
@@ -71,16 +70,7 @@ type Project struct {
 type Settings struct {
 	Import  project.Settings `toml:"-"` // the settings that nodes read
 	Project struct{ Name string }
-	Tool    struct {
-		Coflux struct {
-			Name             string
-			Modules, Include stringList
-			Packages         *bool // false if the nodes already have the packages
-			// Package environment reads these two.
-			Requirements string
-			Exclude      []string `toml:"exclude-packages"`
-		}
-	}
+	Tool    struct{ Coflux project.DeploySettings }
 }
 
 // include returns the patterns of the files to pack even if they are ignored.
@@ -89,24 +79,6 @@ func (s Settings) include() []string {
 		return append(slices.Clone(s.Tool.Coflux.Include), project.FileName)
 	}
 	return s.Tool.Coflux.Include
-}
-
-// stringList is a list of strings, which may also be written as a single string.
-type stringList []string
-
-func (l *stringList) UnmarshalTOML(value any) error {
-	items, isList := value.([]any)
-	if !isList {
-		items = []any{value}
-	}
-	for _, item := range items {
-		text, isString := item.(string)
-		if !isString {
-			return fmt.Errorf("%v is not a string: use [\"a\", \"b\"]", item)
-		}
-		*l = append(*l, text)
-	}
-	return nil
 }
 
 // deploymentName matches the deployment names that the mesh accepts.
@@ -122,16 +94,13 @@ func ReadSettings(dir string) (s Settings, err error) {
 	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
 		return s, fmt.Errorf("%s is a file: deploy the directory that contains your Python modules, or run a single file with 'coflux run'. Copy the tasks and workflows of a notebook into a .py file first", dir)
 	}
-	file := filepath.Join(dir, "pyproject.toml")
-	text, err := decode.File(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return s, nil
+	declared, err := project.Load(dir)
+	file := declared.File()
+	var meta toml.MetaData
+	if err == nil {
+		meta, err = declared.Decode(&s)
 	}
-	if err != nil {
-		return s, err
-	}
-	meta, err := toml.Decode(text, &s)
-	if err != nil && settingAfterHeader.MatchString(text) {
+	if err != nil && declared.Contains(settingAfterHeader) {
 		return s, fmt.Errorf("read %s: %w. Put each setting on a line of its own, below a single [tool.coflux]", file, err)
 	} else if err != nil {
 		return s, fmt.Errorf("read %s: %w", file, err)
@@ -190,14 +159,14 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 		}
 		return nil, err
 	}
-	if p.packages, err = environment.Find(dir); err != nil {
-		var unsupported *environment.UnsupportedFileError
+	if p.packages, err = resolve.Find(dir); err != nil {
+		var unsupported *resolve.UnsupportedFileError
 		if errors.As(err, &unsupported) {
 			err = clierr.WithHint(err, "run '"+unsupported.Command+"' in the project. If the nodes already have the packages, declare that in pyproject.toml: [tool.coflux] packages = false")
 		}
 		return nil, err
 	}
-	p.usesNodePackages = s.Tool.Coflux.Packages != nil && !*s.Tool.Coflux.Packages
+	p.usesNodePackages = s.Tool.Coflux.UsesNodePackages()
 	p.declared.HasWheels = p.packages != nil && (p.packages.From == "uv.lock" || p.packages.From == project.FileName)
 	p.NeedsDjangoSetup = s.Import.Setup == "" && isDjango(dir)
 	sources, _ := p.declared.Sources(p.Bundle.Files, p.Modules)

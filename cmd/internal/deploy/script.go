@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy/layout"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy/resolve"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
-	"github.com/coflux-mesh/coflux/cmd/internal/layout"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
-	"github.com/coflux-mesh/coflux/node/code/environment"
 	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
@@ -36,7 +36,7 @@ func ReadScript(file string) (*Project, error) {
 		return nil, fmt.Errorf("%s cannot be imported: name the file like a Python identifier, for example report.py", base)
 	}
 	p := &Project{Dir: dir, Name: name, Modules: []string{name}, singleFile: true}
-	if p.packages, err = environment.FindInScript(dir, base); err != nil {
+	if p.packages, err = resolve.FindInScript(dir, base); err != nil {
 		return nil, err
 	}
 	if p.Bundle, err = bundle.Select(dir, bundle.Options{Only: []string{base}}); err != nil {

@@ -3,13 +3,11 @@ package deploy
 import (
 	"cmp"
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 
 	"github.com/BurntSushi/toml"
 
-	"github.com/coflux-mesh/coflux/node/code/environment"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy/resolve"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 	"github.com/coflux-mesh/coflux/pyexec/project"
 )
@@ -37,13 +35,13 @@ func readScriptSettings(file, root string) (s scriptSettings, err error) {
 		return s, err
 	}
 	var inline, enclosing scriptDocument
-	meta, err := toml.Decode(string(environment.ScriptMetadata(text)), &inline)
+	meta, err := toml.Decode(string(resolve.ScriptMetadata(text)), &inline)
 	if err != nil {
 		return s, fmt.Errorf("read the inline metadata of %s: %w", file, err)
 	}
-	projectFile := filepath.Join(root, project.FileName)
-	content, _ := os.ReadFile(projectFile) // it is optional, and may be meant only for other tools
-	if err := toml.Unmarshal(content, &enclosing); err != nil && editionSetting.Match(content) {
+	declared, _ := project.Load(root) // it is optional, and may be meant only for other tools
+	projectFile := declared.File()
+	if _, err := declared.Decode(&enclosing); err != nil && declared.Contains(editionSetting) {
 		return s, fmt.Errorf("read %s: %w", projectFile, err)
 	}
 	own, inherited := inline.Tool.Coflux, enclosing.Tool.Coflux

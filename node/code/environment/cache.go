@@ -45,10 +45,11 @@ func (s Spec) cachedTree(ctx context.Context, t Target, base interpreter.Probe, 
 		wheels = append(wheels, s.Blobs[index])
 	}
 	slices.Sort(wheels)
+	program, _ := filepath.EvalSymlinks(base.Executable) // it has been probed
 	venv := filepath.Join(env, venvDir)
 	return dircache.Tree{
 		Kind: "packages", Dir: venv, AsOwner: runAs.Do,
-		Inputs: append([]string{realPath(base.Executable), base.Release(), base.Platform}, wheels...),
+		Inputs: append([]string{program, base.Release(), base.Platform}, wheels...),
 		Finish: func() error {
 			argv := []string{base.Executable, "-S", "-c", compileScript, filepath.Join(venv, "lib"), filepath.Join(venv, compiledMarker), fmt.Sprint(compileBudget.Seconds())}
 			if out, err := runAs.Run(ctx, "", []string{"PYTHONPATH="}, argv...); err != nil {
@@ -74,7 +75,7 @@ func restore(ctx context.Context, cache *dircache.Cache, tree dircache.Tree, run
 	if !cache.Restore(ctx, tree) {
 		return false, runAs.Remove(env)
 	}
-	if !exists(filepath.Join(tree.Dir, compiledMarker)) {
+	if _, err := os.Stat(filepath.Join(tree.Dir, compiledMarker)); err != nil {
 		tree.Replace = true
 		cache.Save(ctx, tree)
 	}

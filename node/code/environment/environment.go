@@ -1,5 +1,5 @@
-// Package environment builds the Python environments of deployments. The client chooses the wheels,
-// and each node installs them without network access.
+// Package environment installs the Python environments of deployments, without network access. The
+// client has chosen their wheels.
 package environment
 
 import (
@@ -9,6 +9,9 @@ import (
 	"strconv"
 	"strings"
 )
+
+// PathOrderWheel is the name of the wheel that a deploy generates. It is not a package of the project.
+const PathOrderWheel = "coflux_path_order-1-py3-none-any.whl"
 
 // Spec lists the wheels that make up an environment. It is stored with the deployment.
 type Spec struct {
@@ -33,10 +36,10 @@ type Target struct {
 }
 
 // String returns a human-readable name for the kind of node.
-func (t Target) String() string { return "Python " + release(t.Python) + " on " + t.Platform }
+func (t Target) String() string { return "Python " + Release(t.Python) + " on " + t.Platform }
 
-// release returns the major.minor part of a version.
-func release(version string) string {
+// Release returns the major.minor part of a version.
+func Release(version string) string {
 	parts := strings.SplitN(version, ".", 3)
 	return strings.Join(parts[:min(2, len(parts))], ".")
 }
@@ -44,13 +47,13 @@ func release(version string) string {
 // isCompatible reports whether the target's wheels run on a node. With an older C library or patch
 // release, some of their dependencies would be missing.
 func (t Target) isCompatible(python, platform string) bool {
-	targetMachine, targetLibc := splitPlatform(t.Platform)
-	machine, libc := splitPlatform(platform)
-	return targetMachine == machine && release(t.Python) == release(python) && compareVersions(libc, targetLibc) >= 0
+	targetMachine, targetLibc := SplitPlatform(t.Platform)
+	machine, libc := SplitPlatform(platform)
+	return targetMachine == machine && Release(t.Python) == Release(python) && compareVersions(libc, targetLibc) >= 0
 }
 
-// splitPlatform splits a platform into the kind of system and the version of its C library.
-func splitPlatform(platform string) (kind, version string) {
+// SplitPlatform splits a platform into the kind of system and the version of its C library.
+func SplitPlatform(platform string) (kind, version string) {
 	if parts := strings.Fields(platform); len(parts) == 3 {
 		return parts[0] + " " + parts[1], parts[2]
 	}
@@ -72,16 +75,16 @@ func compareVersions(a, b string) int {
 // platforms.
 func MinimalTargets(nodes []Target) (targets []Target) {
 	for _, n := range nodes {
-		kind, libc := splitPlatform(n.Platform)
+		kind, libc := SplitPlatform(n.Platform)
 		i := slices.IndexFunc(targets, func(t Target) bool {
-			targetKind, _ := splitPlatform(t.Platform)
-			return targetKind == kind && release(t.Python) == release(n.Python)
+			targetKind, _ := SplitPlatform(t.Platform)
+			return targetKind == kind && Release(t.Python) == Release(n.Python)
 		})
 		if i < 0 {
 			targets = append(targets, Target{Python: n.Python, Platform: n.Platform})
 			continue
 		}
-		if _, targetLibc := splitPlatform(targets[i].Platform); compareVersions(libc, targetLibc) < 0 {
+		if _, targetLibc := SplitPlatform(targets[i].Platform); compareVersions(libc, targetLibc) < 0 {
 			targets[i].Platform = n.Platform
 		}
 		if compareVersions(n.Python, targets[i].Python) < 0 {
@@ -100,7 +103,7 @@ func (s Spec) Covers(nodes []Target) bool {
 	anySupported := false
 	for _, n := range nodes {
 		supported := s.Supports(n.Python, n.Platform)
-		if anySupported = anySupported || supported; !supported && !slices.Contains(s.Excluded, release(n.Python)) {
+		if anySupported = anySupported || supported; !supported && !slices.Contains(s.Excluded, Release(n.Python)) {
 			return false
 		}
 	}
@@ -118,7 +121,7 @@ func (s Spec) Packages() (n int) {
 	for _, t := range s.Targets {
 		n = max(n, len(t.Wheels))
 	}
-	if n > 0 && slices.Contains(s.Names, pathOrderName) {
+	if n > 0 && slices.Contains(s.Names, PathOrderWheel) {
 		n--
 	}
 	return n
@@ -127,11 +130,11 @@ func (s Spec) Packages() (n int) {
 // target returns the Target that a node installs.
 func (s Spec) target(python, platform string) (Target, error) {
 	i := slices.IndexFunc(s.Targets, func(t Target) bool { return t.isCompatible(python, platform) })
-	if i < 0 && slices.Contains(s.Excluded, release(python)) {
-		return Target{}, fmt.Errorf("the project's requires-python excludes Python %s, which this node uses", release(python))
+	if i < 0 && slices.Contains(s.Excluded, Release(python)) {
+		return Target{}, fmt.Errorf("the project's requires-python excludes Python %s, which this node uses", Release(python))
 	}
 	if i < 0 {
-		return Target{}, fmt.Errorf("the deployment has no packages for Python %s on %s: deploy it again while this node or worker is up", release(python), platform)
+		return Target{}, fmt.Errorf("the deployment has no packages for Python %s on %s: deploy it again while this node or worker is up", Release(python), platform)
 	}
 	t := s.Targets[i]
 	for _, index := range append(slices.Clone(t.Wheels), t.Tool) {

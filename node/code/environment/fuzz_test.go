@@ -29,7 +29,7 @@ func FuzzSpec(f *testing.F) {
 			if id := s.id(selected, interpreter.Probe{Executable: "python3"}); len(id) != 16 {
 				t.Errorf("invalid environment ID %q", id)
 			}
-			if len(selected.Wheels) > s.Packages() && !slices.Contains(s.Names, pathOrderName) {
+			if len(selected.Wheels) > s.Packages() && !slices.Contains(s.Names, PathOrderWheel) {
 				t.Errorf("the target has more than %d packages", s.Packages())
 			}
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/workflows"
-	"github.com/coflux-mesh/coflux/cmd/internal/layout"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy/layout"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 

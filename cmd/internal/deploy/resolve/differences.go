@@ -1,4 +1,4 @@
-package environment
+package resolve
 
 import (
 	"fmt"
@@ -7,11 +7,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/coflux-mesh/coflux/node/code/environment"
+	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 // Differences describes how the packages of a deployment differ from those that the project's own
 // tool installs. The Spec is empty if they have not been resolved.
-func (s *Source) Differences(spec Spec) (warnings, notes []string) {
+func (s *Source) Differences(spec environment.Spec) (warnings, notes []string) {
 	if warning := s.lockWarning(spec); warning != "" {
 		warnings = append(warnings, warning)
 	}
@@ -36,19 +39,19 @@ func (s *Source) Differences(spec Spec) (warnings, notes []string) {
 func splitWheelName(file string) (name, version string) {
 	name, rest, _ := strings.Cut(file, "-")
 	version, _, _ = strings.Cut(rest, "-")
-	return normalize(name), version
+	return project.Normalize(name), version
 }
 
 var otherCofluxLine = regexp.MustCompile(`(?mi)^coflux[ \t\r]*(?:$|[=<>~!;\[#])`)
 
-func (s *Source) requiresOtherCoflux(spec Spec) bool {
+func (s *Source) requiresOtherCoflux(spec environment.Spec) bool {
 	if len(spec.Names) == 0 { // the requirement may be why the resolution has failed
 		return otherCofluxLine.Match(readOptional(s.file)) || slices.ContainsFunc(s.projects[0].Project.Dependencies, otherCofluxLine.MatchString)
 	}
 	return slices.ContainsFunc(spec.Names, func(file string) bool { return strings.HasPrefix(file, "coflux-") })
 }
 
-func (s *Source) lockWarning(spec Spec) string {
+func (s *Source) lockWarning(spec environment.Spec) string {
 	l := s.lock
 	if l == nil || l.state == lockCurrent {
 		return ""
@@ -74,11 +77,11 @@ func (s *Source) lockWarning(spec Spec) string {
 }
 
 // changes lists the packages of a Spec that the lock file lacks, or has in another version.
-func (l *lockFile) changes(spec Spec) (changes []string) {
+func (l *lockFile) changes(spec environment.Spec) (changes []string) {
 	for i, file := range spec.Names {
 		name, version := splitWheelName(file)
 		switch locked := l.versions(name); {
-		case file == pathOrderName || slices.ContainsFunc(spec.Targets, func(t Target) bool { return t.Tool == i }):
+		case file == environment.PathOrderWheel || slices.ContainsFunc(spec.Targets, func(t environment.Target) bool { return t.Tool == i }):
 		case len(locked) == 0:
 			changes = append(changes, fmt.Sprintf("%s %s (not locked)", name, version))
 		case !slices.Contains(locked, version) && !slices.Contains(locked, "") && version != unknownVersion:
@@ -116,7 +119,8 @@ func (s *Source) omitted() (sets []string) {
 			sets = append(sets, "group "+group)
 		}
 	}
-	if env := p.Tool.Hatch.Envs.Default; len(env.Dependencies)+len(env.Extra)+len(env.Features)+len(env.Groups) > 0 {
+	env := p.Sub("tool.hatch.envs.default")
+	if len(slices.Concat(env.Texts("dependencies"), env.Texts("extra-dependencies"), env.Texts("features"), env.Texts("dependency-groups"))) > 0 {
 		sets = append(sets, "those of Hatch's default environment")
 	}
 	return sets
@@ -126,7 +130,7 @@ func (s *Source) omitted() (sets []string) {
 // a note if the project has chosen its file, and a warning otherwise. The Source may be nil.
 func (s *Source) UnusedLocks(dir string) (warnings, notes []string) {
 	p, err := readPyproject(realPath(dir))
-	if enabled := p.Tool.Coflux.Packages; err != nil || enabled != nil && !*enabled {
+	if err != nil || p.Tool.Coflux.UsesNodePackages() {
 		return nil, nil
 	}
 	reason := "this directory declares no dependencies"
@@ -137,7 +141,7 @@ func (s *Source) UnusedLocks(dir string) (warnings, notes []string) {
 		if s != nil && file == s.file {
 			continue
 		}
-		name := relPath(p.dir, file)
+		name := relPath(p.Dir, file)
 		switch text := name + " is not used, because " + reason; {
 		case p.Tool.Coflux.Requirements != "" || !isLockFile(name) || s == nil && (p.Project.Name != "" || p.Tool.Poetry.Dependencies != nil):
 			notes = append(notes, text)
@@ -151,16 +155,16 @@ func (s *Source) UnusedLocks(dir string) (warnings, notes []string) {
 // applicableLocks returns the lock files of the closest project, and that of its workspace.
 func applicableLocks(p pyproject) (files []string) {
 	for _, name := range slices.Concat(lockNames, []string{"pixi.lock", "conda-lock.yml", "requirements.lock"}) {
-		if file := filepath.Join(p.dir, name); exists(file) {
+		if file := filepath.Join(p.Dir, name); exists(file) {
 			files = append(files, file)
 		}
 	}
-	if root := findWorkspace(p).root.dir; root != p.dir && exists(filepath.Join(root, uvLock)) {
+	if root := findWorkspace(p).root.Dir; root != p.Dir && exists(filepath.Join(root, uvLock)) {
 		files = append(files, filepath.Join(root, uvLock))
 	}
-	if len(files) > 0 || p.Project.Name != "" || p.hasDependencies() || exists(filepath.Join(p.dir, ".git")) || filepath.Dir(p.dir) == p.dir {
+	if len(files) > 0 || p.Project.Name != "" || p.hasDependencies() || exists(filepath.Join(p.Dir, ".git")) || filepath.Dir(p.Dir) == p.Dir {
 		return files
 	}
-	parent, _ := readPyproject(filepath.Dir(p.dir)) // it may be unrelated
+	parent, _ := readPyproject(filepath.Dir(p.Dir)) // it may be unrelated
 	return applicableLocks(parent)
 }

@@ -1,4 +1,4 @@
-package environment
+package resolve
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/text/decode"
+	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 // request is the input of 'uv pip compile', to which every Source is translated.
@@ -123,7 +124,7 @@ func (s *Source) addUVLock(ctx context.Context, t uvTool, r *request) error {
 	}
 	var text []byte
 	for _, p := range s.projects {
-		out, err := uvTool{dir: p.dir}.run(ctx, "", args...)
+		out, err := uvTool{dir: p.Dir}.run(ctx, "", args...)
 		if err != nil {
 			return err
 		}
@@ -181,7 +182,7 @@ func (s *Source) addPins(r *request) error {
 		switch {
 		case p.git.URL != "" && s.lock.state == lockCurrent:
 			name := p.name
-			if i := slices.IndexFunc(declared, func(line string) bool { return requirementName(line) == p.name }); i >= 0 {
+			if i := slices.IndexFunc(declared, func(line string) bool { return project.RequirementName(line) == p.name }); i >= 0 {
 				name = requirementStart.FindString(declared[i]) // an override replaces the extras too
 			}
 			commits = append(commits, withMarker(name+" @ "+p.git.requirement(), p.marker))
@@ -213,7 +214,7 @@ func (s *Source) addPins(r *request) error {
 	// registry is not set here.
 	settings := readOptional(filepath.Join(s.lock.dir, "uv.toml"))
 	for _, p := range s.workspace.all() {
-		settings = append(settings, readOptional(p.file())...)
+		settings = append(settings, readOptional(p.File())...)
 	}
 	for _, index := range s.lock.indexes {
 		if s.lock.name == uvLock && !bytes.Contains(settings, []byte(strings.TrimSuffix(index.URL, "/"))) {

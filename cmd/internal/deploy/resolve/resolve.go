@@ -1,4 +1,4 @@
-package environment
+package resolve
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
 // Wheel is an installable package file.
@@ -22,7 +24,7 @@ type Wheel struct {
 }
 
 // Resolve chooses the wheels for all kinds of nodes. If a package has no wheel, the error names it.
-func (s *Source) Resolve(ctx context.Context, targets []Target) (*Spec, []Wheel, error) {
+func (s *Source) Resolve(ctx context.Context, targets []environment.Target) (*environment.Spec, []Wheel, error) {
 	t := uvTool{dir: s.dir}
 	version, err := t.run(ctx, "", "--version")
 	if err != nil {
@@ -83,19 +85,21 @@ func (s *Source) Resolve(ctx context.Context, targets []Target) (*Spec, []Wheel,
 }
 
 // exclusionHint returns a hint on how to exclude the nodes that block a deployment.
-func (s *Source) exclusionHint(targets []Target) string {
-	if slices.ContainsFunc(targets, func(t Target) bool { return release(t.Python) != release(targets[0].Python) }) {
+func (s *Source) exclusionHint(targets []environment.Target) string {
+	if slices.ContainsFunc(targets, func(t environment.Target) bool {
+		return environment.Release(t.Python) != environment.Release(targets[0].Python)
+	}) {
 		return "; nodes whose Python version is excluded by requires-python in pyproject.toml need no packages"
 	}
 	return ""
 }
 
 // spec builds a Spec that lists each wheel once.
-func (s *Source) spec(targets []Target, selected [][]Wheel) (spec *Spec, all []Wheel) {
-	spec = &Spec{From: s.From, Lock: s.Lock}
+func (s *Source) spec(targets []environment.Target, selected [][]Wheel) (spec *environment.Spec, all []Wheel) {
+	spec = &environment.Spec{From: s.From, Lock: s.Lock}
 	for i, target := range targets {
 		if len(selected[i]) == 0 {
-			if python := release(target.Python); !slices.Contains(spec.Excluded, python) {
+			if python := environment.Release(target.Python); !slices.Contains(spec.Excluded, python) {
 				spec.Excluded = append(spec.Excluded, python)
 			}
 			continue

@@ -1,4 +1,4 @@
-package environment
+package resolve
 
 import (
 	"bytes"
@@ -16,6 +16,8 @@ import (
 	"strings"
 
 	"github.com/BurntSushi/toml"
+
+	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
 // uvTool runs uv on the client's machine, in the project directory, so that uv reads the project's
@@ -60,7 +62,7 @@ func (t uvTool) run(ctx context.Context, input string, args ...string) ([]byte, 
 }
 
 // selectWheels finds, for each package, a wheel that runs on the given kind of node.
-func (t uvTool) selectWheels(ctx context.Context, kind Target, r request) ([]Wheel, error) {
+func (t uvTool) selectWheels(ctx context.Context, kind environment.Target, r request) ([]Wheel, error) {
 	platform, err := uvPlatform(kind.Platform)
 	if err != nil {
 		return nil, err
@@ -215,7 +217,7 @@ var glibcMinorVersions = []int{17, 28, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40}
 
 // uvPlatform returns uv's name for a platform.
 func uvPlatform(platform string) (string, error) {
-	kind, libcVersion := splitPlatform(platform)
+	kind, libcVersion := environment.SplitPlatform(platform)
 	machine, libc, _ := strings.Cut(kind, " ")
 	if machine != "x86_64" && machine != "aarch64" {
 		return "", fmt.Errorf("no packages are available for architecture %s", cmp.Or(machine, "unknown"))

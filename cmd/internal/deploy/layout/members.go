@@ -7,19 +7,15 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-)
 
-var requirementName = regexp.MustCompile(`^[\w.-]+`)
+	"github.com/coflux-mesh/coflux/pyexec/project"
+)
 
 // requires reports whether a member may depend on another.
 func (m member) requires(other member) bool {
-	t := m.pyproject
-	lines := slices.Concat(t.texts("project.dependencies"), t.texts("tool.uv.dev-dependencies"))
-	for _, key := range []string{"project.optional-dependencies", "dependency-groups"} {
-		lines = append(lines, listOf[string](slices.Collect(maps.Values(t.table(key))))...)
-	}
-	return slices.Contains(t.texts("project.dynamic"), "dependencies") || slices.ContainsFunc(lines, func(line string) bool {
-		return normalize(requirementName.FindString(strings.TrimSpace(line))) == normalize(other.name())
+	lines := append(m.pyproject.AllRequirements(), m.pyproject.Texts("tool.uv.dev-dependencies")...)
+	return m.pyproject.IsDynamic() || slices.ContainsFunc(lines, func(line string) bool {
+		return project.RequirementName(line) == project.Normalize(other.name())
 	})
 }
 
@@ -49,7 +45,7 @@ func (p *Project) RemoveUnusedMetadata(generated map[string]string, files, serve
 	used := p.usedMembers(files, served)
 	for _, m := range p.members {
 		maps.DeleteFunc(generated, func(file, _ string) bool {
-			return !used[m.rel] && strings.HasPrefix(file, normalize(m.name())+".dist-info/")
+			return !used[m.rel] && strings.HasPrefix(file, fileName(m.name())+".dist-info/")
 		})
 	}
 }

@@ -1,4 +1,4 @@
-package environment
+package resolve
 
 import (
 	"archive/zip"
@@ -6,23 +6,20 @@ import (
 	_ "embed"
 	"io"
 	"slices"
+
+	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
 //go:embed pathorder.py
 var pathOrderModule string
 
-const (
-	pathOrderRelease = "coflux_path_order-1"
-	pathOrderName    = pathOrderRelease + "-py3-none-any.whl"
-)
-
 // AddPathOrder adds a generated wheel that puts the environment's packages before the PYTHONPATH of
 // a node. It returns the wheel, unless the Spec already has it.
-func (s *Spec) AddPathOrder() ([]Wheel, error) {
-	if slices.Contains(s.Names, pathOrderName) {
+func AddPathOrder(s *environment.Spec) ([]Wheel, error) {
+	if slices.Contains(s.Names, environment.PathOrderWheel) {
 		return nil, nil
 	}
-	const info = pathOrderRelease + ".dist-info/"
+	const info = "coflux_path_order-1.dist-info/"
 	files := [][2]string{
 		{"_coflux_path_order.py", pathOrderModule},
 		{"zz_coflux_path_order.pth", "import _coflux_path_order\n"}, // after those that extend the path
@@ -47,7 +44,7 @@ func (s *Spec) AddPathOrder() ([]Wheel, error) {
 	if err := archive.Close(); err != nil {
 		return nil, err
 	}
-	wheel := Wheel{Name: pathOrderName, Key: hashOf(content.Bytes()), Tool: true, content: content.Bytes()}
+	wheel := Wheel{Name: environment.PathOrderWheel, Key: hashOf(content.Bytes()), Tool: true, content: content.Bytes()}
 	for i := range s.Targets {
 		s.Targets[i].Wheels = append(s.Targets[i].Wheels, len(s.Blobs))
 	}

@@ -1,4 +1,4 @@
-package environment
+package resolve
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"github.com/coflux-mesh/coflux/node/text/decode"
+	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 const (
@@ -68,7 +69,7 @@ func readLock(file string) (*lockFile, error) {
 }
 
 func (l *lockFile) add(p lockedPackage) {
-	if p.name = normalize(p.name); p.path != "" {
+	if p.name = project.Normalize(p.name); p.path != "" {
 		p.path = absPath(l.dir, p.path)
 	}
 	l.packages = append(l.packages, p)
@@ -251,5 +252,5 @@ func (l *lockFile) parsePipenv(text string) error {
 
 // lacks reports whether the lock file has no package for a requirement that applies everywhere.
 func (l *lockFile) lacks(requirement string) bool {
-	return !strings.Contains(requirement, ";") && len(l.versions(requirementName(requirement))) == 0
+	return !strings.Contains(requirement, ";") && len(l.versions(project.RequirementName(requirement))) == 0
 }

@@ -42,7 +42,7 @@ func (p *Project) AddShortNames(l *bundle.Layout, files []string) {
 				continue
 			}
 			isShort := func(name string) bool { return name != "" && findModule(p.dir, s.dir, name) != "" }
-			isUsed, atTop := m.pyproject.get("project.entry-points") != nil || m.pyproject.get("tool.poetry.plugins") != nil, false
+			isUsed, atTop := m.pyproject.Get("project.entry-points") != nil || m.pyproject.Get("tool.poetry.plugins") != nil, false
 			for _, file := range files {
 				if !bundle.MayBeServed(file) || !slices.ContainsFunc(topLevelImports(p.dir, file), isShort) {
 					continue

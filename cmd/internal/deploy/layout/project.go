@@ -13,10 +13,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/BurntSushi/toml"
-	"github.com/bmatcuk/doublestar/v4"
-
 	"github.com/coflux-mesh/coflux/node/text/decode"
+	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 // Project is a directory with the declarations of its Python packages.
@@ -32,26 +30,19 @@ type Project struct {
 // member is a directory that a build backend may turn into a distribution.
 type member struct {
 	dir, rel  string // rel is slash-separated, and relative to the project
-	pyproject table
+	pyproject project.Pyproject
 	setup     string // the text of setup.cfg and setup.py, if they are for setuptools
 }
 
 // Read reads the declarations in dir. It ignores invalid ones, which the project's own tool reports.
 func Read(dir string) *Project {
-	p := &Project{dir: dir, members: []member{readMember(dir, ".")}}
-	p.listed = p.members[0].pyproject.texts("tool.coflux.modules")
-	workspace := p.members[0].pyproject.table("tool.uv.workspace")
-	for _, pattern := range workspace.texts("members") {
-		files, _ := doublestar.Glob(os.DirFS(dir), path.Join(pattern, "pyproject.toml"))
-		for _, file := range files {
-			rel := path.Dir(file)
-			excluded := slices.ContainsFunc(workspace.texts("exclude"), func(pattern string) bool { return doublestar.MatchUnvalidated(path.Clean(pattern), rel) })
-			if excluded || slices.ContainsFunc(p.members, func(m member) bool { return m.rel == rel }) {
-				continue
-			}
-			if m := readMember(dir, rel); !m.needsBuild() {
-				p.members = append(p.members, m)
-			}
+	root, _ := project.Load(dir)
+	p := &Project{dir: dir, listed: root.Texts("tool.coflux.modules"), members: []member{newMember(root, ".")}}
+	for _, declared := range root.Members() {
+		rel, _ := filepath.Rel(dir, declared.Dir)
+		m := newMember(declared, filepath.ToSlash(rel))
+		if filepath.IsLocal(rel) && !m.needsBuild() {
+			p.members = append(p.members, m)
 		}
 	}
 	return p
@@ -64,9 +55,8 @@ var (
 	pureBackend    = regexp.MustCompile(`^($|setuptools\.|hatchling\.|poetry\.|pdm\.|flit(_core|_scm)?\b|uv_build$)`)
 )
 
-func readMember(dir, rel string) member {
-	m := member{dir: filepath.Join(dir, rel), rel: rel}
-	_, _ = toml.Decode(m.read("pyproject.toml"), &m.pyproject)
+func newMember(declared project.Pyproject, rel string) member {
+	m := member{dir: declared.Dir, rel: rel, pyproject: declared}
 	for _, name := range []string{"setup.cfg", "setup.py"} {
 		if text := m.read(name); usesSetuptools.MatchString(text) {
 			m.setup += text + "\n"
@@ -87,17 +77,17 @@ func (m member) has(name string) bool {
 }
 
 func (m member) name() string {
-	return cmp.Or(m.pyproject.text("project.name"), m.pyproject.text("tool.poetry.name"))
+	return cmp.Or(m.pyproject.Name(), m.pyproject.Text("tool.poetry.name"))
 }
 
 // isPackage reports whether the project's tool installs the member itself.
 func (m member) isPackage() bool {
 	for _, key := range []string{"tool.uv.package", "tool.poetry.package-mode", "tool.pdm.distribution"} {
-		if choice, isSet := m.pyproject.get(key).(bool); isSet {
+		if choice, isSet := m.pyproject.Get(key).(bool); isSet {
 			return choice
 		}
 	}
-	return m.setup != "" || m.name() != "" && (m.pyproject.get("build-system") != nil || m.pyproject.get("tool.poetry") != nil ||
+	return m.setup != "" || m.name() != "" && (m.pyproject.Get("build-system") != nil || m.pyproject.Get("tool.poetry") != nil ||
 		installsItself.MatchString(m.read("requirements.txt")+"\n"+m.read("Pipfile")))
 }
 
@@ -106,15 +96,15 @@ func (m member) isPackage() bool {
 func (m member) needsBuild() bool {
 	t := m.pyproject
 	for _, key := range []string{"tool.hatch.build.hooks", "tool.hatch.build.targets.wheel.hooks"} {
-		for hook := range t.table(key) {
+		for hook := range t.Sub(key) {
 			if hook != "vcs" && hook != "version" {
 				return true
 			}
 		}
 	}
 	keys := []string{"tool.setuptools.ext-modules", "tool.setuptools.cmdclass", "tool.setuptools-rust", "tool.poetry.build", "tool.pdm.build.custom-hook", "tool.hatch.build.targets.wheel.force-include"}
-	return !pureBackend.MatchString(t.text("build-system.build-backend")) || extensions.MatchString(m.setup) || m.has("pdm_build.py") ||
-		slices.ContainsFunc(keys, func(key string) bool { return t.get(key) != nil })
+	return !pureBackend.MatchString(t.Text("build-system.build-backend")) || extensions.MatchString(m.setup) || m.has("pdm_build.py") ||
+		slices.ContainsFunc(keys, func(key string) bool { return t.Get(key) != nil })
 }
 
 // source is a directory of top-level modules or, if pkg is set, the directory of that package.
@@ -135,13 +125,13 @@ func (m member) sources() (all []source) {
 			all = append(all, source{rel, pkg})
 		}
 	}
-	tool := m.pyproject.table("tool")
+	tool := m.pyproject.Sub("tool")
 	for _, key := range []string{"setuptools.packages.find.where", "pdm.build.package-dir", "uv.build-backend.module-root"} {
-		for _, dir := range tool.texts(key) {
+		for _, dir := range tool.Texts(key) {
 			add(dir, "")
 		}
 	}
-	for pkg, dir := range tool.table("setuptools.package-dir").pairs() {
+	for pkg, dir := range tool.Sub("setuptools.package-dir").Pairs() {
 		add(dir, pkg)
 	}
 	if option := packageDirOption.FindStringSubmatch(m.setup); option != nil {
@@ -149,24 +139,24 @@ func (m member) sources() (all []source) {
 			add(item[2], item[1])
 		}
 	}
-	for _, hatch := range []table{tool.table("hatch.build.targets.wheel"), tool.table("hatch.build")} {
-		for _, dir := range slices.Concat(hatch.texts("dev-mode-dirs"), hatch.texts("sources")) {
+	for _, hatch := range []project.Table{tool.Sub("hatch.build.targets.wheel"), tool.Sub("hatch.build")} {
+		for _, dir := range slices.Concat(hatch.Texts("dev-mode-dirs"), hatch.Texts("sources")) {
 			add(dir, "")
 		}
-		for dir, pkg := range hatch.table("sources").pairs() {
+		for dir, pkg := range hatch.Sub("sources").Pairs() {
 			add(dir, strings.ReplaceAll(strings.Trim(pkg, "/"), "/", "."))
 		}
-		for _, dir := range hatch.texts("packages") {
+		for _, dir := range hatch.Texts("packages") {
 			add(path.Dir(path.Clean(dir)), "")
 		}
 	}
-	for _, pkg := range tool.tables("poetry.packages") {
-		add(pkg.text("from"), "")
+	for _, pkg := range tool.Tables("poetry.packages") {
+		add(pkg.Text("from"), "")
 	}
 	switch { // every backend has these defaults, and flit has no others
 	case len(all) > 0:
-	case m.has("src") && !m.has("src/__init__.py") && !m.has(path.Join(normalize(m.name()), "__init__.py")),
-		m.isPackage() && m.name() != "" && m.has(path.Join("src", normalize(m.name()), "__init__.py")):
+	case m.has("src") && !m.has("src/__init__.py") && !m.has(path.Join(fileName(m.name()), "__init__.py")),
+		m.isPackage() && m.name() != "" && m.has(path.Join("src", fileName(m.name()), "__init__.py")):
 		add("src", "")
 	case m.isPackage() || !modulePath.MatchString(m.rel):
 		add(".", "")
@@ -174,13 +164,10 @@ func (m member) sources() (all []source) {
 	return all
 }
 
-var (
-	modulePath = regexp.MustCompile(`^[\pL_][\pL\pN_]*(/[\pL_][\pL\pN_]*)*$`)
-	separators = regexp.MustCompile(`[^A-Za-z0-9]+`)
-)
+var modulePath = regexp.MustCompile(`^[\pL_][\pL\pN_]*(/[\pL_][\pL\pN_]*)*$`)
 
-// normalize returns the form of a distribution's name that file names use.
-func normalize(name string) string { return strings.ToLower(separators.ReplaceAllString(name, "_")) }
+// fileName returns the form of a distribution's name that file names use.
+func fileName(name string) string { return strings.ReplaceAll(project.Normalize(name), "-", "_") }
 
 // versionFileOption matches the setting of setuptools-scm in setup.py or setup.cfg.
 var versionFileOption = regexp.MustCompile(`\b(?:write_to|version_file)["']?\s*[:=]\s*["']?([\w./-]+\.(?:py|txt))\b`)
@@ -189,7 +176,7 @@ var versionFileOption = regexp.MustCompile(`\b(?:write_to|version_file)["']?\s*[
 func (m member) versionFiles() (files []string) {
 	for _, key := range []string{"setuptools_scm.version_file", "setuptools_scm.write_to", "hatch.build.hooks.vcs.version-file", "hatch.build.hooks.version.path",
 		"hatch.build.targets.wheel.hooks.vcs.version-file", "versioningit.write.file"} {
-		if file := m.pyproject.text("tool." + key); filepath.IsLocal(file) {
+		if file := m.pyproject.Text("tool." + key); filepath.IsLocal(file) {
 			files = append(files, file)
 		}
 	}

@@ -1,4 +1,4 @@
-package environment
+package resolve
 
 import (
 	"bytes"
@@ -84,12 +84,12 @@ func (s *Source) credentials(t uvTool, indexes []namedIndex) *credentials {
 	for _, index := range indexes {
 		text = append(text, index.URL+"\n"...)
 	}
-	if s.workspace.root.dir != "" { // uv reads its settings there
-		t.dir = s.workspace.root.dir
-		text = append(text, readOptional(s.projects[0].file())...)
+	if s.workspace.root.Dir != "" { // uv reads its settings there
+		t.dir = s.workspace.root.Dir
+		text = append(text, readOptional(s.projects[0].File())...)
 	}
 	c := findCredentials(t, text)
-	c.addNamedIndexes(readOptional(s.projects[0].file()))
+	c.addNamedIndexes(readOptional(s.projects[0].File()))
 	for _, index := range indexes {
 		c.addFromEnv(index.Name, index.URL)
 	}

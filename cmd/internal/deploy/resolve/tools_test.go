@@ -1,4 +1,4 @@
-package environment
+package resolve
 
 import (
 	"archive/zip"
@@ -13,38 +13,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/code/environment"
+	"github.com/coflux-mesh/coflux/node/testkit/wheels"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
-
-// writeWheel writes a wheel with one file in addition to the standard metadata.
-func writeWheel(t *testing.T, dir, name, version, tags, file string, content []byte) {
-	t.Helper()
-	out, err := os.Create(filepath.Join(dir, name+"-"+version+"-"+tags+".whl"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer out.Close()
-	zw := zip.NewWriter(out)
-	distInfo := name + "-" + version + ".dist-info/"
-	python, rest, _ := strings.Cut(tags, "-")
-	for _, f := range []struct{ name, content string }{
-		{file, string(content)},
-		{distInfo + "METADATA", fmt.Sprintf("Metadata-Version: 2.1\nName: %s\nVersion: %s\n", name, version)},
-		{distInfo + "WHEEL", fmt.Sprintf("Wheel-Version: 1.0\nGenerator: test\nRoot-Is-Purelib: true\nTag: %s-%s\n", python, rest)},
-		{distInfo + "RECORD", file + ",,\n" + distInfo + "METADATA,,\n" + distInfo + "WHEEL,,\n" + distInfo + "RECORD,,\n"},
-	} {
-		w, err := zw.Create(f.name)
-		if err == nil {
-			_, err = w.Write([]byte(f.content))
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := zw.Close(); err != nil {
-		t.Fatal(err)
-	}
-}
 
 // TestEnvironmentsWithRealTools resolves packages with the real uv, from a directory instead of a
 // registry, and installs them as a node does.
@@ -61,20 +33,20 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wheels, version := t.TempDir(), strings.Fields(string(versionOutput))[1]
-	writeWheel(t, wheels, "uv", version, "py3-none-any", "uv-"+version+".data/scripts/uv", uv)
-	writeWheel(t, wheels, "alpha", "1.0", "py3-none-any", "alpha.py", []byte("where = 'everywhere'"))
-	writeWheel(t, wheels, "alpha", "1.0", "cp311-cp311-manylinux_2_17_x86_64", "alpha.py", []byte("where = 'here'"))
-	writeWheel(t, wheels, "beta", "1.0", "cp311-cp311-macosx_11_0_arm64", "beta.py", nil)
-	for name, value := range map[string]string{"PATH": tools + ":" + os.Getenv("PATH"), "UV_FIND_LINKS": wheels, "UV_OFFLINE": "1", "UV_CACHE_DIR": t.TempDir()} {
+	links, version := t.TempDir(), strings.Fields(string(versionOutput))[1]
+	wheels.Write(t, links, "uv", version, "py3-none-any", "uv-"+version+".data/scripts/uv", uv)
+	wheels.Write(t, links, "alpha", "1.0", "py3-none-any", "alpha.py", []byte("where = 'everywhere'"))
+	wheels.Write(t, links, "alpha", "1.0", "cp311-cp311-manylinux_2_17_x86_64", "alpha.py", []byte("where = 'here'"))
+	wheels.Write(t, links, "beta", "1.0", "cp311-cp311-macosx_11_0_arm64", "beta.py", nil)
+	for name, value := range map[string]string{"PATH": tools + ":" + os.Getenv("PATH"), "UV_FIND_LINKS": links, "UV_OFFLINE": "1", "UV_CACHE_DIR": t.TempDir()} {
 		t.Setenv(name, value)
 	}
 	base, _, err := interpreter.Choose(exec.CommandContext, os.Getenv("COFLUX_TEST_PYTHON"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	self := Target{Python: base.Release(), Platform: base.Platform}
-	resolve := func(files map[string]string, extraTargets ...Target) (*Spec, []Wheel, error) {
+	self := environment.Target{Python: base.Release(), Platform: base.Platform}
+	resolve := func(files map[string]string, extraTargets ...environment.Target) (*environment.Spec, []Wheel, error) {
 		dir := t.TempDir()
 		for name, content := range files {
 			if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700), os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600)); err != nil {
@@ -91,13 +63,13 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 	if _, resolved, err := resolve(map[string]string{"requirements.txt": "-e .\n", "pyproject.toml": project}); err != nil || len(resolved) != 2 {
 		t.Errorf("a project that requires itself: %v %v, want uv and alpha", resolved, err)
 	}
-	writeWheel(t, wheels, "coflux_node", "0.1.0", "py3-none-any", "coflux.py", nil)
+	wheels.Write(t, links, "coflux_node", "0.1.0", "py3-none-any", "coflux.py", nil)
 	if _, resolved, err := resolve(map[string]string{"requirements.txt": "coflux-node\nalpha\n"}); err != nil || len(resolved) != 2 {
 		t.Errorf("a project that requires coflux-node: %v %v, want uv and alpha", resolved, err)
 	}
 	const backend = "import os, shutil\ndef build_wheel(to, *_):\n    os.environ['SETUPTOOLS_SCM_PRETEND_VERSION']\n    return shutil.copy('lib-1.0-py3-none-any.whl', to).rpartition('/')[2]\n"
-	writeWheel(t, wheels, "lib", "1.0", "py3-none-any", "lib.py", nil)
-	lib, err := os.ReadFile(filepath.Join(wheels, "lib-1.0-py3-none-any.whl"))
+	wheels.Write(t, links, "lib", "1.0", "py3-none-any", "lib.py", nil)
+	lib, err := os.ReadFile(filepath.Join(links, "lib-1.0-py3-none-any.whl"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,14 +92,14 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 	}
 	writeSdist := func(name, tags string) {
 		built := t.TempDir()
-		writeWheel(t, built, name, "1.0", tags, name+".py", nil)
+		wheels.Write(t, built, name, "1.0", tags, name+".py", nil)
 		wheel, err := os.ReadFile(filepath.Join(built, name+"-1.0-"+tags+".whl"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		rename := strings.NewReplacer("lib-1.0-py3-none-any", name+"-1.0-"+tags, "'lib'", "'"+name+"'",
 			"os.environ['SETUPTOOLS_SCM_PRETEND_VERSION']", "assert 'SETUPTOOLS_SCM_PRETEND_VERSION' not in os.environ")
-		out, err := os.Create(filepath.Join(wheels, name+"-1.0.zip"))
+		out, err := os.Create(filepath.Join(links, name+"-1.0.zip"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -164,7 +136,7 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 			t.Errorf("%v: %v, want %q", files, err, want)
 		}
 	}
-	spec, specWheels, err := resolve(map[string]string{"pyproject.toml": project}, Target{Python: "3.9.1", Platform: self.Platform})
+	spec, specWheels, err := resolve(map[string]string{"pyproject.toml": project}, environment.Target{Python: "3.9.1", Platform: self.Platform})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -191,14 +163,14 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 		}
 		return fmt.Errorf("blob %s not found", key)
 	}
-	user := CurrentUser{}
+	user := environment.CurrentUser{}
 	dir := filepath.Join(t.TempDir(), "environments")
-	if _, err := Prepare(t.Context(), base, user, specJSON, dir, fetch, nil); err == nil || !strings.Contains(err.Error(), "fetch alpha-1.0") {
+	if _, err := environment.Prepare(t.Context(), base, user, specJSON, dir, fetch, nil); err == nil || !strings.Contains(err.Error(), "fetch alpha-1.0") {
 		t.Errorf("without a blob: %v", err)
 	}
 	broken, fetched = false, 0
 	for range 2 {
-		python, err := Prepare(t.Context(), base, user, specJSON, dir, fetch, nil)
+		python, err := environment.Prepare(t.Context(), base, user, specJSON, dir, fetch, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -208,7 +180,7 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 		}
 	}
 	for _, used := range [][]json.RawMessage{{specJSON}, nil} {
-		if err := Sweep(base, user, used, dir); err != nil {
+		if err := environment.Sweep(base, user, used, dir); err != nil {
 			t.Fatal(err)
 		}
 		if entries, err := os.ReadDir(dir); err != nil || fetched != 2 || len(entries) != len(used) {

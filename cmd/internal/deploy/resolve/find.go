@@ -1,4 +1,4 @@
-package environment
+package resolve
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"github.com/coflux-mesh/coflux/node/text/decode"
+	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 // Source is the file that lists a project's dependencies.
@@ -66,7 +67,7 @@ var (
 // returns nil if there is none, or if the project declares that the nodes already have its packages.
 func Find(dir string) (*Source, error) {
 	p, err := readPyproject(realPath(dir))
-	if enabled := p.Tool.Coflux.Packages; err != nil || enabled != nil && !*enabled {
+	if err != nil || p.Tool.Coflux.UsesNodePackages() {
 		return nil, err
 	}
 	s := &Source{excluded: p.Tool.Coflux.Exclude}
@@ -77,7 +78,7 @@ func Find(dir string) (*Source, error) {
 	if i := slices.IndexFunc(s.excluded, func(name string) bool { return !packageName.MatchString(name) }); i >= 0 {
 		return nil, fmt.Errorf("exclude-packages in pyproject.toml has %q: list the names of packages, without versions", s.excluded[i])
 	}
-	if s.file = absPath(p.dir, s.From); !isInside(p.dir, s.file) && !exists(s.file) {
+	if s.file = absPath(p.Dir, s.From); !isInside(p.Dir, s.file) && !exists(s.file) {
 		return s, nil // Resolve reports it, because 'coflux fix' can do without the file
 	}
 	text, err := s.read()
@@ -91,7 +92,7 @@ func Find(dir string) (*Source, error) {
 }
 
 func (s *Source) setProject(p pyproject) {
-	s.dir, s.workspace, s.requiresPython = p.dir, findWorkspace(p), cmp.Or(s.requiresPython, p.Project.Python)
+	s.dir, s.workspace, s.requiresPython = p.Dir, findWorkspace(p), cmp.Or(s.requiresPython, p.Project.Python)
 	s.projects = s.workspace.deployedWith(p)
 }
 
@@ -114,7 +115,7 @@ func (s *Source) choose() (string, error) {
 		return chosen, nil
 	}
 	// uv ignores a lock file that a member has kept from before it joined the workspace.
-	uvFile := filepath.Join(s.workspace.root.dir, uvLock)
+	uvFile := filepath.Join(s.workspace.root.Dir, uvLock)
 	switch hasOwn := exists(filepath.Join(s.dir, uvLock)); {
 	case hasOwn && exists(uvFile):
 		return relPath(s.dir, uvFile), nil
@@ -134,12 +135,12 @@ func (s *Source) chooseDeclarations() (string, error) {
 	has := func(name string) bool { return exists(filepath.Join(s.dir, name)) }
 	pipenv, pipenvErr := readLock(filepath.Join(s.dir, pipenvLock))
 	if slices.ContainsFunc(s.projects, pyproject.hasDependencies) {
-		hatch, fallback := s.projects[0].Tool.Hatch, ""
+		p, fallback := s.projects[0], ""
 		for _, name := range []string{poetryLock, pdmLock, standardLock, pipenvLock} {
 			switch l, err := readLock(filepath.Join(s.dir, name)); {
 			case !has(name):
 			case name == pipenvLock && (!l.hasProject || slices.ContainsFunc(s.projects[0].Project.Dependencies, l.lacks)):
-			case name == standardLock && l.tool != "pdm" && !hatch.LockEnvs && !hatch.Envs.Default.Locked: // an export
+			case name == standardLock && l.tool != "pdm" && p.Get("tool.hatch.lock-envs") != true && p.Get("tool.hatch.envs.default.locked") != true: // an export
 			case err == nil && l.state != lockOutdated:
 				return name, nil
 			default:
@@ -185,7 +186,7 @@ func (s *Source) read() (text []byte, err error) {
 	if s.lock, err = readLock(s.file); err != nil {
 		return nil, err
 	}
-	if dir := filepath.Dir(s.file); dir != s.dir && (s.lock.name != uvLock || dir != s.workspace.root.dir) {
+	if dir := filepath.Dir(s.file); dir != s.dir && (s.lock.name != uvLock || dir != s.workspace.root.Dir) {
 		owner, err := readPyproject(dir)
 		if err != nil {
 			return nil, err
@@ -197,10 +198,10 @@ func (s *Source) read() (text []byte, err error) {
 	}
 	local, members := s.workspace.localPackages(s.projects), s.workspace.all()
 	for _, m := range members {
-		text = append(text, s.readInput(m.file())...)
+		text = append(text, s.readInput(m.File())...)
 	}
 	for _, p := range s.lock.packages {
-		isMember := slices.ContainsFunc(members, func(m pyproject) bool { return m.dir == p.path })
+		isMember := slices.ContainsFunc(members, func(m pyproject) bool { return m.Dir == p.path })
 		if p.path != "" && p.name != ownPackage && (!isMember || s.projects[0].Project.Name == "") && !slices.Contains(local, p.path) {
 			local = append(local, p.path)
 		}
@@ -214,11 +215,11 @@ func (s *Source) readDeclarations() (text []byte) {
 	usesUV := len(s.workspace.members)+len(p.Tool.UV.Sources) > 0 || s.lock != nil && s.lock.name == uvLock
 	if p.usesPoetrySyntax() && (!usesUV || len(p.Project.Dependencies) == 0) {
 		s.format = formatPoetry
-		return []byte(decode.Value(string(s.readInput(p.file()))))
+		return []byte(decode.Value(string(s.readInput(p.File()))))
 	}
 	s.format = formatProject
-	if p.isDynamic() || p.Project.Name == "" && !p.hasDependencies() && !usesUV || strings.HasPrefix(s.From, "setup.") {
-		if !usesUV || !p.isDynamic() {
+	if p.IsDynamic() || p.Project.Name == "" && !p.hasDependencies() && !usesUV || strings.HasPrefix(s.From, "setup.") {
+		if !usesUV || !p.IsDynamic() {
 			s.format = formatBuild
 		}
 		for _, pattern := range []string{"pyproject.toml", "setup.cfg", "setup.py", "*.txt", "*.in", "requirements/*"} {
@@ -230,7 +231,7 @@ func (s *Source) readDeclarations() (text []byte) {
 	}
 	text = append(text, strings.Join(p.Project.Dependencies, "\n")...)
 	for _, m := range s.projects[1:] {
-		text = append(text, s.readInput(m.file())...)
+		text = append(text, s.readInput(m.File())...)
 	}
 	if groups := p.deployedGroups(); len(groups) > 0 {
 		text = fmt.Append(text, groups, p.Groups)
@@ -302,7 +303,7 @@ func FindInScript(dir, name string) (*Source, error) {
 		return nil, nil
 	}
 	dir = realPath(dir)
-	s := &Source{From: name, file: filepath.Join(dir, name), dir: dir, format: formatScript, projects: []pyproject{{dir: dir}}, requiresPython: metadata.Python}
+	s := &Source{From: name, file: filepath.Join(dir, name), dir: dir, format: formatScript, projects: []pyproject{{Pyproject: project.Pyproject{Dir: dir}}}, requiresPython: metadata.Python}
 	if exists(s.file + ".lock") {
 		if s.lock, err = readLock(s.file + ".lock"); err != nil {
 			return nil, fmt.Errorf("read %s.lock: %w", name, err)

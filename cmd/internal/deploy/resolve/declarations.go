@@ -1,4 +1,4 @@
-package environment
+package resolve
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/BurntSushi/toml"
+
+	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 // addDeclarations adds the dependencies that the project declares, and its tool's settings.
@@ -61,11 +63,11 @@ func (r *request) addPoetrySources(p pyproject) {
 // addProject adds a pyproject.toml that uv reads itself.
 func (r *request) addProject(p pyproject) (err error) {
 	const hatchRoot = "{root:uri}"
-	file := p.file()
+	file := p.File()
 	if strings.Contains(fmt.Sprint(p.Project.Dependencies, p.Project.Extras), hatchRoot) {
-		file, err = writeTemp(r.workDir, "pyproject.toml", strings.ReplaceAll(string(readOptional(file)), hatchRoot, fileURL(p.dir)))
+		file, err = writeTemp(r.workDir, "pyproject.toml", strings.ReplaceAll(string(readOptional(file)), hatchRoot, fileURL(p.Dir)))
 	}
-	if len(p.Project.Dependencies) > 0 || p.isDynamic() {
+	if len(p.Project.Dependencies) > 0 || p.IsDynamic() {
 		r.args = append(r.args, file)
 	}
 	return err
@@ -136,7 +138,7 @@ func (r *request) assignIndex(n int, requirement string, index namedIndex) error
 	text, err := toml.Marshal(table{
 		"project": table{"name": fmt.Sprint("poetry-dependency-", n), "version": "0", "dependencies": []string{requirement}},
 		"tool": table{"uv": table{
-			"sources": table{requirementName(requirement): table{"index": name}},
+			"sources": table{project.RequirementName(requirement): table{"index": name}},
 			"index":   []table{{"name": name, "url": index.URL, "explicit": true}},
 		}},
 	})

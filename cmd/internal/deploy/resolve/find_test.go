@@ -1,4 +1,4 @@
-package environment
+package resolve
 
 import (
 	"errors"
@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
 type files = map[string]string
@@ -83,7 +85,7 @@ func TestChoiceOfFileAndMessages(t *testing.T) {
 		s, from := mustFind(t, dir), ""
 		messages := slices.Concat(s.UnusedLocks(dir))
 		if s != nil {
-			from, messages = s.From, append(messages, slices.Concat(s.Differences(Spec{}))...)
+			from, messages = s.From, append(messages, slices.Concat(s.Differences(environment.Spec{}))...)
 		}
 		if from != c.from || !regexp.MustCompile(c.message).MatchString(strings.Join(messages, "\n")) {
 			t.Errorf("%q: got %q with %q, want %q with %s", c.files, from, messages, c.from, c.message)
@@ -182,9 +184,9 @@ func TestHashesOfLockFiles(t *testing.T) {
 
 func TestPathOrder(t *testing.T) {
 	t.Parallel()
-	spec := Spec{Blobs: []string{"a", "b"}, Names: []string{"uv.whl", "six.whl"}, Targets: []Target{{Wheels: []int{1}}}}
-	added, err := spec.AddPathOrder()
-	if again, _ := spec.AddPathOrder(); err != nil || len(added) != 1 || len(again) != 0 || spec.Packages() != 1 || !slices.Equal(spec.Targets[0].Wheels, []int{1, 2}) {
+	spec := environment.Spec{Blobs: []string{"a", "b"}, Names: []string{"uv.whl", "six.whl"}, Targets: []environment.Target{{Wheels: []int{1}}}}
+	added, err := AddPathOrder(&spec)
+	if again, _ := AddPathOrder(&spec); err != nil || len(added) != 1 || len(again) != 0 || spec.Packages() != 1 || !slices.Equal(spec.Targets[0].Wheels, []int{1, 2}) {
 		t.Fatalf("%+v %v", spec, err)
 	}
 	dir := writeFiles(t, t.TempDir(), files{"order.whl": string(added[0].content), "code/a.py": "", "venv/a.py": "", "venv/b.py": "", "venv/csv.py": "", "venv/sitecustomize.py": "",

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/BurntSushi/toml"
+	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 // This file reads what a project's tool adds only for some of its commands. A deploy cannot know
@@ -26,28 +26,20 @@ func appendSetting(all []Setting, kind, name string, items []string) []Setting {
 	return append(all, Setting{strings.TrimSpace(kind + " " + name), items})
 }
 
-func (m member) hatchEnvironments() table {
-	var own table
-	if _, err := toml.Decode(m.read("hatch.toml"), &own); err == nil && own["envs"] != nil {
-		return own.table("envs")
-	}
-	return m.pyproject.table("tool.hatch.envs")
-}
-
 // CommandVariables returns the names of the environment variables that PDM, Hatch and Poe set.
 func (p *Project) CommandVariables() (all []Setting) {
 	m := p.members[0]
 	for _, c := range []struct {
 		kind, key string
-		commands  table
+		commands  project.Table
 	}{
-		{"PDM's script", "env", m.pyproject.table("tool.pdm.scripts")},
-		{"Hatch's environment", "env-vars", m.hatchEnvironments()},
-		{"Poe's task", "env", m.pyproject.table("tool.poe.tasks")},
-		{"Poe", "env", table{"": m.pyproject.get("tool.poe")}},
+		{"PDM's script", "env", m.pyproject.Sub("tool.pdm.scripts")},
+		{"Hatch's environment", "env-vars", m.pyproject.Sub("tool.hatch.envs")},
+		{"Poe's task", "env", m.pyproject.Sub("tool.poe.tasks")},
+		{"Poe", "env", project.Table{"": m.pyproject.Get("tool.poe")}},
 	} {
-		for _, name := range c.commands.keys() {
-			all = appendSetting(all, c.kind, name, asTable(c.commands[name]).table(c.key).keys())
+		for _, name := range c.commands.Keys() {
+			all = appendSetting(all, c.kind, name, project.AsTable(c.commands[name]).Sub(c.key).Keys())
 		}
 	}
 	return all
@@ -56,15 +48,15 @@ func (p *Project) CommandVariables() (all []Setting) {
 // OptionalRequirements returns the requirements of the extras and of Hatch's environments.
 func (p *Project) OptionalRequirements() (all []Setting) {
 	m := p.members[0]
-	for _, extras := range []table{m.pyproject.table("project.optional-dependencies"), m.pyproject.table("tool.poetry.extras")} {
-		for _, name := range extras.keys() {
-			all = appendSetting(all, "the extra", name, listOf[string](extras[name]))
+	for _, extras := range []project.Table{m.pyproject.Sub("project.optional-dependencies"), m.pyproject.Sub("tool.poetry.extras")} {
+		for _, name := range extras.Keys() {
+			all = appendSetting(all, "the extra", name, project.ListOf[string](extras[name]))
 		}
 	}
-	environments := m.hatchEnvironments()
-	for _, name := range environments.keys() {
-		env := asTable(environments[name])
-		all = appendSetting(all, "Hatch's environment", name, append(env.texts("dependencies"), env.texts("extra-dependencies")...))
+	environments := m.pyproject.Sub("tool.hatch.envs")
+	for _, name := range environments.Keys() {
+		env := project.AsTable(environments[name])
+		all = appendSetting(all, "Hatch's environment", name, append(env.Texts("dependencies"), env.Texts("extra-dependencies")...))
 	}
 	return all
 }

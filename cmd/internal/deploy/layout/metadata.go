@@ -16,6 +16,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 // metadata holds the files of a .dist-info directory.
@@ -55,7 +57,7 @@ func (p *Project) Metadata(ctx context.Context, installed []string) (files map[s
 		if warning := m.metadataDifference(name[1], data); warning != "" {
 			warnings = append(warnings, warning)
 		}
-		dir := normalize(name[1]) + ".dist-info/"
+		dir := fileName(name[1]) + ".dist-info/"
 		files[dir+"METADATA"], files[dir+"entry_points.txt"] = data.core, data.entryPoints
 	}
 	return files, warnings
@@ -67,7 +69,7 @@ func (m member) metadataDifference(name string, data metadata) string {
 	if !m.isDynamic() || version == nil {
 		return ""
 	}
-	if m.hasDynamicEntryPoints() && strings.HasPrefix(m.pyproject.text("build-system.build-backend"), "hatchling.") {
+	if m.hasDynamicEntryPoints() && strings.HasPrefix(m.pyproject.Text("build-system.build-backend"), "hatchling.") {
 		return "importlib.metadata will not find the entry points of " + name + " that a Hatch hook computes. Declare them in pyproject.toml"
 	}
 	const remedy = "Reinstall the project to update that"
@@ -76,7 +78,7 @@ func (m member) metadataDifference(name string, data metadata) string {
 			return fmt.Sprintf("%s now has the version %s, but %s is deployed with an earlier one. %s", name, version[1], path.Join(m.rel, file), remedy)
 		}
 	}
-	installed, _ := fs.Glob(os.DirFS(m.dir), "*venv/lib/*/site-packages/"+normalize(name)+"-*.dist-info/METADATA")
+	installed, _ := fs.Glob(os.DirFS(m.dir), "*venv/lib/*/site-packages/"+fileName(name)+"-*.dist-info/METADATA")
 	for _, file := range installed {
 		if local := versionField.FindStringSubmatch(m.read(file)); local != nil && local[1] != version[1] {
 			return fmt.Sprintf("%s is deployed with its current version, %s, but your environment still reports %s. %s", name, version[1], local[1], remedy)
@@ -86,26 +88,26 @@ func (m member) metadataDifference(name string, data metadata) string {
 }
 
 func (p *Project) hasMetadata(m member) bool {
-	found, _ := fs.Glob(os.DirFS(p.dir), cmp.Or(normalize(m.name()), "*")+".dist-info/METADATA")
+	found, _ := fs.Glob(os.DirFS(p.dir), cmp.Or(fileName(m.name()), "*")+".dist-info/METADATA")
 	return slices.ContainsFunc(found, func(file string) bool { return !strings.Contains(strings.TrimSuffix(file, ".dist-info/METADATA"), "-") })
 }
 
 func (m member) version() string {
-	return cmp.Or(m.pyproject.text("project.version"), m.pyproject.text("tool.poetry.version"))
+	return cmp.Or(m.pyproject.Text("project.version"), m.pyproject.Text("tool.poetry.version"))
 }
 
 // isDynamic reports whether only the build backend knows the version or the entry points.
 func (m member) isDynamic() bool {
-	return m.name() == "" || !normalVersion.MatchString(m.version()) || m.pyproject.get("tool.poetry-dynamic-versioning.enable") == true || m.hasDynamicEntryPoints()
+	return m.name() == "" || !normalVersion.MatchString(m.version()) || m.pyproject.Get("tool.poetry-dynamic-versioning.enable") == true || m.hasDynamicEntryPoints()
 }
 
 func (m member) hasDynamicEntryPoints() bool {
-	return slices.ContainsFunc(m.pyproject.texts("project.dynamic"), func(field string) bool { return field == "entry-points" || strings.HasSuffix(field, "scripts") })
+	return slices.ContainsFunc(m.pyproject.Texts("project.dynamic"), func(field string) bool { return field == "entry-points" || strings.HasSuffix(field, "scripts") })
 }
 
 // declaredMetadata converts pyproject.toml, which needs neither uv nor a registry.
 func (m member) declaredMetadata() metadata {
-	project, poetry := m.pyproject.table("project"), m.pyproject.table("tool.poetry")
+	own, poetry := m.pyproject.Sub("project"), m.pyproject.Sub("tool.poetry")
 	var core, entryPoints strings.Builder
 	add := func(field string, values ...string) {
 		for _, value := range values {
@@ -117,36 +119,36 @@ func (m member) declaredMetadata() metadata {
 	add("Metadata-Version", "2.4")
 	add("Name", m.name())
 	add("Version", m.version())
-	add("Summary", cmp.Or(project.text("description"), poetry.text("description")))
+	add("Summary", cmp.Or(own.Text("description"), poetry.Text("description")))
 	var authors, addresses []string
-	for _, author := range project.tables("authors") {
-		if email := author.text("email"); email != "" {
-			addresses = append(addresses, author.text("name")+" <"+email+">")
+	for _, author := range own.Tables("authors") {
+		if email := author.Text("email"); email != "" {
+			addresses = append(addresses, author.Text("name")+" <"+email+">")
 		} else {
-			authors = append(authors, author.text("name"))
+			authors = append(authors, author.Text("name"))
 		}
 	}
 	add("Author", strings.Join(authors, ", "))
 	add("Author-email", strings.Join(addresses, ", "))
-	add("License", cmp.Or(project.text("license.text"), poetry.text("license")))
-	add("License-Expression", project.text("license"))
-	for label, url := range project.table("urls").pairs() {
+	add("License", cmp.Or(own.Text("license.text"), poetry.Text("license")))
+	add("License-Expression", own.Text("license"))
+	for label, url := range own.Sub("urls").Pairs() {
 		add("Project-URL", label+", "+url)
 	}
-	add("Requires-Python", project.text("requires-python"))
-	add("Requires-Dist", project.texts("dependencies")...)
+	add("Requires-Python", own.Text("requires-python"))
+	add("Requires-Dist", own.Texts("dependencies")...)
 
-	groups := table{}
-	for _, declared := range []table{poetry.table("plugins"), {"console_scripts": poetry["scripts"]}, project.table("entry-points"), {"console_scripts": project["scripts"], "gui_scripts": project["gui-scripts"]}} {
+	groups := project.Table{}
+	for _, declared := range []project.Table{poetry.Sub("plugins"), {"console_scripts": poetry["scripts"]}, own.Sub("entry-points"), {"console_scripts": own["scripts"], "gui_scripts": own["gui-scripts"]}} {
 		for group, entries := range declared {
 			if entries != nil {
 				groups[group] = entries
 			}
 		}
 	}
-	for _, group := range groups.keys() {
+	for _, group := range groups.Keys() {
 		fmt.Fprintf(&entryPoints, "[%s]\n", group)
-		for name, object := range asTable(groups[group]).pairs() {
+		for name, object := range project.AsTable(groups[group]).Pairs() {
 			fmt.Fprintf(&entryPoints, "%s = %s\n", name, object)
 		}
 	}
@@ -161,7 +163,7 @@ const backendTimeout = 2 * time.Minute
 // builtMetadata calls the build backend. It runs in the member's directory, as for an editable
 // install, because the version may come from Git.
 func (m member) builtMetadata(ctx context.Context) (metadata, error) {
-	backend := cmp.Or(m.pyproject.text("build-system.build-backend"), "setuptools.build_meta:__legacy__")
+	backend := cmp.Or(m.pyproject.Text("build-system.build-backend"), "setuptools.build_meta:__legacy__")
 	if strings.HasPrefix(backend, "setuptools.") && m.has("setup.py") && !usesSetuptools.MatchString(m.read("setup.py")) {
 		return metadata{}, errors.New("it would run setup.py, which is not a setuptools script")
 	}
@@ -170,15 +172,15 @@ func (m member) builtMetadata(ctx context.Context) (metadata, error) {
 		return metadata{}, err
 	}
 	defer os.RemoveAll(out)
-	requires := m.pyproject.texts("build-system.requires")
-	if m.pyproject.get("build-system.requires") == nil {
+	requires := m.pyproject.Texts("build-system.requires")
+	if m.pyproject.Get("build-system.requires") == nil {
 		requires = []string{"setuptools"}
 	}
 	args := []string{"--quiet", "--color", "never", "run", "--no-project", "--isolated", "--no-python-downloads"}
 	for _, requirement := range requires {
 		args = append(args, "--with="+requirement)
 	}
-	args = append(args, "python", "-I", "-B", "-c", backendScript, out, backend, strings.Join(m.pyproject.texts("build-system.backend-path"), "\n"))
+	args = append(args, "python", "-I", "-B", "-c", backendScript, out, backend, strings.Join(m.pyproject.Texts("build-system.backend-path"), "\n"))
 	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
 	defer cancel()
 	var stderr bytes.Buffer

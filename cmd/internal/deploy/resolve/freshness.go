@@ -1,4 +1,4 @@
-package environment
+package resolve
 
 import (
 	"context"
@@ -15,6 +15,8 @@ import (
 	"unicode/utf16"
 
 	"github.com/BurntSushi/toml"
+
+	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 // lockState says whether a lock file matches the declarations from which it was generated.
@@ -63,14 +65,6 @@ func stateOf(recorded string, computed []string) lockState {
 
 type table = map[string]any
 
-// readTable returns the contents of a TOML file, or nil if it is missing or invalid.
-func readTable(dir, name string) (t table) {
-	if _, err := toml.DecodeFile(filepath.Join(dir, name), &t); err != nil {
-		return nil
-	}
-	return t
-}
-
 func subtable(t table, keys ...string) table {
 	for _, key := range keys {
 		t, _ = t[key].(table)
@@ -88,15 +82,16 @@ func pick(t table, keys ...string) table {
 // poetryHashes returns the content-hash of Poetry 2.3, and those of older versions, which do not
 // cover [dependency-groups] or, before 2.0, [project].
 func poetryHashes(dir string) (hashes []string) {
-	file := readTable(dir, "pyproject.toml")
-	project := pick(subtable(file, "project"), "requires-python", "dependencies", "optional-dependencies")
+	loaded, _ := project.Load(dir) // Find reports the error
+	file := table(loaded.Table)
+	declared := pick(subtable(file, "project"), "requires-python", "dependencies", "optional-dependencies")
 	poetry := pick(subtable(file, "tool", "poetry"), "dependencies", "source", "extras", "dev-dependencies", "group")
 	for _, groups := range []table{subtable(file, "dependency-groups"), nil} {
-		content := table{"project": project, "dependency-groups": groups, "tool": table{"poetry": poetry}}
+		content := table{"project": declared, "dependency-groups": groups, "tool": table{"poetry": poetry}}
 		maps.DeleteFunc(content, func(key string, _ any) bool { return len(subtable(content, key)) == 0 })
 		hashes = append(hashes, hashJSON(content, " "))
 	}
-	if project["dependencies"] == nil {
+	if declared["dependencies"] == nil {
 		content := table{"dependencies": nil, "source": nil, "extras": nil, "dev-dependencies": nil}
 		maps.Copy(content, poetry)
 		hashes = append(hashes, hashJSON(content, " "))
@@ -107,7 +102,8 @@ func poetryHashes(dir string) (hashes []string) {
 // pdmHashes returns the content_hash of current and older versions of PDM, or nil if the project
 // uses a feature with other rules.
 func pdmHashes(dir string) []string {
-	file := readTable(dir, "pyproject.toml")
+	loaded, _ := project.Load(dir) // Find reports the error
+	file := table(loaded.Table)
 	pdm := subtable(file, "tool", "pdm")
 	resolution, groups := subtable(pdm, "resolution"), table{}
 	if pdm["workspace"] != nil || resolution["lock_inputs"] != nil {
@@ -115,10 +111,10 @@ func pdmHashes(dir string) []string {
 	}
 	for _, t := range []table{subtable(file, "dependency-groups"), subtable(pdm, "dev-dependencies")} {
 		for name, list := range t {
-			groups[normalize(name)] = slices.Concat(listOf[any](groups[normalize(name)]), listOf[any](list))
+			groups[project.Normalize(name)] = slices.Concat(project.ListOf[any](groups[project.Normalize(name)]), project.ListOf[any](list))
 		}
 	}
-	content := table{"sources": listOf[table](pdm["source"]), "dev-dependencies": groups, "dependencies": []any{}, "optional-dependencies": table{}, "requires-python": ""}
+	content := table{"sources": project.ListOf[table](pdm["source"]), "dev-dependencies": groups, "dependencies": []any{}, "optional-dependencies": table{}, "requires-python": ""}
 	maps.Copy(content, pick(subtable(file, "project"), "dependencies", "optional-dependencies", "requires-python"))
 	older := maps.Clone(content)
 	content["resolution"], older["overrides"] = resolution, subtable(resolution, "overrides")
@@ -128,15 +124,15 @@ func pdmHashes(dir string) []string {
 // pipenvHashes returns the hash of a Pipfile with and without normalized names, or nil if there is
 // no Pipfile.
 func pipenvHashes(dir string) (hashes []string) {
-	file := readTable(dir, "Pipfile")
-	if file == nil {
+	var file table
+	if _, err := toml.DecodeFile(filepath.Join(dir, "Pipfile"), &file); err != nil || file == nil {
 		return nil
 	}
 	sources := file["source"]
 	if sources == nil {
 		sources = []table{{"name": "pypi", "url": "https://pypi.org/simple", "verify_ssl": true}}
 	}
-	for _, rename := range []func(string) string{normalize, strings.Clone} {
+	for _, rename := range []func(string) string{project.Normalize, strings.Clone} {
 		category := func(name string) table {
 			packages := table{}
 			for key, value := range subtable(file, name) {

@@ -1,17 +1,14 @@
-package environment
+package resolve
 
 import (
 	"io/fs"
-	"maps"
 	"net/url"
-	"os"
-	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/bmatcuk/doublestar/v4"
+	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 // workspace is a uv workspace. A project that belongs to none is the root of its own.
@@ -20,44 +17,16 @@ type workspace struct {
 	members []pyproject // without the root
 }
 
-// findWorkspace returns the workspace of a project, by the rules of uv.
-func findWorkspace(p pyproject) workspace {
-	for root := p; ; {
-		if root.Tool.UV.Workspace != nil {
-			w := workspace{root, readMembers(root)}
-			if root.dir == p.dir || slices.ContainsFunc(w.members, func(m pyproject) bool { return m.dir == p.dir }) {
-				return w
-			}
-			break
-		}
-		if filepath.Dir(root.dir) == root.dir || root.dir != p.dir && root.Project.Name != "" {
-			break
-		}
-		root, _ = readPyproject(filepath.Dir(root.dir)) // it may be unrelated; if not, uv reports the error
-	}
-	return workspace{root: p}
-}
-
-func readMembers(root pyproject) (members []pyproject) {
-	glob := func(patterns []string) (dirs []string) {
-		for _, pattern := range patterns {
-			base, rest := doublestar.SplitPattern(path.Clean(pattern))
-			base = absPath(root.dir, base)
-			names, _ := doublestar.Glob(os.DirFS(base), rest) // uv reports invalid patterns and members
-			for _, name := range names {
-				dirs = append(dirs, absPath(base, name))
-			}
-		}
-		slices.Sort(dirs)
-		return slices.Compact(dirs)
-	}
-	excluded := append(glob(root.Tool.UV.Workspace.Exclude), root.dir)
-	for _, dir := range glob(root.Tool.UV.Workspace.Members) {
-		if m, _ := readPyproject(dir); m.Project.Name != "" && !slices.Contains(excluded, dir) {
-			members = append(members, m)
+// findWorkspace returns the workspace of a project. uv reports invalid settings of the others in it.
+func findWorkspace(p pyproject) (w workspace) {
+	w.root, _ = decodePyproject(p.WorkspaceRoot())
+	for _, loaded := range w.root.Members() {
+		if m, _ := decodePyproject(loaded); m.Project.Name != "" {
+			w.members = append(w.members, m)
 		}
 	}
-	return members
+	slices.SortFunc(w.members, func(a, b pyproject) int { return strings.Compare(a.Dir, b.Dir) })
+	return w
 }
 
 func (w workspace) all() []pyproject { return append([]pyproject{w.root}, w.members...) }
@@ -68,7 +37,7 @@ func (w workspace) all() []pyproject { return append([]pyproject{w.root}, w.memb
 func (w workspace) deployedWith(p pyproject) []pyproject {
 	projects := []pyproject{p}
 	for _, m := range w.members {
-		if p.dir == w.root.dir && (p.Project.Name == "" || isInside(p.dir, m.dir) && isServed(m.dir, listOf[string](p.Tool.Coflux.Modules))) {
+		if p.Dir == w.root.Dir && (p.Project.Name == "" || isInside(p.Dir, m.Dir) && isServed(m.Dir, p.Tool.Coflux.Modules)) {
 			projects = append(projects, m)
 		}
 	}
@@ -101,7 +70,7 @@ func isServed(dir string, modules []string) (found bool) {
 func (w workspace) localPackages(projects []pyproject) (paths []string) {
 	for queue := slices.Clone(projects); len(queue) > 0; queue = queue[1:] {
 		for _, location := range w.directPaths(queue[0]) {
-			if location != projects[0].dir && !slices.Contains(paths, location) {
+			if location != projects[0].Dir && !slices.Contains(paths, location) {
 				dependency, _ := readPyproject(location) // it may be a wheel
 				paths, queue = append(paths, location), append(queue, dependency)
 			}
@@ -116,34 +85,30 @@ var pathReference = regexp.MustCompile(`^[^@]*@\s*(?:(?:file:///\$\{PROJECT_ROOT
 
 // directPaths returns the directories and files that a project lists as dependencies.
 func (w workspace) directPaths(p pyproject) (paths []string) {
-	lines := slices.Clone(p.Project.Dependencies)
-	for _, list := range slices.AppendSeq(slices.Collect(maps.Values(p.Project.Extras)), maps.Values(p.Groups)) {
-		lines = append(lines, listOf[string](list)...)
-	}
 	required := map[string]bool{}
-	for _, line := range lines {
-		required[requirementName(line)] = true
-		if match := pathReference.FindStringSubmatch(line); match != nil && requirementName(line) != ownPackage {
+	for _, line := range p.AllRequirements() {
+		required[project.RequirementName(line)] = true
+		if match := pathReference.FindStringSubmatch(line); match != nil && project.RequirementName(line) != ownPackage {
 			if name, err := url.PathUnescape(match[1] + match[2]); err == nil {
-				paths = append(paths, absPath(p.dir, name))
+				paths = append(paths, absPath(p.Dir, name))
 			}
 		}
 	}
 	addSources := func(dir string, sources map[string]any, all bool) {
 		for name, value := range sources {
-			for _, source := range listOf[map[string]any](value) {
-				if location, ok := source["path"].(string); ok && (all || required[normalize(name)]) && normalize(name) != ownPackage {
+			for _, source := range project.ListOf[map[string]any](value) {
+				if location, ok := source["path"].(string); ok && (all || required[project.Normalize(name)]) && project.Normalize(name) != ownPackage {
 					paths = append(paths, absPath(dir, location))
 				}
 			}
 		}
 	}
-	addSources(p.dir, p.Tool.Poetry.Dependencies, true)
-	addSources(p.dir, p.Tool.UV.Sources, true)
-	addSources(w.root.dir, w.root.Tool.UV.Sources, p.isDynamic())
+	addSources(p.Dir, p.Tool.Poetry.Dependencies, true)
+	addSources(p.Dir, p.Tool.UV.Sources, true)
+	addSources(w.root.Dir, w.root.Tool.UV.Sources, p.IsDynamic())
 	for _, m := range w.all() {
-		if m.Project.Name != "" && (p.isDynamic() || required[normalize(m.Project.Name)]) {
-			paths = append(paths, m.dir)
+		if m.Project.Name != "" && (p.IsDynamic() || required[project.Normalize(m.Project.Name)]) {
+			paths = append(paths, m.Dir)
 		}
 	}
 	return paths
