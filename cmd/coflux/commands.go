@@ -357,7 +357,7 @@ func triggerCommands() []cli.Command {
 	return []cli.Command{
 		{Name: "triggers list", Short: "List the triggers: what each one watches, and the outcome of its latest poll", Long: automation.TriggersHelp, Run: cli.InWorkspace(automation.ListTriggers)},
 		{Name: "triggers inspect", Args: "TRIGGER", Short: "Show a trigger, what it is waiting for, and its latest and failed runs", Min: 1, Max: 1, Run: automation.InspectTrigger},
-		{Name: "triggers test", Args: "TRIGGER", Short: "Show what a trigger would find now, without starting anything", Min: 1, Max: 1, Run: automation.TestTrigger},
+		{Name: "triggers test", Args: "TRIGGER", Short: "Show what a trigger would find now, without starting anything", Min: 1, Max: 1, Run: automation.TryTrigger},
 		{Name: "triggers poll", Args: "TRIGGER", Short: "Poll a trigger now, and start runs for what it finds", Min: 1, Max: 1, Run: automation.ChangeTriggers("look", "Requested a poll of")},
 		{Name: "triggers look", Args: "TRIGGER", Short: "Alias for 'triggers poll'", Min: 1, Max: 1, Hidden: true, Run: automation.ChangeTriggers("look", "Requested a poll of")},
 		{Name: "triggers pause", Args: "TRIGGER...", Short: "Pause triggers, so that they neither poll nor start runs", Min: 1, Max: -1, Run: automation.ChangeTriggers("pause", "Paused")},

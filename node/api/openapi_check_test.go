@@ -27,7 +27,7 @@ func TestFieldsAreDescribed(t *testing.T) {
 	}
 	readPattern := regexp.MustCompile(`\b(?:b\.(?:RequiredString|String|Field|Has|Millis)\(|Param\((?:query|r\.URL\.Query\(\)), |Query\(\)\.Get\()"(\w+)"`)
 	found := 0
-	for _, file := range apitest.SourceFiles("api/*/*.go") {
+	for _, file := range append(apitest.SourceFiles("api/*.go"), apitest.SourceFiles("api/*/*.go")...) {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

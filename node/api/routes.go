@@ -258,7 +258,7 @@ var Sections = []section{
 		actionUnchecked("/api/look_trigger", base.PermSubmit, automation.PollTrigger,
 			"poll a trigger now").
 			withNotes("The response does not wait for the poll."),
-		callUnchecked("/api/test_trigger", base.PermSubmit, automation.TestTrigger,
+		callUnchecked("/api/test_trigger", base.PermSubmit, automation.TryTrigger,
 			"poll a trigger as a dry run, without starting any runs").
 			withNotes("The request takes as long as the poll."),
 	}},
@@ -474,7 +474,7 @@ var Sections = []section{
 			withQuery(apitype.ReadQuery{}),
 		actionUnchecked("/api/create_alert", base.PermAdmin, automation.CreateAlert,
 			"create an alert that sends a notification when something goes wrong"),
-		call("/api/test_alert", base.PermAdmin, automation.TestAlert,
+		call("/api/test_alert", base.PermAdmin, automation.SendTestAlert,
 			"send a test notification"),
 		action("/api/mute_alert", base.PermAdmin, automation.MuteAlert,
 			"drop the events of an alert for a time, or end that"),

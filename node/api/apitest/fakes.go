@@ -84,10 +84,10 @@ type fakeModules struct {
 	staleReason string                             // the reason why outdated code is running
 }
 
-// TryCode finds one workflow per module, regardless of the bundle. The module "broken" fails to
-// import.
 func (m *fakeModules) CompareCode(_, _ string) []state.FunctionChange { return nil }
 
+// TryCode finds one workflow per module, regardless of the bundle. The module "broken" fails to
+// import.
 func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.DeploymentCode) (modules []core.ModuleManifest, size int64, release func(), err error) {
 	if other := m.ForwardTo; other != "" {
 		m.ForwardTo = ""

@@ -118,9 +118,9 @@ func MuteAlert(s *base.Service, w http.ResponseWriter, r *http.Request, req *api
 // sooner.
 const maxTestWaitMs = 25_000
 
-// TestAlert responds once the test notification has been delivered or has failed, or when the
+// SendTestAlert responds once the test notification has been delivered or has failed, or when the
 // timeout expires.
-func TestAlert(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.TestAlertRequest) (*apitype.Tested, error) {
+func SendTestAlert(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.TestAlertRequest) (*apitype.Tested, error) {
 	q := &alerts.TestAlert{Workspace: req.WorkspaceID, Name: req.Name}
 	timeout := min(req.TimeoutMs, maxTestWaitMs)
 	if err := checkAlertScope(s, r, q.Workspace); err != nil {

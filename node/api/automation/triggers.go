@@ -169,8 +169,8 @@ func PollTrigger(s *base.Service, w http.ResponseWriter, r *http.Request, b *fie
 	return nil
 }
 
-// TestTrigger responds with what a poll of the trigger would find now.
-func TestTrigger(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.TriggerRequest) (*apitype.Look, error) {
+// TryTrigger responds with what a poll of the trigger would find now.
+func TryTrigger(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.TriggerRequest) (*apitype.Look, error) {
 	poller, t, err := readPollRequest(s, w, r, b, req)
 	if err != nil {
 		return nil, err

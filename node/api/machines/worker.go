@@ -37,7 +37,7 @@ func Worker(s *base.Service, w http.ResponseWriter, r *http.Request) error {
 }
 
 // WorkerDied accepts a report from a worker's guard that no process of the worker's session is
-// still alive (../RULES.md 6). Only worker sessions can be declared lost this way; a node's guard
+// still alive (node/RULES.md 6). Only worker sessions can be declared lost this way; a node's guard
 // reports to nodes.
 func WorkerDied(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.WorkerDiedRequest) error {
 	access, err := s.Scope(r)

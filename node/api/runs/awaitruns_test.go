@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// AwaitRuns requests the status of runs.
+// awaitRuns requests the status of runs.
 func awaitRuns(t *testing.T, s *api.Server, body map[string]any) map[string]apitype.AwaitedRun {
 	t.Helper()
 	encoded, err := json.Marshal(body)

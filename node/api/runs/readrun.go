@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 )
 
-// A handler gets a run through this file, so that it cannot overlook the archive. Only a handler that
-// already has a view, for example because it waits for changes, calls Archive itself.
+// A handler of this package gets a run through this file, so that it cannot overlook the archive.
+// Only a handler that already has a view, for example because it waits for changes, calls Archive itself.
 
 // readRun checks the client's access to a workspace and a run, and returns a view that contains the run
 // and the runs that it refers to, wherever they are stored.

@@ -18,7 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// Submission is the body of submit_workflow, with arguments in the executor format. If named is
+// Submission is the body of submit_workflow, with arguments in the executor format. If Named is
 // non-nil, even if empty, the workflow must be registered.
 type Submission struct {
 	core.SubmitRun

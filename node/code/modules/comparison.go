@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// CompareCode implements api.Modules.
+// CompareCode implements base.Modules.
 func (mods *Modules) CompareCode(from, to string) []state.FunctionChange {
 	return compareTargets(mods.importedTargets(from), mods.importedTargets(to))
 }

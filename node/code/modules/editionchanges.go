@@ -17,7 +17,7 @@ const namesPerNote = 8
 // cacheChange is the entry of pyexec.Target.EditionChanges that changes cache keys.
 const cacheChange = "Cache(code=True)"
 
-// EditionNotes implements api.Modules.
+// EditionNotes implements base.Modules.
 func (mods *Modules) EditionNotes(v *state.View, workspace, deployment, code string) []string {
 	now := mods.importedTargets(code)
 	before := mods.replacedTargets(v, workspace, deployment, now)

@@ -150,7 +150,7 @@ func (mods *Modules) requestEnvPass() <-chan struct{} {
 	return mods.nextEnvPass
 }
 
-// AwaitEnv implements api.Modules.
+// AwaitEnv implements base.Modules.
 func (mods *Modules) AwaitEnv(ctx context.Context, workspace string) (warnings []string) {
 	v := mods.Store.View()
 	ctx, cancel := context.WithTimeout(ctx, reimportWait)

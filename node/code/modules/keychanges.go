@@ -13,7 +13,7 @@ import (
 // maxKeyWarnings limits the result of KeyWarnings.
 const maxKeyWarnings = 20
 
-// KeyWarnings implements api.Modules. This node has imported both versions, so nothing is stored. It
+// KeyWarnings implements base.Modules. This node has imported both versions, so nothing is stored. It
 // skips a current version that it could not import.
 func (mods *Modules) KeyWarnings(v *state.View, workspace, deployment, code string) []string {
 	now := mods.importedTargets(code)

@@ -18,7 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// TryCode implements api.Modules.
+// TryCode implements base.Modules.
 func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, code apitype.DeploymentCode) (modules []core.ModuleManifest, size int64, release func(), err error) {
 	if err := mods.checkCanServe(workspace, code.Environment); err != nil {
 		return nil, 0, nil, err
@@ -39,7 +39,7 @@ func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, co
 	return modules, c.size, release, nil
 }
 
-// ImportWarnings implements api.Modules.
+// ImportWarnings implements base.Modules.
 func (mods *Modules) ImportWarnings(code string) []string {
 	d := mods.deployments
 	d.mu.Lock()
@@ -154,7 +154,7 @@ func deployableManifests(d pyexec.Discovery) ([]core.ModuleManifest, error) {
 	return modules, nil
 }
 
-// CodeHosts implements api.Modules.
+// CodeHosts implements base.Modules.
 func (mods *Modules) CodeHosts(workspace *state.Workspace, code string) (hosts []apitype.DeploymentHost) {
 	for member, m := range mods.servingNodes(workspace) {
 		hosts = append(hosts, apitype.DeploymentHost{ID: member.ID, Name: member.Name, ImportError: m.Errors[code], Python: minorRelease(m.Python), Slots: m.Slots})

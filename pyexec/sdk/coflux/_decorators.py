@@ -235,7 +235,7 @@ def task(
         and event loop, which uses one slot. It is for calls that mostly wait, as for a web API.
     streams: the buffer size and idle timeout of its streams, for example `Streams(buffer=50)`.
     """
-    return _decorator("task", None, locals())
+    return _decorator("task", None, locals())  # the parameters, so add no variable before this
 
 
 @_optional_parentheses

@@ -259,8 +259,8 @@ func printOutput(a *cli.App, poll client.Look) {
 	}
 }
 
-// TestTrigger shows what a trigger would find.
-func TestTrigger(ctx context.Context, a *cli.App, args []string) error {
+// TryTrigger shows what a trigger would find.
+func TryTrigger(ctx context.Context, a *cli.App, args []string) error {
 	c, workspace, name, err := resolveTrigger(ctx, a, args[0])
 	if err != nil {
 		return err

@@ -142,7 +142,8 @@ func decodeDocument(raw []byte) (v any, err error) {
 	return v, nil
 }
 
-// Report prints the result of a command: doc with -o json, and the formatted text otherwise.
+// Report prints the result of a command: doc with -o json, and the formatted text otherwise. It
+// adds no newline.
 func (a *App) Report(doc any, format string, args ...any) error {
 	if a.JSON() {
 		return a.PrintJSONValue(doc)

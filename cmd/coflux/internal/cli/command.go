@@ -16,7 +16,7 @@ type Command struct {
 	Args         string // arguments, as shown in the usage
 	Short        string // one-line description
 	Long         string // long description, or empty
-	Min, Max     int    // number of arguments; max < 0 = any
+	Min, Max     int    // number of arguments; Max < 0 = any
 	Hidden       bool
 	RawArgs      bool // the command parses its own flags and arguments
 	HasListAlias bool // 'NOUN list' is an alias

@@ -43,7 +43,7 @@ type launchSettings struct {
 	startedAt time.Time // of its job
 }
 
-// FindWorkspace is like EnsureWorkspace for the workspace of the launch, which may have been renamed.
+// findWorkspace is like EnsureWorkspace for the workspace of the launch, which may have been renamed.
 func (l *launchSettings) findWorkspace(ctx context.Context, a *cli.App) (*client.Client, string, error) {
 	c, err := a.Client()
 	if err != nil {
