@@ -72,7 +72,7 @@ func TestPackagesAreInstalledAsTaskUser(t *testing.T) {
 	if err != nil || string(identity) != strconv.Itoa(user.UID)+"\n" {
 		t.Errorf("the installer ran with user and secret %q %v", identity, err)
 	}
-	if err := environment.Sweep(base, installer, nil, dir); err != nil {
+	if err := environment.Sweep([]interpreter.Probe{base}, installer, nil, dir); err != nil {
 		t.Error(err)
 	}
 	if leftovers, err := os.ReadDir(dir); err != nil || len(leftovers) > 0 {

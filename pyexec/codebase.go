@@ -184,7 +184,7 @@ func (p *Pool) Unload(name string) bool {
 	}
 	delete(p.deployed, name)
 	p.writes.forget(c.py.dir)
-	var removable []string
+	removable := []string{c.py.commands}
 	for _, code := range c.code.good {
 		removable = append(removable, code.snapshot)
 	}

@@ -1,6 +1,7 @@
 package pyexec
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -24,6 +25,7 @@ type python struct {
 	thirdParty bool // a third-party adapter, which uses stdin and stdout; our SDK uses descriptors 3 and 4
 	path       []string
 	probe      interpreter.Probe // empty for an adapter
+	commands   string            // the directory of the project's console scripts, or ""
 
 	// project holds the settings of the modules' project. Projects with different settings never
 	// share a *python, and so never share a process.
@@ -93,10 +95,28 @@ func findPython(cfg Config, scratchArea area) (*python, error) {
 	}
 	reason, _, _ := strings.Cut(explanation, "; skipped")
 	py := &python{argv: []string{probe.Executable, "-c", launcher}, path: path, probe: probe}
-	py.env = append(environment(cfg.BootID, path, sdkDir), activationEnv(probe, os.Getenv("PATH"))...)
+	activation := activationEnv(probe, os.Getenv("PATH"))
+	if py.commands, err = writeCommands(cfg.Scratch, probe.Executable, append([]string{sdkDir}, path...)); err != nil {
+		return nil, err
+	}
+	if py.commands != "" {
+		activation[0] = "PATH=" + py.commands + ":" + strings.TrimPrefix(activation[0], "PATH=")
+	}
+	py.env = append(environment(cfg.BootID, path, sdkDir), activation...)
 	py.env = append(append(py.env, "COFLUX_PROTOCOL_FD=3,4", "COFLUX_NODE="+cfg.Node, "COFLUX_PYTHON_REASON="+reason), cfg.User.Environment()...)
 	cfg.Logger.Info("using python", "path", probe.Executable, "version", probe.Release(), "because", explanation, "package", packageInfo)
 	return py, nil
+}
+
+// writeCommands returns a directory with the console scripts of the project on a search path, or "" if
+// it has none.
+func writeCommands(scratch, python string, path []string) (string, error) {
+	sum := sha256.Sum256(fmt.Append(nil, python, path))
+	dir := filepath.Join(scratch, fmt.Sprintf("commands-%x", sum[:8]))
+	if hasAny, err := interpreter.WriteCommands(dir, python, path); !hasAny {
+		return "", err
+	}
+	return dir, nil
 }
 
 // SearchPath makes the directories of a module search path absolute. All of them must exist.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"encoding/json"
 	"iter"
 	"strings"
@@ -109,11 +110,16 @@ func (s *Session) SentPython() string {
 
 // hasRuntime reports whether the session can run sent code that needs r.
 func (s *Session) hasRuntime(r Runtime) bool {
-	hasCode := r.Code == ""
-	for i := 0; i < len(s.Targets) && !hasCode; i++ {
-		hasCode = s.Targets[i].Code == r.Code
+	own := s.SentPython()
+	if r.Code == "" || own == "" {
+		return own == r.Python
 	}
-	return hasCode && s.SentPython() == r.Python
+	for i := range s.Targets {
+		if t := &s.Targets[i]; t.Code == r.Code {
+			return cmp.Or(t.Python, own) == r.Python
+		}
+	}
+	return false
 }
 
 // sentKey returns the key of an execution in the index of unfinished executions of sent code.

@@ -109,8 +109,11 @@ type Node struct {
 	// library, such as "x86_64 glibc 2.36". Both are empty if the node does not run Python.
 	Python   string `json:"python,omitempty"`
 	Platform string `json:"platform,omitempty"`
-	Slots    *int   `json:"slots"` // executions that may run concurrently; null if the node did not respond in time
-	Used     *int   `json:"used"`  // slots in use
+	// Pythons lists the versions that deployments can select on the node, starting with its own. Those
+	// of free-threaded builds end with t. Workers and nodes before 0.6.0 omit it.
+	Pythons []string `json:"pythons,omitempty"`
+	Slots   *int     `json:"slots"` // executions that may run concurrently; null if the node did not respond in time
+	Used    *int     `json:"used"`  // slots in use
 	// BlockingWorkflows is the number of workflows that have a process on the node. It is set only
 	// while they keep a queued run from using a free slot.
 	BlockingWorkflows int `json:"blockingWorkflows,omitempty"`

@@ -56,7 +56,8 @@ if getattr(site, "ENABLE_USER_SITE", False) and site.getusersitepackages() not i
 venv = getattr(sys, "base_prefix", sys.prefix) != sys.prefix
 print(json.dumps({"executable": sys.executable, "version": list(sys.version_info[:3]), "coflux": origin,
     "protocol_version": version_vars.get("API_VERSION", ""), "venv": sys.prefix if venv else "",
-    "packages": packages, "platform": platform, "shadowing_files": shadowing, "conda": os.path.isdir(os.path.join(sys.prefix, "conda-meta"))}))
+    "packages": packages, "platform": platform, "shadowing_files": shadowing, "conda": os.path.isdir(os.path.join(sys.prefix, "conda-meta")),
+    "cpython": "PyPy" not in sys.version and "Graal" not in sys.version, "free_threaded": "t" in getattr(sys, "abiflags", "")}))
 `
 
 // Probe holds the properties that an interpreter reports.
@@ -68,6 +69,8 @@ type Probe struct {
 	Venv            string `json:"venv"`             // the interpreter's virtual environment, if any
 	Conda           bool   `json:"conda"`            // whether the interpreter is in a conda environment
 	Platform        string `json:"platform"`         // machine and C library, as "x86_64 glibc 2.36"; empty if the system is not Linux
+	CPython         bool   `json:"cpython"`
+	FreeThreaded    bool   `json:"free_threaded"` // whether it was built without the GIL
 	// ShadowingFiles lists the files on the module search path that shadow a standard library
 	// module.
 	ShadowingFiles []string `json:"shadowing_files"`

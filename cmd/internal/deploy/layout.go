@@ -35,6 +35,7 @@ func (p *Project) pack(sources bundle.Layout) error {
 	p.layout.LeftOut = p.declared.LeftOut(p.layout, p.Bundle.Files)
 	generated := maps.Clone(p.metadata)
 	p.declared.RemoveUnusedMetadata(generated, p.Bundle.Files, p.Modules)
+	p.layout.Commands = p.declared.Commands(generated)
 	if text := layout.Encode(p.layout); text != "{}" || slices.Contains(p.Bundle.Files, bundle.LayoutFile) {
 		generated[bundle.LayoutFile] = text
 	}

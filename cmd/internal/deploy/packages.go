@@ -1,12 +1,10 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,7 +17,6 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/environment"
-	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
 // Packages describes the environment of a project, both for its deployment and for display.
@@ -27,14 +24,19 @@ type Packages struct {
 	spec     json.RawMessage // nil: the nodes use their own Python
 	From     string          `json:"from"`
 	Packages int             `json:"packages"`
-	New      int             `json:"new"` // packages that the mesh did not have
+	New      int             `json:"new"`              // packages that the mesh did not have
+	Python   string          `json:"python,omitempty"` // the release that the project selects
 }
 
 func (p *Packages) String() string {
 	if p == nil {
 		return "with each node's own Python"
 	}
-	return fmt.Sprintf("environment from %s (%s, %d new)", p.From, human.Count(p.Packages, "package"), p.New)
+	text := fmt.Sprintf("environment from %s (%s, %d new)", p.From, human.Count(p.Packages, "package"), p.New)
+	if p.Python != "" {
+		text += " for Python " + p.Python
+	}
+	return text
 }
 
 // prepare resolves the project's packages for the nodes, workers and pools that serve the workspace,
@@ -48,47 +50,44 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 		if !hasSpec {
 			return nil, nil
 		}
-		return &Packages{spec: deployed, From: spec.From, Packages: spec.Packages()}, nil
+		return &Packages{spec: deployed, From: spec.From, Packages: spec.Packages(), Python: spec.Python}, nil
 	}
 	if _, err := os.Stat(filepath.Join(p.Dir, spec.From)); p.Edited != nil && hasSpec && !slices.Contains(p.Edited, spec.From) && (err != nil || !filepath.IsLocal(spec.From)) {
 		return nil, clierr.WithHint(fmt.Errorf("the packages cannot be changed here, because they come from %s, which is not part of the deployed code", spec.From),
 			"make this change in the project, and deploy that")
 	}
+	python := p.findPython(ctx)
 	if source == nil {
+		if !python.IsAny() || len(p.layout.Commands) > 0 {
+			machines, _ := listMachines(ctx, c, workspaceID, workspace) // the deploy reports what matters of the error
+			p.compareMachines(python, machines)
+		}
 		return nil, nil
 	}
-	nodes, err := c.Nodes(ctx)
+	machines, err := listMachines(ctx, c, workspaceID, workspace)
 	if err != nil {
-		return nil, fmt.Errorf("failed to get the nodes: %w", err)
+		return nil, err
 	}
-	targets := installTargets(nodes.Value.Nodes, workspace)
-	if len(targets) == 0 {
-		return nil, clierr.WithHint(fmt.Errorf("no node with Python serves workspace %s, so nothing can run the code", workspace),
-			fmt.Sprintf("start one on a machine that has Python: coflux-node --join HOST:7946 --workspace %s", escape.ShellQuote(workspace)))
+	var targets []environment.Target
+	selected := ""
+	if p.edition != "" {
+		python = python.Complete(machines, spec.Python)
+		selected = python.Release
 	}
-	sessions, err := c.Sessions(ctx, workspaceID)
-	if err != nil {
-		return nil, fmt.Errorf("failed to get the workers: %w", err)
-	}
-	for _, s := range sessions.Value {
-		if s.Python != "" && s.Connected {
-			targets = append(targets, environment.Target{Python: s.Python, Platform: s.Platform})
+	for _, m := range machines {
+		target := m.Pythons[0]
+		if selected != "" {
+			target = python.On(m)
 		}
+		targets = append(targets, target)
 	}
-	pools, err := c.Pools(ctx, workspaceID)
-	if apiErr, ok := errors.AsType[*client.Error](err); err != nil && (!ok || apiErr.Status != http.StatusNotFound) { // an older node has none
-		return nil, fmt.Errorf("failed to get the pools: %w", err)
-	}
-	for _, pool := range pools.Value {
-		if (pool.Python != "" || pool.Platform != "") && pool.Status != "disabled" {
-			targets = append(targets, environment.Target{Python: cmp.Or(pool.Python, targets[0].Python), Platform: cmp.Or(pool.Platform, targets[0].Platform)})
-		}
-	}
+	p.compareMachines(python, machines)
 	progress("resolving packages from " + source.From)
 	source.CheckLock(ctx)
 	var wheels []resolve.Wheel
 	if !hasSpec || spec.Lock != source.Lock || !spec.Covers(targets) {
-		if spec, wheels, err = source.Resolve(ctx, environment.MinimalTargets(targets)); err != nil {
+		goal := resolve.Goal{Targets: environment.MinimalTargets(targets), Python: python, Venv: p.venv, Deployed: *spec}
+		if spec, wheels, err = source.Resolve(ctx, goal); err != nil {
 			return nil, err
 		}
 	}
@@ -96,15 +95,21 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 	if err != nil {
 		return nil, err
 	}
-	if p.resolved = *spec; len(added) == 0 {
-		return &Packages{spec: deployed, From: source.From, Packages: spec.Packages()}, nil
+	isUnchanged := len(added) == 0 && spec.Python == selected
+	spec.Python = selected
+	p.resolved = *spec
+	packages := &Packages{spec: deployed, From: source.From, Packages: spec.Packages()}
+	if slices.ContainsFunc(targets, func(t environment.Target) bool { return t.Release() == selected }) {
+		packages.Python = selected
 	}
-	uploaded, err := uploadWheels(ctx, c, append(wheels, added...), progress)
-	if err != nil {
+	if isUnchanged {
+		return packages, nil
+	}
+	if packages.New, err = uploadWheels(ctx, c, append(wheels, added...), progress); err != nil {
 		return nil, err
 	}
-	specJSON, err := json.Marshal(spec)
-	return &Packages{spec: specJSON, From: source.From, Packages: spec.Packages(), New: uploaded}, err
+	packages.spec, err = json.Marshal(spec)
+	return packages, err
 }
 
 // packageMessages describes how the packages differ from those of the project's own tool. They are
@@ -114,22 +119,15 @@ func (p *Project) packageMessages() (warnings, notes []string) {
 		warnings, notes = p.packages.UnusedLocks(p.Dir)
 		warnings = append(warnings, p.unusedRequirements()...)
 	}
+	if note := p.venv.UndeployedNote(); note != "" && p.packages == nil && !p.usesNodePackages && len(warnings) == 0 {
+		notes = append(notes, note)
+	}
+	warnings = append(warnings, p.machineWarnings...)
 	if p.packages == nil || p.Edited != nil && p.resolved.From == "" {
 		return warnings, notes
 	}
-	moreWarnings, moreNotes := p.packages.Differences(p.resolved)
+	moreWarnings, moreNotes := p.packages.Differences(p.resolved, p.venv)
 	return append(warnings, moreWarnings...), append(notes, moreNotes...)
-}
-
-// installTargets returns a target for each node that needs the packages of a workspace's
-// deployments.
-func installTargets(nodes []client.Node, workspace string) (targets []environment.Target) {
-	for _, n := range nodes {
-		if n.Python != "" && n.State != "gone" && n.Workspace == workspace {
-			targets = append(targets, environment.Target{Python: n.Python, Platform: n.Platform})
-		}
-	}
-	return targets
 }
 
 // uploadWheels downloads the wheels that the mesh lacks and uploads them to it. It returns the

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy/resolve"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/environment"
 )
@@ -12,11 +13,11 @@ import (
 // block a deployment.
 func TestInstallTargets(t *testing.T) {
 	t.Parallel()
-	got := installTargets([]client.Node{
+	got := servingNodes([]client.Node{
 		{Python: "3.12.1", Platform: "x86_64 musl", Workspace: "default", State: "alive"}, {Python: "3.8.1", Workspace: "old", State: "alive"},
 		{Python: "3.9.1", State: "alive"}, {Workspace: "default", State: "alive"}, {Python: "3.10.1", Workspace: "default", State: "gone"},
 	}, "default")
-	if want := []environment.Target{{Python: "3.12.1", Platform: "x86_64 musl"}}; !reflect.DeepEqual(got, want) {
-		t.Errorf("installTargets() = %v, want %v", got, want)
+	if want := []resolve.Machine{{Name: "node ", Pythons: []environment.Target{{Python: "3.12.1", Platform: "x86_64 musl"}}}}; !reflect.DeepEqual(got, want) {
+		t.Errorf("servingNodes() = %v, want %v", got, want)
 	}
 }

@@ -47,7 +47,9 @@ type Project struct {
 	// packages stay as they are unless they depend on one.
 	Edited []string
 	// resolved is the environment, once it is known.
-	resolved environment.Spec
+	resolved        environment.Spec
+	venv            resolve.Venv
+	machineWarnings []string // about the machines that cannot run the project as it is
 	// NeedsDjangoSetup is set for a Django project that has no setup.
 	NeedsDjangoSetup bool
 	// optional lists the Modules that are not expected to define targets, such as a view that uses

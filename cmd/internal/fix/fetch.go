@@ -1,6 +1,7 @@
 package fix
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -133,7 +134,7 @@ func Fetch(ctx context.Context, c *client.Client, r Request) (_ *Folder, err err
 	script := fmt.Sprintf(debugTemplate, f.Step, f.step.Target, filepath.ToSlash(f.Python))
 	if err := errors.Join(os.CopyFS(f.metaPath("sdk"), sdk.Files), os.WriteFile(filepath.Join(dir, DebugScript), []byte(script), 0o644),
 		os.WriteFile(filepath.Join(dir, ".gitignore"), []byte("*\n"), 0o644), // keeps the directory out of Git and out of deployments of the enclosing project
-		f.Save()); err != nil {
+		f.writeCommands(), f.Save()); err != nil {
 		return nil, err
 	}
 	return f.Folder, nil
@@ -252,12 +253,17 @@ func (f *fetcher) findEntry(node client.Node) (entry string) {
 // fetchPython selects an interpreter that matches the node's, and installs the deployment's
 // packages for it.
 func (f *fetcher) fetchPython(ctx context.Context, node client.Node, requested string, spec json.RawMessage) error {
+	var packages environment.Spec
+	hasPackages := spec != nil && json.Unmarshal(spec, &packages) == nil
+	available := environment.Targets(node.Pythons, node.Python, node.Platform)
+	used := available[packages.Select(available)]
+	node.Python = used.Python
 	base, _, err := interpreter.Choose(exec.CommandContext, requested, nil)
-	if parts := strings.Split(node.Python, "."); requested == "" && len(parts) > 2 {
-		if minor := parts[0] + "." + parts[1]; err != nil || !strings.HasPrefix(base.Release(), minor+".") && (spec != nil || base.Venv == "") {
-			if matching, _, chooseErr := interpreter.Choose(exec.CommandContext, "python"+minor, nil); chooseErr == nil {
-				base, err = matching, nil
-			}
+	wanted := cmp.Or(used.Release(), packages.Python)
+	needsOwnPackages := err == nil && spec == nil && base.Venv != ""
+	if requested == "" && wanted != "" && environment.TargetOf(base).Release() != wanted && !needsOwnPackages {
+		if matching, found := findPython(wanted); found {
+			base, err = matching, nil
 		}
 	}
 	if err != nil {
@@ -270,18 +276,37 @@ func (f *fetcher) fetchPython(ctx context.Context, node client.Node, requested s
 	if node.Platform != "" && node.Platform != base.Platform {
 		f.addDifference("%s is a Linux machine with %s, but this machine is not", node.Name, node.Platform)
 	}
-	var packages environment.Spec
-	if spec == nil || json.Unmarshal(spec, &packages) != nil {
+	if !hasPackages {
 		f.addDifference("the node has its own packages; this machine uses the packages of %s", base.Executable)
 		return nil
 	}
-	if !packages.Supports(base.Release(), base.Platform) {
+	if !packages.Supports(environment.TargetOf(base)) {
 		f.addDifference("the mesh has no packages for this platform and Python version, so the packages of %s are used: install the requirements in %s", base.Executable, packages.From)
 		return nil
 	}
 	f.Python, err = environment.Prepare(ctx, base, environment.CurrentUser{}, spec, f.metaPath("python"), func(ctx context.Context, key, path string) error {
 		return f.download(ctx, filepath.Dir(path), map[string]client.AssetFile{filepath.Base(path): {BlobKey: key}})
 	}, nil)
+	return err
+}
+
+// findPython returns an interpreter of a release, such as 3.11, if this machine has one.
+func findPython(release string) (interpreter.Probe, bool) {
+	if p, _, err := interpreter.Choose(exec.CommandContext, "python"+release, nil); err == nil {
+		return p, true
+	}
+	for _, p := range interpreter.NewInventory(interpreter.Probe{}, exec.CommandContext).Scan() {
+		if environment.TargetOf(p).Release() == release {
+			return p, true
+		}
+	}
+	return interpreter.Probe{}, false
+}
+
+// writeCommands writes the project's console scripts, which the debug script puts on PATH.
+func (f *fetcher) writeCommands() error {
+	path := append([]string{f.metaPath("sdk")}, bundle.SearchPath(f.CodeDir())...)
+	_, err := interpreter.WriteCommands(f.metaPath("bin"), f.Python, path)
 	return err
 }
 

@@ -75,6 +75,8 @@ var Added = Table{
 		{Name: "hasSetup", Flag: "setup or secrets in [tool.coflux]"},
 		{Name: "queuedLatest", Flag: "queued-runs in [tool.coflux]"},
 		{Name: "edition", Flag: "edition in [tool.coflux]"},
+		{Name: "environment.python", Flag: "the project's own Python version"},
+		{Name: "environment.targets.*.freeThreaded", Flag: "a node with free-threaded Python"},
 		{Name: "hasLayout", Flag: "the project's layout, or working-directory in [tool.coflux]"},
 		{Name: "git", Ignorable: true},            // it is only displayed
 		{Name: "git.time", Ignorable: true},       // the next deployment compares with the time of this one instead

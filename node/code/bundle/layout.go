@@ -27,6 +27,8 @@ type Layout struct {
 	Packages map[string]string `json:"packages,omitempty"`
 	// Neighbors maps packages of scripts to their modules that are imported without the package name.
 	Neighbors map[string][]string `json:"neighbors,omitempty"`
+	// Commands maps the names of console scripts to their functions, as in "shop.cli:main".
+	Commands map[string]string `json:"commands,omitempty"`
 	// LeftOut maps imported modules to their files, if the bundle lacks them. It is only for hints.
 	LeftOut map[string]string `json:"leftOut,omitempty"`
 }

@@ -3,11 +3,8 @@
 package environment
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 )
 
 // PathOrderWheel is the name of the wheel that a deploy generates. It is not a package of the project.
@@ -20,99 +17,33 @@ type Spec struct {
 	// Blobs holds the keys of all wheels, and Names their file names.
 	Blobs []string `json:"blobs"`
 	Names []string `json:"names"`
-	// Targets lists the kinds of nodes that the environment supports.
+	// Python is the release that the project selects, such as 3.11 or 3.14t. A node that lacks it uses
+	// its own, as all do if it is empty.
+	Python string `json:"python,omitempty"`
+	// Targets lists the kinds of interpreters that the environment supports.
 	Targets []Target `json:"targets"`
 	// Excluded lists the Python releases on other nodes that the project's requires-python
 	// excludes, such as 3.10.
 	Excluded []string `json:"excluded,omitempty"`
 }
 
-// Target is a kind of node and the wheels that it installs.
-type Target struct {
-	Python   string `json:"python"`   // the lowest version of its release, such as 3.11.2
-	Platform string `json:"platform"` // architecture and oldest C library, such as "x86_64 glibc 2.36"
-	Tool     int    `json:"tool"`     // index in Blobs of uv, which installs the other wheels
-	Wheels   []int  `json:"wheels"`   // indexes in Blobs of the other wheels
+// Select returns the index of the interpreter that a machine uses. The first is the machine's own.
+func (s Spec) Select(available []Target) int {
+	i := slices.IndexFunc(available, func(t Target) bool { return t.Release() == s.Python && s.Supports(t) })
+	return max(i, 0)
 }
 
-// String returns a human-readable name for the kind of node.
-func (t Target) String() string { return "Python " + Release(t.Python) + " on " + t.Platform }
-
-// Release returns the major.minor part of a version.
-func Release(version string) string {
-	parts := strings.SplitN(version, ".", 3)
-	return strings.Join(parts[:min(2, len(parts))], ".")
-}
-
-// isCompatible reports whether the target's wheels run on a node. With an older C library or patch
-// release, some of their dependencies would be missing.
-func (t Target) isCompatible(python, platform string) bool {
-	targetMachine, targetLibc := SplitPlatform(t.Platform)
-	machine, libc := SplitPlatform(platform)
-	return targetMachine == machine && Release(t.Python) == Release(python) && compareVersions(libc, targetLibc) >= 0
-}
-
-// SplitPlatform splits a platform into the kind of system and the version of its C library.
-func SplitPlatform(platform string) (kind, version string) {
-	if parts := strings.Fields(platform); len(parts) == 3 {
-		return parts[0] + " " + parts[1], parts[2]
-	}
-	return platform, ""
-}
-
-func compareVersions(a, b string) int {
-	numbers := func(version string) (all []int) {
-		for part := range strings.SplitSeq(version, ".") {
-			n, _ := strconv.Atoi(part) // a non-numeric part counts as 0
-			all = append(all, n)
-		}
-		return all
-	}
-	return slices.Compare(numbers(a), numbers(b))
-}
-
-// MinimalTargets returns the fewest targets whose wheels run on all the given Python versions and
-// platforms.
-func MinimalTargets(nodes []Target) (targets []Target) {
-	for _, n := range nodes {
-		kind, libc := SplitPlatform(n.Platform)
-		i := slices.IndexFunc(targets, func(t Target) bool {
-			targetKind, _ := SplitPlatform(t.Platform)
-			return targetKind == kind && Release(t.Python) == Release(n.Python)
-		})
-		if i < 0 {
-			targets = append(targets, Target{Python: n.Python, Platform: n.Platform})
-			continue
-		}
-		if _, targetLibc := SplitPlatform(targets[i].Platform); compareVersions(libc, targetLibc) < 0 {
-			targets[i].Platform = n.Platform
-		}
-		if compareVersions(n.Python, targets[i].Python) < 0 {
-			targets[i].Python = n.Python
-		}
-	}
-	slices.SortFunc(targets, func(a, b Target) int {
-		return cmp.Or(strings.Compare(a.Platform, b.Platform), compareVersions(a.Python, b.Python))
+// Covers reports whether the environment can be built for all these interpreters, except those that
+// the project excludes.
+func (s Spec) Covers(pythons []Target) bool {
+	return slices.ContainsFunc(pythons, s.Supports) && !slices.ContainsFunc(pythons, func(t Target) bool {
+		return !s.Supports(t) && !slices.Contains(s.Excluded, Release(t.Python))
 	})
-	return targets
 }
 
-// Covers reports whether the environment can be built on all these kinds of nodes, except those
-// that the project excludes.
-func (s Spec) Covers(nodes []Target) bool {
-	anySupported := false
-	for _, n := range nodes {
-		supported := s.Supports(n.Python, n.Platform)
-		if anySupported = anySupported || supported; !supported && !slices.Contains(s.Excluded, Release(n.Python)) {
-			return false
-		}
-	}
-	return anySupported
-}
-
-// Supports reports whether the environment can be built on a node.
-func (s Spec) Supports(python, platform string) bool {
-	_, err := s.target(python, platform)
+// Supports reports whether the environment can be built for an interpreter.
+func (s Spec) Supports(python Target) bool {
+	_, err := s.target(python)
 	return err == nil
 }
 
@@ -127,20 +58,40 @@ func (s Spec) Packages() (n int) {
 	return n
 }
 
-// target returns the Target that a node installs.
-func (s Spec) target(python, platform string) (Target, error) {
-	i := slices.IndexFunc(s.Targets, func(t Target) bool { return t.isCompatible(python, platform) })
-	if i < 0 && slices.Contains(s.Excluded, Release(python)) {
-		return Target{}, fmt.Errorf("the project's requires-python excludes Python %s, which this node uses", Release(python))
+// target returns the Target that an interpreter installs.
+func (s Spec) target(python Target) (Target, error) {
+	find := func(python Target) int {
+		return slices.IndexFunc(s.Targets, func(t Target) bool { return t.isCompatible(python) })
+	}
+	i := find(python)
+	if i < 0 && python.FreeThreaded { // pure Python works with either build
+		i = find(Target{Python: python.Python, Platform: python.Platform})
 	}
 	if i < 0 {
-		return Target{}, fmt.Errorf("the deployment has no packages for Python %s on %s: deploy it again while this node or worker is up", Release(python), platform)
+		return Target{}, s.explainMissing(python)
 	}
 	t := s.Targets[i]
 	for _, index := range append(slices.Clone(t.Wheels), t.Tool) {
 		if index < 0 || index >= len(s.Blobs) || index >= len(s.Names) {
 			return Target{}, fmt.Errorf("the environment is corrupt: it has no wheel %d", index)
 		}
+		if name := s.Names[index]; t.FreeThreaded != python.FreeThreaded && WheelABI(name) != "none" {
+			return Target{}, fmt.Errorf("the deployment has %s, which does not work with the free-threaded Python %s: on a node, deploy again; start a worker with another --python", name, python.Release())
+		}
 	}
 	return t, nil
 }
+
+func (s Spec) explainMissing(python Target) error {
+	remedy := ""
+	if s.Python != "" && s.Python != python.Release() {
+		remedy = fmt.Sprintf(". The project uses Python %s: on a node, run '%s'; start a worker with that --python", s.Python, InstallCommand(s.Python))
+	}
+	if slices.Contains(s.Excluded, Release(python.Python)) {
+		return fmt.Errorf("the project's requires-python excludes Python %s, which this node uses%s", python.Release(), remedy)
+	}
+	return fmt.Errorf("the deployment has no packages for %s: deploy it again while this node or worker is up%s", python, remedy)
+}
+
+// InstallCommand returns a command that installs a Python release where a node finds it.
+func InstallCommand(release string) string { return "uv python install " + release }

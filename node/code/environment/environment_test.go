@@ -37,11 +37,33 @@ func TestSpecCoversNodes(t *testing.T) {
 	if !s.Covers([]Target{old, supported}) || s.Covers([]Target{old}) || s.Covers([]Target{supported, {Python: "3.10.2", Platform: "x86_64 musl"}}) {
 		t.Error("a Python version excluded by requires-python should need no packages as long as another node is covered")
 	}
-	if _, err := s.target(old.Python, old.Platform); err == nil || !strings.Contains(err.Error(), "excludes Python 3.9") {
+	if _, err := s.target(old); err == nil || !strings.Contains(err.Error(), "excludes Python 3.9") {
 		t.Errorf("excluded node: got %v", err)
 	}
 	s.Targets[0].Wheels = []int{1}
-	if _, err := s.target("3.12.0", "x86_64 glibc 2.31"); err == nil || !strings.Contains(err.Error(), "is corrupt") {
+	if _, err := s.target(Target{Python: "3.12.0", Platform: "x86_64 glibc 2.31"}); err == nil || !strings.Contains(err.Error(), "is corrupt") {
 		t.Errorf("missing wheel: %v", err)
+	}
+}
+
+func TestSelectedPython(t *testing.T) {
+	const platform = "x86_64 musl"
+	spec := Spec{Blobs: []string{"a", "b", "c"}, Names: []string{"uv-1-py3-none-any.whl", "a-1-cp314-cp314-any.whl", "a-1-cp314-cp314t-any.whl"}, Targets: []Target{
+		{Python: "3.11.2", Platform: platform}, {Python: "3.13.0", Platform: platform}, {Python: "3.14.0", Platform: platform, Wheels: []int{1}},
+		{Python: "3.14.0", FreeThreaded: true, Platform: platform, Wheels: []int{2}},
+	}}
+	available := Targets([]string{"3.13.1", "3.14.2", "3.14.0t", "3.12.0", "3.11.9"}, "", platform)
+	for selected, want := range map[string]string{"": "3.13.1", "3.11": "3.11.9", "3.14": "3.14.2", "3.14t": "3.14.0t", "3.10": "3.13.1", "3.12": "3.13.1"} {
+		spec.Python = selected
+		if got := available[spec.Select(available)].Version(); got != want {
+			t.Errorf("%q selects %s, want %s", selected, got, want)
+		}
+	}
+	spec.Targets = spec.Targets[:3]
+	if _, err := spec.target(available[2]); err == nil || !strings.Contains(err.Error(), "a-1-cp314-cp314-any.whl, which does not work with the free-threaded") {
+		t.Errorf("a wheel for the GIL: %v", err)
+	}
+	if !spec.Supports(Target{Python: "3.13.0", FreeThreaded: true, Platform: platform}) {
+		t.Error("pure Python packages should work with a free-threaded build")
 	}
 }

@@ -22,7 +22,7 @@ func FuzzSpec(f *testing.F) {
 		}
 		anyTarget := false
 		for _, n := range nodes {
-			selected, err := s.target(n.Python, n.Platform)
+			selected, err := s.target(n)
 			if anyTarget = anyTarget || err == nil; err != nil {
 				continue
 			}

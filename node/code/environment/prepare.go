@@ -58,8 +58,7 @@ func invalidErrorf(format string, args ...any) error {
 }
 
 // Prepare builds an environment under dir from the wheels in a Spec, unless it already exists, and
-// returns its interpreter. The environment is based on the node's own interpreter. Only blobs are
-// fetched. cache may be nil.
+// returns its interpreter. The environment is based on base. Only blobs are fetched. cache may be nil.
 func Prepare(ctx context.Context, base interpreter.Probe, runAs User, spec json.RawMessage, dir string, fetch Fetch, cache *dircache.Cache) (string, error) {
 	var s Spec
 	if err := json.Unmarshal(spec, &s); err != nil {
@@ -68,7 +67,7 @@ func Prepare(ctx context.Context, base interpreter.Probe, runAs User, spec json.
 	if base.Executable == "" {
 		return "", errors.New("the node runs an adapter instead of its own Python, so it does not support environments")
 	}
-	t, err := s.target(base.Release(), base.Platform)
+	t, err := s.target(TargetOf(base))
 	if err != nil {
 		return "", invalidErrorf("%v", err)
 	}
@@ -98,15 +97,17 @@ func Prepare(ctx context.Context, base interpreter.Probe, runAs User, spec json.
 
 // Sweep removes the environments under dir that none of the specs in used refers to. It must not
 // run concurrently with Prepare.
-func Sweep(base interpreter.Probe, runAs User, used []json.RawMessage, dir string) error {
+func Sweep(bases []interpreter.Probe, runAs User, used []json.RawMessage, dir string) error {
 	keep := map[string]bool{}
 	for _, spec := range used {
 		var s Spec
 		if err := json.Unmarshal(spec, &s); err != nil {
 			return fmt.Errorf("read an environment spec: %w", err)
 		}
-		if t, err := s.target(base.Release(), base.Platform); err == nil { // otherwise this node never built it
-			keep[s.id(t, base)] = true
+		for _, base := range bases { // the one that is selected changes when another is installed
+			if t, err := s.target(TargetOf(base)); err == nil { // otherwise this node never built it
+				keep[s.id(t, base)] = true
+			}
 		}
 	}
 	entries, err := os.ReadDir(dir)

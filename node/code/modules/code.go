@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
 // deployedCode is code that has been imported, or is being imported until ready is closed.
@@ -26,6 +27,7 @@ type deployedCode struct {
 	// The remaining fields are set before ready is closed. A reimport replaces discovery, under the
 	// mutex of deployments.
 	discovery pyexec.Discovery
+	python    string // the release of its interpreter, or "" for that of the pool's
 	size      int64
 	err       error
 }
@@ -108,7 +110,11 @@ func (l *loader) load(ctx context.Context, name string, code apitype.DeploymentC
 	end, err := l.admit(name)
 	if err == nil {
 		defer func() { end(c.err == nil) }()
-		panicErr := panics.Call(l.Log, "the deployed code "+name, func() { c.discovery, c.size, err = l.fetchAndImport(ctx, name, code) })
+		panicErr := panics.Call(l.Log, "the deployed code "+name, func() {
+			var base interpreter.Probe
+			base, c.python = l.baseInterpreter(code.Environment)
+			c.discovery, c.size, err = l.fetchAndImport(ctx, name, code, base)
+		})
 		err = errors.Join(err, panicErr)
 	}
 	c.err = err
@@ -116,7 +122,7 @@ func (l *loader) load(ctx context.Context, name string, code apitype.DeploymentC
 	if c.err != nil {
 		delete(l.codes, name)
 	} else if old := l.old[name]; old != nil {
-		old.targets, old.usedAt = codeTargets(name, c.discovery), time.Now()
+		old.targets, old.usedAt = c.targets(name), time.Now()
 	}
 	l.mu.Unlock()
 	close(c.ready)

@@ -16,6 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/disk"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -32,7 +33,8 @@ type loader struct {
 	Disk      *disk.Disk
 	Log       hclog.Logger
 	Lifetime  context.Context
-	scratch   string // the pool's scratch directory
+	scratch   string                 // the pool's scratch directory
+	inventory *interpreter.Inventory // nil on a worker, which has only its own interpreter
 	work      *sync.WaitGroup
 	startPool func(context.Context) error
 	declare   func() // called when the targets or errors have changed
@@ -217,7 +219,7 @@ func (l *loader) targets() (targets []state.DeclaredTarget) {
 	defer l.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(l.codes)) {
 		if c := l.codes[name]; c.isReady() && l.old[name] == nil {
-			targets = append(targets, codeTargets(name, c.discovery)...)
+			targets = append(targets, c.targets(name)...)
 		}
 	}
 	l.currentBytes = state.DeclaredBytes(targets)
@@ -225,15 +227,18 @@ func (l *loader) targets() (targets []state.DeclaredTarget) {
 	return append(targets, l.oldTargets...)
 }
 
-// codeTargets returns all targets of imported code. The result is not nil.
-func codeTargets(name string, discovery pyexec.Discovery) []state.DeclaredTarget {
+// targets returns all targets of imported code. The result is not nil.
+func (c *deployedCode) targets(name string) []state.DeclaredTarget {
 	targets := []state.DeclaredTarget{}
-	if len(discovery.Modules) == 0 {
+	if len(c.discovery.Modules) == 0 {
 		targets = append(targets, state.PackagesOffer(name))
 	}
-	for _, t := range DeclaredTargets(discovery) {
+	for _, t := range DeclaredTargets(c.discovery) {
 		t.Code, t.Files = name, "" // the code determines the files
 		targets = append(targets, t)
+	}
+	for i := range targets {
+		targets[i].Python = c.python
 	}
 	return targets
 }

@@ -23,6 +23,7 @@ type manifest struct {
 	Reload    bool             `json:"reload,omitempty"`    // changed code is used immediately
 	Python    string           `json:"python,omitempty"`    // version of the interpreter
 	Platform  string           `json:"platform,omitempty"`  // see interpreter.Probe
+	Pythons   []string         `json:"pythons,omitempty"`   // as in apitype.Node
 	// Deployed maps the modules of deployed code to their number of targets.
 	Deployed map[string]int `json:"deployed,omitempty"`
 	// Provides maps the modules of deployed code to the other modules that have their targets.
@@ -115,7 +116,7 @@ func (mods *Modules) Missing(v *state.View, workflow state.Class) (info apitype.
 func Describe(content []byte, node *apitype.Node) {
 	if man, err := decodeManifest(content); err == nil {
 		node.Project, node.Workspace, node.Python, node.Platform = man.Project, man.Workspace, man.Python, man.Platform
-		node.Importing = man.Importing
+		node.Pythons, node.Importing = man.Pythons, man.Importing
 		for _, mod := range man.Modules {
 			doc := apitype.NodeModule{Name: mod.Name, Targets: len(mod.Targets), Error: apitype.OrNil(mod.Error), Serving: len(mod.Targets) > 0, Refused: mod.Refused, Provides: provided(mod.Name, mod.Targets)}
 			if !doc.Serving {

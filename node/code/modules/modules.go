@@ -16,6 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/disk"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
@@ -55,10 +56,11 @@ type Modules struct {
 
 	declareMu sync.Mutex // guards the fields below
 	// localModules holds the node's own modules, and registered holds their manifests.
-	localModules pyexec.Discovery
-	registered   []core.ModuleManifest
-	acked        <-chan struct{}        // closed when the leader has the latest declaration
-	sentOffer    []state.DeclaredTarget // empty until a client has sent code
+	localModules     pyexec.Discovery
+	registered       []core.ModuleManifest
+	acked            <-chan struct{}        // closed when the leader has the latest declaration
+	sentOffer        []state.DeclaredTarget // empty until a client has sent code
+	announcedPythons []string               // as in the latest manifest
 	// failedFingerprints holds the fingerprints of files that submissions waited for and that could
 	// not be imported in time.
 	failedFingerprints map[string]string
@@ -90,6 +92,9 @@ func (mods *Modules) Open() error {
 	d.loader = &loader{Pool: mods.Pool, Blobs: mods.Blobs, Disk: mods.Disk, Log: mods.Log, Lifetime: mods.Lifetime, scratch: filepath.Join(mods.Dir, "scratch"),
 		work: &mods.work, startPool: mods.startPool, declare: mods.declare, admit: d.guardImport, wake: d.requestPass, describe: mods.describeCode,
 		old: map[string]*oldCode{}, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
+	if mods.Pool != nil && mods.Pool.Interpreter().Executable != "" {
+		d.inventory = interpreter.NewInventory(mods.Pool.Interpreter(), mods.Pool.User().Command)
+	}
 	mods.deployments = d
 	return os.RemoveAll(d.codeDir()) // a power failure may have corrupted it, and unpacking is fast
 }
@@ -136,6 +141,7 @@ func (mods *Modules) Wait() { mods.work.Wait() }
 // must not depend on user code.
 func (mods *Modules) Start(ctx, runCtx context.Context, wasMember bool) error {
 	mods.work.Go(func() { mods.catchUp(runCtx) })
+	mods.work.Go(func() { mods.watchPythons(runCtx) })
 	if len(mods.Repos) == 0 {
 		return nil
 	}
@@ -227,6 +233,8 @@ func (mods *Modules) publish() {
 	if python := mods.Pool.Interpreter(); python.Executable != "" {
 		m.Python, m.Platform = python.Release(), python.Platform
 	}
+	m.Pythons = mods.pythons()
+	mods.announcedPythons = m.Pythons
 	content, err := m.encode()
 	if err == nil {
 		err = mods.Gossip.SetManifest(content)

@@ -51,7 +51,7 @@ func (l *loader) oldLocked(name string) *oldCode {
 	}
 	old := l.old[name]
 	if c := l.codes[name]; old.targets == nil && c != nil && c.isReady() {
-		old.targets = codeTargets(name, c.discovery)
+		old.targets = c.targets(name)
 	}
 	return old
 }

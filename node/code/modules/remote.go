@@ -67,8 +67,8 @@ func (r *Remote) SetNeeds(needs Needs, retry bool) {
 // HasPackages reports whether code has packages for the worker's Python and platform, or needs none.
 func (r *Remote) HasPackages(code apitype.DeploymentCode) bool {
 	var spec environment.Spec
-	python := r.loader.Pool.Interpreter()
-	return code.Environment == nil || json.Unmarshal(code.Environment, &spec) == nil && spec.Supports(python.Release(), python.Platform)
+	python := environment.TargetOf(r.loader.Pool.Interpreter())
+	return code.Environment == nil || json.Unmarshal(code.Environment, &spec) == nil && spec.Supports(python)
 }
 
 // Retry repeats failed imports at once.
@@ -116,7 +116,7 @@ func (r *Remote) IsImporting() bool {
 // of what the worker cannot run.
 func (r *Remote) Declaration() ([]state.DeclaredTarget, *state.CodeReport) {
 	l, python := r.loader, r.loader.Pool.Interpreter()
-	targets := append(l.targets(), state.SentCodeOffer(minorRelease(python.Release())))
+	targets := append(l.targets(), state.SentCodeOffer(environment.Release(python.Release())))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	report := &state.CodeReport{Python: python.Release(), Platform: python.Platform, Errors: l.errorsLocked()}

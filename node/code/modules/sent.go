@@ -2,10 +2,10 @@ package modules
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
 // offerSentCode waits until a client sends code to the node's workspace, and then offers to run
@@ -20,7 +20,7 @@ func (mods *Modules) offerSentCode(ctx context.Context) {
 			err := mods.startPool(ctx)
 			if err == nil {
 				mods.declareMu.Lock()
-				mods.sentOffer = []state.DeclaredTarget{state.SentCodeOffer(minorRelease(mods.Pool.Interpreter().Release()))}
+				mods.sentOffer = []state.DeclaredTarget{state.SentCodeOffer(environment.Release(mods.Pool.Interpreter().Release()))}
 				mods.declareMu.Unlock()
 				mods.declare()
 				return
@@ -32,10 +32,4 @@ func (mods *Modules) offerSentCode(ctx context.Context) {
 		_ = view.Changed().Wait(waitCtx)
 		cancel()
 	}
-}
-
-// minorRelease returns a Python release without its patch number, which does not affect bytecode.
-func minorRelease(release string) string {
-	parts := strings.Split(release, ".")
-	return strings.Join(parts[:min(2, len(parts))], ".")
 }

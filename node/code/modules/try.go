@@ -76,12 +76,15 @@ func (mods *Modules) CurrentWarnings() []string {
 // serve it, if there is one.
 func (mods *Modules) checkCanServe(workspace *state.Workspace, spec json.RawMessage) error {
 	serves := mods.Pool != nil && mods.Pool.Interpreter().Executable != "" && mods.Project == workspace.Project && mods.Workspace == workspace.Name
-	if serves && canInstall(spec, mods.Pool.Interpreter().Release(), mods.Pool.Interpreter().Platform) {
-		return nil
+	if serves {
+		own := manifest{Platform: mods.Pool.Interpreter().Platform, Pythons: mods.pythons()}
+		if _, canInstall := pythonFor(spec, own); canInstall {
+			return nil
+		}
 	}
 	var hosts []string
 	for member, m := range mods.servingNodes(workspace) {
-		if !member.Self && canInstall(spec, m.Python, m.Platform) {
+		if _, canInstall := pythonFor(spec, m); canInstall && !member.Self {
 			hosts = append(hosts, member.ID)
 		}
 	}
@@ -93,12 +96,6 @@ func (mods *Modules) checkCanServe(workspace *state.Workspace, spec json.RawMess
 	}
 	return &apitype.Error{Code: apitype.CodeImportFailed, Message: "no node is running code for workspace " + workspace.Name + " right now, so the code cannot be tested",
 		Hint: "start a node with --workspace " + workspace.Name + " on a machine that has Python, or deploy to another workspace"}
-}
-
-// canInstall reports whether a node can build a deployment's environment.
-func canInstall(spec json.RawMessage, python, platform string) bool {
-	var s environment.Spec
-	return spec == nil || json.Unmarshal(spec, &s) != nil || s.Supports(python, platform) // a corrupt spec is refused when it is built
 }
 
 // servingNodes returns the live nodes with Python that serve a workspace.
@@ -156,8 +153,13 @@ func deployableManifests(d pyexec.Discovery) ([]core.ModuleManifest, error) {
 
 // CodeHosts implements base.Modules.
 func (mods *Modules) CodeHosts(workspace *state.Workspace, code string) (hosts []apitype.DeploymentHost) {
+	var spec json.RawMessage
+	if _, version := mods.Store.View().DeploymentByCode(workspace.ID, code); version != nil {
+		spec = version.Environment
+	}
 	for member, m := range mods.servingNodes(workspace) {
-		hosts = append(hosts, apitype.DeploymentHost{ID: member.ID, Name: member.Name, ImportError: m.Errors[code], Python: minorRelease(m.Python), Slots: m.Slots})
+		python, _ := pythonFor(spec, m)
+		hosts = append(hosts, apitype.DeploymentHost{ID: member.ID, Name: member.Name, ImportError: m.Errors[code], Python: environment.Release(python.Python), Slots: m.Slots})
 	}
 	return hosts
 }

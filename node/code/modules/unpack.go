@@ -17,14 +17,15 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/disk"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/dircache"
+	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
 // fetchAndImport fetches a bundle, unpacks it, and imports its modules in Python.
-func (l *loader) fetchAndImport(ctx context.Context, name string, code apitype.DeploymentCode) (discovery pyexec.Discovery, size int64, err error) {
+func (l *loader) fetchAndImport(ctx context.Context, name string, code apitype.DeploymentCode, base interpreter.Probe) (discovery pyexec.Discovery, size int64, err error) {
 	if err := l.startPool(ctx); err != nil {
 		return discovery, 0, err
 	}
-	python, err := l.environment(ctx, code.Environment)
+	python, err := l.environment(ctx, code.Environment, base)
 	if err != nil {
 		return discovery, 0, err
 	}
@@ -78,7 +79,7 @@ func (l *loader) relativeToProject(name string, err error) error {
 
 // environment builds the Python environment that code requires and returns its interpreter, or ""
 // if the code requires none.
-func (l *loader) environment(ctx context.Context, spec []byte) (python string, err error) {
+func (l *loader) environment(ctx context.Context, spec []byte, base interpreter.Probe) (python string, err error) {
 	if spec == nil {
 		return "", nil
 	}
@@ -86,7 +87,7 @@ func (l *loader) environment(ctx context.Context, spec []byte) (python string, e
 	defer l.envMu.Unlock()
 	ctx, done := l.Disk.CancelWhenFull(ctx)
 	defer done()
-	python, err = environment.Prepare(ctx, l.Pool.Interpreter(), Installer(l.Pool), spec, l.environmentsDir(), l.fetchBlob, l.Pool.Cache())
+	python, err = environment.Prepare(ctx, base, Installer(l.Pool), spec, l.environmentsDir(), l.fetchBlob, l.Pool.Cache())
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, blob.ErrFull) {
 		err = cause
 	}
@@ -122,7 +123,7 @@ func (l *loader) sweep() {
 		}
 	}
 	l.mu.Unlock()
-	if err := environment.Sweep(l.Pool.Interpreter(), Installer(l.Pool), used, l.environmentsDir()); err != nil {
+	if err := environment.Sweep(l.interpreters(), Installer(l.Pool), used, l.environmentsDir()); err != nil {
 		l.Log.Warn("cannot remove unused Python environments", "error", err)
 	}
 }

@@ -93,7 +93,23 @@ func (o *NodesInspectOptions) Run(ctx context.Context, a *cli.App, c *client.Cli
 	if slices.ContainsFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Name == args[0] }) {
 		doc.Value.Workers = nil // a worker on the node's machine may have the same name
 	}
-	return a.PrintItem(args[0], doc.Raw, nodeRows(doc.Value, a.StdoutTTY), "")
+	rows := nodeRows(doc.Value, a.StdoutTTY)
+	return a.PrintItem(args[0], doc.Raw, withPythons(rows, doc.Value, args[0]), "")
+}
+
+// withPythons adds a column with the interpreters of the named node, if it lists them.
+func withPythons(rows [][]string, mesh client.Nodes, name string) [][]string {
+	i := slices.IndexFunc(mesh.Nodes, func(n client.Node) bool { return n.Name == name && len(n.Pythons) > 0 })
+	if i < 0 {
+		return rows
+	}
+	pythons := slices.Clone(mesh.Nodes[i].Pythons)
+	pythons[0] += " (its own)"
+	rows[0] = append(rows[0], "Python")
+	for j := range rows[1:] {
+		rows[j+1] = append(rows[j+1], strings.Join(pythons, ", "))
+	}
+	return rows
 }
 
 // nodeRows returns the table of nodes and workers. It removes the tag "node" from them.

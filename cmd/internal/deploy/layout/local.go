@@ -64,7 +64,8 @@ func (p *Project) LocalPath(ctx context.Context, modules []string, out string, f
 	}
 	generated, more := p.Metadata(ctx, installed)
 	p.RemoveUnusedMetadata(generated, files, modules)
-	if l.AffectsImports() {
+	l.Commands = p.Commands(generated)
+	if l.AffectsImports() || len(l.Commands) > 0 {
 		generated[bundle.LayoutFile] = Encode(l)
 	}
 	for name, text := range generated {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path"
@@ -17,6 +18,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy/uv"
 	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
@@ -61,6 +63,31 @@ func (p *Project) Metadata(ctx context.Context, installed []string) (files map[s
 		files[dir+"METADATA"], files[dir+"entry_points.txt"] = data.core, data.entryPoints
 	}
 	return files, warnings
+}
+
+// Commands returns the console scripts in a result of Metadata, and in the metadata that 'coflux fix'
+// has fetched with the code.
+func (p *Project) Commands(generated map[string]string) map[string]string {
+	commands := map[string]string{}
+	texts := maps.Clone(generated)
+	fetched, _ := fs.Glob(os.DirFS(p.dir), "*.dist-info/entry_points.txt")
+	for _, file := range fetched {
+		if _, isGenerated := texts[file]; !isGenerated && !strings.Contains(strings.TrimSuffix(path.Dir(file), ".dist-info"), "-") {
+			texts[file] = p.members[0].read(file)
+		}
+	}
+	for _, file := range slices.Sorted(maps.Keys(texts)) {
+		section := ""
+		for line := range strings.Lines(texts[file]) {
+			name, target, isEntry := strings.Cut(line, "=")
+			if line = strings.TrimSpace(line); strings.HasPrefix(line, "[") {
+				section = line
+			} else if isEntry && path.Base(file) == "entry_points.txt" && (section == "[console_scripts]" || section == "[gui_scripts]") {
+				commands[strings.TrimSpace(name)] = strings.TrimSpace(target)
+			}
+		}
+	}
+	return commands
 }
 
 // metadataDifference says how dynamic metadata differs from that on this machine, or returns "".
@@ -176,7 +203,7 @@ func (m member) builtMetadata(ctx context.Context) (metadata, error) {
 	if m.pyproject.Get("build-system.requires") == nil {
 		requires = []string{"setuptools"}
 	}
-	args := []string{"--quiet", "--color", "never", "run", "--no-project", "--isolated", "--no-python-downloads"}
+	args := []string{"run", "--no-project", "--isolated", "--no-python-downloads"}
 	for _, requirement := range requires {
 		args = append(args, "--with="+requirement)
 	}
@@ -184,8 +211,8 @@ func (m member) builtMetadata(ctx context.Context) (metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
 	defer cancel()
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, "uv", append(args, m.versionFiles()...)...)
-	cmd.Dir, cmd.Stderr, cmd.WaitDelay = m.dir, &stderr, time.Second
+	cmd := uv.Command(ctx, append(args, m.versionFiles()...)...)
+	cmd.Dir, cmd.Stderr = m.dir, &stderr
 	if err := cmd.Run(); errors.Is(err, exec.ErrNotFound) {
 		return metadata{}, errors.New("uv is not installed (pip install uv)")
 	} else if err != nil {

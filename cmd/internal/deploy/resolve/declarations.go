@@ -33,7 +33,7 @@ func (s *Source) addDeclarations(ctx context.Context, t uvTool, r *request) (err
 	}
 	p := s.projects[0]
 	for _, group := range p.deployedGroups() {
-		r.args = append(r.args, "--group", group)
+		r.args = append(r.args, "--group", p.File()+":"+group)
 	}
 	if err != nil || s.lock != nil && s.lock.tool == "uv" {
 		return err
@@ -100,7 +100,7 @@ package = Factory().create_poetry(pathlib.Path(sys.argv[1])).package
 main = package.dependency_group("main")
 requires = [{"line": dep.to_pep_508(), "source": dep.source_name}
             for dep in getattr(main, "dependencies_for_locking", main.dependencies) if not dep.is_optional()]
-print(json.dumps({"requires": requires, "python": str(package.python_constraint)}))`
+print(json.dumps({"requires": requires}))`
 
 // addPoetry adds the dependencies in Poetry's own syntax.
 func (s *Source) addPoetry(ctx context.Context, t uvTool, r *request) error {
@@ -110,13 +110,9 @@ func (s *Source) addPoetry(ctx context.Context, t uvTool, r *request) error {
 	}
 	var parsed struct {
 		Requires []struct{ Line, Source string }
-		Python   string
 	}
 	if err := json.Unmarshal(out, &parsed); err != nil {
 		return fmt.Errorf("poetry-core did not list the packages: %w", err)
-	}
-	if parsed.Python != "*" && !strings.Contains(parsed.Python, "||") {
-		s.requiresPython = parsed.Python
 	}
 	for i, dependency := range parsed.Requires {
 		r.text += dependency.Line + "\n"

@@ -2,7 +2,9 @@ package resolve
 
 import (
 	"fmt"
+	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -14,9 +16,12 @@ import (
 
 // Differences describes how the packages of a deployment differ from those that the project's own
 // tool installs. The Spec is empty if they have not been resolved.
-func (s *Source) Differences(spec environment.Spec) (warnings, notes []string) {
+func (s *Source) Differences(spec environment.Spec, venv Venv) (warnings, notes []string) {
 	if warning := s.lockWarning(spec); warning != "" {
 		warnings = append(warnings, warning)
+	}
+	if spec.From != "" && len(s.projects) > 0 {
+		warnings = append(warnings, s.compare(Versions(spec), venv)...)
 	}
 	if s.format == formatPipenv && !s.lock.hasProject && setupFile(s.dir) != "" {
 		notes = append(notes, fmt.Sprintf("as in 'pipenv run', the packages in %s are not installed. To add them, run 'pipenv install -e .'", setupFile(s.dir)))
@@ -34,6 +39,36 @@ func (s *Source) Differences(spec environment.Spec) (warnings, notes []string) {
 		notes = append(notes, fmt.Sprintf("development packages are not deployed (%s). If a task needs one, make it a dependency of the project", strings.Join(omitted, ", ")))
 	}
 	return warnings, notes
+}
+
+// compare returns warnings about deployed packages that differ from the declared or installed ones.
+func (s *Source) compare(deployed map[string][]string, venv Venv) (warnings []string) {
+	isChosen := s.projects[0].Tool.Coflux.Requirements != ""
+	if len(deployed) == 0 && (isChosen || s.format == formatRequirements || isStandardLock(s.From) || s.format == formatPipenv) {
+		warnings = append(warnings, s.From+" has no packages for the nodes, so the code can import only the standard library. List its packages there, or set packages = false in [tool.coflux] to use those of the nodes")
+	}
+	if s.format == formatRequirements {
+		missing, conflicts := s.unmet(func(name string) []string { return deployed[name] })
+		var faults []string
+		if len(missing) > 0 && !isChosen { // a chosen file may leave out packages on purpose
+			faults = append(faults, "lacks "+strings.Join(missing, ", "))
+		}
+		if len(conflicts) > 0 {
+			faults = append(faults, "gives "+strings.Join(conflicts, ", "))
+		}
+		if len(faults) > 0 {
+			warnings = append(warnings, fmt.Sprintf(`%s is deployed instead of the dependencies in pyproject.toml, and %s. To deploy those, add to pyproject.toml: [tool.coflux] requirements = "pyproject.toml"`,
+				s.From, strings.Join(faults, " and ")))
+		}
+	}
+	if s.lock != nil && s.lock.state == lockOutdated { // the warning about that names the others
+		deployed = maps.Clone(deployed)
+		maps.DeleteFunc(deployed, func(name string, _ []string) bool { return slices.Contains(s.lock.versions(name), venv.packages[name]) })
+	}
+	if lines := venv.differences(deployed); len(lines) > 0 {
+		warnings = append(warnings, fmt.Sprintf("the deployment has other versions than %s: %s. Update that environment, or pin the versions that work", venv.name, strings.Join(lines, ", ")))
+	}
+	return warnings
 }
 
 func splitWheelName(file string) (name, version string) {
@@ -78,18 +113,18 @@ func (s *Source) lockWarning(spec environment.Spec) string {
 
 // changes lists the packages of a Spec that the lock file lacks, or has in another version.
 func (l *lockFile) changes(spec environment.Spec) (changes []string) {
-	for i, file := range spec.Names {
-		name, version := splitWheelName(file)
-		switch locked := l.versions(name); {
-		case file == environment.PathOrderWheel || slices.ContainsFunc(spec.Targets, func(t environment.Target) bool { return t.Tool == i }):
-		case len(locked) == 0:
-			changes = append(changes, fmt.Sprintf("%s %s (not locked)", name, version))
-		case !slices.Contains(locked, version) && !slices.Contains(locked, "") && version != unknownVersion:
-			changes = append(changes, fmt.Sprintf("%s %s (locked: %s)", name, version, strings.Join(locked, " or ")))
+	for name, versions := range Versions(spec) {
+		for _, version := range versions {
+			switch locked := l.versions(name); {
+			case len(locked) == 0:
+				changes = append(changes, fmt.Sprintf("%s %s (not locked)", name, version))
+			case !slices.Contains(locked, version) && !slices.Contains(locked, "") && version != unknownVersion:
+				changes = append(changes, fmt.Sprintf("%s %s (locked: %s)", name, version, strings.Join(locked, " or ")))
+			}
 		}
 	}
 	slices.Sort(changes)
-	return slices.Compact(changes)
+	return changes
 }
 
 // omitted names the sets of packages that the project's tool installs by default, but a deploy
@@ -98,7 +133,10 @@ func (s *Source) omitted() (sets []string) {
 	if s.format == formatPipenv && s.lock.hasDev {
 		return []string{"dev-packages in Pipfile"}
 	}
-	if s.format == formatPipenv || s.format == formatRequirements {
+	if s.hasCompleteStandardLock() && s.lock.hasDev {
+		return []string{"group dev"}
+	}
+	if s.format == formatPipenv || s.format == formatRequirements || s.hasCompleteStandardLock() {
 		return nil
 	}
 	p := s.projects[0]
@@ -158,6 +196,10 @@ func applicableLocks(p pyproject) (files []string) {
 		if file := filepath.Join(p.Dir, name); exists(file) {
 			files = append(files, file)
 		}
+	}
+	named, _ := fs.Glob(os.DirFS(p.Dir), "pylock.*.toml") // the pattern is valid
+	for _, name := range named {
+		files = append(files, filepath.Join(p.Dir, name))
 	}
 	if root := findWorkspace(p).root.Dir; root != p.Dir && exists(filepath.Join(root, uvLock)) {
 		files = append(files, filepath.Join(root, uvLock))

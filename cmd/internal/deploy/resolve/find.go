@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -135,12 +136,11 @@ func (s *Source) chooseDeclarations() (string, error) {
 	has := func(name string) bool { return exists(filepath.Join(s.dir, name)) }
 	pipenv, pipenvErr := readLock(filepath.Join(s.dir, pipenvLock))
 	if slices.ContainsFunc(s.projects, pyproject.hasDependencies) {
-		p, fallback := s.projects[0], ""
+		fallback := ""
 		for _, name := range []string{poetryLock, pdmLock, standardLock, pipenvLock} {
 			switch l, err := readLock(filepath.Join(s.dir, name)); {
 			case !has(name):
 			case name == pipenvLock && (!l.hasProject || slices.ContainsFunc(s.projects[0].Project.Dependencies, l.lacks)):
-			case name == standardLock && l.tool != "pdm" && p.Get("tool.hatch.lock-envs") != true && p.Get("tool.hatch.envs.default.locked") != true: // an export
 			case err == nil && l.state != lockOutdated:
 				return name, nil
 			default:
@@ -152,6 +152,9 @@ func (s *Source) chooseDeclarations() (string, error) {
 	setup := setupFile(s.dir)
 	if has(pipenvLock) && (setup == "" || pipenvErr == nil && pipenv.state != lockOutdated && len(pipenv.packages) > 0) {
 		return pipenvLock, nil
+	}
+	if has(standardLock) {
+		return standardLock, nil
 	}
 	for _, file := range unsupportedFiles {
 		if setup == "" && has(file.File) {
@@ -196,6 +199,11 @@ func (s *Source) read() (text []byte, err error) {
 	if text = append(text, s.readDeclarations()...); s.lock.name == pipenvLock {
 		s.format = formatPipenv
 	}
+	if isStandardLock(s.lock.name) { // it has no hash of the declarations
+		if missing, conflicts := s.unmet(s.lock.versions); len(missing)+len(conflicts) > 0 {
+			s.lock.state = lockOutdated
+		}
+	}
 	local, members := s.workspace.localPackages(s.projects), s.workspace.all()
 	for _, m := range members {
 		text = append(text, s.readInput(m.File())...)
@@ -237,7 +245,7 @@ func (s *Source) readDeclarations() (text []byte) {
 		text = fmt.Append(text, groups, p.Groups)
 	}
 	uv, pdm := s.workspace.root.Tool.UV, p.Tool.PDM
-	for _, setting := range []any{p.Tool.UV.Sources, uv.Sources, uv.Overrides, uv.Constraints, p.Tool.Poetry.Source, pdm.Source, pdm.Resolution.Overrides, pdm.Resolution.Excludes} {
+	for _, setting := range []any{p.Tool.UV.Sources, uv.Sources, uv.Overrides, uv.Constraints, s.workspace.root.Texts("tool.uv.exclude-dependencies"), p.Tool.Poetry.Source, pdm.Source, pdm.Resolution.Overrides, pdm.Resolution.Excludes} {
 		if value := fmt.Sprint(setting); value != "[]" && value != "map[]" {
 			text = append(text, value...)
 		}
@@ -260,7 +268,8 @@ func (s *Source) digestInputs(paths []string) (text []byte) {
 // DependsOn reports whether a change to a file of the project in dir may change its packages. The
 // Source may be nil.
 func (s *Source) DependsOn(dir, name string) bool {
-	if slices.Contains(lockNames, name) || slices.Contains([]string{"pyproject.toml", "requirements.txt", "setup.py", "setup.cfg"}, name) {
+	isOwnLock := isLockFile(name) && path.Dir(name) == "."
+	if isOwnLock || slices.Contains([]string{"pyproject.toml", "requirements.txt", "setup.py", "setup.cfg"}, name) {
 		return true
 	}
 	file := absPath(realPath(dir), name)

@@ -45,6 +45,7 @@ func projectDir(t *testing.T, all files) string {
 const (
 	needsSix      = "[project]\nname = 'app'\nrequires-python = '>=3.10'\ndependencies = ['six (>=1.15.0,<2.0.0)']\n"
 	workspaceRoot = "[tool.uv.workspace]\nmembers = ['*']\n"
+	standardSix   = "[[packages]]\nname = 'six'\nversion = '1.15.0'\n"
 	pipenvSix     = `{"default": {"six": {"version": "==1.15.0"}}}`
 )
 
@@ -60,8 +61,11 @@ func TestChoiceOfFileAndMessages(t *testing.T) {
 		{files{"pyproject.toml": needsSix, "poetry.lock": "metadata.content-hash = 'old'", "pdm.lock": ""}, "pdm.lock", "^poetry.lock is not used"},
 		{files{"pyproject.toml": needsSix, "poetry.lock": "", "requirements.txt": ""}, "requirements.txt", `requirements = "poetry.lock"$`},
 		{files{"pyproject.toml": needsSix + choose + "'pyproject.toml'", "poetry.lock": ""}, "pyproject.toml", "^poetry.lock is not used.* from pyproject.toml$"},
-		{files{"pyproject.toml": needsSix, "pylock.toml": "created-by = 'pip'"}, "pyproject.toml", "^pylock.toml is not used"},
-		{files{"pyproject.toml": needsSix, "pylock.toml": "created-by = 'pdm'"}, "pylock.toml", "^$"},
+		{files{"pyproject.toml": needsSix, "pylock.toml": "created-by = 'pip'"}, "pylock.toml", "^pylock.toml is outdated"},
+		{files{"pyproject.toml": needsSix, "pylock.toml": standardSix}, "pylock.toml", "^$"},
+		{files{"Pipfile": "", "pylock.toml": standardSix}, "pylock.toml", "^$"},
+		{files{"pyproject.toml": needsSix, "pylock.prod.toml": standardSix}, "pyproject.toml", `requirements = "pylock.prod.toml"$`},
+		{files{"pyproject.toml": needsSix + choose + "'pylock.prod.toml'", "pylock.prod.toml": standardSix}, "pylock.prod.toml", "^$"},
 		{files{"pyproject.toml": needsSix, "Pipfile.lock": pipenvSix}, "pyproject.toml", "^Pipfile.lock is not used"},
 		{files{"pyproject.toml": needsSix, "Pipfile.lock": `{"default": {"app": {"file": "."}, "six": {"version": "==1"}}}`}, "Pipfile.lock", "^$"},
 		{files{"pyproject.toml": needsSix, "Pipfile.lock": `{"default": {"app": {"file": "."}}}`}, "pyproject.toml", "^Pipfile.lock is not used"},
@@ -85,7 +89,7 @@ func TestChoiceOfFileAndMessages(t *testing.T) {
 		s, from := mustFind(t, dir), ""
 		messages := slices.Concat(s.UnusedLocks(dir))
 		if s != nil {
-			from, messages = s.From, append(messages, slices.Concat(s.Differences(environment.Spec{}))...)
+			from, messages = s.From, append(messages, slices.Concat(s.Differences(environment.Spec{}, Venv{}))...)
 		}
 		if from != c.from || !regexp.MustCompile(c.message).MatchString(strings.Join(messages, "\n")) {
 			t.Errorf("%q: got %q with %q, want %q with %s", c.files, from, messages, c.from, c.message)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/url"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -25,7 +26,12 @@ const (
 
 var lockNames = []string{uvLock, poetryLock, pdmLock, standardLock, pipenvLock}
 
-func isLockFile(file string) bool { return slices.Contains(lockNames, filepath.Base(file)) }
+// isStandardLock reports whether a file name is pylock.toml, or one like pylock.prod.toml.
+var isStandardLock = regexp.MustCompile(`^pylock\.([^.]+\.)?toml$`).MatchString
+
+func isLockFile(file string) bool {
+	return slices.Contains(lockNames, filepath.Base(file)) || isStandardLock(filepath.Base(file))
+}
 
 // lockFile is the lock file of any tool.
 type lockFile struct {
@@ -36,11 +42,12 @@ type lockFile struct {
 	packages   []lockedPackage
 	indexes    []namedIndex
 	hasProject bool // Pipfile.lock: it covers the dependencies of the project in dir
-	hasDev     bool // Pipfile.lock: it has development packages
+	hasDev     bool // it has development packages that its tool installs by default
 }
 
 type lockedPackage struct {
 	name, version, marker string
+	specifier             string   // Pipfile.lock: the constraint as it is written, which may be "*"
 	hashes                []string // each with the prefix of its algorithm
 	path                  string   // the absolute path of a local package
 	url                   string   // of an archive
@@ -60,10 +67,11 @@ func readLock(file string) (*lockFile, error) {
 		return l, l.parsePoetry(text)
 	case pdmLock:
 		return l, l.parsePDM(text)
-	case standardLock:
-		return l, l.parseStandard(text)
 	case pipenvLock:
 		return l, l.parsePipenv(text)
+	}
+	if isStandardLock(l.name) {
+		return l, l.parseStandard(text)
 	}
 	return l, l.parseUV(text)
 }
@@ -208,17 +216,38 @@ func (l *lockFile) parsePDM(text string) error {
 func (l *lockFile) parseStandard(text string) error {
 	var lock pylock
 	_, err := toml.Decode(text, &lock)
-	if lock.CreatedBy == "pdm" {
-		l.tool = "pdm"
-	}
+	l.hasDev = slices.Contains(lock.DefaultGroups, "dev")
 	for _, p := range lock.Packages {
-		locked := lockedPackage{name: p.Name, version: p.Version, path: p.Directory.Path, git: p.VCS}
+		locked := lockedPackage{
+			name: p.Name, version: p.Version, marker: withoutSelections(p.Marker, lock.DefaultGroups),
+			path: cmp.Or(p.Directory.Path, p.Archive.Path), url: p.Archive.URL, index: p.Index, git: p.VCS,
+		}
+		if strings.HasPrefix(p.Index, "http") {
+			l.addIndex("", p.Index)
+		}
 		for _, file := range append(p.Wheels, p.Sdist, p.Archive) {
 			locked.hashes = append(locked.hashes, "sha256:"+file.Hashes.SHA256)
 		}
 		l.add(locked)
 	}
 	return err
+}
+
+// selectionMarker matches a condition on the extras and groups that an installer is asked for.
+var selectionMarker = regexp.MustCompile(`["']([\w.-]+)["']\s+(not\s+)?in\s+(extras|dependency_groups)\b`)
+
+// withoutSelections replaces such conditions with ones that a requirement may have. A deploy selects no
+// extra, and the default groups other than dev.
+func withoutSelections(marker string, defaultGroups []string) string {
+	return selectionMarker.ReplaceAllStringFunc(marker, func(condition string) string {
+		parts := selectionMarker.FindStringSubmatch(condition)
+		isDefault := slices.ContainsFunc(defaultGroups, func(group string) bool { return project.Normalize(group) == project.Normalize(parts[1]) })
+		isSelected := parts[3] == "dependency_groups" && parts[1] != "dev" && isDefault
+		if isSelected == (parts[2] == "") {
+			return "python_version >= '3'"
+		}
+		return "python_version < '3'"
+	})
 }
 
 func (l *lockFile) parsePipenv(text string) error {
@@ -238,7 +267,10 @@ func (l *lockFile) parsePipenv(text string) error {
 	l.indexes, l.hasDev = lock.Meta.Sources, len(lock.Develop) > 0
 	for _, name := range slices.Sorted(maps.Keys(lock.Default)) {
 		p := lock.Default[name]
-		locked := lockedPackage{name: name, version: strings.TrimLeft(p.Version, "="), marker: p.Markers, hashes: p.Hashes, git: gitSource{URL: p.Git, Subdirectory: p.Subdirectory, Commit: p.Ref}}
+		locked := lockedPackage{name: name, specifier: p.Version, marker: p.Markers, hashes: p.Hashes, git: gitSource{URL: p.Git, Subdirectory: p.Subdirectory, Commit: p.Ref}}
+		if version, isExact := strings.CutPrefix(p.Version, "=="); isExact {
+			locked.version = strings.TrimPrefix(version, "=")
+		}
 		if location := strings.TrimPrefix(cmp.Or(p.Path, p.File), "file://"); strings.Contains(location, "://") {
 			locked.url = location
 		} else if locked.path = location; location != "" && absPath(l.dir, location) == l.dir {

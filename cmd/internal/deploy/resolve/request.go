@@ -2,8 +2,10 @@ package resolve
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -17,14 +19,17 @@ import (
 
 // request is the input of 'uv pip compile', to which every Source is translated.
 type request struct {
-	text         string   // in the format of requirements.txt
-	args         []string // further files, and options
-	preferred    string   // a pylock.toml with the versions to keep if they fit
-	indexes      []namedIndex
-	hashes       hashCheck
-	workDir      string         // for generated inputs, and the wheels built for the deployment
-	projectWheel string         // omitted, because the project's code is sent anyway
-	builder      *sourceBuilder // nil if only wheels may be selected
+	text                string   // in the format of requirements.txt
+	args                []string // further files, and options
+	settings            []string // the options that select uv's settings and interpreter
+	preferred           string   // the packages of a pylock.toml, with the versions to keep if they fit
+	registryOptions     string   // the lines of a requirements file that name registries
+	isLocalFreeThreaded bool     // whether uv would find such an interpreter first
+	indexes             []namedIndex
+	hashes              hashCheck
+	workDir             string         // for generated inputs, and the wheels built for the deployment
+	projectWheel        string         // omitted, because the project's code is sent anyway
+	builder             *sourceBuilder // nil if only wheels may be selected
 }
 
 // addList passes lines as the file of an option, unless there are none.
@@ -87,8 +92,8 @@ func (s *Source) request(ctx context.Context, t uvTool, workDir string) (r reque
 	switch {
 	case s.format == formatRequirements:
 		err = s.addRequirements(ctx, t, &r)
-	case s.format == formatPipenv:
-		err = s.addPipenvLock(ctx, t, &r)
+	case s.format == formatPipenv || s.hasCompleteStandardLock():
+		err = s.addLockedPackages(ctx, t, &r)
 	case s.lock != nil && s.lock.name == uvLock && s.lock.state != lockOutdated:
 		err = s.addUVLock(ctx, t, &r)
 	default:
@@ -102,9 +107,25 @@ func (s *Source) request(ctx context.Context, t uvTool, workDir string) (r reque
 	return r, err
 }
 
+// prefer adds versions to keep if they fit, for the packages that the lock file lacks. It may be nil.
+func (r *request) prefer(versions map[string]string, lock *lockFile) {
+	for _, name := range slices.Sorted(maps.Keys(versions)) {
+		isLocked := lock != nil && len(lock.versions(name)) > 0
+		if !isLocked && packageName.MatchString(name) && standardVersion.MatchString(versions[name]) {
+			r.preferred += fmt.Sprintf("[[packages]]\nname = %q\nversion = %q\n", name, versions[name])
+		}
+	}
+}
+
+var (
+	standardVersion = regexp.MustCompile(`^\d+(\.\d+)*((a|b|rc)\d+)?(\.post\d+)?(\.dev\d+)?(\+[a-z\d]+(\.[a-z\d]+)*)?$`)
+	registryOption  = regexp.MustCompile(`(?m)^(-i|--index-url|--extra-index-url|--no-index)\b.*\n`)
+)
+
 func (s *Source) addRequirements(ctx context.Context, t uvTool, r *request) error {
 	text, err := readText(s.file)
 	text = []byte(decode.Value(string(text)))
+	r.registryOptions = string(bytes.Join(registryOption.FindAll(text, -1), nil))
 	if r.hashes = requirementsHashes(s.From, text); len(localDirs(s.dir, text)) == 0 {
 		r.args = append(r.args, s.From)
 		return err
@@ -138,12 +159,17 @@ func (s *Source) addUVLock(ctx context.Context, t uvTool, r *request) error {
 	return s.addComplete(ctx, t, r, text)
 }
 
-func (s *Source) addPipenvLock(ctx context.Context, t uvTool, r *request) error {
+// hasCompleteStandardLock reports whether the packages are those of a pylock.toml.
+func (s *Source) hasCompleteStandardLock() bool {
+	return s.lock != nil && isStandardLock(s.lock.name) && s.lock.state != lockOutdated
+}
+
+func (s *Source) addLockedPackages(ctx context.Context, t uvTool, r *request) error {
 	var text []byte
 	for _, p := range s.lock.packages {
-		line := p.name + "==" + p.version
+		line := p.name + cmp.Or(p.specifier, "=="+p.version)
 		switch {
-		case p.name == ownPackage:
+		case p.name == ownPackage || p.path == s.dir:
 			continue
 		case p.path != "":
 			line = "./" + relPath(s.dir, p.path)
@@ -151,7 +177,9 @@ func (s *Source) addPipenvLock(ctx context.Context, t uvTool, r *request) error 
 			line = p.name + " @ " + p.url
 		case p.git.URL != "":
 			line = p.name + " @ " + p.git.requirement()
-		case p.version == "":
+		case p.specifier == "*":
+			line = p.name
+		case p.specifier+p.version == "":
 			return fmt.Errorf("%s does not come from a registry, a path, a URL or Git: build a wheel for it", p.name)
 		}
 		text = fmt.Appendln(text, withMarker(line, p.marker))
@@ -177,7 +205,6 @@ func withMarker(requirement, marker string) string {
 func (s *Source) addPins(r *request) error {
 	var constraints, commits []string
 	declared := slices.Concat(strings.Split(r.text, "\n"), s.projects[0].Project.Dependencies)
-	r.preferred = "lock-version = \"1.0\"\ncreated-by = \"uv\"\n"
 	for _, p := range s.lock.packages {
 		switch {
 		case p.git.URL != "" && s.lock.state == lockCurrent:

@@ -1,10 +1,11 @@
 package resolve
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -23,8 +24,24 @@ type Wheel struct {
 	creds   *credentials // for Sources
 }
 
-// Resolve chooses the wheels for all kinds of nodes. If a package has no wheel, the error names it.
-func (s *Source) Resolve(ctx context.Context, targets []environment.Target) (*environment.Spec, []Wheel, error) {
+// Goal describes what a resolution is for.
+type Goal struct {
+	Targets  []environment.Target
+	Python   Python
+	Venv     Venv             // its versions are preferred
+	Deployed environment.Spec // that of the current version; it may be empty
+}
+
+// Resolve chooses the wheels for all targets. If a package has no wheel, the error names it.
+func (s *Source) Resolve(ctx context.Context, goal Goal) (*environment.Spec, []Wheel, error) {
+	targets := goal.Targets
+	if !slices.ContainsFunc(targets, s.allowsPython) {
+		var releases []string
+		for _, t := range targets {
+			releases = append(releases, t.Version())
+		}
+		return nil, nil, fmt.Errorf("the project requires Python %s, but the nodes run Python %s", s.allowedPython(), strings.Join(slices.Compact(releases), " and "))
+	}
 	t := uvTool{dir: s.dir}
 	version, err := t.run(ctx, "", "--version")
 	if err != nil {
@@ -44,25 +61,33 @@ func (s *Source) Resolve(ctx context.Context, targets []environment.Target) (*en
 	if err != nil {
 		return nil, nil, fmt.Errorf("read %s: %w", s.From, err)
 	}
+	packages.prefer(goal.Venv.preferences(goal.Deployed), s.lock)
+	packages.isLocalFreeThreaded = strings.HasSuffix(goal.Venv.python, "t") || strings.HasSuffix(goal.Python.Release, "t")
+	settings, err := s.withoutPipSettings(workDir)
+	if err != nil {
+		return nil, nil, err
+	}
+	if s.lock != nil {
+		packages.settings = settings
+	}
 	creds := s.credentials(t, packages.indexes)
-	packages.builder = &sourceBuilder{tool: t, dir: workDir, creds: creds, built: map[string]Wheel{}}
+	packages.builder = &sourceBuilder{tool: uvTool{dir: s.dir, noCompilers: true}, dir: workDir, creds: creds, built: map[string]Wheel{}}
 	selected := make([][]Wheel, len(targets)) // uv comes first; empty for a target that requires-python excludes
 	group, ctx := errgroup.WithContext(ctx)
 	for i, target := range targets {
 		group.Go(func() error {
-			installer, err := t.selectWheels(ctx, target, request{text: "uv==" + versionFields[1] + pythonMarker(s.requiresPython)})
+			if !s.allowsPython(target) {
+				return nil
+			}
+			installer, err := t.selectInstaller(ctx, target, request{text: "uv==" + versionFields[1], settings: settings, workDir: packages.workDir})
 			if err != nil {
 				return fmt.Errorf("uv cannot be installed for %s: %w", target, err)
 			}
-			if len(installer) == 0 {
-				return nil
-			}
-			installer[0].Tool = true
-			wheels, err := t.selectWheels(ctx, target, packages)
+			wheels, err := t.selectForBuild(ctx, target, packages)
 			if err != nil {
 				return fmt.Errorf("%s cannot be installed for %s: %w%s\n%s", s.From, target, err, s.exclusionHint(targets), remedyHint)
 			}
-			selected[i] = append(installer[:1], wheels...)
+			selected[i] = append([]Wheel{installer}, wheels...)
 			return nil
 		})
 	}
@@ -78,10 +103,24 @@ func (s *Source) Resolve(ctx context.Context, targets []environment.Target) (*en
 	if slices.ContainsFunc(packages.builder.dirs, func(dir string) bool { return !slices.Contains(s.inputs, dir) }) {
 		spec.Lock = hashOf([]byte(s.Lock + "incomplete"))
 	}
-	if len(spec.Targets) == 0 {
-		return nil, nil, fmt.Errorf("the project requires Python %s, but the nodes run Python %s", s.requiresPython, strings.Join(spec.Excluded, " and "))
-	}
 	return spec, all, nil
+}
+
+func (s *Source) allowsPython(t environment.Target) bool { return allows(s.allowedPython(), t.Python) }
+
+// selectInstaller returns the wheel of uv. A cooldown does not apply to it, because the user already
+// runs that release. Newer releases of uv can exempt a package, and older ones only move the date.
+func (t uvTool) selectInstaller(ctx context.Context, target environment.Target, r request) (Wheel, error) {
+	var first error
+	for _, r.args = range [][]string{nil, {"--exclude-newer-package", "uv=false"}, {"--exclude-newer", "2999-01-01"}} {
+		wheels, err := t.selectWheels(ctx, target, r)
+		if err == nil && len(wheels) > 0 {
+			wheels[0].Tool = true
+			return wheels[0], nil
+		}
+		first = cmp.Or(first, err, errors.New("uv's settings exclude its own package"))
+	}
+	return Wheel{}, first
 }
 
 // exclusionHint returns a hint on how to exclude the nodes that block a deployment.
@@ -117,19 +156,4 @@ func (s *Source) spec(targets []environment.Target, selected [][]Wheel) (spec *e
 		spec.Targets = append(spec.Targets, target)
 	}
 	return spec, all
-}
-
-var versionClausePattern = regexp.MustCompile(`([~=!<>]+)\s*([\w.*]+)`)
-
-// pythonMarker converts requires-python to an environment marker. Where the marker is false, uv
-// selects no packages.
-func pythonMarker(requiresPython string) string {
-	var conditions []string
-	for _, clause := range versionClausePattern.FindAllStringSubmatch(requiresPython, -1) {
-		conditions = append(conditions, fmt.Sprintf("python_full_version %s '%s'", clause[1], clause[2]))
-	}
-	if len(conditions) == 0 {
-		return ""
-	}
-	return "; " + strings.Join(conditions, " and ")
 }

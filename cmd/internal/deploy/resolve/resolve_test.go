@@ -23,16 +23,6 @@ func TestUvPlatformNames(t *testing.T) {
 	}
 }
 
-func TestPythonVersionMarker(t *testing.T) {
-	for requiresPython, want := range map[string]string{
-		"": "", ">=3.11": "; python_full_version >= '3.11'", ">= 3.10, <3.13,!=3.12.*": "; python_full_version >= '3.10' and python_full_version < '3.13' and python_full_version != '3.12.*'",
-	} {
-		if got := pythonMarker(requiresPython); got != want {
-			t.Errorf("%q: %q", requiresPython, got)
-		}
-	}
-}
-
 func TestFindDependencyDeclarations(t *testing.T) {
 	const pyproject = "[project]\nname = 'x'\nrequires-python = '>=3.11'\n"
 	for name, c := range map[string]struct {

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
 // remedyHint follows an error of the resolution.
@@ -26,14 +28,14 @@ var missingTags = regexp.MustCompile(`unable\s+to\s+detect\s+version`)
 // maxSourcePackages limits the packages of one deployment that are built from source.
 const maxSourcePackages = 50
 
-// compile resolves the packages. It allows source distributions only for those that cannot be resolved
-// otherwise, so an older version with a wheel is preferred.
-func (t uvTool) compile(ctx context.Context, input string, args []string) ([]byte, error) {
+// compileWithSources is like compile, but allows source distributions for the packages that cannot be
+// resolved otherwise. So an older version with a wheel is preferred.
+func (t uvTool) compileWithSources(ctx context.Context, kind environment.Target, r request, args []string) (pylock, string, error) {
 	var fromSource []string
 	for {
-		out, err := t.run(ctx, input, args...)
+		lock, base, err := t.compile(ctx, r, args)
 		if err == nil {
-			return out, nil
+			return lock, base, nil
 		}
 		if !t.noTags && missingTags.MatchString(err.Error()) {
 			t.noTags = true
@@ -41,10 +43,13 @@ func (t uvTool) compile(ctx context.Context, input string, args []string) ([]byt
 		}
 		match := withoutWheel.FindStringSubmatch(err.Error())
 		if match == nil || slices.Contains(fromSource, match[1]) {
-			return nil, err
+			return lock, "", err
 		}
 		if len(fromSource) == maxSourcePackages {
-			return nil, fmt.Errorf("at most %d packages can be built from source, so choose versions that have wheels: %w", maxSourcePackages, err)
+			return lock, "", fmt.Errorf("at most %d packages can be built from source, so choose versions that have wheels: %w", maxSourcePackages, err)
+		}
+		if err := t.explainCompiled(ctx, kind, r, match[1], err.Error()); err != nil {
+			return lock, "", err
 		}
 		fromSource, args = append(fromSource, match[1]), append(args, "--no-binary", match[1])
 	}
@@ -75,7 +80,7 @@ func (b *sourceBuilder) build(key, name string, run func(dir string) (string, er
 	}
 	file, err := run(dir)
 	if err != nil {
-		return Wheel{}, fmt.Errorf("there is no wheel, and %s cannot be built: %w", name, err)
+		return Wheel{}, fmt.Errorf("there is no wheel, and %s cannot be built without a compiler: %w", name, err)
 	}
 	if !strings.HasSuffix(file, "-none-any.whl") {
 		return Wheel{}, fmt.Errorf("there is no wheel, and %s is not pure Python", name)

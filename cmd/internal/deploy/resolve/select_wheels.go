@@ -17,6 +17,7 @@ import (
 
 	"github.com/BurntSushi/toml"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy/uv"
 	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
@@ -28,6 +29,8 @@ type uvTool struct {
 	// noTags supplies a version to builds that would take it from Git. It would also override that
 	// of a source distribution.
 	noTags bool
+	// noCompilers makes a build fail instead of compiling.
+	noCompilers bool
 }
 
 const (
@@ -36,11 +39,14 @@ const (
 )
 
 func (t uvTool) run(ctx context.Context, input string, args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, "uv", append([]string{"--quiet", "--color", "never"}, args...)...)
+	cmd := uv.Command(ctx, args...)
 	cmd.Dir, cmd.Stdin = t.dir, strings.NewReader(input)
 	cmd.Env = append([]string{"SOURCE_DATE_EPOCH=315532800"}, cmd.Environ()...) // makes wheels reproducible
 	if t.noTags {
 		cmd.Env = slices.Insert(cmd.Env, 0, "SETUPTOOLS_SCM_PRETEND_VERSION="+unknownVersion)
+	}
+	if t.noCompilers {
+		cmd.Env = append(cmd.Env, "CC=false", "CXX=false", "FC=false", "RUSTC=false", "CARGO=false")
 	}
 	if len(t.indexes) > 0 { // --index would replace the variable, and show passwords to other users
 		indexes := strings.Fields(os.Getenv("UV_INDEX"))
@@ -67,31 +73,11 @@ func (t uvTool) selectWheels(ctx context.Context, kind environment.Target, r req
 	if err != nil {
 		return nil, err
 	}
-	args := append([]string{"pip", "compile", "-", "--format", "pylock.toml", "--no-header", "--only-binary", ":all:", "--no-python-downloads",
-		"--python-version", kind.Python, "--python-platform", platform}, r.args...)
-	var output string
-	if r.preferred != "" { // uv prefers the versions in its output file
-		file, err := writeTemp(r.workDir, standardLock, r.preferred)
-		if err != nil {
-			return nil, err
-		}
-		output, args = file, append(args, "--output-file", file)
-	}
 	t.indexes = r.indexes
-	out, err := t.compile(ctx, r.text, args)
+	args := slices.Concat(r.settings, r.args, []string{"--python-version", kind.Python, "--python-platform", platform})
+	lock, base, err := t.compileWithSources(ctx, kind, r, args)
 	if err != nil {
 		return nil, err
-	}
-	base := t.dir // of the relative paths in the result
-	if output != "" {
-		if out, err = os.ReadFile(output); err != nil {
-			return nil, err
-		}
-		base = filepath.Dir(output)
-	}
-	var lock pylock
-	if err := toml.Unmarshal(out, &lock); err != nil {
-		return nil, fmt.Errorf("uv produced invalid TOML: %w", err)
 	}
 	var wheels []Wheel
 	for _, p := range lock.Packages {
@@ -116,6 +102,53 @@ func (t uvTool) selectWheels(ctx context.Context, kind environment.Target, r req
 		wheels = append(wheels, w)
 	}
 	return wheels, nil
+}
+
+// compile resolves a request to wheels. It also returns the directory that the paths in the result are
+// relative to.
+func (t uvTool) compile(ctx context.Context, r request, args []string) (lock pylock, base string, err error) {
+	// uv prefers the versions in its output file.
+	output, err := writeTemp(r.workDir, standardLock, "lock-version = \"1.0\"\ncreated-by = \"uv\"\n"+cmp.Or(r.preferred, "packages = []\n"))
+	if err != nil {
+		return lock, "", err
+	}
+	args = append([]string{"pip", "compile", "-", "--format", "pylock.toml", "--no-header", "--only-binary", ":all:", "--no-python-downloads", "--output-file", output}, args...)
+	if _, err := t.run(ctx, r.text, args...); err != nil {
+		return lock, "", err
+	}
+	if _, err := toml.DecodeFile(output, &lock); err != nil {
+		return lock, "", fmt.Errorf("uv produced invalid TOML: %w", err)
+	}
+	return lock, filepath.Dir(output), nil
+}
+
+// selectForBuild is selectWheels for the target's build of Python, with or without the GIL. uv takes
+// that from an interpreter on this machine, which is usually of the right kind.
+func (t uvTool) selectForBuild(ctx context.Context, kind environment.Target, r request) ([]Wheel, error) {
+	isForOtherBuild := func(w Wheel) bool {
+		abi := environment.WheelABI(w.Name)
+		isFreeThreaded := strings.HasSuffix(abi, "t")
+		fitsBoth := abi == "none" || strings.Contains(abi, ".")
+		return !fitsBoth && isFreeThreaded != kind.FreeThreaded
+	}
+	exact := r
+	exact.settings = append(slices.Clone(r.settings), "--python", map[bool]string{false: "3+gil", true: "3+freethreaded"}[kind.FreeThreaded])
+	if kind.FreeThreaded || r.isLocalFreeThreaded {
+		if wheels, err := t.selectWheels(ctx, kind, exact); err == nil || !strings.Contains(err.Error(), "No interpreter found") {
+			return wheels, err
+		}
+	}
+	wheels, err := t.selectWheels(ctx, kind, r)
+	i := slices.IndexFunc(wheels, isForOtherBuild)
+	if i < 0 {
+		return wheels, err
+	}
+	if wheels, err := t.selectWheels(ctx, kind, exact); err == nil {
+		return wheels, nil
+	}
+	name, _ := splitWheelName(wheels[i].Name)
+	return nil, fmt.Errorf("%s has compiled code, and uv chooses wheels for a free-threaded or a regular Python only if this machine has one of that kind: run '%s' here",
+		name, environment.InstallCommand(kind.Release()))
 }
 
 // wheelOf chooses or builds the wheel of a resolved package.
@@ -160,16 +193,16 @@ func (r request) wheelOf(ctx context.Context, p pylockPackage) (Wheel, error) {
 
 // pylock is the contents of pylock.toml.
 type pylock struct {
-	CreatedBy string `toml:"created-by"`
-	Packages  []pylockPackage
+	DefaultGroups []string `toml:"default-groups"`
+	Packages      []pylockPackage
 }
 
 type pylockPackage struct {
-	Name, Version  string
-	Directory      struct{ Path string }
-	VCS            gitSource
-	Wheels         []distribution
-	Sdist, Archive distribution // Archive is a file that is required by its path or URL
+	Name, Version, Marker, Index string
+	Directory                    struct{ Path string }
+	VCS                          gitSource
+	Wheels                       []distribution
+	Sdist, Archive               distribution // Archive is a file that is required by its path or URL
 }
 
 type gitSource struct {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -57,7 +58,7 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 		if err != nil || s == nil {
 			t.Fatalf("%v: %v %v", files, s, err)
 		}
-		return s.Resolve(t.Context(), append(extraTargets, self))
+		return s.Resolve(t.Context(), Goal{Targets: append(extraTargets, self), Venv: FindVenv(t.Context(), dir, s)})
 	}
 	project := "[project]\nname='x'\nversion='1'\nrequires-python='>=3.10'\ndependencies=['alpha']"
 	if _, resolved, err := resolve(map[string]string{"requirements.txt": "-e .\n", "pyproject.toml": project}); err != nil || len(resolved) != 2 {
@@ -136,6 +137,37 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 			t.Errorf("%v: %v, want %q", files, err, want)
 		}
 	}
+	// It has wheels for other releases, so its source is never built.
+	writeSdist("native", "py3-none-any")
+	wheels.Write(t, links, "native", "1.0", "cp38-cp38-manylinux_2_17_x86_64", "native.py", nil)
+	wheels.Write(t, links, "native", "1.0", "cp315-cp315-manylinux_2_17_x86_64", "native.py", nil)
+	wheels.Write(t, links, "native", "2.0", "py3-none-any", "native.py", nil)
+	wheels.Write(t, links, "native", "3.0", "py3-none-any", "native.py", nil)
+	_, _, err = resolve(map[string]string{"requirements.txt": "native<2"})
+	if !regexp.MustCompile(`native 1.0 is not pure Python.* wheels for Python 3.15: .* first release .* is 2.0`).MatchString(fmt.Sprint(err)) {
+		t.Errorf("a compiled package: %v", err)
+	}
+	const installed = ".venv/lib/python3.12/site-packages/native-"
+	const lock = "lock-version = '1.0'\ndefault-groups = ['jobs', 'dev']\n[[packages]]\nname = 'native'\nversion = '2.0'\nmarker = '\"jobs\" in dependency_groups'\n" +
+		"[[packages]]\nname = 'missing'\nversion = '1'\nmarker = '\"dev\" in dependency_groups or \"all\" in extras'\n"
+	const pipSettings = "[tool.uv.pip]\nall-extras = true\nno-emit-package = ['native']\noutput-file = 'out.txt'\n"
+	for _, c := range []struct {
+		files files
+		want  string
+	}{
+		{files{"requirements.txt": "native"}, "3.0"},
+		{files{"requirements.txt": "native", installed + "2.0.dist-info/METADATA": ""}, "2.0"},
+		{files{"requirements.txt": "native", installed + "1.0.dist-info/METADATA": ""}, "3.0"}, // no wheel for the nodes
+		{files{"requirements.txt": "native>2", installed + "2.0.dist-info/METADATA": ""}, "3.0"},
+		{files{"pylock.toml": lock}, "2.0"},
+		{files{"pylock.toml": lock, "pyproject.toml": pipSettings}, "2.0"},
+		{files{"Pipfile.lock": `{"default": {"native": {"version": "==2.0"}, "pywin32": {"version": "*", "markers": "sys_platform == 'win32'"}}}`}, "2.0"},
+	} {
+		spec, _, err := resolve(c.files)
+		if err != nil || fmt.Sprint(Versions(*spec)) != "map[native:["+c.want+"]]" {
+			t.Errorf("%q: %+v %v, want only native %s", c.files, spec, err, c.want)
+		}
+	}
 	spec, specWheels, err := resolve(map[string]string{"pyproject.toml": project}, environment.Target{Python: "3.9.1", Platform: self.Platform})
 	if err != nil {
 		t.Fatal(err)
@@ -180,7 +212,7 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 		}
 	}
 	for _, used := range [][]json.RawMessage{{specJSON}, nil} {
-		if err := environment.Sweep(base, user, used, dir); err != nil {
+		if err := environment.Sweep([]interpreter.Probe{base}, user, used, dir); err != nil {
 			t.Fatal(err)
 		}
 		if entries, err := os.ReadDir(dir); err != nil || fetched != 2 || len(entries) != len(used) {

@@ -143,6 +143,8 @@ def _run(folder: str) -> tuple[str, Any]:
                 f"differs from the node: your environment overrides the variable {name}",
                 file=sys.stderr,
             )
+    programs = [os.path.join(folder, ".coflux", "bin"), os.path.dirname(sys.executable)]
+    os.environ["PATH"] = os.pathsep.join([*programs, os.environ.get("PATH", os.defpath)])
     os.environ["COFLUX_SETUP"] = layout.get("setup", "")
     os.environ["COFLUX_WORKING_DIRECTORY"] = layout.get("workingDirectory", "")
     os.environ["COFLUX_PROJECT_DIR"] = os.getcwd()

@@ -23,6 +23,11 @@ _NAMES = {
     "yaml": "pyyaml",
 }
 
+# The standard modules that were removed, with the minor version of the first Python without them.
+_REMOVED = dict.fromkeys("asynchat asyncore distutils imp smtpd".split(), 12) | dict.fromkeys(
+    "aifc audioop cgi cgitb crypt imghdr lib2to3 nntplib pipes sndhdr telnetlib uu xdrlib".split(), 13
+)
+
 
 def hint(exc: ModuleNotFoundError) -> str:
     """Returns how to install the missing module, or "" for a submodule of an installed package."""
@@ -36,6 +41,13 @@ def hint(exc: ModuleNotFoundError) -> str:
         )
     if (cause := for_project_file(exc.name)) or "." in exc.name:
         return cause or _for_submodule(exc.name)
+    if (removal := _REMOVED.get(exc.name)) and sys.version_info >= (3, removal):
+        return (
+            f"Python 3.{removal} has removed {exc.name}, and this is Python"
+            f" 3.{sys.version_info.minor}. Upgrade the package that imports it, which the traceback"
+            f" shows, or use Python 3.{removal - 1}: with the edition, a deploy with packages selects"
+            " the one in .python-version."
+        )
     package = _NAMES.get(exc.name, exc.name)
     if os.environ.get("COFLUX_DEPLOYED"):
         return (

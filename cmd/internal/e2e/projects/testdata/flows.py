@@ -2,6 +2,7 @@
 
 import importlib
 import importlib.metadata
+import shutil
 import subprocess
 import sys
 
@@ -26,7 +27,14 @@ def describe(name: str) -> str:
 @workflow
 def report() -> str:
     command = [sys.executable, "-c", "import alpha; print('subprocess:', alpha.VALUE)"]
-    return "\n".join([*map(describe, PACKAGES), subprocess.check_output(command, text=True)])
+    lines = [*map(describe, PACKAGES), subprocess.check_output(command, text=True)]
+    if shutil.which("shop"):
+        lines.append(subprocess.check_output(["shop"], text=True))
+    return "\n".join([*lines, f"Python {sys.version_info[:2]}"])
+
+
+def main() -> None:
+    print("command:", describe("alpha"))
 
 
 @workflow

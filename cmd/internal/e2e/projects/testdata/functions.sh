@@ -4,7 +4,7 @@
 flows() { cp "$TESTDATA/flows.py" "$1"; }
 
 entry_points() {
-  printf '\n[project.scripts]\nshop = "shop.flows:describe"\n' >>pyproject.toml
+  printf '\n[project.scripts]\nshop = "shop.flows:main"\n' >>pyproject.toml
   printf '[project.entry-points."shop.plugins"]\nfirst = "shop.flows"\n' >>pyproject.toml
 }
 

@@ -1,0 +1,42 @@
+//go:build unix
+
+package uv
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// killTree kills a process and its descendants. It stops each first, so that none starts another.
+func killTree(pid int) error {
+	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
+		return os.ErrProcessDone
+	}
+	for _, child := range children(pid) {
+		_ = killTree(child) // it may have exited
+	}
+	return syscall.Kill(pid, syscall.SIGKILL)
+}
+
+func children(pid int) (pids []int) {
+	var text []byte
+	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is valid
+	for _, list := range lists {
+		content, _ := os.ReadFile(list) // the thread may have exited
+		text = append(append(text, content...), ' ')
+	}
+	if len(lists) == 0 {
+		text, _ = exec.Command("pgrep", "-P", strconv.Itoa(pid)).Output() // it fails if there are none
+	}
+	for field := range strings.FieldsSeq(string(text)) {
+		if child, err := strconv.Atoi(field); err == nil {
+			pids = append(pids, child)
+		}
+	}
+	return pids
+}
