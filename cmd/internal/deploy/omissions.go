@@ -63,7 +63,7 @@ func (p *Project) isInstalledFrom(module, file string) bool {
 
 var (
 	dotenvName   = regexp.MustCompile(`^\.env\b|\.env$`)
-	templateName = regexp.MustCompile(`\.(example|sample|template|dist|bak|swp)$`)
+	templateName = regexp.MustCompile(`[._-](example|sample|template|dist|bak|swp)$`)
 	settingsName = regexp.MustCompile(`(?i)(setting|config|secret|credential).*\.(py|toml|ya?ml|json|ini|cfg|conf)$`)
 	databaseName = regexp.MustCompile(`\.(sqlite3?|duckdb)$`)
 	configName   = regexp.MustCompile(`\.(toml|ya?ml|json|ini|cfg|conf)$`)

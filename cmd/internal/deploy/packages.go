@@ -118,6 +118,9 @@ func (p *Project) packageMessages() (warnings, notes []string) {
 	if p.Edited == nil && !p.singleFile {
 		warnings, notes = p.packages.UnusedLocks(p.Dir)
 		warnings = append(warnings, p.unusedRequirements()...)
+		if p.declared.HasExtensions() && !p.usesNodePackages {
+			notes = append(notes, "the project's own extension modules are not compiled for the nodes. If a task needs them, move the workflows to a directory that lists a wheel of the project in its requirements.txt, and deploy that")
+		}
 	}
 	if note := p.venv.UndeployedNote(); note != "" && p.packages == nil && !p.usesNodePackages && len(warnings) == 0 {
 		notes = append(notes, note)

@@ -49,10 +49,12 @@ func Read(dir string) *Project {
 }
 
 var (
-	usesSetuptools = regexp.MustCompile(`(?m)^\s*(from|import)\s+(setuptools|distutils)\b|^\[(options|metadata)\]`)
-	installsItself = regexp.MustCompile(`(?m)^\s*((-e|--editable)[\s=]*)?\./?(\[.*\])?\s*$|\bpath\s*=\s*"\./?"`)
-	extensions     = regexp.MustCompile(`ext_modules|cffi_modules|rust_extensions|cmdclass`)
-	pureBackend    = regexp.MustCompile(`^($|setuptools\.|hatchling\.|poetry\.|pdm\.|flit(_core|_scm)?\b|uv_build$)`)
+	usesSetuptools   = regexp.MustCompile(`(?m)^\s*(from|import)\s+(setuptools|distutils)\b|^\[(options|metadata)\]`)
+	installsItself   = regexp.MustCompile(`(?m)^\s*((-e|--editable)[\s=]*)?\./?(\[.*\])?\s*$|\bpath\s*=\s*"\./?"`)
+	extensions       = regexp.MustCompile(`ext_modules|cffi_modules|rust_extensions|cmdclass`)
+	extensionModules = regexp.MustCompile(`\b(ext_modules|cffi_modules|rust_extensions)\b`)
+	compilingBackend = regexp.MustCompile(`^(maturin|mesonpy|scikit_build_core)`)
+	pureBackend      = regexp.MustCompile(`^($|setuptools\.|hatchling\.|poetry\.|pdm\.|flit(_core|_scm)?\b|uv_build$)`)
 )
 
 func newMember(declared project.Pyproject, rel string) member {
@@ -105,6 +107,13 @@ func (m member) needsBuild() bool {
 	keys := []string{"tool.setuptools.ext-modules", "tool.setuptools.cmdclass", "tool.setuptools-rust", "tool.poetry.build", "tool.pdm.build.custom-hook", "tool.hatch.build.targets.wheel.force-include"}
 	return !pureBackend.MatchString(t.Text("build-system.build-backend")) || extensions.MatchString(m.setup) || m.has("pdm_build.py") ||
 		slices.ContainsFunc(keys, func(key string) bool { return t.Get(key) != nil })
+}
+
+// HasExtensions reports whether the project's own build compiles modules, which a deploy does not do.
+func (p *Project) HasExtensions() bool {
+	m := p.members[0]
+	return extensionModules.MatchString(m.setup) || m.pyproject.Get("tool.setuptools.ext-modules") != nil ||
+		compilingBackend.MatchString(m.pyproject.Text("build-system.build-backend"))
 }
 
 // source is a directory of top-level modules or, if pkg is set, the directory of that package.

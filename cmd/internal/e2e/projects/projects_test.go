@@ -47,7 +47,15 @@ func TestProjects(t *testing.T) {
 	for _, section := range strings.Split(string(text), "\n-- ")[1:] {
 		name, scripts, _ := strings.Cut(section, " --\n")
 		t.Run(name, func(t *testing.T) {
+			other := os.Getenv("COFLUX_TEST_OTHER_PYTHON")
+			if directives(scripts, "needs") != nil && other == "" {
+				t.Skip("requires COFLUX_TEST_OTHER_PYTHON")
+			}
+			t.Setenv("OTHER_PYTHON", other)
 			m, root := e2e.NewMesh(t), t.TempDir()
+			if directives(scripts, "needs") != nil {
+				m.Env = append(m.Env, "PATH="+os.Getenv("PATH")+":"+filepath.Dir(other))
+			}
 			registry := startRegistry(t, wheels, root)
 			m.Env = append(m.Env, "PYTHONPATH="+m.WriteProject("site", map[string]string{"alpha.py": "VALUE = 'site'", "site_only.py": "VALUE = 'site'", "sitecustomize.py": "VALUE = 'site'"}))
 			p := project{t: t, node: m.Add("--python", python), root: root, dir: filepath.Join(root, directives(scripts, "dir", "shop")[0]),

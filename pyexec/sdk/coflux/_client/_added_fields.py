@@ -65,6 +65,8 @@ ADDED: dict[str, dict[str, str]] = {
         "hasSetup": "",
         "queuedLatest": "",
         "edition": "",
+        "environment.python": "",
+        "environment.targets.*.freeThreaded": "",
         "hasLayout": "",
         "carryOver": "",
     },

@@ -2,7 +2,6 @@
 
 import importlib
 import importlib.metadata
-import shutil
 import subprocess
 import sys
 
@@ -28,7 +27,8 @@ def describe(name: str) -> str:
 def report() -> str:
     command = [sys.executable, "-c", "import alpha; print('subprocess:', alpha.VALUE)"]
     lines = [*map(describe, PACKAGES), subprocess.check_output(command, text=True)]
-    if shutil.which("shop"):
+    scripts = importlib.metadata.entry_points(group="console_scripts", value="shop.flows:main")
+    if scripts:
         lines.append(subprocess.check_output(["shop"], text=True))
     return "\n".join([*lines, f"Python {sys.version_info[:2]}"])
 
