@@ -52,7 +52,9 @@ the modules run with each node's own Python. A project with packages needs no mo
 for notebooks and scripts.
 
 The lock files of uv, Poetry, PDM, Hatch and pipenv determine the versions, also from the root of a uv
-workspace. The command names a lock file that is unused or outdated, and never changes one.
+workspace. The command names a lock file that is unused or outdated, and never changes one. Other
+packages get the versions in the project's virtual environment. With the edition, nodes use the Python
+that the project selects, if they have it.
 
 One node imports the modules before the new version becomes current. If the import fails, the
 command shows the error and nothing changes. New runs use the new version. Runs that have already

@@ -25,7 +25,8 @@ _NAMES = {
 
 # The standard modules that were removed, with the minor version of the first Python without them.
 _REMOVED = dict.fromkeys("asynchat asyncore distutils imp smtpd".split(), 12) | dict.fromkeys(
-    "aifc audioop cgi cgitb crypt imghdr lib2to3 nntplib pipes sndhdr telnetlib uu xdrlib".split(), 13
+    "aifc audioop cgi cgitb crypt imghdr lib2to3 nntplib pipes sndhdr telnetlib uu xdrlib".split(),
+    13,
 )
 
 
