@@ -44,10 +44,10 @@ func (t Table) Tables(key string) (tables []Table) {
 // ListOf returns the items of type T in a TOML value, which may be an array or a single item.
 func ListOf[T any](value any) (list []T) {
 	switch value := value.(type) {
+	case []T: // first, because T may be any
+		return value
 	case T:
 		return []T{value}
-	case []T:
-		return value
 	case []any:
 		for _, item := range value {
 			list = append(list, ListOf[T](item)...)

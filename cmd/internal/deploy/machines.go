@@ -30,7 +30,7 @@ func listMachines(ctx context.Context, c *client.Client, workspaceID, workspace 
 			fmt.Sprintf("start one on a machine that has Python: coflux-node --join HOST:7946 --workspace %s", escape.ShellQuote(workspace)))
 	}
 	add := func(name, python, platform string) {
-		usual := machines[0].Pythons[0]
+		usual := machines[0].Pythons[0] // for a pool that declares neither, and has had no worker
 		machines = append(machines, resolve.Machine{Name: name, Pythons: environment.Targets(nil, cmp.Or(python, usual.Python), cmp.Or(platform, usual.Platform))})
 	}
 	sessions, err := c.Sessions(ctx, workspaceID)
@@ -49,7 +49,7 @@ func listMachines(ctx context.Context, c *client.Client, workspaceID, workspace 
 		return nil, fmt.Errorf("failed to get the pools: %w", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(pools.Value)) {
-		if pool := pools.Value[name]; pool.Python+pool.Platform != "" && pool.Status != "disabled" {
+		if pool := pools.Value[name]; pool.Status != "disabled" {
 			add("pool "+name, pool.Python, pool.Platform)
 		}
 	}

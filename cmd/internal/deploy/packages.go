@@ -69,7 +69,8 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 		return nil, err
 	}
 	var targets []environment.Target
-	selected := ""
+	var selected string
+	var lacking []string
 	if p.edition != "" {
 		python = python.Complete(machines, spec.Python)
 		selected = python.Release
@@ -80,6 +81,9 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 			target = python.On(m)
 		}
 		targets = append(targets, target)
+		if selected != "" && m.Finds && target.Release() != selected {
+			lacking = append(lacking, m.Name)
+		}
 	}
 	p.compareMachines(python, machines)
 	progress("resolving packages from " + source.From)
@@ -95,8 +99,9 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 	if err != nil {
 		return nil, err
 	}
-	isUnchanged := len(added) == 0 && spec.Python == selected
-	spec.Python = selected
+	slices.Sort(lacking)
+	isUnchanged := len(added) == 0 && spec.Python == selected && slices.Equal(spec.Lacking, lacking)
+	spec.Python, spec.Lacking = selected, lacking
 	p.resolved = *spec
 	packages := &Packages{spec: deployed, From: source.From, Packages: spec.Packages()}
 	if slices.ContainsFunc(targets, func(t environment.Target) bool { return t.Release() == selected }) {

@@ -76,6 +76,7 @@ var Added = Table{
 		{Name: "queuedLatest", Flag: "queued-runs in [tool.coflux]"},
 		{Name: "edition", Flag: "edition in [tool.coflux]"},
 		{Name: "environment.python", Flag: "the project's own Python version"},
+		{Name: "environment.lacking", Ignorable: true}, // it only distinguishes versions
 		{Name: "environment.targets.*.freeThreaded", Flag: "a node with free-threaded Python"},
 		{Name: "hasLayout", Flag: "the project's layout, or working-directory in [tool.coflux]"},
 		{Name: "git", Ignorable: true},            // it is only displayed

@@ -5,6 +5,7 @@ package environment
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // PathOrderWheel is the name of the wheel that a deploy generates. It is not a package of the project.
@@ -20,6 +21,9 @@ type Spec struct {
 	// Python is the release that the project selects, such as 3.11 or 3.14t. A node that lacks it uses
 	// its own, as all do if it is empty.
 	Python string `json:"python,omitempty"`
+	// Lacking names the nodes that did not have Python. Nothing reads it, but it makes the next deploy a new
+	// version once they do, so that they import the code again.
+	Lacking []string `json:"lacking,omitempty"`
 	// Targets lists the kinds of interpreters that the environment supports.
 	Targets []Target `json:"targets"`
 	// Excluded lists the Python releases on other nodes that the project's requires-python
@@ -75,7 +79,9 @@ func (s Spec) target(python Target) (Target, error) {
 		if index < 0 || index >= len(s.Blobs) || index >= len(s.Names) {
 			return Target{}, fmt.Errorf("the environment is corrupt: it has no wheel %d", index)
 		}
-		if name := s.Names[index]; t.FreeThreaded != python.FreeThreaded && WheelABI(name) != "none" {
+		name := s.Names[index]
+		needsGIL := WheelABI(name) != "none" && !strings.HasSuffix(WheelABI(name), "t")
+		if python.FreeThreaded && needsGIL {
 			return Target{}, fmt.Errorf("the deployment has %s, which does not work with the free-threaded Python %s: on a node, deploy again; start a worker with another --python", name, python.Release())
 		}
 	}

@@ -63,6 +63,10 @@ func TestSelectedPython(t *testing.T) {
 	if _, err := spec.target(available[2]); err == nil || !strings.Contains(err.Error(), "a-1-cp314-cp314-any.whl, which does not work with the free-threaded") {
 		t.Errorf("a wheel for the GIL: %v", err)
 	}
+	spec.Targets[2].Wheels = []int{2}
+	if !spec.Supports(available[2]) {
+		t.Error("a version from before 0.6.0 with free-threaded wheels should keep working")
+	}
 	if !spec.Supports(Target{Python: "3.13.0", FreeThreaded: true, Platform: platform}) {
 		t.Error("pure Python packages should work with a free-threaded build")
 	}

@@ -27,7 +27,8 @@ type deployedCode struct {
 	// The remaining fields are set before ready is closed. A reimport replaces discovery, under the
 	// mutex of deployments.
 	discovery pyexec.Discovery
-	python    string // the release of its interpreter, or "" for that of the pool's
+	base      interpreter.Probe // as it was when the environment was built
+	python    string            // the release of base, or "" if it is that of the pool
 	size      int64
 	err       error
 }
@@ -111,8 +112,10 @@ func (l *loader) load(ctx context.Context, name string, code apitype.DeploymentC
 	if err == nil {
 		defer func() { end(c.err == nil) }()
 		panicErr := panics.Call(l.Log, "the deployed code "+name, func() {
-			var base interpreter.Probe
-			base, c.python = l.baseInterpreter(code.Environment)
+			base, release := l.baseInterpreter(code.Environment)
+			l.mu.Lock()
+			c.base, c.python = base, release
+			l.mu.Unlock()
 			c.discovery, c.size, err = l.fetchAndImport(ctx, name, code, base)
 		})
 		err = errors.Join(err, panicErr)

@@ -157,8 +157,11 @@ func (d *deploymentSet) addToManifest(m *manifest) {
 	defer d.mu.Unlock()
 	m.Errors, m.Suspects = d.errorsLocked(), d.guard.suspected(true)
 	counts := map[string]int{}
-	m.Provides = map[string][]string{}
+	m.Provides, m.CodePythons = map[string][]string{}, map[string]string{}
 	for name, c := range d.codes {
+		if c.isReady() && c.environment != nil {
+			m.CodePythons[name] = c.python
+		}
 		if c.isReady() && d.old[name] == nil {
 			for _, mod := range c.discovery.Modules {
 				counts[mod.Name] = max(counts[mod.Name], len(mod.Targets))

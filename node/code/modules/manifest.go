@@ -24,6 +24,8 @@ type manifest struct {
 	Python    string           `json:"python,omitempty"`    // version of the interpreter
 	Platform  string           `json:"platform,omitempty"`  // see interpreter.Probe
 	Pythons   []string         `json:"pythons,omitempty"`   // as in apitype.Node
+	// CodePythons maps imported code to its Python release, which is "" for that of Python.
+	CodePythons map[string]string `json:"codePythons,omitempty"`
 	// Deployed maps the modules of deployed code to their number of targets.
 	Deployed map[string]int `json:"deployed,omitempty"`
 	// Provides maps the modules of deployed code to the other modules that have their targets.

@@ -1,6 +1,7 @@
 package modules
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -159,6 +160,9 @@ func (mods *Modules) CodeHosts(workspace *state.Workspace, code string) (hosts [
 	}
 	for member, m := range mods.servingNodes(workspace) {
 		python, _ := pythonFor(spec, m)
+		if release, isImported := m.CodePythons[code]; isImported {
+			python.Python = cmp.Or(release, m.Python)
+		}
 		hosts = append(hosts, apitype.DeploymentHost{ID: member.ID, Name: member.Name, ImportError: m.Errors[code], Python: environment.Release(python.Python), Slots: m.Slots})
 	}
 	return hosts

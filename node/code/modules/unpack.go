@@ -115,15 +115,16 @@ func (l *loader) sweep() {
 		return // the next sweep will remove them
 	}
 	defer l.envMu.Unlock()
+	bases := slices.Clone(l.interpreters())
 	l.mu.Lock()
 	used := slices.Clone(l.spare)
 	for _, c := range l.codes {
 		if c.environment != nil {
-			used = append(used, c.environment)
+			used, bases = append(used, c.environment), append(bases, c.base) // it may have been upgraded since
 		}
 	}
 	l.mu.Unlock()
-	if err := environment.Sweep(l.interpreters(), Installer(l.Pool), used, l.environmentsDir()); err != nil {
+	if err := environment.Sweep(bases, Installer(l.Pool), used, l.environmentsDir()); err != nil {
 		l.Log.Warn("cannot remove unused Python environments", "error", err)
 	}
 }

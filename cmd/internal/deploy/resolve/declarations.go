@@ -73,7 +73,7 @@ func (r *request) addProject(p pyproject) (err error) {
 	return err
 }
 
-func (r *request) addPDMSettings(p pyproject) error {
+func (r *request) addPDMSources(p pyproject) {
 	for _, source := range p.Tool.PDM.Source {
 		if source.Type == "find_links" {
 			r.text += "\n--find-links " + source.URL
@@ -81,6 +81,10 @@ func (r *request) addPDMSettings(p pyproject) error {
 			r.addIndex(namedIndex{source.Name, source.URL})
 		}
 	}
+}
+
+func (r *request) addPDMSettings(p pyproject) error {
+	r.addPDMSources(p)
 	var overrides []string
 	for name, version := range p.Tool.PDM.Resolution.Overrides {
 		if strings.Contains(version, "://") {

@@ -269,7 +269,7 @@ func (s *Source) digestInputs(paths []string) (text []byte) {
 // Source may be nil.
 func (s *Source) DependsOn(dir, name string) bool {
 	isOwnLock := isLockFile(name) && path.Dir(name) == "."
-	if isOwnLock || slices.Contains([]string{"pyproject.toml", "requirements.txt", "setup.py", "setup.cfg"}, name) {
+	if isOwnLock || slices.Contains([]string{"pyproject.toml", "requirements.txt", "setup.py", "setup.cfg", versionFile}, name) {
 		return true
 	}
 	file := absPath(realPath(dir), name)

@@ -61,6 +61,9 @@ func (c hashCheck) verify(name, version string, file Wheel) error {
 		if i < 0 || len(c.lock.packages[i].keys()) == 0 {
 			return nil
 		}
+		if files := c.lock.packages[i].files; files != nil && !slices.Contains(files, file.Name) {
+			return fmt.Errorf(`%s lacks %s, so it is for another platform or Python. Lock for the nodes too, as 'uv pip compile --universal' does, or set requirements = "pyproject.toml" in [tool.coflux]`, c.from, file.Name)
+		}
 	}
 	return fmt.Errorf("%s does not match the SHA-256 in %s: regenerate the lock file, or find out who replaced the package", file.Name, c.from)
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"net/url"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -49,6 +50,7 @@ type lockedPackage struct {
 	name, version, marker string
 	specifier             string   // Pipfile.lock: the constraint as it is written, which may be "*"
 	hashes                []string // each with the prefix of its algorithm
+	files                 []string // pylock.toml: the names of its files
 	path                  string   // the absolute path of a local package
 	url                   string   // of an archive
 	index                 string   // the URL of its registry, if known
@@ -227,6 +229,8 @@ func (l *lockFile) parseStandard(text string) error {
 		}
 		for _, file := range append(p.Wheels, p.Sdist, p.Archive) {
 			locked.hashes = append(locked.hashes, "sha256:"+file.Hashes.SHA256)
+			name, _ := url.PathUnescape(path.Base(cmp.Or(file.URL, file.Path))) // it only affects an error's text
+			locked.files = append(locked.files, name)
 		}
 		l.add(locked)
 	}

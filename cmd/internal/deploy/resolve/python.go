@@ -160,8 +160,10 @@ func (p Python) Warnings(machines []Machine, cannotSelect string) (warnings []st
 		used, remedy := m.Pythons[0], cannotSelect
 		switch {
 		case cannotSelect != "":
-		case m.Finds:
+		case m.Finds && used.Release() != request: // a node lists no other patch of its own release
 			used, remedy = p.On(m), "Run '"+environment.InstallCommand(escape.ShellQuote(request))+"' there, as the node's user, and deploy again"
+		case used.Release() == request:
+			remedy = "Upgrade that Python, or start it with another --python"
 		default:
 			remedy = "Start it with --python set to Python " + request
 		}

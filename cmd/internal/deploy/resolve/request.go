@@ -92,7 +92,11 @@ func (s *Source) request(ctx context.Context, t uvTool, workDir string) (r reque
 	switch {
 	case s.format == formatRequirements:
 		err = s.addRequirements(ctx, t, &r)
-	case s.format == formatPipenv || s.hasCompleteStandardLock():
+	case s.format == formatPipenv:
+		err = s.addLockedPackages(ctx, t, &r)
+	case s.hasCompleteStandardLock(): // it need not name the registries
+		r.addPoetrySources(s.projects[0])
+		r.addPDMSources(s.projects[0])
 		err = s.addLockedPackages(ctx, t, &r)
 	case s.lock != nil && s.lock.name == uvLock && s.lock.state != lockOutdated:
 		err = s.addUVLock(ctx, t, &r)
@@ -192,7 +196,7 @@ func (s *Source) addComplete(ctx context.Context, t uvTool, r *request, text []b
 	r.hashes.complete = true
 	r.addLockedIndexes(s.lock)
 	text, err := t.withWheels(ctx, text, r.workDir)
-	r.text, r.args = string(text), append(r.args, "--no-deps")
+	r.text, r.args = string(text)+r.text, append(r.args, "--no-deps")
 	return err
 }
 
