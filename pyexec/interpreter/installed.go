@@ -3,7 +3,6 @@ package interpreter
 import (
 	"cmp"
 	"context"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -50,16 +49,20 @@ func (in *Inventory) Found() []Probe { return *in.found.Load() }
 func (in *Inventory) Scan() []Probe {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	current := map[string]probedFile{}
-	for _, file := range findVersioned(in.start(context.Background(), "python").Environ()) {
+	files := findVersioned(in.start(context.Background(), "python").Environ())
+	results := make([]probedFile, len(files))
+	var group sync.WaitGroup
+	for i, file := range files {
 		if info, err := os.Stat(file); err == nil {
-			current[file] = in.probe(file, info.ModTime())
+			group.Go(func() { results[i] = in.probe(file, info.ModTime()) })
 		}
 	}
-	in.probed = current
+	group.Wait()
+	clear(in.probed)
 	var others []Probe
-	for _, file := range slices.Sorted(maps.Keys(current)) {
-		if p := current[file].probe; p != nil {
+	for i, file := range files {
+		in.probed[file] = results[i]
+		if p := results[i].probe; p != nil {
 			others = append(others, *p)
 		}
 	}

@@ -91,7 +91,11 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 	var wheels []resolve.Wheel
 	if !hasSpec || spec.Lock != source.Lock || !spec.Covers(targets) {
 		goal := resolve.Goal{Targets: environment.MinimalTargets(targets), Python: python, Venv: p.venv, Deployed: *spec}
-		if spec, wheels, err = source.Resolve(ctx, goal); err != nil {
+		spec, wheels, err = source.Resolve(ctx, goal)
+		if ctx.Err() != nil {
+			return nil, clierr.Failed(errors.New("the deploy was interrupted. Nothing was changed"))
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -87,9 +87,7 @@ func runtimeHosts(s *base.Service, v *state.View, workspace *state.Workspace, ru
 		case host.Python != runtime.Python:
 			doc.Skipped[host.Name] = "has Python " + host.Python
 			hint = "run this program with Python " + host.Python + ", or start the nodes with --python set to an interpreter of version " + runtime.Python
-			if runtime.Code != "" {
-				hint += ". A deployment with the edition uses the Python that its project selects, as in .python-version"
-			}
+			hint += ". With deployment=, calls use the Python of that deployment, which its project may select"
 		case host.ImportError != "":
 			doc.Skipped[host.Name] = "lacks the deployment (" + host.ImportError + ")"
 			hint = "'coflux deployments' shows the state of each node"

@@ -94,6 +94,7 @@ func (mods *Modules) Open() error {
 		old: map[string]*oldCode{}, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
 	if mods.Pool != nil && mods.Pool.Interpreter().Executable != "" {
 		d.inventory = interpreter.NewInventory(mods.Pool.Interpreter(), mods.Pool.User().Command)
+		scanOnce(d.inventory)
 	}
 	mods.deployments = d
 	return os.RemoveAll(d.codeDir()) // a power failure may have corrupted it, and unpacking is fast

@@ -13,6 +13,23 @@ import (
 // pythonScanInterval is how soon a node notices that an interpreter has been installed.
 const pythonScanInterval = 3 * time.Second
 
+// firstScanTimeout limits the time for which an interpreter that hangs delays the start of a node.
+const firstScanTimeout = 2 * time.Second
+
+// scanOnce fills an inventory before the node first announces it, because a deploy would otherwise
+// conclude that the node lacks the project's Python.
+func scanOnce(inventory *interpreter.Inventory) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		inventory.Scan()
+	}()
+	select {
+	case <-done:
+	case <-time.After(firstScanTimeout):
+	}
+}
+
 // watchPythons keeps the interpreters in the node's manifest current.
 func (mods *Modules) watchPythons(ctx context.Context) {
 	for inventory := mods.deployments.inventory; inventory != nil; {

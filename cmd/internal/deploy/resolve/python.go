@@ -183,7 +183,7 @@ func (p Python) Warnings(machines []Machine, cannotSelect string) (warnings []st
 		warnings = append(warnings, p.warning)
 	}
 	for _, key := range problems {
-		warnings = append(warnings, fmt.Sprintf("the project %s, but gets Python %s on %s. %s", wanted, key.release, strings.Join(names[key], ", "), key.remedy))
+		warnings = append(warnings, fmt.Sprintf("the project %s, but %s can use only Python %s. %s", wanted, strings.Join(names[key], " and "), key.release, key.remedy))
 	}
 	return warnings
 }
