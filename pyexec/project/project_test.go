@@ -38,10 +38,10 @@ func TestEdition(t *testing.T) {
 }
 
 func TestListOfKeepsArraysFlat(t *testing.T) {
-	if got := ListOf[any]([]any{"a", "b"}); len(got) != 2 {
+	if got := project.ListOf[any]([]any{"a", "b"}); len(got) != 2 {
 		t.Errorf("got %v", got)
 	}
-	if got := ListOf[string]([]any{"a", 1, []any{"b"}}); len(got) != 2 {
+	if got := project.ListOf[string]([]any{"a", 1, []any{"b"}}); len(got) != 2 {
 		t.Errorf("got %v", got)
 	}
 }

@@ -117,10 +117,14 @@ func (p Python) IsAny() bool { return p == Python{} }
 // a virtual environment does not change it. Otherwise, if requires-python excludes the own Python of a
 // machine, it selects the allowed one that most machines have.
 func (p Python) Complete(machines []Machine, deployed string) Python {
+	excludesAny := slices.ContainsFunc(machines, func(m Machine) bool { return !p.allows(m.Pythons[0]) })
 	if p.Release == "" && deployed != "" && p.allowsRelease(strings.TrimSuffix(deployed, "t")) {
 		p.Release, p.Reason = deployed, "as in the current version"
+		if excludesAny {
+			p.Reason = "requires-python"
+		}
 	}
-	if p.Release != "" || !slices.ContainsFunc(machines, func(m Machine) bool { return !p.allows(m.Pythons[0]) }) {
+	if p.Release != "" || !excludesAny {
 		return p
 	}
 	counts := map[string]int{}
@@ -161,7 +165,7 @@ func (p Python) Warnings(machines []Machine, cannotSelect string) (warnings []st
 		switch {
 		case cannotSelect != "":
 		case m.Finds && used.Release() != request: // a node lists no other patch of its own release
-			used, remedy = p.On(m), "Run '"+environment.InstallCommand(escape.ShellQuote(request))+"' there, as the node's user, and deploy again"
+			used, remedy = p.On(m), "Run '"+environment.InstallCommand(escape.ShellQuote(request))+"' there, as the node's user. Deploy again when 'coflux nodes inspect' lists it"
 		case used.Release() == request:
 			remedy = "Upgrade that Python, or start it with another --python"
 		default:
