@@ -36,6 +36,7 @@ _ids = itertools.count(1)
 _pool = concurrent.futures.ThreadPoolExecutor(thread_name_prefix="coflux")
 _log = logging.getLogger("coflux")
 _warned: set[str] = set()  # the workflows whose local submission has been reported
+_reported_options: set[tuple[str, str, str]] = set()  # the module, the target and the option
 
 _LOCAL_SUBMIT_HINT = (
     "Outside of a run, submit() calls the function in a thread of this process, without retries."
@@ -373,6 +374,34 @@ async def await_call(coroutine: Any) -> Any:
         return await coroutine
     finally:
         context.call.reset(token)
+
+
+def warn_about_options(target: Any, is_submission: bool = False) -> None:
+    """Warns once about each option with which a call asks for more than a local call provides.
+
+    The other options of a decorator, and the calls inside a workflow, are not reported: that code
+    is correct on a mesh, and tests run it locally.
+    """
+    requested = {*target.changed, *(("delay", "defer") if is_submission else ())}
+    if not requested or context.call.get(None) is not None:
+        return
+    enabled = {name for name, value in target.options.wire().items() if value is not False}
+    keys = {(target.module, target.name, name) for name in requested & enabled} - _reported_options
+    if not keys:
+        return
+    _reported_options.update(keys)
+    if target.kind == "workflow":
+        _warned.add(target.name)
+        advice = "To start a run, use Client.submit"
+    else:
+        advice = "Call it from a workflow, and start that with Client.submit"
+    _log.warning(
+        "%s ignores %s: outside of a run, it runs at once in this process. %s:"
+        " coflux.Client().submit(workflow, ...)",
+        target.name,
+        ", ".join(sorted(f"{name}=" for _, _, name in keys)),
+        advice,
+    )
 
 
 def add_usage_note(exc: BaseException) -> None:

@@ -72,7 +72,8 @@ class Target(Generic[P, T, C]):
 
     Calls that run in the caller's process differ from those in a run:
 
-    * Retries, caches, timeouts and `concurrency=` have no effect.
+    * Retries, caches, timeouts and `concurrency=` have no effect. An option that is set with
+      `with_delay()` or a similar method is ignored with a warning.
     * `task.map(items)` runs items sequentially in the caller's thread, so `breakpoint()` works.
       `task.submit(...)` uses threads.
     * A task receives the caller's objects instead of copies, and shares its process. In a run, it
@@ -245,6 +246,7 @@ class Target(Generic[P, T, C]):
                 return remote.submit(self, args, kwargs)
             from coflux import _local
 
+            _local.warn_about_options(self, is_submission=True)
             call: Any = self
             return _local.LocalExecution(
                 self.module, self.name, lambda: call(*args, **kwargs), self.kind == "workflow"
@@ -370,6 +372,7 @@ class Target(Generic[P, T, C]):
             from coflux import _continuation, _local
 
             _context.report_call(self.name)
+            _local.warn_about_options(self)
 
             def start(*args: Any, **kwargs: Any) -> Any:
                 args, kwargs = self._resolve_placeholders(args, kwargs)
@@ -618,6 +621,8 @@ class Target(Generic[P, T, C]):
         if found := self._recorded_result(args, kwargs, False):
             return found[0]
         from coflux import _continuation, _invoke, _local
+
+        _local.warn_about_options(self)
 
         def call() -> Any:
             return _invoke.run(self.fn, *self._resolve_placeholders(args, kwargs))

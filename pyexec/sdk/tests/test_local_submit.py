@@ -129,6 +129,42 @@ class UnretrievedExceptionTest(unittest.TestCase):
         self.assertEqual((result.stdout, result.stderr), ("shipped\n", ""))
 
 
+class IgnoredOptionsTest(unittest.TestCase):
+    def test_each_kind_of_call_is_reported_once(self):
+        for call, expected in [
+            ('ship.with_delay("1h").submit().result()', "ship ignores delay="),
+            ("ship.with_retries(3).with_timeout(5)()", "ship ignores retries=, timeout="),
+            ("echo.with_cache(True).map([1, 2])", "echo ignores cache="),
+            ("asyncio.run(wait.with_memo(True)())", "wait ignores memo="),
+            ("later.submit().result()", "later ignores delay="),
+        ]:
+            with self.subTest(call):
+                stderr = run_script(f"""
+                    import asyncio
+                    @coflux.task
+                    def echo(x): return x
+                    @coflux.task
+                    async def wait(): pass
+                    @coflux.workflow(delay=60)
+                    def later(): pass
+                    {call}
+                    {call}
+                """).stderr
+                self.assertEqual(stderr.count(expected), 1, stderr)
+                self.assertIn("Client.submit", stderr)
+
+    def test_code_that_is_correct_on_a_mesh_is_not_reported(self):
+        result = run_script("""
+            @coflux.workflow(retries=3, timeout=5, delay=60)
+            def order():
+                ship.with_delay("1h").submit().result()
+
+            order()
+            ship.with_retries(0).with_memo(False).with_delay(0)()
+        """)
+        self.assertEqual(result.stderr, "")
+
+
 class CeleryMethodsTest(unittest.TestCase):
     def test_errors_say_what_to_write(self):
         with self.assertRaisesRegex(AttributeError, r"write coflux.Client\(\).submit\(flow, "):
