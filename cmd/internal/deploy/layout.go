@@ -36,9 +36,8 @@ func (p *Project) pack(sources bundle.Layout) error {
 	generated := maps.Clone(p.metadata)
 	p.declared.RemoveUnusedMetadata(generated, p.Bundle.Files, p.Modules)
 	p.layout.Commands = p.declared.Commands(generated)
-	if text := layout.Encode(p.layout); text != "{}" || slices.Contains(p.Bundle.Files, bundle.LayoutFile) {
-		generated[bundle.LayoutFile] = text
-	}
+	p.layout.Annotations = bundle.AnnotationsRevision
+	generated[bundle.LayoutFile] = layout.Encode(p.layout)
 	return p.Bundle.Pack(generated)
 }
 

@@ -60,9 +60,8 @@ func ReadScript(file string) (*Project, error) {
 	declared := layout.Read(root)
 	sources, _ := declared.Sources(nil, nil)
 	relative, _ := filepath.Rel(root, file) // root contains it
-	if leftOut := declared.LeftOut(sources, []string{filepath.ToSlash(relative)}); len(leftOut) > 0 {
-		generated[bundle.LayoutFile] = layout.Encode(bundle.Layout{LeftOut: leftOut})
-	}
+	leftOut := declared.LeftOut(sources, []string{filepath.ToSlash(relative)})
+	generated[bundle.LayoutFile] = layout.Encode(bundle.Layout{LeftOut: leftOut, Annotations: bundle.AnnotationsRevision})
 	return p, p.Bundle.Pack(generated)
 }
 

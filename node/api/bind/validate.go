@@ -22,6 +22,12 @@ func validateArgument(target string, p apitype.Parameter, raw []byte) (string, e
 		return "", nil
 	}
 	err := schema.Validate(string(p.Schema), raw)
+	if model := modelSchema(p); err == nil && model != nil {
+		p.Schema, err = model, schema.Validate(string(model), raw)
+		if !errors.As(err, new(*schema.Violation)) && !errors.Is(err, schema.ErrBusy) {
+			return "", nil // pydantic validates what is too large for this check
+		}
+	}
 	var violation *schema.Violation
 	switch {
 	case err == nil:
@@ -55,6 +61,16 @@ func validateArgument(target string, p apitype.Parameter, raw []byte) (string, e
 	const maxShown = 100
 	shown := truncate.Bytes(strings.TrimSpace(string(loc.value)), maxShown, "...")
 	return fmt.Sprintf("%s must be %s, not %s", subject, loc.expected.describe(), shown), nil
+}
+
+// modelSchema returns the schema that the pydantic models of a parameter certainly require, or nil.
+// It is one of the parameter's limits, so it is found only after [ApplyLimits].
+func modelSchema(p apitype.Parameter) json.RawMessage {
+	var keywords struct {
+		Model json.RawMessage `json:"model"`
+	}
+	_ = json.Unmarshal(p.Schema, &keywords) // the validation has reported an invalid schema
+	return keywords.Model
 }
 
 // BusyError returns the refusal for a request that cannot be validated now because of load.

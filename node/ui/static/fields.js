@@ -40,7 +40,7 @@ export function fieldForSchema(schema, root = schema) {
   }
   return {
     kind: "json",
-    freeForm: !s || Object.keys(s).length === 0,
+    freeForm: Object.keys(s || {}).every((key) => key === "limits" || key === "model"),
     type: s?.type,
     items: s?.items?.type,
     decimal: s?.title === "a decimal number",

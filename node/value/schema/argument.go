@@ -65,7 +65,13 @@ func pythonNumberToJSON(input string) string {
 // is an object. The schema of a pydantic model is an example.
 func hasOnlyProperties(schema string) bool {
 	doc, err := parseObject(schema)
-	return err == nil && len(doc) == 1 && doc["properties"] != nil
+	if err != nil || len(doc) == 0 {
+		return false
+	}
+	for _, keyword := range []string{"properties", "limits", "model"} {
+		delete(doc, keyword)
+	}
+	return len(doc) == 0
 }
 
 // constants maps Python constants to JSON.

@@ -63,7 +63,7 @@ connection: Caller | None = None
 # calling thread: steps, items of a batch, and trigger polls. The first one is the outermost.
 call_hooks: list[Callable[[], AbstractContextManager[object]]] = []
 
-# What the project's setup function has found wrong. Discovery reports it.
+# What the project's setup function or a decorator has found wrong. Discovery reports it.
 setup_warnings: list[str] = []
 # The setup may have the import forked even if that is unsafe, or add advice to the refusal.
 force_fork = False

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 
-from coflux import _limits, _schedules, _sharing
+from coflux import _context, _limits, _schedules, _sharing
 from coflux._options import max_calls, milliseconds, secret_names, shared_calls
 from coflux._target import Target
 
@@ -71,6 +71,8 @@ def _optional_parentheses(factory: Callable[O, Decorator]) -> Decorators[O]:
         for name in options:
             if name not in valid_options:
                 raise TypeError(_unknown_option_message(factory.__name__, name))
+            if problem := _misread_option(name, options[name]):
+                _warn_at_caller(f"@{factory.__name__}({name}={options[name]!r}) {problem}")
         decorate = _with_edition(factory, factory.__name__, options)
         return decorate if fn is None else decorate(fn)
 
@@ -78,6 +80,28 @@ def _optional_parentheses(factory: Callable[O, Decorator]) -> Decorators[O]:
         setattr(decorator, attribute, getattr(factory, attribute))
     decorator.__wrapped__ = factory  # type: ignore[attr-defined]
     return decorator  # type: ignore[return-value]
+
+
+_FLAGS = ("durable", "recurrent", "restart", "same_node", "strict")
+_DURATIONS = ("deadline", "delay", "every", "late_after", "lease", "linger", "timeout")
+
+
+def _misread_option(name: str, value: object) -> str:
+    """Returns how an accepted value differs from what it seems to mean, or ""."""
+    is_negation = isinstance(value, str) and value.lower() in ("false", "no", "off", "0")
+    if name in _FLAGS and is_negation:
+        return "means True, like any string that is not empty. Pass True or False"
+    if name in _DURATIONS and value is True:
+        return 'means one second. Pass a duration such as "15m"'
+    return ""
+
+
+def _warn_at_caller(text: str) -> None:
+    """Adds a warning for discovery, with the location of the decorator."""
+    frame = sys._getframe(2)
+    text = f"{frame.f_globals.get('__name__')}, line {frame.f_lineno}: {text}"
+    if text not in _context.setup_warnings:
+        _context.setup_warnings.append(text)
 
 
 def _with_edition(factory: Callable[..., Decorator], kind: str, given: dict[str, Any]) -> Decorator:

@@ -278,6 +278,8 @@ def _hints(kind: type) -> dict[str, Any]:
         hasattr(kind, marker) for marker in ("__required_keys__", "_fields", "__dataclass_fields__")
     ):
         return {}
+    from coflux._signatures import _resolution
+
     hints = {}
     for base in reversed(kind.__mro__):
         namespace = getattr(sys.modules.get(base.__module__), "__dict__", {})
@@ -295,7 +297,7 @@ def _hints(kind: type) -> dict[str, Any]:
                 "ReadOnly",
             ):
                 hint = typing.get_args(hint)[0]
-            hints[name] = hint
+            hints[name] = _resolution.resolve(hint, namespace)
     return hints
 
 

@@ -177,7 +177,9 @@ class ThirdPartyValuesTest(unittest.TestCase):
             def flow(x): ...
 
             flow.__annotations__ = {"x": annotation}
-            return _schemas.schemas(flow).get("x")
+            found = _schemas.schemas(flow).get("x", {})
+            found.pop("limits", None)  # they apply only to webhooks and the desk
+            return found or None
 
         model = pydantic.create_model
         cart = model(

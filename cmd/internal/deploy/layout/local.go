@@ -80,6 +80,6 @@ func (p *Project) LocalPath(ctx context.Context, modules []string, out string, f
 
 // Encode returns the content of bundle.LayoutFile.
 func Encode(l bundle.Layout) string {
-	text, _ := json.Marshal(l) // it has only strings
+	text, _ := json.Marshal(l) // it has only strings and numbers
 	return string(text)
 }

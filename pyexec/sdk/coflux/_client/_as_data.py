@@ -17,8 +17,8 @@ import uuid
 from collections.abc import Iterator
 from typing import Any
 
-from coflux._parameters import _VAR_KEYWORD, _VAR_POSITIONAL, unwrapped
-from coflux._signatures import _annotations, _conversion
+from coflux._parameters import _VAR_POSITIONAL, unwrapped
+from coflux._signatures import _annotations, _conversion, _resolution
 from coflux._target import Target
 
 _SCALARS = (str, int, float, bool, type(None))
@@ -39,9 +39,9 @@ def local_annotation(workflow: Target[..., Any], name: str) -> Any:
     """Returns the type to which a parameter's packed argument is converted."""
     fn, kind = unwrapped(workflow.fn), workflow.parameters.kinds[name]
     hint: Any = _annotations._eval_annotation(_annotations._raw_annotations(fn).get(name), fn)
-    if kind == _VAR_POSITIONAL:
+    if kind == _VAR_POSITIONAL and _resolution.unpacked(hint) is None:
         return tuple[hint, ...]
-    return dict[str, hint] if kind == _VAR_KEYWORD else hint
+    return _annotations.packed(hint, kind)
 
 
 def registered_annotation(parameter: dict[str, Any], kind: Any) -> Any:

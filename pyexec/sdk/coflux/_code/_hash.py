@@ -278,6 +278,10 @@ class _Hasher:
 
     def _annotation(self, value: Any) -> None:
         """Hashes a type or a constraint by which pydantic validates a field."""
+        if type(value).__name__ == "TypeAliasType":
+            from coflux._signatures import _resolution
+
+            value = _resolution.resolve(value)
         if arguments := getattr(value, "__args__", None):
             origin, metadata = (
                 getattr(value, "__origin__", None),

@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from coflux._errors import EventTypeError
-from coflux._signatures import _conversion
+from coflux._signatures import _conversion, _resolution
 
 
 def convert(key: str, value: Any, annotation: Any) -> Any:
@@ -18,7 +18,7 @@ def convert(key: str, value: Any, annotation: Any) -> Any:
         return value
     try:
         converted = _conversion.convert_checked(value, annotation)
-        _check(converted, annotation, "the value")
+        _check(converted, _resolution.resolve(annotation), "the value")
     except Exception as exc:
         name = (
             annotation.__name__
@@ -36,6 +36,7 @@ def convert(key: str, value: Any, annotation: Any) -> Any:
 
 def _check(value: Any, annotation: Any, location: str) -> None:
     """Raises TypeError if a value or one of its parts does not have its annotated type."""
+    annotation = _resolution.expanded(annotation)
     origin, parts = typing.get_origin(annotation), typing.get_args(annotation)
     if origin is typing.Annotated or isinstance(annotation, typing.NewType):
         _check(value, parts[0] if parts else annotation.__supertype__, location)
@@ -51,7 +52,7 @@ def _check(value: Any, annotation: Any, location: str) -> None:
             raise TypeError(f"{location} has no field {missing[0]!r}")
         for name, hint in typing.get_type_hints(annotation).items():
             if name in value:
-                _check(value[name], hint, f"the field {name!r}")
+                _check(value[name], _resolution.resolve(hint), f"the field {name!r}")
     elif annotation is not Any and isinstance(base := origin or annotation, type):
         _check_instance(value, base, location)
         _check_parts(value, base, parts, location)
@@ -69,7 +70,7 @@ def _check_parts(value: Any, annotation: type[Any], parts: tuple[Any, ...], loca
     if hasattr(annotation, "__dataclass_fields__") or hasattr(annotation, "_fields"):
         for name, hint in typing.get_type_hints(annotation).items():
             if hasattr(value, name):
-                _check(getattr(value, name), hint, f"the field {name!r}")
+                _check(getattr(value, name), _resolution.resolve(hint), f"the field {name!r}")
     elif isinstance(value, Mapping) and len(parts) == 2:
         for name, item in value.items():
             _check(name, parts[0], f"a key of {location}")

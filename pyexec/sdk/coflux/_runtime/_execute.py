@@ -263,7 +263,9 @@ def read_arguments(context: Context, target: Target) -> list[Any]:
     if arguments and job.outside:  # submitted by an external client
         from coflux._signatures import _conversion
 
-        arguments = _conversion.convert(target.name, target.fn, arguments, exact)
+        arguments = _conversion.convert(
+            target.name, target.fn, arguments, exact, warn=context.warn_once
+        )
     if has_assets and "coflux._files" in sys.modules and not job.items:
         from coflux._signatures import _conversion
 

@@ -29,7 +29,7 @@ from coflux import (
 )
 from coflux._client import _values
 from coflux._runtime import _loader, _project_copy
-from coflux._signatures import _binding, _conversion
+from coflux._signatures import _binding, _conversion, _revision
 
 # The calls that the step has made, by module and name.
 _calls: dict[tuple[str, str], _RecordedCalls] = {}
@@ -148,6 +148,7 @@ def _run(folder: str) -> tuple[str, Any]:
     os.environ["COFLUX_SETUP"] = layout.get("setup", "")
     os.environ["COFLUX_WORKING_DIRECTORY"] = layout.get("workingDirectory", "")
     os.environ["COFLUX_PROJECT_DIR"] = os.getcwd()
+    _revision.fetched_code = os.getcwd() if layout.get("bundle") else ""
     if layout.get("entry"):
         _loader.load(layout["entry"])
     _loader.load(step["module"])

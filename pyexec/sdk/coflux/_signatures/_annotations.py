@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import collections
 import sys
 import typing
 
-from coflux._parameters import Parameters, unwrapped
+from coflux._parameters import _VAR_KEYWORD, _VAR_POSITIONAL, Parameters, unwrapped
+from coflux._signatures import _resolution, _revision
 
 
 def generic_aliases(fn: typing.Any, generic: type) -> dict[int, typing.Any]:
@@ -18,6 +20,16 @@ def generic_aliases(fn: typing.Any, generic: type) -> dict[int, typing.Any]:
         if alias is not None:
             found[index] = alias
     return found
+
+
+def packed(annotation: typing.Any, kind: int) -> typing.Any:
+    """Returns the annotation of the one value in which *args or **kwargs are stored."""
+    if kind not in (_VAR_POSITIONAL, _VAR_KEYWORD):
+        return annotation
+    whole = None if _revision.is_original() else _resolution.unpacked(annotation)
+    if whole is not None:
+        return whole
+    return list[annotation] if kind == _VAR_POSITIONAL else dict[str, annotation]
 
 
 def secret_type(annotation: object) -> str:
@@ -40,6 +52,12 @@ def _raw_annotations(fn: typing.Any) -> dict[str, typing.Any]:
 
 
 def _eval_annotation(annotation: object, fn: typing.Any) -> object:
+    """Returns the resolved form of one of a function's annotations."""
+    if not _revision.is_original():
+        names = collections.ChainMap(
+            _resolution.type_parameters(fn), getattr(fn, "__globals__", {})
+        )
+        return _resolution.resolve(annotation, names)
     if not isinstance(annotation, str):
         return annotation
     try:
@@ -52,7 +70,7 @@ def _eval_annotation(annotation: object, fn: typing.Any) -> object:
 def _alias(annotation: typing.Any, generic: type) -> typing.Any:
     """Returns the first alias of generic in an annotation, or None."""
     if typing.get_origin(annotation) is generic:
-        return annotation
+        return generic[typing.get_args(annotation)]
     for part in typing.get_args(annotation):
         found = _alias(part, generic)
         if found is not None:

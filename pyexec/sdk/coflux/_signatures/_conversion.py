@@ -14,8 +14,9 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from coflux import _wire
-from coflux._parameters import _VAR_KEYWORD, _VAR_POSITIONAL, DEFAULT, Parameters, unwrapped
-from coflux._signatures._annotations import _eval_annotation, _raw_annotations, secret_type
+from coflux._parameters import DEFAULT, Parameters, unwrapped
+from coflux._signatures import _resolution, _revision, _unconverted
+from coflux._signatures._annotations import _eval_annotation, _raw_annotations, packed, secret_type
 
 _CONTAINERS: dict[Any, Callable[[Any], Any]] = {
     list: list,
@@ -23,6 +24,26 @@ _CONTAINERS: dict[Any, Callable[[Any], Any]] = {
     frozenset: frozenset,
     collections.abc.Sequence: list,
     collections.abc.Iterable: list,
+}
+_MAPPINGS: dict[Any, Callable[[Any], Any]] = {dict: dict, collections.abc.Mapping: dict}
+
+# These add the types that the original revision leaves unconverted.
+_ALL_CONTAINERS: dict[Any, Callable[[Any], Any]] = {
+    **_CONTAINERS,
+    collections.deque: collections.deque,
+    collections.abc.Collection: list,
+    collections.abc.MutableSequence: list,
+    collections.abc.Reversible: list,
+    collections.abc.Set: set,
+    collections.abc.MutableSet: set,
+}
+_ALL_MAPPINGS: dict[Any, Callable[[Any], Any]] = {
+    **_MAPPINGS,
+    collections.abc.MutableMapping: dict,
+    collections.OrderedDict: collections.OrderedDict,
+    collections.Counter: collections.Counter,
+    collections.ChainMap: collections.ChainMap,
+    collections.defaultdict: dict,  # its factory is unknown
 }
 
 
@@ -32,11 +53,12 @@ def convert(
     arguments: Sequence[Any],
     exact: Sequence[bool] = (),
     only_files: bool = False,
+    warn: Callable[[str], None] | None = None,
 ) -> list[Any]:
     """Converts arguments to their annotated types. Lossless Python values are left unchanged.
 
     With only_files, only file parameters are converted: an asset becomes a File whatever its
-    source.
+    source. warn is called for each parameter in which a string remains unconverted.
     """
     fn = unwrapped(fn)
     annotations = _raw_annotations(fn)
@@ -55,10 +77,7 @@ def convert(
         annotation: Any = _eval_annotation(annotations.get(name), fn)
         if only_files and not sys.modules["coflux._files"].contains_file(annotation):
             continue
-        if kind == _VAR_POSITIONAL:
-            annotation = list[annotation]
-        elif kind == _VAR_KEYWORD:
-            annotation = dict[str, annotation]
+        annotation = packed(annotation, kind)
         try:
             converted[index] = _value(converted[index], annotation)
         except Exception as exc:
@@ -71,11 +90,16 @@ def convert(
                 f"{function}() was given {arguments[index]!r} for '{name}', which cannot be"
                 f" converted to {type_name}: {exc}"
             ) from exc
+        if warn is not None and not _revision.is_original():
+            unapplied = next(_unconverted.find(converted[index], annotation), None)
+            if unapplied is not None:
+                warn(_unconverted.warning(function, name, unapplied))
     return converted
 
 
 def convert_checked(value: Any, annotation: Any) -> Any:
     """Converts a value to a type, and raises if the result clearly has a different type."""
+    annotation = _resolution.resolve(annotation)
     result = _value(value, annotation)
     is_union = typing.get_origin(annotation) in (typing.Union, types.UnionType)
     kinds = typing.get_args(annotation) if is_union else (annotation,)
@@ -89,6 +113,8 @@ def convert_checked(value: Any, annotation: Any) -> Any:
 
 
 def _value(value: Any, annotation: Any) -> Any:
+    """Converts a value to a resolved annotation."""
+    annotation = _resolution.expanded(annotation)
     origin, parts = typing.get_origin(annotation), typing.get_args(annotation)
     if origin is typing.Annotated and "coflux._files" in sys.modules:
         result = _value(value, parts[0])
@@ -101,23 +127,27 @@ def _value(value: Any, annotation: Any) -> Any:
     if "pydantic" in sys.modules and (secret := secret_type(annotation)):
         return _convert_secret(value, annotation, secret)
     if origin is tuple and isinstance(value, (list, tuple)):
-        item_types = parts[:1] * len(value) if parts[1:] == (...,) else parts
+        item_types = _resolution.item_types(parts, len(value))
         return (
             tuple(_value(item, kind) for item, kind in zip(value, item_types))
             if len(item_types) == len(value)
             else tuple(value)
         )
-    if origin in _CONTAINERS and isinstance(value, list):
-        return _CONTAINERS[origin](_value(item, parts[0]) for item in value)
-    if origin in (dict, collections.abc.Mapping) and isinstance(value, dict):
-        # JSON keys are strings.
-        convert_key: Callable[[str], Any] = (
-            parts[0] if parts[0] in (int, float) else lambda key: _value(key, parts[0])
-        )
-        converted = {convert_key(key): _value(item, parts[1]) for key, item in value.items()}
-        if len(converted) < len(value):
-            raise ValueError("several of its keys are equal after conversion")
-        return converted
+    if origin is not None and isinstance(value, list):
+        containers = _CONTAINERS if _revision.is_original() else _ALL_CONTAINERS
+        if origin in containers:
+            return containers[origin](_value(item, parts[0]) for item in value)
+    if origin is not None and isinstance(value, dict):
+        mappings = _MAPPINGS if _revision.is_original() else _ALL_MAPPINGS
+        if origin in mappings:
+            items = _convert_items(value, *parts)
+            # A Python value may already have the type, with state such as a default factory.
+            is_kept = origin not in _MAPPINGS and type(value) is not dict
+            return value if is_kept else mappings[origin](items)
+    if origin is typing.Literal and not _revision.is_original():
+        return _convert_literal(value, parts)
+    if isinstance(value, (dict, list)) and _is_plain_record(origin or annotation):
+        return _convert_record(value, annotation)
     return (
         _convert_to_class(value, annotation)
         if isinstance(annotation, type) and origin is None
@@ -125,10 +155,54 @@ def _value(value: Any, annotation: Any) -> Any:
     )
 
 
+def _convert_items(value: dict[Any, Any], key_type: Any, item_type: Any = Any) -> dict[Any, Any]:
+    if typing.get_origin(key_type) is typing.Annotated and not _revision.is_original():
+        key_type = typing.get_args(key_type)[0]
+    # JSON keys are strings.
+    convert_key: Callable[[str], Any] = (
+        key_type if key_type in (int, float) else lambda key: _value(key, key_type)
+    )
+    converted = {convert_key(key): _value(item, item_type) for key, item in value.items()}
+    if len(converted) < len(value):
+        raise ValueError("several of its keys are equal after conversion")
+    return converted
+
+
+def _convert_literal(value: Any, options: Sequence[Any]) -> Any:
+    """Converts the name or the value of an enum member that is one of the options."""
+    if any(type(option) is type(value) and option == value for option in options):
+        return value
+    for option in options:
+        if _is_subclass(type(option), "enum", "Enum") and value in (option.name, option.value):
+            return option
+    return value
+
+
+def _is_plain_record(kind: Any) -> bool:
+    """Reports whether _convert_record applies to a class."""
+    is_model = hasattr(kind, "model_validate")
+    return _resolution.is_record(kind) and not is_model and not _revision.is_original()
+
+
+def _convert_record(value: dict[str, Any] | list[Any], annotation: Any) -> Any:
+    kind, hints = typing.get_origin(annotation) or annotation, _resolution.fields(annotation)
+    if isinstance(value, dict):
+        fields = {name: _value(item, hints.get(name)) for name, item in value.items()}
+        return fields if hasattr(kind, "__required_keys__") else kind(**fields)
+    if not hasattr(kind, "_fields"):
+        return value
+    named = [_value(item, hints.get(name)) for name, item in zip(kind._fields, value)]
+    return kind(*named, *value[len(named) :])
+
+
 def _convert_union(value: Any, kinds: Sequence[Any]) -> Any:
     """Keeps a value that already has one of the types, or converts it to the first that fits."""
     if type(value) in kinds:
         return value
+    is_original = _revision.is_original()
+    if type(value) is str and not is_original and any(_keeps_string(value, k) for k in kinds):
+        return value
+    partial = []
     last_error: Exception | None = None
     for kind in kinds:
         try:
@@ -136,11 +210,31 @@ def _convert_union(value: Any, kinds: Sequence[Any]) -> Any:
         except Exception as exc:
             last_error = exc
             continue
-        if result is not value:
+        if result is value:
+            continue
+        if is_original or _fits(result, kind):
             return result
+        partial.append(result)
+    if partial:
+        return partial[0]
     if last_error is not None and value is not None:
         raise last_error
     return value
+
+
+def _keeps_string(text: str, kind: Any) -> bool:
+    """Reports whether a member of a union is str or a Literal with the string."""
+    origin, parts = typing.get_origin(kind), typing.get_args(kind)
+    if origin is typing.Annotated:
+        return _keeps_string(text, parts[0])
+    return kind is str or (origin is typing.Literal and text in parts)
+
+
+def _fits(result: Any, kind: Any) -> bool:
+    """Reports whether a conversion to a member of a union has left nothing unconverted."""
+    required = getattr(typing.get_origin(kind) or kind, "__required_keys__", ())
+    has_keys = all(key in result for key in required)
+    return has_keys and next(_unconverted.find(result, kind), None) is None
 
 
 def _convert_secret(value: Any, annotation: Any, base_name: str) -> Any:

@@ -15,7 +15,7 @@ import typing
 from typing import Any
 
 from coflux._parameters import _VAR_KEYWORD, _VAR_POSITIONAL, Parameters, is_placeholder, unwrapped
-from coflux._signatures import _constraints, _placeholders
+from coflux._signatures import _constraints, _model_checks, _placeholders, _resolution, _revision
 from coflux._signatures._annotations import _eval_annotation, _raw_annotations, secret_type
 
 _Schema = dict[str, Any]
@@ -87,19 +87,37 @@ def schemas(fn: Any) -> dict[str, _Schema]:
             continue
         annotation = _eval_annotation(annotations[name], fn)
         schema = _schema(annotation)
-        if kind == _VAR_POSITIONAL:
+        is_nullable = _defaults_to_none(parameters.defaults.get(name, ...))
+        if (whole := _resolution.unpacked(annotation)) and not _revision.is_original():
+            schema = _schema(whole)
+        elif kind == _VAR_POSITIONAL:
             schema = {"type": "array", "items": schema}
         elif kind == _VAR_KEYWORD:
             schema = {"type": "object", "additionalProperties": schema}
-        elif schema and _defaults_to_none(parameters.defaults.get(name, ...)):
+        elif schema and is_nullable:
             schema = _any_of([schema, {"type": "null"}])  # `day: date = None` is common
         if not _in_progress and kind not in (_VAR_POSITIONAL, _VAR_KEYWORD):
             described = _with_form_fields(schema, annotation)
             if len(json.dumps(described)) <= _MAX_SCHEMA_LENGTH:
                 schema = described
+            schema = _with_model_checks(schema, annotation, is_nullable)
         if schema and len(json.dumps(schema)) <= _MAX_SCHEMA_LENGTH:
             found[name] = schema
     return found
+
+
+def _with_model_checks(schema: _Schema, annotation: Any, is_nullable: bool) -> _Schema:
+    """Adds what pydantic would certainly reject as a limit, with as many levels as fit."""
+    if "pydantic" not in sys.modules or _revision.is_original():
+        return schema
+    if is_nullable:
+        annotation = _resolution.union(annotation, None)
+    for depth in (4, 3, 2, 1):
+        checks = _model_checks.schema(annotation, depth)
+        checked = {**schema, "limits": {**schema.get("limits", {}), "model": checks}}
+        if checks and len(json.dumps(checked)) <= _MAX_SCHEMA_LENGTH:
+            return checked
+    return schema
 
 
 def _defaults_to_none(default: object) -> bool:
@@ -185,6 +203,8 @@ def _tuple(parts: tuple[Any, ...]) -> _Schema:
         return {"type": "array", "items": _schema(parts[0])}
     if not parts or not all(isinstance(part, type) or typing.get_origin(part) for part in parts):
         return {"type": "array"}  # tuple[()], or type variables
+    if any(map(_resolution.unpacked, parts)) and not _revision.is_original():
+        return {"type": "array"}
     return {
         "type": "array",
         "prefixItems": [_schema(part) for part in parts],
@@ -208,7 +228,10 @@ def _class_schema(kind: type[Any]) -> _Schema:
         return _model(kind)
     if hasattr(kind, "__dataclass_fields__") and not hasattr(kind, "model_validate"):
         return _dataclass(kind)
-    return _record_schema(kind) if "coflux._files" in sys.modules else {}
+    if "coflux._files" in sys.modules and (schema := _record_schema(kind)):
+        return schema
+    is_typed_dict = hasattr(kind, "__required_keys__") and not _revision.is_original()
+    return _decimal_fields(kind, _resolution.fields(kind)) if is_typed_dict else {}
 
 
 def _record_schema(kind: type[Any]) -> _Schema:
@@ -244,22 +267,29 @@ def _model(kind: Any) -> _Schema:
 
     Pydantic validates the rest.
     """
+    hints = {
+        key: _resolution.resolve(field.annotation)
+        for name, field in kind.model_fields.items()
+        for key in (name, field.alias, field.validation_alias)
+        if isinstance(key, str)
+    }
+    return _decimal_fields(kind, hints)
+
+
+def _decimal_fields(kind: Any, hints: dict[str, Any]) -> _Schema:
+    """Returns a schema that marks the Decimal fields of a class, and rejects nothing."""
     if kind in _in_progress:
         return {}
     _in_progress.append(kind)
     found: dict[str, _Schema] = {}
     try:
-        for name, field in kind.model_fields.items():
-            schema = _schema(field.annotation)
+        for key, hint in hints.items():
+            schema = _schema(hint)
             for option in schema.get("anyOf", [schema]):
                 if option == _TYPE_SCHEMAS["decimal.Decimal"]:
                     option = {"title": option["title"]}
                 if [*option] in (["title"], ["properties"]):
-                    found |= {
-                        key: option
-                        for key in (name, field.alias, field.validation_alias)
-                        if isinstance(key, str)
-                    }
+                    found[key] = option
     finally:
         _in_progress.pop()
     return {"properties": found} if found else {}
@@ -295,11 +325,12 @@ def _with_form_fields(schema: _Schema, annotation: Any) -> _Schema:
 
 
 def _form_field(field: Any) -> _Schema:
-    kind = _without_none(field.annotation)
+    annotation = _resolution.resolve(field.annotation)
+    kind = _without_none(annotation)
     schema = _with_form_fields({}, kind) or _schema(kind)
     if "choices" in schema:  # pydantic accepts only the values of an enum
         schema = {"enum": [m.value for m in kind if type(m.value) in (bool, int, float, str)]}
-    if type(None) in typing.get_args(field.annotation) and kind is not field.annotation:
+    if type(None) in typing.get_args(annotation) and kind is not annotation:
         schema = {"anyOf": [schema, {"type": "null"}]}
     if field.description:
         schema = {**schema, "description": str(field.description)}

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from coflux._parameters import unwrapped
+from coflux._signatures import _resolution
 from coflux._signatures._annotations import _eval_annotation, _raw_annotations, secret_type
 
 if TYPE_CHECKING:
@@ -39,7 +40,7 @@ def _has_secret(annotation: object, seen: set[int]) -> bool:
         parts.append(annotation.__supertype__)
     elif isinstance(annotation, type) and id(annotation) not in seen:
         seen.add(id(annotation))
-        parts += _field_types(annotation)
+        parts += map(_resolution.resolve, _field_types(annotation))
     return any(_has_secret(part, seen) for part in parts)
 
 
