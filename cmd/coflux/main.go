@@ -120,6 +120,7 @@ func dispatch(ctx context.Context, a *cli.App, args []string, stdout *output.Wri
 	if err != nil {
 		return err
 	}
+	flaghint.TrimLists(flags)
 	flags.Visit(func(f *pflag.Flag) {
 		if warning := flaghint.DeprecationWarning(f); warning != "" {
 			a.Logf("%s", warning)

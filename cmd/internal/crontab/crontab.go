@@ -46,6 +46,9 @@ var (
 func Parse(text string, system bool) File {
 	f := File{Problems: map[int]error{}}
 	env := map[string]string{}
+	if !strings.Contains(text, "\n") { // the line endings of the classic Mac OS
+		text = strings.ReplaceAll(text, "\r", "\n")
+	}
 	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {

@@ -113,3 +113,10 @@ func TestShortName(t *testing.T) {
 		}
 	}
 }
+
+func TestCarriageReturnsEndLines(t *testing.T) {
+	t.Parallel()
+	if f := Parse("0 1 * * * a\r0 2 * * * b", false); len(f.Jobs) != 2 || f.Jobs[0].Command != "a" {
+		t.Errorf("%+v", f)
+	}
+}

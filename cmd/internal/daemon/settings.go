@@ -157,6 +157,7 @@ func (s *settings) parse(args []string, env func(string) (string, bool)) error {
 	if s.help || s.version {
 		return nil
 	}
+	defer flaghint.TrimLists(flagSet) // after the environment and the file
 	provided := map[string]bool{}
 	s.provided = provided
 	flagSet.Visit(func(f *pflag.Flag) { s.markSet(f, provided) })

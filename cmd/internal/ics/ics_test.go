@@ -99,7 +99,7 @@ func TestRead(t *testing.T) {
 func TestNames(t *testing.T) {
 	t.Parallel()
 	text := strings.Replace(calendarFile("DTSTART:20270514 SUMMARY;LANGUAGE=de:X"), ":X", ":Brücken\r\n tag\\, frei", 1)
-	for _, text := range []string{text, "\ufeff" + text, strings.ReplaceAll(text, "\r", ""), strings.ReplaceAll(text, "ü", "\xfc"), strings.ReplaceAll(text, "ü", "\xc3\r\n \xbc")} {
+	for _, text := range []string{text, "\ufeff" + text, strings.ReplaceAll(text, "\r", ""), strings.ReplaceAll(text, "\r\n", "\r"), strings.ReplaceAll(text, "ü", "\xfc"), strings.ReplaceAll(text, "ü", "\xc3\r\n \xbc")} {
 		if result, err := read(text); err != nil || result.Days[0].Name != "Brückentag, frei" {
 			t.Errorf("%q: %+v, %v", text, result, err)
 		}

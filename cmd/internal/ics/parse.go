@@ -19,6 +19,9 @@ var fold = regexp.MustCompile(`\r*\n[ \t]`)
 // parse returns the calendars in a file, which may contain several in sequence (RFC 5545, 3.4).
 func parse(data []byte) (calendars []*ical.Calendar, err error) {
 	data, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	if !bytes.Contains(data, []byte("\n")) { // the line endings of the classic Mac OS
+		data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
+	}
 	data = fold.ReplaceAll(data, nil) // unfold first, because a fold may split a character (3.1)
 	if err == nil && !utf8.Valid(data) {
 		data, err = charmap.Windows1252.NewDecoder().Bytes(data)

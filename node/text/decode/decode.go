@@ -6,10 +6,19 @@ import (
 	"errors"
 	"os"
 	"strings"
+	"unicode/utf8"
 )
 
 // errUTF16 reports UTF-16 input, which the Windows shell writes with >.
 var errUTF16 = errors.New("the input is encoded as UTF-16: save it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'")
+
+// RequireUTF8 returns an error for text in another encoding, which JSON would silently corrupt.
+func RequireUTF8(text string) error {
+	if utf8.ValidString(text) {
+		return nil
+	}
+	return errors.New("the text is not UTF-8, but probably Windows-1252: save it as UTF-8, or convert it with 'iconv -f WINDOWS-1252 -t UTF-8'")
+}
 
 // Clean strips what editors add to user-written text: a byte order mark, and the carriage returns
 // of Windows line endings.

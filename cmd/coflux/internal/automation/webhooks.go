@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -21,7 +20,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/api/webhook"
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
-	"github.com/coflux-mesh/coflux/node/text/decode"
 	"github.com/coflux-mesh/coflux/node/text/durations"
 )
 
@@ -54,18 +52,10 @@ func (o *secretOptions) AddFlags(f *pflag.FlagSet) {
 }
 
 func (o *secretOptions) addTo(a *cli.App, fields map[string]any) (err error) {
-	var text string
-	switch o.file {
-	case "":
+	if o.file == "" {
 		return nil
-	case "-":
-		text, err = a.ReadStdin()
-	default:
-		var data []byte
-		if data, err = os.ReadFile(o.file); err == nil {
-			text, err = decode.Clean(data)
-		}
 	}
+	text, err := a.ReadInput(o.file)
 	if err != nil {
 		return fmt.Errorf("failed to read the secret: %w", err)
 	}

@@ -60,6 +60,14 @@ func (a *App) ReadStdin() (string, error) {
 	return decode.Clean(raw)
 }
 
+// ReadInput reads a file as text, or standard input if path is "-".
+func (a *App) ReadInput(path string) (string, error) {
+	if path == "-" {
+		return a.ReadStdin()
+	}
+	return decode.File(path)
+}
+
 func (a *App) JSON() bool { return a.Opts.output == "json" }
 
 // Client returns a client for the configured nodes.

@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
 const EventsSendHelp = `Sends an event to the run that has waited longest for KEY with coflux.wait_for_event(). If no run
@@ -71,6 +72,9 @@ func eventValue(a *cli.App, args []string) (value json.RawMessage, err error) {
 			return nil, fmt.Errorf("failed to read the value: %w", err)
 		}
 		text = strings.TrimSuffix(text, "\n")
+	}
+	if err := decode.RequireUTF8(text); err != nil {
+		return nil, err
 	}
 	if json.Valid([]byte(text)) {
 		return json.RawMessage(text), nil

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -138,14 +137,14 @@ func (o *StateSetOptions) AddFlags(f *pflag.FlagSet) {
 func (o *StateSetOptions) Run(ctx context.Context, a *cli.App, c *client.Client, id string, args []string) error {
 	name, text := args[0], args[1]
 	if text == "-" {
-		data, err := io.ReadAll(a.Stdin)
-		if err == nil {
-			text, err = decode.Clean(data)
-		}
+		input, err := a.ReadStdin()
 		if err != nil {
 			return fmt.Errorf("failed to read the value: %w", err)
 		}
-		text = strings.TrimSuffix(text, "\n")
+		text = strings.TrimSuffix(input, "\n")
+	}
+	if err := decode.RequireUTF8(text); err != nil {
+		return err
 	}
 	if o.isString {
 		text = values.Quoted(text)

@@ -9,12 +9,16 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/decode"
 	"github.com/coflux-mesh/coflux/node/text/escape"
 	"github.com/coflux-mesh/coflux/node/value/schema"
 )
 
 // ParseArgument converts a value typed on the command line to JSON.
 func ParseArgument(input string, p client.Parameter) (string, error) {
+	if err := decode.RequireUTF8(input); err != nil {
+		return "", err
+	}
 	return schema.ParseArgument(input, string(p.Schema), TypeAnnotation(p))
 }
 

@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -30,6 +28,10 @@ have succeeded in another backfill and, on a terminal, asks before it runs them 
 
   coflux backfill shop.flows/day --each day=2026-01-01..2026-01-31 --at-most 4
   coflux backfill shop.flows/report 2026 --each region=eu,us,asia
+  coflux backfill shop.flows/refund --each order=@orders.txt
+
+A list or a file separates its values with either commas or line breaks. Spaces around a value are
+removed. Put a value in double quotes to keep them, or if it contains a comma.
 
 A range can span days, with or without hyphens (20260101..20260131), months (2026-01..2026-12) or
 integers, which keep their leading zeros (007..012). 'coflux schedules' also lists, pauses, resumes
@@ -38,7 +40,8 @@ and deletes backfills. To run a schedule for its past times, use 'coflux schedul
 
 // BackfillOptions implements 'coflux backfill', which runs a workflow once for each of many values.
 type BackfillOptions struct {
-	each, name    string
+	each          []string
+	name          string
 	maxConcurrent int
 	named         []string
 	labels        []string
@@ -50,7 +53,7 @@ type BackfillOptions struct {
 
 func (o *BackfillOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
-	f.StringVar(&o.each, "each", "", "run once for each value of an argument, `NAME=VALUES`: a range, FIRST..LAST, or a comma-separated list")
+	f.StringArrayVar(&o.each, "each", nil, "run once for each value of an argument, `NAME=VALUES`: a range, FIRST..LAST, a comma-separated list, @FILE, or - for stdin")
 	f.IntVar(&o.maxConcurrent, "at-most", 4, "allow at most `N` concurrent runs, up to 100")
 	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
 	f.StringVar(&o.name, "name", "", "name the backfill `NAME`; by default, the name is derived from the workflow and its arguments")
@@ -62,10 +65,14 @@ func (o *BackfillOptions) AddFlags(f *pflag.FlagSet) {
 }
 
 func (o *BackfillOptions) Run(ctx context.Context, a *cli.App, args []string) error {
-	argument, rawValues, err := parseEach(o.each)
+	if len(o.each) > 1 {
+		return errors.New("--each can be used only once: list all values in it, as in --each region=eu,us, and pass other arguments with --arg")
+	}
+	given, err := parseEach(strings.Join(o.each, ""), a.ReadInput)
 	if err != nil {
 		return err
 	}
+	argument, rawValues := given.name, given.values
 	refresh, err := o.refresh.Option()
 	if err != nil {
 		return err
@@ -90,7 +97,7 @@ func (o *BackfillOptions) Run(ctx context.Context, a *cli.App, args []string) er
 		}
 		encoded[i] = json.RawMessage(value[argument])
 	}
-	if strings.Contains(o.each, "..") && encoded[0][0] == '"' { // 08 and 09 are not valid JSON, so 10 is a string too
+	if given.isRange && encoded[0][0] == '"' { // 08 and 09 are not valid JSON, so 10 is a string too
 		for i, text := range rawValues {
 			if encoded[i][0] != '"' {
 				encoded[i] = json.RawMessage(values.Quoted(text))
@@ -106,7 +113,7 @@ func (o *BackfillOptions) Run(ctx context.Context, a *cli.App, args []string) er
 	}
 	r.WorkspaceID, r.Name = workspace, o.name
 	each := map[string]any{"argument": argument, "values": encoded, "atMost": o.maxConcurrent}
-	identity := []any{r.Module, r.Arguments, r.Named, o.each}
+	identity := []any{r.Module, r.Arguments, r.Named, given.identity}
 	if refresh != nil {
 		each["refresh"], identity = refresh, append(identity, slices.Sorted(slices.Values(refresh.Tasks)))
 	}
@@ -256,55 +263,4 @@ func formatBackfill(progress *client.Each) string {
 		text += fmt.Sprintf(", %d failed", len(progress.Failed))
 	}
 	return text
-}
-
-// zeroPadded matches an integer with leading zeros.
-var zeroPadded = regexp.MustCompile(`^-?0\d`)
-
-// parseEach parses the NAME=VALUES argument of --each.
-func parseEach(text string) (name string, values []string, err error) {
-	name, list, _ := strings.Cut(text, "=")
-	if name == "" || list == "" {
-		return "", nil, errors.New("use --each to specify the values to run the workflow for, as in --each day=2026-01-01..2026-01-31")
-	}
-	from, to, isRange := strings.Cut(list, "..")
-	if !isRange {
-		return name, strings.Split(list, ","), nil
-	}
-	next := func(int) (string, bool) { return "", false }
-	if first, err := strconv.Atoi(from); err == nil {
-		if last, err := strconv.Atoi(to); err == nil {
-			width := 0
-			if zeroPadded.MatchString(from) || zeroPadded.MatchString(to) { // like {007..012} in a shell
-				width = max(len(from), len(to))
-			}
-			next = func(i int) (string, bool) { return fmt.Sprintf("%0*d", width, first+i), first+i <= last }
-		}
-	}
-	for layout, months := range map[string]int{time.DateOnly: 0, "20060102": 0, "2006-01": 1} {
-		first, err := time.Parse(layout, from)
-		last, err2 := time.Parse(layout, to)
-		if layout == "20060102" && (first.Year() < 1900 || last.Year() >= 2200) {
-			continue // 10480520 is an order number, not a date in the year 1048
-		}
-		if err == nil && err2 == nil {
-			next = func(i int) (string, bool) {
-				at := first.AddDate(0, i*months, i*(1-months))
-				return at.Format(layout), !at.After(last)
-			}
-		}
-	}
-	for {
-		value, inRange := next(len(values))
-		if !inRange {
-			break
-		}
-		if values = append(values, value); len(values) > 1000 {
-			return "", nil, errors.New("a backfill can have at most 1000 values: split it into several")
-		}
-	}
-	if len(values) == 0 {
-		return "", nil, fmt.Errorf("%q is not a valid range: use 2026-01-01..2026-01-31, 2026-01..2026-12 or 1..10, with the smaller value first", list)
-	}
-	return name, values, nil
 }

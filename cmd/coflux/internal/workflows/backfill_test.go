@@ -1,6 +1,7 @@
 package workflows
 
 import (
+	"io/fs"
 	"strconv"
 	"strings"
 	"testing"
@@ -31,10 +32,48 @@ func TestParseEach(t *testing.T) {
 		"day=":                       "",
 		"":                           "",
 		"order=10480530..10480602":   "order " + orders,
+
+		"n= 1 .. 2":                   "n 1 2",
+		"n=1..3,7":                    "",
+		"r=eu, us,":                   "r eu us",
+		"r=eu\r\n\r\nus\r":            "r eu us",
+		"r=eu\r,us\r":                 "r eu us",
+		"r=a,b,\nc":                   "r a b c",
+		`r=" a, b ","", 'c d',"1..2"`: `r " a, b " "" "c d" "1..2"`,
+		`r=[1, 2],{"a": 1},[x]y,it's`: `r [1, 2] {"a": 1} [x]y it's`,
+		"r=['eu', 'us']":              "",
+		"r=a,,b":                      "",
+		"r=,a":                        "",
+		"r=,":                         "",
+		"r=a,1\nb,2":                  "",
+		"r=a\t1\nb\t2":                "",
+		"r=caf\xe9":                   "",
+		"id=@ids.txt":                 "id A-1 ../b",
+		"id=-":                        "id A-1 ../b",
+		"id=@missing.txt":             "",
+		"user=@joe":                   "user @joe",
+		"user=@a.b,@c":                "user @a.b @c",
 	} {
-		name, values, err := parseEach(text)
-		if got := strings.TrimSpace(name + " " + strings.Join(values, " ")); got != want || (err == nil) != (want != "") {
+		each, err := parseEach(text, readTestFile)
+		if got := strings.TrimSpace(each.name + " " + strings.Join(each.values, " ")); err == nil && got != want || (err == nil) != (want != "") {
 			t.Errorf("parseEach(%q) = %q, %v", text, got, err)
+		}
+	}
+}
+
+func readTestFile(path string) (string, error) {
+	if path != "ids.txt" && path != "-" {
+		return "", fs.ErrNotExist
+	}
+	return "ID\nA-1 \n\n../b\n", nil
+}
+
+// The default name must follow a file's content, and stay as released for a plain list or a range.
+func TestEachIdentity(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{"r=eu,us": "r=eu,us", "r=eu, us,": "r=eu,us", "n=1..3": "n=1..3", "id=@ids.txt": "id=A-1,../b"} {
+		if each, err := parseEach(text, readTestFile); err != nil || each.identity != want {
+			t.Errorf("parseEach(%q) = %+v, %v", text, each, err)
 		}
 	}
 }

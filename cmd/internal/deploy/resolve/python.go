@@ -81,8 +81,8 @@ func ScriptPython(s *Source) Python {
 
 // firstRequest returns the first line of a version file that is not a comment, or "".
 func firstRequest(file string) string {
-	text, _ := decode.File(file) // it is optional
-	for line := range strings.Lines(text) {
+	text := decode.Value(string(readOptional(file)))
+	for line := range strings.Lines(strings.ReplaceAll(text, "\r", "\n")) {
 		line, _, _ = strings.Cut(line, "#")
 		if words := strings.Fields(line); len(words) > 0 {
 			return words[0]

@@ -42,6 +42,7 @@ func TestProjectPython(t *testing.T) {
 	}{
 		"nothing":           {files{}, "", "3.13.0 3.13.1 3.11.9", "^$"},
 		"version file":      {files{versionFile: "\ufeff# pinned\r\ncpython@3.11.4\r\n", venv: ""}, "3.13", "3.11.7 3.11.2 3.11.9", "^$"},
+		"UTF-16":            {files{versionFile: "\xff\xfe3\x00.\x001\x001\x00\r\x00\n\x00"}, "", "3.11.7 3.11.2 3.11.9", "^$"},
 		"environment":       {files{venv: ""}, "", "3.12.4 3.13.1 3.11.9", `^.*3.12 \(.venv\), but node b can use only Python 3.13. Run 'uv python install 3.12'.*\n.*worker c can use only Python 3.11. Start it with --python`},
 		"on Windows":        {files{"venv/pyvenv.cfg": "version = 3.11.4\r\n"}, "", "3.11.7 3.11.2 3.11.9", "^$"},
 		"free-threaded":     {files{versionFile: "3.14t"}, "", "3.14.1t 3.13.1 3.11.9", "uv python install 3.14t"},
