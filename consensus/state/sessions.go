@@ -59,6 +59,8 @@ type DeclaredTarget struct {
 	Partial bool `codec:"~~~p,omitempty"`
 	// Signature is that of the function. It is "" if the node or the leader has version 0.5.0 or older.
 	Signature Signature `codec:"~~~s,omitempty"`
+	// Once is the template of its once= key. It is only for warnings, and an older leader drops it.
+	Once string `codec:"~~~~o,omitempty"`
 }
 
 // DeclaredBytes returns about how much of a session's row the targets take.
@@ -71,7 +73,7 @@ func DeclaredBytes(targets []DeclaredTarget) (bytes int) {
 			continue
 		}
 		const overhead = 20
-		bytes += overhead + len(t.Module) + len(t.Name) + len(t.Type) + len(t.Secrets) + len(t.ProjectSecrets) + len(t.Code) + len(t.Files) + len(t.Trigger)
+		bytes += overhead + len(t.Module) + len(t.Name) + len(t.Type) + len(t.Secrets) + len(t.ProjectSecrets) + len(t.Code) + len(t.Files) + len(t.Trigger) + len(t.Once)
 	}
 	return bytes
 }

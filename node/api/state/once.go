@@ -103,6 +103,7 @@ func OnceSummary(s *base.Service, w http.ResponseWriter, r *http.Request, q *api
 	v := snap.View
 	now := max(v.Time(), time.Now().UnixMilli()) // log time stands still in an idle mesh
 	doc := &apitype.OnceSummary{Sample: []apitype.OnceKey{}, Before: min(now-q.OlderThanMS, v.Time()) + 1, LifetimeMS: calls.OnceLifetime(v, q.WorkspaceID)}
+	doc.Templates = onceTemplates(v, q.WorkspaceID)
 	for k := range v.OnceKeys(q.WorkspaceID, q.Prefix, "") {
 		switch {
 		case calls.IsForgettable(k, doc.Before):
@@ -117,6 +118,26 @@ func OnceSummary(s *base.Service, w http.ResponseWriter, r *http.Request, q *api
 		}
 	}
 	return doc, nil
+}
+
+// onceTemplates returns the distinct once= options that the sessions of a workspace declare, or nil
+// if the list might be incomplete.
+func onceTemplates(v *state.View, workspace string) (templates []string) {
+	for session := range v.SessionsByWorkspace(workspace) {
+		if session.State == state.SessionLost {
+			continue
+		}
+		for _, t := range session.Targets {
+			if isFromOlderNode := t.Name != "" && t.Signature == ""; isFromOlderNode {
+				return nil
+			}
+			if t.Once != "" {
+				templates = append(templates, t.Once)
+			}
+		}
+	}
+	slices.Sort(templates)
+	return slices.Compact(templates)
 }
 
 // How many keys one log entry and one HTTP request forget.

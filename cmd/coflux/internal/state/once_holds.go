@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strings"
 
@@ -68,16 +66,16 @@ func (o *OnceReleaseOptions) keys(a *cli.App, args []string) (keys []string, err
 	if o.all == (len(args) > 0 || o.file != "") || len(args) > 0 && o.file != "" {
 		return nil, errors.New("pass either keys, --file or --all; 'coflux once list --status held' shows the held keys")
 	}
-	var data []byte
-	switch o.file {
-	case "":
+	if o.file == "" {
 		return args, nil
-	case "-":
-		data, err = io.ReadAll(a.Stdin)
-	default:
-		data, err = os.ReadFile(o.file)
 	}
-	return strings.FieldsFunc(strings.TrimPrefix(string(data), "\ufeff"), func(r rune) bool { return r == '\n' || r == '\r' }), err
+	text, err := a.ReadInput(o.file)
+	for line := range strings.Lines(strings.ReplaceAll(text, "\r", "\n")) {
+		if key := strings.TrimSpace(line); key != "" {
+			keys = append(keys, key)
+		}
+	}
+	return keys, err
 }
 
 func (o *OnceReleaseOptions) Run(ctx context.Context, a *cli.App, args []string) error {

@@ -2,25 +2,18 @@ package state
 
 import (
 	"context"
-	"encoding/csv"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
-	"github.com/coflux-mesh/coflux/cmd/coflux/internal/values"
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
 const OnceRecordHelp = `
@@ -33,15 +26,18 @@ running, or has succeeded with another result. The audit log records the keys.
   coflux once record --closed order:A-18
   coflux once record --file charges.csv
 
-The file is CSV, with a key and optionally its value in each row. A first row that starts with a title
-such as "key" or "Order key" is skipped. Values use the same syntax as for submit, and are null by
-default.
+The file is CSV, with a key and optionally its value in each row, or with a header that has a column
+"key" and optionally a column "value". Titles above the header and a final total are skipped. Values
+use the same syntax as for submit, and are null by default.
+
+The command warns about keys that match no once= option of the workspace's code, because no call
+would use them. On a terminal, it asks before it records them.
 `
 
 // OnceRecordOptions implements 'coflux once record'.
 type OnceRecordOptions struct {
 	value, file string
-	closed      bool
+	closed, yes bool
 	flags       *pflag.FlagSet
 }
 
@@ -50,16 +46,41 @@ func (o *OnceRecordOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.value, "value", "", "give later calls this `VALUE` as their result, instead of null")
 	f.BoolVar(&o.closed, "closed", false, "close the keys, so that later calls fail without running")
 	f.StringVar(&o.file, "file", "", "read the keys and their values from this CSV `FILE`, or - for stdin")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before recording keys that match no once= option")
 }
 
 func (o *OnceRecordOptions) Run(ctx context.Context, a *cli.App, args []string) error {
-	keys, err := o.keys(a, args)
+	value, err := o.defaultValue(args)
 	if err != nil {
 		return err
+	}
+	text := ""
+	if len(args) == 0 {
+		if text, err = a.ReadInput(o.file); err != nil {
+			return err
+		}
 	}
 	c, workspace, err := a.Workspace(ctx)
 	if err != nil {
 		return err
+	}
+	summary, err := c.OnceSummary(ctx, client.OnceSummaryQuery{WorkspaceID: workspace})
+	if err != nil && !errors.As(err, new(*client.Error)) { // a refusal prevents only the warnings
+		return err
+	}
+	templates := parseOnceTemplates(summary.Value.Templates)
+	var keys []client.RecordedOnceKey
+	if len(args) > 0 {
+		keys = []client.RecordedOnceKey{{Key: args[0], Value: value}}
+	} else if keys, err = o.parseFile(a, text, value, templates); err != nil {
+		return err
+	}
+	if warning := templates.describeMismatches(keys); warning != "" {
+		if a.Logf("warning: %s", warning); !o.yes && a.TerminalInput() != nil {
+			if err := a.ConfirmAction("record " + human.Count(len(keys), "key") + " anyway"); err != nil {
+				return err
+			}
+		}
 	}
 	processed, skipped, err := c.RecordOnceKeys(ctx, workspace, keys, o.closed)
 	if err != nil {
@@ -86,129 +107,31 @@ func (o *OnceRecordOptions) Run(ctx context.Context, a *cli.App, args []string) 
 	return clierr.Failed(fmt.Errorf("%s could not be recorded", human.Count(len(skipped), "key")))
 }
 
-// keys returns the keys that the command line names, with their values.
-func (o *OnceRecordOptions) keys(a *cli.App, args []string) ([]client.RecordedOnceKey, error) {
-	hasValue := o.flags.Changed("value")
+// defaultValue validates the command line, and returns the JSON of --value, or "" without it.
+func (o *OnceRecordOptions) defaultValue(args []string) (string, error) {
 	switch {
 	case o.flags.Changed("file") == (len(args) > 0):
-		return nil, errors.New("pass either a KEY or --file")
-	case hasValue && o.closed:
-		return nil, errors.New("--value cannot be combined with --closed: a closed key has no result")
+		return "", errors.New("pass either a KEY or --file")
+	case !o.flags.Changed("value"):
+		return "", nil
+	case o.closed:
+		return "", errors.New("--value cannot be combined with --closed: a closed key has no result")
 	}
-	value := ""
-	if hasValue {
-		var err error
-		if value, err = parseOnceValue(o.value); err != nil {
-			return nil, fmt.Errorf("--value is not valid JSON: %w", err)
-		}
+	value, err := parseOnceValue(o.value)
+	if err != nil {
+		return "", fmt.Errorf("--value is not valid JSON: %w", err)
 	}
-	if len(args) > 0 {
-		return []client.RecordedOnceKey{{Key: args[0], Value: value}}, nil
-	}
-	return readOnceKeys(a, o.file, value)
+	return value, nil
 }
 
-// readOnceKeys reads a CSV file of keys, or stdin if the path is "-". Rows without a value get fallback.
-func readOnceKeys(a *cli.App, path, fallback string) ([]client.RecordedOnceKey, error) {
-	var raw []byte
-	var err error
-	if path == "-" {
-		raw, err = io.ReadAll(a.Stdin)
-	} else {
-		raw, err = os.ReadFile(path)
-	}
+// parseFile returns the keys in the text of --file, and reports the rows that it skips.
+func (o *OnceRecordOptions) parseFile(a *cli.App, text, value string, templates onceTemplates) ([]client.RecordedOnceKey, error) {
+	keys, skipped, err := onceFile{fallback: value, closed: o.closed, templates: templates}.parse(text)
 	if err != nil {
-		return nil, err
+		return nil, clierr.WithHint(fmt.Errorf("%s: %w", o.file, err), `write one key in each row, or a key and its value, as in: charge:A-17,"{""id"": ""ch_81""}"`)
 	}
-	keys, err := parseOnceKeys(raw, fallback)
-	if err != nil {
-		return nil, clierr.WithHint(fmt.Errorf("%s: %w", path, err), `write one key in each row, or a key and its value, as in: charge:A-17,"{""id"": ""ch_81""}"`)
+	for _, row := range skipped {
+		a.Logf("note: skipped line %d as a title or a total: %.80q", row.line, strings.Join(row.cells, " "))
 	}
 	return keys, nil
-}
-
-var (
-	keyColumnTitle = regexp.MustCompile(`(?i)^([a-z]+[ _])*keys?$`)
-	roundedNumber  = regexp.MustCompile(`^\d[.,]\d+E\+\d\d$`)
-	hexIDLikeFloat = regexp.MustCompile(`^\d+[eE]\d+$`)
-)
-
-// parseOnceValue parses a result like an argument, but keeps an ID such as 12e3 a string.
-func parseOnceValue(text string) (string, error) {
-	if hexIDLikeFloat.MatchString(text) {
-		return `"` + text + `"`, nil
-	}
-	return values.ParseArgument(text, client.Parameter{})
-}
-
-func parseOnceKeys(raw []byte, fallback string) (keys []client.RecordedOnceKey, err error) {
-	text, err := decode.Clean(raw)
-	if err != nil {
-		return nil, err
-	}
-	reader := csv.NewReader(strings.NewReader(strings.ReplaceAll(text, "\r", "\n")))
-	reader.Comma, reader.FieldsPerRecord = csvSeparator(text), -1
-	reader.TrimLeadingSpace = reader.Comma != '\t'
-	lines := map[string]int{}
-	for isFirst := true; ; isFirst = false {
-		row, err := reader.Read()
-		if errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
-			return nil, err
-		}
-		line, _ := reader.FieldPos(0)
-		entry, err := parseOnceRow(row, fallback)
-		switch {
-		case err != nil:
-			return nil, fmt.Errorf("line %d: %w", line, err)
-		case entry.Key == "", isFirst && keyColumnTitle.MatchString(entry.Key):
-		case lines[entry.Key] > 0:
-			return nil, fmt.Errorf("line %d: the key %q is also in line %d", line, entry.Key, lines[entry.Key])
-		default:
-			lines[entry.Key], keys = line, append(keys, entry)
-		}
-	}
-	if len(keys) == 0 {
-		return nil, errors.New("there are no keys")
-	}
-	return keys, nil
-}
-
-// parseOnceRow returns the key and the value of a row, or no key if the row is empty.
-func parseOnceRow(row []string, fallback string) (entry client.RecordedOnceKey, err error) {
-	for len(row) > 0 && strings.TrimSpace(row[len(row)-1]) == "" { // spreadsheets pad rows
-		row = row[:len(row)-1]
-	}
-	if len(row) == 0 {
-		return entry, nil
-	}
-	entry = client.RecordedOnceKey{Key: strings.TrimSpace(row[0]), Value: fallback}
-	switch {
-	case len(row) > 2:
-		err = fmt.Errorf("there are %d columns instead of 1 or 2", len(row))
-	case entry.Key == "":
-		err = errors.New("the key is empty")
-	case !utf8.ValidString(strings.Join(row, "")):
-		err = errors.New("the text is not UTF-8")
-	case slices.ContainsFunc(row, roundedNumber.MatchString):
-		err = errors.New("a spreadsheet has rounded a number: format its column as text, and export the file again")
-	case len(row) == 2:
-		if entry.Value, err = parseOnceValue(strings.TrimSpace(row[1])); err != nil {
-			err = fmt.Errorf("the value is not valid JSON: %w", err)
-		}
-	}
-	return entry, err
-}
-
-// csvSeparator returns the first comma, semicolon or tab outside of quotes, which is how spreadsheets
-// in different locales separate columns.
-func csvSeparator(text string) rune {
-	isQuoted := false
-	for _, r := range text {
-		if isQuoted = isQuoted != (r == '"'); !isQuoted && strings.ContainsRune(",;\t", r) {
-			return r
-		}
-	}
-	return ','
 }
