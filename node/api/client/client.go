@@ -415,7 +415,12 @@ func (c *Client) roundTrip(node string, req *http.Request) (*http.Response, erro
 	if hc == nil {
 		hc = http.DefaultClient
 	}
-	res, err := compat.Added.Send(hc.Do, base.EscapedPath(), req)
+	do := func(req *http.Request) (*http.Response, error) { return doChecked(hc, req) }
+	res, err := compat.Added.Send(do, base.EscapedPath(), req)
+	if apiErr, ok := errors.AsType[*Error](err); ok {
+		apiErr.Message += proxyHint(hc.Transport, req)
+		return nil, apiErr
+	}
 	if unsupported, ok := errors.AsType[*compat.Error](err); ok {
 		return nil, unsupportedError(base.Redacted(), unsupported)
 	}

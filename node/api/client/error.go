@@ -75,6 +75,9 @@ func unsupportedError(node string, cause *compat.Error) *Error {
 }
 
 func decodeError(res *http.Response, body []byte) *Error {
+	if isRedirect(res) {
+		return redirectError(res)
+	}
 	e := &Error{Status: res.StatusCode}
 	var doc struct {
 		Error   string          `json:"error"`
@@ -86,6 +89,8 @@ func decodeError(res *http.Response, body []byte) *Error {
 	if json.Unmarshal(body, &doc) == nil && doc.Error != "" {
 		e.Code, e.Message, e.Hint, e.Details = doc.Error, doc.Message, doc.Hint, doc.Details
 		e.reportedOutcome = doc.Outcome
+	} else if isWebPage(res) {
+		e.Message, e.Hint = describeWebPage(res, body)
 	} else {
 		e.Message = strings.TrimSpace(string(body))
 	}

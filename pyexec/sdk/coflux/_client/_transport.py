@@ -18,13 +18,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from coflux import _json, _trace_context
-from coflux._client import _compat, _credentials, _errors, _http, _outcome
+from coflux._client import _compat, _credentials, _errors, _http, _outcome, _proxy_errors
 from coflux._client._keep_alive import IdleConnections
 from coflux._client._per_process import PerProcess
 from coflux._client._timeout import IdleTimeout
 
 if TYPE_CHECKING:
     import ssl
+    from email.message import Message
 
 # Timeouts in seconds: for connecting; for a reply, on top of the long-poll time; and for a file,
 # which the node may have to replicate or fetch.
@@ -119,6 +120,10 @@ class Binary:
 
 class Aborted(Exception):
     """Another thread aborted the call."""
+
+
+class _WebPage(Exception):
+    """A successful response is HTML. The arguments are its status, headers and body."""
 
 
 def parse(address: str, secure: bool | None = None) -> Node:
@@ -247,7 +252,9 @@ class Mesh:
                 )
                 probe = functools.partial(self._probe, node, attempt, timeout)
                 try:
-                    status, _, reply = _compat.send(send, probe, path, required)
+                    status, headers, reply = _compat.send(send, probe, path, required)
+                except _WebPage as page:
+                    status, headers, reply = page.args
                 except _compat.Unsupported as exc:
                     refusal = Refusal(409, exc.document(str(node)))
                     refusal.unknown = unknown
@@ -266,11 +273,15 @@ class Mesh:
                         self._avoid(node)
                     continue
                 self._reached = True
-                if status < 300:
+                is_garbled = False
+                if status < 300 and not _proxy_errors.is_web_page(headers):
                     self._prefer(node)
-                    return _json.loads(reply or b"null")
-                document = _parse_error_response(reply)
-                if is_write and _outcome.may_be_applied(status, document):
+                    try:
+                        return _json.loads(reply or b"null")
+                    except ValueError:
+                        is_garbled = True
+                document = _parse_error_response(f"{node}{path}", status, headers, reply)
+                if is_write and (is_garbled or _outcome.may_be_applied(status, document)):
                     unknown = True
                     on_unknown()
                 refusal = Refusal(status, document)
@@ -454,6 +465,9 @@ class Mesh:
                 sock.settimeout(reply_timeout)
             timeout.start_transfer()
             reply = connection.getresponse()
+            if reply.status < 300 and _proxy_errors.is_web_page(reply.headers):
+                # It must not be taken for a download, or for the reply of an older node.
+                raise _WebPage(reply.status, reply.headers, reply.read(CHUNK_SIZE))
             if not output or reply.status != 200:
                 content = reply.read()
                 is_reusable = reply.status < 300
@@ -568,14 +582,12 @@ def _reason(exc: Exception) -> str:
     return getattr(exc, "strerror", None) or str(exc) or type(exc).__name__
 
 
-def _parse_error_response(reply: bytes) -> dict[str, Any]:
+def _parse_error_response(url: str, status: int, headers: Message, reply: bytes) -> dict[str, Any]:
     """Parses an error response, which may come from a proxy and not be JSON."""
     try:
         document = _json.loads(reply)
     except ValueError:
         document = None
-    return (
-        document
-        if isinstance(document, dict)
-        else {"message": f"not a response from a node: {reply[:200].decode(errors='replace')}"}
-    )
+    if isinstance(document, dict):
+        return document
+    return {"message": _proxy_errors.describe(url, status, headers, reply)}
