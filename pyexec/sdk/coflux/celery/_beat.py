@@ -149,6 +149,7 @@ class _Beat:
         self._runs = {name: LastRun(*fields) for name, fields in state.get("runs", {}).items()}
         self._directory = tempfile.TemporaryDirectory()
         self._entry = ""  # the name of the entry that is being sent
+        self._sent: set[str] = set()  # the names of the entries that this poll has sent
         self._next_tick = 0.0
         self._is_new = True
         self._is_heap_stale = False
@@ -159,7 +160,7 @@ class _Beat:
     def poll(self, state: dict[str, Any]) -> list[Event]:
         if time.monotonic() < self._next_tick:
             return []
-        self.events, self._entry = [], ""
+        self.events, self._entry, self._sent = [], "", set()
         token = _transport.take_retry.set(self._take)
         _DATABASE_LOGGER.addFilter(self._report_disabled)
         try:
@@ -208,32 +209,41 @@ class _Beat:
         except _PollFull:
             pass
         except _AlreadySent as sent:
-            if self._runs[str(sent)].is_saved and str(sent) not in self._scheduler.schedule:
+            if problem := self._why_unsavable(str(sent)):
                 raise beat.SchedulingError(
-                    f"cannot save the last run of {str(sent)!r}, because it is not in"
-                    f' {self._class.__name__}.schedule. Remove "beat" from broker_transport_options,'
-                    " and run 'celery beat'"
+                    f"cannot save the last run of {str(sent)!r}, because {problem}. Remove"
+                    " \"beat\" from broker_transport_options, and run 'celery beat'"
                 ) from None
         self._next_tick = 0 if self._is_heap_stale or self._is_new else time.monotonic() + delay
 
+    def _why_unsavable(self, name: str) -> str:
+        """Returns why an entry that has been sent is still due, or "" if the next poll saves it."""
+        if name in self._sent:
+            return ""
+        if not self._runs[name].is_saved and self._store.is_durable:
+            return f"the store of {self._class.__name__} still has the previous one"
+        if name not in _beat_stores.keys_by_name(self._scheduler.schedule):
+            return f"it is not in {self._class.__name__}.schedule"
+        return ""
+
     def check_room(self, entry: Any) -> None:
-        last = self._runs.get(entry.name)
-        is_recorded = last is not None and not last.is_saved
-        if self._entry and not is_recorded and len(self.events) >= _MAX_EVENTS:
+        if self._entry and entry.name not in self._sent and len(self.events) >= _MAX_EVENTS:
             raise _PollFull
 
     def record(self, entry: Any) -> None:
         """Records the run of an entry that the scheduler is about to send."""
         self._is_heap_stale, last = True, self._runs.get(entry.name)
-        if last is not None and (not last.is_saved or self._store.is_behind(entry, last)):
+        if entry.name in self._sent or last is not None and self._store.is_behind(entry, last):
             raise _AlreadySent(entry.name)
         self._entry = entry.name
-        self._runs[entry.name] = LastRun(
+        self._sent.add(entry.name)
+        run = LastRun(
             at=_run_time(entry),
             count=(entry.total_run_count or 0) + 1,
             identity=self._store.identity(entry),
             keep_until=last.keep_until if last else 0,
         )
+        self._store.add_record(self._runs, entry.name, run)
 
     def _report_disabled(self, record: logging.LogRecord) -> bool:
         """Fails a run for an invalid entry, which django-celery-beat only logs and disables."""

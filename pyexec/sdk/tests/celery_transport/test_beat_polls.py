@@ -122,3 +122,52 @@ def test_a_scheduler_whose_entries_cannot_be_saved():
         shell, state = clock.shell(), {}
         assert next_events(shell, state) == ["hidden"]
         assert "not in Hidden.schedule" in next_events(shell, state)[0]
+
+
+def later_events(shell, state):
+    """Commits six polls, of which two start a new scheduler, and returns their events."""
+    found = []
+    for i in range(6):
+        events, new = shell("poll", {**state, "revision": "other"} if i % 3 == 2 else state)
+        state.update(new)
+        found += events
+    return found
+
+
+def test_a_scheduler_whose_keys_are_not_its_names():
+    with Clock("database", CLOCK_SCHEDULER="clock_scheduler:Rekeyed") as clock:
+        shell, state, kinds = clock.admin, {}, ["crontab", "interval", "once"]
+        for kind in kinds:
+            shell("add", kind, kind)
+        sent = [name for name in later_events(shell, state) if "cleanup" not in name]
+        assert sorted(sent) == [f"{kind}-renamed" for kind in kinds]
+        assert shell("stored", "interval")[0] == shell("stored", "crontab")[0] == 1
+        assert clock.shell()("poll", {})[0] == []  # the store alone is enough
+
+
+def test_a_file_whose_keys_are_not_its_names():
+    schedule = {"static": {"schedule": 1}}
+    with Clock("file", schedule, CLOCK_SCHEDULER="clock_scheduler:Rekeyed") as clock:
+        shell, state, times = clock.shell(), {}, []
+        for _ in range(2):
+            assert next_events(shell, state) == ["static-renamed"]
+            times.append(state["runs"]["static-renamed"][0])
+        assert times[1] - times[0] > 0.99
+
+
+@pytest.mark.parametrize(
+    "store, scheduler, name, stops",
+    [
+        ("database", "Forgetful", "hourly", False),
+        ("redis", "Forgetful", "hourly", True),
+        ("database", "Unlisted", "unlisted", True),
+    ],
+)
+def test_an_entry_that_does_not_advance_is_not_sent_again(store, scheduler, name, stops):
+    with Clock(store, CLOCK_SCHEDULER=f"clock_scheduler:{scheduler}") as clock:
+        shell, state = clock.admin, {}
+        shell("add", "hourly")
+        assert next_events(shell, state) == [name]
+        errors = later_events(shell, state)
+        assert bool(errors) == stops
+        assert all("cannot save the last run" in error for error in errors)
