@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from types import ModuleType
 from typing import Any
 
+from celery import signals
 from celery.app import defaults
 from celery.exceptions import ImproperlyConfigured
 
@@ -131,6 +132,12 @@ def warnings(app: Any) -> Iterator[str]:
         for receiver in () if name in _SENT_SIGNALS | for_beat else _internals.receivers(signal):
             if (function := _describe(receiver)).partition(".")[0] not in ("celery", "coflux"):
                 yield f"nodes do not send Celery's signal {name}, so they never call {function}"
+    for sender in _internals.named_senders(signals.celeryd_init):
+        if not sender.startswith("celery@"):
+            yield (
+                f"nodes send celeryd_init as celery@NODE, so they never call its receiver for"
+                f" {sender!r}: remove sender="
+            )
     yield from sorted(_other_applications(app))
     for task in app.tasks.values():
         if declared(task.run) or declared(task):

@@ -41,6 +41,11 @@ def receivers(signal: Any) -> Iterator[Any]:
             yield function
 
 
+def named_senders(signal: Any) -> list[str]:
+    """Returns the strings that receivers have been connected with as sender=."""
+    return sorted({sender for (_, sender), _ in signal.receivers if isinstance(sender, str)})
+
+
 def has_own_strategy(task: Any) -> bool:
     overrides = type(task).start_strategy is not Task.start_strategy
     return overrides or task.Strategy != "celery.worker.strategy:default"

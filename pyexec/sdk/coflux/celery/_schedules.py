@@ -23,6 +23,7 @@ KEY = "coflux_key"
 
 _SCHEDULER = "celery.beat:PersistentScheduler"
 _CLEANUP = "celery.backend_cleanup"
+_ENTRY_KEYS = ("task", "schedule", "args", "kwargs", "options", "relative")
 _HOUR, _DAY = 3600, 86400
 _OPTION = 'add "beat": True to broker_transport_options'
 
@@ -52,6 +53,12 @@ def warnings(app: Any) -> Iterator[str]:
             f" on the mesh instead, {_OPTION}"
         )
     for name, entry in entries(app).items():
+        for key in entry:
+            if key not in _ENTRY_KEYS and key != "name":  # beat replaces the name too
+                yield (
+                    f"beat_schedule[{name!r}] has {key!r}, which has no effect. An entry takes"
+                    f" {', '.join(_ENTRY_KEYS)}"
+                )
         every = timing(app, name, entry).get("every", 0)
         if every >= _HOUR and _schedule(app, entry).relative and _zone(app) != "UTC":
             yield (

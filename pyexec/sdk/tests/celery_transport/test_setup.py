@@ -254,3 +254,18 @@ def test_the_mesh_is_down(python):
     source = "conf.broker_transport_options = {'address': '127.0.0.1:1', 'timeout': 0.05}"
     process = python(source, "-c", "from application import ping; ping.delay()")
     assert "kombu.exceptions.OperationalError" in process.stderr.splitlines()[-1]
+
+
+def test_a_misspelled_key_of_a_beat_entry(discover):
+    (warning,) = discover("beat(60); conf.beat_schedule['entry']['kwarg'] = {}")["warnings"]
+    assert "beat_schedule['entry'] has 'kwarg'" in warning
+
+
+def test_a_receiver_for_a_named_worker(discover):
+    source = """
+@signals.celeryd_init.connect(sender="worker1@example.com")
+def configure(**_):
+    pass
+"""
+    (warning,) = discover(source)["warnings"]
+    assert "never call its receiver for 'worker1@example.com'" in warning
