@@ -1,8 +1,10 @@
 package api
 
 import (
+	"maps"
 	"net/http"
 	"reflect"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
@@ -31,6 +33,9 @@ type Content string
 
 // Name returns the method and path, such as "GET /healthz".
 func (r Route) Name() string { return r.Method + " " + r.Path }
+
+// IsBulk reports whether the route refuses unknown fields; see [base.Bulk].
+func (r Route) IsBulk() bool { return r.traits&base.Bulk != 0 }
 
 func (r Route) withTraits(t base.Traits) Route { r.traits = t; return r }
 func (r Route) withNotes(notes string) Route   { r.Notes = notes; return r }
@@ -121,9 +126,19 @@ func post[Req any](path string, required base.Permission, h func(*base.Service, 
 		}
 		var req Req
 		b.Decode(&req)
+		if base.HasTrait(r, base.Bulk) {
+			b.RejectUnknown(&req, ownParams(r))
+		}
 		base.RequestWriteRecord(r).RequestID = base.SuppliedRequestID(&req)
 		return h(s, w, r, b, &req)
 	}, summary).withBody(zero[Req]())
+}
+
+// ownParams returns the names of a request's query parameters, except those that all routes accept.
+func ownParams(r *http.Request) []string {
+	return slices.DeleteFunc(slices.Collect(maps.Keys(r.URL.Query())), func(name string) bool {
+		return name == "project" || name == "consistency" || name == "link"
+	})
 }
 
 // zero returns the zero value of T, or of the type that T points to.

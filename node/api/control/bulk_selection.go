@@ -1,7 +1,6 @@
 package control
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -49,9 +48,7 @@ func parseBulkSelection(b *fields.Object, req *apitype.ChangeRunsRequest) (*bulk
 		return nil, base.Invalid("action", "invalid", "unknown action "+fields.Quote(req.Action)+": use retry, dismiss, cancel or move")
 	}
 	if b.Has("filter") {
-		decoder := json.NewDecoder(bytes.NewReader(b.Raw("filter")))
-		decoder.DisallowUnknownFields() // a misspelled filter must not select all runs
-		if err := decoder.Decode(f); err != nil {
+		if err := json.Unmarshal(b.Raw("filter"), f); err != nil {
 			return nil, base.Invalid("filter", "invalid", "the filter is not valid: it takes the strings status, workflow, search and failure, and the numbers since and until")
 		}
 	}

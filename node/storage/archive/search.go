@@ -121,6 +121,9 @@ func nodeName(v *state.View, id string) string {
 // other term may match anywhere in a line.
 var qualifiers = map[string]string{"by": "ann", "node": "alpha", "schedule": "nightly", "label": "customer=4711", "version": "12"}
 
+// maxSearchTerms limits the cost of a search, which compares each term with each run.
+const maxSearchTerms = 100
+
 // ParseSearch parses search terms as users type them, such as `4711 "no store" by:ann`. A run must
 // match all of them.
 func ParseSearch(text string) (search []string, err error) {
@@ -150,6 +153,9 @@ func ParseSearch(text string) (search []string, err error) {
 			search = append(search, "\n"+key+word+"\n")
 		case word != "":
 			search = append(search, word)
+		}
+		if len(search) > maxSearchTerms {
+			return nil, fmt.Errorf("a search can have at most %d terms: remove some, or put a phrase in quotes", maxSearchTerms)
 		}
 	}
 	return search, nil
