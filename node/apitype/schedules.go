@@ -108,6 +108,8 @@ type SetScheduleRequest struct {
 // SetScheduleResponse is the response of POST /api/set_schedule.
 type SetScheduleResponse struct {
 	Change string `json:"change"` // created, updated or unchanged
+	// Warning is set if the timing probably does not do what its author expects.
+	Warning string `json:"warning,omitempty"`
 }
 
 // UpdateScheduleRequest is the body of POST /api/update_schedule.

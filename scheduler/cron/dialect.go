@@ -9,13 +9,14 @@ import (
 
 // Syntax used by other schedulers.
 var (
-	intervalPattern    = regexp.MustCompile(`^(?:@?every |rate\()(\d+) ?(s|m|h|d)[a-z]*\)?$`)
-	clockTimePattern   = regexp.MustCompile(`^(\d{1,2}):(\d\d)$`)
-	zonePrefixPattern  = regexp.MustCompile(`^(?:cron_tz|tz)=(\S+) (.+)$`)
-	cronCallPattern    = regexp.MustCompile(`^cron\((.+)\)$`)
-	jenkinsHashPattern = regexp.MustCompile(`\bh\b(?:\((\d+)-(\d+)\))?`)
-	twelveHourPattern  = regexp.MustCompile(`\b(\d{1,2})(am|pm)\b`)
-	yearFieldPattern   = regexp.MustCompile(`^(\*|\?|\d{4}([-,/]\d+)*)$`)
+	intervalPattern        = regexp.MustCompile(`^(?:@?every |rate\()(\d+) ?(s|m|h|d)[a-z]*\)?$`)
+	clockTimePattern       = regexp.MustCompile(`^(\d{1,2}):(\d\d)$`)
+	zonePrefixPattern      = regexp.MustCompile(`^(?:cron_tz|tz)=(\S+) (.+)$`)
+	cronCallPattern        = regexp.MustCompile(`^cron\((.+)\)$`)
+	jenkinsHashPattern     = regexp.MustCompile(`\bh\b(?:\((\d+)-(\d+)\))?`)
+	twelveHourPattern      = regexp.MustCompile(`\b(\d{1,2})(am|pm)\b`)
+	numberedWeekdayPattern = regexp.MustCompile(` \d\S*$`)
+	yearFieldPattern       = regexp.MustCompile(`^(\*|\?|\d{4}([-,/]\d+)*)$`)
 )
 
 // suggestSyntax suggests how to write an expression from another scheduler in this syntax. It
@@ -32,6 +33,9 @@ func suggestSyntax(text string) string {
 		return fmt.Sprintf("write %q, and specify the time zone separately", match[2])
 	}
 	if translated := translate(text); translated != text && isValid(translated) {
+		if strings.Contains(text, "?") && numberedWeekdayPattern.MatchString(translated) {
+			return fmt.Sprintf("write %q, but name the day of the week: 1 is Monday here, and Sunday in Quartz and AWS", translated)
+		}
 		return fmt.Sprintf("write %q", translated)
 	}
 	return ""
@@ -64,7 +68,7 @@ func translate(text string) string {
 		switch last := parts[n-1]; {
 		case n == len(fields)+2 && isValid(strings.Join(parts[1:n-1], " ")): // seconds first, years last
 			parts = parts[1 : n-1]
-		case n == len(fields)+1 && yearFieldPattern.MatchString(last) && (last != "*" || strings.Contains(text, "?") && parts[n-2] == "?"):
+		case n == len(fields)+1 && yearFieldPattern.MatchString(last) && (last != "*" || parts[2] == "?" || parts[4] == "?"):
 			parts = parts[:n-1]
 		case n == len(fields)+1 && isValid(strings.Join(parts[1:], " ")):
 			parts = parts[1:]

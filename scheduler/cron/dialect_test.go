@@ -24,6 +24,7 @@ func TestErrorsForOtherCronDialects(t *testing.T) {
 		"0 0 2 ? * MON-FRI":                `write "0 2 ? * mon-fri"`,
 		"0 0 2 ? * MON-FRI *":              `write "0 2 ? * mon-fri"`,
 		"cron(0 2 * * ? *)":                `write "0 2 * * ?"`,
+		"cron(0 2 ? * 2 *)":                `write "0 2 ? * 2", but name the day of the week`,
 		"0 2 * * * 2026":                   `write "0 2 * * *"`,
 		"CRON_TZ=Europe/Berlin 0 2 * * *":  `write "0 2 * * *", and specify the time zone separately`,
 		"0 2 * * 1 /usr/bin/backup --full": `write "0 2 * * 1"`,

@@ -1,12 +1,14 @@
 package schedules
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/cron"
 	"github.com/coflux-mesh/coflux/scheduler/holidays"
 )
 
@@ -42,9 +44,12 @@ func (t *Timetable) LatestBetween(from, to int64, n int) (times []int64) {
 	return times[:min(n, len(times))]
 }
 
-// IntervalNote returns advice for a schedule whose interval is whole days and that has a time zone,
+// TimingNote returns advice for a timing that probably does not do what its author expects, or "".
+func TimingNote(p state.Plan) string { return cmp.Or(cron.Warning(p.Cron), intervalNote(p)) }
+
+// intervalNote returns advice for a schedule whose interval is whole days and that has a time zone,
 // or "" for any other. Its author probably expects a fixed local time.
-func IntervalNote(p state.Plan) string {
+func intervalNote(p state.Plan) string {
 	day := (24 * time.Hour).Milliseconds()
 	if p.Every == 0 || p.Every%day != 0 || p.Zone == "" || p.Zone == "UTC" || p.Zone == "Etc/UTC" {
 		return ""
@@ -56,4 +61,24 @@ func IntervalNote(p state.Plan) string {
 		example = `"0 0 * * mon,thu" for the start of every Monday and Thursday`
 	}
 	return fmt.Sprintf("an interval of %dd counts from midnight UTC, and ignores the time zone %s and its clock changes. For a fixed local time, use a cron expression, such as %s", p.Every/day, p.Zone, example)
+}
+
+// DeclaredNotes returns the advice about the schedules and deadlines that modules declare.
+func DeclaredNotes(modules []core.ModuleManifest) (notes []string) {
+	for _, m := range modules {
+		for _, s := range DeclaredSchedules(m) {
+			if note := TimingNote(s.Plan); note != "" {
+				notes = append(notes, "schedule "+s.Name+": "+note)
+			}
+		}
+		for _, w := range m.Workflows {
+			if w.Trigger == nil {
+				continue
+			}
+			if warning := cron.Warning(w.Trigger.Expect); warning != "" {
+				notes = append(notes, "expect= of "+m.Module+"/"+w.Name+": "+warning)
+			}
+		}
+	}
+	return notes
 }

@@ -162,6 +162,9 @@ func (o *Importer) createLine(ctx context.Context, c *client.Client, workspace s
 	switch {
 	case err == nil:
 		out.Created = append(out.Created, line)
+		if warning := cron.Warning(job.When); warning != "" {
+			o.Notify("warning: %s: %s", pos, warning)
+		}
 	case clierr.AlreadyExists(err):
 		out.Existing = append(out.Existing, line)
 		if o.unbound[name] {

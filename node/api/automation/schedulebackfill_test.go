@@ -11,7 +11,6 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/api/apitest"
-	"github.com/coflux-mesh/coflux/node/api/automation"
 	"github.com/coflux-mesh/coflux/node/api/runs"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
@@ -190,7 +189,7 @@ func TestIntervalNote(t *testing.T) {
 	} {
 		r := newBackfillRig(t, state.Schedule{Plan: c.plan})
 		body := apitest.DoRequest(r.api, "GET", "/topics/workspaces/"+r.workspace+"/schedules", "").Body.String()
-		deployed := automation.ScheduleNotes([]core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "t", Schedule: &c.plan}, {Name: "plain"}}}})
+		deployed := schedules.DeclaredNotes([]core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "t", Schedule: &c.plan}, {Name: "plain"}}}})
 		if strings.Contains(body, "use a cron expression") != c.want || len(deployed) > 0 != c.want {
 			t.Errorf("%+v: %s, on deploy %q", c.plan, body, deployed)
 		}
@@ -209,5 +208,19 @@ func TestBackfillResolvesScheduledFailure(t *testing.T) {
 		if got := apitest.GetOverview(t, r.api, r.workspace).FailingCount == 0; got != want {
 			t.Errorf("after a backfill of %d: resolved = %t", at, got)
 		}
+	}
+}
+
+func TestCronWarnings(t *testing.T) {
+	t.Parallel()
+	const want = "fri/2 means fri in every week"
+	plan := state.Plan{Cron: "0 9 * * fri/2"}
+	r := newBackfillRig(t, state.Schedule{Plan: plan})
+	if body := apitest.DoRequest(r.api, "GET", "/topics/workspaces/"+r.workspace+"/schedules", "").Body.String(); !strings.Contains(body, want) {
+		t.Errorf("the schedule has no note: %s", body)
+	}
+	workflows := []core.WorkflowDefinition{{Name: "t", Schedule: &plan}, {Name: "u", Trigger: &state.Source{Expect: plan.Cron}}}
+	if notes := schedules.DeclaredNotes([]core.ModuleManifest{{Module: "m", Workflows: workflows}}); strings.Count(strings.Join(notes, ""), want) != 2 {
+		t.Errorf("on deploy: %q", notes)
 	}
 }

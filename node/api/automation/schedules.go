@@ -18,7 +18,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
@@ -64,7 +63,7 @@ func NewScheduleDoc(v *state.View, s *state.Schedule, explainer *schedules.Sched
 	p := s.Plan
 	doc := apitype.Schedule{Module: p.Module, Target: p.Target, Arguments: []apitype.Value{}, Requires: apitype.NormalizeTags(p.Requires), Cron: apitype.OrNil(p.Cron), Every: base.TimeOrNil(p.Every),
 		Timezone: cmp.Or(p.Zone, "UTC"), Overlap: p.Overlap, CatchUp: json.RawMessage(strconv.FormatInt(p.CatchUp, 10)), Jitter: p.Jitter, Priority: p.Priority, Labels: p.Labels, Declared: s.Declared, Paused: s.Paused, Reason: apitype.OrNil(s.Reason), PausedAt: s.PausedAt, PausedBy: s.PausedBy,
-		Waiting: apitype.OrEmpty(s.Waiting), Past: []apitype.ScheduleOutcome{}, Each: newBackfillDoc(s), Note: schedules.IntervalNote(p)}
+		Waiting: apitype.OrEmpty(s.Waiting), Past: []apitype.ScheduleOutcome{}, Each: newBackfillDoc(s), Note: schedules.TimingNote(p)}
 	if p.Each != nil {
 		doc.Waiting = []int64{} // for a backfill, these are not times
 	}
@@ -129,7 +128,7 @@ func SetSchedule(s *base.Service, w http.ResponseWriter, r *http.Request, b *fie
 	if err != nil {
 		return nil, err
 	}
-	return &apitype.SetScheduleResponse{Change: reply.ScheduleChange}, s.WaitApplied(r.Context(), w)
+	return &apitype.SetScheduleResponse{Change: reply.ScheduleChange, Warning: schedules.TimingNote(q.Plan)}, s.WaitApplied(r.Context(), w)
 }
 
 func newPutSchedule(b *fields.Object, req *apitype.UpdateScheduleRequest) *schedules.PutSchedule {
@@ -261,16 +260,4 @@ func ScheduleTimes(s *base.Service, w http.ResponseWriter, r *http.Request, para
 		times = append(times, timetable.Format(at))
 	}
 	return &apitype.ScheduleTimes{Times: times}, nil
-}
-
-// ScheduleNotes returns the advice about the schedules that modules declare.
-func ScheduleNotes(modules []core.ModuleManifest) (notes []string) {
-	for _, m := range modules {
-		for _, s := range schedules.DeclaredSchedules(m) {
-			if note := schedules.IntervalNote(s.Plan); note != "" {
-				notes = append(notes, "schedule "+s.Name+": "+note)
-			}
-		}
-	}
-	return notes
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/automation"
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/runs"
 	stateapi "github.com/coflux-mesh/coflux/node/api/state"
@@ -23,6 +22,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/health"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -219,7 +219,7 @@ func deployVersion(s *base.Service, w http.ResponseWriter, r *http.Request, q *d
 		return nil, err
 	}
 	deployed := &apitype.Deployed{Name: q.Name, Version: reply.Version}
-	warnings := slices.Concat(s.Modules.ImportWarnings(code), keyWarnings, automation.ScheduleNotes(q.Modules))
+	warnings := slices.Concat(s.Modules.ImportWarnings(code), keyWarnings, schedules.DeclaredNotes(q.Modules))
 	// The version is current, so a failed read must not fail the request.
 	if after, err := s.State.Read(r.Context(), true); err == nil {
 		deployed.Resumed = resumedBetween(snap.View, after.View, q.Workspace)

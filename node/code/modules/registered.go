@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -182,11 +183,12 @@ func rebuildRegistration(row *state.Workflow) core.WorkflowDefinition {
 // LogDiscovery logs the targets of the modules that were just imported, and the errors of the
 // others.
 func LogDiscovery(log hclog.Logger, d pyexec.Discovery) {
-	for _, m := range d.Modules {
+	for i, m := range d.Modules {
 		if !m.Fresh {
 			continue
 		}
-		for _, warning := range m.Warnings {
+		declared, _ := manifests(pyexec.Discovery{Modules: d.Modules[i : i+1]}, nil) // registration reports the error
+		for _, warning := range slices.Concat(m.Warnings, schedules.DeclaredNotes(declared)) {
 			log.Warn(warning, "module", m.Name)
 		}
 		for _, reason := range m.Refused {

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,6 +26,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/durations"
 	"github.com/coflux-mesh/coflux/node/text/escape"
 	"github.com/coflux-mesh/coflux/node/text/truncate"
+	"github.com/coflux-mesh/coflux/scheduler/cron"
 )
 
 const SchedulesHelp = `
@@ -376,9 +376,6 @@ func (o *SchedulesPutOptions) Run(ctx context.Context, a *cli.App, args []string
 	return workflows.WithArgumentHint(o.put(ctx, a, c, r), rest, o.named, parameters)
 }
 
-// longStepPattern matches a cron expression whose minute field has a step of an hour or more.
-var longStepPattern = regexp.MustCompile(`^\s*\*/([6-9]\d|\d{3,})\s`)
-
 // send makes the request, and returns "created", "updated" or "unchanged".
 func (o *SchedulesPutOptions) send(ctx context.Context, c *client.Client, r client.ScheduleRequest) (change string, err error) {
 	switch {
@@ -398,12 +395,13 @@ func (o *SchedulesPutOptions) put(ctx context.Context, a *cli.App, c *client.Cli
 	if err != nil {
 		return err
 	}
-	if minutes := longStepPattern.FindStringSubmatch(o.cron); minutes != nil {
-		a.Logf("warning: as in cron, */%s means once an hour. --every %sm starts it every %s minutes", minutes[1], minutes[1], minutes[1])
+	warning := cron.Warning(o.cron) // an older node has no note for it
+	if warning != "" {
+		a.Logf("warning: %s", warning)
 	}
 	doc, _ := c.Schedule(ctx, r.WorkspaceID, r.Name) // only for advice
-	if doc.Value[r.Name].Note != "" {
-		a.Logf("note: %s", doc.Value[r.Name].Note)
+	if note := doc.Value[r.Name].Note; note != "" && note != warning {
+		a.Logf("note: %s", note)
 	}
 	if s, found := doc.Value[r.Name]; found && o.Replace && o.paused && !s.Paused {
 		a.Logf("note: the schedule stays active, because --paused applies only to a new one. Use 'coflux schedules pause'")

@@ -7,6 +7,7 @@ import dataclasses
 import functools
 import json
 import urllib.parse
+import warnings
 from collections.abc import Callable
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, Literal
@@ -94,12 +95,15 @@ class ScheduleMethods:
             paused=paused,
         )
         try:
-            return self._post_once("/api/set_schedule", body)["change"]  # type: ignore[no-any-return]
+            reply = self._post_once("/api/set_schedule", body)
         except LookupError as exc:
             if isinstance(refusal := exc.__cause__, Refusal) and "/api/set_schedule" in str(exc):
                 message = "set_schedule() requires version 0.4.0 on every node: upgrade them"
                 raise refusal.as_error(RuntimeError, message) from refusal
             raise
+        if warning := reply.get("warning"):
+            warnings.warn(f"schedule {schedule.name}: {warning}", stacklevel=2)
+        return reply["change"]  # type: ignore[no-any-return]
 
     def list_schedules(self, prefix: str = "") -> list[ScheduleInfo]:
         """Returns the workspace's schedules, sorted by name. It omits backfills.

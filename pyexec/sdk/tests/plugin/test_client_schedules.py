@@ -89,3 +89,9 @@ def test_scheduled_time_with_several_time_zones(coflux_mesh):
         coflux_mesh.run(worldwide, at="2026-01-31")
     at = datetime(2026, 1, 31, tzinfo=ZoneInfo("Asia/Tokyo"))
     assert coflux_mesh.run(worldwide, at=at) == "2026-01-31T00:00:00+09:00"
+
+
+def test_a_misleading_expression_gets_a_warning(coflux_mesh):
+    schedule = Schedule("0 9 * * fri/2", name="biweekly", arguments={"customer": 1})
+    with pytest.warns(UserWarning, match="fri/2 means fri in every week"):
+        assert coflux.Client().set_schedule(digest, schedule) == "created"
