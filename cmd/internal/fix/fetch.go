@@ -280,7 +280,7 @@ func (f *fetcher) fetchPython(ctx context.Context, node client.Node, requested s
 		f.addDifference("the node has its own packages; this machine uses the packages of %s", base.Executable)
 		return nil
 	}
-	if !packages.Supports(environment.TargetOf(base)) {
+	if !packages.HasPackagesFor(environment.TargetOf(base)) {
 		f.addDifference("the mesh has no packages for this platform and Python version, so the packages of %s are used: install the requirements in %s", base.Executable, packages.From)
 		return nil
 	}

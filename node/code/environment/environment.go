@@ -33,20 +33,20 @@ type Spec struct {
 
 // Select returns the index of the interpreter that a machine uses. The first is the machine's own.
 func (s Spec) Select(available []Target) int {
-	i := slices.IndexFunc(available, func(t Target) bool { return t.Release() == s.Python && s.Supports(t) })
+	i := slices.IndexFunc(available, func(t Target) bool { return t.Release() == s.Python && s.HasPackagesFor(t) })
 	return max(i, 0)
 }
 
 // Covers reports whether the environment can be built for all these interpreters, except those that
 // the project excludes.
 func (s Spec) Covers(pythons []Target) bool {
-	return slices.ContainsFunc(pythons, s.Supports) && !slices.ContainsFunc(pythons, func(t Target) bool {
-		return !s.Supports(t) && !slices.Contains(s.Excluded, Release(t.Python))
+	return slices.ContainsFunc(pythons, s.HasPackagesFor) && !slices.ContainsFunc(pythons, func(t Target) bool {
+		return !s.HasPackagesFor(t) && !slices.Contains(s.Excluded, Release(t.Python))
 	})
 }
 
-// Supports reports whether the environment can be built for an interpreter.
-func (s Spec) Supports(python Target) bool {
+// HasPackagesFor reports whether the environment can be built for an interpreter.
+func (s Spec) HasPackagesFor(python Target) bool {
 	_, err := s.target(python)
 	return err == nil
 }

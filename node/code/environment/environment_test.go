@@ -64,10 +64,10 @@ func TestSelectedPython(t *testing.T) {
 		t.Errorf("a wheel for the GIL: %v", err)
 	}
 	spec.Targets[2].Wheels = []int{2}
-	if !spec.Supports(available[2]) {
+	if !spec.HasPackagesFor(available[2]) {
 		t.Error("a version from before 0.6.0 with free-threaded wheels should keep working")
 	}
-	if !spec.Supports(Target{Python: "3.13.0", FreeThreaded: true, Platform: platform}) {
+	if !spec.HasPackagesFor(Target{Python: "3.13.0", FreeThreaded: true, Platform: platform}) {
 		t.Error("pure Python packages should work with a free-threaded build")
 	}
 }

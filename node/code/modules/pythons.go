@@ -99,5 +99,5 @@ func pythonFor(spec json.RawMessage, m manifest) (python environment.Target, ok 
 		return available[0], true
 	}
 	python = available[s.Select(available)]
-	return python, s.Supports(python)
+	return python, s.HasPackagesFor(python)
 }

@@ -68,7 +68,7 @@ func (r *Remote) SetNeeds(needs Needs, retry bool) {
 func (r *Remote) HasPackages(code apitype.DeploymentCode) bool {
 	var spec environment.Spec
 	python := environment.TargetOf(r.loader.Pool.Interpreter())
-	return code.Environment == nil || json.Unmarshal(code.Environment, &spec) == nil && spec.Supports(python)
+	return code.Environment == nil || json.Unmarshal(code.Environment, &spec) == nil && spec.HasPackagesFor(python)
 }
 
 // Retry repeats failed imports at once.

@@ -30,7 +30,7 @@ type Machine struct {
 // Python is the interpreter that a project asks for.
 type Python struct {
 	Release string // such as 3.11 or 3.14t; "" if any will do
-	Reason  string // the file or setting that selects it
+	From    string // the file or setting that selects it
 
 	required string // requires-python
 	warning  string // about the selection itself
@@ -43,7 +43,7 @@ var versionRequest = regexp.MustCompile(`(?i)^(?:c?python[@-]?)?(\d\.\d+)(?:\.\d
 // virtual environment. The Source may be nil.
 func FindPython(dir string, s *Source, v Venv) Python {
 	p, _ := project.Load(realPath(dir)) // Find reports the error
-	python := Python{Release: v.python, Reason: v.name, required: p.Text("project.requires-python")}
+	python := Python{Release: v.python, From: v.name, required: p.Text("project.requires-python")}
 	dirs := []string{p.Dir}
 	if s != nil {
 		python.required, dirs = s.allowedPython(), append(dirs, s.dir, s.workspace.root.Dir)
@@ -51,7 +51,7 @@ func FindPython(dir string, s *Source, v Venv) Python {
 	for _, dir := range dirs {
 		request := firstRequest(filepath.Join(dir, versionFile))
 		if match := versionRequest.FindStringSubmatch(request); match != nil {
-			python.Release, python.Reason = environment.Target{Python: match[1], FreeThreaded: match[2] != ""}.Release(), versionFile
+			python.Release, python.From = environment.Target{Python: match[1], FreeThreaded: match[2] != ""}.Release(), versionFile
 		} else if request != "" && request != "system" && v.python == "" {
 			python.warning = fmt.Sprintf("%s is ignored, because %q is not a version of CPython, such as 3.12", versionFile, request)
 		}
@@ -62,10 +62,10 @@ func FindPython(dir string, s *Source, v Venv) Python {
 	switch numbers := strings.TrimSuffix(python.Release, "t"); {
 	case numbers == "":
 	case environment.CompareVersions(numbers, oldestPython) < 0:
-		python.warning = fmt.Sprintf("the project uses Python %s (%s), but tasks need %s or later, so they run with another", python.Release, python.Reason, oldestPython)
+		python.warning = fmt.Sprintf("the project uses Python %s (%s), but tasks need %s or later, so they run with another", python.Release, python.From, oldestPython)
 		python.Release = ""
 	case !python.allowsRelease(numbers):
-		python.warning = fmt.Sprintf("Python %s (%s) is not used, because the project requires Python %s", python.Release, python.Reason, python.required)
+		python.warning = fmt.Sprintf("Python %s (%s) is not used, because the project requires Python %s", python.Release, python.From, python.required)
 		python.Release = ""
 	}
 	return python
@@ -119,9 +119,9 @@ func (p Python) IsAny() bool { return p == Python{} }
 func (p Python) Complete(machines []Machine, deployed string) Python {
 	excludesAny := slices.ContainsFunc(machines, func(m Machine) bool { return !p.allows(m.Pythons[0]) })
 	if p.Release == "" && deployed != "" && p.allowsRelease(strings.TrimSuffix(deployed, "t")) {
-		p.Release, p.Reason = deployed, "as in the current version"
+		p.Release, p.From = deployed, "as in the current version"
 		if excludesAny {
-			p.Reason = "requires-python"
+			p.From = "requires-python"
 		}
 	}
 	if p.Release != "" || !excludesAny {
@@ -137,7 +137,7 @@ func (p Python) Complete(machines []Machine, deployed string) Python {
 	}
 	for _, release := range slices.Sorted(maps.Keys(counts)) {
 		if counts[release] >= counts[p.Release] {
-			p.Release, p.Reason = release, "requires-python"
+			p.Release, p.From = release, "requires-python"
 		}
 	}
 	return p
@@ -152,8 +152,8 @@ func (p Python) On(m Machine) environment.Target {
 // Warnings names the machines that run the project with another Python than it asks for. If the
 // deployment cannot select one, cannotSelect is the remedy.
 func (p Python) Warnings(machines []Machine, cannotSelect string) (warnings []string) {
-	wanted, request := fmt.Sprintf("uses Python %s (%s)", p.Release, p.Reason), p.Release
-	isPinned := p.Release != "" && p.Reason != "requires-python"
+	wanted, request := fmt.Sprintf("uses Python %s (%s)", p.Release, p.From), p.Release
+	isPinned := p.Release != "" && p.From != "requires-python"
 	if !isPinned {
 		wanted, request = "requires Python "+p.required, cmp.Or(p.Release, p.oldestAllowed())
 	}
