@@ -8,7 +8,7 @@ type ChangeRunsRequest struct {
 	// status retrying, retry starts the next attempts now.
 	Action string       `json:"action" check:"text"`
 	Filter RunSelection `json:"filter,omitzero" check:"deferred"`
-	RunIDs []string     `json:"runIds,omitempty"` // only these runs
+	RunIDs []string     `json:"runIds,omitzero"` // only these runs; an empty list selects none
 	// Cursor is from an earlier reply to the same request. Without it, nothing is changed.
 	Cursor string `json:"cursor,omitempty"`
 	// DryRun only counts the remaining runs, even with a cursor.

@@ -126,7 +126,7 @@ type Config struct {
 // Service is what every handler gets: the dependencies of the API, and the state that requests share.
 type Service struct {
 	Config
-	hosts    map[string]bool
+	hosts map[string]bool
 
 	// stopCtx is cancelled to end long polls and streams; longRequests counts them.
 	stopCtx      context.Context

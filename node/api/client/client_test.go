@@ -357,3 +357,12 @@ func TestResultOK(t *testing.T) {
 		}
 	}
 }
+
+// Without the field, the request would select every run.
+func TestEmptyListOfRunsIsSent(t *testing.T) {
+	t.Parallel()
+	body, err := json.Marshal(ChangeRunsRequest{RunIDs: []string{}})
+	if err != nil || !strings.Contains(string(body), `"runIds":[]`) {
+		t.Errorf("%s %v", body, err)
+	}
+}
