@@ -268,3 +268,16 @@ class ModelChecksTest(unittest.TestCase):
 
         for model in (Validated, Initialized, Overridden):
             self.assertIsNone(self.checks(model), model)
+
+
+class DecimalMarkTests(unittest.TestCase):
+    def test_generic_records_keep_their_digits(self):
+        T = typing.TypeVar("T")
+
+        @dataclasses.dataclass
+        class Box(typing.Generic[T]):
+            value: T
+
+        want = {"properties": {"value": {"title": "a decimal number"}}}
+        self.assertEqual(_schemas._schema(Box[decimal.Decimal]), want)
+        self.assertEqual(_schemas._schema(Box[int]), {})

@@ -16,12 +16,14 @@ import (
 
 var (
 	// keyColumnTitles are in order of precedence.
-	keyColumnTitles  = []*regexp.Regexp{regexp.MustCompile(`(?i)^keys?$`), regexp.MustCompile(`(?i)^([a-z]+[ _])*keys?$`)}
-	idColumnTitle    = regexp.MustCompile(`(?i)^([a-z]+[ _])*(id|number|reference)s?$`)
-	valueColumnTitle = regexp.MustCompile(`(?i)^(value|result)s?$`)
-	totalLabel       = regexp.MustCompile(`(?i)^(grand |sub)?(totals?|sum):?( .*)?$`)
-	roundedNumber    = regexp.MustCompile(`^\d[.,]\d+E\+\d\d$`)
-	hexIDLikeFloat   = regexp.MustCompile(`^\d+[eE]\d+$`)
+	keyColumnTitles   = []*regexp.Regexp{regexp.MustCompile(`(?i)^keys?$`), regexp.MustCompile(`(?i)^([a-z]+[ _])*keys?$`)}
+	idColumnTitle     = regexp.MustCompile(`(?i)^([a-z]+[ _])*(id|number|reference)s?$`)
+	valueColumnTitle  = regexp.MustCompile(`(?i)^(value|result)s?$`)
+	statusColumnTitle = regexp.MustCompile(`(?i)^([a-z]+[ _])*(status|state|outcome)$`)
+	failedStatus      = regexp.MustCompile(`(?i)^(fail|error|declin|den[iy]|reject|cancel|void|expire|pending|unpaid|incomplete)`)
+	totalLabel        = regexp.MustCompile(`(?i)^(grand |sub)?(totals?|sum):?( .*)?$`)
+	roundedNumber     = regexp.MustCompile(`(^|[^\pL\pN])\d[.,]\d+E\+\d\d$`)
+	hexIDLikeFloat    = regexp.MustCompile(`^\d+[eE]\d+$`)
 )
 
 // onceFile parses the CSV file of 'coflux once record'.
@@ -64,6 +66,9 @@ func (f onceFile) parse(text string) (keys []client.RecordedOnceKey, skipped []c
 		skipped, rows = append(skipped, rows[last]), rows[:last]
 	}
 	lines := map[string]int{}
+	if err := f.checkStatuses(header, rows); err != nil {
+		return nil, nil, err
+	}
 	for _, row := range rows {
 		if slices.Equal(row.cells, header.cells) { // several exports in one file
 			continue
@@ -81,6 +86,18 @@ func (f onceFile) parse(text string) (keys []client.RecordedOnceKey, skipped []c
 		return nil, nil, errors.New("there are no keys")
 	}
 	return keys, skipped, nil
+}
+
+// checkStatuses refuses an export that also lists failures, which would be recorded as successes.
+func (f onceFile) checkStatuses(header csvRow, rows []csvRow) error {
+	column := slices.IndexFunc(header.cells, statusColumnTitle.MatchString)
+	isIgnored := column >= 0 && len(header.cells) > 2 && !f.closed
+	for _, row := range rows {
+		if isIgnored && failedStatus.MatchString(row.cell(column)) {
+			return fmt.Errorf("line %d has the status %q, but every key would be recorded as succeeded: remove such rows, or that column", row.line, row.cell(column))
+		}
+	}
+	return nil
 }
 
 // readTable returns the rows, and the index of the header or -1. It prefers a separator that gives

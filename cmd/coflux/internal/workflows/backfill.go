@@ -72,6 +72,9 @@ func (o *BackfillOptions) Run(ctx context.Context, a *cli.App, args []string) er
 	if err != nil {
 		return err
 	}
+	if given.mayBeUnsplit {
+		a.Logf("warning: --each has only one value, %s. Separate values with commas, as in eu,us, or read them from a file with @FILE", cli.Printable(given.values[0]))
+	}
 	argument, rawValues := given.name, given.values
 	refresh, err := o.refresh.Option()
 	if err != nil {

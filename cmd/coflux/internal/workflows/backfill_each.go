@@ -19,10 +19,12 @@ import (
 
 // eachArgument is the parsed value of --each.
 type eachArgument struct {
-	name     string
-	values   []string // in the syntax of submit
-	isRange  bool
-	identity string // determines the default name of the backfill
+	name    string
+	values  []string // in the syntax of submit
+	isRange bool
+	// mayBeUnsplit is set for a single value that looks like a list, or like the name of a file.
+	mayBeUnsplit bool
+	identity     string // determines the default name of the backfill
 }
 
 // parseEach parses NAME=VALUES. read returns the text of a file, or of stdin for "-".
@@ -48,9 +50,12 @@ func parseEach(text string, read func(path string) (string, error)) (each eachAr
 		each.values, err = expandRange(list)
 		return each, err
 	}
+	each.mayBeUnsplit = len(each.values) == 1 && listLike.MatchString(each.values[0])
 	each.identity = each.name + "=" + strings.Join(each.values, ",")
 	return each, nil
 }
+
+var listLike = regexp.MustCompile(`^\[.*,|^[^"{].*([;|]| .* |\.(txt|csv)$)`)
 
 // readEachFile returns the content of the file that list refers to, or else list itself.
 func readEachFile(list string, read func(path string) (string, error)) (text string, isFile bool, err error) {

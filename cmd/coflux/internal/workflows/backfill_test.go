@@ -77,3 +77,12 @@ func TestEachIdentity(t *testing.T) {
 		}
 	}
 }
+
+func TestUnsplitListsAreNoticed(t *testing.T) {
+	t.Parallel()
+	for list, want := range map[string]bool{`["a","b"]`: true, "a;b": true, "a b c": true, "ids.txt": true, `"a;b"`: false, "New York": false, "a.txt,b.txt": false} {
+		if each, err := parseEach("x="+list, nil); err != nil || each.mayBeUnsplit != want {
+			t.Errorf("%s: %+v %v", list, each, err)
+		}
+	}
+}

@@ -151,6 +151,8 @@ def _schema(annotation: Any) -> _Schema:
         return schema
     if origin is None and isinstance(annotation, type):
         return _class_schema(annotation)
+    if _resolution.is_record(origin) and not _revision.is_original():  # as in Box[Decimal]
+        return _decimal_fields(origin, _resolution.fields(annotation))
     return {}
 
 
