@@ -68,7 +68,7 @@ func hasOnlyProperties(schema string) bool {
 	if err != nil || len(doc) == 0 {
 		return false
 	}
-	for _, keyword := range []string{"properties", "limits", "model"} {
+	for _, keyword := range []string{"properties", "prefixItems", "items", "additionalProperties", "limits", "model"} {
 		delete(doc, keyword)
 	}
 	return len(doc) == 0

@@ -281,3 +281,17 @@ class DecimalMarkTests(unittest.TestCase):
         want = {"properties": {"value": {"title": "a decimal number"}}}
         self.assertEqual(_schemas._schema(Box[decimal.Decimal]), want)
         self.assertEqual(_schemas._schema(Box[int]), {})
+
+    def test_every_container_keeps_its_digits(self):
+        class Line(typing.NamedTuple):
+            name: str
+            prices: list[Decimal] | None
+
+        mark = {"title": "a decimal number"}
+        for annotation, want in {
+            collections.deque[Decimal]: {"items": mark},
+            collections.deque[int]: {},
+            collections.OrderedDict[str, Decimal]: {"additionalProperties": mark},
+            Line: {"properties": {"prices": {"items": mark}}, "prefixItems": [{}, {"items": mark}]},
+        }.items():
+            self.assertEqual(_schemas._schema(annotation), want)

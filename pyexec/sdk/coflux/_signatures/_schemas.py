@@ -151,9 +151,43 @@ def _schema(annotation: Any) -> _Schema:
         return schema
     if origin is None and isinstance(annotation, type):
         return _class_schema(annotation)
-    if _resolution.is_record(origin) and not _revision.is_original():  # as in Box[Decimal]
-        return _decimal_fields(origin, _resolution.fields(annotation))
+    return {} if _revision.is_original() else _other_decimals(annotation)
+
+
+def _other_decimals(annotation: Any) -> _Schema:
+    """Marks the Decimals in a container or record that has no schema of its own."""
+    kind, parts = typing.get_origin(annotation) or annotation, typing.get_args(annotation)
+    if _resolution.is_record(kind):
+        schema = _decimal_fields(kind, _resolution.fields(annotation))
+        if schema and hasattr(kind, "_fields"):  # a NamedTuple may also be a list
+            schema["prefixItems"] = [schema["properties"].get(name, {}) for name in kind._fields]
+        return schema
+    if not isinstance(kind, type):
+        return {}
+    if issubclass(kind, collections.abc.Mapping) and len(parts) == 2:
+        return _decimal_marks({"additionalProperties": _schema(parts[1])})
+    if issubclass(kind, collections.abc.Collection) and len(parts) == 1:
+        return _decimal_marks({"items": _schema(parts[0])})
     return {}
+
+
+def _decimal_marks(schema: _Schema) -> _Schema:
+    """Returns the part of a schema that marks Decimals, which rejects nothing."""
+    if schema.get("title") == _TYPE_SCHEMAS["decimal.Decimal"]["title"]:
+        return {"title": schema["title"]}
+    options = [option for option in schema.get("anyOf", ()) if option.get("type") != "null"]
+    if len(options) == 1:
+        return _decimal_marks(options[0])
+    fields = {name: _decimal_marks(part) for name, part in schema.get("properties", {}).items()}
+    positions = [_decimal_marks(part) for part in schema.get("prefixItems", ())]
+    marks: _Schema = {
+        "properties": {name: mark for name, mark in fields.items() if mark},
+        "prefixItems": positions if any(positions) else None,
+    }
+    for key in ("items", "additionalProperties"):
+        if isinstance(schema.get(key), dict):
+            marks[key] = _decimal_marks(schema[key])
+    return {key: mark for key, mark in marks.items() if mark}
 
 
 def _annotated(schema: _Schema, metadata: tuple[Any, ...]) -> _Schema:
@@ -232,8 +266,7 @@ def _class_schema(kind: type[Any]) -> _Schema:
         return _dataclass(kind)
     if "coflux._files" in sys.modules and (schema := _record_schema(kind)):
         return schema
-    is_typed_dict = hasattr(kind, "__required_keys__") and not _revision.is_original()
-    return _decimal_fields(kind, _resolution.fields(kind)) if is_typed_dict else {}
+    return {} if _revision.is_original() else _other_decimals(kind)
 
 
 def _record_schema(kind: type[Any]) -> _Schema:
@@ -292,6 +325,12 @@ def _decimal_fields(kind: Any, hints: dict[str, Any]) -> _Schema:
                     option = {"title": option["title"]}
                 if [*option] in (["title"], ["properties"]):
                     found[key] = option
+            if (
+                key not in found
+                and not _revision.is_original()
+                and (marks := _decimal_marks(schema))
+            ):
+                found[key] = marks
     finally:
         _in_progress.pop()
     return {"properties": found} if found else {}
