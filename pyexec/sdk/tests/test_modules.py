@@ -379,7 +379,9 @@ class OutsideRunTest(unittest.TestCase):
             with open(path, "w") as file:
                 file.write(code)
             run = subprocess.run([sys.executable, path], capture_output=True, text=True)
-        self.assertEqual((run.stdout.split("\n"), run.stderr), (["2 3 4", "2 3 4", "6", ""], ""))
+        self.assertEqual(run.stdout.split("\n"), ["2 3 4", "2 3 4", "6", ""])
+        warnings = [line.partition(":")[0] for line in run.stderr.splitlines()]
+        self.assertEqual(warnings, ["inc ignores retries="] * 2)
 
 
 class NameTest(EngineTest):
