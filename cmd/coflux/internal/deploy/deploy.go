@@ -274,6 +274,9 @@ func printQueues(a *cli.App, queues map[string]*int) {
 	if len(unlimited) > 0 {
 		a.Logf("queues without a limit or an order: %s (queue_concurrency in broker_transport_options replaces 'celery worker -Q NAME -c N')", strings.Join(unlimited, ", "))
 	}
+	if len(queues) > 0 {
+		a.Logf("a queue that only 'celery worker -Q' names also runs: to list it in active_queues(), declare it in task_queues")
+	}
 }
 
 func printDeployment(a *cli.App, d *deploy.Result, elapsed time.Duration) error {

@@ -29,6 +29,18 @@ def checks_connection() -> bool:
     return _find("kombu.connection", "ensure_connection", "connect") is not None
 
 
+def opens_channel() -> bool:
+    """Reports whether the application itself has called channel() or read default_channel."""
+    frame = _find("kombu.connection", "channel", "_establish_connection")
+    if frame is None or frame.f_code.co_name != "channel":  # connecting creates a spare channel
+        return False
+    caller = frame.f_back
+    if caller is not None and caller.f_code.co_name == "default_channel":
+        caller = caller.f_back
+    module = "" if caller is None else caller.f_globals.get("__name__", "")
+    return module.partition(".")[0] not in ("kombu", "celery", "coflux")
+
+
 def ignores_length() -> bool:
     """Reports whether the result of queue_declare() will be discarded."""
     frame = _find("kombu.entity", "declare")

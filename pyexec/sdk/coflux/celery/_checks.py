@@ -65,6 +65,7 @@ _SENT_SIGNALS = {
     *("task_postrun", "task_success", "task_retry", "task_failure", "task_internal_error"),
     *("task_revoked", "import_modules", "celeryd_init", "worker_init", "worker_process_init"),
     *("worker_process_shutdown", "setup_logging", "after_setup_logger", "after_setup_task_logger"),
+    "celeryd_after_setup",
     "user_preload_options",  # by Celery's command line
     *("task_unknown", "task_rejected"),  # never due: the sender of such a message gets an error
 }
@@ -132,11 +133,18 @@ def warnings(app: Any) -> Iterator[str]:
         for receiver in () if name in _SENT_SIGNALS | for_beat else _internals.receivers(signal):
             if (function := _describe(receiver)).partition(".")[0] not in ("celery", "coflux"):
                 yield f"nodes do not send Celery's signal {name}, so they never call {function}"
-    for sender in _internals.named_senders(signals.celeryd_init):
-        if not sender.startswith("celery@"):
+    for signal in signals.celeryd_init, signals.celeryd_after_setup:
+        for sender in _internals.named_senders(signal):
+            if not sender.startswith("celery@"):
+                yield (
+                    f"nodes send {signal.name} as celery@NODE, so they never call its receiver for"
+                    f" {sender!r}: remove sender="
+                )
+    for name, command in _internals.control_commands().items():
+        if (function := _describe(command)).partition(".")[0] != "celery":
             yield (
-                f"nodes send celeryd_init as celery@NODE, so they never call its receiver for"
-                f" {sender!r}: remove sender="
+                f"nodes do not run the remote control command {name!r} ({function}), so sending it"
+                " fails: do its work in a task, or let tasks check a shared store for changes"
             )
     yield from sorted(_other_applications(app))
     for task in app.tasks.values():

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import NoReturn
 
+from kombu.exceptions import OperationalError
+
 from coflux._errors import CofluxError
 
 
@@ -17,6 +19,10 @@ class UnsupportedAttribute(Unsupported, AttributeError):
 
 class UnsupportedKey(Unsupported, KeyError):
     pass
+
+
+class Unreachable(OperationalError, ConnectionError):  # type: ignore[misc]
+    """A channel cannot be opened. Brokers raise either of these errors, so callers catch either."""
 
 
 def refuse(feature: str, alternative: str, kind: type[Unsupported] = Unsupported) -> NoReturn:

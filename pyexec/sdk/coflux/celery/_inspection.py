@@ -18,7 +18,9 @@ from coflux.celery._options import Options
 
 Replies = dict[str, Any]  # by the name of the node
 
-COMMANDS = ("ping", "stats", "registered", "active_queues", "active", "reserved", "scheduled")
+_STATES = ("scheduled", "reserved", "active")  # in the order in which a task has them
+
+COMMANDS = ("ping", "stats", "registered", "active_queues", "query_task", *_STATES)
 
 _TASK_INFO = ("exchange", "routing_key", "rate_limit")
 _TIMER_PRIORITY = 6  # a worker reports the priority of its timer, not the task's
@@ -89,6 +91,20 @@ class Inspection:
     def scheduled(self, safe: bool = False, **_: object) -> Replies:
         return self._tasks("scheduled", safe)
 
+    def query_task(self, ids: str | Iterable[str], **_: object) -> Replies:
+        labels = {*map(_messages.label, [ids] if isinstance(ids, str) else ids)}
+        replies: Replies = {}
+        found = {}  # a task that advances in the meantime is listed twice, and its last state counts
+        for state in _STATES:
+            for node, entries in self._tasks(state, False, labels).items():
+                replies.setdefault(node, {})
+                for entry in entries:
+                    request = entry["request"] if state == "scheduled" else entry
+                    found[request["id"]] = node, [state, request]
+        for task_id, (node, reply) in found.items():
+            replies[node][task_id] = reply
+        return replies
+
     def _for_workers(
         self,
         subject: str,
@@ -104,11 +120,13 @@ class Inspection:
         tasks = [task for app in self._apps for task in list(app.tasks.values())]
         return {"/".join(_messages.workflow_name(task.name)): task for task in tasks}
 
-    def _tasks(self, state: str, safe: bool) -> Replies:
+    def _tasks(self, state: str, safe: bool, labels: set[str] | None = None) -> Replies:
+        """labels: the IDs of the tasks to list, as their runs have them. None lists all."""
         report, known = _reports.inspect(self._options, state), self._known_tasks()
         replies: Replies = {worker["name"]: [] for worker in report.workers}
         first = next(iter(replies), None)  # it reports the scheduled tasks, which have no node yet
-        for task in sorted(report.tasks, key=lambda task: task["at"]):
+        selected = (task for task in report.tasks if labels is None or task["id"] in labels)
+        for task in sorted(selected, key=lambda task: task["at"]):
             if (node := task.get("worker", first)) is None:
                 continue
             local = known.get(task["workflow"])

@@ -11,7 +11,7 @@ from typing import Any
 from celery import Task, _state, signals
 from celery.app import backends, trace
 from celery.app.utils import find_app as find_app
-from celery.worker import state
+from celery.worker import control, state
 from celery.worker.request import Request
 from kombu.utils.imports import symbol_by_name
 
@@ -44,6 +44,11 @@ def receivers(signal: Any) -> Iterator[Any]:
 def named_senders(signal: Any) -> list[str]:
     """Returns the strings that receivers have been connected with as sender=."""
     return sorted({sender for (_, sender), _ in signal.receivers if isinstance(sender, str)})
+
+
+def control_commands() -> dict[str, Any]:
+    """Returns the function of each remote control command, including Celery's own."""
+    return {name: control.Panel.data[name] for name in control.Panel.meta}
 
 
 def has_own_strategy(task: Any) -> bool:

@@ -17,6 +17,10 @@ from kombu.serialization import prepare_accept_content
 from coflux import _context
 from coflux.celery import _internals
 
+# The handlers that celeryd_after_setup has added to the root logger. A worker sends it after it has
+# set up logging, which here happens later, in each process.
+_late_handlers: list[logging.Handler] = []
+
 
 class Settings(NamedTuple):
     """What a worker reads only once. Each lookup in app.conf searches several mappings."""
@@ -36,6 +40,13 @@ def hostname() -> str:
     return f"celery@{os.environ.get('COFLUX_NODE') or os.uname().nodename}"
 
 
+def announce_setup(worker: Any) -> None:
+    """Sends celeryd_after_setup, before any process is forked."""
+    before = list(logging.root.handlers)
+    signals.celeryd_after_setup.send(sender=worker.hostname, instance=worker, conf=worker.app.conf)
+    _late_handlers.extend(handler for handler in logging.root.handlers if handler not in before)
+
+
 @functools.cache
 def prepare(app: Any) -> None:
     """Runs once in each process, before its first task."""
@@ -44,6 +55,8 @@ def prepare(app: Any) -> None:
     _internals.prepare_process()
     app.loader.init_worker_process()
     _set_up_logging(app)
+    for handler in _late_handlers:
+        logging.root.addHandler(handler)
     signals.worker_process_init.send(sender=hostname())
     # Unlike atexit, this runs before the exit waits for the threads that a receiver may stop.
     threading._register_atexit(  # type: ignore[attr-defined]

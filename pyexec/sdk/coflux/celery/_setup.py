@@ -38,7 +38,7 @@ from coflux.celery._options import Options
 
 @dataclasses.dataclass(eq=False)
 class Worker:
-    """What the receivers of worker_init get in place of Celery's worker."""
+    """What the receivers of its signals get in place of Celery's worker."""
 
     app: Any
     hostname: str
@@ -102,6 +102,7 @@ def _load() -> Any:
     signals.worker_init.send(sender=worker)
     _context.setup_warnings += _bootsteps.construct(worker)
     _internals.prepare_worker(app, host)
+    _process.announce_setup(worker)
     return app
 
 

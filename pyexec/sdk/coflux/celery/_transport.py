@@ -32,7 +32,7 @@ from coflux.celery import (
     _schedules,
 )
 from coflux.celery._errors import Unsupported as Unsupported
-from coflux.celery._errors import UnsupportedAttribute, refuse
+from coflux.celery._errors import Unreachable, UnsupportedAttribute, refuse
 from coflux.celery._options import NAMES, Options
 
 _NO_CONSUMERS = (
@@ -238,6 +238,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
     get_manager = _refused("get_manager", "inspect().active_queues()")
     # The undelivered replies with their callbacks, while Celery collects those of a command.
     replies: list[tuple[Callable[[Any], object], _control.Reply]] | None = None
+    _is_broken = False  # opening a channel has failed, so Kombu must connect again
 
     def __new__(cls, client: Any, **kwargs: Any) -> Any:
         if str(client.hostname).startswith("memory://"):  # the application's tests
@@ -259,7 +260,17 @@ class Transport(virtual.Transport):  # type: ignore[misc]
     def establish_connection(self) -> Any:
         if _callers.checks_connection():
             _reports.check_connection(self.options)
+        self._is_broken = False
         return super().establish_connection()
+
+    def create_channel(self, connection: object) -> Any:
+        if _callers.opens_channel():
+            try:
+                _reports.check_connection(self.options)
+            except ConnectionError as exc:
+                self._is_broken = True
+                raise Unreachable(str(exc)) from exc
+        return super().create_channel(connection)
 
     def verify_connection(self, connection: object) -> bool:
         if _callers.checks_connection():  # a pooled connection may never have reached a node
@@ -267,7 +278,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
                 _reports.check_connection(self.options)
             except ConnectionError:
                 return False
-        return True
+        return not self._is_broken
 
     def drain_events(self, connection: object, timeout: float | None = None) -> None:
         if self.replies is None:

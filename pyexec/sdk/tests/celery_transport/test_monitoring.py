@@ -90,6 +90,9 @@ found["scheduled"] = sorted(ask("scheduled", 2), key=lambda entry: entry["reques
 (found["active"],) = ask("active", 1)
 assert found["active"].pop("time_start") > 1e9 and found["active"].pop("args") == [gate]
 del found["active"]["worker_pid"]
+queried = inspect.query_task("active", "later", "unknown")["celery@a"]
+assert queried["active"][0] == "active" and queried["active"][1]["args"] == [gate]
+found["query"] = sorted(queried), queried["later"][1]["kwargs"], inspect.query_task("unknown")
 found["safe"] = ask("active", 1, safe=True)[0]["args"].replace(gate, "")
 found["reserved"], found["registered"] = ask("reserved"), ask("registered")
 found["queues"] = sorted(ask("active_queues"), key=lambda queue: queue["name"])
@@ -144,6 +147,18 @@ def test_inside_a_task(site):
         expression = "app.control.inspect().active()" + " " * 9000
         assert [expression] in [task["args"] for task in in_task(expression)["celery@a"]]
         assert in_task("length('idle'), purge('idle'), length('idle')") == [210, 210, 0]
+        """)
+
+
+def test_a_task_that_query_task_finds_can_be_revoked(site):
+    site.run("""
+        task_id = "an ID that is no label: " + "x" * 150
+        hold.apply_async([1], countdown=3600, task_id=task_id, ignore_result=True)
+        state, request = inspect.query_task(task_id)["celery@a"][task_id]
+        assert (state, request["name"]) == ("scheduled", "monitored.hold")
+        assert task_id in in_task(f"app.control.inspect().query_task([{task_id!r}])")["celery@a"]
+        app.control.revoke(task_id)
+        wait_for(lambda: inspect.query_task(task_id) == {"celery@a": {}})
         """)
 
 

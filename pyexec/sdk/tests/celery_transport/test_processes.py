@@ -39,6 +39,12 @@ def test_the_context_of_worker_process_init_remains(pool):
     assert len(pool.notes("imports")) == 2  # to list the tasks, and to fork from
 
 
+def test_a_log_handler_of_celeryd_after_setup_remains(pool):
+    for _ in range(SLOTS + 1):
+        call(pool, "logs")
+    assert pool.notes("job log") == ["step"] * (SLOTS + 1)
+
+
 def test_an_alias(pool):
     assert call(pool, "former") == ["2.67", "site"]
 

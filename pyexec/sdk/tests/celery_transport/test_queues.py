@@ -8,6 +8,7 @@ def test_a_serial_queue_fails_over_in_order(tmp_path):
     with Application("ledger", tmp_path).deployed(nodes=3) as ledger:
         assert "queue ledger: 1 task at a time, in order" in ledger.deploy_output
         assert "queues without a limit or an order: celery" in ledger.deploy_output
+        assert "declare it in task_queues" in ledger.deploy_output
         assert "'celary', which no route names: did you mean 'celery'?" in ledger.deploy_output
         ledger.evaluate("send(20)")
         (name,) = wait_for(lambda: ledger.notes("held"))

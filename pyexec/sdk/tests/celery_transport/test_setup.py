@@ -261,11 +261,43 @@ def test_a_misspelled_key_of_a_beat_entry(discover):
     assert "beat_schedule['entry'] has 'kwarg'" in warning
 
 
-def test_a_receiver_for_a_named_worker(discover):
-    source = """
-@signals.celeryd_init.connect(sender="worker1@example.com")
+@pytest.mark.parametrize("signal", ["celeryd_init", "celeryd_after_setup"])
+def test_a_receiver_for_a_named_worker(discover, signal):
+    source = f"""
+@signals.{signal}.connect(sender="worker1@example.com")
 def configure(**_):
     pass
 """
     (warning,) = discover(source)["warnings"]
-    assert "never call its receiver for 'worker1@example.com'" in warning
+    assert signal in warning and "never call its receiver for 'worker1@example.com'" in warning
+
+
+def test_custom_control_commands_are_named(discover):
+    source = """
+from celery.worker.control import control_command, inspect_command
+control_command(name="flush_cache", alias="flush")(noop)
+inspect_command(name="ping")(noop)
+"""
+    replaced, added = discover(source)["warnings"]
+    assert "'ping'" in replaced and "'flush_cache' (application.noop)" in added
+
+
+@pytest.mark.parametrize("call", ["channel()", "default_channel"])
+def test_opening_a_channel_needs_a_mesh(python, call):
+    script = f"""
+import socket, pytest
+from application import app
+from kombu.exceptions import OperationalError
+
+with socket.socket() as closed:
+    closed.bind(("127.0.0.1", 0))
+    address = "127.0.0.1:%d" % closed.getsockname()[1]
+    connection = app.connection(transport_options=dict(address=address, timeout=0.05))
+    for error in OperationalError, ConnectionError:
+        with pytest.raises(error):
+            connection.{call}
+        assert not connection.connected
+    assert connection.Producer().channel  # for sending, which may go to the outbox
+"""
+    process = python("", "-c", script)
+    assert process.returncode == 0, process.stderr

@@ -11,6 +11,7 @@ if CONFIG.get("gevent"):
     monkey.patch_all()
 
 import decimal
+import logging
 import os
 import subprocess
 import sys
@@ -62,6 +63,18 @@ def start_worker(**_):
         print("opened", file=kept["journal"])
 
 
+class JobLog(logging.Handler):
+    def emit(self, record):
+        if record.name == "job":
+            note("job log", record.getMessage())
+
+
+@signals.celeryd_after_setup.connect
+def add_job_log(sender, instance, conf, **_):
+    assert sender == instance.hostname and conf is app.conf
+    logging.getLogger().addHandler(JobLog())
+
+
 stopping = threading.Event()
 
 
@@ -92,6 +105,11 @@ def task(function):
 @task
 def context(self):
     return [str(round(decimal.Decimal("2.665"), 2)), flask.current_app.name]
+
+
+@task
+def logs(self):
+    logging.getLogger("job").warning("step")
 
 
 app.tasks["former.run"] = app.tasks["context.run"]
