@@ -16,6 +16,7 @@ type StartRunRequest struct {
 	Labels         map[string]string   `json:"labels"`
 	Trace          string              `json:"trace"`     // as in call.Details
 	Signature      string              `json:"signature"` // a state.Signature
+	Tenant         string              `json:"tenant"`    // "" keeps the tenant of the execution's run
 }
 
 func onStartRun(x *execution, id int64, params json.RawMessage) error {

@@ -54,7 +54,7 @@ func samples() []core.Request {
 	return []core.Request{
 		&core.SubmitRun{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{value},
 			Signature: "(a)", Options: root, Given: []string{"Cache"}, IdempotencyKey: "k", At: 6, ForAlert: true, Labels: state.Labels{"customer": "4711"}, Sent: sent,
-			Refresh: &state.Refresh{Tasks: []string{"m/t"}, Since: 5}},
+			Refresh: &state.Refresh{Tasks: []string{"m/t"}, Since: 5}, Tenant: "c"},
 		&calls.SubmitStep{Session: "S", Parent: "R:1:1", Number: 7, Module: "m", Target: "t", Type: state.TypeTask, Replay: calls.Replay{Call: "c#0", Execution: "R:2:1", OnlyRecorded: true, Map: "-"},
 			Arguments: []state.Value{value}, Options: call, Given: []string{"Cache"},
 			CallOptions: calls.CallOptions{Group: &group, Items: 3, Trace: "c"}, Memo: &calls.Memo{Off: true, Params: core.Params{All: true, Indexes: []int{1, 0}}}, Equal: 2, CanonicalEqual: 3, Once: true, Streams: `{"buffer":1}`,
@@ -152,7 +152,7 @@ func samples() []core.Request {
 		&core.MergeChunks{Stream: "R:2_0", First: 1, Next: 3, BlobKey: "ab", RefsKey: "cd", Size: 4},
 		&core.LabelRun{Session: "S", Execution: "R:1:1", Labels: state.Labels{"customer": "4711"}},
 		&calls.StartRun{Transient: true, KeySinceRun: true, Session: "S", Execution: "R:1:1", Module: "m", Target: "t", Trace: "c", Signature: "(a)", Arguments: []state.Value{value}, IdempotencyKey: "k", Priority: &limit,
-			Requires: &state.Tags{}, At: 1, Labels: state.Labels{"a": "b"}},
+			Requires: &state.Tags{}, At: 1, Labels: state.Labels{"a": "b"}, Tenant: "c"},
 		&membership.DrainNode{Node: "n", Back: true},
 		&triggers.PauseTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t", Resume: true},
 		&triggers.ResetTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t"},

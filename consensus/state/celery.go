@@ -10,7 +10,7 @@ func (w *Workflow) IsCeleryTask() bool {
 
 // celeryQueueKey orders the queued tasks of a Celery queue as their lanes do.
 func (e *Execution) celeryQueueKey() (string, bool) {
-	if e.Job.CeleryQueue == "" || !e.Queued() {
+	if e.Job.CeleryQueue == "" || !e.Queued() || e.InTenantLane() {
 		return "", false
 	}
 	return join(e.Workspace, e.Job.CeleryQueue) + be8(e.SortKey(0)) + be8(e.Order) + e.key(), true

@@ -8,8 +8,8 @@ import (
 )
 
 // The queue of a class is divided into lanes, between which the scheduler shares capacity. Within
-// a lane, executions start in order. For each tier, priority and owner, the roots of all runs form
-// one lane, and the calls of each job form another.
+// a lane, executions start in order. For each tier, priority and owner, the roots without a tenant form
+// one lane, those with a tenant a second, and the calls of each job another.
 
 // Job is a run together with the runs that it has called, so that a sweep cannot multiply its share
 // by calling workflows.
@@ -24,6 +24,9 @@ type Job struct {
 	Pinned bool `codec:"p,omitempty"`
 	// CeleryQueue is the queue of a Celery task. If an older node drops it, the task loses its order.
 	CeleryQueue string `codec:"v,omitempty"`
+	// Tenant is copied from the run. Round is a root's place among the tenants, or 0 (tenants.go).
+	Tenant string `codec:"t,omitempty"`
+	Round  int64  `codec:"w,omitempty"`
 }
 
 // JobID returns the ID of the outermost run that led to the execution.
@@ -37,8 +40,11 @@ func (e *Execution) ownerKey() string {
 
 // laneKey returns the key prefix of e's lane, without its terminator.
 func (e *Execution) laneKey() string {
+	if e.InTenantLane() {
+		return e.tenantLaneKey()
+	}
 	if e.Tier == TierRoot {
-		return e.ownerKey()
+		return e.ownerKey() + "\x00r"
 	}
 	return e.ownerKey() + "\x00" + be8(e.Job.Start) + e.JobID()
 }
@@ -46,6 +52,9 @@ func (e *Execution) laneKey() string {
 func (e *Execution) queueKey() string {
 	if !e.Queued() {
 		return "" // not indexed
+	}
+	if e.InTenantLane() {
+		return e.laneKey() + "\x00" + be8(e.Job.Round) + be8(e.SortKey(0)) + be8(e.Order) + e.key()
 	}
 	return e.laneKey() + "\x00" + be8(e.SortKey(0)) + be8(e.Order) + e.key()
 }
@@ -143,12 +152,15 @@ func (s *TargetHistory) RecordTurn(e *Execution, backlog bool, now int64) {
 	owner, job := e.FairShareKeys()
 	turns := make([]Turn, 0, len(s.Turns)+2)
 	for _, t := range s.Turns {
-		if t.Key != owner && t.Key != job && now-t.At < maxTurnAge {
+		if t.Key != owner && t.Key != job && t.Key != e.tenantsKey() && now-t.At < maxTurnAge {
 			turns = append(turns, t)
 		}
 	}
 	if backlog && e.Tier != TierRoot {
 		turns = append(turns, Turn{job, now})
+	}
+	if e.InTenantLane() {
+		turns = append(turns, Turn{e.tenantsKey(), now})
 	}
 	turns = append(turns, Turn{owner, now})
 	s.At, s.Turns = now, turns[max(0, len(turns)-maxTurns):]

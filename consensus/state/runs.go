@@ -73,6 +73,8 @@ type Run struct {
 	Successor *Successor `codec:"~~~~s,omitempty"`
 	// NoExemption reports that a strict run owes its recorded calls even after a change.
 	NoExemption bool `codec:"~~~~x,omitempty"`
+	// Tenant is the customer for which it was submitted, or "". Runs that it calls or starts inherit it.
+	Tenant string `codec:"~~~~y,omitempty"`
 }
 
 // Successor is a run that has succeeded after another has failed. The field names are part of the wire

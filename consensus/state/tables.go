@@ -166,6 +166,7 @@ var specs = []spec{
 		newIndex("celery_queue", (*Execution).celeryQueueKey),
 		newIndex("retrying", (*Execution).retryingKey),
 		newIndex("retried", (*Execution).retriedKey),
+		newIndex("tenant", (*Execution).tenantKey),
 	}, 0},
 	{TableDependencies, "dependencies", func() Row { return &Dependency{} }, []index{
 		newIndex("input", func(d *Dependency) (string, bool) {
@@ -314,7 +315,7 @@ var specs = []spec{
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".
-const maxIndexes = 19
+const maxIndexes = 20
 
 // tables holds specs by table number. trees is the total number of indexes.
 type tables struct {

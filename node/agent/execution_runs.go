@@ -18,6 +18,7 @@ func (e *execution) StartRun(req pyexec.StartRunRequest, reply func(string, erro
 			r.Requires = new(state.Tags(req.Requires))
 		}
 		m := e.mask.Load()
+		r.Tenant = m.Text(req.Tenant)
 		for name, value := range req.Labels {
 			r.Labels[m.Text(name)] = m.Text(value)
 		}

@@ -73,6 +73,7 @@ type SubmitCodeRequest struct {
 	IdempotencyKey string            `json:"idempotencyKey,omitempty" check:"text,200"` // submissions with the same key within 24 hours share one run
 	Priority       *int              `json:"priority,omitempty"`                        // 0 to 9; default 5
 	Labels         map[string]string `json:"labels,omitempty"`
+	Tenant         string            `json:"tenant,omitempty"` // the customer for which it runs; the tenants of a token take turns within its share
 	Runtime
 	Idempotent
 }

@@ -1,12 +1,14 @@
 package calls
 
 import (
+	"cmp"
+
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // StartRun starts a run on behalf of a running execution, in its workspace. Unlike a called
-// workflow, the run inherits nothing from the execution and is not cancelled with it. It shares
+// workflow, the run inherits only the tenant, and is not cancelled with the execution. It shares
 // idempotency keys with SubmitRun, so a client and an execution that race start only one run. It
 // sets Response.RunID.
 type StartRun struct {
@@ -27,6 +29,8 @@ type StartRun struct {
 	Trace state.TraceContext `codec:",omitempty"`
 	// Signature is as in core.SubmitRun.
 	Signature state.Signature `codec:",omitempty"`
+	// Tenant replaces the tenant of the execution's run, unless it is "".
+	Tenant string `codec:",omitempty"`
 }
 
 const maxIdempotencyKeyBytes = 200
@@ -42,7 +46,8 @@ func (r *StartRun) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, core.Refuse(core.CodeBadRequest, "the idempotency key must have 1 to %d bytes", maxIdempotencyKeyBytes)
 	}
 	submit := &core.SubmitRun{Workspace: caller.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments,
-		Options: state.Options{Priority: r.Priority}, IdempotencyKey: r.IdempotencyKey, At: r.At, Labels: r.Labels, Trace: r.Trace, Signature: r.Signature}
+		Options: state.Options{Priority: r.Priority}, IdempotencyKey: r.IdempotencyKey, At: r.At, Labels: r.Labels, Trace: r.Trace, Signature: r.Signature,
+		Tenant: cmp.Or(r.Tenant, d.Run(caller.Run).Tenant)}
 	if r.Requires != nil {
 		submit.Requires, submit.Given = *r.Requires, []string{"Requires"}
 	}

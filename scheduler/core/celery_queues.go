@@ -62,16 +62,22 @@ func (l *DeclaredLimits) queueLimitOf(e *state.Execution) string {
 }
 
 // MustFollow returns the task that must start before e because their queue has a limit of 1, or nil.
-// Tasks that an older leader has queued have no order.
+// Tasks that an older leader has queued have no order, nor have those that were queued for a tenant
+// under another limit.
 func (l *DeclaredLimits) MustFollow(e *state.Execution) *state.Execution {
 	queue := e.Job.CeleryQueue
-	if queue == "" || len(e.KeptLimits) > 0 || l.Bound(e.Workspace, QueueLimitPrefix+queue).MaxConcurrency != 1 {
+	if queue == "" || len(e.KeptLimits) > 0 || e.InTenantLane() || !l.isSerial(e.Workspace, queue) {
 		return nil
 	}
 	if first := l.view.FirstInCeleryQueue(e.Workspace, queue); first != nil && first.ID() != e.ID() {
 		return first
 	}
 	return nil
+}
+
+// isSerial reports whether a Celery queue has a limit of 1.
+func (l *DeclaredLimits) isSerial(workspace, queue string) bool {
+	return l.Bound(workspace, QueueLimitPrefix+queue).MaxConcurrency == 1
 }
 
 // keepPlaceInQueue passes the limit of a Celery queue to the attempt that follows an interrupted or

@@ -45,6 +45,8 @@ type SubmitRun struct {
 	Trace state.TraceContext `codec:",omitempty"`
 	// Signature is the one for which Arguments were given, or "" for the registered one.
 	Signature state.Signature `codec:",omitempty"`
+	// Tenant is as in state.Run.
+	Tenant string `codec:",omitempty"`
 }
 
 func (r *SubmitRun) Decide(d *Decision) (Response, error) {
@@ -62,12 +64,12 @@ func (r *SubmitRun) Decide(d *Decision) (Response, error) {
 	return RootResponse(run, r.Module, r.Target), nil
 }
 
-// Check validates the start time, the priority, the labels and the refresh.
+// Check validates the start time, the priority, the labels, the tenant and the refresh.
 func (r *SubmitRun) Check(d *Decision) error {
 	if r.At < 0 || r.At > d.Now+maxScheduleAhead {
 		return Refuse(CodeBadRequest, "a run must start immediately or within the next 100 years")
 	}
-	return cmp.Or(CheckPriority(r.Priority), CheckLabels(r.Labels), d.CheckRefresh(r.Workspace, r.Refresh))
+	return cmp.Or(CheckPriority(r.Priority), CheckLabels(r.Labels), checkTenant(r.Tenant), d.CheckRefresh(r.Workspace, r.Refresh))
 }
 
 // CheckPriority returns an error if a priority is invalid. A nil priority is valid.
@@ -106,7 +108,7 @@ func (r *SubmitRun) Start(d *Decision, schedule *state.Schedule) (string, error)
 		ID: d.NewRunID(), Workspace: r.Workspace,
 		Module: r.Module, Target: r.Target, CreatedAt: d.Now, Steps: 1, RequestID: r.RequestID,
 		Requires: o.Requires, Memo: o.Memo, Durable: o.Durable, CreatedBy: d.Creator(),
-		ScheduledAt: r.At, ForAlert: r.ForAlert, Labels: r.Labels.With(nil), Refresh: RefreshSince(r.Refresh, d.Now),
+		ScheduledAt: r.At, ForAlert: r.ForAlert, Labels: r.Labels.With(nil), Refresh: RefreshSince(r.Refresh, d.Now), Tenant: r.Tenant,
 	}
 	if r.IdempotencyKey != "" && StoresSignatures(&d.View) {
 		run.KeyHash = xxhash.Sum64String(r.IdempotencyKey)
@@ -222,6 +224,9 @@ func (d *Decision) NewAttempt(s *state.Step, workspace string, attempt int, tier
 		Type: s.Type, Tier: tier, CreatedAt: d.Now, Due: true, Requires: effectiveTags(run, s).Canonical(),
 		MemoKey: s.MemoKey, Once: s.Once, DeferKey: s.DeferKey, CacheKey: s.CacheKey, Priority: run.Priority,
 		Code: d.codeFor(s, workspace, attempt), Job: state.Job{Owner: cmp.Or(run.CreatedBy, run.OriginCreatedBy)},
+	}
+	if tier == state.TierRoot {
+		e.Job.Tenant = run.Tenant
 	}
 	if s.Number == 1 && attempt > 1 && run.Schedule != "" && workspace == run.Workspace {
 		d.Hooks.ReopenBackfill(d, run)

@@ -72,7 +72,7 @@ func (d *Decision) createCalledRun(caller *state.Run, e *state.Execution, call *
 		Requires: effectiveTags(caller, call), Parent: e.ID().String(), Memo: call.Memo, Durable: call.Durable,
 		ScheduledAt: caller.ScheduledAt, Zone: caller.Zone, Priority: caller.Priority, Labels: caller.Labels,
 		OriginCreatedBy: cmp.Or(caller.CreatedBy, caller.OriginCreatedBy), Refresh: caller.Refresh,
-		InOnceGap: d.OnceGap(e.Workspace).Includes(caller),
+		InOnceGap: d.OnceGap(e.Workspace).Includes(caller), Tenant: caller.Tenant,
 	}
 	if run.OriginCreatedBy == "" {
 		run.OriginSchedule = cmp.Or(caller.Schedule, caller.OriginSchedule)

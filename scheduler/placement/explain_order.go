@@ -128,6 +128,9 @@ func (ex *QueueExplainer) Order(e *state.Execution) string {
 	}
 	l := ex.workspaceQueue(e.Workspace)
 	ownLane := l.laneOf(e)
+	if ownLane.head.Job.Tenant != e.Job.Tenant && e.InTenantLane() {
+		return fmt.Sprintf("run %s goes first, because tenants take turns, and %q is next", ownLane.head.Run, ownLane.head.Job.Tenant)
+	}
 	if ownLane.head.JobID() != e.JobID() {
 		return fmt.Sprintf("run %s goes first, because it was submitted earlier", ownLane.head.Run)
 	}

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"math"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -52,6 +53,8 @@ type contender struct {
 	pool pool
 	// turns holds the turns taken since the row was read.
 	turns map[state.FairShareKey]int64
+	// tenantWentLast replaces TenantWentLast for the owners in turns.
+	tenantWentLast map[state.FairShareKey]bool
 }
 
 // shares tracks what each owner and job uses, and when each last had a turn. It is valid for a
@@ -98,6 +101,9 @@ func (s *shares) rank(e *state.Execution, contested bool) (r rank) {
 	owner, job := e.FairShareKeys()
 	ownerSince, jobSince := s.waitingSince(e, target, owner), s.waitingSince(e, target, job)
 	r.ownerTurn, r.jobTurn = e.SortKey(ownerSince), e.SortKey(jobSince)
+	if e.InTenantLane() {
+		r.jobTurn = target.tenantsTurn(e)
+	}
 	// An owner's turns are recorded per target, so another job that starts the same target on
 	// another node would use up this job's turns. New runs have no turns of their own.
 	if r.turn = r.ownerTurn; len(s.owners) <= 1 && !e.YieldsToCalls() {
@@ -136,11 +142,26 @@ func (s *shares) waitingSince(e *state.Execution, target *contender, shareKey st
 func (s *shares) takeTurn(e *state.Execution) {
 	target := s.target(e)
 	if target.turns == nil {
-		target.turns = map[state.FairShareKey]int64{}
+		target.turns, target.tenantWentLast = map[state.FairShareKey]int64{}, map[state.FairShareKey]bool{}
 	}
 	owner, job := e.FairShareKeys()
 	s.clock++
 	target.turns[owner], target.turns[job] = s.clock, s.clock
+	target.tenantWentLast[owner] = e.InTenantLane()
+}
+
+// tenantsTurn returns the jobTurn of the lane of an owner's tenants. It alternates with the owner's
+// runs that have no tenant.
+func (c *contender) tenantsTurn(e *state.Execution) int64 {
+	owner, _ := e.FairShareKeys()
+	wentLast, known := c.tenantWentLast[owner]
+	if !known {
+		wentLast = c.TenantWentLast(e)
+	}
+	if wentLast {
+		return math.MaxInt64
+	}
+	return math.MinInt64
 }
 
 // updateUsage brings usage up to date. A root is not charged to its job, so that its own calls do

@@ -27,12 +27,13 @@ type SubmitRequest struct {
 	IdempotencyKey string
 	RequestID      string   // empty = a new ULID
 	Refresh        *Refresh // nil = use cached results
+	Tenant         string   // the customer for which it runs; empty = none
 }
 
 // Submit starts a run. It retries with the same request id until it gets a response or the context
 // is done, so that a lost connection or a lost leader never starts the run twice.
 func (c *Client) Submit(ctx context.Context, r SubmitRequest) (Submitted, error) {
-	req := apitype.SubmitWorkflowRequest{WorkspaceID: r.WorkspaceID, Module: r.Module, Target: r.Target, IdempotencyKey: r.IdempotencyKey, Refresh: r.Refresh}
+	req := apitype.SubmitWorkflowRequest{WorkspaceID: r.WorkspaceID, Module: r.Module, Target: r.Target, IdempotencyKey: r.IdempotencyKey, Refresh: r.Refresh, Tenant: r.Tenant}
 	req.RequestID = r.RequestID
 	if r.WorkspaceID == "" {
 		req.Workspace = r.Workspace

@@ -12,6 +12,7 @@ const (
 // to nodes of other versions, so a row is never renamed or removed.
 var Added = Table{
 	"POST /api/submit_workflow": {
+		{Name: "tenant"},
 		{Name: "at", Flag: "--at", Probe: since4ed3e10},
 		{Name: "lease", Probe: since4ed3e10},
 		{Name: "namedArguments.*", Flag: "--arg", Probe: since4ed3e10},
@@ -24,6 +25,7 @@ var Added = Table{
 		{Name: "signature", Ignorable: true},       // older nodes pass arguments by position, and a deploy warns about them
 	},
 	"POST /api/submit_workflows": {
+		{Name: "submissions.*.tenant"},
 		{Name: "submissions.*.signature", Ignorable: true},
 		{Name: "submissions.*.editionDefaults", Ignorable: true},
 	},
@@ -34,6 +36,7 @@ var Added = Table{
 		{Name: "calls.*.code.cacheDigest", Ignorable: true}, // older nodes use the digest
 	},
 	"POST /api/submit_code": {
+		{Name: "tenant"},
 		{Name: "call.options.retries.exponential"},
 		{Name: "call.edition"},
 		{Name: "call.editionDefaults", Ignorable: true},

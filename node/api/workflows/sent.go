@@ -179,7 +179,7 @@ func SubmitCode(s *base.Service, w http.ResponseWriter, r *http.Request, req *ap
 		return nil, invalidCall("it must be a call of a workflow, with its code")
 	}
 	q := &core.SubmitRun{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: call.Module, Target: call.Target, Arguments: call.Arguments,
-		Options: call.Options, IdempotencyKey: req.IdempotencyKey, Labels: req.Labels, Sent: call.Sent, Trace: TraceContext(r)}
+		Options: call.Options, IdempotencyKey: req.IdempotencyKey, Labels: req.Labels, Tenant: req.Tenant, Sent: call.Sent, Trace: TraceContext(r)}
 	q.Memo, q.Priority = call.Memo != nil && call.Memo.All, req.Priority
 	reply, err := s.DecideOnce(w, r, q, &q.RequestID)
 	if err != nil {

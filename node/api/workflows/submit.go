@@ -134,7 +134,7 @@ func parseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*Sub
 	}
 	sub := &Submission{
 		SubmitRun: core.SubmitRun{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: req.Module, Target: req.Target,
-			IdempotencyKey: req.IdempotencyKey, At: req.At, Labels: req.Labels, Refresh: ParseRefresh(req.Refresh)},
+			IdempotencyKey: req.IdempotencyKey, At: req.At, Labels: req.Labels, Tenant: req.Tenant, Refresh: ParseRefresh(req.Refresh)},
 		Positional: bind.ParseList(b, req.Arguments),
 		Named:      bind.ParseNamed(b, req.NamedArguments),
 		givenFor:   state.Signature(req.Signature),

@@ -90,6 +90,7 @@ if TYPE_CHECKING:
     from coflux._streams import Stream as Stream
     from coflux._streams import StreamIterator as StreamIterator
     from coflux._streams import stream as stream
+    from coflux._tenants import tenant as tenant
     from coflux._testing._errors import ReplayError as ReplayError
     from coflux._testing._errors import StuckError as StuckError
     from coflux._time import asleep as asleep
@@ -152,6 +153,7 @@ else:
         "new_rows": "_sources._database",
         "shield": "_shield",
         "RetryAfter": "_retry_after",
+        "tenant": "_tenants",
         "Skipped": "_skipped",
     }
 

@@ -1,6 +1,6 @@
 """Jobs: calls of workflows with JSON arguments, which a client or an execution starts as runs.
 
-A job's run is the same whoever starts it. It inherits nothing from an execution, and is not
+A job's run is the same whoever starts it. It inherits only its tenant from an execution, and is not
 cancelled with it. Starting one needs only the submit role.
 """
 
@@ -14,7 +14,7 @@ import warnings
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from coflux import _context, _registry, _target, _trace_context
+from coflux import _context, _registry, _target, _tenants, _trace_context
 from coflux._signatures import _binding
 
 if TYPE_CHECKING:
@@ -23,9 +23,10 @@ if TYPE_CHECKING:
 # Larger arguments are uploaded first. A request may have 1 MiB, and escaping can double their size.
 MAX_INLINE_BYTES = 256 << 10
 
-# A stored job has its signature and its trace context in these labels, because older relays reject
+# A stored job has its signature, trace context and tenant in these labels, because older relays reject
 # unknown fields. They pass the labels on, so those must be within the mesh's limits.
 _SIGNATURE_LABEL, _TRACE_LABEL = "coflux.signature", "coflux.trace"
+_TENANT_LABEL = "coflux.tenant"
 _MAX_LABELS, _MAX_LABEL_BYTES = 32, 200
 
 
@@ -42,6 +43,7 @@ class Job:
     labels: dict[str, str] = dataclasses.field(default_factory=dict)
     trace: str = dataclasses.field(default_factory=_trace_context.current, compare=False)
     signature: str = ""  # for which the arguments were given; "" passes them by position
+    tenant: str = dataclasses.field(default_factory=_tenants.current)
 
     @classmethod
     def of(
@@ -60,11 +62,14 @@ class Job:
         fields = json.loads(text)
         labels = fields.get("labels", {})
         signature, trace = _pop_signature(labels), labels.pop(_TRACE_LABEL, "")
-        return cls(**fields, signature=signature, trace=trace)
+        tenant = labels.pop(_TENANT_LABEL, "")
+        return cls(**fields, signature=signature, trace=trace, tenant=tenant)
 
     def dumps(self) -> str:
         labels = dict(self.labels)
         fields = {**vars(self), "labels": labels}
+        if tenant := fields.pop("tenant"):
+            labels[_TENANT_LABEL] = tenant
         parts = _signature_labels(fields.pop("signature"))
         if len(labels) + len(parts) <= _MAX_LABELS:
             labels.update(parts)
@@ -175,6 +180,7 @@ def request_body(client: Client, job: Job, key: str | None = None) -> dict[str, 
         "at": job.at or None,
         "labels": job.labels or None,
         "signature": job.signature or None,
+        "tenant": job.tenant or None,
     }
     body.update({name: value for name, value in options.items() if value is not None})
     return body

@@ -13,7 +13,7 @@ import warnings
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, overload
 
-from coflux import _context, _costs, _state
+from coflux import _context, _costs, _state, _tenants
 from coflux._client import (
     _as_data,
     _cost_report,
@@ -178,6 +178,8 @@ class Client(ScheduleMethods):
             options["refresh"] = {"tasks": self._refresh}
         if self._labels:
             options["labels"] = self._labels
+        if tenant := _tenants.current():
+            options["tenant"] = tenant
         workspace = self._find_workspace(create=True)
         if any(map(_values.may_be_path, (*args, *kwargs.values()))):
             schemas = self._schemas(workspace, module, name)
@@ -293,6 +295,8 @@ class Client(ScheduleMethods):
             "labels": self._labels,
             "idempotencyKey": self._key,
         }
+        if tenant := _tenants.current():
+            body["tenant"] = tenant
         with _packer.explaining_refusals():
             return post("/api/submit_code", body, values)
 

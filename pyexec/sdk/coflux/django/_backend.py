@@ -10,7 +10,7 @@ from typing import Any
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 
-from coflux import _context, _jobs
+from coflux import _context, _jobs, _tenants
 from coflux.django import _api, _calls, _databases, _registry, _transactions
 from coflux.django._config import Config
 
@@ -92,6 +92,8 @@ class Backend(_api.BaseTaskBackend):  # type: ignore[misc]
         ):
             return self._write_to_outbox(task, job, call)
         if is_durable:
+            if tenant := _tenants.current():  # the step runs in another process
+                envelope["tenant"] = tenant
             run_id = entry.enqueue_step(call.args, call.kwargs, envelope)
         elif _context.active():
             run_id = _jobs.start(job)

@@ -50,6 +50,7 @@ class Entry:
             used = _calls.with_overrides(task, envelope)
             call = _calls.Call(args, kwargs, {**envelope, "enqueued_at": _jobs.now_ms()})
             job = self.job(used, used.get_backend().config, call)
+            job = dataclasses.replace(job, tenant=envelope.get("tenant", ""))
             return _jobs.start(job, f"enqueue {current().idempotency_key}")
 
         # A durable run enqueues through this step, so that a replay does not enqueue again.

@@ -1,0 +1,49 @@
+package state
+
+import "slices"
+
+// An owner's roots that have a tenant share one lane, whatever the number of tenants. It is ordered
+// by Job.Round, in which the tenants take turns. No row outlives the queue.
+
+// roundsPerRun is the distance between two runs of a tenant. A tenant that has none queued joins in
+// the gap after the head of the lane. So it waits for one run of each other tenant, and a stream of
+// new tenants cannot keep the lane from advancing.
+const roundsPerRun = 2
+
+// InTenantLane reports whether e is, or was before its assignment, in the lane of its owner's tenants.
+func (e *Execution) InTenantLane() bool { return e.Job.Round != 0 }
+
+// SharesLaneWith reports whether two executions belong to the same lane.
+func (e *Execution) SharesLaneWith(other *Execution) bool { return e.laneKey() == other.laneKey() }
+
+func (e *Execution) tenantLaneKey() string { return e.ownerKey() + "\x00t" }
+
+func (e *Execution) tenantKey() (string, bool) {
+	if !e.InTenantLane() || !e.Queued() {
+		return "", false
+	}
+	return join(e.tenantLaneKey(), e.Job.Tenant) + be8(e.Job.Round) + e.key(), true
+}
+
+// NextRound returns the round of a root that joins the lane of its owner's tenants.
+func (v *View) NextRound(e *Execution) int64 {
+	lane := e.tenantLaneKey()
+	if last := lastRow[*Execution](v, TableExecutions, "tenant", join(lane, e.Job.Tenant)); last != nil {
+		return last.Job.Round + roundsPerRun
+	}
+	if head := v.queuedFrom(join(lane), ""); head != nil {
+		return head.Job.Round + 1
+	}
+	return 1
+}
+
+// tenantsKey identifies the tenants of e's owner together. It has a Turn only while the owner's
+// latest start was a tenant's.
+func (e *Execution) tenantsKey() FairShareKey {
+	return FairShareKey{e.Job.Owner, e.Priority, "tenants"}
+}
+
+// TenantWentLast reports whether the latest start of e's owner was from the lane of its tenants.
+func (s *TargetHistory) TenantWentLast(e *Execution) bool {
+	return slices.ContainsFunc(s.Turns, func(t Turn) bool { return t.Key == e.tenantsKey() })
+}
