@@ -59,6 +59,9 @@ type Trigger struct {
 	// PossiblePredecessor names a trigger that appears to have been renamed to this one, but whose
 	// state was not inherited.
 	PossiblePredecessor string `codec:"rs,omitempty"`
+	// Succeeded has the ID of the latest successful run of each upstream workflow since the previous
+	// event. Only a trigger with Source.All has any.
+	Succeeded map[string]string `codec:"sc,omitempty"`
 }
 
 // LastPollCleared is the LastPoll of a trigger whose state a user has cleared.
@@ -116,6 +119,9 @@ type Source struct {
 	Zone     string `codec:",omitempty" json:",omitempty"`
 	Calendar string `codec:",omitempty" json:",omitempty"`
 	FreeDay  string `codec:",omitempty" json:",omitempty"`
+
+	// All triggers once each workflow has succeeded since the previous event, instead of on every run.
+	All bool `codec:",omitempty" json:",omitempty"`
 }
 
 // OnAllNodes reports whether the source has directories that must be accessible on every node.

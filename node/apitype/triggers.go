@@ -60,6 +60,7 @@ type Source struct {
 	Zone         string              `json:"timezone,omitempty"`  // for Expect, as for a schedule
 	Calendar     string              `json:"calendar,omitempty"`  // for Expect, as for a schedule
 	FreeDay      string              `json:"freeDay,omitempty"`   // for Expect, as for a schedule
+	All          bool                `json:"all,omitempty"`       // triggers once each workflow has succeeded since the previous event
 }
 
 // Look is the result of one trigger poll.

@@ -140,8 +140,17 @@ func FireCompletionTriggers(d *core.Decision, last *state.Execution) {
 				continue
 			}
 			t := *old
+			if t.Source.All {
+				recordSuccess(&t, workflow, e.Run)
+			}
+			if len(AwaitedWorkflows(&t)) > 0 {
+				d.Put(&t)
+				continue
+			}
 			event := &state.TriggerEvent{Workspace: t.Workspace, Trigger: t.Name(), Number: t.Started + int64(t.Waiting), Description: e.Run}
 			switch {
+			case t.Source.All:
+				event.Argument = takeSuccesses(&t)
 			case t.Source.Failed:
 				event.Argument.Data, _ = json.Marshal(map[string]any{"type": "dict", "items": []string{"run", e.Run, "workflow", workflow, "error", core.FailureReason(result)}})
 			case result.Value == nil || t.Source.Bare:

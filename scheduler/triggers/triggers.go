@@ -115,7 +115,7 @@ func (r *ResetTrigger) Decide(d *core.Decision) (core.Response, error) {
 	return updateTrigger(d, r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) error {
 		invalidatePolls(t)
 		t.HasOrphans = t.HasOrphans || t.Waiting > 0
-		t.State, t.Waiting, t.LastPoll = nil, 0, state.LastPollCleared
+		t.State, t.Succeeded, t.Waiting, t.LastPoll = nil, nil, 0, state.LastPollCleared
 		return nil
 	})
 }

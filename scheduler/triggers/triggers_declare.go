@@ -67,6 +67,7 @@ func (r *redeclaration) compare(m core.ModuleManifest) {
 		}
 		t.Source, t.Removed, t.LastError = *w.Trigger, false, ""
 		invalidatePolls(t)
+		dropUnwatchedSuccesses(t)
 		r.rows[t.Name()] = t
 	}
 	for old := range r.DeclaredTriggers(r.workspace, m.Module) {
@@ -157,7 +158,7 @@ func (r *redeclaration) guessRenames() error {
 	}
 	predecessors := slices.Collect(maps.Values(r.from))
 	others := slices.DeleteFunc(slices.Collect(r.Triggers(r.workspace)), func(t *state.Trigger) bool {
-		stateless := len(t.State) == 0 && !t.Paused && t.Waiting == 0
+		stateless := len(t.State) == 0 && len(t.Succeeded) == 0 && !t.Paused && t.Waiting == 0
 		return stateless || t.Successor != "" || slices.Contains(predecessors, t)
 	})
 	// Triggers that this registration removes come first, followed by those that have run most
@@ -335,6 +336,8 @@ func (h handover) release(d *core.Decision, source *state.Trigger) {
 func (h handover) complete(d *core.Decision, t *state.Trigger) {
 	from := h.from
 	t.State, t.LastPoll, t.Waiting, t.Started, t.History = from.State, from.LastPoll, from.Waiting, from.Started, from.History
+	t.Succeeded = from.Succeeded
+	dropUnwatchedSuccesses(t)
 	t.ExpectingSince, t.LastEventAt, t.Late = from.ExpectingSince, from.LastEventAt, from.Late
 	t.Paused, t.PausedBy, t.Reason = from.Paused, from.PausedBy, from.Reason
 	t.Successor, t.PossiblePredecessor, t.HasOrphans = "", "", false

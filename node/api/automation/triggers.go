@@ -80,6 +80,10 @@ func NewTriggerDoc(t *state.Trigger, status wire.PollStatus) apitype.Trigger {
 	doc := apitype.Trigger{Module: t.Module, Target: t.Target, Source: apitype.Source(t.Source), Watches: DescribeSource(&t.Source), Paused: t.Paused, PausedBy: t.PausedBy,
 		Reason: t.Reason, Resembles: t.PossiblePredecessor, Trouble: t.LastError, Looking: status.Looking, Waiting: t.Waiting, Started: t.Started, Past: []apitype.TriggeredRun{}}
 	followsRuns := t.Source.Kind == state.SourceFinished
+	isBlocked := status.Last.Error != "" || status.Last.WaitingFor != ""
+	if awaited := triggers.AwaitedWorkflows(t); len(awaited) > 0 && !isBlocked {
+		status = wire.PollStatus{Last: wire.PollResult{WaitingFor: "waits for " + strings.Join(awaited, ", ")}}
+	}
 	if status.At > 0 && !followsRuns || status.Last.Error != "" || status.Last.WaitingFor != "" {
 		doc.Looked = newPollDoc(status)
 	}
@@ -109,6 +113,8 @@ func DescribeSource(s *state.Source) string {
 			return watched
 		}
 		return watched + "()"
+	case s.All:
+		return "a successful run of each of " + watched
 	case s.Kind == state.SourceFinished && s.Failed:
 		return "failed runs of " + watched
 	case s.Kind == state.SourceFinished:
@@ -149,6 +155,8 @@ func readPollRequest(s *base.Service, w http.ResponseWriter, r *http.Request, b 
 	switch {
 	case t == nil || t.Removed:
 		return nil, nil, triggers.TriggerNotFound(name)
+	case t.Source.All:
+		return nil, nil, base.Invalid("name", "invalid", "trigger "+name+" does not poll: it starts after "+DescribeSource(&t.Source))
 	case t.Source.Kind == state.SourceFinished:
 		return nil, nil, base.Invalid("name", "invalid", "trigger "+name+" does not poll: it starts when a run of "+strings.Join(t.Source.What, " or ")+" ends")
 	}

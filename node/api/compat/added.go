@@ -111,6 +111,7 @@ var Added = Table{
 		{Name: "manifests.*.*.trigger.timezone"},
 		{Name: "manifests.*.*.trigger.calendar"},
 		{Name: "manifests.*.*.trigger.freeDay"},
+		{Name: "manifests.*.*.trigger.all"},
 		{Name: "manifests.*.*.schedules"},
 		{Name: "manifests.*.*.retries.exponential"},
 		{Name: "manifests.*.*.queuedRuns"},

@@ -35,6 +35,8 @@ func ParseSource(raw json.RawMessage) (*state.Source, error) {
 		return nil, fmt.Errorf("its trigger must list 1 to %d patterns or workflows, of at most 1024 bytes each", maxWatched)
 	case !fields.IsMillis(s.Every) || !fields.IsMillis(s.Timeout) || !fields.IsMillis(s.Rest) || s.Every < 1000 && s.Kind != state.SourceFinished || s.Batch < state.BatchAll:
 		return nil, errors.New("its trigger must poll at most once a second, and its settings must not be negative")
+	case s.All && (s.Kind != state.SourceFinished || s.Failed):
+		return nil, errors.New("its trigger can wait for all workflows only if it has the kind finished, without failed")
 	}
 	for _, pattern := range s.What {
 		if _, err := filescan.Parse(pattern); err != nil && s.Kind == state.SourceFiles {

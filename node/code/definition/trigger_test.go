@@ -13,8 +13,9 @@ func TestParseSource(t *testing.T) {
 		`{"kind":"files","what":["a/*"],"every":1000}`:                            "must start with / or s3://",
 		`{"kind":"files","what":["s3://*/a"],"every":1000}`:                       "a bucket name cannot contain wildcards",
 		`{"kind":"function","what":["f"],"every":1}`:                              "at most once a second",
-		`{"kind":"finished"}`:                                                     "must list 1 to 100",
-		`[]`:                                                                      "is not an object",
+		`{"kind":"finished","what":["m/a"],"all":true,"failed":true}`:             "without failed",
+		`{"kind":"finished"}`: "must list 1 to 100",
+		`[]`:                  "is not an object",
 	} {
 		source, err := ParseSource([]byte(input))
 		got := fmt.Sprint(err)

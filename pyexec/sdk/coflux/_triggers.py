@@ -167,6 +167,7 @@ def new_files(
 
 def finished(
     *workflows: str | Target[..., Any],
+    all: bool = False,
     failed: bool = False,
     result: bool = True,
     name: str | None = None,
@@ -175,7 +176,8 @@ def finished(
     """Starts a workflow whenever a run of another workflow succeeds:
     `@workflow(on=finished("etl.load"))`.
 
-    The workflow's first parameter receives the result.
+    The workflow's first parameter receives the result. `finished(a, b)` starts a run after either
+    workflow, so two runs if both succeed. To wait for both, pass `all=True`.
 
     If you rename the upstream workflow, update `finished(...)` in the same deployment. Runs that
     finish while the trigger is paused are ignored, so resume it before you resume the upstream
@@ -183,6 +185,8 @@ def finished(
 
     workflows: the upstream workflows: the objects themselves, "module.name", or only the name if
         the module is the same.
+    all: start one run when each workflow has succeeded since the trigger last fired. The parameter
+        receives a dict from each "module/name" to the ID of its latest successful run.
     failed: start on runs that failed after all retries instead. The parameter receives a dict with
         `run`, `workflow` and `error`.
     result: with False, no argument is passed.
@@ -191,9 +195,15 @@ def finished(
     """
     if not workflows:
         raise TypeError('finished() needs a workflow, such as "etl.load"')
+    if all and failed:
+        raise ValueError(
+            "finished(all=True) waits for successes, so it cannot have failed=True: handle failures"
+            " in a separate workflow"
+        )
     return Source(
         "finished",
         [_workflow_name(workflow) for workflow in workflows],
+        all=bool(all),
         failed=bool(failed),
         bare=not result,
         **_common_options(name, expect),

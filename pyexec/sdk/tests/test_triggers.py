@@ -79,6 +79,12 @@ class DeclarationTest(unittest.TestCase):
             },
         )
 
+    def test_waiting_for_all_workflows(self) -> None:
+        def after(runs: dict[str, str]) -> None: ...
+
+        got = trigger_definition(finished("m.a", "m.b", all=True), after)
+        self.assertEqual(got, {"kind": "finished", "what": ["m/a", "m/b"], "all": True})
+
     def test_invalid_arguments_have_helpful_errors(self) -> None:
         def one(item: Any) -> None: ...
         def two(item: Any, other: Any) -> None: ...
@@ -107,6 +113,7 @@ class DeclarationTest(unittest.TestCase):
             (lambda: trigger_definition(two, one), "a function with @trigger"),
             (lambda: trigger_definition(workflow(two), one), r"on=finished\(two\)"),
             (lambda: finished(task(one)), "is a task"),
+            (lambda: finished("a", "b", all=True, failed=True), "cannot have failed=True"),
             (lambda: trigger(cursor), r"state.get\('last'\)"),
             (lambda: trigger("1m"), "every='1m'"),
         ]:
