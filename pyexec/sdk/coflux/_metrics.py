@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import itertools
 import time
 from collections.abc import Iterable, Iterator, Sized
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
-from coflux import _context
+from coflux import _context, _progress
+from coflux._handles import Handle
 
 if TYPE_CHECKING:
     from coflux import _messages
@@ -159,33 +161,48 @@ def _check_consistent(known: dict[str, object], name: str, value: object, label:
 
 
 def progress(
-    iterable: Iterable[T], key: str = "progress", *, group: str | MetricGroup | None = None
+    iterable: Iterable[T],
+    key: str = "progress",
+    *,
+    group: str | MetricGroup | None = None,
+    total: int | None = None,
 ) -> Iterator[T]:
     """Yields the items, and records how many are done: `for page in progress(pages): ...`.
 
+    Items without a length are first read to the end, to count them, unless they come from imap() or
+    you pass total. If reading raises an exception, the earlier items are yielded before it.
+
     iterable: the items.
-    key: the name of the metric.
+    key: the name of the metric, and the message of Run.progress.
     group: the group in which it is plotted.
+    total: the number of items, so that a cursor or generator is read lazily. If the first item is
+        or holds a handle or a future, all are still read first, so that the calls run in parallel.
     """
-    try:
-        iter(iterable)
-    except TypeError:
+    if not hasattr(type(iterable), "__iter__") and not hasattr(type(iterable), "__getitem__"):
         raise TypeError(
             f"progress() takes the items of a loop, not {iterable!r}: write `for page in"
             " progress(pages): ...`, or record your own values with Metric('progress',"
             " scale=MetricScale(progress=True, upper=TOTAL)).record(DONE)"
-        ) from None
-    return _track_progress(iterable, key, group)
+        )
+    if total is not None:
+        if not hasattr(total, "__index__") or total < 0:
+            raise ValueError(f"total must be the number of items or None, not {total!r}")
+        total = int(total)
+    return _track_progress(iterable, key, group, total)
 
 
 def _track_progress(
-    iterable: Iterable[T], key: str, group: str | MetricGroup | None
+    iterable: Iterable[T], key: str, group: str | MetricGroup | None, total: int | None
 ) -> Iterator[T]:
-    items: Any = iterable if isinstance(iterable, Sized) else list(iterable)
-    metric = Metric(key, group=group, scale=MetricScale(progress=True, upper=len(items)))
+    items, total = _items_and_total(iterable, total)
+    loops = _progress.loops()
+    key, total = loops.series(key, total, is_map=False)
+    metric = Metric(key, group=group, scale=MetricScale(progress=True, upper=total))
+    metric.record(0)
     done = recorded = 0
     next_record_at = 0.0
     clock = time.monotonic
+    loops.active += 1
     try:
         for item in items:
             yield item
@@ -194,5 +211,58 @@ def _track_progress(
                 metric.record(done)
                 recorded, next_record_at = done, clock() + PROGRESS_INTERVAL
     finally:  # also runs if the loop exits early
+        loops.active -= 1
         if done > recorded:
             metric.record(done)
+
+
+def _items_and_total(iterable: Iterable[T], total: int | None) -> tuple[Iterable[T], int | None]:
+    if id(iterable) in _progress.imap_totals:
+        return iterable, _progress.imap_totals[id(iterable)][0] if total is None else total
+    if isinstance(iterable, Sized):
+        return iterable, len(iterable) if total is None else total
+    if total is None:
+        return _read_all(iterable)
+    return _read_lazily(iter(iterable)), total
+
+
+def _read_all(iterable: Iterable[T]) -> tuple[Iterable[T], int | None]:
+    """Returns the items and their number. An exception is raised after the items before it."""
+    items: list[T] = []
+    try:
+        for item in iterable:
+            items.append(item)
+    except Exception as exc:
+        return _raise_after(items, exc), None
+    return items, len(items)
+
+
+def _raise_after(items: list[T], error: Exception) -> Iterator[T]:
+    yield from items
+    raise error
+
+
+def _read_lazily(items: Iterator[T]) -> Iterator[T]:
+    """Yields the items. Submissions are read ahead, because the loop would wait for each in turn."""
+    rest: Iterable[T] = items
+    for first in itertools.islice(items, 1):
+        if _holds_submission(first):
+            rest, _ = _read_all(items)
+        yield first
+    for item in rest:  # `yield from` would close the caller's cursor if the loop exits early
+        yield item
+
+
+def _holds_submission(item: object, depth: int = 3) -> bool:
+    if isinstance(item, Handle) or hasattr(type(item), "add_done_callback"):
+        return True
+    if depth == 0:
+        return False
+    parts: Iterable[object]
+    if isinstance(item, dict):
+        parts = item.values()
+    elif isinstance(item, (tuple, list, set)):
+        parts = item
+    else:
+        parts = getattr(item, "__dict__", {}).values()
+    return any(_holds_submission(part, depth - 1) for part in parts)

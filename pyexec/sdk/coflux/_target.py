@@ -569,12 +569,26 @@ class Target(Generic[P, T, C]):
         chunksize: same as in map().
         return_exceptions: same as in map().
         """
+        from coflux import _progress
         from coflux._parallel import _map
 
         _map.check_iterables(self.name, iterables)
         _map.warn_about_slips(self.name, iterables)
+        total = _progress.map_total(iterables)
+        results = self._start_map(iterables, total, chunksize, return_exceptions)
+        return _progress.register_imap(results, total)
+
+    def _start_map(
+        self,
+        iterables: tuple[Iterable[Any], ...],
+        total: int | None,
+        chunksize: int | None,
+        return_exceptions: bool,
+    ) -> Iterator[Any]:
+        from coflux._parallel import _map
+
         if _context.active():
-            return _map.ParallelMap(self, iterables, chunksize, return_exceptions).results()
+            return _map.ParallelMap(self, iterables, chunksize, return_exceptions).results(total)
         _context.report_call(self.name)
         if (remote := _context.remote()) is not None:
             return remote.imap(self, iterables, chunksize, return_exceptions)

@@ -1,12 +1,14 @@
 """Wire messages for metrics, progress and labels."""
 
+import concurrent.futures
 import decimal
+import itertools
 from unittest import mock
 
 from fake_engine import EngineTest
 
 import coflux as cf
-from coflux import _metrics
+from coflux import _metrics, _progress
 
 
 class MetricTest(EngineTest):
@@ -88,18 +90,68 @@ class MetricTest(EngineTest):
         seen = []
         for item in cf.progress(x for x in "abc"):
             seen.append((item, len(self.sent("metric"))))
-        self.assertEqual(seen, [("a", 0), ("b", 1), ("c", 1)])
+        self.assertEqual(seen, [("a", 1), ("b", 2), ("c", 2)])
         [defined] = self.sent("define_metric")
         self.assertEqual(
             defined,
             {"key": "progress", "definition": {"upper": 3, "progress": True, "throttle": 10}},
         )
-        self.assertEqual([point["value"] for point in self.sent("metric")], [1, 3])
+        self.assertEqual([point["value"] for point in self.sent("metric")], [0, 1, 3])
         for item in cf.progress([1, 2, 3, 4], "left"):
             if item == 3:
                 break
-        self.assertEqual([point["value"] for point in self.sent("metric")][2:], [1, 2])
+        self.assertEqual([point["value"] for point in self.sent("metric")][3:], [0, 1, 2])
         with self.assertRaisesRegex(
             TypeError, "takes the items of a loop, not 3: write `for page in progress"
         ):
             cf.progress(3, 10)
+        for total in (-1, 1.5, "3"):
+            with self.assertRaisesRegex(ValueError, "total must be the number of items"):
+                cf.progress([], total=total)
+
+    def totals(self):
+        return [(m["key"], m["definition"].get("upper")) for m in self.sent("define_metric")]
+
+    def test_progress_with_a_total_is_lazy(self):
+        rows = (row for row in range(5))
+        for _ in cf.progress(rows, total=5):
+            break
+        self.assertEqual((list(rows), self.totals()), ([1, 2, 3, 4], [("progress", 5)]))
+
+    def test_progress_reads_submissions_ahead(self):
+        handle = cf.Execution("R:2:1", "m", "task")
+        for item in (handle, (1, handle), {"calls": [handle]}, concurrent.futures.Future()):
+            for total in (None, 3):
+                calls = (item for _ in range(3))
+                next(cf.progress(calls, total=total))
+                self.assertEqual(list(calls), [])
+
+    def test_progress_yields_the_items_before_an_exception(self):
+        def items(item):
+            yield from (item, item)
+            raise KeyError("third")
+
+        for item in (1, concurrent.futures.Future()):
+            for total in (None, 3):
+                seen = []
+                with self.assertRaisesRegex(KeyError, "third"):
+                    seen.extend(cf.progress(items(item), total=total))
+                self.assertEqual(seen, [item, item])
+
+    @mock.patch.object(_progress, "MAX_TOTALS", 2)
+    def test_loops_with_different_totals(self):
+        for total in (2, 3, 2, 4, 5):
+            list(cf.progress(range(total)))
+        self.assertEqual(
+            self.totals(), [("progress", 2), ("progress #2", 3), ("progress #3", None)]
+        )
+
+    def test_total_of_a_map(self):
+        for iterables, total in [
+            (([1, 2, 3], "ab"), 2),
+            (([1, 2, 3], itertools.repeat(0)), 3),
+            (([1, 2, 3], itertools.repeat(0, 1)), 1),
+            (([1, 2, 3], iter([])), None),
+            ((itertools.repeat(0),), None),
+        ]:
+            self.assertEqual(_progress.map_total(iterables), total)

@@ -166,10 +166,17 @@ class ParallelMap:
             # The iterable may block while results are already available.
             self._context.start_thread(context.run, self._submit_in_thread)
 
-    def results(self) -> Iterator[Any]:
+    def results(self, total: int | None = None) -> Iterator[Any]:
+        from coflux import _progress
+
         try:
+            counter = _progress.count_map(self._target.name, total)
             while (part := self._next()) is not None:
                 yield from self._results_of(part)
+                if counter is not None:
+                    # The items that a batch did not reach are in the next parts.
+                    end = part.first + len(part.items)
+                    counter.record(self._parts[0].first if self._parts else end)
         except GeneratorExit:
             self._abandoned = self._ended = True
             self._cancel()

@@ -136,6 +136,7 @@ class Context:
     # Logs hints for an error or for missing files.
     explain: Callable[[BaseException | None], None] = staticmethod(lambda exc: None)
     metrics: Any = None  # managed by _metrics
+    progress_loops: Any = None  # managed by _progress
     history: History | None = None  # set for a step of a durable run
     no_history_reason = ""  # why a durable step has no history
     cleanup: Cleanup | None = None  # set for a workflow with the cleanup option
