@@ -89,6 +89,8 @@ var Sections = []section{
 			withQuery(apitype.ReadQuery{}),
 		getQuery("/api/await_run", base.PermRead, runs.AwaitRun,
 			"wait until a run has finished"),
+		getQuery("/api/run_progress", base.PermRead, runs.Progress,
+			"how far a run has come, and the questions that it is waiting for"),
 		getQuery("/api/await_stream", base.PermRead, runs.AwaitStream,
 			"wait for the next stream that a task writes in a run").
 			withNotes("Streams are in the order of their calls. Read each with read_stream, then ask again with its step and the next position."),

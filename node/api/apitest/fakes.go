@@ -9,6 +9,7 @@ import (
 	"iter"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -152,7 +153,14 @@ func (f *fakeEntries) Query(_ context.Context, q journal.Query) (page journal.Pa
 	}
 	for i, e := range f.List {
 		if i < from || e.RunID != q.RunID || len(q.Workspaces) > 0 && !slices.Contains(q.Workspaces, e.WorkspaceID) ||
-			q.ExecutionID != "" && q.ExecutionID != e.ExecutionID || e.Metric != nil && len(e.Metric.Definition) > 0 {
+			q.ExecutionID != "" && !strings.HasPrefix(e.ExecutionID+":", q.ExecutionID+":") {
+			continue
+		}
+		if isDefinition := e.Metric != nil && len(e.Metric.Definition) > 0; isDefinition != (q.Kind == journal.Definitions) {
+			continue
+		}
+		if q.Kind != "" && q.Last > 0 {
+			page.Entries = append(page.Entries, e)
 			continue
 		}
 		if len(page.Entries) == f.PageSize {

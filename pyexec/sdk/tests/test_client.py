@@ -412,6 +412,30 @@ class ClientTest(unittest.TestCase):
         # The fake mesh completes a cancelled run instead of reporting a cancellation.
         self.assertEqual((slow.result(30), slow.cancel(), slow.cancelled()), (1, False, False))
 
+    def test_new_handle_knows_whether_the_run_has_finished(self):
+        mesh, client = self.mesh()
+        finished, slow = client.submit("m/echo", 7).id, client.submit("m/slow", 1).id
+        with mock.patch.object(_runs._ProcessPoller, "_poll_loop"):  # only requests can tell
+            client = cf.Client(mesh.nodes[0].address)
+            self.assertTrue(client.run(finished).done())
+            self.assertFalse(client.run(finished).running())
+            self.assertEqual(client.run(finished).result(0), 7)
+            self.assertIsNone(client.run(finished).exception(0))
+            run = client.run(slow)
+            self.assertEqual((run.done(), run.running(), run.cancelled()), (False, True, False))
+            mesh.release(slow)
+            self.assertEqual((run.status, run.done()), ("completed", True))
+
+    def test_done_checks_many_runs_with_one_request(self):
+        mesh, client = self.mesh()
+        run_id = client.submit("m/slow", 1).id
+        with mock.patch.object(_runs._ProcessPoller, "_poll_loop"):
+            client = cf.Client(mesh.nodes[0].address)
+            runs = [client.run(run_id) for _ in range(_runs.MAX_RUNS_PER_POLL)]
+            with mock.patch.object(client, "_run_statuses", wraps=client._run_statuses) as request:
+                self.assertFalse(any(run.done() for run in runs * 2))
+        self.assertEqual(request.call_count, 1)
+
     def test_event_loops(self):
         mesh, client = self.mesh()
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import contextlib
 import html
 import logging
 import os
@@ -15,7 +16,7 @@ from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from coflux import _costs, _errors, _foreign_names, _local
-from coflux._client import _cost_report, _values
+from coflux._client import _cost_report, _progress, _values
 from coflux._client._errors import ClientConnectionError, not_found, reword
 from coflux._client._follow import Follower
 from coflux._client._per_process import PerProcess
@@ -57,6 +58,8 @@ class Run(concurrent.futures.Future[T]):
         self._group = group  # the runs whose polling starts with that of this one
         self._conditions = PerProcess(threading.Condition)
         self._polled_by = os.getpid()  # the process whose poller has the run; see _condition
+        self._checked_by = 0  # the process that has asked the mesh whether it has finished
+        self._final_status = ""
         super().__init__()
         self.id = run_id
         self._client, self._poller = client, client._poller
@@ -123,10 +126,12 @@ class Run(concurrent.futures.Future[T]):
         return self._outcome(super().exception, timeout)
 
     def _outcome(self, wait: Callable[[float | None], O], timeout: float | None) -> O:
+        if timeout is not None and timeout <= 0:
+            self.done()  # there is no time for a poll
         try:
             return wait(timeout)
         except concurrent.futures.TimeoutError:
-            if self.done():
+            if super().done():
                 raise  # raised by the workflow itself
             raise TimeoutError(
                 f"run {self.id} has not finished after {timeout} seconds; it is still running"
@@ -181,11 +186,25 @@ class Run(concurrent.futures.Future[T]):
         if force:
             body["force"] = True
         self._client._request("POST", "/api/cancel_execution", body)
+        self._checked_by = 0
         return True
+
+    def done(self) -> bool:
+        """Returns whether the run has finished, so that result() does not wait.
+
+        The first call asks the mesh. After that, a background thread keeps the answer up to date.
+        """
+        if not super().done() and self._checked_by != os.getpid():
+            self._poller.check(self)
+        return super().done()
+
+    def running(self) -> bool:
+        """Returns whether the run has started and not finished. A queued run is not running."""
+        return not self.done() and self.status == "running"
 
     def cancelled(self) -> bool:
         """Returns whether the run was cancelled."""
-        return self.done() and isinstance(self.exception(), _errors.ExecutionCancelled)
+        return self.done() and self._final_status == "cancelled"
 
     @property
     def status(self) -> str:
@@ -196,7 +215,27 @@ class Run(concurrent.futures.Future[T]):
         status: dict[str, Any] = self._client._run_statuses([self.id])[self.id]
         if status["status"] == "missing":
             raise not_found(*status["reasons"])
+        if status.get("result") is not None:
+            self._checked_by = 0  # done() must agree, even if the poller is behind
         return status
+
+    @property
+    def progress(self) -> _progress.RunProgress:
+        """How far the run has come: `count` of `total` items, a `message`, and `waiting`.
+
+        The numbers are those of the current progress() loop, or of the workflow's current map. The
+        total is None if it is unknown. `waiting` is true while the run waits for a person, and the
+        message is then the question.
+        """
+        return _progress.fetch_progress(self._client, self.id)
+
+    def questions(self) -> list[_progress.Question]:
+        """Returns the questions that the run is waiting for, oldest first.
+
+        Each has an `id`, one line of `text`, and the JSON `schema` of its answer or None. Its
+        methods `answer(value)` and `dismiss()` need the submit role.
+        """
+        return _progress.fetch_questions(self._client, self.id)
 
     def follow(self, task: Target[..., Any] | str, offset: str | None = None) -> Follower:
         """Follows the streams that a task writes in this run. Use it with `for` or `async for`.
@@ -254,7 +293,7 @@ class Run(concurrent.futures.Future[T]):
 
     def _repr_html_(self) -> str:
         """Shows the run in a notebook, without contacting the mesh."""
-        if not self.done():
+        if not super().done():
             status = "in progress"
         elif (error := self.exception()) is None:
             status = "completed"
@@ -304,6 +343,10 @@ class RunPoller:
         """Polls a run until it has finished, even if the program no longer references it."""
         self._process.get().add(run, retain=True)
 
+    def check(self, run: Run[Any]) -> None:
+        """Completes a run now if it has finished. The same request checks other new runs."""
+        self._process.get().check(run)
+
 
 class _ProcessPoller:
     """Polls, in a single thread, the runs that the program still references.
@@ -317,6 +360,7 @@ class _ProcessPoller:
         self._runs: weakref.WeakSet[Run[Any]] = weakref.WeakSet()
         self._retained: set[Run[Any]] = set()  # strong references to runs with callbacks
         self._delayed: list[weakref.ref[Run[Any]]] = []  # not empty while _add_delayed is due
+        self._unchecked: weakref.WeakSet[Run[Any]] = weakref.WeakSet()
         self._thread: threading.Thread | None = None
         self._call = Call()
 
@@ -329,6 +373,7 @@ class _ProcessPoller:
             if run in self._runs:
                 return
             self._runs.add(run)
+            self._unchecked.add(run)
             if self._thread is None:
                 self._thread = _start_thread(self._poll_loop)
             self._call.abort()  # restart the poll to include this run
@@ -341,6 +386,25 @@ class _ProcessPoller:
                 except RuntimeError:
                     return  # the interpreter is exiting, which must not fail a submission
             self._delayed.append(weakref.ref(run))
+            self._unchecked.add(run)
+
+    def check(self, run: Run[Any]) -> None:
+        runs, pid = [run], os.getpid()
+        with self._lock, contextlib.suppress(KeyError):  # none are left
+            while len(runs) < MAX_RUNS_PER_POLL:
+                other = self._unchecked.pop()
+                # The callbacks of other runs must not be called in this thread.
+                if other is not run and other._checked_by != pid and other not in self._retained:
+                    runs.append(other)
+        statuses = self._client._run_statuses(list({run.id for run in runs}))
+        ended = {
+            run_id: status
+            for run_id, status in statuses.items()
+            if status.get("result") is not None or status.get("status") == "missing"
+        }
+        self._update(ended, runs)
+        for checked in runs:
+            checked._checked_by = pid
 
     def _add_delayed(self) -> None:
         time.sleep(POLL_DELAY)
@@ -398,6 +462,8 @@ class _ProcessPoller:
             if status.get("status") == "missing":
                 self._complete(run, not_found(*status["reasons"]))
             elif status.get("result") is not None:
+                if run._state == "RUNNING":
+                    run._final_status = status["status"]
                 try:
                     self._complete(run, _values.failure(self._client._mesh, status), status)
                 except Exception as exc:
@@ -409,10 +475,10 @@ class _ProcessPoller:
                         _log.warning("run %s is queued: %s", run.id, reason)
 
     def _complete(self, run: Run[Any], error: BaseException | None, outcome: object = None) -> None:
-        if run._state != "RUNNING":  # only this thread changes it
-            return
-        run.set_exception(error) if error is not None else run.set_result(outcome)
+        with contextlib.suppress(concurrent.futures.InvalidStateError):  # already completed
+            run.set_exception(error) if error is not None else run.set_result(outcome)
         with self._lock:
+            self._unchecked.discard(run)
             self._runs.discard(run)
             self._retained.discard(run)
 

@@ -1,0 +1,70 @@
+package runs_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/api/apitest"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+)
+
+func TestProgress(t *testing.T) {
+	t.Parallel()
+	m, s, w := apitest.NewWatchFixture(t)
+	run := m.Submit(w, "m", "flow")
+	workflow, task := run.ExecutionID, run.RunID+":2:1"
+	path := "/api/run_progress?workspaceId=" + w + "&runId="
+	add := func(execution string, metric journal.Metric) {
+		m.Metrics.List = append(m.Metrics.List, journal.Entry{RunID: run.RunID, ExecutionID: execution, WorkspaceID: w, Metric: &metric})
+	}
+	define := func(execution, key, definition string) {
+		add(execution, journal.Metric{Key: key, Definition: json.RawMessage(definition)})
+	}
+	expect := func(query, want string) {
+		t.Helper()
+		var p apitype.RunProgress
+		resp := apitest.DoRequest(s, "GET", path+run.RunID+query, "")
+		if resp.Code != 200 || json.Unmarshal(resp.Body.Bytes(), &p) != nil {
+			t.Fatal(resp.Code, resp.Body)
+		}
+		total, _ := json.Marshal(p.Total)
+		if got := fmt.Sprintf("%v/%s %q %v %d", p.Count, total, p.Message, p.Waiting, len(p.Questions)); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+		again := apitest.DoRequest(s, "GET", path+run.RunID+query, "")
+		if index := resp.Header().Get("Coflux-Index"); index == "" || index != again.Header().Get("Coflux-Index") {
+			t.Errorf("the log has moved from index %q: %v", index, again.Header())
+		}
+	}
+	expect("", `0/null "" false 0`)
+
+	define(workflow, "loss", `{"upper":1}`)
+	define(workflow, "convert #1", `{"progress":true,"upper":200}`)
+	add(workflow, journal.Metric{Key: "convert #1", Value: 40, At: 1})
+	add(workflow, journal.Metric{Key: "loss", Value: 0.5, At: 2})
+	define(task, "progress", `{"progress":true,"lower":10,"upper":15}`)
+	add(task, journal.Metric{Key: "progress", Value: 12, At: 1})
+	expect("", `40/200 "convert" false 0`) // the workflow's count is incomplete
+
+	add(workflow, journal.Metric{Key: "convert #1", Value: 200, At: 3})
+	add(task, journal.Metric{Key: "progress", Value: 13, At: 2})
+	expect("", `3/5 "" false 0`)
+
+	define(workflow, "Saving", `{"progress":true}`)
+	add(workflow, journal.Metric{Key: "Saving", Value: 7, At: 5})
+	add(workflow, journal.Metric{Key: "convert #1", Value: 200, At: 4}) // delayed by its throttle
+	expect("", `7/null "Saving" false 0`)
+
+	var questions []string
+	for n, template := range []string{"Publish?", "Notify?", "Not awaited"} {
+		questions = append(questions, m.Must(&calls.SubmitInput{Session: "s1", Execution: workflow, Number: int64(n + 1), Template: template}).InputID)
+	}
+	m.Must(&calls.AddDependency{Session: "s1", Execution: workflow, On: questions[:2]})
+	expect("", `7/null "Publish?" true 0`)
+	expect("&questions=5", `7/null "Publish?" true 2`)
+
+	apitest.CheckRefusal(t, apitest.DoRequest(s, "GET", path+"Rnone", ""), 404, "not_found", nil)
+}
