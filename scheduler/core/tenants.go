@@ -8,14 +8,12 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// maxTenantBytes lets an outbox store a tenant in a label.
-const maxTenantBytes = MaxLabelValueBytes
-
 // checkTenant returns an error if the name of a tenant is invalid. "" means none.
+// An outbox stores a tenant in a label, so it has the same limit.
 func checkTenant(tenant string) error {
 	printable := utf8.ValidString(tenant) && !strings.ContainsFunc(tenant, unicode.IsControl)
-	if !printable || len(tenant) > maxTenantBytes || tenant != strings.TrimSpace(tenant) {
-		return Refuse(CodeBadRequest, "a tenant must be one line of at most %d bytes, without surrounding spaces: use the customer's ID", maxTenantBytes)
+	if !printable || len(tenant) > MaxLabelValueBytes || tenant != strings.TrimSpace(tenant) {
+		return Refuse(CodeBadRequest, "a tenant must be one line of at most %d bytes, without surrounding spaces: use the customer's ID", MaxLabelValueBytes)
 	}
 	return nil
 }
