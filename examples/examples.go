@@ -17,6 +17,7 @@ import "embed"
 //go:embed django/shop/__init__.py django/shop/migrations/0001_initial.py
 //go:embed django/shop/migrations/__init__.py django/shop/models.py django/shop/tasks.py
 //go:embed django/shop/views.py django/tests/test_shop.py
+//go:embed fastapi/README.md
 //go:embed flask/README.md
 //go:embed incremental-etl/.gitignore incremental-etl/README.md incremental-etl/pyproject.toml
 //go:embed incremental-etl/sample_data.py incremental-etl/test_warehouse.py
