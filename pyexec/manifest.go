@@ -75,6 +75,7 @@ type Target struct {
 	Durable      bool                `json:"durable,omitempty"` // our extension, like Lease; not in Coflux 0.11
 	Lease        Millis              `json:"lease,omitempty"`
 	Priority     *int                `json:"priority,omitempty"`
+	Expires      Millis              `json:"expires,omitempty"`
 	Reuse        int                 `json:"reuse_process,omitempty"` // max consecutive calls in one process
 	ProcessGroup string              `json:"process_group,omitempty"` // targets with the same group reuse each other's processes
 	SharedCalls  int                 `json:"share_process,omitempty"` // max concurrent calls in one process

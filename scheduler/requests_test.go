@@ -44,7 +44,7 @@ func samples() []core.Request {
 	options := state.Options{Delay: 1, Timeout: 2, Retries: retries, Defer: &core.Params{All: true, Indexes: []int{1}}, Cache: cache,
 		Requires: state.Tags{"a": {"1"}}, Memo: true, Recurrent: true, WaitFor: []int{0}, Durable: true, Lease: 3}
 	call, root := options, options
-	root.Priority = &limit
+	root.Priority, root.Expires = &limit, 3
 	call.Memo = false // calls have a Memo of their own
 	value := state.Value{Data: []byte(`[1]`), BlobKey: "ab", Size: 5,
 		References: []state.Reference{{Kind: "execution", ID: "R:1:1", Module: "m", Target: "t"}}}

@@ -50,7 +50,9 @@ func Step(scratch *state.Scratch, in core.Input) core.Output {
 	placement.CorrectHolds(b)
 	deployments.TakeOver(b)
 	triggers.StartTriggeredRuns(b)
-	placement.Place(b)
+	if at := core.NextRunExpiry(scratch.View()); at == 0 || at > b.Now { // otherwise, the next batch expires more
+		placement.Place(b)
+	}
 	schedules.RecheckWaitingSchedules(b)
 	return b.Out
 }

@@ -40,6 +40,7 @@ const requestsPerHousekeeping = 16
 
 // timers fire in this order.
 var timers = []timer{
+	{core.NextRunExpiry, decided((*core.Decision).ExpireRun), punctual},
 	{backlog.NextDueExecution, decided(backlog.QueueDueExecution), punctual},
 	{calls.NextEventTimer, decided(calls.FireEventTimer), punctual},
 	{calls.NextOnceWindowEnd, decided(calls.EndOnceWindow), punctual},

@@ -27,6 +27,8 @@ type Job struct {
 	// Tenant is copied from the run. Round is a root's place among the tenants, or 0 (tenants.go).
 	Tenant string `codec:"t,omitempty"`
 	Round  int64  `codec:"w,omitempty"`
+	// Expires is copied from the step to the first attempt of a run (runexpiry.go).
+	Expires int64 `codec:"x,omitempty"`
 }
 
 // JobID returns the ID of the outermost run that led to the execution.

@@ -167,6 +167,7 @@ var specs = []spec{
 		newIndex("retrying", (*Execution).retryingKey),
 		newIndex("retried", (*Execution).retriedKey),
 		newIndex("tenant", (*Execution).tenantKey),
+		newIndex("expiry", (*Execution).expiryKey),
 	}, 0},
 	{TableDependencies, "dependencies", func() Row { return &Dependency{} }, []index{
 		newIndex("input", func(d *Dependency) (string, bool) {
@@ -315,7 +316,7 @@ var specs = []spec{
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".
-const maxIndexes = 20
+const maxIndexes = 21
 
 // tables holds specs by table number. trees is the total number of indexes.
 type tables struct {

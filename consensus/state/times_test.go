@@ -14,7 +14,7 @@ func TestEveryTimeFieldIsClassified(t *testing.T) {
 		"After": true, "At": true, "ExecuteAfter": true, "ExpiresAt": true, "First": true, "Last": true, "Lease": true, "MemoryLimit": true, "Size": true, "Request": true, "OpensAt": true,
 		"LimitsVersion": true, "Until": true, "PausedUntil": true, "Delay": true, "Timeout": true, "Due": true, "ScheduledAt": true, "Value": true, "Time": true, "Count": true, "Item": true, "ExpectedMemory": true,
 		"Version": true, "Started": true, "Number": true, "Order": true, "Ticket": true, "Read": true, "LastEvent": true, "LastWait": true, "CleanupTimeout": true,
-		"EnvRevision": true, "Revision": true, "Next": true, "Deadline": true, "Backoff": true, "TimeLimit": true, "Hour": true, "Remind": true, "MutedUntil": true, "Window": true,
+		"EnvRevision": true, "Revision": true, "Next": true, "Deadline": true, "Backoff": true, "TimeLimit": true, "Hour": true, "Remind": true, "MutedUntil": true, "Window": true, "Expires": true,
 	}
 	for _, s := range specs {
 		row := reflect.TypeOf(s.newRow()).Elem()

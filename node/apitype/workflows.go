@@ -28,7 +28,8 @@ type Definition struct {
 	Durable     bool                `json:"durable,omitempty"`
 	Lease       int64               `json:"lease,omitempty"`
 	Priority    *int                `json:"priority,omitempty"`
-	Instruction *string             `json:"instruction"` // the workflow's docstring
+	Expires     int64               `json:"expires,omitempty"` // cancel a run that has not started this many ms after it was due
+	Instruction *string             `json:"instruction"`       // the workflow's docstring
 	Limits      *Limits             `json:"limits,omitempty"`
 	Share       []string            `json:"share,omitempty"`     // the groups that may start the workflow at the desk
 	Schedule    json.RawMessage     `json:"schedule,omitempty"`  // when the workflow starts automatically: the fields of a schedule
@@ -104,6 +105,7 @@ type Configuration struct {
 	Durable   bool                `json:"durable,omitempty"`
 	Lease     int64               `json:"lease,omitempty"`
 	Priority  *int                `json:"priority,omitempty"` // priority of its runs
+	Expires   int64               `json:"expires,omitempty"`  // cancel a run that has not started this many ms after it was due
 	Limits    *Limits             `json:"limits,omitempty"`
 }
 

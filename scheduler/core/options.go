@@ -54,6 +54,9 @@ func SetOptions(s *state.Step, o state.Options) (err error) {
 	if s.Lease = o.Lease; s.Lease < 0 || s.Lease > MaxLease {
 		return Refuse(CodeBadRequest, "the lease is %d ms: use at most one year, or 0 for the mesh default", s.Lease)
 	}
+	if s.Expires = o.Expires; s.Expires < 0 || s.Expires > MaxBackoff {
+		return Refuse(CodeBadRequest, "expires is %d ms: use at most 100 years, or 0 for never", s.Expires)
+	}
 	if err := CheckParams("wait_for", Params{Indexes: s.WaitFor}); err != nil {
 		return err
 	}
@@ -68,7 +71,7 @@ func SetOptions(s *state.Step, o state.Options) (err error) {
 }
 
 // inheritOptions copies the options of a workflow call to the root of the run that it starts.
-// WaitFor and DeferKey apply only to the call.
+// WaitFor and DeferKey apply only to the call, and Expires not to a continuation.
 func inheritOptions(root, call *state.Step) {
 	root.Cache, root.CacheKey = call.Cache, call.CacheKey
 	root.Delay = call.Delay

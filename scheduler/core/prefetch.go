@@ -10,11 +10,11 @@ import (
 // without a commit. The leader withholds it from the agent until then (node/leader/DESIGN.md).
 
 // MayPrefetch reports whether e may be assigned before it can start. After a crash it
-// may count as started, so another attempt must follow.
+// may count as started, so another attempt must follow. A run that can expire stays in the queue.
 func MayPrefetch(v *state.View, e *state.Execution) bool {
 	s := v.Step(e.ID().StepID())
 	return s != nil && !s.Once && (s.Durable || retriesLeft(v, s, e)) &&
-		e.Attempt == 1 && s.Items == 0 && e.DeferKey == "" && e.BlockedBy == "" && e.Interruption == nil && !state.IsSent(e.Code)
+		e.Attempt == 1 && e.Job.Expires == 0 && s.Items == 0 && e.DeferKey == "" && e.BlockedBy == "" && e.Interruption == nil && !state.IsSent(e.Code)
 }
 
 // Unassign returns a prefetched execution to its place in the queue. Its agent must never have

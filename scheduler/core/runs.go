@@ -137,7 +137,7 @@ func (r *SubmitRun) Start(d *Decision, schedule *state.Schedule) (string, error)
 	d.Put(run)
 	d.Put(step)
 	root := d.NewAttempt(step, run.Workspace, 1, state.TierRoot)
-	root.Order = d.position
+	root.Order, root.Job.Expires = d.position, step.Expires
 	d.Enqueue(root, max(step.Delay, r.At-d.Now))
 	return run.ID, nil
 }

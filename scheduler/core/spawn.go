@@ -57,6 +57,7 @@ func storedSize(values ...state.Value) int {
 // before new runs.
 func (d *Decision) spawn(e *state.Execution, call *state.Step) {
 	first := d.createCalledRun(d.Run(e.Run), e, call)
+	first.Job.Expires = call.Expires
 	if call.Sent != nil {
 		first.Code = e.Code // a rerun may have newer packages than its step
 	}

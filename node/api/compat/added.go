@@ -12,6 +12,7 @@ const (
 // to nodes of other versions, so a row is never renamed or removed.
 var Added = Table{
 	"POST /api/submit_workflow": {
+		{Name: "expires"},
 		{Name: "tenant"},
 		{Name: "at", Flag: "--at", Probe: since4ed3e10},
 		{Name: "lease", Probe: since4ed3e10},
@@ -25,17 +26,20 @@ var Added = Table{
 		{Name: "signature", Ignorable: true},       // older nodes pass arguments by position, and a deploy warns about them
 	},
 	"POST /api/submit_workflows": {
+		{Name: "submissions.*.expires"},
 		{Name: "submissions.*.tenant"},
 		{Name: "submissions.*.signature", Ignorable: true},
 		{Name: "submissions.*.editionDefaults", Ignorable: true},
 	},
 	"POST /api/submit_calls": {
+		{Name: "calls.*.options.expires"},
 		{Name: "calls.*.options.retries.exponential"},
 		{Name: "calls.*.edition"},
 		{Name: "calls.*.editionDefaults", Ignorable: true},
 		{Name: "calls.*.code.cacheDigest", Ignorable: true}, // older nodes use the digest
 	},
 	"POST /api/submit_code": {
+		{Name: "call.options.expires"},
 		{Name: "tenant"},
 		{Name: "call.options.retries.exponential"},
 		{Name: "call.edition"},
@@ -114,6 +118,7 @@ var Added = Table{
 		{Name: "manifests.*.*.trigger.all"},
 		{Name: "manifests.*.*.schedules"},
 		{Name: "manifests.*.*.retries.exponential"},
+		{Name: "manifests.*.*.expires"},
 		{Name: "manifests.*.*.queuedRuns"},
 		{Name: "manifests.*.*.edition", Flag: "edition in [tool.coflux]"},
 		{Name: "manifests.*.*.taskSignature", Ignorable: true}, // older nodes move no runs

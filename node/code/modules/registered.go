@@ -108,7 +108,7 @@ func newDefinition(t pyexec.Target) apitype.Definition {
 	w := apitype.Definition{Parameters: []apitype.Parameter{}, WaitFor: append([]int{}, t.WaitFor...), Delay: int64(t.Delay), Recurrent: t.Recurrent, Timeout: int64(t.Timeout),
 		Requires: map[string][]string{}, Memo: bytes.Equal(t.Memo, []byte("true")), Instruction: apitype.OrNil(t.Instruction), Share: t.Share, Durable: t.Durable, Lease: int64(t.Lease), Priority: t.Priority, Schedule: t.Schedule, Schedules: t.Schedules, Watch: t.Watch, Trigger: t.Trigger}
 	w.QueuedRuns, w.TaskSignature, w.CeleryQueue, w.CeleryQueues = t.QueuedRuns, t.TaskSignature, t.CeleryQueue, t.CeleryQueues
-	w.Edition = t.Edition
+	w.Edition, w.Expires = t.Edition, int64(t.Expires)
 	maps.Copy(w.Requires, t.Requires)
 	for _, p := range t.Parameters {
 		w.Parameters = append(w.Parameters, apitype.Parameter{Name: p.Name, Default: p.Default, Annotation: p.Annotation, Optional: p.Optional, Variadic: p.Variadic, Schema: p.Schema})

@@ -288,6 +288,7 @@ def workflow(
     once_compare: Names | None = None,
     lease: Duration = 0,
     priority: int | None = None,
+    expires: Duration | None = None,
     secrets: Names = (),
     streams: Streams | None = None,
     schedule: str | Schedule | Sequence[str | Schedule] | None = None,
@@ -354,6 +355,8 @@ def workflow(
     priority: from 0 to 9; the default is 5. Runs with a higher priority start first, and so do
         their steps. A submission or a schedule can override it. A workflow that is called from a
         run inherits that run's priority.
+    expires: how long after its planned time a run may still start, such as "10m". Otherwise, it is
+        cancelled without running. It does not limit a run that has started, or its retries.
     secrets: names of secrets to provide to the function in os.environ, as for a task.
     streams: the buffer size and idle timeout of its streams, as for a task.
     schedule: when to start the workflow automatically, as a cron expression: "0 2 * * *" or

@@ -285,6 +285,7 @@ class Options:
     timeout_ms: int
     lease_ms: int
     priority: int | None
+    expires_ms = 0  # on the class, because a new attribute would change the keys of sent code
     streams: Streams | None
 
     def __init__(self, parameters: tuple[str, ...]) -> None:
@@ -341,6 +342,8 @@ class Options:
             out["lease"] = self.lease_ms
         if self.priority is not None:
             out["priority"] = self.priority
+        if self.expires_ms:
+            out["expires"] = self.expires_ms
         if self.streams is not None:
             out["streams"] = self.streams.wire()
         return out
@@ -397,6 +400,13 @@ class Options:
 
     def _set_priority(self, value: object) -> None:
         self.priority = None if value is None else priority(value)
+
+    def _set_expires(self, value: object) -> None:
+        if value is None:
+            return
+        if isinstance(value, bool) or not milliseconds("expires", value):
+            raise ValueError(f'expires must be a duration such as "10m", or None, not {value!r}')
+        self.expires_ms = milliseconds("expires", value)
 
     def _set_streams(self, value: object) -> None:
         if value is not None and not isinstance(value, Streams):

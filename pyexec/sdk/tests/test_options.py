@@ -158,6 +158,7 @@ class OptionsTest(unittest.TestCase):
                 every=time,
                 catch_up=time,
                 jitter=time,
+                expires=time,
                 late_after=time,
                 deadline=time,
             )(target)

@@ -33,7 +33,7 @@ var (
 	taskOptions     = []string{`same_node=True`, `restart=False`, `once_window="23h", once="$"`, `on_unknown="stop", once="$"`}
 	workflowOptions = []string{
 		`durable=False`, `strict=True`, `cleanup="5m"`, `priority=7`, `share="office"`, `on=finished("upstream")`, `on_failure="handler"`,
-		`late_after="1h"`, `deadline="1h"`, `every="300d"`, leapDaySchedule,
+		`expires="1h"`, `late_after="1h"`, `deadline="1h"`, `every="300d"`, leapDaySchedule,
 		`timezone="Asia/Tokyo", ` + leapDaySchedule, `calendar="office", ` + leapDaySchedule, `free_day="after", calendar="office", ` + leapDaySchedule,
 		`overlap="queue", ` + leapDaySchedule, `catch_up="all", ` + leapDaySchedule, `jitter="1m", ` + leapDaySchedule,
 	}
