@@ -30,7 +30,7 @@ func TestRunExpiresAfterItIsDue(t *testing.T) {
 	}
 	r.Now++
 	r.Step()
-	if got := r.Execution(id).Result; got == nil || got.Type != state.ResultCancelled || got.Retry != 0 || !strings.Contains(got.Reason, "expired") {
+	if got := r.Execution(id).Result; got == nil || got.Type != state.ResultCancelled || got.Retry != 0 || !strings.HasPrefix(got.Reason, "it expired") {
 		t.Errorf("result = %+v, want an expiry without a retry", got)
 	}
 }

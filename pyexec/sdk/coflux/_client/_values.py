@@ -378,9 +378,10 @@ def failure(mesh: Mesh, run: dict[str, Any]) -> BaseException | None:
     if result["type"] == "value":
         return None
     if result["type"] != "error":
-        return _errors.terminated(
-            result["type"], None if result["type"] == "cancelled" else result.get("reason")
-        )
+        reason = result.get("reason") or ""
+        has_expired = reason.startswith("it expired")  # as in scheduler/core/expiry.go
+        shows_reason = result["type"] != "cancelled" or has_expired
+        return _errors.terminated(result["type"], reason if shows_reason else None)
     return _exception(mesh, result["error"], run)
 
 
