@@ -90,8 +90,10 @@ ADDED: dict[str, dict[str, str]] = {
         "manifests.*.*.trigger.timezone": "",
         "manifests.*.*.trigger.calendar": "",
         "manifests.*.*.trigger.freeDay": "",
+        "manifests.*.*.trigger.all": "",
         "manifests.*.*.schedules": "",
         "manifests.*.*.retries.exponential": "",
+        "manifests.*.*.expires": "",
         "manifests.*.*.queuedRuns": "",
         "manifests.*.*.edition": "",
         "manifests.*.*.celeryQueues": "",
@@ -123,14 +125,19 @@ ADDED: dict[str, dict[str, str]] = {
         "version": "",
     },
     "POST /api/submit_calls": {
+        "calls.*.options.expires": "",
         "calls.*.options.retries.exponential": "",
         "calls.*.edition": "",
     },
     "POST /api/submit_code": {
+        "call.options.expires": "",
+        "tenant": "",
         "call.options.retries.exponential": "",
         "call.edition": "",
     },
     "POST /api/submit_workflow": {
+        "expires": "",
+        "tenant": "",
         "at": "/api/remove_deployment",
         "lease": "/api/remove_deployment",
         "namedArguments.*": "/api/remove_deployment",
@@ -138,6 +145,10 @@ ADDED: dict[str, dict[str, str]] = {
         "labels.*": "/api/repair_step",
         "retries.exponential": "",
         "refresh": "",
+    },
+    "POST /api/submit_workflows": {
+        "submissions.*.expires": "",
+        "submissions.*.tenant": "",
     },
     "POST /api/undo_once": {
         "generation": "",
