@@ -3,6 +3,7 @@ package runview
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -96,20 +97,32 @@ func (pr *Progress) updateDefinitions(doc *client.Run) {
 	}
 }
 
+// loopNumber matches the suffix with which Python distinguishes loops that have the same name.
+var loopNumber = regexp.MustCompile(` #[0-9]+$`)
+
 // bars returns the progress bars of an execution, sorted by key: one for each progress metric that
-// has an upper bound.
+// has an upper bound. Of the numbered loops and maps, only the latest has one.
 func (pr *Progress) bars(execution string) (out []bar) {
 	if pr == nil {
 		return nil
 	}
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
+	latestLoop := ""
+	for key, p := range pr.latest[execution] {
+		if loopNumber.MatchString(key) && (latestLoop == "" || p.At > pr.latest[execution][latestLoop].At) {
+			latestLoop = key
+		}
+	}
 	for key, d := range pr.definitions[execution] {
+		if loopNumber.MatchString(key) && key != latestLoop {
+			continue
+		}
 		p, ok := pr.latest[execution][key]
 		if !ok || !d.Progress || d.Upper == nil {
 			continue
 		}
-		current := bar{key: key, value: p.Value, hi: *d.Upper}
+		current := bar{key: loopNumber.ReplaceAllString(key, ""), value: p.Value, hi: *d.Upper}
 		if d.Lower != nil {
 			current.lo = *d.Lower
 		}

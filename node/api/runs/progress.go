@@ -88,7 +88,7 @@ func (r VisibleRun) count(ctx context.Context, metrics base.Entries) (apitype.Ru
 	}
 	q.ExecutionID = state.StepID{Run: r.ID, Number: 1}.String()
 	own, step, err := latestCount(ctx, metrics, q)
-	isComplete := own.Total != nil && own.Count >= *own.Total
+	isComplete := own.Total == nil || own.Count >= *own.Total // without a total, it may have ended long ago
 	if step == 0 || isComplete {
 		return latest, err
 	}

@@ -72,6 +72,7 @@ SECTIONS = {
     "From other programs": [
         "Client",
         "Run",
+        "tenant",
         "Cost",
         "ClientError",
         "OutcomeUnknown",

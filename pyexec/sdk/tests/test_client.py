@@ -426,6 +426,21 @@ class ClientTest(unittest.TestCase):
             mesh.release(slow)
             self.assertEqual((run.status, run.done()), ("completed", True))
 
+    def test_done_does_not_call_callbacks_in_its_thread(self):
+        mesh, client = self.mesh()
+        run_id, lock, called = client.submit("m/echo", 7).id, threading.Lock(), threading.Event()
+
+        def callback(_):
+            with lock:
+                called.set()
+
+        with mock.patch.object(_runs._ProcessPoller, "_poll_loop"):
+            run = cf.Client(mesh.nodes[0].address).run(run_id)
+            run.add_done_callback(callback)
+            with lock:
+                self.assertTrue(run.done())
+        self.assertTrue(called.wait(60))
+
     def test_done_checks_many_runs_with_one_request(self):
         mesh, client = self.mesh()
         run_id = client.submit("m/slow", 1).id

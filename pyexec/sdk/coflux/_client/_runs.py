@@ -402,7 +402,13 @@ class _ProcessPoller:
             for run_id, status in statuses.items()
             if status.get("result") is not None or status.get("status") == "missing"
         }
-        self._update(ended, runs)
+        if run.id in ended and run in self._retained:
+            # Its callbacks may need a lock that this thread holds, so wait only for its state.
+            thread = _start_thread(lambda: self._update(ended, runs))
+            while thread.is_alive() and not concurrent.futures.Future.done(run):
+                thread.join(0.005)
+        else:
+            self._update(ended, runs)
         for checked in runs:
             checked._checked_by = pid
 

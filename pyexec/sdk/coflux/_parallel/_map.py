@@ -172,10 +172,13 @@ class ParallelMap:
         try:
             counter = _progress.count_map(self._target.name, total)
             while (part := self._next()) is not None:
-                yield from self._results_of(part)
+                end = part.first + len(part.items)
+                for count, result in enumerate(self._results_of(part), part.first + 1):
+                    if counter is not None and count == end == total:
+                        counter.record(end)  # zip() does not ask for another item
+                    yield result
                 if counter is not None:
                     # The items that a batch did not reach are in the next parts.
-                    end = part.first + len(part.items)
                     counter.record(self._parts[0].first if self._parts else end)
         except GeneratorExit:
             self._abandoned = self._ended = True
