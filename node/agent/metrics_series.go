@@ -37,6 +37,7 @@ type metricSeries struct {
 	nextAllowed time.Time     // when the next point may be sent
 	pending     *journal.Metric
 	timer       *time.Timer // runs while pending is set
+	total       *float64    // the upper bound of a progress bar, until a point reaches it
 
 	recorded  bool
 	timeBased bool    // x is the time since the start
@@ -74,6 +75,9 @@ func (s *series) define(key string, d pyexec.MetricDefinition) {
 	if d.Throttle != nil && *d.Throttle > 0 {
 		metric.window = time.Duration(float64(time.Second) / *d.Throttle)
 	}
+	if d.Progress {
+		metric.total = d.Upper
+	}
 	data, err := json.Marshal(apitype.MetricDefinition{Group: d.Group, GroupUnits: d.GroupUnits, GroupLower: d.GroupLower, GroupUpper: d.GroupUpper,
 		Scale: d.Scale, Units: d.Units, Progress: d.Progress, Lower: d.Lower, Upper: d.Upper}) // same form as in the run document
 	if err == nil { // cannot fail: only strings and numbers
@@ -82,7 +86,8 @@ func (s *series) define(key string, d pyexec.MetricDefinition) {
 }
 
 // record adds a point. Within a window, only the latest point is kept, and it is sent when the
-// window closes.
+// window closes. The point that completes a progress bar is sent at once, so that it precedes the
+// points of whatever runs next.
 func (s *series) record(key string, value float64, at *float64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,6 +106,9 @@ func (s *series) record(key string, value float64, at *float64) {
 	}
 	p := journal.Metric{Key: key, Value: value, At: x}
 	switch {
+	case metric.total != nil && value >= *metric.total:
+		metric.total, metric.pending = nil, &p
+		s.flushLocked(metric)
 	case metric.pending != nil:
 		*metric.pending = p
 	case now.Before(metric.nextAllowed):

@@ -114,3 +114,19 @@ func TestTooManyMetricsAreDropped(t *testing.T) {
 	}
 	s.end()
 }
+
+func TestOnlyThePointThatCompletesAProgressBarSkipsTheThrottle(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		k := &seriesRecorder{}
+		s := k.series()
+		s.define("bar", pyexec.MetricDefinition{Progress: true, Upper: number(2), Throttle: number(1)})
+		k.lines = nil
+		for i := range 5 {
+			s.record("bar", float64(i), nil)
+		}
+		k.check(t, "bar 0 at 0", "bar 2 at 0")
+		time.Sleep(3 * time.Second)
+		k.check(t, "bar 4 at 0")
+	})
+}
