@@ -15,13 +15,15 @@ func newUnwindingEngine(t *testing.T, setMode func(*Config), grace time.Duration
 	return newEngine(t, func(c *Config) { setMode(c); c.Modules, c.KillGrace = []string{"unwinding"}, grace })
 }
 
-// printed returns the execution's log without the levels, separated by commas.
+// printed returns the execution's log without levels and metrics, separated by commas.
 func (h *testHost) printed() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var lines []string
 	for _, line := range h.logs {
-		lines = append(lines, line[2:])
+		if !strings.HasPrefix(line, "metric ") {
+			lines = append(lines, line[2:])
+		}
 	}
 	return strings.Join(lines, ",")
 }

@@ -23,7 +23,7 @@ from _thread import allocate_lock
 from collections import deque
 from itertools import count
 
-from coflux import _context, _errors, _identity
+from coflux import _context, _errors, _identity, _progress
 from coflux._channel import Disconnected
 from coflux._durable import _history
 from coflux._handles import hide_frames
@@ -167,8 +167,6 @@ class ParallelMap:
             self._context.start_thread(context.run, self._submit_in_thread)
 
     def results(self, total: int | None = None) -> Iterator[Any]:
-        from coflux import _progress
-
         try:
             counter = _progress.count_map(self._target.name, total)
             while (part := self._next()) is not None:
