@@ -15,7 +15,7 @@ func NextRunExpiry(v *state.View) int64 {
 	return 0
 }
 
-// ExpireRun cancels the run that expires first. The Python client recognizes the start of the reason.
+// ExpireRun cancels the run that expires first. Clients recognize the start of the reason.
 func (d *Decision) ExpireRun() {
 	e := d.NextToExpire()
 	reason := fmt.Sprintf("it expired, because it did not start within %s", time.Duration(e.Job.Expires)*time.Millisecond)

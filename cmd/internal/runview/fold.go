@@ -354,3 +354,6 @@ func RetriesNote(s *client.Step, attempt int) string {
 	}
 	return fmt.Sprintf("after %d failures, most recently: %s", failed, last)
 }
+
+// HasExpired reports whether a cancelled run did not start in time.
+func HasExpired(r *client.Result) bool { return strings.HasPrefix(r.Reason, "it expired") }

@@ -258,6 +258,9 @@ func ResultNote(r *client.Result) string {
 	case client.ResultCached:
 		return "(cached)"
 	case client.ResultCancelled:
+		if HasExpired(r) {
+			return "(expired)"
+		}
 		return "(cancelled)"
 	case client.ResultAbandoned:
 		return "(abandoned)"

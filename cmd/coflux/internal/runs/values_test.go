@@ -102,3 +102,12 @@ func TestPrintable(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestExpiredRunsSayWhy(t *testing.T) {
+	t.Parallel()
+	for reason, want := range map[string]string{"it expired, because": "Cancelled: it expired, because", "cancelled by ann": "Cancelled"} {
+		if got := FormatFailure(&client.Result{Type: client.ResultCancelled, Reason: reason}); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

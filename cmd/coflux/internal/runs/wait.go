@@ -306,6 +306,9 @@ func FormatFailure(r *client.Result) string {
 		}
 		return "Timeout"
 	case client.ResultCancelled:
+		if runview.HasExpired(r) {
+			return "Cancelled: " + r.Reason
+		}
 		return "Cancelled"
 	case client.ResultAbandoned:
 		if r.Reason != "" {

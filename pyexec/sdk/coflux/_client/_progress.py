@@ -7,7 +7,7 @@ import json
 import urllib.parse
 from typing import TYPE_CHECKING, Any
 
-from coflux._client._errors import ClientError, reword
+from coflux._client._errors import ClientError, error, reword
 
 if TYPE_CHECKING:
     from coflux._client._client import Client
@@ -28,8 +28,8 @@ class RunProgress:
 class Question:
     """A question that a run is waiting for. See Run.questions."""
 
-    def __init__(self, client: Client, document: dict[str, Any]) -> None:
-        self._client = client
+    def __init__(self, client: Client, run_id: str, document: dict[str, Any]) -> None:
+        self._client, self._run_id = client, run_id
         self.id: str = document["inputId"]
         self.text: str = document["text"]
         self.schema: dict[str, Any] | None = json.loads(document["schema"] or "null")
@@ -44,11 +44,18 @@ class Question:
             raise TypeError(
                 f"the answer to {self.id} must be JSON data or a pydantic model: {exc}"
             ) from None
-        self._client._post_once("/api/respond_input", {"inputId": self.id, "value": value})
+        self._close("/api/respond_input", value=value)
 
     def dismiss(self) -> None:
         """Declines to answer, which raises InputDismissed in the run."""
-        self._client._post_once("/api/dismiss_input", {"inputId": self.id})
+        self._close("/api/dismiss_input")
+
+    def _close(self, path: str, **fields: object) -> None:
+        # A node also accepts an answer after the run has ended, and keeps it for a rerun.
+        if all(other.id != self.id for other in fetch_questions(self._client, self._run_id)):
+            message = f"run {self._run_id} is no longer waiting for an answer to {self.id}"
+            raise error(RuntimeError, message, "already_responded", 409, False)
+        self._client._post_once(path, {"inputId": self.id, **fields})
 
     def __repr__(self) -> str:
         return f"<Question {self.id} {self.text!r}>"
@@ -61,7 +68,7 @@ def fetch_progress(client: Client, run_id: str) -> RunProgress:
 
 def fetch_questions(client: Client, run_id: str) -> list[Question]:
     reply = _fetch(client, runId=run_id, questions=_ALL)
-    return [Question(client, document) for document in reply["questions"]]
+    return [Question(client, run_id, document) for document in reply["questions"]]
 
 
 def _fetch(client: Client, **parameters: str | int) -> Any:

@@ -104,6 +104,12 @@ def test_progress_and_questions(mesh, project):
     with pytest.raises(coflux.ClientError):
         question.answer(True)
 
+    run = reach("lazy", 1, 7, "Go on?", True)
+    [question] = run.questions()
+    assert run.cancel()
+    with pytest.raises(coflux.ClientError, match="no longer waiting"):
+        question.answer(True)
+
     queued = client.submit(
         coflux.stub("flows", name="mapped", type="workflow")(lambda: None).with_delay("1h")
     )
