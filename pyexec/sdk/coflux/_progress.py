@@ -58,10 +58,14 @@ class MapCounter:
         self._key, total = loops().series(name, total, is_map=True)
         definition = {"progress": True, "upper": total, "throttle": 10}
         self._context.notify("define_metric", {"key": self._key, "definition": definition})
+        self._count = -1
         self.record(0)
 
     def record(self, count: int) -> None:
-        self._context.notify("metric", {"key": self._key, "value": count})
+        # A repeated last point would be throttled, and arrive after the next loop has begun.
+        if count != self._count:
+            self._count = count
+            self._context.notify("metric", {"key": self._key, "value": count})
 
 
 def count_map(name: str, total: int | None) -> MapCounter | None:
