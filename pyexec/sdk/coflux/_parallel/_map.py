@@ -171,8 +171,8 @@ class ParallelMap:
             counter = _progress.count_map(self._target.name, total)
             while (part := self._next()) is not None:
                 end = part.first + len(part.items)
-                for count, result in enumerate(self._results_of(part), part.first + 1):
-                    if counter is not None and count == end == total:
+                for number, result in enumerate(self._results_of(part), part.first + 1):
+                    if counter is not None and number == end == total:
                         counter.record(end)  # zip() does not ask for another item
                     yield result
                 if counter is not None:
