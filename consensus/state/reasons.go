@@ -31,6 +31,8 @@ const (
 	ReasonFilledDisk
 	// ReasonUnknownCall means that it was stopped at the unknown outcome of a task with on_unknown="stop".
 	ReasonUnknownCall
+	// ReasonExpired is followed by the duration of expires=. Clients recognize its first two words.
+	ReasonExpired
 
 	reasonCodeCount
 )
@@ -58,6 +60,8 @@ func (c ReasonCode) Text() string {
 		return "it was filling its node's disk"
 	case ReasonUnknownCall:
 		return "the outcome of a call is unknown"
+	case ReasonExpired:
+		return "it expired, because it did not start within "
 	default:
 		return ""
 	}
@@ -69,7 +73,8 @@ func (r *Result) ReasonCode() ReasonCode {
 		return ReasonOther
 	}
 	for c := range reasonCodeCount {
-		if r.Reason == c.Text() || c == ReasonCancelledByExecution && r.CancelledBy() != "" {
+		hasDetail := c == ReasonCancelledByExecution || c == ReasonExpired
+		if detail, found := strings.CutPrefix(r.Reason, c.Text()); found && (hasDetail || detail == "") {
 			return c
 		}
 	}

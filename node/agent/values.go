@@ -394,6 +394,9 @@ func (e *execution) outcome(winner int, r *state.Result) (*pyexec.Outcome, error
 		}
 	case state.ResultCancelled:
 		out.Status = pyexec.StatusCancelled
+		if r.ReasonCode() == state.ReasonExpired {
+			out.Error = &pyexec.Error{Message: r.Reason}
+		}
 	default:
 		return nil, fmt.Errorf("this version does not support outcome type %d", r.Type)
 	}

@@ -149,6 +149,15 @@ func TestLostExecutionOutcomeHasReason(t *testing.T) {
 	}
 }
 
+func TestCallerLearnsThatARunHasExpired(t *testing.T) {
+	for reason, isShown := range map[string]bool{state.ReasonExpired.Text() + "3s": true, "an ancestor was cancelled": false} {
+		out, err := new(execution).outcome(0, &state.Result{Type: state.ResultCancelled, Reason: reason})
+		if err != nil || out.Status != pyexec.StatusCancelled || (out.Error != nil) != isShown {
+			t.Errorf("%s: the outcome is %+v, %v", reason, out, err)
+		}
+	}
+}
+
 func TestFragmentsKeepTheirOrderAndAGraphReplacesTheInlinePickle(t *testing.T) {
 	t.Parallel()
 	v, dir := Values{Blobs: dirBlobs(t.TempDir())}, t.TempDir()

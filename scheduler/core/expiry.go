@@ -1,7 +1,6 @@
 package core
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -15,9 +14,9 @@ func NextRunExpiry(v *state.View) int64 {
 	return 0
 }
 
-// ExpireRun cancels the run that expires first. Clients recognize the start of the reason.
+// ExpireRun cancels the run that expires first.
 func (d *Decision) ExpireRun() {
 	e := d.NextToExpire()
-	reason := fmt.Sprintf("it expired, because it did not start within %s", time.Duration(e.Job.Expires)*time.Millisecond)
+	reason := state.ReasonExpired.Text() + (time.Duration(e.Job.Expires) * time.Millisecond).String()
 	d.Finish(e, &state.Result{Type: state.ResultCancelled, Reason: reason})
 }

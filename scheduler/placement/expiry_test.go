@@ -1,7 +1,6 @@
 package placement_test
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -28,9 +27,10 @@ func TestRunExpiresAfterItIsDue(t *testing.T) {
 	if r.Step(); r.Execution(id).Result != nil || scheduler.NextWakeup(r.Store.View(), false) != r.Now+1 {
 		t.Fatal("the run must wait for another millisecond")
 	}
+	r.CheckWaitReason(id, "It expires unless it starts by "+core.FormatUTCTime(r.Now+1))
 	r.Now++
 	r.Step()
-	if got := r.Execution(id).Result; got == nil || got.Type != state.ResultCancelled || got.Retry != 0 || !strings.HasPrefix(got.Reason, "it expired") {
+	if got := r.Execution(id).Result; got == nil || got.Type != state.ResultCancelled || got.Retry != 0 || got.ReasonCode() != state.ReasonExpired {
 		t.Errorf("result = %+v, want an expiry without a retry", got)
 	}
 }

@@ -180,6 +180,9 @@ func (ex *Explainer) Cause(e *state.Execution, now int64) Cause {
 			c.Advice = cmp.Or(ex.pools.PoolAdvice(e), c.Advice)
 		}
 		c.Reason, c.Order = "is queued: "+reason, ex.Order(e)
+		if e.CanExpire() {
+			c.Reason += ". It expires unless it starts by " + core.FormatUTCTime(e.ExpiresAt())
+		}
 		if isHolder != nil {
 			c.Holders, c.Deadlocked = ex.FindHolders(e, name, isHolder)
 		}

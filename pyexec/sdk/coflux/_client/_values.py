@@ -379,7 +379,7 @@ def failure(mesh: Mesh, run: dict[str, Any]) -> BaseException | None:
         return None
     if result["type"] != "error":
         reason = result.get("reason") or ""
-        has_expired = reason.startswith("it expired")  # as in scheduler/core/expiry.go
+        has_expired = reason.startswith("it expired")  # as in consensus/state/reasons.go
         shows_reason = result["type"] != "cancelled" or has_expired
         return _errors.terminated(result["type"], reason if shows_reason else None)
     return _exception(mesh, result["error"], run)
