@@ -39,7 +39,7 @@ func Progress(s *base.Service, w http.ResponseWriter, r *http.Request, params *a
 		return nil, err
 	}
 	run := workingRun(v, params.WorkspaceID, params.RunID)
-	progress, err := run.count(r.Context(), s.Metrics)
+	progress, err := run.count(r.Context(), v, s.Metrics)
 	if err != nil {
 		return nil, err
 	}
@@ -80,14 +80,14 @@ func workingRun(v *state.View, workspace, id string) VisibleRun {
 }
 
 // count returns the workflow's own count while that is incomplete, and otherwise the latest one.
-func (r VisibleRun) count(ctx context.Context, metrics base.Entries) (apitype.RunProgress, error) {
+func (r VisibleRun) count(ctx context.Context, v *state.View, metrics base.Entries) (apitype.RunProgress, error) {
 	q := journal.Query{RunID: r.ID, Workspaces: []string{r.Workspace, r.ViewedFrom}}
-	latest, step, err := latestCount(ctx, metrics, q)
+	latest, step, err := r.latestCount(ctx, v, metrics, q)
 	if err != nil || step <= 1 {
 		return latest, err
 	}
 	q.ExecutionID = state.StepID{Run: r.ID, Number: 1}.String()
-	own, step, err := latestCount(ctx, metrics, q)
+	own, step, err := r.latestCount(ctx, v, metrics, q)
 	isComplete := own.Total == nil || own.Count >= *own.Total // without a total, it may have ended long ago
 	if step == 0 || isComplete {
 		return latest, err
@@ -97,7 +97,7 @@ func (r VisibleRun) count(ctx context.Context, metrics base.Entries) (apitype.Ru
 
 // latestCount returns the latest point of the progress metrics that q selects, and the number of
 // the step that recorded it. The number is 0 if there is no point.
-func latestCount(ctx context.Context, metrics base.Entries, q journal.Query) (count apitype.RunProgress, step int, err error) {
+func (r VisibleRun) latestCount(ctx context.Context, v *state.View, metrics base.Entries, q journal.Query) (count apitype.RunProgress, step int, err error) {
 	q.Kind, q.Last = journal.Definitions, journal.MaxPage
 	page, err := metrics.Query(ctx, q)
 	if err != nil {
@@ -121,7 +121,8 @@ func latestCount(ctx context.Context, metrics base.Entries, q journal.Query) (co
 		return count, 0, err
 	}
 	points := slices.DeleteFunc(page.Entries, func(e journal.Entry) bool {
-		return e.Metric == nil || !definitions[series{e.ExecutionID, e.Metric.Key}].Progress
+		isProgress := e.Metric != nil && definitions[series{e.ExecutionID, e.Metric.Key}].Progress
+		return !isProgress || r.isStartedOver(v, e.ExecutionID)
 	})
 	if len(points) == 0 {
 		return count, 0, nil
@@ -129,6 +130,38 @@ func latestCount(ctx context.Context, metrics base.Entries, q journal.Query) (co
 	point := lastRecorded(points)
 	id, _ := state.ParseExecutionID(point.ExecutionID)
 	return newCount(point.Metric, definitions[series{point.ExecutionID, point.Metric.Key}]), id.Step, nil
+}
+
+// isStartedOver reports whether a retry or rerun repeats the work of an execution from the start.
+// A durable workflow keeps the calls of its earlier attempts.
+func (r VisibleRun) isStartedOver(v *state.View, execution string) bool {
+	id, _ := state.ParseExecutionID(execution)
+	e := v.Execution(id)
+	if e == nil {
+		return false
+	}
+	if start := r.latestStart(v, e.Step); start != nil && e.Attempt < start.Attempt {
+		return true
+	}
+	start := r.latestStart(v, 1)
+	return !r.Durable && start != nil && e.CreatedAt < start.CreatedAt
+}
+
+// latestStart returns the latest attempt of a step that does not resume the one before it.
+func (r VisibleRun) latestStart(v *state.View, step int) *state.Execution {
+	e := r.Latest(v, step)
+	for e != nil {
+		previous := v.Execution(state.ExecutionID{Run: e.Run, Step: step, Attempt: e.Attempt - 1})
+		if previous == nil {
+			break
+		}
+		wasSuspended := previous.Result != nil && previous.Result.Type == state.ResultSuspended
+		if !wasSuspended && e.ReplayFrom == 0 {
+			break
+		}
+		e = previous
+	}
+	return e
 }
 
 // lastRecorded returns the point that was recorded last, among points in the order of their arrival.

@@ -3,12 +3,16 @@ package runs_test
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"testing"
+
+	"github.com/oklog/ulid/v2"
 
 	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 func TestProgress(t *testing.T) {
@@ -65,6 +69,12 @@ func TestProgress(t *testing.T) {
 	m.Must(&calls.AddDependency{Session: "s1", Execution: workflow, On: questions[:2]})
 	expect("", `7/null "Publish?" true 0`)
 	expect("&questions=5", `7/null "Publish?" true 2`)
+
+	m.Must(&core.Cancel{Workspace: w, Execution: workflow})
+	expect("", `7/null "Saving" false 0`)
+	m.Metrics.List = slices.DeleteFunc(m.Metrics.List, func(e journal.Entry) bool { return e.ExecutionID == task }) // it has no row
+	m.Must(&core.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: run.RunID + ":1"})
+	expect("", `0/null "" false 0`)
 
 	apitest.CheckRefusal(t, apitest.DoRequest(s, "GET", path+"Rnone", ""), 404, "not_found", nil)
 }

@@ -306,7 +306,7 @@ class ClientTest(unittest.TestCase):
             self.assertTrue(mesh.changed.wait_for(lambda: mesh.polls, 30))
         mesh.nodes[0].close()
         with self.assertRaisesRegex(
-            TimeoutError, f"^run {run.id} has not finished after 0.01 seconds; it is still running$"
+            TimeoutError, f"^run {run.id} has not finished after 0.01 seconds; it continues$"
         ):
             run.result(0.01)
         mesh.release(run.id)

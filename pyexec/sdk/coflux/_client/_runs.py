@@ -134,7 +134,7 @@ class Run(concurrent.futures.Future[T]):
             if super().done():
                 raise  # raised by the workflow itself
             raise TimeoutError(
-                f"run {self.id} has not finished after {timeout} seconds; it is still running"
+                f"run {self.id} has not finished after {timeout} seconds; it continues"
             ) from None
 
     def __await__(self) -> Generator[Any, None, T]:
