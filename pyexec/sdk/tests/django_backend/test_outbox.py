@@ -40,7 +40,7 @@ def note(alias):
 
 def insert(alias, job, **fields):
     """Leaves a row to the relay."""
-    row = note(alias).get_backend().config.sender().new_row(job)
+    row = note(alias).get_backend().config.sender().new_row(job, _jobs.ordered_id())
     row = dataclasses.replace(row, **{"due_at": 0, **fields})
     Store(alias).insert(row)
     return row
