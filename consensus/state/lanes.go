@@ -36,8 +36,10 @@ func (e *Execution) JobID() string { return cmp.Or(e.Job.Run, e.Run) }
 
 // ownerKey returns the key prefix shared by the lanes of e's class, tier, priority and owner,
 // without its terminator.
-func (e *Execution) ownerKey() string {
-	return e.Class().key() + string([]byte{byte(e.Tier), byte(MaxPriority - e.Priority)}) + e.Job.Owner
+func (e *Execution) ownerKey() string { return e.ownerKeyIn(e.Class()) }
+
+func (e *Execution) ownerKeyIn(c Class) string {
+	return c.key() + string([]byte{byte(e.Tier), byte(MaxPriority - e.Priority)}) + e.Job.Owner
 }
 
 // laneKey returns the key prefix of e's lane, without its terminator.

@@ -3,7 +3,8 @@ package state
 import "slices"
 
 // An owner's roots that have a tenant share one lane, whatever the number of tenants. It is ordered
-// by Job.Round, in which the tenants take turns. No row outlives the queue.
+// by Job.Round, in which the tenants take turns. No row outlives the queue. Lanes that differ only in
+// their code count rounds together, because a deploy moves runs between them in any order.
 
 // roundsPerRun is the distance between two runs of a tenant. A tenant that has none queued joins in
 // the gap after the head of the lane. So it waits for one run of each other tenant, and a stream of
@@ -13,8 +14,16 @@ const roundsPerRun = 2
 // InTenantLane reports whether e is, or was before its assignment, in the lane of its owner's tenants.
 func (e *Execution) InTenantLane() bool { return e.Job.Round != 0 }
 
-// SharesLaneWith reports whether two executions belong to the same lane.
-func (e *Execution) SharesLaneWith(other *Execution) bool { return e.laneKey() == other.laneKey() }
+// SharesRoundsWith reports whether the rounds of two executions are comparable.
+func (e *Execution) SharesRoundsWith(other *Execution) bool {
+	return e.roundsKey() == other.roundsKey()
+}
+
+func (e *Execution) roundsKey() string {
+	class := e.Class()
+	class.Code = ""
+	return e.ownerKeyIn(class)
+}
 
 func (e *Execution) tenantLaneKey() string { return e.ownerKey() + "\x00t" }
 
@@ -22,17 +31,20 @@ func (e *Execution) tenantKey() (string, bool) {
 	if !e.InTenantLane() || !e.Queued() {
 		return "", false
 	}
-	return join(e.tenantLaneKey(), e.Job.Tenant) + be8(e.Job.Round) + e.key(), true
+	return join(e.roundsKey(), e.Job.Tenant) + be8(e.Job.Round) + e.key(), true
 }
 
 // NextRound returns the round of a root that joins the lane of its owner's tenants.
 func (v *View) NextRound(e *Execution) int64 {
-	lane := e.tenantLaneKey()
-	if last := lastRow[*Execution](v, TableExecutions, "tenant", join(lane, e.Job.Tenant)); last != nil {
+	rounds := e.roundsKey()
+	if last := lastRow[*Execution](v, TableExecutions, "tenant", join(rounds, e.Job.Tenant)); last != nil {
 		return last.Job.Round + roundsPerRun
 	}
-	if head := v.queuedFrom(join(lane), ""); head != nil {
+	if head := v.queuedFrom(join(e.tenantLaneKey()), ""); head != nil {
 		return head.Job.Round + 1
+	}
+	if withOtherCode := firstRow[*Execution](v, TableExecutions, "tenant", join(rounds)); withOtherCode != nil {
+		return withOtherCode.Job.Round + 1
 	}
 	return 1
 }

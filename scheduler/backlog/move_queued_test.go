@@ -3,6 +3,7 @@ package backlog_test
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -90,6 +91,32 @@ func asCeleryTask(s *core.SubmitRun) {
 }
 
 func withRetry(s *core.SubmitRun) { s.Retries = &state.Retries{Limit: new(1)} }
+
+// A sweep takes runs in the order of their IDs, and submissions continue meanwhile.
+func TestMovedRunsOfTenantsKeepTheirTurns(t *testing.T) {
+	t.Parallel()
+	r := newBacklogRig(t, "{}")
+	submit := func(tenant string) string { return r.submit(func(s *core.SubmitRun) { s.Tenant = tenant }) }
+	var want []string
+	for range 20 {
+		r.Now++
+		want = append(want, submit("a"))
+	}
+	r.change(r.deploy("good", "{}", 0))
+	r.Now++
+	want = slices.Insert(want, 1, submit("b"))
+	want = append(want, submit("a"))
+	for _, id := range slices.Backward(want) {
+		r.OK(&backlog.MoveQueuedRun{Workspace: r.w, Run: state.ExtractRunID(id)})
+	}
+	var got []string
+	for e := range r.Store.View().Queue(r.Execution(want[0]).Class()) {
+		got = append(got, e.ID().String())
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the queue is %v, want %v", got, want)
+	}
+}
 
 func TestWhichQueuedRunsMove(t *testing.T) {
 	t.Parallel()

@@ -19,7 +19,7 @@ func checkTenant(tenant string) error {
 }
 
 // Put writes a row. It gives a tenant's queued root its round, because many decisions queue an
-// execution or move it to another class, and a round is meaningful only within one lane.
+// execution or move it to another class, and a round means nothing in most other lanes.
 func (d *Decision) Put(row state.Row) {
 	if e, ok := row.(*state.Execution); ok && e.Job.Tenant != "" && e.Queued() {
 		queued := *e
@@ -37,8 +37,7 @@ func (d *Decision) roundOf(e *state.Execution) int64 {
 	}
 	// A prefetched execution keeps its place too.
 	if old := d.Execution(e.ID()); old != nil && (old.Queued() || old.Session != "") {
-		unmoved := *e
-		if unmoved.Job.Round = old.Job.Round; unmoved.SharesLaneWith(old) {
+		if e.Code != old.Code || e.SharesRoundsWith(old) {
 			return old.Job.Round
 		}
 	}
