@@ -4,7 +4,7 @@ import "slices"
 
 // An owner's roots that have a tenant share one lane, whatever the number of tenants. It is ordered
 // by Job.Round, in which the tenants take turns. No row outlives the queue. Lanes that differ only in
-// their code count rounds together, because a deploy moves runs between them in any order.
+// their code count rounds together, so that a deploy changes nobody's turn.
 
 // roundsPerRun is the distance between two runs of a tenant. A tenant that has none queued joins in
 // the gap after the head of the lane. So it waits for one run of each other tenant, and a stream of
@@ -40,13 +40,15 @@ func (v *View) NextRound(e *Execution) int64 {
 	if last := lastRow[*Execution](v, TableExecutions, "tenant", join(rounds, e.Job.Tenant)); last != nil {
 		return last.Job.Round + roundsPerRun
 	}
+	// The head may have other code. The first run of any tenant is close to it.
+	first := firstRow[*Execution](v, TableExecutions, "tenant", join(rounds))
+	if first == nil {
+		return 1
+	}
 	if head := v.queuedFrom(join(e.tenantLaneKey()), ""); head != nil {
-		return head.Job.Round + 1
+		return min(head.Job.Round, first.Job.Round) + 1
 	}
-	if withOtherCode := firstRow[*Execution](v, TableExecutions, "tenant", join(rounds)); withOtherCode != nil {
-		return withOtherCode.Job.Round + 1
-	}
-	return 1
+	return first.Job.Round + 1
 }
 
 // tenantsKey identifies the tenants of e's owner together. It has a Turn only while the owner's

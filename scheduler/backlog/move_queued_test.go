@@ -104,8 +104,8 @@ func TestMovedRunsOfTenantsKeepTheirTurns(t *testing.T) {
 	}
 	r.change(r.deploy("good", "{}", 0))
 	r.Now++
-	want = slices.Insert(want, 1, submit("b"))
 	want = append(want, submit("a"))
+	want = slices.Insert(want, 1, submit("b"))
 	for _, id := range slices.Backward(want) {
 		r.OK(&backlog.MoveQueuedRun{Workspace: r.w, Run: state.ExtractRunID(id)})
 	}
@@ -115,6 +115,30 @@ func TestMovedRunsOfTenantsKeepTheirTurns(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("the queue is %v, want %v", got, want)
+	}
+}
+
+func TestTenantDoesNotWaitForABacklogWithOlderCode(t *testing.T) {
+	t.Parallel()
+	r := newBacklogRig(t, "{}")
+	submit := func(tenant string) string {
+		r.Now++
+		return r.submit(func(s *core.SubmitRun) { s.Tenant = tenant })
+	}
+	for range 20 {
+		submit("a")
+	}
+	r.change(r.deploy("good", "{}", 0))
+	last, small := submit("a"), submit("b")
+	r.Occupy("S1", 4, 0)
+	r.ServeBundles("S1", r.w, "good", "bad")
+	for range 4 {
+		r.Now++
+		r.Occupy("S1", 3, 0)
+		r.Step()
+	}
+	if r.Execution(small).Session == "" || r.Execution(last).Session != "" {
+		t.Errorf("b's run is on %q, and a's last on %q", r.Execution(small).Session, r.Execution(last).Session)
 	}
 }
 

@@ -22,6 +22,8 @@ type rank struct {
 	// ownerTurn and jobTurn are sort keys: the owner or job that least recently started an
 	// execution comes first.
 	ownerTurn, jobTurn int64
+	// round orders the tenants' lanes of different versions of a workflow. It is 0 for other lanes.
+	round int64
 	// turn is the sort key that is compared first: ownerTurn, or jobTurn for the calls of an owner
 	// that competes with no other.
 	turn int64
@@ -29,7 +31,7 @@ type rank struct {
 
 func (r rank) compare(other rank) int {
 	return cmp.Or(cmp.Compare(r.ownerUsage, other.ownerUsage), cmp.Compare(r.jobUsage, other.jobUsage),
-		cmp.Compare(r.turn, other.turn), cmp.Compare(r.jobTurn, other.jobTurn))
+		cmp.Compare(r.turn, other.turn), cmp.Compare(r.jobTurn, other.jobTurn), cmp.Compare(r.round, other.round))
 }
 
 // compareQueued orders executions whose ranks are equal.
@@ -102,7 +104,7 @@ func (s *shares) rank(e *state.Execution, contested bool) (r rank) {
 	ownerSince, jobSince := s.waitingSince(e, target, owner), s.waitingSince(e, target, job)
 	r.ownerTurn, r.jobTurn = e.SortKey(ownerSince), e.SortKey(jobSince)
 	if e.InTenantLane() {
-		r.jobTurn = target.tenantsTurn(e)
+		r.jobTurn, r.round = target.tenantsTurn(e), e.Job.Round
 	}
 	// An owner's turns are recorded per target, so another job that starts the same target on
 	// another node would use up this job's turns. New runs have no turns of their own.

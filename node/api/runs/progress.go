@@ -133,7 +133,7 @@ func (r VisibleRun) latestCount(ctx context.Context, v *state.View, metrics base
 }
 
 // isStartedOver reports whether a retry or rerun repeats the work of an execution from the start.
-// A durable workflow keeps the calls of its earlier attempts.
+// A durable workflow keeps the calls of its earlier attempts, unless they have failed.
 func (r VisibleRun) isStartedOver(v *state.View, execution string) bool {
 	id, _ := state.ParseExecutionID(execution)
 	e := v.Execution(id)
@@ -144,7 +144,9 @@ func (r VisibleRun) isStartedOver(v *state.View, execution string) bool {
 		return true
 	}
 	start := r.latestStart(v, 1)
-	return !r.Durable && start != nil && e.CreatedAt < start.CreatedAt
+	hasFailed := e.Result != nil && (e.Result.Type.Failed() || e.Result.Type == state.ResultCancelled)
+	isKept := r.Durable && !hasFailed
+	return !isKept && start != nil && e.CreatedAt < start.CreatedAt
 }
 
 // latestStart returns the latest attempt of a step that does not resume the one before it.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
@@ -77,4 +78,29 @@ func TestProgress(t *testing.T) {
 	expect("", `0/null "" false 0`)
 
 	apitest.CheckRefusal(t, apitest.DoRequest(s, "GET", path+"Rnone", ""), 404, "not_found", nil)
+}
+
+func TestRerunDropsTheProgressOfAnUnfinishedCall(t *testing.T) {
+	t.Parallel()
+	m, s, w := apitest.NewWatchFixture(t)
+	run := m.Must(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "flow",
+		Options: state.Options{Durable: true}, Given: []string{"Durable"}})
+	task := m.Must(&calls.SubmitStep{Session: "s1", Parent: run.ExecutionID, Number: 1, Type: state.TypeTask, Module: "m", Target: "task"}).ExecutionID
+	for _, metric := range []*journal.Metric{{Key: "progress", Definition: json.RawMessage(`{"progress":true}`)}, {Key: "progress", Value: 6}} {
+		m.Metrics.List = append(m.Metrics.List, journal.Entry{RunID: run.RunID, ExecutionID: task, WorkspaceID: w, Metric: metric})
+	}
+	count := func() float64 {
+		var p apitype.RunProgress
+		resp := apitest.DoRequest(s, "GET", "/api/run_progress?workspaceId="+w+"&runId="+run.RunID, "")
+		if resp.Code != 200 || json.Unmarshal(resp.Body.Bytes(), &p) != nil {
+			t.Fatal(resp.Code, resp.Body)
+		}
+		return p.Count
+	}
+	m.Must(&core.Cancel{Workspace: w, Execution: run.ExecutionID})
+	before := count()
+	m.Must(&core.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: run.RunID + ":1"})
+	if after := count(); before != 6 || after != 0 {
+		t.Errorf("the count is %v before the rerun and %v after it, want 6 and 0", before, after)
+	}
 }
