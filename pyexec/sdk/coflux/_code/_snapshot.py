@@ -27,7 +27,7 @@ import sys
 from _frozen_importlib import ModuleSpec
 from _frozen_importlib_external import PathFinder, SourceFileLoader
 
-from coflux import _json
+from coflux import _json, _package
 
 TYPE_CHECKING = False
 
@@ -74,7 +74,8 @@ class Recorder:
         return spec
 
     def covers(self, file: str) -> bool:
-        inside = file.startswith(self.roots)
+        # This package is in the data directory, which by default is in the working directory.
+        inside = file.startswith(self.roots) and not file.startswith(_package.ROOT)
         return (
             inside
             and os.sep + "site-packages" + os.sep not in file
