@@ -19,7 +19,10 @@ import warnings
 from unittest import mock
 
 import coflux as cf
-from coflux._client import _credentials, _runs, _transport, _values
+from coflux._client import _credentials, _runs, _silence, _transport, _values
+
+# On a busy machine, fake nodes must not pass for silent ones.
+_silence.SILENCE = _transport.DISCOVERY_WAIT = 3600
 
 Point = collections.namedtuple("Point", "x y")
 

@@ -9,8 +9,12 @@ from __future__ import annotations
 import functools
 import http.client
 import re
+import socket
+import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
+
+from coflux._client import _silence
 
 _MAX_LINE, _MAX_HEADERS = 65536, 100  # as in http.client
 
@@ -33,6 +37,27 @@ class Response(http.client.HTTPResponse):
     """A response that does not use the parser for email, and notices incomplete headers."""
 
     _method: str
+
+    def await_first_byte(self, sock: socket.socket, on_silence: Callable[[], float]) -> None:
+        """Waits within the socket's timeout. on_silence returns the seconds until its next call.
+
+        It reads instead of polling the socket, because TLS also receives records without data.
+        """
+        timeout = sock.gettimeout() or 0.0
+        deadline, interval = time.monotonic() + timeout, _silence.SILENCE
+        while (remaining := deadline - time.monotonic()) > 0:
+            sock.settimeout(min(interval, remaining))
+            try:
+                self.fp.peek(1)
+            except TimeoutError:
+                self.fp.close()  # a file is unusable after a timeout, unlike its socket
+                self.fp = sock.makefile("rb")
+            else:
+                sock.settimeout(timeout)
+                return
+            if interval < remaining:
+                interval = on_silence()
+        raise TimeoutError
 
     def begin(self) -> None:
         self.status = 100
@@ -84,9 +109,20 @@ else:
 class Connection(_Base):
     """A mixin that sends headers and body in one write, so that the node wakes up only once."""
 
-    response_class = Response
     route: tuple[str, dict[str, str]]  # the prefix of request targets, and headers for a proxy
+    on_silence: Callable[[], float] | None = None  # for the next response
     _unsent_body = b""
+
+    def response_class(self, sock: socket.socket, *args: Any, **options: Any) -> Response:  # type: ignore[override]
+        response = Response(sock, *args, **options)
+        on_silence, self.on_silence = self.on_silence, None
+        if on_silence is not None:
+            try:
+                response.await_first_byte(sock, on_silence)
+            except BaseException:
+                response.close()
+                raise
+        return response
 
     def endheaders(self, message_body: Any = None, **options: Any) -> None:
         if type(message_body) is bytes and self.sock is not None:  # a tunnel is set up by then

@@ -1,4 +1,4 @@
-"""Recognizes writes whose outcome is unknown, and creates the keys with which they are retried."""
+"""Recognizes writes that are safe to repeat or have an unknown outcome, and creates retry keys."""
 
 from __future__ import annotations
 
@@ -20,6 +20,20 @@ _READS = (
     "/api/inspect_celery",
     "/api/unmask_result",
 )
+
+# The POST routes that are safe to repeat without a request ID of their own. A batch has one for
+# each item.
+_REPEATABLE = ("/api/await_runs", "/api/await_calls", "/api/hold_blobs", "/api/submit_workflows")
+
+
+def is_repeatable(method: str, path: str, body: object) -> bool:
+    """Reports whether a request may go to another node while a silent one may still serve it.
+
+    That one may do so after the caller's later requests. The mesh remembers a request ID until it
+    refuses it as expired, so such a write has no effect then.
+    """
+    has_id = isinstance(body, dict) and "requestId" in body
+    return has_id or method == "GET" or path in _REPEATABLE
 
 
 def is_write(method: str, path: str) -> bool:

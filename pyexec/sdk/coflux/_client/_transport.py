@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import encodings.idna  # noqa: F401 (a fork during its import by the first request would deadlock)
 import errno
 import functools
@@ -18,10 +19,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from coflux import _json, _trace_context
-from coflux._client import _compat, _credentials, _errors, _http, _outcome, _proxy_errors
+from coflux._client import _compat, _credentials, _errors, _http, _outcome, _proxy_errors, _silence
 from coflux._client._keep_alive import IdleConnections
 from coflux._client._per_process import PerProcess
 from coflux._client._timeout import IdleTimeout
+from coflux._version import API_VERSION
 
 if TYPE_CHECKING:
     import ssl
@@ -33,6 +35,10 @@ CONNECT_TIMEOUT, REPLY_TIMEOUT, FILE_TIMEOUT = 5.0, 15.0, 75.0
 
 # In seconds. The timeout for the first contact is short, so that a wrong URL is reported quickly.
 FIRST_CONTACT_TIMEOUT, DISCOVERY_INTERVAL = 1.0, 60.0
+
+# In seconds: how long a caller waits for discovery, which then continues in the background, and
+# how long discovery keeps a silent node behind the others.
+DISCOVERY_WAIT, AVOIDANCE_PERIOD = 0.25, 60.0
 
 LAYOUT_CHECK_INTERVAL = 10.0  # seconds
 CHUNK_SIZE = 1 << 16  # bytes; small, because a socket's timeout applies to each write as a whole
@@ -90,6 +96,8 @@ class Refusal(_errors.ClientError):
 
 class Call:
     """A request that another thread can abort."""
+
+    on_silence: Callable[[], float] | None = None  # see _silence.Watch.check
 
     def __init__(self) -> None:
         self.aborted = False
@@ -203,6 +211,8 @@ class Mesh:
         self._nodes = [*self._configured, *others]
         self._discovered_at = 0.0  # time of the last node discovery
         self._reached = False
+        self._liveness = _silence.Liveness(self._responds, self._avoid)
+        self._avoided_until: dict[Node, float] = {}
         self._layouts, self._next_layout_check = False, 0.0
 
     def request(
@@ -242,17 +252,44 @@ class Mesh:
         is_write = _outcome.is_write(method, path)
         timeout = IdleTimeout(None if wait or call else self._timeout)
         failures: dict[Node, str] = {}
+        nodes = self._nodes
+        is_watched = len(nodes) > 1 and not output and _outcome.is_repeatable(method, path, body)
+        # Nothing has been sent while connecting, so any request can try the other nodes first.
+        connect_timeout = _silence.SILENCE if len(nodes) > 1 else CONNECT_TIMEOUT
+
+        def send(node: Node, call: Call) -> _compat.Response:
+            route = node, method, path
+            send_once = functools.partial(
+                self._send_once, *route, data, file, output, wait, call, timeout, connect_timeout
+            )
+            probe = functools.partial(self._probe, node, call, timeout)
+            return _compat.send(send_once, probe, path, required)
+
+        def send_watched(node: Node, call: Call) -> tuple[Node, _compat.Response]:
+            nonlocal unknown
+            may_be_slow = wait or path == NODES_PATH or len(data or b"") > CHUNK_SIZE
+            watch = _silence.Watch(
+                self._liveness, node, self._nodes, call, None if may_be_slow else send
+            )
+            try:
+                return watch.run(send)
+            finally:
+                if watch.copy is not None and is_write and _may_be_applied(watch.copy):
+                    unknown = True
+                    on_unknown()
+
         while True:
-            for node in list(self._nodes):
+            was_hasty = False  # a node did not get the full time to accept a connection
+            for node in nodes:
                 if timeout.expired:
                     break
                 attempt = call or Call()
-                send = functools.partial(
-                    self._send_once, node, method, path, data, file, output, wait, attempt, timeout
-                )
-                probe = functools.partial(self._probe, node, attempt, timeout)
+                attempt.connected = False
                 try:
-                    status, headers, reply = _compat.send(send, probe, path, required)
+                    if is_watched:
+                        node, (status, headers, reply) = send_watched(node, attempt)
+                    else:
+                        status, headers, reply = send(node, attempt)
                 except _WebPage as page:
                     status, headers, reply = page.args
                 except _compat.Unsupported as exc:
@@ -269,10 +306,13 @@ class Mesh:
                         unknown = True
                         on_unknown()
                     failures[node] = f"{node} ({_reason(exc)})"
-                    if timeout.expired and path != NODES_PATH:
+                    if isinstance(exc, TimeoutError) and path != NODES_PATH:
                         self._avoid(node)
+                    if isinstance(exc, TimeoutError) and not attempt.connected:
+                        was_hasty = connect_timeout < CONNECT_TIMEOUT
                     continue
                 self._reached = True
+                self._liveness.record_reply(node)
                 is_garbled = False
                 if status < 300 and not _proxy_errors.is_web_page(headers):
                     self._prefer(node)
@@ -294,6 +334,9 @@ class Mesh:
                     raise refusal
                 if waits_for_quorum:
                     last_response = time.monotonic()
+            nodes, connect_timeout = self._nodes, CONNECT_TIMEOUT
+            if was_hasty and not timeout.expired:
+                continue
             if timeout.expired or time.monotonic() - last_response > (
                 retry_timeout if self._reached else min(FIRST_CONTACT_TIMEOUT, retry_timeout)
             ):
@@ -346,6 +389,10 @@ class Mesh:
         ):
             return  # behind a TLS proxy, only the configured URL is safe
         self._discovered_at = time.monotonic()
+        if thread := _silence.start_thread(lambda: self._fetch_nodes(secure)):
+            thread.join(DISCOVERY_WAIT)
+
+    def _fetch_nodes(self, secure: bool) -> None:
         try:
             node_list = self.request("GET", NODES_PATH, retry_timeout=0)["nodes"]
         except (OSError, Refusal):
@@ -358,7 +405,12 @@ class Mesh:
             if node["http"] and node["state"] != "gone" and node["role"] != "other mesh"
         ]
         with self._lock.get():
-            self._nodes = list(dict.fromkeys([self._nodes[0], *discovered, *self._configured]))
+            now = time.monotonic()
+            others = sorted(
+                [*discovered, *self._configured],
+                key=lambda node: now < self._avoided_until.get(node, now),
+            )
+            self._nodes = list(dict.fromkeys([self._nodes[0], *others]))
 
     def _prefer(self, node: Node) -> None:
         if self._nodes[0] != node:
@@ -366,11 +418,21 @@ class Mesh:
                 self._nodes = [node, *(other for other in self._nodes if other != node)]
 
     def _avoid(self, node: Node) -> None:
-        """Makes the next request try a node last, because this one had no time to fail over."""
+        """Makes later requests try a silent node last."""
         with self._lock.get():
+            self._avoided_until[node] = time.monotonic() + AVOIDANCE_PERIOD
             self._nodes = [*(other for other in self._nodes if other != node), node]
 
-    def _context(self, node: Node, timeout: IdleTimeout) -> ssl.SSLContext | None:
+    def _responds(self, node: Node) -> bool:
+        """Reports whether a node responds promptly, with any status. This needs no quorum."""
+        try:
+            with contextlib.suppress(_WebPage):
+                self._probe(node, Call(), IdleTimeout(_silence.SILENCE), "/healthz", API_VERSION)
+        except (OSError, http.client.HTTPException):
+            return False
+        return True
+
+    def _context(self, node: Node, connect_timeout: float) -> ssl.SSLContext | None:
         """Returns the TLS context for a node, or None for plain HTTP."""
         if node.scheme != "https":
             return None
@@ -385,7 +447,7 @@ class Mesh:
             ) -> tuple[http.client.HTTPConnection, str, dict[str, str]]:
                 headers: dict[str, str] = {}
                 connection, target = _connection(node, path, headers, context)
-                connection.timeout = timeout.limit(CONNECT_TIMEOUT)
+                connection.timeout = connect_timeout
                 return connection, target, headers
 
             tls_context, is_mesh_node = _credentials.context(self._fingerprint, connect)
@@ -394,10 +456,10 @@ class Mesh:
                 self._pinned = tls_context
         return self._contexts[node]
 
-    def _new_connection(self, node: Node, timeout: IdleTimeout) -> _http.Connection:
+    def _new_connection(self, node: Node, connect_timeout: float) -> _http.Connection:
         headers: dict[str, str] = {}
-        connection, prefix = _connection(node, "", headers, self._context(node, timeout))
-        connection.route, connection.timeout = (prefix, headers), timeout.limit(CONNECT_TIMEOUT)
+        connection, prefix = _connection(node, "", headers, self._context(node, connect_timeout))
+        connection.route, connection.timeout = (prefix, headers), connect_timeout
         return connection
 
     def _connect(self, node: Node, connection: _http.Connection) -> None:
@@ -411,7 +473,9 @@ class Mesh:
     def _probe(
         self, node: Node, call: Call, timeout: IdleTimeout, path: str, version: str
     ) -> _compat.Response:
-        return self._send_once(node, "GET", path, None, "", "", 0, call, timeout, version)
+        return self._send_once(
+            node, "GET", path, None, "", "", 0, call, timeout, CONNECT_TIMEOUT, version
+        )
 
     def _send_once(
         self,
@@ -424,12 +488,15 @@ class Mesh:
         wait: float,
         call: Call,
         timeout: IdleTimeout,
+        connect_timeout: float,
         version: str,
     ) -> _compat.Response:
         # Only a successful write keeps its connection. Other requests may be aborted, or may be
         # repeated to reach another node through a load balancer.
         idle = self._idle.get() if _outcome.is_write(method, path) else None
-        connection = idle and idle.take(node) or self._new_connection(node, timeout)
+        connection = (
+            idle and idle.take(node) or self._new_connection(node, timeout.limit(connect_timeout))
+        )
         prefix, headers = connection.route
         path, headers = prefix + path, {"X-API-Version": version, **self._headers, **headers}
         if trace := _trace_context.current():
@@ -464,6 +531,7 @@ class Mesh:
             if (reply_timeout := timeout.limit(max_silence, extra)) != send_timeout:
                 sock.settimeout(reply_timeout)
             timeout.start_transfer()
+            connection.on_silence = call.on_silence
             reply = connection.getresponse()
             if reply.status < 300 and _proxy_errors.is_web_page(reply.headers):
                 # It must not be taken for a download, or for the reply of an older node.
@@ -484,6 +552,16 @@ class Mesh:
                 idle.put(node, connection)
             else:
                 connection.close()
+
+
+def _may_be_applied(copy: _silence.Copy) -> bool:
+    """Reports whether a write may be applied although the reply to its copy does not say so."""
+    if copy.response is None:
+        return copy.call.connected
+    status, headers, reply = copy.response
+    document = _parse_error_response("", status, headers, reply)
+    # After a success, the original may yet apply the items that a batch's reply has refused.
+    return copy.has_succeeded or _outcome.may_be_applied(status, document)
 
 
 def _system_context() -> ssl.SSLContext:

@@ -71,6 +71,7 @@ def network(monkeypatch):
         return response
 
     monkeypatch.setattr(_transport.Mesh, "_send_once", send_once)
+    monkeypatch.setattr(_transport._silence, "SILENCE", 3600)  # no copies on a busy machine
     return counts
 
 
