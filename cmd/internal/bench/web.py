@@ -33,9 +33,9 @@ SDK = PROJECT.parents[3] / "pyexec" / "sdk"
 
 BASELINE = "the view without a job"
 SYSTEMS = (
+    "coflux-node without the edition",
     "coflux-node",
-    "coflux-node, reused processes",
-    "coflux-node, reused processes and outbox",
+    "coflux-node with the outbox",
     "Celery, Redis with `appendfsync always`",
     "Celery, Redis with its defaults",
     "Celery, Redis with its defaults, `CELERY_DB_REUSE_MAX`",  # or each job connects to PostgreSQL
@@ -144,7 +144,11 @@ def postgres() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def coflux_node(programs: Path, directory: str) -> Iterator[None]:
+def coflux_node(programs: Path, has_edition: bool, directory: str) -> Iterator[None]:
+    project = shutil.copytree(PROJECT, Path(directory, "webshop"))
+    if not has_edition:
+        settings = project / "pyproject.toml"
+        settings.write_text(settings.read_text().replace('edition = "2027"\n', ""))
     port = free_port()
     os.environ["COFLUX_HOST"] = f"127.0.0.1:{port}"
     ports = ["--http-port", port, "--gossip-port", 0, "--peer-port", 0]
@@ -152,7 +156,7 @@ def coflux_node(programs: Path, directory: str) -> Iterator[None]:
     node = [programs / "coflux-node", "--python", sys.executable, *ports]
     with running(*node, cwd=directory, env=environment):
         wait_for(lambda: is_listening(port))
-        subprocess.run([programs / "coflux", "deploy", PROJECT], check=True, stdout=sys.stderr)
+        subprocess.run([programs / "coflux", "deploy", project], check=True, stdout=sys.stderr)
         yield
 
 
@@ -172,7 +176,8 @@ def measure_system(system: str, programs: Path) -> Any:
     os.environ["SYSTEM"] = system
     with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
         if system.startswith("coflux"):
-            stack.enter_context(coflux_node(programs, directory))
+            has_edition = "without the edition" not in system
+            stack.enter_context(coflux_node(programs, has_edition, directory))
         elif system.startswith("Celery"):
             stack.enter_context(celery_worker("appendfsync" in system, directory))
         command = [sys.executable, os.path.abspath(__file__), "measure"]

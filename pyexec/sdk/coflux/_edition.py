@@ -25,6 +25,10 @@ EDITION = "2027"  # as in project.Edition
 # Three retries outlast an outage of half a minute.
 _BACKOFF = (5, 600)
 
+# A Django task with any of these reuses no process by default. The first three make it durable, so
+# it gets a clean-up, which needs its own process. The others apply to a whole process.
+_PROCESS_OPTIONS = "durable strict once cleanup limits needs linger share_process".split()
+
 _by_directory: dict[str, str] = {}
 
 
@@ -119,6 +123,8 @@ def _function_defaults(kind: str, given: Mapping[str, Any], fn: Any) -> dict[str
             defaults["cleanup"] = "5m"
         if _has_lock(given.get("concurrency")):
             defaults["keep_limits"] = True
+    if getattr(type(fn), "is_django_task", False) and not any(map(given.get, _PROCESS_OPTIONS)):
+        defaults["reuse_process"] = True
     return {name: value for name, value in defaults.items() if name not in given}
 
 

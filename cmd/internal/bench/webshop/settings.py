@@ -21,9 +21,6 @@ DATABASES = {
 TASKS = {
     "default": {
         "BACKEND": "coflux.django.Backend",
-        "OPTIONS": {
-            "defaults": {"reuse_process": "reused" in SYSTEM},
-            "outbox": "outbox" in SYSTEM,
-        },
+        "OPTIONS": {"outbox": "outbox" in SYSTEM},
     }
 }

@@ -75,6 +75,10 @@ class Process:
         self._monitors = _tqdm.monitors()
         self._handlers = [_get_handler(number) for number in _SIGNALS]
 
+    def keep_threads(self, count: int) -> None:
+        """Lets that many more threads outlive each call."""
+        self._threads += count
+
     def run(self, call: Callable[..., Any], *args: Any) -> Any:
         return copy_context().run(call, *args)
 

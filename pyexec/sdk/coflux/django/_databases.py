@@ -39,10 +39,12 @@ def _request() -> Iterator[None]:
     global _shared_calls
     if not _context.active() or not _context.execution().job.shared_calls:
         _clean_up()
+        pool_threads = _pool_threads()
         try:
             yield
         finally:
             _clean_up()
+            _keep_threads(_pool_threads() - pool_threads)
         return
     _clean_up_shared()
     _shared_calls += 1
@@ -51,6 +53,18 @@ def _request() -> Iterator[None]:
     finally:
         _shared_calls -= 1
         _clean_up_shared()
+
+
+def _pool_threads() -> int:
+    """Returns the number of threads in Django's psycopg pools: their workers and schedulers."""
+    backend = sys.modules.get("django.db.backends.postgresql.base")
+    pools = getattr(getattr(backend, "DatabaseWrapper", None), "_connection_pools", {})
+    return sum(pool.num_workers + 1 for pool in pools.values() if not pool.closed)
+
+
+def _keep_threads(count: int) -> None:
+    if process := getattr(sys.modules.get("coflux._runtime._execute"), "_process", None):
+        process.keep_threads(count)
 
 
 def _clean_up() -> None:
@@ -83,9 +97,24 @@ def _close_broken() -> None:
 
 def _clean_up_thread() -> None:
     db.reset_queries()
+    for connection in db.connections.all(initialized_only=True):
+        if _has_transaction(connection):
+            # The next call must not join it. Inside of an atomic block, Django would not reconnect.
+            connection.in_atomic_block = connection.closed_in_transaction = False
+            connection.close()
     db.close_old_connections()
     if (cache := sys.modules.get("django.core.cache")) is not None:
         cache.close_caches()
+
+
+def _has_transaction(connection: Any) -> bool:
+    """Also asks the drivers of PostgreSQL and SQLite, because Django does not notice a raw BEGIN."""
+    driver = connection.connection
+    if connection.in_atomic_block or driver is None:
+        return bool(connection.in_atomic_block)
+    if connection.vendor == "postgresql":
+        return bool(driver.info.transaction_status)  # 0 is idle
+    return connection.vendor == "sqlite" and bool(driver.in_transaction)
 
 
 def _close_all() -> None:
