@@ -1,7 +1,7 @@
 """The transactional outbox, independent of any database library.
 
-A job is inserted as a Row in the caller's transaction. After the commit, the caller sends it and
-deletes it (Sender). Rows that remain are sent by a workflow in the mesh (make_relay). Everyone
+A job is inserted as a Row in the caller's transaction. After the commit, the caller sends its rows
+and deletes them (Sender). Rows that remain are sent by a workflow in the mesh (make_relay). Everyone
 sends a row with the same idempotency key, so it becomes one run however many of them race.
 
 A key expires after 24 hours. So each row records when its run may first have been created, and a
@@ -45,6 +45,10 @@ PAUSE = 5.0
 
 BATCH_SIZE = 200
 
+# A condition for PostgreSQL that is always true. Its transaction then commits without waiting for
+# the disk, which suits the deletion of sent rows: one that a crash restores still has its key.
+WITHOUT_SYNC = "set_config('synchronous_commit', 'off', true) IS NOT NULL"
+
 HELD = (
     "held, because an attempt more than 23 hours ago may have started its run, and the mesh no"
     " longer deduplicates it"
@@ -72,8 +76,8 @@ class Writer(Protocol):
     def update(self, row: Row, **changes: Any) -> bool:
         """Changes the row with this id and these attempts, and reports whether there was one."""
 
-    def delete(self, row: Row) -> None:
-        """Deletes the row with this id, if there is one."""
+    def delete_sent(self, ids: Sequence[str]) -> None:
+        """Deletes at most BATCH_SIZE rows that have runs. This need not survive a crash."""
 
 
 class Store(Writer, Protocol):
@@ -87,9 +91,6 @@ class Store(Writer, Protocol):
 
         It sets attempts to 1, and sent_at to now unless it has a value.
         """
-
-    def delete_all(self, ids: Sequence[str]) -> None:
-        """Deletes the rows with these ids."""
 
 
 def is_id(text: str) -> bool:
@@ -133,14 +134,24 @@ class Sender:
                 if isinstance(exc, ConnectionError):
                     self._paused_until = time.monotonic() + PAUSE
                 return False
-            store.delete(row)
+            store.delete_sent([row.id])
         return True
 
-    def deliver(self, store: Writer, row: Row) -> str | None:
-        """Sends a new row after its commit, and returns its run ID, or None if the row remains.
+    def deliver(self, store: Writer, rows: Sequence[Row]) -> dict[str, str]:
+        """Sends at most BATCH_SIZE new rows after their commit, and deletes them together.
 
-        It logs errors instead of raising them, because the caller's work is already committed.
+        It returns the run IDs by row id. The other rows remain. It logs errors instead of raising
+        them, because the caller's work is already committed.
         """
+        runs = {row.id: run_id for row in rows if (run_id := self._send(store, row))}
+        try:
+            if runs:
+                store.delete_sent([*runs])
+        except Exception:
+            _log.exception("the jobs %s cannot be deleted from the outbox", ", ".join(runs))
+        return runs
+
+    def _send(self, store: Writer, row: Row) -> str | None:
         if row.sent_at is None or _is_expired(row):
             return None
         job, run_id = Job.loads(row.job), None
@@ -162,8 +173,6 @@ class Sender:
                 unknown = isinstance(exc, OutcomeUnknown) or _context.active()
                 # This changes nothing if the relay has made an attempt too.
                 store.update(row, sent_at=row.sent_at if unknown else None, error=_describe(exc))
-            else:
-                store.delete(row)
         except Exception:
             _log.exception("job %s (%s) cannot be updated in the outbox", row.id, job.name)
         return run_id
@@ -279,7 +288,7 @@ def _relay_rows(store: Store, rows: list[Row], problems: list[str]) -> int:
         else:
             keep(row, _describe(error))
     if sent:
-        store.delete_all(sent)
+        store.delete_sent(sent)
     return len(sent)
 
 
@@ -288,7 +297,7 @@ def resolve(client: Client, store: Store, row: Row) -> str:
     if row.workspace != client._workspace:
         raise LookupError(f"the job belongs to workspace {row.workspace}, not {client._workspace}")
     run_id = find_run(client, row.id) or _jobs.submit(client, Job.loads(row.job), _key(row))
-    store.delete(row)
+    store.delete_sent([row.id])
     return run_id
 
 

@@ -6,8 +6,7 @@ import asyncio
 import dataclasses
 import logging
 import sys
-from collections.abc import Callable, Sequence
-from functools import partial
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import sqlalchemy as sql
@@ -69,6 +68,7 @@ class Outbox:
             sql.Column("attempts", sql.Integer, nullable=False),
             sql.Column("error", sql.Text, nullable=False),
         )
+        self._statements = _Statements(self._table)
         if not event.contains(sql.Engine, "savepoint", _on_savepoint):
             event.listen(sql.Engine, "savepoint", _on_savepoint)
         self._client = client or Client(timeout=1, patience=1)
@@ -101,7 +101,7 @@ class Outbox:
                 " 'await outbox.aenqueue(...)'"
             )
         row = self._sender.new_row(_job(workflow, args, kwargs))
-        insert = self._table.insert()
+        insert = self._statements.insert
         try:
             connection = session.connection(bind_arguments={"clause": insert})
         except sql.exc.UnboundExecutionError:
@@ -117,7 +117,7 @@ class Outbox:
                 ' documentation of SQLite, under "Enabling Non-Legacy SQLite Transactional Modes"'
             )
         connection.execute(insert, vars(row))
-        _Pending.of(session).deliveries.append(partial(self._deliver, connection, row))
+        _Pending.of(session).add(self, connection, row)
         return row.id
 
     async def aenqueue(
@@ -169,23 +169,24 @@ class Outbox:
             raise LookupError(f"the outbox has no job {job_id}")
         return self._client.run(_outbox.resolve(self._client, store, row))
 
-    def _deliver(self, connection: sql.Connection, row: Row) -> None:
-        """Sends a row after its session has committed. Whatever it skips is left to the relay."""
-        if row.sent_at is None or connection.in_transaction():  # the session has joined that one
+    def _deliver(self, connection: sql.Connection, rows: list[Row]) -> None:
+        """Sends rows after their session has committed. Whatever it skips is left to the relay."""
+        rows = [row for row in rows if row.sent_at is not None]
+        if not rows or connection.in_transaction():  # the session has joined that one
             return
-        store = _Store(connection.engine, self._table)
+        store = _Store(connection.engine, self._statements)
         try:
-            if store.get(row.id) is None:  # its savepoint was rolled back
-                return
+            committed = store.existing([row.id for row in rows])  # a savepoint may be rolled back
+            rows = [row for row in rows if row.id in committed]
             if not store.engine.dialect.is_async:
-                self._sender.deliver(store, row)
+                self._sender.deliver(store, rows)
                 return
-            # The request blocks, so it needs a thread, but the engine works only in the event loop.
+            # A request blocks, so it needs a thread, but the engine works only in the event loop.
             deferred = _DeferredStore()
-            await_only(asyncio.to_thread(self._sender.deliver, deferred, row))
-            deferred.apply(store, row)
+            await_only(asyncio.to_thread(self._sender.deliver, deferred, rows))
+            deferred.apply(store)
         except Exception:  # the caller's work is committed, so commit() must succeed
-            _log.exception("job %s stays in the outbox", row.id)
+            _log.exception("job %s stays in the outbox", ", ".join(row.id for row in rows))
 
     def _synchronous_store(self, engine: sql.Engine) -> _Store:
         if not isinstance(engine, sql.Engine) or engine.dialect.is_async:
@@ -193,7 +194,7 @@ class Outbox:
                 f"expected a synchronous Engine, not {engine!r}: use sqlalchemy.create_engine()"
                 " with a driver such as psycopg"
             )
-        return _Store(engine, self._table)
+        return _Store(engine, self._statements)
 
 
 def _on_savepoint(connection: sql.Connection, name: str | None) -> None:
@@ -228,10 +229,10 @@ def _job(workflow: Target[..., Any], args: Any, kwargs: Any) -> _jobs.Job:
 
 
 class _Pending:
-    """The deliveries that wait for the commit of a session's current transaction."""
+    """The batches of rows that wait for the commit of a session's current transaction."""
 
     def __init__(self) -> None:
-        self.deliveries: list[Callable[[], None]] = []
+        self._batches: list[tuple[Outbox, sql.Connection, list[Row]]] = []
         self._has_committed = False
 
     @classmethod
@@ -244,31 +245,55 @@ class _Pending:
         pending: _Pending = session.info[cls]
         return pending
 
+    def add(self, outbox: Outbox, connection: sql.Connection, row: Row) -> None:
+        last = self._batches[-1] if self._batches else None
+        if last and last[:2] == (outbox, connection) and len(last[2]) < _outbox.BATCH_SIZE:
+            last[2].append(row)
+        else:
+            self._batches.append((outbox, connection, [row]))
+
     def _on_commit(self, session: orm.Session) -> None:
         self._has_committed = not session.in_nested_transaction()
 
     def _on_transaction_end(self, session: orm.Session, transaction: Any) -> None:
         if transaction.parent is not None:
             return
-        deliveries = self.deliveries if self._has_committed else []
-        self.deliveries, self._has_committed = [], False
-        for deliver in deliveries:
-            deliver()
+        batches = self._batches if self._has_committed else []
+        self._batches, self._has_committed = [], False
+        for outbox, connection, rows in batches:
+            outbox._deliver(connection, rows)
+
+
+class _Statements:
+    """The statements that every job needs, which take longer to build than to run."""
+
+    def __init__(self, table: sql.Table) -> None:
+        has_id = table.c.id.in_(sql.bindparam("ids", expanding=True))
+        self.table = table
+        self.insert = table.insert()
+        self.select_ids = sql.select(table.c.id).where(has_id)
+        self.delete_ids = table.delete().where(has_id)
+        self.delete_ids_without_sync = self.delete_ids.where(sql.text(_outbox.WITHOUT_SYNC))
 
 
 class _Store:
     """Implements _outbox.Store."""
 
-    def __init__(self, engine: sql.Engine, table: sql.Table) -> None:
-        self.engine, self._table = engine, table
+    def __init__(self, engine: sql.Engine, statements: _Statements) -> None:
+        self.engine, self._statements, self._table = engine, statements, statements.table
 
     def _select(self, statement: Any) -> list[Row]:
         with self.engine.connect() as connection:
             return [Row(**values) for values in connection.execute(statement).mappings()]
 
-    def _change(self, statement: Any) -> int:
+    def _change(self, statement: Any, **parameters: object) -> int:
         with self.engine.begin() as connection:
-            return int(connection.execute(statement).rowcount)
+            return int(connection.execute(statement, parameters).rowcount)
+
+    def existing(self, ids: Sequence[str]) -> set[str]:
+        """Returns those of the ids that have a row."""
+        with self.engine.connect() as connection:
+            return set(connection.scalars(self._statements.select_ids, {"ids": ids}))
 
     def get(self, row_id: str) -> Row | None:
         return next(iter(self._select(self._table.select().filter_by(id=row_id))), None)
@@ -284,35 +309,35 @@ class _Store:
         statement = self._table.update().filter_by(id=row.id, attempts=row.attempts)
         return bool(self._change(statement.values(**changes)))
 
-    def delete(self, row: Row) -> None:
-        self._change(self._table.delete().filter_by(id=row.id))
-
     def claim(self, ids: Sequence[str], now: int) -> int:
         columns = self._table.c
         statement = self._table.update().where(columns.id.in_(ids), columns.attempts == 0)
         sent_at = sql.func.coalesce(columns.sent_at, sql.literal(now, sql.BigInteger))
         return self._change(statement.values(attempts=1, sent_at=sent_at))
 
-    def delete_all(self, ids: Sequence[str]) -> None:
-        self._change(self._table.delete().where(self._table.c.id.in_(ids)))
+    def delete_sent(self, ids: Sequence[str]) -> None:
+        if self.engine.dialect.name == "postgresql":
+            self._change(self._statements.delete_ids_without_sync, ids=ids)
+        else:
+            self._change(self._statements.delete_ids, ids=ids)
 
 
 class _DeferredStore:
-    """Records what a delivery does to its row, for another thread to apply."""
+    """Records what a delivery does to its rows, for another thread to apply."""
 
     def __init__(self) -> None:
-        self._changes: dict[str, Any] = {}
-        self._is_deleted = False
+        self._updates: list[tuple[Row, dict[str, Any]]] = []
+        self._sent: list[str] = []
 
     def update(self, row: Row, **changes: Any) -> bool:
-        self._changes.update(changes)
+        self._updates.append((row, changes))
         return True
 
-    def delete(self, row: Row) -> None:
-        self._is_deleted = True
+    def delete_sent(self, ids: Sequence[str]) -> None:
+        self._sent += ids
 
-    def apply(self, store: _Store, row: Row) -> None:
-        if self._is_deleted:
-            store.delete(row)
-        elif self._changes:
-            store.update(row, **self._changes)
+    def apply(self, store: _Store) -> None:
+        if self._sent:
+            store.delete_sent(self._sent)
+        for row, changes in self._updates:
+            store.update(row, **changes)

@@ -32,16 +32,16 @@ class DjangoConnections:
             self._test_connections = {alias: connections[alias] for alias in connections}
             self._signal = importlib.import_module("django.db.backends.signals").connection_created
             self._signal.connect(self._on_connect)
-            self._saved = importlib.import_module("django.db.models.signals").post_save
-            self._saved.connect(self._on_save)
+            self._inserted = importlib.import_module("coflux.django._transactions").row_inserted
+            self._inserted.connect(self._on_outbox_row)
 
     def _in_test_transaction(self, alias: str) -> bool:
         # Django marks the transactions that it rolls back after a test.
         blocks = getattr(self._test_connections.get(alias), "atomic_blocks", ())
         return any(block._from_testcase for block in blocks)
 
-    def _on_save(self, sender: Any, using: str, **_: object) -> None:
-        if sender._meta.label == "coflux.OutboxJob" and self._in_test_transaction(using):
+    def _on_outbox_row(self, sender: str, **_: object) -> None:
+        if self._in_test_transaction(sender):
             raise IsolationError(
                 "a job was written to the outbox, but this test runs in a transaction that never"
                 f" commits, so the job would never start. {_ADVICE}"
@@ -81,7 +81,7 @@ class DjangoConnections:
         """Closes all connections, including those of thread pools that outlive the test."""
         if self._signal is not None:
             self._signal.disconnect(self._on_connect)
-            self._saved.disconnect(self._on_save)
+            self._inserted.disconnect(self._on_outbox_row)
         with self._lock:
             opened, self._opened = self._opened, {}
         for connection in opened:

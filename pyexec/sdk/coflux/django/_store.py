@@ -1,16 +1,22 @@
-"""The outbox's table, through Django's ORM."""
+"""The outbox's table, in a Django database.
+
+The statements that every job needs are plain SQL, because the ORM takes longer to build them than
+the database takes to run them.
+"""
 
 from __future__ import annotations
 
 import dataclasses
+import functools
 import json
 from collections.abc import Sequence
 from typing import Any
 
+from django.db import connections, transaction
 from django.db.models import BigIntegerField
 from django.db.models.functions import Coalesce
 
-from coflux._outbox import Row
+from coflux._outbox import WITHOUT_SYNC, Row
 from coflux.django.models import OutboxJob
 
 _FIELDS = [field.name for field in dataclasses.fields(Row)]
@@ -26,7 +32,15 @@ class Store:
         return OutboxJob.objects.using(self.alias).filter(**conditions)
 
     def insert(self, row: Row) -> None:
-        self._select().create(**vars(row))
+        connection = connections[self.alias]
+        with transaction.mark_for_rollback_on_error(self.alias), connection.cursor() as cursor:
+            cursor.execute(_statements(self.alias).insert, [*vars(row).values()])
+
+    def existing(self, ids: Sequence[str]) -> set[str]:
+        """Returns those of the ids that have a row."""
+        with connections[self.alias].cursor() as cursor:
+            cursor.execute(f"{_statements(self.alias).select_ids} {_placeholders(ids)}", ids)
+            return {row_id for (row_id,) in cursor.fetchall()}
 
     def get(self, row_id: str) -> Row | None:
         return next((Row(*row) for row in self._select(id=row_id).values_list(*_FIELDS)), None)
@@ -55,5 +69,33 @@ class Store:
         sent_at = Coalesce("sent_at", now, output_field=BigIntegerField())
         return int(self._select(id__in=ids, attempts=0).update(attempts=1, sent_at=sent_at))
 
-    def delete_all(self, ids: Sequence[str]) -> None:
-        self._select(id__in=ids).delete()
+    def delete_sent(self, ids: Sequence[str]) -> None:
+        connection = connections[self.alias]
+        statement = f"{_statements(self.alias).delete_ids} {_placeholders(ids)}"
+        if connection.vendor == "postgresql" and connection.get_autocommit():
+            statement += f" AND {WITHOUT_SYNC}"
+        with connection.cursor() as cursor:
+            cursor.execute(statement, ids)
+
+
+@dataclasses.dataclass(frozen=True)
+class _Statements:
+    insert: str
+    select_ids: str  # these two end with IN
+    delete_ids: str
+
+
+@functools.cache
+def _statements(alias: str) -> _Statements:
+    quote = connections[alias].ops.quote_name
+    table, columns = quote(OutboxJob._meta.db_table), ", ".join(map(quote, _FIELDS))
+    rows = f"FROM {table} WHERE {quote('id')} IN"
+    return _Statements(
+        insert=f"INSERT INTO {table} ({columns}) VALUES {_placeholders(_FIELDS)}",
+        select_ids=f"SELECT {quote('id')} {rows}",
+        delete_ids=f"DELETE {rows}",
+    )
+
+
+def _placeholders(values: Sequence[object]) -> str:
+    return f"({', '.join(['%s'] * len(values))})"

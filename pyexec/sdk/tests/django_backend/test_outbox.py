@@ -14,13 +14,14 @@ from conftest import HERE
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import CommandError, call_command
 from django.db import DatabaseError, connections, transaction
+from django.test.utils import CaptureQueriesContext
 from harness import wait_for
 from helpers import TaskResultDoesNotExist, notes, runs, unique, value
 from shop import tasks as shop
 
 import coflux
 from coflux import _job_options, _jobs, _outbox
-from coflux.django import _results
+from coflux.django import _config, _results
 from coflux.django._store import Store
 
 DATABASES = ["default", "lite"]  # PostgreSQL and SQLite
@@ -102,6 +103,36 @@ def test_rollback_that_keeps_commit_hooks(mesh, alias, how):
     assert not runs(mesh, text)
 
 
+@each_database
+def test_rows_of_a_commit_are_checked_and_deleted_in_batches(mesh, alias, monkeypatch):
+    text, seen = unique(), []
+    monkeypatch.setattr(_outbox, "GRACE", 10**7)  # the relay does not help
+    monkeypatch.setattr(_outbox, "BATCH_SIZE", 3)
+    monkeypatch.setattr(_config.Config, "client", lambda self: coflux.Client())  # a busy machine
+    with CaptureQueriesContext(connections[alias]) as queries, transaction.atomic(alias):
+        note(alias).enqueue(text)
+        with transaction.atomic(alias):
+            note(alias).enqueue(text)
+            transaction.set_rollback(True, alias)
+        for _ in range(3):
+            note(alias).enqueue(text)
+        transaction.on_commit(lambda: seen.append(len(runs(mesh, text))), alias)
+        note(alias).enqueue(text)
+    verbs = [query["sql"].split()[0] for query in queries if "coflux_outbox" in query["sql"]]
+    assert verbs == ["INSERT"] * 6 + ["SELECT", "DELETE"] * 3
+    assert (seen, len(runs(mesh, text)), Store(alias).all()) == ([4], 5, [])
+
+
+def test_deletion_leaves_later_commits_durable():
+    row = insert("default", _jobs.Job("shop.tasks", "note", [unique()]), due_at=2**60)
+    with transaction.atomic(), connections["default"].cursor() as cursor:
+        Store("default").delete_sent([row.id])
+        assert cursor.execute("show synchronous_commit").fetchone() == ("on",)
+    value(note("default").enqueue(unique()))
+    with connections["default"].cursor() as cursor:
+        assert cursor.execute("show synchronous_commit").fetchone() == ("on",)
+
+
 def test_a_commit_waits_for_the_mesh_once(mesh, monkeypatch):
     text, attempts = unique(), []
 
@@ -139,7 +170,7 @@ from shop.tasks import note
 
 alias, moment, text = sys.argv[1:]
 die = lambda *args: os.kill(os.getpid(), 9)
-Store.delete = die
+Store.delete_sent = die
 with transaction.atomic(alias):
     if moment == "after the commit":
         transaction.on_commit(die, using=alias)
@@ -215,7 +246,7 @@ def test_relays_and_senders_race(mesh, alias):
         for _ in range(2)
     ]
     for row in reversed(rows):
-        note(alias).get_backend().config.sender().deliver(Store(alias), row)
+        note(alias).get_backend().config.sender().deliver(Store(alias), [row])
     for run_id in relays:
         client.run(run_id).result()
     wait_until_sent()
@@ -231,7 +262,7 @@ def test_a_batch_keeps_its_place_and_its_first_attempt(alias):
         first, second = store.due(7, 10, "none")
         assert first.sent_at > 7 and second == dataclasses.replace(rows[1], attempts=1)
     finally:
-        store.delete_all([row.id for row in rows])
+        store.delete_sent([row.id for row in rows])
 
 
 def test_a_batch_of_large_jobs(mesh):

@@ -134,6 +134,24 @@ def test_commits_and_rollbacks(shop):
     shop.check(3)
 
 
+def test_rows_of_a_commit_are_checked_and_deleted_in_batches(shop):
+    shop.run("""
+        coflux._outbox.GRACE, coflux._outbox.BATCH_SIZE = 10**7, 3
+        outbox._client._mesh._timeout = None
+        verbs = []
+
+        def record(connection, cursor, statement, *_):
+            verbs.append(statement.split()[0])
+
+        with Session(engine) as session, session.begin():
+            for _ in range(5):
+                enqueue(session)
+            sqlalchemy.event.listen(session.connection().engine, "before_cursor_execute", record)
+        assert verbs == ["SELECT", "DELETE"] * 2, verbs
+    """)
+    shop.check(5)
+
+
 def test_async_session(shop):
     script = shop.run("""
         import threading
@@ -173,7 +191,7 @@ def test_process_is_killed(shop):
     for moment in (
         "sqlalchemy.event.listen(Session, 'before_commit', die)",
         "sqlalchemy.event.listen(Session, 'after_commit', die)",
-        "coflux.sqlalchemy._Store.delete = die; outbox._client._mesh._timeout = None",
+        "coflux.sqlalchemy._Store.delete_sent = die; outbox._client._mesh._timeout = None",
     ):
         shop.run(f"coflux._outbox.GRACE = 1000; {moment}; place_order()", -signal.SIGKILL)
     shop.check(2)
@@ -227,9 +245,10 @@ def test_held_job_is_sent_once(shop):
     shop.run("""
         coflux._outbox.GRACE = 10**7
         outbox._client._mesh._timeout = None
-        delete, coflux.sqlalchemy._Store.delete = coflux.sqlalchemy._Store.delete, lambda *_: None
+        store = coflux.sqlalchemy._Store
+        delete, store.delete_sent = store.delete_sent, lambda *_: None
         started = place_order()
-        coflux.sqlalchemy._Store.delete = delete
+        store.delete_sent = delete
         outbox._deliver = lambda *_: None
         not_started = place_order()
         with engine.begin() as connection:
