@@ -167,6 +167,7 @@ type call struct {
 	idempotent   bool              // may be retried after an unknown outcome
 	untilDone    bool              // retried until the context is done, even after a 503
 	mayCrashNode bool              // not retried if the node does not respond
+	longPoll     bool              // the node delays its response on purpose
 	hasRequestID bool              // changeWith records it in its operation
 
 	keepDowngrade bool // refused if it would rule out a downgrade
@@ -221,15 +222,20 @@ func (c *Client) retryLoop(ctx context.Context, cl call) (_ *reply, err error) {
 	}()
 	for attempt := 1; ; attempt++ {
 		cl.node = c.node()
-		rep, unknown, err := c.attemptTracked(ctx, cl, payload)
+		result := c.attempt(ctx, cl, payload)
+		err := result.err
 		if err == nil {
 			c.Mesh.markReached()
-			return rep, nil
+			return result.reply, nil
+		}
+		if result.node != cl.node { // the first node was silent
+			cl.node = result.node
+			failovers++
 		}
 		if latest, ok := errors.AsType[*Error](err); ok {
 			apiErr = latest
 		}
-		maybeExecuted = maybeExecuted || unknown
+		maybeExecuted = maybeExecuted || result.unknown
 		if !isDial(err) {
 			reached = true
 		}
@@ -238,10 +244,11 @@ func (c *Client) retryLoop(ctx context.Context, cl call) (_ *reply, err error) {
 		}
 		if shouldFailOver(ctx, err) {
 			failovers++
-			if nodeCount := c.Mesh.failOver(cl.node); failovers%nodeCount != 0 && (cl.idempotent || isDial(err)) {
+			if nodeCount := c.Mesh.failOver(cl.node); failovers < nodeCount && (cl.idempotent || isDial(err)) {
 				attempt--
 				continue
 			}
+			failovers = 0
 		}
 		giveUp := ctx.Err() != nil || !c.shouldRetry(cl, err, attempt, reached, time.Since(start))
 		if apiErr != nil && (ctx.Err() != nil || isDial(err)) {

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -25,6 +26,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // fakeTransport is a RoundTripper that responds to the nth request (counting from 1) by calling f.
 type fakeTransport struct {
+	mu    sync.Mutex // probes run concurrently
 	n     int
 	reqs  []string // bodies
 	paths []string
@@ -32,11 +34,14 @@ type fakeTransport struct {
 }
 
 func (rt *fakeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	rt.n++
 	body, _ := io.ReadAll(r.Body)
+	rt.mu.Lock()
+	rt.n++
+	n := rt.n
 	rt.reqs = append(rt.reqs, string(body))
 	rt.paths = append(rt.paths, r.URL.RequestURI())
-	return rt.f(rt.n, r)
+	rt.mu.Unlock()
+	return rt.f(n, r)
 }
 
 func (rt *fakeTransport) client() *Client {

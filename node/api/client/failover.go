@@ -14,8 +14,13 @@ import (
 
 // Mesh is the set of nodes that a client may call. The client uses the first node until it stops
 // responding or fails a request that another node might serve, and then fails over to the next.
-// Clients may share a Mesh.
+// If a node goes silent, reads and deduplicated writes, such as submissions, are also sent to
+// another node after 1.5 s. Clients may share a Mesh.
 type Mesh struct {
+	budget    requestBudget
+	checking  chan struct{} // a lock for probing and lastCheck, which a call can stop waiting for
+	lastCheck silenceCheck
+
 	mu               sync.Mutex // guards the fields below
 	nodes            []string   // base URLs
 	discoveryStarted bool       // the node list has been requested from a node
@@ -23,7 +28,7 @@ type Mesh struct {
 }
 
 // NewMesh returns a Mesh with the given nodes. There must be at least one.
-func NewMesh(nodes ...string) *Mesh { return &Mesh{nodes: nodes} }
+func NewMesh(nodes ...string) *Mesh { return &Mesh{nodes: nodes, checking: make(chan struct{}, 1)} }
 
 // node returns the base URL of the node to call now.
 func (c *Client) node() string {
@@ -68,6 +73,21 @@ func (m *Mesh) failOver(node string) int {
 		m.nodes = append(slices.Clone(m.nodes[1:]), node)
 	}
 	return len(m.nodes)
+}
+
+// nodesExcept returns the other nodes.
+func (m *Mesh) nodesExcept(node string) []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(m.nodes), func(n string) bool { return n == node })
+}
+
+// replace makes replacement the first node to try, and node the last.
+func (m *Mesh) replace(node, replacement string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	rest := slices.DeleteFunc(slices.Clone(m.nodes), func(n string) bool { return n == node || n == replacement })
+	m.nodes = slices.Concat([]string{replacement}, rest, []string{node})
 }
 
 // subdomain returns the project named in Base, for requests to nodes with other host names. It

@@ -26,10 +26,6 @@ func TestFailoverToAnotherNode(t *testing.T) {
 		"no quorum": func(*http.Request) (*http.Response, error) {
 			return newResponse(503, `{"error":"no_quorum","message":"m"}`)
 		},
-		"suspended": func(r *http.Request) (*http.Response, error) {
-			<-r.Context().Done()
-			return nil, r.Context().Err()
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -156,7 +156,7 @@ func (c *Client) AwaitRun(ctx context.Context, workspace, run string, wait time.
 	q := fields.EncodeQuery(apitype.AwaitRunQuery{WorkspaceID: workspace, RunID: run, TimeoutMs: wait.Milliseconds()})
 	var out Awaited
 	rep, err := c.withRetries(ctx, call{method: http.MethodGet, path: withQuery("/api/await_run", q),
-		timeout: wait + 10*time.Second, idempotent: true})
+		timeout: wait + 10*time.Second, idempotent: true, longPoll: true})
 	if err != nil {
 		return out, err
 	}

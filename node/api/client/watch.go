@@ -150,6 +150,8 @@ func (c *Client) stream(ctx context.Context, path string, f func(event) error) e
 	})
 	defer watchdog.Stop()
 	node := c.node()
+	streamCtx, stop := c.untilSilent(streamCtx, node)
+	defer stop()
 	res, err := c.send(streamCtx, call{node: node, method: http.MethodGet, path: path, accept: "text/event-stream"}, nil)
 	if err == nil {
 		defer func() { _ = res.Body.Close() }()

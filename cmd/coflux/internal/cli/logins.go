@@ -75,7 +75,7 @@ func (s SavedContexts) workspaceForToken(token string) string {
 
 // RefreshNodeURLs updates the node URLs of the current login after a command has used it. It does
 // so periodically, and whenever the first node did not respond, so that the next command starts
-// with another node. On failure the old URLs are kept.
+// with another node. If the nodes are not listed in time, only the order of the URLs changes.
 func (a *App) RefreshNodeURLs(ctx context.Context) {
 	name := a.Saved.Current
 	login, found := a.Saved.Contexts[name]
@@ -87,13 +87,19 @@ func (a *App) RefreshNodeURLs(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, nodeURLRefreshTimeout)
 	defer cancel()
+	answered, fetchedAt := a.ActiveClient.Answered(), a.Now().Unix()
 	nodes, err := a.ActiveClient.Addresses(ctx)
 	if err != nil {
-		return
+		known := login.NodeURLs()
+		i := slices.Index(known, answered)
+		if i <= 0 {
+			return
+		}
+		nodes, fetchedAt = slices.Concat(known[i:], known[:i]), login.FetchedAt
 	}
 	saved, err := a.ReadContexts() // another command may have changed them
 	if current, ok := saved.Contexts[name]; err == nil && ok && current.Token == login.Token {
-		current.Nodes, current.FetchedAt = nodes, a.Now().Unix()
+		current.Nodes, current.FetchedAt = nodes, fetchedAt
 		saved.Contexts[name] = current
 		_ = a.WriteContexts(saved)
 	}
