@@ -46,6 +46,8 @@ type execution struct {
 
 	leaseExtension atomic.Int64 // from Extend
 
+	slowImport atomic.Pointer[string] // see slow_imports.go
+
 	childOOM    atomic.Bool // the OOM kill of a subprocess was logged
 	killed      atomic.Bool // the host receives no more calls except the final one
 	fenced      atomic.Bool // the last call to the host is Lost

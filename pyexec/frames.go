@@ -94,6 +94,7 @@ var handlers = map[string]messageHandler{
 
 	"check_sigterm":     {request: true, code: "sigterm_error", handle: onCheckSIGTERM},
 	"isolation_warning": {handle: onIsolationWarning},
+	"slow_import":       {handle: onSlowImport},
 	"checkpoint_update": {handle: onCheckpoints},
 	"flush":             {request: true, code: "flush_error", handle: onFlush},
 

@@ -28,6 +28,8 @@ type Usage struct {
 	// OOMKilled reports that the kernel OOM-killed one of its processes because the machine ran out
 	// of memory.
 	OOMKilled bool
+	// SlowImport names the module and line of an import that took most of its time, if any.
+	SlowImport string
 }
 
 // reportedUsage is the usage that a process of our SDK reports with its result, see
@@ -84,6 +86,9 @@ func (x *execution) recordUsage(measured supervisor.Usage) {
 	e.mu.Unlock()
 	u := Usage{CPU: time.Duration(total.CPU-baseline.CPU) * time.Microsecond, Read: total.Read - baseline.Read, Written: total.Written - baseline.Written,
 		Limit: x.limits.Memory, OOMKilled: total.OOMKilled && !baseline.OOMKilled}
+	if slow := x.slowImport.Load(); slow != nil {
+		u.SlowImport = *slow
+	}
 	earlierPeak, _ := baseline.Memory()
 	if memory, exact := total.Memory(); memory > earlierPeak {
 		u.Memory, u.Exact = memory, exact && first

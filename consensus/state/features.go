@@ -25,6 +25,9 @@ var (
 
 	FeatureOnceGenerations = introducedFeature("a new generation of a once= key")
 
+	// Usage.SlowImport, which is omitted as long as an older node may read it.
+	FeatureSlowImports = newFeature(7, "reporting slow imports")
+
 	// New values of fields that older versions already have.
 	FeatureAliveAlert        = newFeature(2, "an alert on alive")
 	FeatureNodeRecoveryAlert = newFeature(2, "reporting node recovery")

@@ -19,6 +19,9 @@ type Usage struct {
 	// OOMKilled means that one of its processes was OOM-killed because the machine ran out of
 	// memory.
 	OOMKilled bool `codec:"s,omitempty"`
+	// SlowImport names the module and line of an import that took most of its time. See
+	// FeatureSlowImports.
+	SlowImport string `codec:"i,omitempty"`
 }
 
 // MinTrackedMemory is the minimum memory usage, in bytes, that placement takes into account. Tasks

@@ -8,7 +8,7 @@ import (
 // ReportUsage records the execution's resource usage so far. It is sent to the leader with the
 // result.
 func (e *execution) ReportUsage(u pyexec.Usage) {
-	usage := &state.Usage{CPU: u.CPU.Microseconds(), Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, OOMKilled: u.OOMKilled}
+	usage := &state.Usage{CPU: u.CPU.Microseconds(), Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, OOMKilled: u.OOMKilled, SlowImport: u.SlowImport}
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	if u.Memory >= state.MinTrackedMemory {

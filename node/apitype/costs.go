@@ -35,6 +35,8 @@ type Costs struct {
 	Total Cost   `json:"total"`
 	// Pools is omitted if runs are selected by anything but their time.
 	Pools []PoolCost `json:"pools,omitempty"`
+	// Advice has a sentence for each task that spent most of its time on an import in its latest run.
+	Advice []string `json:"advice,omitempty"`
 }
 
 // Cost is the resource usage of one workflow, task, user, label or node. Sizes are in bytes.

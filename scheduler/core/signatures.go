@@ -19,8 +19,10 @@ const CodeArgumentsMismatch = "arguments_mismatch"
 
 // StoresSignatures reports whether new steps get a signature. Leaders up to 0.4.0 could not restore
 // such a step from an archive.
-func StoresSignatures(v *state.View) bool {
-	f := state.FeatureSignatures
+func StoresSignatures(v *state.View) bool { return isReadableByAll(v, state.FeatureSignatures) }
+
+// isReadableByAll reports whether every node supports f, even after a downgrade.
+func isReadableByAll(v *state.View, f state.Format) bool {
 	if f.Committed(v) {
 		return true
 	}

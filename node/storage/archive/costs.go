@@ -23,12 +23,15 @@ type Cost struct {
 	Memory     int64 `json:"m,omitempty"`
 	MemoryTime int64 `json:"d,omitempty"`
 	Exact      bool  `json:"e,omitempty"`
+	// SlowImport is that of any attempt; see state.Usage.
+	SlowImport string `json:"i,omitempty"`
 }
 
 // Add adds the usage in o to c.
 func (c *Cost) Add(o Cost) {
 	c.Attempts, c.OOMKilled = c.Attempts+o.Attempts, c.OOMKilled+o.OOMKilled
 	c.CPU, c.Read, c.Written, c.MemoryTime = c.CPU+o.CPU, c.Read+o.Read, c.Written+o.Written, c.MemoryTime+o.MemoryTime
+	c.SlowImport = cmp.Or(o.SlowImport, c.SlowImport)
 	if o.Memory > c.Memory {
 		c.Memory, c.Exact = o.Memory, o.Exact
 	}
@@ -58,7 +61,7 @@ func RunCosts(v *state.View, run string) (costs []Cost) {
 			i, indexByKey[key] = len(costs), len(costs)
 			costs = append(costs, Cost{Task: e.Module + "/" + e.Target, Node: v.NodeName(e.Node)})
 		}
-		cost := Cost{Attempts: 1, CPU: u.CPU, Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryTime: u.Memory >> 20 * max(e.CompletedAt-e.AssignedAt, u.DurationMS) / 1000}
+		cost := Cost{Attempts: 1, CPU: u.CPU, Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, SlowImport: u.SlowImport, MemoryTime: u.Memory >> 20 * max(e.CompletedAt-e.AssignedAt, u.DurationMS) / 1000}
 		if u.OOMKilled {
 			cost.OOMKilled = 1
 		}

@@ -208,7 +208,7 @@ func (p *Reader) Directory(ctx context.Context, pack *state.Pack) ([]Run, error)
 		runPreview.Arguments, runPreview.Error, runPreview.By, runPreview.Schedule = intern(runPreview.Arguments), intern(runPreview.Error), intern(runPreview.By), intern(runPreview.Schedule)
 		for i := range s.Costs {
 			c := &s.Costs[i]
-			c.Task, c.Node = intern(c.Task), intern(c.Node)
+			c.Task, c.Node, c.SlowImport = intern(c.Task), intern(c.Node), intern(c.SlowImport)
 		}
 		runs = append(runs, Run{Run: s.Run, Module: intern(s.Module), Target: intern(s.Target), CreatedAt: s.CreatedAt, CompletedAt: s.CompletedAt,
 			Outcome: intern(s.Outcome), Steps: s.Steps, RunPreview: runPreview, Job: s.Job, Costs: s.Costs, Owner: intern(s.Owner)})

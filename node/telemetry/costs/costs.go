@@ -54,6 +54,8 @@ type Sum struct {
 	names grouping
 	rows  map[string]*row
 	total row
+
+	slowImports slowImports
 }
 
 // row holds the total of a group of runs, and one sample per run for medians.
@@ -74,13 +76,14 @@ func NewSum(by string) (*Sum, error) {
 	if names == nil {
 		return nil, fmt.Errorf("cannot group costs by %q: use workflow, task, run, person, node, label, or label:NAME for a single label", by)
 	}
-	return &Sum{by: by, names: names, rows: map[string]*row{}}, nil
+	return &Sum{by: by, names: names, rows: map[string]*row{}, slowImports: slowImports{}}, nil
 }
 
 // Add adds a run to the sum.
 func (s *Sum) Add(run *archive.Run) {
 	for _, c := range run.Costs {
 		s.total.add(run, c)
+		s.slowImports.add(run, c)
 		for _, name := range s.names(run, c) {
 			if s.rows[name] == nil {
 				s.rows[name] = &row{}
@@ -106,6 +109,7 @@ func (s *Sum) Document(since, until int64, maxRows int) apitype.Costs {
 		return cmp.Or(cmp.Compare(s.rows[b].sum.CPU, s.rows[a].sum.CPU), strings.Compare(a, b))
 	})
 	doc := apitype.Costs{By: s.by, Since: since, Until: until, Rows: []apitype.Cost{}, More: max(0, len(names)-maxRows), Total: s.total.document("", since, until)}
+	doc.Advice = s.slowImports.advice()
 	for _, name := range names[:len(names)-doc.More] {
 		doc.Rows = append(doc.Rows, s.rows[name].document(name, since, until))
 	}

@@ -41,7 +41,7 @@ BUDGETS = {
     (3, 12): (1600, 3315),
     (3, 13): (1700, 3465),
 }
-MAX_MODULES = 105  # in the fork server
+MAX_MODULES = 106  # in the fork server
 
 
 class ShortPathTest(unittest.TestCase):

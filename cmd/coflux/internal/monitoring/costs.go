@@ -89,6 +89,9 @@ func (o *CostsOptions) Run(ctx context.Context, a *cli.App, args []string) error
 		fmt.Fprintln(a.Stdout)
 		err = a.Table(machines.PoolCostRows(doc.Value.Pools))
 	}
+	for _, advice := range doc.Value.Advice {
+		a.Logf("%s", cli.Printable(advice))
+	}
 	if doc.Value.More > 0 {
 		a.Logf("%s not shown: use --limit to show more.", human.Count(doc.Value.More, "row"))
 	}

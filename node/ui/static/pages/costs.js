@@ -148,6 +148,7 @@ export function Costs({ workspace, query }) {
           </p>
         `
       }
+      ${doc?.advice?.map((text) => html`<p key=${text} class="wait">${text}</p>`)}
       <${Table}
         headings=${["Pool", "Launches", "Failed", "Hours"]}
         rows=${(doc?.pools ?? []).map((p) => [p.name, p.launches, p.failures, hours(p.runningMs)])}

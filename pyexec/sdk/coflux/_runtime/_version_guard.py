@@ -12,6 +12,7 @@ import time
 from _frozen_importlib_external import PathFinder
 
 from coflux._errors import CofluxError
+from coflux._runtime import _slow_imports
 
 TYPE_CHECKING = False
 
@@ -47,6 +48,7 @@ class _Guard:
     def find_spec(
         self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
+        _slow_imports.note_search(name)
         spec: ModuleSpec | None = PathFinder.find_spec(name, path, target)
         parent = name.rpartition(".")[0]
         if spec is None or spec.origin is None:
