@@ -192,3 +192,11 @@ def in_event_loop() -> bool:
         return asyncio is not None and asyncio.get_running_loop() is not None
     except RuntimeError:
         return False
+
+
+def variables_for_call() -> contextvars.Context:
+    """Returns a copy of the context variables, for a call that must not affect the next one."""
+    variables = contextvars.copy_context()
+    if (decimal := sys.modules.get("_decimal")) is not None:  # its context is changed in place
+        variables.run(decimal.setcontext, decimal.getcontext().copy())
+    return variables

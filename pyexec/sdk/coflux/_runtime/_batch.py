@@ -11,7 +11,6 @@ from __future__ import annotations
 import os
 import sys
 import time
-from _contextvars import copy_context
 from _thread import allocate_lock, start_new_thread
 
 from coflux import _context, _errors, _invoke, _target
@@ -199,7 +198,7 @@ class _BatchRunner:
                 packed, _ = _binding.bind(self._target, self._context.job.signature, packed)
             if check := None if self._results else self._context.isolation:
                 check.watch_arguments(packed)
-            value = copy_context().run(
+            value = _context.variables_for_call().run(
                 self._run,
                 self._target.fn,
                 *self._target._unpack(packed),

@@ -14,7 +14,6 @@ import resource
 import signal
 import sys
 import time
-from _contextvars import copy_context
 
 from coflux import _context
 from coflux._runtime import _fork_safety, _tqdm
@@ -80,7 +79,7 @@ class Process:
         self._threads += count
 
     def run(self, call: Callable[..., Any], *args: Any) -> Any:
-        return copy_context().run(call, *args)
+        return _context.variables_for_call().run(call, *args)
 
     def reuse_reply(self, context: Context) -> dict[str, object]:
         """Returns the result fields that offer reuse, or logs why not and returns {}."""

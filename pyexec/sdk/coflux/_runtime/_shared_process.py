@@ -169,7 +169,8 @@ class _Process:
     def _start_arrived(self) -> None:
         self._is_start_scheduled = False
         while self._arrived:
-            self._variables.copy().run(self._start, *self._arrived.popleft())
+            variables = self._variables.run(_context.variables_for_call)
+            variables.run(self._start, *self._arrived.popleft())
 
     def _start(self, address: bytes, call: SharedCall) -> None:
         _current.set(call)
