@@ -126,6 +126,7 @@ func (a *agents) softLocked() core.Soft {
 		session.Shared = maps.Clone(session.Shared)
 		k.addTo(&session)
 		session.PressureSlots = k.pressureSlots(session.Running, a.l.Clock())
+		session.Silent = a.isSilentLocked(id)
 		soft.Sessions[id] = session
 	}
 	for range a.l.Store.View().AllTriggers() {

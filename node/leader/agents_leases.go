@@ -2,18 +2,32 @@ package leader
 
 import "time"
 
+// silentAfter is how long after its last renewal an agent still gets work. Agents renew every second.
+// A client leaves a silent node after the same time, so its submission is not assigned to that node.
+const silentAfter = 1500 * time.Millisecond
+
 // recordRenewal records a renewal received at the given time. It returns false while leases of the
 // session are being expired, in which case the renewal must not be acknowledged.
 func (a *agents) recordRenewal(session string, at time.Duration) bool {
 	a.mu.Lock()
-	defer a.mu.Unlock()
 	if a.expiring[session] > 0 {
+		a.mu.Unlock()
 		return false
 	}
+	wasSilent := a.isSilentLocked(session)
 	if last, ok := a.renewals[session]; !ok || at > last {
 		a.renewals[session] = at
 	}
+	a.mu.Unlock()
+	if wasSilent {
+		a.l.kick()
+	}
 	return true
+}
+
+func (a *agents) isSilentLocked(session string) bool {
+	silence, _ := a.timeSinceContactLocked(session)
+	return silence >= silentAfter
 }
 
 // recordNodeRenewal records contact with all sessions of a node.
@@ -63,8 +77,8 @@ func (a *agents) expiryDecided(session string) {
 }
 
 // disconnectUnresponsive closes the connection of a session that has been out of contact for
-// timeout, so that an agent that hangs with an open connection gets no new work. Its executions may
-// have leases of an hour, so the streams that they read stop waiting for them.
+// timeout. Its executions may have leases of an hour, so the streams that they read stop waiting for
+// them.
 func (a *agents) disconnectUnresponsive(session string, timeout time.Duration) {
 	a.mu.Lock()
 	k := a.conns[session]

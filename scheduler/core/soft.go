@@ -54,6 +54,8 @@ type SoftSession struct {
 	// PressureSlots, unless it is 0, is the number of slots that the session can use while it is short of a
 	// resource. Clean-ups may use all slots.
 	PressureSlots int
+	// Silent means that it has missed a renewal. It gets no work, which would be lost if it is dead.
+	Silent bool
 	// Prefetch is the number of executions that may be assigned without a free slot, and Short holds
 	// the untagged classes to which that applies. Running and Roots include prefetched executions.
 	Prefetch int

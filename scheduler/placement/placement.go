@@ -172,7 +172,7 @@ func NewPlacer(v *state.View, soft core.Soft, now int64) *placer {
 	p := &placer{view: v, soft: soft, candidates: map[string][]*candidate{}, now: now, deadlines: core.NewDeadlines(v, now), moving: backlog.IsMovingBacklog(v)}
 	sentNeeds := map[string]state.Amounts{}
 	for _, id := range slices.Sorted(maps.Keys(soft.Sessions)) {
-		if s := v.Session(id); s != nil && s.State != state.SessionLost {
+		if s := v.Session(id); s != nil && s.State != state.SessionLost && !soft.Sessions[id].Silent {
 			c := &candidate{view: v, session: s, soft: soft.Sessions[id], needs: core.ResourceNeeds(s), sentNeeds: sentNeeds, shared: core.SharedTargetsOf(s)}
 			c.soft.Shared = maps.Clone(c.soft.Shared)
 			p.candidates[s.Workspace] = append(p.candidates[s.Workspace], c)

@@ -61,6 +61,24 @@ func TestSimNodeDies(t *testing.T) {
 	})
 }
 
+// A run without retries would be abandoned on a node that never answers again.
+func TestSimSilentNodeGetsNoWork(t *testing.T) {
+	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
+		l := c.waitLeader()
+		follower := slices.DeleteFunc(c.all(), func(n *simNode) bool { return n == l })[0]
+		c.awaitValue(c.trigger("flow@"+follower.name, l.name+" 1ms"), 5*time.Second, `"1ms"`)
+		follower.freeze()
+		time.Sleep(2 * agent.RenewInterval)
+		root := c.trigger("flow@"+follower.name, l.name+" 1ms")
+		time.Sleep(agent.RenewInterval)
+		if e := l.store.View().Execution(root); e.Session != "" {
+			t.Errorf("the run was assigned to %s", e.Session)
+		}
+		follower.thaw()
+		c.awaitValue(root, 5*time.Second, `"1ms"`)
+	})
+}
+
 // A node dies while running a retryable execution. Another node retries it, and the caller sees
 // only the value.
 func TestSimRetryOnAnotherNode(t *testing.T) {
