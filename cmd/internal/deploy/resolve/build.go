@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 )
@@ -33,7 +34,9 @@ func localDirs(dir string, text []byte) (dirs []string) {
 	return dirs
 }
 
+// absPath resolves a name, which may be the path of a file URL, against dir.
 func absPath(dir, name string) string {
+	name = trimSlashBeforeDrive(name, runtime.GOOS)
 	if filepath.IsAbs(name) {
 		return filepath.Clean(name)
 	}

@@ -9,13 +9,14 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
+	"runtime"
 	"time"
 )
 
-// downloadClient returns a client for web and file URLs. It uses the proxy set in the environment.
+// downloadClient returns a client that uses the proxy set in the environment.
 func downloadClient() *http.Client {
 	t := &http.Transport{Proxy: http.ProxyFromEnvironment, ResponseHeaderTimeout: time.Minute}
-	t.RegisterProtocol("file", http.NewFileTransport(http.Dir("/")))
 	return &http.Client{Transport: t}
 }
 
@@ -36,37 +37,50 @@ func (w Wheel) Download(ctx context.Context, dst *os.File) error {
 	return fmt.Errorf("download %s: %w", w.Name, errors.Join(errs...))
 }
 
-func (w Wheel) download(ctx context.Context, source string, dst *os.File) error {
+// open returns the content at a web or file URL.
+func (w Wheel) open(ctx context.Context, source string) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, source, nil)
 	if err != nil {
-		return err
+		return nil, err
+	}
+	if req.URL.Scheme == "file" {
+		return os.Open(filepath.FromSlash(pathOfURL(req.URL, runtime.GOOS)))
 	}
 	w.creds.authorize(req)
 	res, err := downloadClient().Do(req)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer res.Body.Close()
 	if res.StatusCode == http.StatusUnauthorized {
 		if stored := w.creds.fromStore(ctx, req.URL); len(stored) > 0 {
+			res.Body.Close()
 			req.Header = stored.Clone()
 			if res, err = downloadClient().Do(req); err != nil {
-				return err
+				return nil, err
 			}
-			defer res.Body.Close()
 		}
 	}
+	if res.StatusCode == http.StatusOK {
+		return res.Body, nil
+	}
+	res.Body.Close()
 	if res.StatusCode == http.StatusUnauthorized {
-		return fmt.Errorf("%s returned %s: include the username and password in the index URL, or add them to .netrc", source, res.Status)
+		return nil, fmt.Errorf("%s returned %s: include the username and password in the index URL, or add them to .netrc", source, res.Status)
 	}
-	if res.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s returned %s", source, res.Status)
+	return nil, fmt.Errorf("%s returned %s", source, res.Status)
+}
+
+func (w Wheel) download(ctx context.Context, source string, dst *os.File) error {
+	content, err := w.open(ctx, source)
+	if err != nil {
+		return err
 	}
+	defer content.Close()
 	if err := errors.Join(dst.Truncate(0), rewind(dst)); err != nil {
 		return err
 	}
 	sum := sha256.New()
-	if _, err := io.Copy(io.MultiWriter(dst, sum), res.Body); err != nil {
+	if _, err := io.Copy(io.MultiWriter(dst, sum), content); err != nil {
 		return err
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != w.Key {

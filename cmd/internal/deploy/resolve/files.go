@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
-	"net/url"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"golang.org/x/text/encoding/unicode"
 )
@@ -61,10 +59,6 @@ func relPath(dir, file string) string {
 
 // isInside reports whether file is dir or is below it.
 func isInside(dir, file string) bool { return filepath.IsLocal(relPath(dir, file)) }
-
-func fileURL(file string) string {
-	return (&url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(file), "/")}).String()
-}
 
 func hashOf(content []byte) string {
 	sum := sha256.Sum256(content)
