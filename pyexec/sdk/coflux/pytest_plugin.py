@@ -6,11 +6,17 @@ until a test uses the fixture.
 
 from __future__ import annotations
 
+import sys
 import warnings
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 import pytest
+
+_NEEDS_WSL = (
+    "the coflux_mesh fixture starts a node, and nodes do not run on Windows. Run these tests in WSL"
+    " (https://learn.microsoft.com/windows/wsl/install) or in a Linux container"
+)
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -26,6 +32,8 @@ else:
     def __getattr__(name: str) -> Any:
         if name not in _LAZY:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        if sys.platform == "win32" and _LAZY[name] == "_mesh":
+            raise ImportError(_NEEDS_WSL)
         return getattr(__import__(f"coflux._testing.{_LAZY[name]}", fromlist=["_"]), name)
 
 
@@ -55,6 +63,8 @@ def coflux_mesh(request: pytest.FixtureRequest) -> Iterator[Mesh]:
     waiting for a lock.
     """
     global _node, _mesh
+    if sys.platform == "win32":  # the imports below would fail
+        pytest.fail(_NEEDS_WSL, pytrace=False)
     from bdb import BdbQuit
 
     from coflux._testing._mesh import Mesh
