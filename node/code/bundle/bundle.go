@@ -13,6 +13,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -38,7 +39,10 @@ type Bundle struct {
 	Size    int64 // total size of the files before packing, in bytes
 	Skipped []Link
 
+	CRLFScripts []string // executable files whose "#!" line ends with CRLF; set by Pack
+
 	dir      string
+	goos     string          // the system that packs
 	external map[string]bool // Files reached through symlinks that leave the project
 }
 
@@ -87,7 +91,7 @@ func Select(dir string, o Options) (*Bundle, error) {
 		}
 	}
 	maxSize := cmp.Or(o.MaxSize, DefaultMaxSize)
-	b := &Bundle{dir: dir}
+	b := &Bundle{dir: dir, goos: runtime.GOOS}
 	if names, b.external, b.Skipped, err = followLinks(dir, names, maxSize); err != nil {
 		return nil, err
 	}
@@ -110,11 +114,13 @@ func (b *Bundle) Pack(generated map[string]string) error {
 		return err
 	}
 	tw := tar.NewWriter(compressor)
+	isExecutable := newExecutableRule(b.dir, b.goos)
+	b.CRLFScripts = nil
 	for _, name := range b.Files {
 		if _, replaced := generated[name]; replaced {
 			continue
 		}
-		if err := b.add(tw, root, name); err != nil {
+		if err := b.add(tw, root, name, isExecutable); err != nil {
 			return fmt.Errorf("pack %s: %w", filepath.Join(b.dir, name), err)
 		}
 	}
@@ -187,7 +193,7 @@ func (b *Bundle) stat(root *os.Root, name string) (fs.FileInfo, error) {
 	return root.Lstat(name)
 }
 
-func (b *Bundle) add(tw *tar.Writer, root *os.Root, name string) error {
+func (b *Bundle) add(tw *tar.Writer, root *os.Root, name string, isExecutable executableRule) error {
 	info, err := b.stat(root, name)
 	if err != nil {
 		return err
@@ -207,10 +213,13 @@ func (b *Bundle) add(tw *tar.Writer, root *os.Root, name string) error {
 	if err != nil {
 		return err
 	}
-	if info.Mode()&0o100 != 0 {
-		return writeFile(tw, name, content, 0o755)
+	if !isExecutable(name, info.Mode(), content) {
+		return writeFile(tw, name, content, 0o644)
 	}
-	return writeFile(tw, name, content, 0o644)
+	if isCRLFScript(content) {
+		b.CRLFScripts = append(b.CRLFScripts, name)
+	}
+	return writeFile(tw, name, content, 0o755)
 }
 
 func writeFile(tw *tar.Writer, name string, content []byte, mode int64) error {

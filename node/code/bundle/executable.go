@@ -1,0 +1,46 @@
+package bundle
+
+import (
+	"bytes"
+	"io/fs"
+	"os/exec"
+	"strings"
+)
+
+// executableRule reports whether a file is packed as executable.
+type executableRule func(name string, mode fs.FileMode, content []byte) bool
+
+// newExecutableRule returns the rule for the project in dir on the system goos. Windows has no
+// executable bit, and Git records none for files that are added there, so "#!" counts too.
+func newExecutableRule(dir, goos string) executableRule {
+	if goos != "windows" {
+		return func(_ string, mode fs.FileMode, _ []byte) bool { return mode&0o100 != 0 }
+	}
+	inGit := executablesInGit(dir)
+	return func(name string, _ fs.FileMode, content []byte) bool { return inGit[name] || isScript(content) }
+}
+
+// executablesInGit returns the files below dir that are executable in Git's index.
+func executablesInGit(dir string) map[string]bool {
+	git := exec.Command("git", "ls-files", "-z", "--stage", "--recurse-submodules")
+	git.Dir = dir
+	out, _ := git.Output() // a project needs neither Git nor a repository
+	names := map[string]bool{}
+	for entry := range strings.SplitSeq(string(out), "\x00") {
+		if details, name, _ := strings.Cut(entry, "\t"); strings.HasPrefix(details, "100755 ") {
+			names[name] = true
+		}
+	}
+	return names
+}
+
+func isScript(content []byte) bool { return bytes.HasPrefix(content, []byte("#!")) }
+
+// isCRLFScript reports whether Linux would take a carriage return for a part of the "#!" line.
+func isCRLFScript(content []byte) bool {
+	if !isScript(content) {
+		return false
+	}
+	line, _, _ := bytes.Cut(content, []byte("\n"))
+	return bytes.HasSuffix(line, []byte("\r"))
+}

@@ -1,0 +1,67 @@
+package bundle
+
+import (
+	"archive/tar"
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+func TestExecutableBit(t *testing.T) {
+	repository := project(t, map[string]string{
+		"app/by mode": "#!/bin/sh\r\n", "app/bin/by git": "\x7fELF", "app/lf.sh": "#!/bin/sh\necho '\r\n'", "app/crlf.sh": "#!/bin/sh\r\n", "app/text": "a\r\n#!",
+	})
+	dir := filepath.Join(repository, "app")
+	if err := os.Chmod(filepath.Join(dir, "by mode"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	expect := func(goos, executables, crlf string) {
+		t.Helper()
+		b, err := Select(dir, Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.goos = goos
+		if err := b.Pack(nil); err != nil {
+			t.Fatal(err)
+		}
+		if got := executablesIn(t, b); got != executables {
+			t.Errorf("%s: got the executables %s, want %s", goos, got, executables)
+		}
+		if got := strings.Join(b.CRLFScripts, ","); got != crlf {
+			t.Errorf("%s: got CRLF in %s, want %s", goos, got, crlf)
+		}
+	}
+	expect("windows", "by mode,crlf.sh,lf.sh", "by mode,crlf.sh")
+	git(t, repository, "init")
+	git(t, repository, "add", ".")
+	git(t, repository, "update-index", "--chmod=+x", "app/bin/by git")
+	expect("windows", "bin/by git,by mode,crlf.sh,lf.sh", "by mode,crlf.sh")
+	expect("linux", "by mode", "by mode")
+	expect("darwin", "by mode", "by mode")
+}
+
+func executablesIn(t *testing.T, b *Bundle) string {
+	t.Helper()
+	content, err := zstd.NewReader(bytes.NewReader(b.Content))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer content.Close()
+	var names []string
+	archive := tar.NewReader(content)
+	for range b.Files {
+		header, err := archive.Next()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if header.Mode == 0o755 {
+			names = append(names, header.Name)
+		}
+	}
+	return strings.Join(names, ",")
+}
