@@ -110,9 +110,12 @@ def has_reducer(kind: Any) -> bool:
 
 
 def _with_own_pickle(attributes: dict[str, Any]) -> dict[str, Any]:
+    from coflux._serialization import _portable
+
     others = {name: value for name, value in attributes.items() if name != OWN_PICKLE}
     try:
-        return {**parts(pickle.loads(attributes[OWN_PICKLE]))[1], **others}
+        own = _portable.Unpickler(io.BytesIO(attributes[OWN_PICKLE])).load()
+        return {**parts(own)[1], **others}
     except Exception:
         return others
 

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from coflux import _failures, _plain_calls, _registry, _target, _wire
 from coflux._handles import Execution
 from coflux._runtime import _display, _loader, _sent_modules
-from coflux._serialization import _arrays, _by_value, _classes, _fragments
+from coflux._serialization import _arrays, _by_value, _classes, _fragments, _portable
 
 if TYPE_CHECKING:
     from coflux._context import Context
@@ -180,7 +180,7 @@ def _load(path: str) -> _LoadedProgram:
             _sent_modules.add_source(filename, lines)
         targets = _by_value.received_targets = []
         try:
-            pickle.load(file)
+            _portable.Unpickler(file).load()
         finally:
             _by_value.received_targets = None
     main = vars(sys.modules["__main__"])

@@ -8,15 +8,15 @@ from __future__ import annotations
 
 import contextlib
 import importlib.util
+import io
 import os
-import pickle
 import sys
 import zlib
 from types import FunctionType, ModuleType
 from typing import Any
 
 from coflux import _failures
-from coflux._serialization import _by_value, _classes, _cloudpickle, _fragments
+from coflux._serialization import _by_value, _classes, _cloudpickle, _fragments, _portable
 
 _cloudpickle_source = b""  # compressed
 
@@ -54,4 +54,4 @@ def _load(cache_tag: str, source: bytes, data: bytes) -> Any:
     if _failures.by_value_default is None and "COFLUX_NODE" in os.environ:
         _failures.by_value_default = lambda: reduce  # the value may be passed on
         _classes.exports_to_main = True
-    return pickle.loads(data)
+    return _portable.Unpickler(io.BytesIO(data)).load()

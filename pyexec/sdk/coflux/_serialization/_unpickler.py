@@ -48,8 +48,10 @@ class Unpickler(pickle.Unpickler):
         if (module, name) == ("pickle", "loads"):  # the node has joined a fragment with its parts
             return lambda data, buffers=None: load(io.BytesIO(data), buffers=buffers)
         recorded = self._header.get(f"{module}.{name}")
-        if module == "pathlib._local":  # its name in Python 3.13
-            module = "pathlib"
+        if module.startswith("pathlib"):
+            from coflux._serialization import _portable
+
+            module, name = _portable.locate(module, name)
         try:
             found = super().find_class(MOVED.get((module, name), module), name)
         except AttributeError as exc:
