@@ -1,0 +1,6 @@
+//go:build !portable
+
+package platform
+
+// IsPortable reports whether this program has the portable backend.
+const IsPortable = false
