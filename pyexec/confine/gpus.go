@@ -23,10 +23,6 @@ var gpuVariables = []string{CUDADevices, rocrDevices, hipDevices, intelDevices, 
 // migInstances is the number of MIG instances into which a GPU can be divided.
 const migInstances = 7
 
-// FindGPUs returns the names of the GPUs that this process may use: those of its Slurm job, or else
-// the NVIDIA GPUs of its machine or container.
-func FindGPUs() []string { return gpuHost{"/", os.LookupEnv}.find() }
-
 // GPUEnvironment returns the variables that restrict a child process to some of those GPUs.
 func GPUEnvironment(names []string) map[string]string {
 	return gpuHost{"/", os.LookupEnv}.environment(names)

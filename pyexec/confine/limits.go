@@ -6,8 +6,6 @@ import (
 	"math"
 	"strconv"
 	"strings"
-
-	"golang.org/x/sys/unix"
 )
 
 // Limits are the resource limits of each process of an execution. Zero means unlimited.
@@ -90,20 +88,5 @@ func tighter(a, b int64) int64 {
 	return a
 }
 
-// Apply sets the limits of a process, or of this process if pid is 0. The caller must ensure that
-// the process is alive or a zombie, because its pid could otherwise have been reused.
-func (l Limits) Apply(pid int) {
-	for _, r := range []struct {
-		resource int
-		value    int64
-		grace    int64
-	}{{unix.RLIMIT_DATA, l.Memory, 0}, {unix.RLIMIT_CPU, l.CPU, cpuGrace}, {unix.RLIMIT_NOFILE, l.Files, 0}} {
-		var rlim unix.Rlimit
-		if r.value == 0 || unix.Prlimit(pid, r.resource, nil, &rlim) != nil {
-			continue
-		}
-		rlim.Cur = min(uint64(r.value), rlim.Cur)
-		rlim.Max = min(rlim.Cur+uint64(r.grace), rlim.Max)
-		unix.Prlimit(pid, r.resource, &rlim, nil) // lowering a limit is always allowed
-	}
-}
+// exitCannotRun is the exit status if a command cannot be confined or run. Shells use the same status.
+const exitCannotRun = 126

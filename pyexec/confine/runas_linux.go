@@ -1,3 +1,5 @@
+//go:build !portable
+
 package confine
 
 import (
@@ -17,10 +19,6 @@ import (
 // runAsName is the argv[0] that makes a process of this program switch to another user. The
 // remaining arguments are a RunAs as JSON and the command.
 const runAsName = "coflux-run-as"
-
-// exitCannotRun is the exit status if the switch fails. Shells use the same status for a command
-// that cannot be run.
-const exitCannotRun = 126
 
 // RunAs describes how a command runs as another user. This program is re-executed, drops every
 // privilege that the user does not have, applies the settings that only it can apply, and execs the
