@@ -16,10 +16,11 @@ import subprocess
 import threading
 from typing import IO, Any
 
-from coflux import _context
+from coflux import _context, _platform
 
 _RLIMIT_LOCKS = 10
 _EXECUTION_MASK = (1 << 32) - 1  # the bits that identify the execution
+_prlimit: Any = getattr(resource, "prlimit", None)  # macOS lacks it
 
 
 def run(command: list[str], **options: Any) -> tuple[int, str]:
@@ -27,6 +28,8 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
 
     The command's output is forwarded to this process's stdout and stderr.
     """
+    if _platform.IS_PORTABLE:
+        return _run_unmarked(command, options)
     mark = resource.getrlimit(_RLIMIT_LOCKS)[0]
     if not _context.active() or mark <= _EXECUTION_MASK:
         # Nothing will kill leftover processes.
@@ -57,9 +60,7 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
         return status, ""
     readers = set()
     for copier, output in copiers:
-        copier.join(1)
-        while copier.is_alive() and copier.has_more():
-            copier.join(1)
+        copier.finish()
         # Without a reader, SIGPIPE would kill the background processes on their next write.
         if copier.is_alive():
             reader = subprocess.Popen(
@@ -70,9 +71,7 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
                 start_new_session=True,
             )
             readers.add(reader.pid)
-    last_line = (
-        copiers[-1][0].tail.decode(errors="replace").strip().rpartition("\n")[2].rpartition("\r")[2]
-    )
+    last_line = copiers[-1][0].last_line()
     names = ", ".join(name for pid, name in _marked_processes(mark).items() if pid not in readers)
     if resource.getrlimit(resource.RLIMIT_DATA)[0] != resource.RLIM_INFINITY:
         # The background processes are in a cgroup that is removed with the execution.
@@ -87,14 +86,33 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
     for _ in range(100):  # they may spawn more processes in the meantime
         for pid in (remaining := _marked_processes(mark)):
             with contextlib.suppress(OSError):
-                resource.prlimit(
+                _prlimit(
                     pid,
                     _RLIMIT_LOCKS,
-                    (mark & ~_EXECUTION_MASK, resource.prlimit(pid, _RLIMIT_LOCKS)[1]),
+                    (mark & ~_EXECUTION_MASK, _prlimit(pid, _RLIMIT_LOCKS)[1]),
                 )
         if not remaining:
             break
     return status, last_line
+
+
+def _run_unmarked(command: list[str], options: dict[str, Any]) -> tuple[int, str]:
+    """Runs a command in the execution's process group, because macOS has no marks."""
+    if not _context.active():
+        return subprocess.run(command, check=False, **options).returncode, ""
+    reader, writer = os.pipe()  # it stays open in the command's background processes
+    with open(reader, "rb") as descendants:
+        with open(writer, "wb"):
+            process = subprocess.Popen(
+                command, stderr=subprocess.PIPE, pass_fds=[writer], **options
+            )
+        assert process.stderr is not None
+        copier = _Copier(process.stderr, 2)
+        status = process.wait()
+        copier.finish()
+        if not select.select([descendants], [], [], 0)[0]:
+            print("background processes are killed with the execution on macOS")
+    return status, copier.last_line()
 
 
 def _marked_processes(mark: int) -> dict[int, str]:
@@ -102,7 +120,7 @@ def _marked_processes(mark: int) -> dict[int, str]:
     processes = {}
     for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
         try:
-            if pid != os.getpid() and resource.prlimit(pid, _RLIMIT_LOCKS)[0] == mark:
+            if pid != os.getpid() and _prlimit(pid, _RLIMIT_LOCKS)[0] == mark:
                 with open(f"/proc/{pid}/stat", encoding="utf-8", errors="replace") as file:
                     name, _, state = file.read().partition("(")[2].rpartition(")")
                 if state[1] != "Z":
@@ -126,6 +144,15 @@ class _Copier(threading.Thread):
             self._pending, self.tail = chunk, (self.tail + chunk)[-500:]
             while self._pending:
                 self._pending = self._pending[os.write(self._target, self._pending) :]
+
+    def last_line(self) -> str:
+        return self.tail.decode(errors="replace").strip().rpartition("\n")[2].rpartition("\r")[2]
+
+    def finish(self) -> None:
+        """Waits for EOF, or until the output so far has been copied."""
+        self.join(1)
+        while self.is_alive() and self.has_more():
+            self.join(1)
 
     def has_more(self) -> bool:
         """Reports whether output is waiting to be copied."""

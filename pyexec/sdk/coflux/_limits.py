@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from coflux import _platform
 from coflux._options import milliseconds
 
 TYPE_CHECKING = False
@@ -181,6 +182,8 @@ def apply(limits: dict[str, int]) -> None:
         "files": resource.RLIMIT_NOFILE,
     }
     for name, value in limits.items():
+        if name in _platform.UNSUPPORTED_LIMITS:
+            continue
         soft, hard = (
             number if number != resource.RLIM_INFINITY else 1 << 62
             for number in resource.getrlimit(kinds[name])

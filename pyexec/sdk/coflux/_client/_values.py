@@ -268,7 +268,7 @@ class _Download:
     def memory(self) -> mmap.mmap:
         memory = mmap.mmap(-1, self._size, access=mmap.ACCESS_COPY)
         with contextlib.suppress(AttributeError, OSError):
-            memory.madvise(mmap.MADV_HUGEPAGE)  # saves most page faults
+            memory.madvise(getattr(mmap, "MADV_HUGEPAGE"))  # saves most page faults
         self._mesh.request("GET", f"/blobs/{self._key}", output=memoryview(memory))
         return memory
 

@@ -14,6 +14,7 @@ from _thread import RLock, get_ident
 from collections import deque
 from contextvars import ContextVar
 
+from coflux import _platform
 from coflux._context import in_event_loop
 from coflux._durable._stack import frame_location, stack
 from coflux._durable._timers import SHORT_WAIT
@@ -98,7 +99,7 @@ class History:
         self._rewound: set[str] = set()
         self.warnings: tuple[str, ...] = ()  # sent by warn_once
         if at_boot := data.get("log_time_at_boot"):
-            log_time = at_boot / 1000 + time.clock_gettime(time.CLOCK_BOOTTIME)
+            log_time = at_boot / 1000 + time.clock_gettime(_platform.BOOT_CLOCK)
             self._log_time_offset = log_time - context.clock.monotonic()
         for observation in data.get("observations", ()):
             kind = observation["kind"]

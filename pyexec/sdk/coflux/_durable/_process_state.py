@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import os
-import stat
 import sys
 from _thread import get_ident
 
-from coflux import _context
+from coflux import _context, _platform
 from coflux._durable._stack import current_frames
 
 TYPE_CHECKING = False
@@ -36,7 +35,7 @@ class ProcessState:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._threads = {*current_frames()}
-        self._descriptors = _descriptors()
+        self._descriptors = _platform.stateful_descriptors()
         self._idle_threads: Callable[[], set[int]] = set
 
     def watch(self, loop: AbstractEventLoop) -> None:
@@ -50,7 +49,7 @@ class ProcessState:
         """Describes something that would be lost, or returns ""."""
         if self._has_threads():
             return "it has other threads"
-        if _has_subprocesses():
+        if _platform.has_children():
             return "it has a subprocess"
         if self._has_files():
             return "it has files in its working or temporary directory"
@@ -77,7 +76,7 @@ class ProcessState:
             return True
 
     def _has_descriptors(self) -> bool:
-        opened = dict(_descriptors().items() - self._descriptors.items())
+        opened = dict(_platform.stateful_descriptors().items() - self._descriptors.items())
         if _context.in_event_loop():
             from coflux._durable import _asyncio_internals
 
@@ -86,26 +85,6 @@ class ProcessState:
         parent, values = os.path.split(self._context.directory)  # a missing path would be reported
         ignored = ("anon_inode:", "/dev/null", os.path.join(os.path.realpath(parent), values, ""))
         return not all(name.startswith(ignored) for name in opened.values())
-
-
-def _descriptors() -> dict[int, str]:
-    """Returns what the writable or locked file descriptors refer to."""
-    found = {}
-    for fd in os.listdir("/proc/self/fd"):
-        try:
-            if os.lstat(path := f"/proc/self/fd/{fd}").st_mode & stat.S_IWUSR or _is_locked(fd):
-                found[int(fd)] = os.readlink(path)
-        except OSError:  # such as the descriptor of the listing
-            pass
-    return found
-
-
-def _is_locked(fd: str) -> bool:
-    info = os.open(f"/proc/self/fdinfo/{fd}", os.O_RDONLY)  # a file object is slower after a fork
-    try:
-        return b"\nlock:" in os.read(info, 4096)
-    finally:
-        os.close(info)
 
 
 def _non_daemons() -> set[int]:
@@ -121,11 +100,3 @@ def _is_auxiliary(frame: FrameType | None) -> bool:
             return True
         frame = frame.f_back
     return module in _OWN
-
-
-def _has_subprocesses() -> bool:
-    try:
-        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
-    except ChildProcessError:
-        return False
-    return True

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import signal
 import sys
 import threading
 import time
@@ -11,6 +10,7 @@ from collections.abc import Collection
 from types import FrameType
 from typing import Any
 
+from coflux import _platform
 from coflux._durable._stack import current_frames
 from coflux._package import ROOT
 from coflux._runtime import _interrupt
@@ -46,7 +46,7 @@ class Watchdog:
         self._is_pinged = False  # the loop has yet to run _pong
         self._blocker: asyncio.Task[Any] | None = None  # to be interrupted
         self._warned: set[tuple[str, str, int]] = set()  # runs, files and lines
-        signal.signal(_interrupt.UNWIND, self._interrupt)
+        _platform.handle_signal(_interrupt.UNWIND, self._interrupt)
 
     def wake(self) -> None:
         self._has_calls.set()
@@ -92,7 +92,7 @@ class Watchdog:
             self._notify_runs(_BLOCKED.format(step, key[1].rpartition("/")[2], key[2]))
         if call.channel.killed and not call.was_interrupted:
             call.was_interrupted, self._blocker = True, task
-            signal.pthread_kill(self._loop_thread, _interrupt.UNWIND)
+            _platform.signal_thread(self._loop_thread, _interrupt.UNWIND)
 
     def _notify_runs(self, status: str) -> None:
         for call in list(self._calls):

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import _signal  # type: ignore[import-not-found]
-import signal
 import sys
 import threading
 import time
@@ -11,12 +9,13 @@ from contextlib import suppress
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
+from coflux import _platform
 from coflux._channel import Disconnected
 from coflux._cleanup._point import LINES
 from coflux._cleanup._workflow import Cleanup, is_internal, line_name
 from coflux._durable._stack import stack
 from coflux._errors import Interrupted
-from coflux._runtime import _greenlets, _unwind_stdlib
+from coflux._runtime import _greenlets, _interrupt, _unwind_stdlib
 
 if TYPE_CHECKING:
     from coflux._context import Context
@@ -43,8 +42,8 @@ class _Watcher:
 
     def start(self) -> None:
         if threading.current_thread() is threading.main_thread():  # it is not under pytest
-            self._signal = signal.SIGRTMAX - 1
-            _signal.signal(self._signal, self._on_signal)  # signal.signal() is slow, for its enums
+            self._signal = _interrupt.CLEANUP
+            _platform.handle_signal(self._signal, self._on_signal)
             if any(name.startswith(LINES) for name in self._cleanup.point.recorded):
                 sys.settrace(self._trace)
         (starting := threading.Lock()).acquire()
@@ -82,7 +81,7 @@ class _Watcher:
             with suppress(RuntimeError):  # the loop has just been closed
                 task.get_loop().call_soon_threadsafe(self._cleanup.cancel_main)
         elif self._signal:
-            signal.pthread_kill(self._context.main_thread, self._signal)
+            _platform.signal_thread(self._context.main_thread, self._signal)
 
     def _trace(self, frame: FrameType, event: str, _: object) -> Any:
         """Interrupts a replay at the recorded line, whose code must not run again."""

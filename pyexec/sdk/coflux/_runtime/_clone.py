@@ -10,6 +10,8 @@ from __future__ import annotations
 import os
 import sys
 
+from coflux import _platform
+
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
@@ -41,17 +43,12 @@ _STDLIB_DEPENDENCIES = (
 def libraries() -> set[str]:
     """Returns the loaded shared libraries, except the standard library's own."""
     stdlib_directory = os.path.join("lib-dynload", "")
-    found = set()
-    with open("/proc/self/maps", "rb") as file:
-        for line in file:
-            fields = line.split(None, 5)
-            if len(fields) > 5 and b"x" in fields[1]:
-                name = os.fsdecode(fields[5].rstrip(b"\n"))
-                if stdlib_directory not in name and not os.path.basename(name).startswith(
-                    _STDLIB_DEPENDENCIES
-                ):
-                    found.add(name)
-    return found
+    return {
+        name
+        for name in _platform.loaded_libraries()
+        if stdlib_directory not in name
+        and not os.path.basename(name).startswith(_STDLIB_DEPENDENCIES)
+    }
 
 
 def thread_count() -> int:

@@ -6,7 +6,7 @@ import os
 import sys
 import time
 
-from coflux import _context, _errors, _handles, _json, _limits, _registry, _target
+from coflux import _context, _errors, _handles, _json, _limits, _platform, _registry, _target
 from coflux._channel import Channel
 from coflux._code import _snapshot
 from coflux._durable import _replay
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from coflux._runtime._stages import Target
 
 # Imported in isolation, because a project may have its own resource.py.
-_usage = _preload.import_isolated(lambda: __import__("coflux._runtime._usage")._runtime._usage)
+_measure_usage = _preload.import_isolated(_platform.usage_meter)
 
 _READY = _json.dumps({"method": "ready", "params": {"version": API_VERSION}}) + b"\n"
 
@@ -150,7 +150,7 @@ def run_job(context: Context, find: Callable[[str, str], Target]) -> bool:
     _shutdown.flush()
     fields = {} if process is None else process.reuse_reply(context)
     linger = _shutdown.linger(job, started, target, value)
-    send_result(context, result, {"used": _usage.measure(), **fields}, linger)
+    send_result(context, result, {"used": _measure_usage(), **fields}, linger)
     if process is not None and fields:
         process.restore()
         return True
@@ -167,10 +167,10 @@ def _end_with(
         process = None
     if not isinstance(exc, _context.EndAttempt):
         context.explain(exc)
-        return send_error(context, exc, target, _usage.measure(), process)
+        return send_error(context, exc, target, _measure_usage(), process)
     context.explain(None)
     fields = {} if process is None else process.reuse_reply(context)
-    params = {"delay": exc.delay_ms, "used": _usage.measure(), **fields}
+    params = {"delay": exc.delay_ms, "used": _measure_usage(), **fields}
     context.end("end_attempt", params, _shutdown.MIN_LINGER)
     if not fields:
         context.channel.drain()  # an earlier exit would count as a crash

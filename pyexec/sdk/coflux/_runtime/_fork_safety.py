@@ -13,7 +13,7 @@ import os
 import stat
 import sys
 
-from coflux import _context, _json
+from coflux import _context, _json, _platform
 from coflux._runtime import _generators, _import_trace, _log_files, _open_files
 
 TYPE_CHECKING = False
@@ -63,7 +63,7 @@ class _Resources:
         threads = getattr(sys.modules.get("threading"), "_active", ())
         for key, exists in (
             ("threads", _thread._count() > 0 or len(threads) > 1),
-            ("processes", _has_children()),
+            ("processes", _platform.has_children()),
             ("directory", _has_temporary_directory()),
             ("grpc", "grpc._channel" in sys.modules or "grpc._server" in sys.modules),
         ):
@@ -210,7 +210,7 @@ def check() -> None:
         names = [thread.name for thread in threading.enumerate()] if threading else []
         others = ", ".join(name for name in names if name != "MainThread")
         raise NotForkable("starts threads" + (f" ({others})" if others else ""), "threads")
-    if _has_children():
+    if _platform.has_children():
         raise NotForkable("starts processes", "processes")
 
 
@@ -228,14 +228,6 @@ def _disown() -> None:
             finalizer.atexit = False
     for name in ("multiprocessing.process", "billiard.process"):
         getattr(sys.modules.get(name), "_children", set()).clear()
-
-
-def _has_children() -> bool:
-    try:
-        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
-    except ChildProcessError:
-        return False
-    return True
 
 
 def _check_objects() -> None:

@@ -9,10 +9,10 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import suppress
 from types import FrameType
 from typing import Any, NamedTuple
 
+from coflux import _platform
 from coflux._runtime import _import_calls
 
 # The built-in functions that return the current time, by qualified name. Some do so only with the
@@ -186,15 +186,10 @@ class Observer:
 
 def for_locks() -> list[str]:
     """Returns a warning for each file that this process has locked exclusively."""
-    paths = []
-    for fd in os.listdir("/proc/self/fd") if os.path.isdir("/proc/self/fd") else ():
-        with suppress(OSError), open(f"/proc/self/fdinfo/{fd}", "rb") as info:
-            if any(line.startswith(b"lock:") and b" WRITE " in line for line in info):
-                paths.append(os.readlink(f"/proc/self/fd/{fd}"))
     return [
         f"the import locks {path}. The node keeps that lock between runs, so it blocks the next import"
         ' instead of the next run. Lock the file inside the function, or use concurrency={"name": 1}'
-        for path in paths
+        for path in _platform.locked_files()
     ]
 
 

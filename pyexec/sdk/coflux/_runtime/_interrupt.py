@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import _signal  # type: ignore[import-not-found]  # signal imports enum, which is slow
 import os
+
+from coflux import _platform
 
 TYPE_CHECKING = False
 
@@ -14,14 +15,15 @@ if TYPE_CHECKING:
 
 UNWIND = 55  # replaces SIGTERM
 ENDED = 56  # follows a SIGTERM that user code handles
+CLEANUP = 63  # the process sends it to itself; see _cleanup_watcher.py
 
 current: Context | None = None  # the latest execution of this process
 
 
 def install() -> None:
     """Installs the handlers. Executors inherit them from their fork server."""
-    _signal.signal(UNWIND, _handle)
-    _signal.signal(ENDED, _handle)
+    _platform.handle_signal(UNWIND, _handle)
+    _platform.handle_signal(ENDED, _handle)
 
 
 def _handle(number: int, frame: FrameType | None) -> None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 
+from coflux import _platform
 from coflux._errors import CofluxError
 
 TYPE_CHECKING = False
@@ -30,9 +31,9 @@ def library_defaults(getenv: Callable[[str], str | None] = os.getenv) -> dict[st
     """Returns the unset variables with which libraries treat the copy as a script's directory."""
     # Hydra resolves config_path against the file only in a script.
     defaults = {"HYDRA_MAIN_MODULE": "__main__"}
-    if getenv("DLT_PROJECT_DIR") is None:
+    if getenv("DLT_PROJECT_DIR") is None and _platform.WORKING_DIRECTORY_LINK:
         # dlt stores this path in a pipeline's first run, and writes there in all later ones.
-        defaults["DLT_LOCAL_DIR"] = "/proc/thread-self/cwd"
+        defaults["DLT_LOCAL_DIR"] = _platform.WORKING_DIRECTORY_LINK
     return {name: value for name, value in defaults.items() if getenv(name) is None}
 
 
@@ -148,8 +149,7 @@ def _copy(source: str, target: str) -> None:
         mode = os.fstat(reader).st_mode & 0o777 | 0o600
         writer = os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
         try:
-            while os.sendfile(writer, reader, None, 1 << 30):
-                pass
+            _platform.copy_content(reader, writer)
             os.utime(writer, ns=(_COPIED_AT_NS, _COPIED_AT_NS))
         finally:
             os.close(writer)

@@ -15,7 +15,7 @@ import signal
 import sys
 import time
 
-from coflux import _context
+from coflux import _context, _platform
 from coflux._runtime import _fork_safety, _tqdm
 from coflux._shared_loop import SharedLoop
 
@@ -124,7 +124,7 @@ class Process:
             return "this call left asyncio tasks running"
         if not context.channel.is_idle():
             return "this call used streams or left requests pending"
-        if _has_children():
+        if _platform.has_children():
             return "this call left processes running"
         return self._leaks.check()
 
@@ -167,7 +167,7 @@ class Leaks:
             return "this process left many temporary files"
         self._checks += 1
         if self._checks % MEMORY_CHECK_INTERVAL == 1:
-            size = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss << 10
+            size = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * _platform.MAXRSS_UNIT
             if not self._max_rss:
                 self._max_rss = size + _allowed_growth(size)
             if size > self._max_rss:
@@ -203,14 +203,6 @@ def _raw_environ() -> dict[bytes, bytes]:
 def _reaped_counter() -> int:
     """Returns a counter that grows with each reaped child: every process has page faults."""
     return resource.getrusage(resource.RUSAGE_CHILDREN).ru_minflt
-
-
-def _has_children() -> bool:
-    try:
-        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
-    except ChildProcessError:
-        return False
-    return True
 
 
 def _allowed_growth(size: int) -> int:

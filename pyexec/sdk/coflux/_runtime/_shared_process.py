@@ -231,4 +231,7 @@ def _raise_file_limit(extra: int) -> None:
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft != resource.RLIM_INFINITY:
         wanted = soft + extra if hard == resource.RLIM_INFINITY else min(soft + extra, hard)
-        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+        try:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+        except ValueError:
+            pass  # macOS has a maximum below its hard limit

@@ -26,7 +26,7 @@ from opentelemetry.sdk import trace as sdk
 from opentelemetry.sdk.trace.id_generator import IdGenerator
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
-from coflux import _context, _trace_context
+from coflux import _context, _platform, _trace_context
 from coflux._runtime._otel_internals import ReplayFilter
 
 if TYPE_CHECKING:
@@ -99,7 +99,7 @@ class AttemptSpan:
         otel_context.attach(trace.set_span_in_context(self._span, self._parent))
         if context.owns_process:
             for number in (EXPORT, EXPORT_DIVERGED):
-                _signal.signal(number, self._export_on_signal)
+                _platform.handle_signal(number, self._export_on_signal)
         context.notify("span_started", {})
 
     def _start(self, attempt: int, start_time: int | None) -> trace.Span:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 
-from coflux._runtime import _clone
+from coflux import _platform
 
 TYPE_CHECKING = False
 
@@ -42,12 +42,12 @@ _FUNCTIONS = [
 def apply(cpus: float) -> None:
     """Limits the thread pools, except for libraries whose variable is already set."""
     threads = max(1, -int(-cpus // 1))
-    for variable in _OTHER_VARIABLES:
+    for variable in _OTHER_VARIABLES + _platform.THREAD_VARIABLES:
         os.environ.setdefault(variable, str(threads))
     if _VARIABLE in os.environ:
         return
     os.environ[_VARIABLE] = str(threads)
-    for path in _clone.libraries():
+    for path in _platform.loaded_libraries():
         if not os.path.basename(path).startswith(_LIBRARIES):
             continue
         library = _open_loaded_library(path)

@@ -7,7 +7,7 @@ import sys
 from _thread import start_new_thread
 from time import sleep
 
-from coflux import _context
+from coflux import _context, _platform
 from coflux._errors import Interrupted
 from coflux._runtime import _greenlets, _reraise, _shutdown, _unwind_stdlib
 
@@ -89,7 +89,7 @@ def _main_task(frames: list[FrameType]) -> Task[Any] | None:
 def _repeat_signal(context: Context, signal: int) -> None:
     sleep(_LOOP_TIMEOUT)
     if context.channel.refuse is None:
-        _signal.pthread_kill(context.main_thread, signal)
+        _platform.signal_thread(context.main_thread, signal)
 
 
 def _cancel(context: Context, task: Task[Any]) -> None:

@@ -13,6 +13,7 @@ import io
 import os
 import stat
 
+from coflux import _platform
 from coflux._runtime import _open_files
 
 TYPE_CHECKING = False
@@ -126,8 +127,7 @@ class _ShadowFile(io.FileIO):
 
     def is_mapped(self) -> bool:
         """Reports whether the file is memory-mapped, as by numpy.memmap."""
-        with io.FileIO("/proc/self/maps") as file:
-            return os.fsencode(self._shadow_path) in file.readall()
+        return _platform.is_mapped(self.fileno(), self._shadow_path)
 
     def close(self) -> None:
         if not self.closed:

@@ -13,6 +13,7 @@ import tempfile
 import threading
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from queue import SimpleQueue
 from typing import Any
 
@@ -26,15 +27,17 @@ _MAX_SKIPPED = 1000 * 365 * 24 * 3600 * 1000
 
 def find_program() -> str:
     """Returns the path of coflux-node. Prefers the binary installed with this package."""
-    if sys.platform != "linux":
-        raise RuntimeError("the coflux_mesh fixture starts a node, and nodes run only on Linux")
+    if sys.platform not in ("linux", "darwin"):
+        raise RuntimeError(
+            "the coflux_mesh fixture starts a node, and nodes run only on Linux and macOS"
+        )
     if configured := os.environ.get(PROGRAM_VARIABLE):
         if found := shutil.which(configured):
             return os.path.abspath(found)
         raise RuntimeError(f"{PROGRAM_VARIABLE} is {configured!r}, which is not an executable file")
     directories = [
         sysconfig.get_path("scripts"),
-        sysconfig.get_path("scripts", "posix_user"),
+        sysconfig.get_path("scripts", sysconfig.get_preferred_scheme("user")),
         *os.get_exec_path(),
     ]
     if found := shutil.which("coflux-node", path=os.pathsep.join(directories)):
@@ -121,7 +124,8 @@ class Node:
 
     def close(self) -> None:
         """Stops the node, which removes its files."""
-        self._socket.shutdown(socket.SHUT_RDWR)
+        with suppress(OSError):  # on macOS, it fails if the node has exited
+            self._socket.shutdown(socket.SHUT_RDWR)
         try:
             self._process.wait(_EXIT_TIMEOUT)
         except subprocess.TimeoutExpired:

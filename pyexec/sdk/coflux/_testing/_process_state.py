@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import ctypes
 import os
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
-_CLONE_FS = 0x200
-_libc = ctypes.CDLL(None)
+from coflux import _platform
 
 _lock = threading.Lock()  # guards the next two variables
 _ref_counts: dict[str, int] = {}  # the number of running executions with each secret
@@ -19,9 +17,9 @@ _originals: dict[str, str | None] = {}  # the values that the secrets have repla
 def enter_directory(path: str) -> bool:
     """Changes the working directory of this thread, and of the threads that it starts.
 
-    Returns False if the system does not allow that, as under Docker's default seccomp profile.
+    Returns False if the system does not allow that: macOS, or Docker's default seccomp profile.
     """
-    if _libc.unshare(_CLONE_FS) != 0:
+    if not _platform.unshare_directory():
         return False
     os.chdir(path)
     return True

@@ -16,6 +16,7 @@ from types import FrameType
 from typing import Any, NamedTuple
 from unittest import mock
 
+from coflux import _platform
 from coflux._durable import _asyncio_internals
 from coflux._durable._stack import current_frames
 from coflux._testing._channel import ThreadChannel, user_frame
@@ -207,14 +208,7 @@ def _is_interruptible(top: FrameType) -> bool:
 
 def _is_asleep(thread: threading.Thread) -> bool:
     """Reports whether the thread is blocked in the kernel. Frames do not show pending wakeups."""
-    try:
-        with _open(f"/proc/self/task/{thread.native_id}/stat", "rb", 0) as file:
-            return file.read().rpartition(b") ")[2].startswith(b"S")
-    except OSError:
-        return False  # it has exited
-
-
-_open = open  # tests often replace builtins.open
+    return _platform.is_thread_asleep(thread.native_id or 0)
 
 
 def _owner() -> Threads | None:

@@ -1,0 +1,143 @@
+"""The macOS versions of the names in _platform, which documents them.
+
+Windows also imports this module, but calls nothing. On Linux, tests/macos/sitecustomize.py emulates
+the system calls.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import stat
+import sys
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from ctypes import CDLL
+
+__all__ = [
+    "MAXRSS_UNIT",
+    "THREAD_VARIABLES",
+    "UNSUPPORTED_LIMITS",
+    "WORKING_DIRECTORY_LINK",
+    "copy_content",
+    "has_children",
+    "is_mapped",
+    "is_thread_asleep",
+    "loaded_libraries",
+    "locked_files",
+    "stateful_descriptors",
+    "unshare_directory",
+    "usage_meter",
+]
+
+MAXRSS_UNIT = 1
+UNSUPPORTED_LIMITS: tuple[str, ...] = ("memory",)  # the node warns about it
+THREAD_VARIABLES: tuple[str, ...] = ("VECLIB_MAXIMUM_THREADS",)  # for Accelerate
+WORKING_DIRECTORY_LINK = ""
+
+_SIGINFO_SIZE = 128  # at least sizeof(siginfo_t)
+_F_GETPATH, _PATH_SIZE = 50, 1024  # <sys/fcntl.h>, and MAXPATHLEN
+# <sys/proc_info.h>: the flavor, sizeof(struct proc_threadinfo), and its field pth_run_state.
+_PROC_PIDTHREADID64INFO, _THREAD_INFO_SIZE, _RUN_STATE = 15, 112, slice(24, 28)
+_TH_STATE_WAITING = 3  # <mach/thread_info.h>
+
+_loaded_libc: CDLL | None = None
+
+
+def _libc() -> CDLL:
+    global _loaded_libc
+    if _loaded_libc is None:
+        import ctypes
+
+        _loaded_libc = ctypes.CDLL(None, use_errno=True)
+    return _loaded_libc
+
+
+def usage_meter() -> Callable[[], list[int]]:
+    from resource import RUSAGE_CHILDREN, RUSAGE_SELF, getrusage
+
+    def measure() -> list[int]:
+        own, children = getrusage(RUSAGE_SELF), getrusage(RUSAGE_CHILDREN)
+        seconds = own.ru_utime + own.ru_stime + children.ru_utime + children.ru_stime
+        return [int(seconds * 1e6), max(own.ru_maxrss, children.ru_maxrss), 0, 0]
+
+    return measure
+
+
+def has_children() -> bool:
+    import ctypes  # macOS has os.waitid only from Python 3.13
+
+    info = ctypes.create_string_buffer(_SIGINFO_SIZE)
+    status = _libc().waitid(os.P_ALL, 0, info, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+    return status == 0 or ctypes.get_errno() != errno.ECHILD
+
+
+def stateful_descriptors() -> dict[int, str]:
+    """Includes the read-only descriptors, because any of them may hold a lock."""
+    return {fd: _describe(fd, info) for fd, info in _descriptors().items() if not _is_kqueue(info)}
+
+
+def _descriptors() -> dict[int, os.stat_result]:
+    found = {}
+    for fd in map(int, os.listdir("/dev/fd")):
+        try:
+            found[fd] = os.fstat(fd)
+        except OSError:  # such as the descriptor of the listing
+            pass
+    return found
+
+
+def _is_kqueue(info: os.stat_result) -> bool:
+    return info.st_mode == stat.S_IFIFO  # a pipe also has permissions
+
+
+def _describe(fd: int, info: os.stat_result) -> str:
+    import fcntl
+
+    try:
+        return os.fsdecode(fcntl.fcntl(fd, _F_GETPATH, bytes(_PATH_SIZE)).partition(b"\0")[0])
+    except OSError:  # a pipe or a socket
+        return f"{stat.S_IFMT(info.st_mode)}:{info.st_ino}"
+
+
+def locked_files() -> list[str]:
+    return []  # a process cannot list its locks
+
+
+def is_mapped(fd: int, path: str) -> bool:
+    """Looks for the duplicate of the descriptor that an mmap object keeps."""
+    own = os.fstat(fd)
+    return any(os.path.samestat(own, info) for other, info in _descriptors().items() if other != fd)
+
+
+def loaded_libraries() -> set[str]:
+    import ctypes
+
+    image_name = _libc()._dyld_get_image_name
+    image_name.restype = ctypes.c_char_p
+    names = map(image_name, range(_libc()._dyld_image_count()))
+    return {os.fsdecode(name) for name in names if name is not None}
+
+
+def copy_content(reader: int, writer: int) -> None:
+    while data := os.read(reader, 1 << 20):  # sendfile writes only to sockets
+        while data:
+            data = data[os.write(writer, data) :]
+
+
+def is_thread_asleep(native_id: int) -> bool:
+    import ctypes
+
+    info = ctypes.create_string_buffer(_THREAD_INFO_SIZE)
+    thread = ctypes.c_uint64(native_id)
+    size = _libc().proc_pidinfo(os.getpid(), _PROC_PIDTHREADID64INFO, thread, info, len(info))
+    state = int.from_bytes(info.raw[_RUN_STATE], sys.byteorder)
+    return size == len(info) and state == _TH_STATE_WAITING
+
+
+def unshare_directory() -> bool:
+    # The private pthread_fchdir_np would not reach new threads, and would make os.chdir ineffective.
+    return False
