@@ -43,6 +43,14 @@ if sys.platform == "linux":
         platform = machine + " " + os.confstr("CS_GNU_LIBC_VERSION")
     except Exception:
         platform = machine + " musl"
+elif sys.platform == "darwin":
+    import subprocess
+    platform = os.uname()[4] + " macos"
+    try:  # platform.mac_ver() reports an older version if Python was built with an older SDK
+        product = subprocess.check_output(["/usr/bin/sw_vers", "-productVersion"], env={"SYSTEM_VERSION_COMPAT": "0"})
+        platform += " %d" % int(product.split(b".")[0])
+    except Exception:
+        pass
 shadowing = []
 for directory in sys.argv[1:]:
     for name in (sorted(os.listdir(directory))
@@ -68,7 +76,7 @@ type Probe struct {
 	ProtocolVersion string `json:"protocol_version"` // the protocol version of the coflux package, empty if it is not ours
 	Venv            string `json:"venv"`             // the interpreter's virtual environment, if any
 	Conda           bool   `json:"conda"`            // whether the interpreter is in a conda environment
-	Platform        string `json:"platform"`         // machine and C library, as "x86_64 glibc 2.36"; empty if the system is not Linux
+	Platform        string `json:"platform"`         // machine and C library, as "x86_64 glibc 2.36", or "arm64 macos 15"; empty on other systems
 	CPython         bool   `json:"cpython"`
 	FreeThreaded    bool   `json:"free_threaded"` // whether it was built without the GIL
 	// ShadowingFiles lists the files on the module search path that shadow a standard library

@@ -274,7 +274,7 @@ func (f *fetcher) fetchPython(ctx context.Context, node client.Node, requested s
 		f.addDifference("this is Python %s, but %s has %s", base.Release(), node.Name, node.Python)
 	}
 	if node.Platform != "" && node.Platform != base.Platform {
-		f.addDifference("%s is a Linux machine with %s, but this machine is not", node.Name, node.Platform)
+		f.addDifference("%s is a %s with %s, but this machine is not", node.Name, machineKind(node.Platform), node.Platform)
 	}
 	if !hasPackages {
 		f.addDifference("the node has its own packages; this machine uses the packages of %s", base.Executable)
@@ -288,6 +288,13 @@ func (f *fetcher) fetchPython(ctx context.Context, node client.Node, requested s
 		return f.download(ctx, filepath.Dir(path), map[string]client.AssetFile{filepath.Base(path): {BlobKey: key}})
 	}, nil)
 	return err
+}
+
+func machineKind(platform string) string {
+	if strings.Contains(platform, " macos") {
+		return "Mac"
+	}
+	return "Linux machine"
 }
 
 // findPython returns an interpreter of a release, such as 3.11, if this machine has one.

@@ -71,3 +71,14 @@ func TestSelectedPython(t *testing.T) {
 		t.Error("pure Python packages should work with a free-threaded build")
 	}
 }
+
+func TestMacPackagesNeedTheSameCPUAndNoOlderSystem(t *testing.T) {
+	spec := Spec{Blobs: []string{"key"}, Names: []string{"uv-1-py3-none-any.whl"}, Targets: []Target{{Python: "3.12.1", Platform: "x86_64 macos 15"}}}
+	for platform, want := range map[string]bool{
+		"x86_64 macos 15": true, "x86_64 macos 26": true, "x86_64 macos 14": false, "arm64 macos 15": false, "x86_64 glibc 2.36": false,
+	} {
+		if got := spec.HasPackagesFor(Target{Python: "3.12.1", Platform: platform}); got != want {
+			t.Errorf("%s: got %v, want %v", platform, got, want)
+		}
+	}
+}

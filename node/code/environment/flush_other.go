@@ -1,6 +1,6 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package environment
 
-// flush does nothing, because nodes run only on Linux.
+// flush does nothing, because nodes run only on Linux and macOS.
 func flush(string) error { return nil }

@@ -13,7 +13,7 @@ import (
 type Target struct {
 	Python       string `json:"python"` // the lowest version of its release, such as 3.11.2
 	FreeThreaded bool   `json:"freeThreaded,omitempty"`
-	Platform     string `json:"platform"` // architecture and oldest C library, such as "x86_64 glibc 2.36"
+	Platform     string `json:"platform"` // architecture and oldest C library or macOS: "x86_64 glibc 2.36", "arm64 macos 15"
 	Tool         int    `json:"tool"`     // index in Blobs of uv, which installs the other wheels
 	Wheels       []int  `json:"wheels"`   // indexes in Blobs of the other wheels
 }
@@ -66,7 +66,8 @@ func (t Target) isCompatible(python Target) bool {
 	return targetMachine == machine && t.Release() == python.Release() && CompareVersions(libc, targetLibc) >= 0
 }
 
-// SplitPlatform splits a platform into the kind of system and the version of its C library.
+// SplitPlatform splits a platform into the kind of system and the version of its C library, or of
+// macOS.
 func SplitPlatform(platform string) (kind, version string) {
 	if parts := strings.Fields(platform); len(parts) == 3 {
 		return parts[0] + " " + parts[1], parts[2]

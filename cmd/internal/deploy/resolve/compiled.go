@@ -45,7 +45,7 @@ func (t uvTool) explainCompiled(ctx context.Context, kind environment.Target, r 
 	for i, p := range found {
 		isHere := i < len(comparedReleases)
 		hasCompiled := slices.ContainsFunc(p.Wheels, func(d distribution) bool {
-			return environment.WheelABI(d.URL) != "none" || strings.Contains(d.URL, "linux_")
+			return environment.WheelABI(d.URL) != "none" || strings.Contains(d.URL, "linux_") || strings.Contains(d.URL, "macosx_")
 		})
 		if hasCompiled && (isHere || version == "") {
 			version = p.Version

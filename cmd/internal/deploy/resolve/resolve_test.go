@@ -11,6 +11,7 @@ import (
 func TestUvPlatformNames(t *testing.T) {
 	for platform, want := range map[string]string{
 		"x86_64 glibc 2.36": "x86_64-manylinux_2_36", "x86_64 glibc 2.30": "x86_64-manylinux_2_28", "aarch64 glibc 2.99": "aarch64-manylinux_2_40",
+		"arm64 macos 15": "aarch64-apple-darwin", "x86_64 macos 12": "x86_64-apple-darwin", "x86_64 macos": "x86_64-apple-darwin",
 		"x86_64 musl": "x86_64-unknown-linux-musl", "x86_64 glibc 2.12": "the C library 2.12 is too old", "armv7l glibc 2.36": "architecture armv7l", "": "architecture unknown",
 	} {
 		got, err := uvPlatform(platform)

@@ -31,6 +31,8 @@ type uvTool struct {
 	noTags bool
 	// noCompilers makes a build fail instead of compiling.
 	noCompilers bool
+	// macOS is the nodes' major version of macOS, if they run on it.
+	macOS string
 }
 
 const (
@@ -47,6 +49,9 @@ func (t uvTool) run(ctx context.Context, input string, args ...string) ([]byte, 
 	}
 	if t.noCompilers {
 		cmd.Env = append(cmd.Env, "CC=false", "CXX=false", "FC=false", "RUSTC=false", "CARGO=false")
+	}
+	if t.macOS != "" { // uv's name for the platform has no version
+		cmd.Env = append(cmd.Env, "MACOSX_DEPLOYMENT_TARGET="+t.macOS+".0")
 	}
 	if len(t.indexes) > 0 { // --index would replace the variable, and show passwords to other users
 		indexes := strings.Fields(os.Getenv("UV_INDEX"))
@@ -73,7 +78,7 @@ func (t uvTool) selectWheels(ctx context.Context, kind environment.Target, r req
 	if err != nil {
 		return nil, err
 	}
-	t.indexes = r.indexes
+	t.indexes, t.macOS = r.indexes, macOSVersion(kind.Platform)
 	args := slices.Concat(r.settings, r.args, []string{"--python-version", kind.Python, "--python-platform", platform})
 	lock, base, err := t.compileWithSources(ctx, kind, r, args)
 	if err != nil {
@@ -248,9 +253,24 @@ func bestWheel(candidates []Wheel) Wheel {
 // glibcMinorVersions lists the minor versions (2.N) of glibc for which uv can choose wheels.
 var glibcMinorVersions = []int{17, 28, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40}
 
+// macPlatforms maps the kinds of Macs to uv's names for them.
+var macPlatforms = map[string]string{"arm64 macos": "aarch64-apple-darwin", "x86_64 macos": "x86_64-apple-darwin"}
+
+// macOSVersion returns the version of macOS in a platform, or "" for another system.
+func macOSVersion(platform string) string {
+	kind, version := environment.SplitPlatform(platform)
+	if macPlatforms[kind] == "" {
+		return ""
+	}
+	return version
+}
+
 // uvPlatform returns uv's name for a platform.
 func uvPlatform(platform string) (string, error) {
 	kind, libcVersion := environment.SplitPlatform(platform)
+	if name, isMac := macPlatforms[kind]; isMac {
+		return name, nil
+	}
 	machine, libc, _ := strings.Cut(kind, " ")
 	if machine != "x86_64" && machine != "aarch64" {
 		return "", fmt.Errorf("no packages are available for architecture %s", cmp.Or(machine, "unknown"))

@@ -3,10 +3,8 @@
 package uv
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -25,7 +23,7 @@ func killTree(pid int) error {
 
 func children(pid int) (pids []int) {
 	var text []byte
-	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is valid
+	lists := childLists(pid)
 	for _, list := range lists {
 		content, _ := os.ReadFile(list) // the thread may have exited
 		text = append(append(text, content...), ' ')
