@@ -18,8 +18,8 @@ type capture struct {
 }
 
 func newCapture(limit int) (*capture, error) {
-	var fds [2]int
-	if err := unix.Pipe2(fds[:], unix.O_CLOEXEC); err != nil {
+	fds, err := newPipe()
+	if err != nil {
 		return nil, fmt.Errorf("cannot create a pipe: %w", err)
 	}
 	unix.SetNonblock(fds[0], true)

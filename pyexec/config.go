@@ -27,7 +27,8 @@ type Config struct {
 
 	// Executor selects how executors are created: "fork" forks them from a fork server that has
 	// imported the module or, while there is none, the SDK; "spawn" starts each from its program
-	// file. The default is fork with our SDK and spawn with any other adapter.
+	// file. The default is fork with our SDK and spawn with any other adapter. The portable
+	// backend has only spawn.
 	Executor string
 
 	// Cache keeps the compiled SDK for later pools. It may be nil.

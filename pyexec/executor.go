@@ -117,7 +117,7 @@ func (e *executor) launch(sp *supervisor.Client, serverID uint64) error {
 		return err
 	}
 	defer ps.closeChild()
-	if e.replies, err = newReplies(ps.cmdW); err != nil {
+	if e.replies, err = newReplies(ps.cmdW, ps.inputGauge()); err != nil {
 		ps.closeAll()
 		return err
 	}

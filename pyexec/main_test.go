@@ -82,8 +82,8 @@ func scratch(t testing.TB) (dir, python string) {
 // executorTestEnv selects Config.Executor for the tests that do not run in both modes.
 const executorTestEnv = "COFLUX_TEST_EXECUTOR"
 
-// modePreloaded is a value of Config.Executor for newEngine. It means fork, with the modules
-// already discovered and imported by fork servers.
+// modePreloaded is a value of Config.Executor for newEngine. It means the default executor,
+// with the modules already discovered, and imported by fork servers if the backend has them.
 const modePreloaded = "preloaded"
 
 // forEachMode runs a test with executors forked from a process that has imported the module. With
@@ -91,7 +91,7 @@ const modePreloaded = "preloaded"
 func forEachMode(t *testing.T, test func(*testing.T, func(*Config))) {
 	t.Parallel()
 	modes := []string{modePreloaded}
-	if os.Getenv("COFLUX_SLOW") != "" {
+	if os.Getenv("COFLUX_SLOW") != "" && canFork {
 		modes = append(modes, "fork", "spawn")
 	}
 	for _, mode := range modes {
@@ -155,7 +155,7 @@ func newEngine(t testing.TB, configure func(*Config), poolOptions ...func(*Pool)
 	}
 	mode := cfg.Executor
 	if mode == modePreloaded {
-		cfg.Executor = "fork"
+		cfg.Executor = ""
 	}
 	p, err := New(cfg)
 	if err != nil {
@@ -208,7 +208,7 @@ func (e *engine) allImported() bool {
 			n++
 		}
 	}
-	return n > 0 && n == len(e.pool.recent)
+	return !canFork || n > 0 && n == len(e.pool.recent)
 }
 
 type testWriter struct{ t testing.TB }

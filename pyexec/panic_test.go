@@ -62,7 +62,7 @@ func FuzzMessages(f *testing.F) {
 		f.Fatal(err)
 	}
 	defer null.Close()
-	replies, err := newReplies(null)
+	replies, err := newReplies(null, null)
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -18,7 +18,7 @@ func (p *pipes) all() []*os.File {
 
 func (p *pipes) closeChild() {
 	for _, f := range []*os.File{p.cmdR, p.protoW, p.outW, p.errW} {
-		if f != nil {
+		if f != nil && f != p.inputGauge() {
 			f.Close()
 		}
 	}
@@ -40,18 +40,18 @@ func makePipes(thirdParty bool) (*pipes, error) {
 		pairs = append(pairs, pair{&p.outR, &p.outW})
 	}
 	for _, x := range pairs {
-		var fds [2]int
-		if err := unix.Pipe2(fds[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
+		fds, err := newPipe()
+		if err != nil {
 			p.closeAll()
 			return nil, fmt.Errorf("cannot create a pipe: %w", err)
 		}
 		// Only our end is non-blocking. The flag is per end, and Python expects blocking
 		// descriptors.
-		childFD := fds[1]
+		ownFD := fds[0]
 		if x.w == &p.cmdW {
-			childFD = fds[0]
+			ownFD = fds[1]
 		}
-		unix.FcntlInt(uintptr(childFD), unix.F_SETFL, 0)
+		unix.FcntlInt(uintptr(ownFD), unix.F_SETFL, unix.O_NONBLOCK)
 		*x.r, *x.w = os.NewFile(uintptr(fds[0]), "|r"), os.NewFile(uintptr(fds[1]), "|w")
 	}
 	return p, nil

@@ -117,6 +117,10 @@ func New(cfg Config) (*Pool, error) {
 	if cfg.DiscoverTimeout == 0 {
 		cfg.DiscoverTimeout = 10 * time.Minute
 	}
+	if enforced := cfg.Limits.Enforced(); enforced != cfg.Limits {
+		cfg.Logger.Warn("--limit memory does not apply: only a node on Linux limits memory")
+		cfg.Limits = enforced
+	}
 	scratchArea, err := openArea(cfg.User, scratch)
 	if err != nil {
 		return nil, err

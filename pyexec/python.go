@@ -164,8 +164,10 @@ func (py *python) setExecutor(mode string) error {
 	case mode == "spawn":
 	case mode != "" && mode != "fork":
 		return fmt.Errorf("invalid --executor %s: use fork or spawn", mode)
+	case mode == "fork" && !canFork:
+		return errors.New("--executor fork needs a node on Linux: use spawn, or remove the option")
 	case !py.thirdParty:
-		py.fork = true
+		py.fork = canFork
 	case mode == "fork":
 		return errors.New("--executor fork cannot be used with an adapter: use spawn")
 	}

@@ -54,6 +54,7 @@ func (p *Pool) Run(job Job, host Caller) error {
 	}
 	if x.limits = p.cfg.Limits; target.Limits != nil {
 		x.limits = x.limits.Min(*target.Limits)
+		p.dropUnenforcedLimits(x)
 	}
 	x.kind, x.cpus = p.reuseKeyOf(x, target), target.Needs["cpu"]
 	x.inGroup, x.isWorkflow = target.ProcessGroup != "", target.Type == "workflow"
@@ -70,6 +71,21 @@ func (p *Pool) Run(job Job, host Caller) error {
 		p.refill()
 	}
 	return nil
+}
+
+// dropUnenforcedLimits removes the limits that the backend cannot apply, with a warning in the log
+// of the target's first execution. p.mu must be held.
+func (p *Pool) dropUnenforcedLimits(x *execution) {
+	enforced := x.limits.Enforced()
+	if enforced == x.limits {
+		return
+	}
+	x.limits = enforced
+	warning := fmt.Sprintf("The memory limit of %s.%s does not apply: only a node on Linux limits memory.", x.job.Module, x.job.Target)
+	if !p.warned[warning] {
+		p.warned[warning] = true
+		x.warnings = append(x.warnings, warning)
+	}
 }
 
 // match assigns waiting executions to idle executors. p.mu must be held.

@@ -20,6 +20,8 @@ import (
 type replies struct {
 	f   *os.File
 	raw syscall.RawConn
+	// gauge is the end of the pipe that reports how much is unread. It may be f.
+	gauge *os.File
 	// sink and jobSink receive the lines instead of f if the executor is a guest.
 	sink, jobSink func(line []byte)
 
@@ -44,12 +46,12 @@ type slot struct {
 	once    sync.Once
 }
 
-func newReplies(f *os.File) (*replies, error) {
+func newReplies(f, gauge *os.File) (*replies, error) {
 	raw, err := f.SyscallConn()
 	if err != nil {
 		return nil, fmt.Errorf("cannot use an executor pipe: %w", err)
 	}
-	return &replies{f: f, raw: raw}, nil
+	return &replies{f: f, raw: raw, gauge: gauge}, nil
 }
 
 // ordered reserves a slot in the reply order.
@@ -126,8 +128,11 @@ func (r *replies) push(line []byte) {
 		return
 	}
 	r.queued += len(line)
-	if !r.writing && len(r.queue) == 0 && len(line) <= maxAtomicWrite && r.tryWrite(line) {
-		return
+	if !r.writing && len(r.queue) == 0 && len(line) <= maxAtomicWrite {
+		line = line[r.tryWrite(line):]
+		if len(line) == 0 {
+			return
+		}
 	}
 	r.queue = append(r.queue, line)
 	if !r.writing {
@@ -136,17 +141,18 @@ func (r *replies) push(line []byte) {
 	}
 }
 
-// maxAtomicWrite is the maximum length of a line that is written to a pipe atomically.
+// maxAtomicWrite is the maximum length of a line that is written to a pipe atomically on
+// Linux. macOS may accept only a part of it.
 const maxAtomicWrite = 4096
 
-// tryWrite writes a line if it can do so without blocking. r.mu must be held.
-func (r *replies) tryWrite(line []byte) bool {
-	n := 0
-	if err := r.raw.Control(func(fd uintptr) { n, _ = unix.Write(int(fd), line) }); err != nil || n < len(line) {
-		return false
+// tryWrite writes as much of a line as it can without blocking, and returns the number of bytes.
+// r.mu must be held.
+func (r *replies) tryWrite(line []byte) (n int) {
+	if err := r.raw.Control(func(fd uintptr) { n, _ = unix.Write(int(fd), line) }); err != nil || n < 0 {
+		return 0
 	}
 	r.sent += n
-	return true
+	return n
 }
 
 func (r *replies) write() {
@@ -212,8 +218,12 @@ func (r *replies) bytesRead() int {
 	if r.writing || r.closed {
 		return math.MaxInt
 	}
-	unread, err := 0, error(nil)
-	if r.raw.Control(func(fd uintptr) { unread, err = unix.IoctlGetInt(int(fd), unix.TIOCINQ) }) != nil || err != nil {
+	gauge, err := r.gauge.SyscallConn()
+	if err != nil {
+		return math.MaxInt
+	}
+	unread := 0
+	if gauge.Control(func(fd uintptr) { unread, err = unix.IoctlGetInt(int(fd), ioctlUnread) }) != nil || err != nil {
 		return math.MaxInt
 	}
 	return r.sent - unread
@@ -247,4 +257,5 @@ func (r *replies) closeLocked() {
 		return
 	}
 	r.f.Close()
+	r.gauge.Close()
 }

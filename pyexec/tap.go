@@ -50,7 +50,7 @@ func (t *tap) pump() {
 		err := t.raw.Read(func(fd uintptr) bool {
 			var err error
 			if t.beforeRead != nil {
-				if available, err := unix.IoctlGetInt(int(fd), unix.TIOCINQ); err == nil && available > 0 {
+				if available, err := unix.IoctlGetInt(int(fd), ioctlUnread); err == nil && available > 0 {
 					t.beforeRead()
 				}
 			}
@@ -69,7 +69,7 @@ func (t *tap) drain() {
 	// Also wait for data that pump has read but is still handling.
 	defer func() { t.mu.Lock(); t.mu.Unlock() }() //lint:ignore SA2001 the empty critical section is used as a barrier
 	t.raw.Control(func(fd uintptr) {
-		remaining, err := unix.IoctlGetInt(int(fd), unix.TIOCINQ)
+		remaining, err := unix.IoctlGetInt(int(fd), ioctlUnread)
 		for err == nil && remaining > 0 {
 			var n int
 			if n, err = t.readOnce(int(fd), remaining); n <= 0 {

@@ -27,7 +27,7 @@ const unlockedTempPrefix = "coflux-new-"
 // NewTempDir creates a directory coflux-KIND-NUMBER and removes directories of the same kind left
 // behind by dead processes.
 func NewTempDir(kind string) (*TempDir, error) {
-	tmp, err := filepath.Abs(os.TempDir())
+	tmp, err := filepath.Abs(tempRoot())
 	if err != nil {
 		return nil, fmt.Errorf("cannot use the temporary directory: %w", err)
 	}

@@ -159,6 +159,6 @@ func statDir(path string) (dirState, error) {
 		return dirState{}, err
 	}
 	return dirState{
-		dev: uint64(st.Dev), ino: st.Ino, mode: st.Mode, uid: st.Uid, ctim: st.Ctim, mtim: st.Mtim,
+		dev: uint64(st.Dev), ino: st.Ino, mode: uint32(st.Mode), uid: st.Uid, ctim: st.Ctim, mtim: st.Mtim,
 	}, nil
 }

@@ -1,0 +1,26 @@
+//go:build !linux || portable
+
+package pyexec
+
+import (
+	"os"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// newPipe returns the blocking read and write ends of a pipe, which no program inherits.
+func newPipe() (fds [2]int, err error) {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	if err := unix.Pipe(fds[:]); err != nil {
+		return fds, err
+	}
+	unix.CloseOnExec(fds[0])
+	unix.CloseOnExec(fds[1])
+	return fds, nil
+}
+
+// inputGauge returns the end of the command pipe that answers ioctlUnread. On macOS the buffer
+// belongs to the read end, so that end stays open in this process too.
+func (p *pipes) inputGauge() *os.File { return p.cmdR }
