@@ -150,6 +150,9 @@ func (c Config) Validate() error {
 			return fmt.Errorf("--join %q is not of the form host:port, for example --join 10.0.0.1:7946", j)
 		}
 	}
+	if err := c.checkNetwork(); err != nil {
+		return err
+	}
 	if err := c.Settings.Validate(); err != nil {
 		return err
 	}

@@ -31,6 +31,7 @@ func (n *Node) recordBackup() {
 
 func (n *Node) localDiagnostics(ctx context.Context) (d apitype.NodeDiagnostics) {
 	d.Temporary = n.cfg.Temporary
+	d.Unenforced = unenforced
 	if ready, reason := (nodes{n}).Ready(ctx); !ready {
 		d.NotReady = reason
 	}

@@ -115,7 +115,7 @@ func (n *Node) openAgent() (err error) {
 		Streams:            n.streams(),
 		Announce:           n.updateSupervisorPeers,
 		Results:            results,
-		ReceivedPath:       "/dev/shm/coflux-received-" + id.NodeID,
+		ReceivedPath:       receivedPath(id.NodeID),
 		PauseSchedules:     n.cfg.PauseSchedules,
 		NoLeaderPossible:   func() bool { return len(n.members.LivePeers()) == 0 && !n.host.IsSoleVoter() },
 		BeforeFirstSession: func(ctx context.Context) { results.Deliver(ctx, n.blobs, n.reportLeftoverResult) },

@@ -120,6 +120,8 @@ type NodeDiagnostics struct {
 	Temporary          bool   `json:"temporary,omitempty"`  // the node runs with --temporary
 	// Collection is set only by the leader.
 	Collection *Collection `json:"collection,omitempty"`
+	// Unenforced lists the guarantees that a development node, such as one on macOS, does not give.
+	Unenforced []string `json:"unenforced,omitempty"`
 }
 
 // StuckRun is a run that cannot continue on its own.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/pyexec/platform"
 )
 
 const (
@@ -79,8 +80,8 @@ type turn struct {
 
 // machineBootID returns an identifier for the machine's current boot.
 func machineBootID() string {
-	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // if this fails, reboots are not detected
-	return "boot-" + strings.TrimSpace(string(id))
+	id, _ := platform.BootID() // if this fails, reboots are not detected
+	return "boot-" + id
 }
 
 // openImportGuard reads the records of an earlier start. boot identifies the machine's boot: if the

@@ -3,20 +3,12 @@ package clock
 import (
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/coflux-mesh/coflux/pyexec/platform"
 )
 
-// Boot returns CLOCK_BOOTTIME, which keeps running while the machine is suspended, so that leases
-// expire on time.
-func Boot() time.Duration { return readClock(unix.CLOCK_BOOTTIME) }
+// Boot returns a clock that keeps running while the machine is suspended (CLOCK_BOOTTIME on Linux),
+// so that leases expire on time.
+func Boot() time.Duration { return platform.Boottime() }
 
-// Monotonic returns CLOCK_MONOTONIC, which stops while the machine is suspended.
-func Monotonic() time.Duration { return readClock(unix.CLOCK_MONOTONIC) }
-
-func readClock(id int32) time.Duration {
-	var ts unix.Timespec
-	if err := unix.ClockGettime(id, &ts); err != nil {
-		return time.Duration(time.Now().UnixNano()) // not on Linux
-	}
-	return time.Duration(ts.Nano())
-}
+// Monotonic returns a clock that stops while the machine is suspended (CLOCK_MONOTONIC on Linux).
+func Monotonic() time.Duration { return platform.AwakeTime() }

@@ -40,7 +40,7 @@ func (l *Local) withSpaceCheck(ctx context.Context, r io.Reader, forLocalUse boo
 	return &spaceCheckReader{r: r, checkSpace: func() error {
 		err := l.checkSpace(forLocalUse)
 		var s unix.Statfs_t
-		if err != nil && UsesReserve(ctx) && unix.Statfs(l.dir, &s) == nil && int64(s.Bavail)*s.Bsize >= minFreeBytes {
+		if err != nil && UsesReserve(ctx) && unix.Statfs(l.dir, &s) == nil && int64(s.Bavail)*int64(s.Bsize) >= minFreeBytes {
 			return nil
 		}
 		return err

@@ -7,9 +7,8 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"sync"
-
-	"golang.org/x/sys/unix"
+	"path/filepath"
+	"syscall"
 )
 
 // NoAdoption is the owner to pass to PutFile for a file that must stay independent of the store.
@@ -60,7 +59,7 @@ func fromStart(f *os.File) io.Reader { return io.NewSectionReader(f, 0, maxOffse
 
 // putFile stores a large file in the cheapest way that is safe.
 func (l *Local) putFile(ctx context.Context, f *os.File, info fs.FileInfo, owner int, replicate replicateFunc) (key string, size int64, err error) {
-	path, _ := os.Readlink(descriptorPath(f)) // without a path, the file is not adopted
+	path := currentPath(f) // without a path, the file is not adopted
 	if key, ok := l.knownKey(info, path); ok && l.Retain(ctx, key) == nil {
 		return key, info.Size(), nil
 	}
@@ -86,6 +85,13 @@ func (l *Local) putFile(ctx context.Context, f *os.File, info fs.FileInfo, owner
 	return key, size, err
 }
 
+// isOffered reports whether a task has marked a file as one that it will not change, and that the
+// store may adopt.
+func isOffered(info fs.FileInfo, path string, owner int) bool {
+	st := info.Sys().(*syscall.Stat_t)
+	return filepath.Ext(path) == ".blob" && info.Mode() == 0o400 && int(st.Uid) == owner && st.Nlink == 1
+}
+
 // knownKey returns the key of a file that is a link to a blob, or that was offered before.
 func (l *Local) knownKey(info fs.FileInfo, path string) (key string, ok bool) {
 	if known, ok := l.hashed.files.Get(idOf(info, "")); ok {
@@ -98,19 +104,6 @@ func (l *Local) knownKey(info fs.FileInfo, path string) (key string, ok bool) {
 	return known.key, ok && path != ""
 }
 
-// putClone stores a reflink of f, which later writes to f do not affect.
-func (l *Local) putClone(ctx context.Context, f *os.File, replicate replicateFunc) (string, int64, error) {
-	p, err := l.createPending()
-	if err != nil {
-		return "", 0, err
-	}
-	defer p.close()
-	if unix.IoctlFileClone(int(p.f.Fd()), int(f.Fd())) != nil {
-		return "", 0, errMustCopy
-	}
-	return p.hashAndCommit(ctx, func() bool { return true }, replicate)
-}
-
 // putCopy stores a copy of f, unless the store already has its content.
 func (l *Local) putCopy(ctx context.Context, f *os.File, size int64, replicate replicateFunc) (string, int64, error) {
 	if l.hashed.isLikelyStored(f, size) {
@@ -120,28 +113,4 @@ func (l *Local) putCopy(ctx context.Context, f *os.File, size int64, replicate r
 		}
 	}
 	return l.put(ctx, "", l.withSpaceCheck(ctx, fromStart(f), true), replicate)
-}
-
-// hashAndCommit stores a file that already has all its content, and writes it to disk while hashing
-// it. It returns errMustCopy unless isUnchanged returns true after hashing.
-func (p *pending) hashAndCommit(ctx context.Context, isUnchanged func() bool, replicate replicateFunc) (string, int64, error) {
-	info, err := p.f.Stat()
-	if err != nil {
-		return "", 0, fmt.Errorf("cannot store a blob: %w", err)
-	}
-	var writeback sync.WaitGroup
-	defer writeback.Wait()
-	if !p.l.hashed.isLikelyStored(p.f, info.Size()) {
-		writeback.Go(func() { p.startWriteback(info.Size()) })
-	}
-	key, size, err := copyHash(ctx, io.Discard, fromStart(p.f))
-	if err != nil {
-		return "", 0, fmt.Errorf("cannot store a blob: %w", err)
-	}
-	if !isUnchanged() {
-		return "", 0, errMustCopy
-	}
-	p.publish(size, true)
-	replicate(key, p)
-	return key, size, p.commit(ctx, key, info)
 }

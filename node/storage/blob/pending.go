@@ -10,8 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-
-	"golang.org/x/sys/unix"
 )
 
 // writebackBytes is how much is written before the kernel is asked to start writing it to disk, so
@@ -67,13 +65,6 @@ func (p *pending) Write(b []byte) (int, error) {
 		p.startWriteback(size)
 	}
 	return n, err
-}
-
-// startWriteback starts writing the first size bytes to disk. It blocks while the disk's queue is
-// full.
-func (p *pending) startWriteback(size int64) {
-	_ = unix.SyncFileRange(int(p.f.Fd()), p.flushed, size-p.flushed, unix.SYNC_FILE_RANGE_WRITE) // commit reports errors
-	p.flushed = size
 }
 
 // publish makes the first size bytes available to readers.

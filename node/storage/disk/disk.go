@@ -38,7 +38,7 @@ func New(node, dir string, reserve int64) *Disk {
 		if err := unix.Statfs(dir, &s); err != nil {
 			return 0, fmt.Errorf("cannot check free disk space in %s: %w", dir, err)
 		}
-		return int64(s.Bavail) * s.Bsize, nil
+		return int64(s.Bavail) * int64(s.Bsize), nil
 	}}
 }
 

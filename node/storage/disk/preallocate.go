@@ -5,8 +5,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"golang.org/x/sys/unix"
+
+	"github.com/coflux-mesh/coflux/node/internal/clock"
 )
 
 const (
@@ -32,13 +33,4 @@ func (d *Disk) Preallocate(ctx context.Context, file string) {
 			return
 		}
 	}
-}
-
-func allocate(file string, size int64) error {
-	f, err := os.OpenFile(file, os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, size)
 }

@@ -189,7 +189,7 @@ func stat(name string) (f File, ok bool, err error) {
 	if err != nil {
 		return f, false, err
 	}
-	return File{Path: name, Size: info.Size(), Modified: info.ModTime().UnixMilli(), ChangeTime: info.Sys().(*syscall.Stat_t).Ctim.Nano()}, info.Mode().IsRegular(), nil
+	return File{Path: name, Size: info.Size(), Modified: info.ModTime().UnixMilli(), ChangeTime: changeTime(info)}, info.Mode().IsRegular(), nil
 }
 
 // Unchanged reports whether an open file still has the size and modification time that it had when

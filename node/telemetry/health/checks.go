@@ -188,6 +188,7 @@ func (c checker) nodes(r *CheckResult) {
 		r.Summary = "1 node"
 	}
 	c.noteStalls(r)
+	c.noteUnenforced(r)
 	for _, n := range c.Mesh.Nodes {
 		name := n.Name
 		if name == "" {

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 const (
@@ -42,30 +42,6 @@ type sample struct {
 
 // New returns a Machine that measures this machine and the disk that contains dir.
 func New(dir string) *Machine { return &Machine{dir: dir, read: readSample} }
-
-func readSample() (m sample, err error) {
-	fs, err := procfs.NewDefaultFS()
-	if err != nil {
-		return m, err
-	}
-	stat, err := fs.Stat()
-	if err != nil {
-		return m, err
-	}
-	memory, err := fs.Meminfo()
-	if err != nil {
-		return m, err
-	}
-	c := stat.CPUTotal
-	idle := c.Idle + c.Iowait
-	m = sample{at: time.Now(), cpuBusy: c.User + c.Nice + c.System + c.IRQ + c.SoftIRQ + c.Steal}
-	m.cpuTotal = m.cpuBusy + idle
-	if memory.MemTotal != nil && memory.MemAvailable != nil {
-		m.memTotal = int64(*memory.MemTotal) << 10
-		m.memUsed = m.memTotal - int64(*memory.MemAvailable)<<10
-	}
-	return m, nil
-}
 
 // Watch takes samples until ctx is done.
 func (m *Machine) Watch(ctx context.Context) {
@@ -114,8 +90,8 @@ func (m *Machine) computeUsage() *apitype.MachineUse {
 	}
 	var disk unix.Statfs_t
 	if unix.Statfs(m.dir, &disk) == nil {
-		free := int64(disk.Bavail) * disk.Bsize
-		u.DiskUsed = int64(disk.Blocks-disk.Bfree) * disk.Bsize
+		free := int64(disk.Bavail) * int64(disk.Bsize)
+		u.DiskUsed = int64(disk.Blocks-disk.Bfree) * int64(disk.Bsize)
 		u.DiskTotal = u.DiskUsed + free // excludes the space reserved for root
 	}
 	return u

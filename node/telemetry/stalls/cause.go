@@ -1,12 +1,11 @@
 package stalls
 
 import (
-	"os"
 	"time"
 
-	"github.com/coflux-mesh/coflux/pyexec/confine"
-	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
+
+	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
 
 const (
@@ -40,17 +39,6 @@ func (d *diagnosis) cause(delay time.Duration) confine.Resource {
 		return confine.ResourceCPU
 	}
 	return ""
-}
-
-// readCPUWait returns how long the threads of this process have waited for a CPU in all.
-func readCPUWait() (total time.Duration) {
-	threads, _ := procfs.AllThreads(os.Getpid()) // without them, the cause is unknown
-	for _, t := range threads {
-		if stat, err := t.Schedstat(); err == nil {
-			total += time.Duration(stat.WaitingNanoseconds)
-		}
-	}
-	return total
 }
 
 func stallCause(resource confine.Resource) string {

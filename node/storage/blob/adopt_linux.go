@@ -1,22 +1,20 @@
+//go:build !portable
+
 package blob
 
 import (
 	"context"
+	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 )
-
-// isOffered reports whether a task has marked a file as one that it will not change, and that the
-// store may adopt.
-func isOffered(info fs.FileInfo, path string, owner int) bool {
-	st := info.Sys().(*syscall.Stat_t)
-	return filepath.Ext(path) == ".blob" && info.Mode() == 0o400 && int(st.Uid) == owner && st.Nlink == 1
-}
 
 // descriptorPath returns a path that leads to f, even if a task replaces the file at its name.
 func descriptorPath(f *os.File) string { return "/proc/self/fd/" + strconv.Itoa(int(f.Fd())) }
@@ -82,4 +80,54 @@ func hasReliableFileLeases(f *os.File) bool {
 		return true
 	}
 	return false
+}
+
+// currentPath returns the path of f, or "" if it is unknown.
+func currentPath(f *os.File) string {
+	path, _ := os.Readlink(descriptorPath(f))
+	return path
+}
+
+// putClone stores a reflink of f, which later writes to f do not affect.
+func (l *Local) putClone(ctx context.Context, f *os.File, replicate replicateFunc) (string, int64, error) {
+	p, err := l.createPending()
+	if err != nil {
+		return "", 0, err
+	}
+	defer p.close()
+	if unix.IoctlFileClone(int(p.f.Fd()), int(f.Fd())) != nil {
+		return "", 0, errMustCopy
+	}
+	return p.hashAndCommit(ctx, func() bool { return true }, replicate)
+}
+
+// hashAndCommit stores a file that already has all its content, and writes it to disk while hashing
+// it. It returns errMustCopy unless isUnchanged returns true after hashing.
+func (p *pending) hashAndCommit(ctx context.Context, isUnchanged func() bool, replicate replicateFunc) (string, int64, error) {
+	info, err := p.f.Stat()
+	if err != nil {
+		return "", 0, fmt.Errorf("cannot store a blob: %w", err)
+	}
+	var writeback sync.WaitGroup
+	defer writeback.Wait()
+	if !p.l.hashed.isLikelyStored(p.f, info.Size()) {
+		writeback.Go(func() { p.startWriteback(info.Size()) })
+	}
+	key, size, err := copyHash(ctx, io.Discard, fromStart(p.f))
+	if err != nil {
+		return "", 0, fmt.Errorf("cannot store a blob: %w", err)
+	}
+	if !isUnchanged() {
+		return "", 0, errMustCopy
+	}
+	p.publish(size, true)
+	replicate(key, p)
+	return key, size, p.commit(ctx, key, info)
+}
+
+// startWriteback starts writing the first size bytes to disk. It blocks while the disk's queue is
+// full.
+func (p *pending) startWriteback(size int64) {
+	_ = unix.SyncFileRange(int(p.f.Fd()), p.flushed, size-p.flushed, unix.SYNC_FILE_RANGE_WRITE) // commit reports errors
+	p.flushed = size
 }
