@@ -50,7 +50,7 @@ type files struct {
 func (n *Node) killLeftoverProcesses() error {
 	id := n.dir.Identity()
 	for _, nodeID := range append(n.dir.FormerIDs(), id.NodeID) {
-		killed, err := supervisor.Sweep(nodeID+"/", n.bootTag())
+		killed, err := supervisor.Sweep(filepath.Join(n.dir.Path(), "scratch"), nodeID+"/", n.bootTag())
 		if err != nil {
 			return err
 		}

@@ -110,7 +110,7 @@ func startHelper(t *testing.T, lease int, mode string) (*exec.Cmd, []int, chan s
 		cmd.Process.Kill()
 		cmd.Wait()
 		// Its supervisor is the last process to use the scratch directory.
-		if n, err := supervisor.Sweep(helperBoot+scratch, ""); n != 0 || err != nil {
+		if n, err := supervisor.Sweep(scratch, helperBoot+scratch, ""); n != 0 || err != nil {
 			t.Errorf("the sweep found %d processes (%v)", n, err)
 		}
 	})

@@ -7,6 +7,12 @@ const awakeClock = unix.CLOCK_UPTIME_RAW
 // The values of p_stat in <sys/proc.h>.
 const stateStopped, stateZombie = 4, 5
 
+// MaxrssUnit is the unit of Rusage.Maxrss, in bytes.
+const MaxrssUnit = 1
+
+// Nice returns the nice value of this process.
+func Nice() (int, error) { return unix.Getpriority(unix.PRIO_PROCESS, 0) }
+
 // BootID returns a value that differs after each start of the machine.
 func BootID() (string, error) { return unix.Sysctl("kern.bootsessionuuid") }
 

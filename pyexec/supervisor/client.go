@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/platform"
 	"golang.org/x/sys/unix"
 )
 
@@ -26,7 +26,7 @@ var ErrExited = errors.New("the supervisor has exited, terminating all execution
 // Settings configure a supervisor at startup.
 type Settings struct {
 	Boot    string         // BootEnv of its processes, which identifies leftovers
-	Scratch string         // the directory of its log
+	Scratch string         // the directory of its files
 	Limits  confine.Limits // per process, except fork servers, whose forks would inherit their usage
 	User    *confine.User  // the user that runs the processes; nil for the current user
 	Groups  confine.Groups // for Process.Confine
@@ -42,12 +42,13 @@ type Settings struct {
 
 // Client is the node's side of a supervisor. mu guards the fields below it.
 type Client struct {
-	conn   *net.UnixConn
-	cmd    *exec.Cmd
-	boot   string
-	groups confine.Groups
-	down   chan struct{}
-	exited chan struct{}
+	conn    *channel
+	cmd     *exec.Cmd
+	boot    string
+	scratch string
+	groups  confine.Groups
+	down    chan struct{}
+	exited  chan struct{}
 
 	onSIGTERM func()
 
@@ -63,17 +64,24 @@ type Client struct {
 // Start re-executes this program as a supervisor. The supervisor outlives this process until it has
 // finished its work.
 func Start(s Settings) (*Client, error) {
+	if err := checkSystem(); err != nil {
+		return nil, err
+	}
 	s.Groups.Sweep()
 	settings, err := json.Marshal(s)
 	if err != nil {
 		return nil, fmt.Errorf("cannot encode the supervisor settings: %w", err)
+	}
+	program, err := platform.Executable()
+	if err != nil {
+		return nil, fmt.Errorf("cannot start the supervisor: %w", err)
 	}
 	localEnd, childEnd, err := controlPair()
 	if err != nil {
 		return nil, err
 	}
 	defer childEnd.Close()
-	conn, err := controlConn(localEnd)
+	conn, err := newChannel(localEnd)
 	if err != nil {
 		return nil, err
 	}
@@ -81,22 +89,22 @@ func Start(s Settings) (*Client, error) {
 	// the supervisor exits.
 	log, err := os.OpenFile(filepath.Join(s.Scratch, "guard.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
-		conn.Close()
+		conn.close()
 		return nil, fmt.Errorf("cannot open the supervisor log: %w", err)
 	}
 	defer log.Close()
 	cmd := &exec.Cmd{
-		Path: "/proc/self/exe", Args: []string{processName}, Stderr: log, ExtraFiles: []*os.File{childEnd},
+		Path: program, Args: []string{processName}, Stderr: log, ExtraFiles: []*os.File{childEnd},
 		Env: append(confine.Environ(), bootEnv+"="+s.Boot, settingsEnv+"="+string(settings)),
 		// Use a separate session, so that Ctrl-C in the node's terminal does not reach it.
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
 	if err := cmd.Start(); err != nil {
-		conn.Close()
+		conn.close()
 		return nil, fmt.Errorf("cannot start the supervisor: %w", err)
 	}
 	c := &Client{
-		conn: conn, cmd: cmd, boot: s.Boot, groups: s.Groups, down: make(chan struct{}), exited: make(chan struct{}),
+		conn: conn, cmd: cmd, boot: s.Boot, scratch: s.Scratch, groups: s.Groups, down: make(chan struct{}), exited: make(chan struct{}),
 		procs: map[uint64]*Process{}, forkServers: map[uint64]func(ForkServerEvent, string){}, onSIGTERM: s.OnSIGTERM,
 		syncs: map[uint64]chan struct{}{},
 	}
@@ -180,6 +188,9 @@ func (c *Client) Spawn(spec Spec, onExit func(ExitStatus)) (*Process, error) {
 	return p, nil
 }
 
+// forkServerIDBase is greater than every executor ID.
+const forkServerIDBase = uint64(1) << 62
+
 // ForkServerEvent is an event that the supervisor reports for a fork server.
 type ForkServerEvent string
 
@@ -223,7 +234,7 @@ func (c *Client) DropForkServer(id uint64) {
 // send sends a message to the supervisor. It never blocks for long: a supervisor that does not read
 // is killed, along with its children.
 func (c *Client) send(m message, files []*os.File) error {
-	err := sendMessage(c.conn, m, files, 2*time.Second)
+	err := c.conn.send(m, files, 2*time.Second)
 	if err != nil && !errors.Is(err, errTooLong) {
 		c.Kill()
 	}
@@ -240,17 +251,15 @@ func (c *Client) take(id uint64) *Process {
 
 // listen is the client's only goroutine. It returns when the supervisor has exited.
 func (c *Client) listen() {
-	buf := make([]byte, maxPacket)
 	for {
-		n, _, _, _, err := c.conn.ReadMsgUnix(buf, nil)
-		if err != nil || n == 0 {
+		m, _, err := c.conn.receive(time.Time{})
+		if err == nil {
+			c.handleMessage(m)
+		} else if !errors.Is(err, errBadMessage) {
 			break
 		}
-		if m, _, err := parsePacket(buf[:n], nil); err == nil {
-			c.handleMessage(m)
-		}
 	}
-	c.conn.Close()
+	c.conn.close()
 	c.mu.Lock()
 	fenced := c.fenced
 	c.mu.Unlock()
@@ -370,7 +379,7 @@ func (c *Client) sweep() {
 		return
 	}
 	for deadline := time.Now().Add(5 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
-		if n, err := sweepOnce(startedBy(c.boot)); err != nil || n == 0 {
+		if n, err := sweepBoot(c.scratch, c.boot); err != nil || n == 0 {
 			return
 		}
 	}

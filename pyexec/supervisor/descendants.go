@@ -29,27 +29,3 @@ func (s *server) killDescendants() {
 		}
 	}
 }
-
-// rootsByExecutor returns the supervisor's children by executor: its process and its orphans.
-func (s *server) rootsByExecutor() map[uint64][]int {
-	children, roots := s.children(), map[uint64][]int{}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	byMark := map[uint64]uint64{}
-	for id := range s.leases {
-		byMark[markOf(s.Boot, id)] = id
-	}
-	for _, pid := range children {
-		group, _ := unix.Getpgid(pid)
-		id, ok := s.procs[pid]
-		if !ok {
-			id, ok = s.procs[group]
-		}
-		if !ok {
-			mark, _ := readMark(pid)
-			id = byMark[mark]
-		}
-		roots[id] = append(roots[id], pid)
-	}
-	return roots
-}

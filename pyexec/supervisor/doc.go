@@ -25,6 +25,9 @@
 //   - If the supervisor itself is killed, PDEATHSIG kills its children, and the Client kills the
 //     rest.
 //
+// The portable backend (see package platform) tracks only process groups, so a process that leaves its
+// group may survive. Each group has a watchdog instead of PDEATHSIG, and a record instead of a mark.
+//
 // A supervisor kills nothing while it is stopped (SIGSTOP). Processes running as the same user can
 // stop or kill it.
 package supervisor

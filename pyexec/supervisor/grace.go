@@ -1,9 +1,7 @@
 package supervisor
 
 import (
-	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -71,8 +69,8 @@ func (s *server) terminate(id uint64) {
 
 // grantGrace starts a grace period for an executor's leftover processes if the executor exited on
 // its own. The caller must hold mu.
-func (s *server) grantGrace(id uint64, info *childInfo) bool {
-	if id >= forkServerIDBase || info.killed() || s.fencing.Load() {
+func (s *server) grantGrace(id uint64, wasKilled bool) bool {
+	if id >= forkServerIDBase || wasKilled || s.fencing.Load() {
 		return false
 	}
 	s.grace.timers[id] = nil
@@ -141,11 +139,7 @@ func (s *server) inGracePeriod(id uint64) bool {
 
 // commandLine returns the command line of a process, or "" if it has exited.
 func commandLine(pid int) string {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	if err != nil {
-		return ""
-	}
-	args := strings.Split(strings.TrimRight(string(b), "\x00"), "\x00")
+	args := strings.Split(strings.TrimRight(string(rawCommandLine(pid)), "\x00"), "\x00")
 	for i, arg := range args {
 		if strings.ContainsAny(arg, " \t\n;&|") {
 			args[i] = "'" + arg + "'"

@@ -58,11 +58,6 @@ func (s *server) handOver(id uint64, sendSignal bool) {
 	}
 }
 
-func rawCommandLine(pid int) []byte {
-	command, _ := os.ReadFile(procDir(pid) + "cmdline") // empty if it has exited
-	return command
-}
-
 func (s *server) isHandingOver(id uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,7 +70,7 @@ func TreeHandlesSIGTERM(pid int) bool {
 		if signals := readSignals(queue[i]); signals.handlesSIGTERM() && !signals.ignored.has(unix.SIGTERM) {
 			return true
 		}
-		queue = append(queue, childrenIn(procDir(queue[i]))...)
+		queue = append(queue, childrenOf(queue[i])...)
 	}
 	return false
 }

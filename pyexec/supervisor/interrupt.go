@@ -1,9 +1,6 @@
 package supervisor
 
 import (
-	"os"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -34,13 +31,13 @@ func (s *server) interrupt(id uint64) {
 		s.kill(id)
 		return
 	}
-	if !signals.caught.has(sigUnwind) || !signals.caught.has(sigEnded) || s.childList < 0 {
+	if !signals.caught.has(sigUnwind) || !signals.caught.has(sigEnded) || !s.canListChildren() {
 		s.terminate(id)
 		return
 	}
 	if signals.handlesSIGTERM() {
 		s.terminate(id)
-		unix.Tgkill(pid, pid, sigEnded)
+		s.signalMainThread(id, sigEnded)
 		return
 	}
 	// The list is taken first, so that it has none of the processes that the clean-up starts.
@@ -52,12 +49,12 @@ func (s *server) interrupt(id uint64) {
 	}
 	s.grace.timers[id] = time.AfterFunc(s.Grace, func() { s.kill(id) })
 	s.grace.signaled[id] = map[int]bool{}
-	unix.Tgkill(pid, pid, sigUnwind) // before the function can see a subprocess fail
+	s.notify(pid, sigUnwind) // before the function can see a subprocess fail
 	time.AfterFunc(repeatDelay, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.procs[pid] == id {
-			unix.Tgkill(pid, pid, sigUnwind)
+			s.notify(pid, sigUnwind)
 		}
 	})
 	for _, other := range others {
@@ -72,7 +69,7 @@ func (s *server) signalMainThread(id uint64, signal syscall.Signal) {
 	defer s.mu.Unlock()
 	for pid, owner := range s.procs {
 		if owner == id {
-			unix.Tgkill(pid, pid, signal)
+			s.notify(pid, signal)
 		}
 	}
 }
@@ -92,13 +89,13 @@ func (s *server) pidOf(id uint64) int {
 // subprocesses lists, parents first, the processes that terminate would signal besides the
 // executor: its children, its orphans, and the rest of its process group.
 func (s *server) subprocesses(id uint64, leader int) (pids []int) {
-	queue := append(s.signalStrays(id, 0), childrenIn(procDir(leader))...)
+	queue := append(s.signalStrays(id, 0), childrenOf(leader)...)
 	roots := len(queue)
 	for i := 0; i < min(len(queue), maxTreeSize); i++ {
 		if group, err := unix.Getpgid(queue[i]); err == nil && (i < roots || group == leader) {
 			pids = append(pids, queue[i])
 		}
-		queue = append(queue, childrenIn(procDir(queue[i]))...)
+		queue = append(queue, childrenOf(queue[i])...)
 	}
 	return pids
 }
@@ -112,18 +109,6 @@ func (s signalSet) has(signal syscall.Signal) bool { return s>>(signal-1)&1 != 0
 
 // signalState describes how a process treats signals.
 type signalState struct{ blocked, ignored, caught signalSet }
-
-// readSignals returns the signal state of a process, which is empty if it cannot be read.
-func readSignals(pid int) signalState {
-	status, _ := os.ReadFile(procDir(pid) + "status")
-	field := func(name string) signalSet {
-		_, rest, _ := strings.Cut(string(status), "\n"+name+":\t")
-		digits, _, _ := strings.Cut(rest, "\n")
-		set, _ := strconv.ParseUint(digits, 16, 64)
-		return signalSet(set)
-	}
-	return signalState{blocked: field("SigBlk"), ignored: field("SigIgn"), caught: field("SigCgt")}
-}
 
 // handlesSIGTERM reports whether the process catches, ignores or blocks SIGTERM. Blocking all
 // signals does not count, because a process does that briefly to start a thread or a subprocess.

@@ -58,10 +58,7 @@ func run(starts chan<- func()) error {
 	// Catch and drop these signals instead of ignoring them: executors and their descendants would
 	// inherit the ignored disposition.
 	signal.Notify(make(chan os.Signal, 1), unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT, unix.SIGPIPE)
-	// Orphans of executors are reparented to the supervisor instead of init, so it can find and
-	// kill those that left their process group.
-	unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
-	conn, err := controlConn(os.NewFile(3, "supervisor-control"))
+	conn, err := newChannel(os.NewFile(3, "supervisor-control"))
 	if err != nil {
 		return err
 	}
@@ -74,11 +71,8 @@ func run(starts chan<- func()) error {
 		return err
 	}
 	s.reportSIGTERM()
-	go s.oomWatcher.run()
 	go s.out.run()
-	go s.reapOrphans()
-	go s.sampleAll()
-	s.keepReserves()
+	s.monitor()
 	quit := s.serve()
 	s.fencing.Store(true)
 	allDead := s.killEverything(5 * time.Second)

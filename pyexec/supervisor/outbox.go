@@ -1,8 +1,6 @@
 package supervisor
 
 import (
-	"encoding/json"
-	"net"
 	"sync"
 	"time"
 )
@@ -10,7 +8,7 @@ import (
 // outbox sends the supervisor's reports in order. It never blocks the supervisor, because the node
 // may be stopped and its socket full. mu guards queue, sending and closed.
 type outbox struct {
-	conn *net.UnixConn
+	conn *channel
 
 	mu      sync.Mutex
 	queue   []message
@@ -20,25 +18,20 @@ type outbox struct {
 	done    chan struct{}
 }
 
-func newOutbox(conn *net.UnixConn) *outbox {
+func newOutbox(conn *channel) *outbox {
 	return &outbox{conn: conn, wake: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
 // put sends a report immediately if possible, and otherwise queues it for run.
 func (o *outbox) put(m message) {
 	o.mu.Lock()
-	if len(o.queue) == 0 && !o.sending && o.trySend(m) {
+	if len(o.queue) == 0 && !o.sending && o.conn.trySend(m) {
 		o.mu.Unlock()
 		return
 	}
 	o.queue = append(o.queue, m)
 	o.mu.Unlock()
 	o.signal()
-}
-
-func (o *outbox) trySend(m message) bool {
-	b, err := json.Marshal(m)
-	return err == nil && len(b) <= maxPacket && sendNow(o.conn, b, nil) == nil
 }
 
 // close waits until the queue has been sent or the timeout expires.
@@ -68,7 +61,7 @@ func (o *outbox) run() {
 		o.queue, o.sending = nil, len(batch) > 0
 		o.mu.Unlock()
 		for _, m := range batch {
-			if sendMessage(o.conn, m, nil, time.Hour) != nil {
+			if o.conn.send(m, nil, time.Hour) != nil {
 				return // the node has exited; the main loop detects that too
 			}
 		}

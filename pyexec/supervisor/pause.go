@@ -114,7 +114,7 @@ func (s *server) keepPaused(id uint64, p *pause, roots []int) {
 		return
 	}
 	isAtRest, err := p.threads.freeze(roots, s.User)
-	if s.childList < 0 {
+	if !s.canListChildren() {
 		err = errors.New("this kernel does not list the children of a process")
 	}
 	if p.searches++; !isAtRest {

@@ -198,3 +198,18 @@ func (s ExitStatus) Explain(l confine.Limits) string {
 	}
 	return s.String()
 }
+
+// Shortage explains why the supervisor has killed a process to keep a reserve.
+type Shortage struct {
+	Resource confine.Resource `json:"resource"`
+	Text     string           `json:"text"`
+}
+
+// TmpfsHint returns a sentence to append to an OOM kill message, stating that in-memory files used
+// the given number of bytes. It returns "" if bytes is 0.
+func TmpfsHint(bytes int64) string {
+	if bytes == 0 {
+		return ""
+	}
+	return fmt.Sprintf(". Temporary files and other data in memory (tmpfs, /dev/shm) used at least %d MiB: write large files to disk instead", bytes>>20)
+}

@@ -4,15 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
-	"os"
 	"syscall"
-	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/coflux-mesh/coflux/pyexec/platform"
 )
 
-// The control socket is a SOCK_SEQPACKET pair. Each packet is one JSON message, with descriptors as
+// Each packet of the control socket (see channel) is one JSON message, with descriptors as
 // SCM_RIGHTS. When one side exits, its peer reads everything that was already sent, then EOF.
 //
 //	node -> supervisor  spawn (+fds) | fork (+fds, from a fork server) | forkServer (start one)
@@ -56,97 +53,14 @@ type message struct {
 	Text   string      `json:"text,omitempty"`
 }
 
-// controlPair creates the two ends of a control socket, both close-on-exec.
-func controlPair() (node, supervisor *os.File, err error) {
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return nil, nil, fmt.Errorf("cannot create the supervisor control socket: %w", err)
-	}
-	return os.NewFile(uintptr(fds[0]), "supervisor-control"), os.NewFile(uintptr(fds[1]), "supervisor-control"), nil
-}
-
-// controlConn converts f to a connection and closes f.
-func controlConn(f *os.File) (*net.UnixConn, error) {
-	c, err := net.FileConn(f)
-	if err != nil {
-		return nil, fmt.Errorf("cannot use the supervisor control socket: %w", err)
-	}
-	f.Close()
-	u, ok := c.(*net.UnixConn)
-	if !ok {
-		return nil, fmt.Errorf("the supervisor control socket is a %T, not a unix socket", c)
-	}
-	u.SetWriteBuffer(1 << 20)
-	return u, nil
-}
-
-// sendMessage writes one packet. It gives up after timeout, because the peer may be stopped.
-func sendMessage(c *net.UnixConn, m message, files []*os.File, timeout time.Duration) error {
-	b, err := json.Marshal(m)
-	if err != nil {
-		return fmt.Errorf("encode a message to the supervisor: %w", err)
-	}
-	if len(b) > maxPacket {
-		return fmt.Errorf("%w: %d KiB, the maximum is %d", errTooLong, len(b)>>10, maxPacket>>10)
-	}
-	var oob []byte
-	if len(files) > 0 {
-		fds := make([]int, len(files))
-		for i, f := range files {
-			raw, err := f.SyscallConn()
-			if err != nil {
-				return fmt.Errorf("descriptor %d of a new process: %w", i, err)
-			}
-			if err := raw.Control(func(fd uintptr) { fds[i] = int(fd) }); err != nil {
-				return fmt.Errorf("descriptor %d of a new process: %w", i, err)
-			}
-		}
-		oob = unix.UnixRights(fds...)
-	}
-	if err = sendNow(c, b, oob); err != nil {
-		c.SetWriteDeadline(time.Now().Add(timeout))
-		_, _, err = c.WriteMsgUnix(b, oob, nil)
-	}
-	if errors.Is(err, syscall.EMSGSIZE) {
-		return fmt.Errorf("%w: %d KiB does not fit in the socket buffer", errTooLong, len(b)>>10)
-	} else if err != nil {
-		return fmt.Errorf("write to the control socket: %w", err)
-	}
-	return nil
-}
-
-// sendNow writes one packet if it can do so without blocking. Most packets are sent this way,
-// because setting a deadline costs more than sending the packet.
-func sendNow(c *net.UnixConn, b, oob []byte) error {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var serr error
-	if err := raw.Control(func(fd uintptr) { serr = unix.Sendmsg(int(fd), b, oob, nil, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL) }); err != nil {
-		return err
-	}
-	return serr
-}
-
 // errTooLong means that a message was too large to send. The supervisor is still healthy.
 var errTooLong = errors.New("a message to the supervisor is too long")
 
 // errBadMessage means that a packet could not be parsed. Its descriptors have been closed.
 var errBadMessage = errors.New("not a control message")
 
-// parsePacket decodes a packet and extracts its descriptors.
-func parsePacket(b, oob []byte) (message, []int, error) {
-	var fds []int
-	scms, err := unix.ParseSocketControlMessage(oob)
-	if err == nil {
-		for i := range scms {
-			rights, err := unix.ParseUnixRights(&scms[i])
-			if err == nil {
-				fds = append(fds, rights...)
-			}
-		}
-	}
+// parsePacket decodes a packet that arrived with some descriptors.
+func parsePacket(b []byte, fds []int) (message, []int, error) {
 	var m message
 	if err := json.Unmarshal(b, &m); err != nil {
 		closeAll(fds)
@@ -161,12 +75,5 @@ func closeAll(fds []int) {
 	}
 }
 
-// Boottime returns CLOCK_BOOTTIME in nanoseconds. That clock keeps running while the machine is
-// suspended.
-func Boottime() int64 {
-	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
-		return 0
-	}
-	return ts.Nano()
-}
+// Boottime returns platform.Boottime in nanoseconds.
+func Boottime() int64 { return platform.Boottime().Nanoseconds() }

@@ -1,3 +1,5 @@
+//go:build !portable
+
 package supervisor
 
 import (
@@ -17,9 +19,6 @@ const forkTimeout = 10 * time.Second
 
 // outputTailSize is how many trailing bytes of a fork server's output are kept.
 const outputTailSize = 2 << 10
-
-// forkServerIDBase is greater than every executor ID.
-const forkServerIDBase = uint64(1) << 62
 
 // forkServer is an SDK process that has preloaded modules and forks executors
 // (sdk/coflux/_runtime/_fork_server.py). The executors become children of the supervisor, so
@@ -256,4 +255,12 @@ func (s *server) recordForkServerExit(id uint64, status ExitStatus) bool {
 		forkSrv.reaped <- status
 	}
 	return forkSrv != nil
+}
+
+// markForkServerDead records that a process is being killed, if it is a fork server. The caller must
+// hold mu.
+func (s *server) markForkServerDead(id uint64) {
+	if forkSrv := s.forkServers[id]; forkSrv != nil {
+		forkSrv.dead = true
+	}
 }

@@ -1,3 +1,5 @@
+//go:build !portable
+
 package supervisor
 
 import (
@@ -16,12 +18,6 @@ const (
 	// noVictimPause slows the polling while something other than executors is using a reserve.
 	noVictimPause = 100 * time.Millisecond
 )
-
-// Shortage explains why the supervisor has killed a process to keep a reserve.
-type Shortage struct {
-	Resource confine.Resource `json:"resource"`
-	Text     string           `json:"text"`
-}
 
 // keepReserves starts a poller for each reserve, so that a check that blocks delays no other.
 func (s *server) keepReserves() {

@@ -1,7 +1,8 @@
+//go:build !portable
+
 package supervisor
 
 import (
-	"fmt"
 	"os"
 	"strconv"
 	"strings"
@@ -59,15 +60,6 @@ func (w *oomMonitor) tmpfsUsageIfLarge() int64 {
 		return 0
 	}
 	return n
-}
-
-// TmpfsHint returns a sentence to append to an OOM kill message, stating that in-memory files used
-// the given number of bytes. It returns "" if bytes is 0.
-func TmpfsHint(bytes int64) string {
-	if bytes == 0 {
-		return ""
-	}
-	return fmt.Sprintf(". Temporary files and other data in memory (tmpfs, /dev/shm) used at least %d MiB: write large files to disk instead", bytes>>20)
 }
 
 // oomKills returns the number of processes that the kernel has OOM-killed since boot.

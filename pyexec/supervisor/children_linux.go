@@ -1,3 +1,5 @@
+//go:build !portable
+
 package supervisor
 
 import (
@@ -80,3 +82,7 @@ func childrenIn(dir string) []int {
 	}
 	return pids
 }
+
+func childrenOf(pid int) []int { return childrenIn(procDir(pid)) }
+
+func (s *server) canListChildren() bool { return s.childList >= 0 }

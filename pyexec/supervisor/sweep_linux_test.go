@@ -1,3 +1,5 @@
+//go:build !portable
+
 package supervisor
 
 import (
@@ -28,7 +30,7 @@ func TestSweep(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 	}
-	n, err := Sweep(prefix, prefix+"keep")
+	n, err := Sweep("", prefix, prefix+"keep")
 	if n != 2 || err != nil {
 		t.Errorf("swept %d, %v", n, err)
 	}
@@ -59,7 +61,7 @@ func TestSweepOtherUser(t *testing.T) {
 		}
 		name = string(text)
 	}
-	if n, err := Sweep(boot, boot+"2"); n != 1 || err != nil {
+	if n, err := Sweep("", boot, boot+"2"); n != 1 || err != nil {
 		_ = cmd.Process.Kill()
 		t.Errorf("killed %d processes: %v", n, err)
 	}

@@ -1,3 +1,5 @@
+//go:build !portable
+
 package supervisor
 
 import (
@@ -24,11 +26,11 @@ func TestForkOfKilledServerIsNotAdopted(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer nodeEnd.Close()
-			conn, err := controlConn(localEnd)
+			conn, err := newChannel(localEnd)
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer conn.Close()
+			defer conn.close()
 			s, err := newServer(conn, Settings{}, nil)
 			if err != nil {
 				t.Fatal(err)
