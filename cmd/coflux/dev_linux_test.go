@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
@@ -41,4 +42,38 @@ func TestDevServesTheProject(t *testing.T) {
 	if got := run(t, host, "runs", "result", id); got != "3\n" {
 		t.Errorf("got %q", got)
 	}
+}
+
+// The nodes of a killed 'coflux dev' exit, and so do their tasks.
+func TestKilledDevLeavesNoProcess(t *testing.T) {
+	heavy.Skip(t)
+	t.Parallel()
+	dir := t.TempDir()
+	const module = "import os, time\nfrom coflux import workflow\n\n@workflow\ndef sleep():\n    print('pid', os.getpid(), 'sleeps', flush=True)\n    time.sleep(600)\n"
+	if err := os.WriteFile(filepath.Join(dir, "flows.py"), []byte(module), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command("env", "TMPDIR="+dir, "coflux", "dev", "--nodes", "2", "--run", "flows/sleep")
+	cmd.Dir = dir
+	term := startOnTerminal(t, cmd)
+	term.expect(t, " sleeps")
+	pids := regexp.MustCompile(`pid ([0-9]+)`).FindAllStringSubmatch(term.output.String(), -1)
+	if err := cmd.Process.Kill(); err != nil || len(pids) < 3 {
+		t.Fatal(err, term.output.String())
+	}
+	deadline := time.Now().Add(2 * time.Minute)
+	for _, pid := range pids {
+		for isRunning(pid[1]) {
+			if time.Now().After(deadline) {
+				t.Fatalf("process %s is still running:\n%s", pid[1], term.output.String())
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
+}
+
+// isRunning reports whether a process exists and is not a zombie.
+func isRunning(pid string) bool {
+	arguments, _ := os.ReadFile("/proc/" + pid + "/cmdline") // it fails once the process is reaped
+	return len(arguments) > 0
 }

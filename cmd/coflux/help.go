@@ -18,7 +18,7 @@ Every global flag can also be set with COFLUX_<NAME> or in the file specified by
 Exit status: 0 success; 1 an awaited run failed, or another operation failed; 2 the command is
 invalid, and would fail again; 3 no node responded, or the mesh has no quorum: try again.
 
-Quick start, on Linux:
+Quick start, on Linux or macOS:
   coflux-node    # a first workflow, on three nodes
 `
 

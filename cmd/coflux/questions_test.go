@@ -106,7 +106,7 @@ func TestTerminalPrompts(t *testing.T) {
 	}
 }
 
-// A macOS or Windows terminal, where run prompts are not answered inline, can still confirm
+// A Windows terminal, where run prompts are not answered inline, can still confirm
 // commands that change several runs.
 func TestTerminalConfirms(t *testing.T) {
 	t.Parallel()

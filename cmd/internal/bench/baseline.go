@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -117,7 +116,7 @@ func measureFdatasync(path string) ([]time.Duration, error) {
 			return nil, fmt.Errorf("measure fdatasync: %w", err)
 		}
 		start := time.Now()
-		if err := syscall.Fdatasync(int(f.Fd())); err != nil {
+		if err := fdatasync(f); err != nil {
 			return nil, fmt.Errorf("measure fdatasync: %w", err)
 		}
 		durations = append(durations, time.Since(start))

@@ -44,6 +44,7 @@ const (
 const helpHead = `coflux-node - one node of a mesh that runs Python tasks and workflows
 
 On its own, a node is a complete engine; add more machines with --join. Every node serves clients.
+On macOS, a node is for development, and listens only on loopback.
 
   coflux-node --repo example1.repo
   coflux-node --repo example1.repo --bind 10.0.0.1 --new-mesh          # prints how other machines join

@@ -51,7 +51,7 @@ func newSettings() *settings {
 	f.StringSliceVar(&c.Path, "path", c.Path, "look for modules in this `DIRECTORY` (repeatable); defaults to the current directory")
 	f.StringVar(&c.Python, "python", c.Python, "run this `INTERPRETER`; "+interpreter.Help)
 	f.StringSliceVar(&c.Adapter, "adapter", c.Adapter, "run this `COMMAND` (comma-separated arguments), which speaks the adapter protocol, instead of Python")
-	f.StringVar(&c.Executor, "executor", c.Executor, "the `METHOD` used to start an execution's process: fork, from a process that has imported its module, or spawn, a new interpreter; defaults to fork, or spawn with --adapter")
+	f.StringVar(&c.Executor, "executor", c.Executor, "the `METHOD` used to start an execution's process: fork, from a process that has imported its module, or spawn, a new interpreter; defaults to fork, or spawn with --adapter. macOS has only spawn")
 	f.StringVar(&c.RunAs, "run-as", c.RunAs, "run Python as this `USER`, who can read neither the data directory nor the data passed to other executions; the node must be root, or a service with the capabilities CAP_SETUID, CAP_SETGID and CAP_KILL. Defaults to the node's user")
 	f.StringSliceVar(&c.Limits, "limit", c.Limits, "set a resource limit for each process of an execution, `NAME=VALUE`: memory=2G, cpu=60 (seconds of CPU time), files=1024 (repeatable or comma-separated). A task can set tighter limits")
 	f.IntVar(&c.BlobThreshold, "blob-threshold", c.BlobThreshold, "store values of up to this many `BYTES` in the replicated state, and larger values as blobs; 0 means 4096, or 100 with --adapter")

@@ -25,6 +25,7 @@ func TestMain(m *testing.M) {
 		return
 	}
 	if filepath.Base(os.Args[0]) == "coflux" {
+		DieWithParent()
 		os.Exit(daemon.Main("coflux node", os.Args[2:], os.LookupEnv, os.Stdout, os.Stderr))
 	}
 	goleak.VerifyTestMain(testpython.Wrap(m))

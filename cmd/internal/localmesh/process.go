@@ -115,14 +115,20 @@ func (s *starter) start(n *Node, program string, argv, env []string) error {
 	defer func() { _ = log.Close() }()
 	n.cmd = &exec.Cmd{
 		Path: program, Args: argv, Env: append(os.Environ(), env...), Stdout: log, Stderr: log,
-		SysProcAttr: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL},
+		SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
+	}
+	release, err := tieToParent(n.cmd)
+	if err != nil {
+		return fmt.Errorf("start node %s: %w", n.Name, err)
 	}
 	if err := s.do(n.cmd.Start); err != nil {
+		release()
 		return fmt.Errorf("start node %s: %w", n.Name, err)
 	}
 	n.done = make(chan struct{})
 	go func() {
 		n.err = n.cmd.Wait()
+		release()
 		close(n.done)
 	}()
 	return nil

@@ -1,14 +1,6 @@
 package cli
 
-import (
-	"bufio"
-	"os"
+import "golang.org/x/sys/unix"
 
-	"golang.org/x/sys/unix"
-)
-
-// ReadLine discards pending terminal input and returns the next line typed.
-func ReadLine() (string, error) {
-	_ = unix.IoctlSetInt(int(os.Stdin.Fd()), unix.TCFLSH, unix.TCIFLUSH) // otherwise the next line may be stale
-	return bufio.NewReader(os.Stdin).ReadString('\n')
-}
+// discardInput is tcflush(fd, TCIFLUSH).
+func discardInput(fd int) error { return unix.IoctlSetInt(fd, unix.TCFLSH, unix.TCIFLUSH) }

@@ -1,4 +1,4 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package deploy
 
@@ -10,5 +10,5 @@ import (
 )
 
 func (*editionPreview) addFunctions(context.Context, *cli.App, string, string, []string) error {
-	return errors.New("importing the modules requires Linux")
+	return errors.New("importing the modules requires Linux, macOS or WSL")
 }
