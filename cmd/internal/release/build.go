@@ -13,8 +13,8 @@ import (
 // platform is a release target: its GOOS, its GOARCH and its Python wheel platform tag.
 type platform struct{ goos, goarch, tag string }
 
-// Nodes run on Linux; other systems get only the client. The programs are statically linked, so
-// they run with any C library. The minimum macOS version is the oldest that Go supports.
+// Nodes run on Linux and macOS; Windows gets only the client. The programs for Linux are statically
+// linked, so they run with any C library. The minimum macOS version is the oldest that Go supports.
 var platforms = []platform{
 	{"linux", "amd64", "manylinux2014_x86_64.manylinux_2_17_x86_64.musllinux_1_1_x86_64"},
 	{"linux", "arm64", "manylinux2014_aarch64.manylinux_2_17_aarch64.musllinux_1_1_aarch64"},
@@ -34,10 +34,10 @@ func platformNames() []string {
 }
 
 func (p platform) programs() []string {
-	if p.goos == "linux" {
-		return []string{"coflux", "coflux-node"}
+	if p.goos == "windows" {
+		return []string{"coflux"}
 	}
-	return []string{"coflux"}
+	return []string{"coflux", "coflux-node"}
 }
 
 // supports reports whether the given kind of package exists for p.

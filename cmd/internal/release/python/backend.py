@@ -82,7 +82,7 @@ def _find_go(env: dict[str, str]) -> str:
             return go
     sys.exit(
         f"Building coflux-node needs Go {required_version} or newer, but {problem}: get it with 'sudo apt install golang-go' (Debian 13),"
-        " with 'conda install -c conda-forge go-nocgo', or from https://go.dev/dl/, and try again."
+        " with 'brew install go', with 'conda install -c conda-forge go-nocgo', or from https://go.dev/dl/, and try again."
     )
 
 

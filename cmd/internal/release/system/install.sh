@@ -76,7 +76,7 @@ main() {
 	to=$(CDPATH='' cd -- "$to" && pwd)
 	for program in coflux coflux-node; do
 		file=$scratch/${archive%.tar.gz}/$program
-		[ -f "$file" ] || continue # macOS has the client only
+		[ -f "$file" ] || continue # before 0.6.0, macOS had the client only
 		# A program that is running cannot be overwritten, but it can be replaced.
 		{ cp "$file" "$to/.$program.new" && chmod 755 "$to/.$program.new" && mv -f "$to/.$program.new" "$to/$program"; } ||
 			{ rm -f "$to/.$program.new" && fail "$to/$program cannot be written: see the error above"; }
