@@ -91,7 +91,7 @@ def _descriptors() -> dict[int, os.stat_result]:
 
 
 def _is_kqueue(info: os.stat_result) -> bool:
-    return info.st_mode == stat.S_IFIFO  # a pipe also has permissions
+    return info.st_mode == stat.S_IFIFO and info.st_ino == 0  # a pipe has permissions and an inode
 
 
 def _describe(fd: int, info: os.stat_result) -> str:

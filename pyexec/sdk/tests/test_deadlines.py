@@ -8,6 +8,7 @@ from unittest import mock
 from fake_engine import EngineTest, outcome
 
 import coflux as cf
+from coflux import _platform
 from coflux._durable import _event_loop, _event_order, _history, _replay
 
 NOW = 1_800_000_000_000  # the log time at which each test begins
@@ -39,7 +40,7 @@ class DeadlineTest(EngineTest):
         ]
         data = {"next_id": 9, "observations": observations}
         if log_time:
-            data["log_time_at_boot"] = NOW - time.clock_gettime(time.CLOCK_BOOTTIME) * 1000
+            data["log_time_at_boot"] = NOW - time.clock_gettime(_platform.BOOT_CLOCK) * 1000
         self.context.history = _history.History(self.context, data, None)
         self.context.is_workflow = True
         self.handle = cf.Execution("R:2:1", "m", "t")

@@ -8,6 +8,7 @@ import sys
 import pytest
 
 import coflux
+from coflux import _platform
 from coflux._signatures._manifest import describe_target
 
 SOURCE = """
@@ -38,7 +39,7 @@ def directory():
 """
 
 
-def test_copies(coflux_mesh, tmp_path, monkeypatch, request):
+def test_copies(coflux_mesh, tmp_path, monkeypatch, request, caplog):
     for name, text in {
         "pyproject.toml": "[tool.coflux]\nworking-directory = 'project'",
         "copied.py": SOURCE,
@@ -51,6 +52,7 @@ def test_copies(coflux_mesh, tmp_path, monkeypatch, request):
     module = importlib.import_module("copied")
     request.addfinalizer(lambda: sys.modules.pop("copied"))
     if coflux_mesh.run(module.directory) == os.getcwd():
+        assert ("does not apply" in caplog.text) == _platform.IS_PORTABLE
         pytest.skip("threads cannot have their own working directory")
     seen, assets = coflux_mesh.run(module.main)
     assert seen == [["19", ["conf", "copied.py", "pyproject.toml"]]] * 5
