@@ -10,8 +10,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/checker"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/pyexec/platform"
 	"github.com/oklog/ulid/v2"
-	"golang.org/x/sys/unix"
 )
 
 // History records the operations of a mesh's clients and the results that they observed.
@@ -24,13 +24,7 @@ type History struct {
 func newHistory() *History { return &History{} }
 
 // boottime reads the clock that all processes of the machine share.
-func boottime() int64 {
-	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
-		panic(err)
-	}
-	return ts.Nano()
-}
+func boottime() int64 { return int64(platform.Boottime()) }
 
 // Invoke records the start of an operation. The returned function records its end, with the fields
 // that the client observed.

@@ -15,7 +15,12 @@ import (
 var Bin string
 
 // Main builds the programs, runs the tests and exits. Each package calls it from TestMain.
-func Main(m *testing.M) {
+func Main(m *testing.M) { runTests(m, "current", nil) }
+
+// MainPortable is like Main, but the programs have the portable backend.
+func MainPortable(m *testing.M) { runTests(m, "portable", []string{"-tags=portable"}) }
+
+func runTests(m *testing.M, version string, buildFlags []string) {
 	flag.Parse()
 	// The tests wait for other processes most of the time.
 	if err := flag.Set("test.parallel", strconv.Itoa(4)); err != nil {
@@ -27,7 +32,7 @@ func Main(m *testing.M) {
 	if built := os.Getenv("COFLUX_TEST_PROGRAMS"); err == nil && built != "" { // where building is too slow
 		err = os.CopyFS(Bin, os.DirFS(built))
 	} else if err == nil {
-		err = buildPrograms(Bin, "current", Source(), nil, "coflux", "coflux-node")
+		err = buildPrograms(Bin, version, Source(), buildFlags, "coflux", "coflux-node")
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

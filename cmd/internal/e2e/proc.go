@@ -47,7 +47,7 @@ func LaunchInNamespaces(t *testing.T, namespaces uintptr, output, dir string, ar
 	defer log.Close()
 	p := &Proc{Done: make(chan struct{}), Cmd: &exec.Cmd{
 		Path: argv[0], Args: argv, Dir: dir, Env: append(Environment(), extraEnv...), Stdout: log, Stderr: log,
-		SysProcAttr: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL, Cloneflags: namespaces},
+		SysProcAttr: launchAttributes(namespaces),
 	}}
 	started := make(chan error)
 	launches <- func() { started <- p.Cmd.Start() }

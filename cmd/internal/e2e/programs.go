@@ -39,11 +39,12 @@ func buildPrograms(dir, version, source string, flags []string, names ...string)
 	build := exec.Command("go", slices.Concat([]string{"build", "-buildvcs=false", "-o", cache}, flags)...)
 	build.Dir = source
 	// A file that this process had opened for writing could not be executed while it is forking.
-	install := exec.Command("cp", "-t", dir)
+	install := exec.Command("cp")
 	for _, name := range names {
 		build.Args = append(build.Args, "./cmd/"+name)
 		install.Args = append(install.Args, filepath.Join(cache, name))
 	}
+	install.Args = append(install.Args, dir)
 	for _, cmd := range []*exec.Cmd{build, install} {
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("build the programs of %s: %w\n%s", version, err, out)
