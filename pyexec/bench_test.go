@@ -15,7 +15,7 @@ import (
 )
 
 // executorModes lists the ways to create executors, fastest first.
-var executorModes = []string{modePreloaded, "fork", "spawn"}
+var executorModes = supportedModes(modePreloaded, "fork", "spawn")
 
 // BenchmarkWarm measures the latency of a no-op on a warm executor, from Run to the result.
 func BenchmarkWarm(b *testing.B) {

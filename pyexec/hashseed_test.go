@@ -24,7 +24,7 @@ func TestHashSeedReplacesRunningProcesses(t *testing.T) {
 			e.pool.SetHashSeed(seed)
 			got = append(got, runHash())
 		}
-		if e.pool.cfg.Executor == "fork" && len(e.pool.forkServers) > 0 {
+		if e.pool.py.fork && len(e.pool.forkServers) > 0 {
 			e.waitImported()
 		}
 		if repeated := runHash(); got[0] == got[1] || got[0] != got[2] || got[0] != repeated {

@@ -21,7 +21,7 @@ func nothingLeaks(t *testing.T, setMode func(*Config)) {
 	if !e.pool.py.fork {
 		n /= 2 // spawned executors take ten times as long
 	}
-	children := 3
+	children := 3 * (1 + guardsPerExecutor)
 	if e.pool.py.fork {
 		children += 1 + len(e.pool.recent) // the fork servers
 	}

@@ -5,6 +5,8 @@ import time
 import coflux
 from coflux import group, log_info, task, workflow
 
+MAY_DETACH = "COFLUX_TEST_PORTABLE" not in os.environ
+
 
 @task()
 def noop():
@@ -145,7 +147,8 @@ def leave_child(how, file):
     if how == "fork":
         child = os.fork()
         if child == 0:
-            os.setsid()
+            if MAY_DETACH:
+                os.setsid()
             open(file, "w").write(str(os.getpid()))
             time.sleep(1000)
         while not os.path.exists(file) or not open(file).read():
@@ -158,7 +161,7 @@ def leave_child(how, file):
             "import os, time\nopen(%r, 'w').write(str(os.getpid()))\nwhile True: os.write(1, b'noise' * 100 + b'\\n')"
             % file,
         ],
-        start_new_session=how == "session",
+        start_new_session=MAY_DETACH and how == "session",
     )
     while not os.path.exists(file) or not open(file).read():
         time.sleep(0.001)
@@ -171,7 +174,7 @@ def spawn_children(file):
     import subprocess
 
     a = subprocess.Popen(["sleep", "1000"])
-    b = subprocess.Popen(["sleep", "1000"], start_new_session=True)
+    b = subprocess.Popen(["sleep", "1000"], start_new_session=MAY_DETACH)
     with open(file + ".tmp", "w") as out:
         out.write(f"{os.getpid()} {a.pid} {b.pid}")
     os.rename(file + ".tmp", file)

@@ -8,6 +8,8 @@ import time
 
 from coflux import log_info, task, workflow
 
+MAY_DETACH = "COFLUX_TEST_PORTABLE" not in os.environ
+
 MB = 1 << 20
 
 
@@ -213,7 +215,7 @@ def record_sigterm(directory, how):
     signal.signal(signal.SIGTERM, on_sigterm)
     pids = [os.getpid(), child.pid]
     if how == "ignore_sigterm":
-        pids.append(subprocess.Popen(["sleep", "1000"], start_new_session=True).pid)
+        pids.append(subprocess.Popen(["sleep", "1000"], start_new_session=MAY_DETACH).pid)
     while not os.path.exists(f"{directory}/shell"):
         time.sleep(0.001)
     with open(f"{directory}/tmp", "w") as f:
@@ -233,7 +235,8 @@ def leave_processes_running(directory):
         time.sleep(1000)
     for name in ("same_group", "detached"):
         shell = f"trap 'echo yes > {directory}/{name}; exit' TERM; echo $$ > {directory}/{name}.ready; while :; do sleep 0.01; done"
-        pids.append(subprocess.Popen(["sh", "-c", shell], start_new_session=name == "detached").pid)
+        detach = MAY_DETACH and name == "detached"
+        pids.append(subprocess.Popen(["sh", "-c", shell], start_new_session=detach).pid)
         while not os.path.exists(f"{directory}/{name}.ready"):
             time.sleep(0.001)
     with open(f"{directory}/tmp", "w") as f:

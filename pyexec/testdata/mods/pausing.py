@@ -15,6 +15,11 @@ def beat(file, letter):
         time.sleep(0.002)
 
 
+def detach():
+    if "COFLUX_TEST_PORTABLE" not in os.environ:
+        os.setsid()
+
+
 def in_child(function):
     pid = os.fork()
     if pid == 0:
@@ -31,11 +36,11 @@ def beat_everywhere(file):
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
 
     def session():
-        os.setsid()
+        detach()
         beat(file, "s")
 
     def orphan():
-        os.setsid()
+        detach()
         in_child(lambda: beat(file, "o"))
 
     def once():

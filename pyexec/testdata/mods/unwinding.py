@@ -13,6 +13,8 @@ from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 
 from coflux import Interrupted, log_info, task, workflow
 
+UNWIND = signal.SIGURG if "COFLUX_TEST_PORTABLE" in os.environ else 55
+
 
 def block():
     print("ready")
@@ -382,7 +384,7 @@ def call_in_own_handler():
 @task
 def native():
     with lock():
-        signal.pthread_sigmask(signal.SIG_BLOCK, [55])  # as if the call never checked for signals
+        signal.pthread_sigmask(signal.SIG_BLOCK, [UNWIND])  # as if the call never checked for signals
         print("ready")
         time.sleep(3600)
 
@@ -390,7 +392,7 @@ def native():
 @task
 def misses_first_signal():
     with lock():
-        handler = signal.signal(55, lambda *_: signal.signal(55, handler))
+        handler = signal.signal(UNWIND, lambda *_: signal.signal(UNWIND, handler))
         print("ready")
         time.sleep(3600)
 

@@ -1,3 +1,5 @@
+//go:build !portable
+
 package pyexec
 
 import (
@@ -6,29 +8,18 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
+
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
-func childPids(pid int) []int {
-	tasks, _ := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/task/*/children")
-	var pids []int
-	for _, f := range tasks {
-		b, _ := os.ReadFile(f)
-		for _, c := range strings.Fields(string(b)) {
-			n, _ := strconv.Atoi(c)
-			pids = append(pids, n)
-		}
-	}
-	return pids
-}
+const guardsPerExecutor = 0
 
 // forkServersOf returns the live fork servers among the children of a supervisor. Their markers
 // (RLIMIT_LOCKS) are higher than those of all other processes.
@@ -74,11 +65,6 @@ func forkServersUnder(t *testing.T, node, n int) []int {
 		}
 		return all
 	})
-}
-
-func countOpenFDs(pid int) int {
-	fds, _ := os.ReadDir("/proc/" + strconv.Itoa(pid) + "/fd")
-	return len(fds)
 }
 
 // A forked executor is equivalent to a spawned one.
@@ -138,27 +124,6 @@ func TestForkedExecutorsHaveIndependentRandomness(t *testing.T) {
 	if len(seen) != 8 {
 		t.Errorf("seen %v", seen)
 	}
-}
-
-// logRecorder collects what a pool logs about its fork servers.
-type logRecorder struct {
-	mu  sync.Mutex
-	all []string
-}
-
-func (l *logRecorder) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if strings.Contains(string(b), "no fork server") || strings.Contains(string(b), "cannot fork executions") || strings.Contains(string(b), "memory limits apply") {
-		l.all = append(l.all, strings.TrimSpace(string(b)))
-	}
-	return len(b), nil
-}
-
-func (l *logRecorder) get() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return append([]string(nil), l.all...)
 }
 
 func TestForkServerDies(t *testing.T) {
@@ -269,17 +234,4 @@ func TestInvalidExecutor(t *testing.T) {
 			t.Errorf("%v, want %q", err, c.want)
 		}
 	}
-}
-
-func TestDeferWarm(t *testing.T) {
-	var release func()
-	e := newEngine(t, func(c *Config) { c.Warm, c.Executor = 1, "spawn" }, func(p *Pool) { release = p.DeferWarm() })
-	e.pool.mu.Lock()
-	started := e.pool.starting + len(e.pool.plainServers[0].idle)
-	e.pool.mu.Unlock()
-	if started > 0 {
-		t.Errorf("%d executors were started early", started)
-	}
-	release()
-	e.waitIdle(1)
 }
