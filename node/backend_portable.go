@@ -16,7 +16,8 @@ var unenforced = []string{
 	"no memory, disk space, processes or CPU are reserved against tasks",
 	"tasks run as the node's user",
 	"a subprocess that leaves its process group can outlive its task",
-	"resource usage is measured only when a process exits, and the machine's usage is not measured",
+	"background processes of shell commands end with their task",
+	"the resource usage of running tasks and of the machine is not measured",
 	"out-of-memory kills and writes beside deployed code are not reported",
 	"after a crash of the node, calls that it had not started yet may use a retry",
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit"
+	"github.com/coflux-mesh/coflux/pyexec/platform"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 
@@ -130,7 +131,9 @@ func TestPrometheusMetrics(t *testing.T) {
 			t.Errorf("metric %s is missing or zero", name)
 		}
 	}
-	checkMetricsDoc(t, scrape(t, nodes[0]))
+	if !platform.IsPortable { // it has no metric for the memory of tasks this small
+		checkMetricsDoc(t, scrape(t, nodes[0]))
+	}
 	testkit.Eventually(t, 30*time.Second, "every node reports that the mesh can tolerate a node failure", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *Node) bool { return total(scrape(t, n)["coflux_survivable_losses"]) != 1 })
 	})

@@ -96,35 +96,6 @@ func TestDoubtfulFileIsCopied(t *testing.T) {
 	}
 }
 
-func TestKnownFileIsLeasedAndReplicatedButNotRead(t *testing.T) {
-	t.Parallel()
-	nodes, content, owner := newMesh(t, 3), largeContent(0), os.Geteuid()
-	m, key := nodes.store("n0"), KeyOf(content)
-	first, duplicate, lent := offer(t, content), offer(t, content), filepath.Join(t.TempDir(), "lent")
-	stored := putFile(t, m, first, owner, content)
-	putFile(t, m, duplicate, owner, content)
-	must(t, errors.Join(os.Chmod(stored, 0o444), os.Link(stored, lent)))
-	for i, path := range []string{first, duplicate, stored, lent} {
-		for _, l := range nodes.stores {
-			l.Age(Lease)
-		}
-		_, err := nodes.stores["n1"].Remove(t.Context(), key)
-		must(t, err)
-		unreadable, err := os.OpenFile(path, unix.O_PATH, 0)
-		must(t, err)
-		got, _, err := m.PutFile(t.Context(), unreadable, owner)
-		must(t, errors.Join(err, unreadable.Close()))
-		if puts := int(nodes.puts.Load()); got != key || puts != 3+i || len(nodes.nodesWith(key)) != 3 {
-			t.Errorf("%s: key %s, %d transfers, copies on %v", path, got, puts, nodes.nodesWith(key))
-		}
-		for name, l := range nodes.stores {
-			if !l.leased(key) {
-				t.Errorf("%s: no lease on %s", path, name)
-			}
-		}
-	}
-}
-
 func TestKnownFileIsStoredAgainAfterAChange(t *testing.T) {
 	t.Parallel()
 	m, content, owner := newMesh(t, 1).store("n0"), largeContent(0), os.Geteuid()

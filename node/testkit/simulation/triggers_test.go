@@ -10,10 +10,11 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
@@ -145,8 +146,12 @@ func (w *triggerFixture) replace() {
 		return
 	}
 	name := filepath.Join(w.folder, "balance")
-	initial, _ := os.Stat(name)
-	for current := initial; current == nil || initial != nil && current.Sys().(*syscall.Stat_t).Ctim == initial.Sys().(*syscall.Stat_t).Ctim; current, _ = os.Stat(name) { // ctime has coarse resolution
+	changeTime := func() unix.Timespec {
+		var st unix.Stat_t
+		_ = unix.Stat(name, &st) // zero until the file exists
+		return st.Ctim
+	}
+	for initial := changeTime(); changeTime() == initial; { // ctime has coarse resolution
 		w.must(os.WriteFile(name+".tmp", fmt.Appendf(nil, "%3d", w.versions), 0o600))
 		w.must(errors.Join(os.Chtimes(name+".tmp", time.Unix(1, 0), time.Unix(1, 0)), os.Rename(name+".tmp", name)))
 	}
