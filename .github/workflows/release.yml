@@ -78,7 +78,7 @@ jobs:
       matrix:
         runner: [macos-15, macos-15-intel, windows-2025]
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 15
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
@@ -93,7 +93,32 @@ jobs:
           python -c 'from example1.repo import my_workflow; my_workflow("Joe")' | grep 'Hello, Joe!'
       - name: The install script
         if: runner.os == 'macOS'
-        run: sh dist/install.sh --to "$RUNNER_TEMP/bin"
+        run: |
+          sh dist/install.sh --to "$RUNNER_TEMP/bin"
+          "$RUNNER_TEMP/bin/coflux-node" --version
+      - name: The README's first command and the pytest fixture, from the wheel
+        if: runner.os == 'macOS'
+        run: |
+          coflux dev --nodes 3 --path examples --run sales report 4
+          pip install pytest uv
+          cd examples/order-payments
+          python -m pytest
+      - uses: actions/setup-go@v7
+        if: runner.os == 'macOS'
+        with: {go-version-file: go.mod}
+      - name: The tutorial and the other tests of the portable backend
+        if: runner.os == 'macOS'
+        run: |
+          export COFLUX_TEST_PROGRAMS=$RUNNER_TEMP/programs
+          mkdir "$COFLUX_TEST_PROGRAMS"
+          cp "$(command -v coflux)" "$(command -v coflux-node)" "$COFLUX_TEST_PROGRAMS" # those of the wheel
+          go test -tags e2e -v -timeout 30m ./cmd/internal/e2e/portable
+      - name: An installation from source
+        if: runner.os == 'macOS'
+        run: |
+          python -m venv "$RUNNER_TEMP/env"
+          "$RUNNER_TEMP/env/bin/pip" install .
+          "$RUNNER_TEMP/env/bin/coflux-node" --version
 
   github:
     if: github.event_name == 'push'

@@ -2,6 +2,7 @@ package layers
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"golang.org/x/tools/go/packages"
@@ -9,20 +10,22 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
-// The CLI compiles for macOS and Windows. Checking its types takes a fraction of the time of building
-// it, which the shard cli does.
+// Both programs compile for macOS, and the CLI for Windows. Checking their types takes a fraction of
+// the time of building them, which the shards cli and portable do.
 func TestClientCompilesForOtherSystems(t *testing.T) {
 	heavy.Skip(t)
 	t.Parallel()
-	for _, system := range []string{"darwin", "windows"} {
-		config := &packages.Config{Context: t.Context(), Mode: packages.LoadAllSyntax, Env: append(os.Environ(), "GOOS="+system, "CGO_ENABLED=0")}
-		loaded, err := packages.Load(config, module+"/cmd/coflux")
-		if err != nil || len(loaded) != 1 {
-			t.Fatalf("%s: loaded %d packages: %v", system, len(loaded), err)
+	const cli, node = module + "/cmd/coflux", module + "/cmd/coflux-node"
+	for platform, programs := range map[string][]string{"darwin/arm64": {cli, node}, "darwin/amd64": {cli, node}, "windows/amd64": {cli}} {
+		system, arch, _ := strings.Cut(platform, "/")
+		config := &packages.Config{Context: t.Context(), Mode: packages.LoadAllSyntax, Env: append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0")}
+		loaded, err := packages.Load(config, programs...)
+		if err != nil || len(loaded) != len(programs) {
+			t.Fatalf("%s: loaded %d packages: %v", platform, len(loaded), err)
 		}
 		for p := range packages.Postorder(loaded) {
 			for _, err := range p.Errors {
-				t.Errorf("%s: %v", system, err)
+				t.Errorf("%s: %v", platform, err)
 			}
 		}
 	}
