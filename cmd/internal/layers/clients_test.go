@@ -11,12 +11,12 @@ import (
 )
 
 // Both programs compile for macOS, and the CLI for Windows. Checking their types takes a fraction of
-// the time of building them, which the shards cli and portable do.
+// the time of building them, which the shards cli and portable do, for each CPU.
 func TestClientCompilesForOtherSystems(t *testing.T) {
 	heavy.Skip(t)
 	t.Parallel()
 	const cli, node = module + "/cmd/coflux", module + "/cmd/coflux-node"
-	for platform, programs := range map[string][]string{"darwin/arm64": {cli, node}, "darwin/amd64": {cli, node}, "windows/amd64": {cli}} {
+	for platform, programs := range map[string][]string{"darwin/arm64": {cli, node}, "windows/amd64": {cli}} {
 		system, arch, _ := strings.Cut(platform, "/")
 		config := &packages.Config{Context: t.Context(), Mode: packages.LoadAllSyntax, Env: append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0")}
 		loaded, err := packages.Load(config, programs...)

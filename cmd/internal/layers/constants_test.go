@@ -20,7 +20,7 @@ var (
 	// developmentDirs matches the packages that are only for tests, benchmarks and releases.
 	developmentDirs = regexp.MustCompile(`^cmd/internal/(apiflat|bench|checker|contract|e2e|release|sample|testrun)|^cmd/coflux-checker|/simulation|/testkit|test$`)
 	// capName matches the name of a constant that caps something.
-	capName = regexp.MustCompile(`^(max|retained)[A-Z]|Max|(Limit|Quota|Cap|[bB]atchSize|PageSize)$|MAX_|LIMIT|_SIZE$`)
+	capName = regexp.MustCompile(`^(max|retained)[A-Z]|Max(imum|[^a-z]|$)|(Limit|Quota|Cap|[bB]atchSize|PageSize)$|MAX_|LIMIT|_SIZE$`)
 	// scriptConstant matches a numeric constant of the web UI.
 	scriptConstant = regexp.MustCompile(`const ([A-Z_]+) = (\d[^;,]*)`)
 )
