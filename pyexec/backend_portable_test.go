@@ -12,9 +12,12 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
 
-// With this variable, the modules in testdata keep their subprocesses in the process group, and
+// prepareBackend makes the modules in testdata keep their subprocesses in the process group, and
 // expect SIGURG instead of a real-time signal.
-func init() { os.Setenv("COFLUX_TEST_PORTABLE", "1") }
+func prepareBackend() {
+	os.Setenv("COFLUX_TEST_PORTABLE", "1")
+	emulatePython()
+}
 
 // guardsPerExecutor counts the children of the supervisor that an executor needs besides itself.
 const guardsPerExecutor = 1

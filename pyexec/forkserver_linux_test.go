@@ -21,6 +21,8 @@ import (
 
 const guardsPerExecutor = 0
 
+func prepareBackend() {}
+
 // forkServersOf returns the live fork servers among the children of a supervisor. Their markers
 // (RLIMIT_LOCKS) are higher than those of all other processes.
 func forkServersOf(sup int) []int {

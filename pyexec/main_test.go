@@ -30,6 +30,7 @@ func TestMain(m *testing.M) {
 		helperMain(args)
 	}
 	sandbox.Enter()
+	prepareBackend()
 	if err := flag.Set("test.parallel", "6"); err != nil { // the tests wait for other processes most of the time
 		panic(err)
 	}

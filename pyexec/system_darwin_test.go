@@ -1,0 +1,7 @@
+package pyexec
+
+import "syscall"
+
+func emulatePython() {}
+
+func dieWithParent() *syscall.SysProcAttr { return nil }
