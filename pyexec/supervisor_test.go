@@ -36,7 +36,7 @@ func helperMain(args string) {
 		Python: os.Getenv("COFLUX_TEST_PYTHON"), Executor: mode, Logger: hclog.NewNullLogger(),
 	}
 	if mode == modePreloaded {
-		cfg.Executor = "fork"
+		cfg.Executor = ""
 	}
 	p, err := New(cfg)
 	if err == nil {
@@ -102,7 +102,7 @@ func startHelper(t *testing.T, lease int, mode string) (*exec.Cmd, []int, chan s
 	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s,%s,%d", helperEnv, scratch, addr, lease), executorTestEnv+"="+mode,
 		"COFLUX_TEST_PYTHON="+python)
 	cmd.Stderr = os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // in case a test panics
+	cmd.SysProcAttr = dieWithParent() // in case a test panics
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -152,7 +152,7 @@ func expectDeathReports(t *testing.T, received chan string) {
 func TestHungNode(t *testing.T) {
 	t.Parallel()
 	const lease = 3 * time.Second
-	cmd, pids, received := startHelper(t, int(lease.Milliseconds()), "fork")
+	cmd, pids, received := startHelper(t, int(lease.Milliseconds()), "")
 	time.Sleep(lease * 3 / 2) // the node renews its lease, so nothing should be killed
 	for _, pid := range pids {
 		if !running(pid) {
@@ -171,7 +171,8 @@ func TestHungNode(t *testing.T) {
 
 func TestKilledNode(t *testing.T) {
 	t.Parallel()
-	for mode, servers := range map[string]int{modePreloaded: 2, "fork": 1, "spawn": 0} {
+	for _, mode := range supportedModes(modePreloaded, "fork", "spawn") {
+		servers := map[string]int{modePreloaded: 2, "fork": 1, "spawn": 0}[mode]
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
 			cmd, pids, received := startHelper(t, 0, mode)
