@@ -100,17 +100,23 @@ def _run_unmarked(command: list[str], options: dict[str, Any]) -> tuple[int, str
     """Runs a command in the execution's process group, because macOS has no marks."""
     if not _context.active():
         return subprocess.run(command, check=False, **options).returncode, ""
+    # The command gets the same SIGTERM. Its output must still be read while it cleans up.
+    cancelled = threading.Event()
+    signal.signal(signal.SIGTERM, lambda *_: cancelled.set())
     reader, writer = os.pipe()  # it stays open in the command's background processes
     with open(reader, "rb") as descendants:
         with open(writer, "wb"):
             process = subprocess.Popen(
                 command, stderr=subprocess.PIPE, pass_fds=[writer], **options
             )
+        if cancelled.is_set():  # before the command could get the signal
+            process.terminate()
         assert process.stderr is not None
         copier = _Copier(process.stderr, 2)
         status = process.wait()
         copier.finish()
-        if not select.select([descendants], [], [], 0)[0]:
+        has_descendants = not select.select([descendants], [], [], 0)[0]
+        if has_descendants and not cancelled.is_set():
             print("background processes are killed with the execution on macOS")
     return status, copier.last_line()
 

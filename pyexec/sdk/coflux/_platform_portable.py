@@ -104,7 +104,22 @@ def _describe(fd: int, info: os.stat_result) -> str:
 
 
 def locked_files() -> list[str]:
-    return []  # a process cannot list its locks
+    """Tests each open file, because locks cannot be listed. That releases those from fcntl."""
+    import fcntl
+
+    locked = []
+    for fd, info in _descriptors().items():
+        if not stat.S_ISREG(info.st_mode):
+            continue
+        path = _describe(fd, info)
+        try:
+            with open(path, "rb") as file:
+                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            locked.append(path)
+        except OSError:  # it has been removed, or is not readable
+            pass
+    return locked
 
 
 def is_mapped(fd: int, path: str) -> bool:

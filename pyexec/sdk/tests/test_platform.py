@@ -98,6 +98,15 @@ class PortableTest(unittest.TestCase):
                     assert _platform.is_mapped(file.fileno(), "file")
         """)
 
+    def test_exclusive_locks_are_found(self):
+        self.check("""
+            import fcntl
+            with open("exclusive", "w") as exclusive, open("shared", "w") as shared:
+                fcntl.flock(exclusive, fcntl.LOCK_EX)
+                fcntl.flock(shared, fcntl.LOCK_SH)
+                assert _platform.locked_files() == [os.path.realpath("exclusive")]
+        """)
+
     def test_project_is_copied(self):
         self.check("""
             from pathlib import Path
