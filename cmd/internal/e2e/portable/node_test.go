@@ -4,6 +4,7 @@ package portable
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -120,6 +121,21 @@ func TestDurableWaitSurvivesCrash(t *testing.T) {
 		n.ExpectCLI(``, "inputs", "respond", n.AwaitPrompt(run), "true")
 		n.ExpectResult(run, "true")
 	}
+}
+
+// The process gets a signal to export its span before it is terminated.
+func TestSuspendedWorkflowExportsSpan(t *testing.T) {
+	t.Parallel()
+	if exec.Command(e2e.LibrariesPython(), "-c", "import opentelemetry.sdk").Run() != nil {
+		t.Skip("set COFLUX_TEST_PYTHON to an interpreter with opentelemetry-sdk")
+	}
+	code, err := filepath.Abs("testdata")
+	must(t, err)
+	m, notes := e2e.NewMesh(t), t.TempDir()
+	n := m.Add("--python", e2e.LibrariesPython(), "--path", code, "--repo", "traced")
+	m.Ready()
+	e2e.SubmitNoWait(n, "traced/suspended", notes)
+	awaitNote(t, notes, "stopped")
 }
 
 func TestLimits(t *testing.T) {
