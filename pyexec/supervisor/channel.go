@@ -11,9 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// channel is one end of the control socket. Any goroutine may send, and one receives.
-type channel struct {
-	framing
+// socket is the part of a channel that both backends have.
+type socket struct {
 	conn         *net.UnixConn
 	buf, oob     []byte
 	readDeadline time.Time // conn's current deadline; zero if none
@@ -25,7 +24,7 @@ func newChannel(f *os.File) (*channel, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &channel{conn: conn, buf: make([]byte, maxPacket), oob: make([]byte, unix.CmsgSpace(4*maxFiles))}, nil
+	return &channel{socket: socket{conn: conn, buf: make([]byte, maxPacket), oob: make([]byte, unix.CmsgSpace(4*maxFiles))}}, nil
 }
 
 // controlConn converts f to a connection and closes f.
@@ -43,7 +42,7 @@ func controlConn(f *os.File) (*net.UnixConn, error) {
 	return u, nil
 }
 
-func (c *channel) close() { c.conn.Close() }
+func (c *socket) close() { c.conn.Close() }
 
 // send writes one packet. It gives up after timeout, because the peer may be stopped.
 func (c *channel) send(m message, files []*os.File, timeout time.Duration) error {
@@ -72,7 +71,7 @@ func (c *channel) send(m message, files []*os.File, timeout time.Duration) error
 
 // read makes one call of recvmsg, waiting no longer than deadline. It keeps an earlier deadline
 // that is already set, because setting one costs more than handling most messages.
-func (c *channel) read(buf []byte, deadline time.Time) (int, []int, error) {
+func (c *socket) read(buf []byte, deadline time.Time) (int, []int, error) {
 	raw, err := c.conn.SyscallConn()
 	if err != nil {
 		return 0, nil, err

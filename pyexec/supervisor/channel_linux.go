@@ -16,8 +16,9 @@ import (
 
 const receiveFlags = unix.MSG_DONTWAIT | unix.MSG_CMSG_CLOEXEC
 
-// framing has no state, because a SOCK_SEQPACKET socket keeps packets apart.
-type framing struct{}
+// channel is one end of the control socket, a SOCK_SEQPACKET pair. Any goroutine may send, and one
+// receives.
+type channel struct{ socket }
 
 // controlPair creates the two ends of a control socket, both close-on-exec.
 func controlPair() (node, supervisor *os.File, err error) {

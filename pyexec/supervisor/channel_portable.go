@@ -20,8 +20,10 @@ const receiveFlags = unix.MSG_DONTWAIT
 // descriptors, as 32 bits each. The descriptors arrive with the header.
 const headerSize = 8
 
-// framing divides a stream into packets, because macOS has no SOCK_SEQPACKET.
-type framing struct {
+// channel is one end of the control socket. Any goroutine may send, and one receives. It divides a
+// stream into frames, because macOS has no SOCK_SEQPACKET.
+type channel struct {
+	socket
 	writing sync.Mutex // held for a whole frame
 
 	// The frame that is arriving. A peer that stops halfway through it must not block the receiver.

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-
 // backend is the portable part of the server.
 type backend struct {
 	// lifeline is a pipe to which nothing is written. Its readers get EOF when the supervisor exits.
