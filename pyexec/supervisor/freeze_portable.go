@@ -14,8 +14,9 @@ import (
 // frozenThreads has the start time of each process that the supervisor has stopped with SIGSTOP.
 type frozenThreads map[int]int64
 
-// freeze stops some processes and their descendants. A running process can create another, so it must
-// be called until it returns true.
+// freeze stops some processes of one group and their descendants. A running process can create another,
+// so it must be called until it returns true. Those that have left the group keep running, because they
+// would stay stopped forever if the supervisor died.
 func (f frozenThreads) freeze(roots []int, _ *confine.User) (done bool, err error) {
 	done = true
 	pids := slices.Collect(treeOf(roots...))
@@ -25,7 +26,8 @@ func (f frozenThreads) freeze(roots []int, _ *confine.User) (done bool, err erro
 	table := readProcesses()
 	for _, pid := range pids {
 		p, isAlive := table[pid]
-		if !isAlive || p.IsStopped {
+		isMember := slices.ContainsFunc(roots, func(root int) bool { return table[root].Group == p.Group })
+		if !isAlive || !isMember || p.IsStopped {
 			continue
 		}
 		if err := unix.Kill(pid, unix.SIGSTOP); err != nil && err != unix.ESRCH {
