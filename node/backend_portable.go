@@ -22,23 +22,36 @@ var unenforced = []string{
 	"after a crash of the node, calls that it had not started yet may use a retry",
 }
 
-// checkNetwork refuses addresses other than loopback. Other machines would repeat a lost node's
-// tasks while their subprocesses may still run.
+// loopbackOnly explains the refusals below. Other machines would repeat a lost node's tasks while
+// their subprocesses may still run.
+const loopbackOnly = "a node on macOS is for development and uses only loopback, because it cannot ensure that all processes of a lost task have ended. Production nodes run on Linux"
+
+// checkNetwork refuses addresses other than loopback.
 func (c Config) checkNetwork() error {
-	const reason = "this node is for development and uses only loopback, because it cannot ensure that all processes of a lost task have ended"
-	const remedy = "production nodes run on Linux"
 	for _, option := range []struct{ flag, host string }{{"--bind", c.Bind}, {"--advertise", c.Advertise}} {
 		if option.host != "" && !IsLoopback(option.host) {
-			return fmt.Errorf("%s %s is not a loopback address: %s; use 127.0.0.1 (%s)", option.flag, option.host, reason, remedy)
+			return notLoopback(option.flag, option.host)
 		}
 	}
 	if i := slices.IndexFunc(c.Join, isRemote); i >= 0 {
-		return fmt.Errorf("--join %s is not a loopback address: %s; use 127.0.0.1 (%s)", c.Join[i], reason, remedy)
+		return notLoopback("--join", c.Join[i])
 	}
 	if slices.ContainsFunc(members.KnownAddresses(c.DataDir), isRemote) {
-		return fmt.Errorf("the data directory %s belongs to a mesh on other machines: %s; choose another --data-dir (%s)", c.DataDir, reason, remedy)
+		return fmt.Errorf("the data directory %s belongs to a mesh on other machines: choose another --data-dir; %s", c.DataDir, loopbackOnly)
 	}
 	return nil
+}
+
+// CheckListenAddress returns an error if a flag's host:port would open a node to other machines.
+func CheckListenAddress(flag, address string) error {
+	if isRemote(address) {
+		return notLoopback(flag, address)
+	}
+	return nil
+}
+
+func notLoopback(flag, address string) error {
+	return fmt.Errorf("%s %s is not a loopback address: use 127.0.0.1; %s", flag, address, loopbackOnly)
 }
 
 // isRemote reports whether host:port may be on another machine.

@@ -22,6 +22,7 @@ func TestOnlyLoopback(t *testing.T) {
 		"--advertise example.com is not a loopback":       func(c *Config) { c.Advertise = "example.com" },
 		"--join 192.0.2.1:7946 is not a loopback address": func(c *Config) { c.Join = []string{"127.0.0.1:1", "192.0.2.1:7946"} },
 		"belongs to a mesh on other machines":             func(c *Config) { c.DataDir = remoteMesh },
+		"--executor fork needs a node on Linux":           func(c *Config) { c.Executor = "fork" },
 		"--run-as: only a node on Linux":                  func(c *Config) { c.RunAs = "nobody" },
 		"--memory-reserve: only a node on Linux":          func(c *Config) { c.MemoryReserve = "256M" },
 	} {
@@ -29,6 +30,11 @@ func TestOnlyLoopback(t *testing.T) {
 		change(&c)
 		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	for address, isRefused := range map[string]bool{"0.0.0.0:8777": true, ":8777": true, "127.0.0.1:8777": false} {
+		if err := CheckListenAddress("--listen", address); (err != nil) != isRefused {
+			t.Errorf("--listen %s: %v", address, err)
 		}
 	}
 	c := Default()

@@ -1,6 +1,7 @@
 package pyexec
 
 import (
+	"errors"
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
@@ -62,4 +63,12 @@ type Config struct {
 
 	// OnJobSent, if non-nil, is called when an execution's process has been sent its job.
 	OnJobSent func(executionID string)
+}
+
+// CheckExecutor returns an error if this program's backend lacks the method in Config.Executor.
+func CheckExecutor(mode string) error {
+	if mode == "fork" && !canFork {
+		return errors.New("--executor fork needs a node on Linux: use spawn, or remove the option")
+	}
+	return nil
 }

@@ -160,12 +160,13 @@ func (py *python) command(args ...string) []string { return append(slices.Clone(
 
 // setExecutor selects how executors are created.
 func (py *python) setExecutor(mode string) error {
+	if err := CheckExecutor(mode); err != nil {
+		return err
+	}
 	switch {
 	case mode == "spawn":
 	case mode != "" && mode != "fork":
 		return fmt.Errorf("invalid --executor %s: use fork or spawn", mode)
-	case mode == "fork" && !canFork:
-		return errors.New("--executor fork needs a node on Linux: use spawn, or remove the option")
 	case !py.thirdParty:
 		py.fork = canFork
 	case mode == "fork":

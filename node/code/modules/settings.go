@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/agent"
+	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
@@ -112,6 +113,9 @@ func (c Settings) Validate() error {
 	}
 	if _, err := confine.ParseReserves(c.MemoryReserve, c.NoTaskReserves); err != nil {
 		return fmt.Errorf("--memory-reserve: %w", err)
+	}
+	if err := pyexec.CheckExecutor(c.Executor); err != nil {
+		return err
 	}
 	if c.RunAs != "" {
 		if _, err := confine.FindUser(c.RunAs); err != nil {

@@ -30,6 +30,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy/layout"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/localmesh"
+	"github.com/coflux-mesh/coflux/node"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
@@ -101,6 +102,9 @@ func (o *DevOptions) Run(ctx context.Context, a *cli.App, args []string) error {
 	}
 	var ln net.Listener
 	if o.listen != "" { // before the nodes choose their ports
+		if err := node.CheckListenAddress("--listen", o.listen); err != nil {
+			return err
+		}
 		if ln, err = net.Listen("tcp", o.listen); err != nil {
 			return fmt.Errorf("--listen %s: %v: specify a free port, as in 0.0.0.0:8777", o.listen, err)
 		}
