@@ -384,7 +384,8 @@ def call_in_own_handler():
 @task
 def native():
     with lock():
-        signal.pthread_sigmask(signal.SIG_BLOCK, [UNWIND])  # as if the call never checked for signals
+        # As if the call never checked for signals.
+        signal.pthread_sigmask(signal.SIG_BLOCK, [UNWIND])
         print("ready")
         time.sleep(3600)
 
