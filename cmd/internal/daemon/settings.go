@@ -267,3 +267,7 @@ func setFromTOML(f *pflag.Flag, v any) error {
 	}
 	return fmt.Errorf("%v is not a string, a number or a boolean", v)
 }
+
+// CheckListenAddress returns an error if this program's nodes must not be reachable at a flag's
+// host:port.
+func CheckListenAddress(flag, address string) error { return node.CheckListenAddress(flag, address) }

@@ -25,12 +25,12 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/values"
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/workflows"
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/daemon"
 	"github.com/coflux-mesh/coflux/cmd/internal/debugger"
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy/layout"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/localmesh"
-	"github.com/coflux-mesh/coflux/node"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
@@ -102,7 +102,7 @@ func (o *DevOptions) Run(ctx context.Context, a *cli.App, args []string) error {
 	}
 	var ln net.Listener
 	if o.listen != "" { // before the nodes choose their ports
-		if err := node.CheckListenAddress("--listen", o.listen); err != nil {
+		if err := daemon.CheckListenAddress("--listen", o.listen); err != nil {
 			return err
 		}
 		if ln, err = net.Listen("tcp", o.listen); err != nil {
