@@ -100,7 +100,7 @@ jobs:
         if: runner.os == 'macOS'
         run: |
           coflux dev --nodes 3 --path examples --run sales report 4
-          pip install pytest uv
+          pip install opentelemetry-sdk pytest uv
           cd examples/order-payments
           python -m pytest
       - uses: actions/setup-go@v7
