@@ -19,6 +19,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
     from types import FrameType
+    from typing import TypeVar
+
+    T = TypeVar("T")
 
 # It is not based on sys.platform, so that tests on Linux can select the code that a Mac runs.
 IS_PORTABLE = not hasattr(time, "CLOCK_BOOTTIME")
@@ -153,10 +156,18 @@ def is_thread_asleep(native_id: int) -> bool:
 
 
 def unshare_directory() -> bool:
-    """Gives this thread, and those that it starts, their own working directory, if it is allowed."""
+    """Lets this thread change its working directory alone, if that is allowed. Do that next.
+
+    The threads that it starts get it too, if their functions pass through inherit_directory.
+    """
     import ctypes
 
     return bool(ctypes.CDLL(None).unshare(_CLONE_FS) == 0)
+
+
+def inherit_directory(function: Callable[[], T]) -> Callable[[], T]:
+    """Makes a function for another thread start in this thread's working directory."""
+    return function
 
 
 if IS_PORTABLE:

@@ -10,12 +10,19 @@ import errno
 import os
 import stat
 import sys
+from _thread import _local
+from os import chdir as _chdir_process
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from ctypes import CDLL
+    from typing import TypeVar
+
+    from _typeshed import FileDescriptorOrPath
+
+    T = TypeVar("T")
 
 __all__ = [
     "MAXRSS_UNIT",
@@ -24,6 +31,7 @@ __all__ = [
     "WORKING_DIRECTORY_LINK",
     "copy_content",
     "has_children",
+    "inherit_directory",
     "is_mapped",
     "is_thread_asleep",
     "loaded_libraries",
@@ -43,8 +51,10 @@ _F_GETPATH, _PATH_SIZE = 50, 1024  # <sys/fcntl.h>, and MAXPATHLEN
 # <sys/proc_info.h>: the flavor, sizeof(struct proc_threadinfo), and its field pth_run_state.
 _PROC_PIDTHREADID64INFO, _THREAD_INFO_SIZE, _RUN_STATE = 15, 112, slice(24, 28)
 _TH_STATE_WAITING = 3  # <mach/thread_info.h>
+_PROCESS_DIRECTORY = -1  # makes pthread_fchdir_np drop a thread's own directory
 
 _loaded_libc: CDLL | None = None
+_this_thread = _local()
 
 
 def _libc() -> CDLL:
@@ -154,5 +164,53 @@ def is_thread_asleep(native_id: int) -> bool:
 
 
 def unshare_directory() -> bool:
-    # The private pthread_fchdir_np would not reach new threads, and would make os.chdir ineffective.
-    return False
+    """Also replaces os.chdir, because a thread's own directory overrides that of the process."""
+    if os.chdir is _chdir_process:
+        os.chdir = _chdir
+    _chdir_thread("/")  # the current one may have been removed
+    return True
+
+
+def inherit_directory(function: Callable[[], T]) -> Callable[[], T]:
+    if not _has_own_directory():
+        return function
+    try:
+        directory = os.getcwd()
+    except FileNotFoundError:  # its execution has ended
+        return function
+
+    def call() -> T:
+        from contextlib import suppress
+
+        with suppress(FileNotFoundError):  # its execution has ended since
+            _chdir_thread(directory)
+        try:
+            return function()
+        finally:  # the thread of a pool may serve others next
+            _libc().pthread_fchdir_np(_PROCESS_DIRECTORY)
+            _this_thread.has_directory = False
+
+    return call
+
+
+def _has_own_directory() -> bool:
+    return getattr(_this_thread, "has_directory", False)
+
+
+def _chdir(path: FileDescriptorOrPath) -> None:
+    if _has_own_directory():
+        _chdir_thread(path)
+    else:
+        _chdir_process(path)
+
+
+def _chdir_thread(path: FileDescriptorOrPath) -> None:
+    import ctypes
+
+    if isinstance(path, int):
+        status = _libc().pthread_fchdir_np(path)
+    else:
+        status = _libc().pthread_chdir_np(os.fsencode(path))
+    if status != 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), path)
+    _this_thread.has_directory = True

@@ -17,7 +17,7 @@ _originals: dict[str, str | None] = {}  # the values that the secrets have repla
 def enter_directory(path: str) -> bool:
     """Changes the working directory of this thread, and of the threads that it starts.
 
-    Returns False if the system does not allow that: macOS, or Docker's default seccomp profile.
+    Returns False if the system does not allow that, as under Docker's default seccomp profile.
     """
     if not _platform.unshare_directory():
         return False

@@ -234,7 +234,7 @@ def propagate_ownership() -> Iterator[None]:
                     pass
 
             if sys._getframe(1).f_globals.get("__name__") != "concurrent.futures.thread":
-                vars(thread)["run"] = run_in_execution
+                vars(thread)["run"] = _platform.inherit_directory(run_in_execution)
                 owner.started.append(thread)
         start(thread)
 
@@ -254,7 +254,7 @@ def propagate_ownership() -> Iterator[None]:
                 owner.pool_threads.discard(threading.current_thread())
 
         owner.pools.add(pool)
-        return submit(pool, run_item)
+        return submit(pool, _platform.inherit_directory(run_item))
 
     def create_loop_in_execution(loop: asyncio.BaseEventLoop) -> None:
         create_loop(loop)

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack
 from typing import Any, NoReturn, Protocol
 
-from coflux import _context, _local, _platform
+from coflux import _context, _local
 from coflux._parameters import is_async_generator
 from coflux._runtime import _execute, _unwind
 from coflux._runtime._execution import DEPLOYED, Context
@@ -27,10 +27,6 @@ from coflux._testing._questions import Question
 from coflux._testing._replay_check import Attempt
 from coflux._testing._threads import Threads
 
-_NO_PROJECT_COPY = (
-    'working-directory = "project" does not apply to the coflux_mesh fixture on macOS: the function'
-    " runs in pytest's working directory, and not in a copy of the project"
-)
 # Seconds that threads get to finish after the result, and to unwind after a kill.
 _LINGER, _UNWIND_TIMEOUT = 5.0, 0.25
 # The settings of a job that would affect the whole process.
@@ -131,8 +127,6 @@ class Worker(Context):
         self.owns_directory = _process_state.enter_directory(self.fields["working_dir"])
         if project and self.owns_directory:
             self.project_copy = ProjectCopy(project, self.fields["working_dir"])
-        elif project and _platform.IS_PORTABLE:
-            self.log(4, _NO_PROJECT_COPY, {})
         target = self._host.prepare(self)
         if target.shared_calls:  # refuse what a shared process would
             yields = is_async_generator(target.fn)

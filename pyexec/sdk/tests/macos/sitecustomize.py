@@ -156,7 +156,21 @@ def proc_pidinfo(pid, flavor, thread, info, size):
     return size
 
 
+libc = ctypes.CDLL(None, use_errno=True)
+unshare, CLONE_FS = libc.unshare, 0x200
+
+
+def pthread_chdir_np(path):
+    return unshare(CLONE_FS) or libc.chdir(path)
+
+
+def pthread_fchdir_np(fd):
+    return pthread_chdir_np(os.fsencode(f"{SELF}/cwd" if fd == -1 else f"{SELF}/fd/{fd}"))
+
+
 LIBSYSTEM = {
+    "pthread_chdir_np": pthread_chdir_np,
+    "pthread_fchdir_np": pthread_fchdir_np,
     "proc_pidinfo": proc_pidinfo,
     "_dyld_image_count": lambda: len(images()),
     "_dyld_get_image_name": lambda index: images()[index],
@@ -176,4 +190,15 @@ def spawn_by_default():
     context._default_context._default_context = context._concrete_contexts["spawn"]
 
 
+def start_threads_in_the_directory_of_the_process():
+    import threading
+
+    @replace(threading.Thread)
+    def _bootstrap_inner(original, thread):
+        if not os.path.samefile(".", f"{SELF}/cwd"):
+            pthread_fchdir_np(-1)
+        original(thread)
+
+
 spawn_by_default()
+start_threads_in_the_directory_of_the_process()

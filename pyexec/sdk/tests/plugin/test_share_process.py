@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 import coflux
-from coflux import Retries, RetryAfter, _platform, task, workflow
+from coflux import Retries, RetryAfter, task, workflow
 
 
 @task()
@@ -48,7 +48,6 @@ async def return_file():
     return coflux.File("out.txt")
 
 
-@pytest.mark.skipif(_platform.IS_PORTABLE, reason="threads share the test's working directory")
 def test_the_working_directory_is_refused(coflux_mesh):
     with pytest.raises(Exception, match="out.txt is in the working directory"):
         coflux_mesh.run(return_file)

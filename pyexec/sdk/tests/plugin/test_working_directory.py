@@ -3,12 +3,15 @@
 import functools
 import importlib
 import os
+import subprocess
 import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
 import coflux
-from coflux import _platform
 from coflux._signatures._manifest import describe_target
 
 SOURCE = """
@@ -39,7 +42,7 @@ def directory():
 """
 
 
-def test_copies(coflux_mesh, tmp_path, monkeypatch, request, caplog):
+def test_copies(coflux_mesh, tmp_path, monkeypatch, request):
     for name, text in {
         "pyproject.toml": "[tool.coflux]\nworking-directory = 'project'",
         "copied.py": SOURCE,
@@ -52,7 +55,6 @@ def test_copies(coflux_mesh, tmp_path, monkeypatch, request, caplog):
     module = importlib.import_module("copied")
     request.addfinalizer(lambda: sys.modules.pop("copied"))
     if coflux_mesh.run(module.directory) == os.getcwd():
-        assert ("does not apply" in caplog.text) == _platform.IS_PORTABLE
         pytest.skip("threads cannot have their own working directory")
     seen, assets = coflux_mesh.run(module.main)
     assert seen == [["19", ["conf", "copied.py", "pyproject.toml"]]] * 5
@@ -71,3 +73,35 @@ def test_hydra_supplies_the_configuration(coflux_mesh):
     assert describe_target(flow)["parameters"][0]["optional"]
     assert coflux_mesh.run(flow) == 3
     assert coflux_mesh.run(flow, {"rate": 4}) == 4
+
+
+def test_threads_and_subprocesses_follow_their_call(coflux_mesh):
+    both_have_written = threading.Barrier(2)
+
+    @coflux.workflow
+    def where():
+        return os.getcwd()
+
+    @coflux.task
+    def read_back(text):
+        os.mkdir("output")
+        os.chdir("output")
+        Path("text").write_text(text)
+        both_have_written.wait(60)
+        seen = [subprocess.check_output(["cat", "text"], text=True)]
+        thread = threading.Thread(target=lambda: seen.append(Path("text").read_text()))
+        thread.start()
+        thread.join()
+        with ThreadPoolExecutor() as pool:
+            return [*seen, pool.submit(Path("text").read_text).result()]
+
+    start = os.getcwd()
+    if coflux_mesh.run(where) == start:
+        pytest.skip("threads cannot have their own working directory")
+
+    @coflux.workflow
+    def both():
+        return read_back.map("ab")
+
+    assert coflux_mesh.run(both) == [["a"] * 3, ["b"] * 3]
+    assert os.getcwd() == start
