@@ -18,10 +18,8 @@ TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from threading import Thread
     from types import FrameType
-    from typing import TypeVar
-
-    T = TypeVar("T")
 
 # It is not based on sys.platform, so that tests on Linux can select the code that a Mac runs.
 IS_PORTABLE = not hasattr(time, "CLOCK_BOOTTIME")
@@ -158,16 +156,15 @@ def is_thread_asleep(native_id: int) -> bool:
 def unshare_directory() -> bool:
     """Lets this thread change its working directory alone, if that is allowed. Do that next.
 
-    The threads that it starts get it too, if their functions pass through inherit_directory.
+    The threads that it starts get it too, through inherit_directory.
     """
     import ctypes
 
     return bool(ctypes.CDLL(None).unshare(_CLONE_FS) == 0)
 
 
-def inherit_directory(function: Callable[[], T]) -> Callable[[], T]:
-    """Makes a function for another thread start in this thread's working directory."""
-    return function
+def inherit_directory(thread: Thread) -> None:
+    """Makes a new thread start in this thread's working directory, which Linux does anyway."""
 
 
 if IS_PORTABLE:

@@ -18,11 +18,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
     from ctypes import CDLL
-    from typing import TypeVar
+    from threading import Thread
 
     from _typeshed import FileDescriptorOrPath
-
-    T = TypeVar("T")
 
 __all__ = [
     "MAXRSS_UNIT",
@@ -51,7 +49,6 @@ _F_GETPATH, _PATH_SIZE = 50, 1024  # <sys/fcntl.h>, and MAXPATHLEN
 # <sys/proc_info.h>: the flavor, sizeof(struct proc_threadinfo), and its field pth_run_state.
 _PROC_PIDTHREADID64INFO, _THREAD_INFO_SIZE, _RUN_STATE = 15, 112, slice(24, 28)
 _TH_STATE_WAITING = 3  # <mach/thread_info.h>
-_PROCESS_DIRECTORY = -1  # makes pthread_fchdir_np drop a thread's own directory
 
 _loaded_libc: CDLL | None = None
 _this_thread = _local()
@@ -171,26 +168,23 @@ def unshare_directory() -> bool:
     return True
 
 
-def inherit_directory(function: Callable[[], T]) -> Callable[[], T]:
+def inherit_directory(thread: Thread) -> None:
+    from contextlib import suppress
+
     if not _has_own_directory():
-        return function
+        return
+    run = thread.run
     try:
         directory = os.getcwd()
-    except FileNotFoundError:  # its execution has ended
-        return function
+    except FileNotFoundError:  # the execution has ended
+        return
 
-    def call() -> T:
-        from contextlib import suppress
-
-        with suppress(FileNotFoundError):  # its execution has ended since
+    def run_in_directory() -> None:
+        with suppress(FileNotFoundError):  # the execution has ended since
             _chdir_thread(directory)
-        try:
-            return function()
-        finally:  # the thread of a pool may serve others next
-            _libc().pthread_fchdir_np(_PROCESS_DIRECTORY)
-            _this_thread.has_directory = False
+        run()
 
-    return call
+    vars(thread)["run"] = run_in_directory
 
 
 def _has_own_directory() -> bool:

@@ -234,8 +234,9 @@ def propagate_ownership() -> Iterator[None]:
                     pass
 
             if sys._getframe(1).f_globals.get("__name__") != "concurrent.futures.thread":
-                vars(thread)["run"] = _platform.inherit_directory(run_in_execution)
+                vars(thread)["run"] = run_in_execution
                 owner.started.append(thread)
+            _platform.inherit_directory(thread)
         start(thread)
 
     # A pool may outlive an execution, so its items have owners, and its threads do not.
@@ -254,7 +255,7 @@ def propagate_ownership() -> Iterator[None]:
                 owner.pool_threads.discard(threading.current_thread())
 
         owner.pools.add(pool)
-        return submit(pool, _platform.inherit_directory(run_item))
+        return submit(pool, run_item)
 
     def create_loop_in_execution(loop: asyncio.BaseEventLoop) -> None:
         create_loop(loop)

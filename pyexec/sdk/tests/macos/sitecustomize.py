@@ -165,7 +165,7 @@ def pthread_chdir_np(path):
 
 
 def pthread_fchdir_np(fd):
-    return pthread_chdir_np(os.fsencode(f"{SELF}/cwd" if fd == -1 else f"{SELF}/fd/{fd}"))
+    return pthread_chdir_np(os.fsencode(f"{SELF}/fd/{fd}"))
 
 
 LIBSYSTEM = {
@@ -196,7 +196,7 @@ def start_threads_in_the_directory_of_the_process():
     @replace(threading.Thread)
     def _bootstrap_inner(original, thread):
         if not os.path.samefile(".", f"{SELF}/cwd"):
-            pthread_fchdir_np(-1)
+            pthread_chdir_np(os.fsencode(f"{SELF}/cwd"))
         original(thread)
 
 

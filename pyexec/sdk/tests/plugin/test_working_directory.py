@@ -92,8 +92,8 @@ def test_threads_and_subprocesses_follow_their_call(coflux_mesh):
         thread = threading.Thread(target=lambda: seen.append(Path("text").read_text()))
         thread.start()
         thread.join()
-        with ThreadPoolExecutor() as pool:
-            return [*seen, pool.submit(Path("text").read_text).result()]
+        with ThreadPoolExecutor(1, initializer=os.chdir, initargs=("..",)) as pool:
+            return [*seen, pool.submit(Path("output/text").read_text).result()]
 
     start = os.getcwd()
     if coflux_mesh.run(where) == start:
