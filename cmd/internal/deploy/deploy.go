@@ -268,7 +268,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 // head. gitErr is why Git has not provided head.
 func (deployer *Deployer) checkCommit(ctx context.Context, p *Project, head *client.GitCommit, gitErr error, version client.DeploymentVersion, result *Result) error {
 	if gitErr != nil {
-		result.Warnings = append(result.Warnings, "no commit is recorded, because Git failed: "+gitErr.Error())
+		result.Warnings = append(result.Warnings, gitFailureWarning(gitErr))
 	}
 	newer := p.describeNewerCommit(ctx, head, version)
 	switch {

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 
@@ -26,6 +27,15 @@ func git(ctx context.Context, dir, input string, args ...string) (string, error)
 		err = errors.New(line)
 	}
 	return strings.TrimSuffix(string(out), "\n"), err
+}
+
+// gitFailureWarning says what a deploy from a repository lacks without Git.
+func gitFailureWarning(err error) string {
+	warning := "no commit is recorded, because Git failed: " + err.Error()
+	if runtime.GOOS == "windows" {
+		warning += ". Without Git, only the files that start with #! are executable on the nodes"
+	}
+	return warning
 }
 
 // isInRepository reports whether a directory or one of its parents has a .git.

@@ -173,7 +173,7 @@ func (p *Project) describeDotenv(file string, env Environment) (text string, isP
 	text = file + " is not deployed. The workspace has its variables"
 	if len(missing) > 0 {
 		text = fmt.Sprintf("%s is not deployed, and the workspace lacks its variables %s, so the code uses its defaults. Import them with 'coflux env import %s'",
-			file, listNames(missing), escape.ShellQuote(human.ShortPath(filepath.Join(p.Dir, file))))
+			file, listNames(missing), escape.QuotePath(human.ShortPath(filepath.Join(p.Dir, file))))
 	}
 	if len(undeclared) > 0 {
 		text += fmt.Sprintf(". The secrets %s reach only the tasks that declare them, unless you list them in [tool.coflux] secrets", listNames(undeclared))

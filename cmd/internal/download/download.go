@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
@@ -67,6 +68,11 @@ func (d *Dir) Close() { _ = d.root.Close() }
 
 // Check verifies that all paths can be written, before anything is written.
 func (d *Dir) Check(paths []string) error {
+	if runtime.GOOS == "windows" {
+		if err := checkWindowsNames(paths); err != nil {
+			return err
+		}
+	}
 	for _, path := range paths {
 		if !filepath.IsLocal(path) {
 			return fmt.Errorf("the asset contains the path %q, which would escape the directory: nothing was written", path)

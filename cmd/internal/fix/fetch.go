@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -202,8 +203,9 @@ func (f *fetcher) fetchCode(ctx context.Context, current bool) (json.RawMessage,
 		return nil, fmt.Errorf("failed to get the code: %w", err)
 	}
 	defer content.Close()
-	if err := bundle.Unpack(content, f.CodeDir()); err != nil {
-		return nil, err
+	f.Modes = bundle.Modes{}
+	if err := bundle.UnpackWithModes(content, f.CodeDir(), f.Modes); err != nil {
+		return nil, withUnpackHint(err)
 	}
 	for _, path := range bundle.SearchPath(f.CodeDir()) {
 		f.Path = append(f.Path, strings.TrimPrefix(path, f.Dir+string(filepath.Separator)))
@@ -223,6 +225,15 @@ func (f *fetcher) fetchCode(ctx context.Context, current bool) (json.RawMessage,
 		return nil, err
 	}
 	return v.Environment, err
+}
+
+// withUnpackHint adds the remedy for a file of the deployment that Windows cannot create.
+func withUnpackHint(err error) error {
+	isAboutFile := errors.As(err, new(*fs.PathError)) || errors.As(err, new(*os.LinkError)) || errors.As(err, new(*bundle.InvalidError))
+	if runtime.GOOS != "windows" || !isAboutFile {
+		return err
+	}
+	return clierr.WithHint(clierr.Failed(err), "if the deployment has a symlink, names that differ only in case, or a name that Windows does not allow, run 'coflux fix' in WSL, in a directory outside /mnt")
 }
 
 // findNode returns the node that ran the step, or the zero value if it is unknown.

@@ -37,7 +37,7 @@ func (f *Folder) Project() (*deploy.Project, error) {
 		}
 	}
 	slices.Sort(files)
-	return p, p.Repack(bundle.Options{Only: slices.Compact(files), MaxSize: maxSize})
+	return p, p.Repack(bundle.Options{Only: slices.Compact(files), MaxSize: maxSize, Modes: f.Modes})
 }
 
 // The layout of the 'coflux fix' folder. The coflux package reads it in _runtime/_fix.py.
@@ -79,6 +79,8 @@ type Folder struct {
 	Bundle      string            `json:"bundle"`
 	Files       map[string]string `json:"files"`
 	Differences []string          `json:"differences"`
+	// Modes records which fetched files are executable, because Windows does not.
+	Modes bundle.Modes `json:"modes,omitempty"`
 }
 
 func folderName(stepArg string) string { return "fix-" + strings.ReplaceAll(stepArg, ":", "-") }

@@ -29,6 +29,7 @@ type Options struct {
 	Include []string // patterns to pack even if Git or the built-in exclusions omit them
 	MaxSize int64    // total size in bytes; 0 = DefaultMaxSize
 	Only    []string // slash-separated files to pack; nil = the project's files
+	Modes   Modes    // of an unpacked bundle; used on Windows, whose files have lost them
 }
 
 // Bundle is a packed project. The same files always produce the same bytes.
@@ -40,9 +41,11 @@ type Bundle struct {
 	Skipped []Link
 
 	CRLFScripts []string // executable files whose "#!" line ends with CRLF; set by Pack
+	BOMScripts  []string // executable files with a byte order mark before "#!"; set by Pack
 
 	dir      string
 	goos     string          // the system that packs
+	modes    Modes           // see Options
 	external map[string]bool // Files reached through symlinks that leave the project
 }
 
@@ -91,7 +94,7 @@ func Select(dir string, o Options) (*Bundle, error) {
 		}
 	}
 	maxSize := cmp.Or(o.MaxSize, DefaultMaxSize)
-	b := &Bundle{dir: dir, goos: runtime.GOOS}
+	b := &Bundle{dir: dir, goos: runtime.GOOS, modes: o.Modes}
 	if names, b.external, b.Skipped, err = followLinks(dir, names, maxSize); err != nil {
 		return nil, err
 	}
@@ -114,8 +117,8 @@ func (b *Bundle) Pack(generated map[string]string) error {
 		return err
 	}
 	tw := tar.NewWriter(compressor)
-	isExecutable := newExecutableRule(b.dir, b.goos)
-	b.CRLFScripts = nil
+	isExecutable := newExecutableRule(b.dir, b.goos, b.modes)
+	b.CRLFScripts, b.BOMScripts = nil, nil
 	for _, name := range b.Files {
 		if _, replaced := generated[name]; replaced {
 			continue
@@ -218,6 +221,9 @@ func (b *Bundle) add(tw *tar.Writer, root *os.Root, name string, isExecutable ex
 	}
 	if isCRLFScript(content) {
 		b.CRLFScripts = append(b.CRLFScripts, name)
+	}
+	if isBOMScript(content) {
+		b.BOMScripts = append(b.BOMScripts, name)
 	}
 	return writeFile(tw, name, content, 0o755)
 }

@@ -7,17 +7,25 @@ import (
 	"strings"
 )
 
+// Modes holds, for each regular file of a bundle, whether it is executable.
+type Modes map[string]bool
+
 // executableRule reports whether a file is packed as executable.
 type executableRule func(name string, mode fs.FileMode, content []byte) bool
 
 // newExecutableRule returns the rule for the project in dir on the system goos. Windows has no
 // executable bit, and Git records none for files that are added there, so "#!" counts too.
-func newExecutableRule(dir, goos string) executableRule {
+func newExecutableRule(dir, goos string, known Modes) executableRule {
 	if goos != "windows" {
 		return func(_ string, mode fs.FileMode, _ []byte) bool { return mode&0o100 != 0 }
 	}
 	inGit := executablesInGit(dir)
-	return func(name string, _ fs.FileMode, content []byte) bool { return inGit[name] || isScript(content) }
+	return func(name string, _ fs.FileMode, content []byte) bool {
+		if isExecutable, isKnown := known[name]; isKnown {
+			return isExecutable
+		}
+		return inGit[name] || isScript(content)
+	}
 }
 
 // executablesInGit returns the files below dir that are executable in Git's index.
@@ -34,7 +42,12 @@ func executablesInGit(dir string) map[string]bool {
 	return names
 }
 
-func isScript(content []byte) bool { return bytes.HasPrefix(content, []byte("#!")) }
+func isScript(content []byte) bool {
+	return bytes.HasPrefix(content, []byte("#!")) || isBOMScript(content)
+}
+
+// isBOMScript reports whether a byte order mark hides the "#!" line from Linux.
+func isBOMScript(content []byte) bool { return bytes.HasPrefix(content, []byte("\ufeff#!")) }
 
 // isCRLFScript reports whether Linux would take a carriage return for a part of the "#!" line.
 func isCRLFScript(content []byte) bool {

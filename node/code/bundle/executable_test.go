@@ -3,6 +3,7 @@ package bundle
 import (
 	"archive/tar"
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,14 +22,7 @@ func TestExecutableBit(t *testing.T) {
 	}
 	expect := func(goos, executables, crlf string) {
 		t.Helper()
-		b, err := Select(dir, Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		b.goos = goos
-		if err := b.Pack(nil); err != nil {
-			t.Fatal(err)
-		}
+		b := packOn(t, goos, dir, Options{})
 		if got := executablesIn(t, b); got != executables {
 			t.Errorf("%s: got the executables %s, want %s", goos, got, executables)
 		}
@@ -43,6 +37,48 @@ func TestExecutableBit(t *testing.T) {
 	expect("windows", "bin/by git,by mode,crlf.sh,lf.sh", "by mode,crlf.sh")
 	expect("linux", "by mode", "by mode")
 	expect("darwin", "by mode", "by mode")
+}
+
+func packOn(t *testing.T, goos, dir string, o Options) *Bundle {
+	t.Helper()
+	b, err := Select(dir, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.goos = goos
+	if err := b.Pack(nil); err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func TestUnpackedBundleKeepsItsModesOnWindows(t *testing.T) {
+	dir := project(t, map[string]string{"bin/tool": "\x7fELF", "sourced.sh": "#!/bin/sh\n"})
+	if err := errors.Join(os.Chmod(filepath.Join(dir, "bin/tool"), 0o755), os.Symlink("bin/tool", filepath.Join(dir, "link"))); err != nil {
+		t.Fatal(err)
+	}
+	original := packOn(t, "linux", dir, Options{})
+	copied, modes := filepath.Join(t.TempDir(), "code"), Modes{}
+	if err := UnpackWithModes(bytes.NewReader(original.Content), copied, modes); err != nil {
+		t.Fatal(err)
+	}
+	if again := packOn(t, "windows", copied, Options{Modes: modes}); again.Key != original.Key {
+		t.Errorf("the bundle has changed, and has the executables %s", executablesIn(t, again))
+	}
+	if err := os.Chmod(filepath.Join(copied, "sourced.sh"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if got := executablesIn(t, packOn(t, "linux", copied, Options{Modes: modes})); got != "bin/tool,sourced.sh" {
+		t.Errorf("got the executables %s after a chmod on Linux", got)
+	}
+}
+
+func TestScriptWithByteOrderMark(t *testing.T) {
+	dir := project(t, map[string]string{"bom.sh": "\ufeff#!/bin/sh\n", "text": "\ufeffa"})
+	b := packOn(t, "windows", dir, Options{})
+	if executablesIn(t, b) != "bom.sh" || strings.Join(b.BOMScripts, ",") != "bom.sh" {
+		t.Errorf("got the executables %s, and a byte order mark in %v", executablesIn(t, b), b.BOMScripts)
+	}
 }
 
 func executablesIn(t *testing.T, b *Bundle) string {

@@ -27,13 +27,16 @@ func invalidErrorf(format string, args ...any) error {
 // Unpack extracts a bundle into dir, which must not exist yet. The directory appears atomically, so
 // an existing one is complete unless the machine has lost power since. Nothing is written outside
 // dir, whatever paths the bundle contains.
-func Unpack(r io.Reader, dir string) error {
+func Unpack(r io.Reader, dir string) error { return UnpackWithModes(r, dir, Modes{}) }
+
+// UnpackWithModes is like Unpack, and also adds the files to modes.
+func UnpackWithModes(r io.Reader, dir string, modes Modes) error {
 	tmp, err := os.MkdirTemp(filepath.Dir(dir), "."+filepath.Base(dir)+".*")
 	if err != nil {
 		return fmt.Errorf("unpack a bundle: %w", err)
 	}
 	defer os.RemoveAll(tmp) // already renamed unless there was an error
-	err = unpack(r, tmp)
+	err = unpack(r, tmp, modes)
 	if err == nil {
 		err = os.Rename(tmp, dir)
 	}
@@ -58,14 +61,14 @@ func (r *errTrackingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func unpack(r io.Reader, dir string) error {
+func unpack(r io.Reader, dir string, modes Modes) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
 	src := &errTrackingReader{Reader: r}
-	if err := extractAll(root, src); src.err != nil {
+	if err := extractAll(root, src, modes); src.err != nil {
 		return src.err
 	} else if err != nil {
 		return classifyError(err)
@@ -105,7 +108,7 @@ func classifyError(err error) error {
 }
 
 // extractAll extracts a zstd-compressed tar.
-func extractAll(root *os.Root, r io.Reader) error {
+func extractAll(root *os.Root, r io.Reader, modes Modes) error {
 	decompressor, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(64<<20))
 	if err != nil {
 		return err
@@ -128,8 +131,11 @@ func extractAll(root *os.Root, r io.Reader) error {
 		if err := extract(root, header, name, tr); err != nil {
 			return err
 		}
-		if header.Typeflag == tar.TypeSymlink {
+		switch header.Typeflag {
+		case tar.TypeSymlink:
 			links = append(links, name)
+		case tar.TypeReg:
+			modes[name] = header.Mode&0o100 != 0
 		}
 	}
 	for _, name := range links { // all their targets exist now

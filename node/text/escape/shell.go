@@ -2,6 +2,7 @@ package escape
 
 import (
 	"regexp"
+	"runtime"
 	"strings"
 )
 
@@ -11,4 +12,16 @@ func ShellQuote(word string) string {
 		return word
 	}
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+// QuotePath quotes a path for the shell of this system, if necessary. Windows has no single quotes
+// in cmd, and no double quotes in paths.
+func QuotePath(path string) string {
+	if runtime.GOOS != "windows" {
+		return ShellQuote(path)
+	}
+	if regexp.MustCompile(`^[\pL\w.:/\\~-]+$`).MatchString(path) {
+		return path
+	}
+	return `"` + path + `"`
 }

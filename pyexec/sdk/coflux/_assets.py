@@ -5,6 +5,7 @@ from __future__ import annotations
 import fnmatch
 import mimetypes
 import os
+import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple, SupportsIndex, TypeAlias
@@ -176,7 +177,12 @@ def _restore(entries: Sequence[AssetEntry], at: str | Path | None) -> dict[str, 
     """Downloads the files concurrently into the directory."""
     context = _context.current()
     base = Path.cwd() if at is None else Path(at)
-    targets = [Path(os.path.abspath(base / _normalize(entry.path))) for entry in entries]
+    paths = [_normalize(entry.path) for entry in entries]
+    if sys.platform == "win32":
+        from coflux import _windows_names
+
+        paths = _windows_names.local_paths(paths)
+    targets = [Path(os.path.abspath(base / path)) for path in paths]
     request_ids = [
         context.start("download_blob", {"blob_key": entry.blob_key, "target_path": str(target)})
         for entry, target in zip(entries, targets)

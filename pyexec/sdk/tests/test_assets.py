@@ -3,6 +3,7 @@
 import os
 import pathlib
 import tempfile
+from unittest import mock
 
 from fake_engine import EngineTest, Refusal
 
@@ -115,6 +116,27 @@ class AssetTest(EngineTest):
         with self.assertRaisesRegex(ValueError, "stay inside the asset"):
             asset["a.txt"]._replace(path="../../a").restore(at="out/sub")
         self.assertFalse(os.path.exists("a"))
+
+    def test_names_on_windows(self):
+        names = {
+            "..\\up.txt": ".._up.txt",
+            "C:x.txt": "C_x.txt",
+            "a?/r-10:00.txt": "a_/r-10_00.txt",
+            "nul": "_nul",
+            "aux/Com1.tar.gz": "_aux/_Com1.tar.gz",
+            "b.": "b_",
+            "null/é b.txt": "null/é b.txt",
+        }
+        asset = cf.asset(dict.fromkeys(names, "a.txt"))
+        ambiguous = cf.asset({"x:": "a.txt", "X?": "a.txt"})
+        with mock.patch("sys.platform", "win32"):
+            restored = asset.restore(at="out")
+            with self.assertRaisesRegex(ValueError, "same file on Windows"):
+                ambiguous.restore(at="other")
+        out = pathlib.Path.cwd() / "out"
+        self.assertEqual(restored, {name: out / local for name, local in names.items()})
+        self.assertFalse(os.path.exists("other"))
+        self.assertEqual(asset["nul"].restore().name, "nul")
 
     def test_refused_upload(self):
         self.handlers["upload_blob"] = lambda params: (_ for _ in ()).throw(

@@ -116,6 +116,20 @@ class ErrorHintsTest(unittest.TestCase):
                 text = self.hint(fail)
                 self.assertTrue(text.endswith(want) if want else text == "", text)
 
+    def test_deployed_script_without_its_interpreter(self):
+        project = os.path.join(self.root, "project")
+        script = os.path.join(project, "run.sh")
+        with unittest.mock.patch.dict(os.environ, COFLUX_DEPLOYED=project):
+            for line, want in (
+                (b"#!/bin/sh\r\n", r"^run.sh exists.*'#!/bin/sh\\r'.*CRLF"),
+                (b"#! /nowhere/sh -e\n", r"'#! /nowhere/sh -e' does not\.$"),
+            ):
+                with open(script, "wb") as file:
+                    file.write(line)
+                os.chmod(script, 0o755)
+                self.assertRegex(self.hint(lambda: subprocess.run([script])), want)
+            self.assertEqual(self.hint(lambda: os.rename(script, "/nowhere/run.sh")), "")
+
     def test_files_that_were_not_deployed(self):
         with unittest.mock.patch.dict(
             os.environ, COFLUX_DEPLOYED=os.path.join(self.root, "project")

@@ -1,5 +1,6 @@
 """Paths cross between a Windows client and a Linux node."""
 
+import dataclasses
 import io
 import itertools
 import pickle
@@ -10,8 +11,14 @@ import unittest
 from pathlib import Path, PurePosixPath, PureWindowsPath, WindowsPath
 from unittest import mock
 
+from coflux._client import _as_data
 from coflux._runtime import _sent
 from coflux._serialization import _embedded, _foreign_paths, _unpickler
+
+try:
+    import pydantic
+except ImportError:
+    pydantic = None
 
 MODULES = "pathlib", "pathlib._local"
 
@@ -85,3 +92,33 @@ class ForeignPathsTest(unittest.TestCase):
         for text in "a\\b", "c:a", "//server/share/a":
             with self.subTest(text), self.assertRaisesRegex(ValueError, r"different.*coflux\.File"):
                 _foreign_paths.convert(PurePosixPath(text), PureWindowsPath)
+
+
+@dataclasses.dataclass
+class Settings:
+    paths: list[PureWindowsPath]
+    label: str
+
+
+class PathsAsDataTest(unittest.TestCase):
+    def convert(self, value):
+        """PureWindowsPath stands in for the Path of Windows."""
+        with mock.patch("sys.platform", "win32"):
+            with mock.patch("pathlib.WindowsPath", PureWindowsPath):
+                return _as_data.convert(value, type(value))
+
+    def test_dataclass(self):
+        value = Settings([PureWindowsPath("a/b")], "a\\b")
+        self.assertEqual(self.convert(value), {"paths": ["a/b"], "label": "a\\b"})
+        self.assertEqual(_as_data.convert(value, Settings)["paths"], ["a\\b"])
+        with self.assertRaisesRegex(ValueError, r"drive.*coflux\.File"):
+            self.convert(Settings([PureWindowsPath("C:/a")], ""))
+
+    @unittest.skipUnless(pydantic, "needs pydantic")
+    def test_model_that_needs_its_serializers(self):
+        class Model(pydantic.BaseModel):
+            path: PureWindowsPath
+            count: pydantic.Json[int]
+
+        value = Model(path="a\\b", count="1")
+        self.assertEqual(self.convert(value), {"path": "a/b", "count": "1"})

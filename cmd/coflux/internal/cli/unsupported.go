@@ -27,5 +27,5 @@ func (o *UnsupportedOptions) AddFlags(f *pflag.FlagSet) { f.ParseErrorsAllowlist
 
 func (o *UnsupportedOptions) Run(context.Context, *App, []string) error {
 	return clierr.WithHint(errors.New("this command requires Linux or macOS, because it runs Python the way a node does"),
-		"on Windows, run it in WSL; the other commands work on this system: select a node of the mesh with --host or COFLUX_HOST")
+		"on Windows, run it in WSL. Client commands, such as deploy, submit and runs, work on this system: select a node of the mesh with --host or COFLUX_HOST")
 }

@@ -107,7 +107,7 @@ func (o *FixOptions) Run(ctx context.Context, a *cli.App, args []string) error {
 		return a.PrintJSONValue(map[string]any{"folder": folder.Dir, "stepId": folder.Step, "python": folder.Python, "differences": folder.Differences})
 	}
 	if o.noRun {
-		a.Logf("To run it: %s %s", escape.ShellQuote(folder.Python), escape.ShellQuote(filepath.Join(human.ShortPath(folder.Dir), fix.DebugScript)))
+		a.Logf("To run it: %s %s", escape.QuotePath(folder.Python), escape.QuotePath(filepath.Join(human.ShortPath(folder.Dir), fix.DebugScript)))
 		return nil
 	}
 	return debugStep(a, folder)
@@ -166,7 +166,7 @@ func debugStep(a *cli.App, folder *fix.Folder) error {
 		fixArgs = " " + folder.StepArg
 	}
 	if parentDir := human.ShortPath(filepath.Dir(folder.Dir)); fixArgs != "" && parentDir != "." {
-		fixArgs += " --dir " + escape.ShellQuote(parentDir)
+		fixArgs += " --dir " + escape.QuotePath(parentDir)
 	}
 	if errors.As(err, new(*exec.ExitError)) {
 		if a.Password == nil {

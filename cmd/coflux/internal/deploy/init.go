@@ -130,7 +130,7 @@ func (r *initResult) summary() string {
 func nextCommands(args []string, hasSample bool) string {
 	text, coflux := "Next:\n", cli.Program()
 	if len(args) > 0 && filepath.Clean(args[0]) != "." {
-		text += "  cd " + cli.Printable(escape.ShellQuote(args[0])) + "\n"
+		text += "  cd " + cli.Printable(escape.QuotePath(args[0])) + "\n"
 	}
 	if hasSample {
 		text += fmt.Sprintf("  %s dev --run %s\n", coflux, scaffold.SampleCall)
@@ -141,6 +141,9 @@ func nextCommands(args []string, hasSample bool) string {
 		{coflux + " docs", "lists the pages of the manual"},
 	} {
 		text += fmt.Sprintf("  %-*s # %s\n", len(coflux+" docs")+2, line[0], line[1])
+	}
+	if !canRunNodes {
+		text += fmt.Sprintf("Nodes do not run on Windows, so run pytest and '%s dev' in WSL.\n", coflux)
 	}
 	return text
 }

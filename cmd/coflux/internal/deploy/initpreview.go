@@ -78,8 +78,12 @@ func (p *editionPreview) print(a *cli.App) {
 	}
 	if len(p.Errors) > 0 {
 		a.Logf("warning: not all functions that would change can be listed:\n  %s", strings.Join(p.Errors, "\n  "))
-		a.Logf("To list them, fix these errors, and run '%s init' again before you add the edition. "+
-			"It imports the files that a deploy would send, so activate the project's virtual environment, and export the variables that imports read.", cli.Program())
+		if canRunNodes {
+			a.Logf("To list them, fix these errors, and run '%s init' again before you add the edition. "+
+				"It imports the files that a deploy would send, so activate the project's virtual environment, and export the variables that imports read.", cli.Program())
+		} else {
+			a.Logf("To list them, run '%s init' in WSL before you add the edition.", cli.Program())
+		}
 	}
 	show("\nFor the whole project:\n  %s", strings.Join(p.Project, "\n  "))
 	show("\n'%s docs reference-edition' explains each change, and how to opt out of it.\n", cli.Program())

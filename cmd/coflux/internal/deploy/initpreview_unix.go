@@ -14,6 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
+const canRunNodes = true
+
 // addFunctions imports modules from the copy of a project, with the interpreter of the original in
 // dir, and adds the functions that the edition changes.
 func (p *editionPreview) addFunctions(ctx context.Context, a *cli.App, dir, copied string, modules []string) error {

@@ -2,10 +2,13 @@ package values
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -19,7 +22,11 @@ func ParseArgument(input string, p client.Parameter) (string, error) {
 	if err := decode.RequireUTF8(input); err != nil {
 		return "", err
 	}
-	return schema.ParseArgument(input, string(p.Schema), TypeAnnotation(p))
+	text, err := schema.ParseArgument(input, string(p.Schema), TypeAnnotation(p))
+	if err != nil || !MayHaveWindowsPaths([]string{input}) {
+		return text, err
+	}
+	return toPosixPaths(text, gjson.ParseBytes(p.Schema))
 }
 
 // PositionalArguments converts command-line arguments to JSON, in parameter order.
@@ -91,6 +98,9 @@ func TypeAnnotation(p client.Parameter) string {
 
 // invalidJSONError returns the error that the node would return for an argument that is not JSON.
 func invalidJSONError(subject, field, input string, cause error) error {
+	if errors.Is(cause, errDrive) { // the JSON is valid
+		return fmt.Errorf("%s: %w", subject, cause)
+	}
 	details, err := json.Marshal(map[string]string{field: "not_json"})
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -81,6 +82,10 @@ func (u Uploader) argument(ctx context.Context, p client.Parameter, arg string) 
 			return arg, nil // no file, or an earlier upload
 		}
 	}
+	if runtime.GOOS == "windows" && s.acceptsFileList() {
+		paths = expandWildcards(paths)
+		single = single && len(paths) == 1
+	}
 	files := make([]client.File, len(paths))
 	for i, path := range paths {
 		var err error
@@ -94,6 +99,20 @@ func (u Uploader) argument(ctx context.Context, p client.Parameter, arg string) 
 	}
 	text, err := json.Marshal(value)
 	return string(text), err
+}
+
+// expandWildcards does what the shells of Windows leave to programs. A pattern without matches is
+// kept, so that an error names it.
+func expandWildcards(patterns []string) (paths []string) {
+	for _, pattern := range patterns {
+		literalBrackets := strings.ReplaceAll(pattern, "[", "[[]")
+		matches, _ := filepath.Glob(literalBrackets) // an invalid pattern has no matches
+		if len(matches) == 0 || !strings.ContainsAny(pattern, "*?") {
+			matches = []string{pattern}
+		}
+		paths = append(paths, matches...)
+	}
+	return paths
 }
 
 func (u Uploader) upload(ctx context.Context, path string) (client.File, error) {

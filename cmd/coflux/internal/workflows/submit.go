@@ -169,17 +169,36 @@ func (o *SubmitOptions) submit(ctx context.Context, a *cli.App, c *client.Client
 	if err != nil {
 		return client.Submitted{}, err
 	}
-	submitted, err := o.send(ctx, c, client.SubmitRequest{Workspace: a.Opts.Workspace, Module: module, Target: target, Arguments: args, Named: named, Typed: true, Options: options})
-	if err == nil && slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, "=") }) {
-		if workspace, err := a.WorkspaceID(ctx, c); err == nil {
-			parameters, _ := cli.RegisteredParameters(ctx, c, workspace, module, target) // the run has started in any case
-			values.WarnIfMeantByName(a, args, parameters)
+	if values.MayHaveWindowsPaths(slices.Concat(args, o.Named)) {
+		submitted, err := o.submitParsedHere(ctx, a, c, module, target, args)
+		if err == nil {
+			warnIfMeantByName(ctx, a, c, module, target, args)
 		}
+		return submitted, err
+	}
+	submitted, err := o.send(ctx, c, client.SubmitRequest{Workspace: a.Opts.Workspace, Module: module, Target: target, Arguments: args, Named: named, Typed: true, Options: options})
+	if err == nil {
+		warnIfMeantByName(ctx, a, c, module, target, args)
 	}
 	var apiErr *client.Error
 	if !errors.As(err, &apiErr) || apiErr.Status < 400 || apiErr.Status > 499 || a.Operation.Status().Unknown {
 		return submitted, err
 	}
+	return o.submitParsedHere(ctx, a, c, module, target, args)
+}
+
+func warnIfMeantByName(ctx context.Context, a *cli.App, c *client.Client, module, target string, args []string) {
+	if !slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, "=") }) {
+		return
+	}
+	if workspace, err := a.WorkspaceID(ctx, c); err == nil {
+		parameters, _ := cli.RegisteredParameters(ctx, c, workspace, module, target) // the run has started in any case
+		values.WarnIfMeantByName(a, args, parameters)
+	}
+}
+
+// submitParsedHere calls SubmitStepwise for the selected workspace, which it creates if necessary.
+func (o *SubmitOptions) submitParsedHere(ctx context.Context, a *cli.App, c *client.Client, module, target string, args []string) (client.Submitted, error) {
 	workspace, err := a.WorkspaceID(ctx, c)
 	if err == nil && workspace == "" {
 		workspace, err = a.CreateWorkspace(ctx, c)

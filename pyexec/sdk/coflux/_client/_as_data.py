@@ -6,6 +6,7 @@ that conversion, tried here first, restores it.
 
 from __future__ import annotations
 
+import collections
 import dataclasses
 import datetime
 import decimal
@@ -18,6 +19,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from coflux._parameters import _VAR_POSITIONAL, unwrapped
+from coflux._serialization import _foreign_paths
 from coflux._signatures import _annotations, _conversion, _resolution
 from coflux._target import Target
 
@@ -57,16 +59,17 @@ def registered_annotation(parameter: dict[str, Any], kind: Any) -> Any:
 def convert(value: Any, annotation: Any) -> Any:
     """Returns the data from which the annotation restores a value, or raises ValueError."""
     reasons = []
+    paths = posix_paths(value) if sys.platform == "win32" else {}
     for uses_serializers in (False, True):
         try:
             # A validator may change its input, so the trial gets its own data.
-            restored = _conversion._value(_encode(value, uses_serializers), annotation)
+            restored = _conversion._value(_encode(value, uses_serializers, paths), annotation)
             if record_class(restored) is not record_class(value):
                 reasons.append(f"it is not annotated with {record_class(value).__name__}")
             elif (path := next(_differences(value, restored, ""), None)) is not None:
                 reasons.append(f"{path.lstrip('.') or 'it'} would change")
             else:
-                return _encode(value, uses_serializers)
+                return _encode(value, uses_serializers, paths)
         except Exception as exc:  # its message may quote a secret
             reasons.append(f"converting it to JSON and back raises {type(exc).__name__}")
     raise ValueError(reasons[0])
@@ -76,8 +79,40 @@ def _is_model(value: object) -> bool:
     return hasattr(type(value), "model_dump") and hasattr(value, "model_fields_set")
 
 
-def _encode(value: Any, uses_serializers: bool) -> Any:
-    """Returns a value as JSON data. It drops what JSON cannot express."""
+def posix_paths(value: Any) -> dict[str, str]:
+    """Maps the text of each Windows path in a value to a node's. Raises ValueError for a drive."""
+    found: dict[str, str] = {}
+    pending = [value]
+    seen: dict[int, object] = {}
+    while pending:
+        item = pending.pop()
+        if type(item) in _SCALARS or id(item) in seen:
+            continue
+        seen[id(item)] = item
+        if type(item) is pathlib.WindowsPath:
+            found[str(item)] = str(_foreign_paths.convert(item, pathlib.PurePosixPath))
+        elif record_class(item, 0):
+            pending += _attributes(item).values()
+        elif isinstance(item, dict):
+            pending += [*item, *item.values()]
+        elif isinstance(item, (*_SEQUENCES, collections.deque)):
+            pending += item
+    return found
+
+
+def _replace_strings(data: Any, replacements: dict[str, str]) -> Any:
+    if isinstance(data, dict):
+        return dict(_replace_strings([*pair], replacements) for pair in data.items())
+    if isinstance(data, list):
+        return [_replace_strings(item, replacements) for item in data]
+    return replacements.get(data, data) if isinstance(data, str) else data
+
+
+def _encode(value: Any, uses_serializers: bool, paths: dict[str, str]) -> Any:
+    """Returns a value as JSON data. It drops what JSON cannot express.
+
+    paths: the result of posix_paths.
+    """
 
     def encode(value: Any) -> Any:
         if type(value) in _SCALARS:
@@ -86,7 +121,8 @@ def _encode(value: Any, uses_serializers: bool) -> Any:
             return encode(value.value)
         if _is_model(value):
             if uses_serializers:
-                return value.model_dump(mode="json", by_alias=True, round_trip=True, warnings=False)
+                data = value.model_dump(mode="json", by_alias=True, round_trip=True, warnings=False)
+                return _replace_strings(data, paths)
             return encode(value.root if value.__pydantic_root_model__ else _model_fields(value))
         if hasattr(type(value), "__dataclass_fields__"):
             fields = dataclasses.fields(value)
@@ -101,6 +137,8 @@ def _encode(value: Any, uses_serializers: bool) -> Any:
             return value.isoformat()
         if isinstance(value, datetime.timedelta):
             return value.total_seconds()
+        if type(value) is pathlib.WindowsPath:
+            return value.as_posix()
         if isinstance(value, (decimal.Decimal, uuid.UUID, pathlib.PurePath)):
             return str(value)
         core = sys.modules.get("pydantic_core")
@@ -108,7 +146,7 @@ def _encode(value: Any, uses_serializers: bool) -> Any:
             return None
         if type(value).__module__ == "pydantic.networks":
             return str(value)
-        return core.to_jsonable_python(value, fallback=lambda unknown: "")
+        return _replace_strings(core.to_jsonable_python(value, fallback=lambda unknown: ""), paths)
 
     return encode(value)
 

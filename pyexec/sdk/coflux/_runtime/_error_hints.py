@@ -211,8 +211,13 @@ def _missing_file_hint(exc: FileNotFoundError, file: str, node_dir: str) -> str:
     filename = exc.filename
     if isinstance(filename, os.PathLike):
         filename = os.fspath(filename)
+    if isinstance(filename, str) and exc.filename2 is None:
+        if hint := _missing_interpreter_hint(filename):
+            return hint
     deployed = os.environ.get("COFLUX_DEPLOYED")
     if deployed and isinstance(filename, str) and filename.startswith(os.path.join(deployed, "")):
+        if os.path.exists(filename):
+            return ""
         return _not_deployed_hint(os.path.relpath(filename, deployed))
     path = os.fsdecode(filename) if isinstance(filename, (str, bytes)) else ""
     if _relative(path):
@@ -244,6 +249,24 @@ def _missing_file_hint(exc: FileNotFoundError, file: str, node_dir: str) -> str:
             )
         return _relative_path_hint(paths[0]) + advice
     return _relative_path_hint(paths[0]) + _suggestion(paths[0])
+
+
+def _missing_interpreter_hint(path: str) -> str:
+    """Returns a hint if the path is a script whose interpreter does not exist, or ""."""
+    if not os.path.isfile(path):
+        return ""
+    try:
+        with open(path, "rb") as script:
+            line = os.fsdecode(script.readline(256)).removesuffix("\n")
+    except OSError:
+        return ""
+    interpreter = line[2:].replace("\t", " ").lstrip(" ").partition(" ")[0]
+    if not line.startswith("#!") or os.path.exists(interpreter):
+        return ""
+    text = f"{os.path.basename(path)} exists, but the interpreter in its line {line!r} does not."
+    if line.endswith("\r"):
+        text += " The line ends with CRLF: save the file with LF line endings."
+    return text
 
 
 def _not_deployed_hint(path: str) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections
 import functools
 import inspect
+import io
 import json
 import os
 import reprlib
@@ -27,7 +28,7 @@ from coflux import (
     _user_frames,
     _wire,
 )
-from coflux._client import _values
+from coflux._client import _as_data, _values
 from coflux._runtime import _loader, _project_copy
 from coflux._signatures import _binding, _conversion, _revision
 
@@ -89,6 +90,8 @@ class _FixDirectory:
         encoded = ""
         try:
             if not problem:
+                if sys.platform == "win32":
+                    _as_data.posix_paths(value)  # refuses a drive
                 encoded = _values.send(mesh, "", value, "it has", keyed=False)[1]
         except Exception as exc:
             problem = str(exc)
@@ -102,6 +105,8 @@ def main(folder: str, debugger: bool) -> None:
     On failure it opens pdb if debugger is set, or raises.
     """
     sys.dont_write_bytecode = True  # cached bytecode would hide an edit within the same second
+    if sys.platform == "win32":
+        _print_in_utf8()
     try:
         name, value = _run(folder)
     except Exception as exc:
@@ -126,6 +131,13 @@ def main(folder: str, debugger: bool) -> None:
     formatter.maxstring = formatter.maxother = 2000
     formatter.maxlist = formatter.maxtuple = formatter.maxdict = formatter.maxset = 50
     print(f"{name} returned {formatter.repr(value)}")
+
+
+def _print_in_utf8() -> None:
+    """Lets the step print any text, as on a node. On Windows, a pipe gets a legacy encoding."""
+    for stream in sys.stdout, sys.stderr:
+        if isinstance(stream, io.TextIOWrapper):
+            stream.reconfigure(encoding="utf-8", errors=stream.errors)
 
 
 def _run(folder: str) -> tuple[str, Any]:

@@ -30,7 +30,7 @@ def convert(path: pathlib.PurePath, kind: type[pathlib.PurePath]) -> pathlib.Pur
     """Returns the path with the same components in another system's class."""
     converted = kind(path.as_posix())
     if path.drive:
-        problem = "has a Windows drive, which this machine lacks"
+        problem = "has a Windows drive, which the nodes do not have"
     elif converted.drive or converted.as_posix() != path.as_posix():
         problem = "would name a different file on Windows"
     else:

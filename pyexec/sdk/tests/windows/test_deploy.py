@@ -113,3 +113,20 @@ def test_deploy_warns_about_a_script_with_crlf(laptop: Laptop) -> None:
     warnings = laptop.run("coflux", "deploy").stderr
     assert "bin/hello.sh" in warnings
     assert "CRLF" in warnings
+
+
+def test_deploy_warns_about_a_byte_order_mark_and_missing_git(laptop: Laptop) -> None:
+    laptop.write("flows.py", SCRIPT_RUNNER)
+    (laptop.directory / "hello.sh").write_bytes(b"\xef\xbb\xbf#!/bin/sh\n")
+    (laptop.directory / ".git").mkdir()
+    warnings = laptop.run("coflux", "deploy").stderr
+    assert "hello.sh as a program, because a byte order mark" in warnings
+    assert "Without Git, only the files that start with #!" in warnings
+
+
+def test_init_names_wsl(laptop: Laptop) -> None:
+    laptop.write("flows.py", SCRIPT_RUNNER)
+    result = laptop.run("coflux", "init", "-y")
+    assert "dev' in WSL" in result.stdout
+    assert "init' in WSL" in result.stderr
+    assert "virtual environment" not in result.stderr

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
+from harness import Mesh
 from wine import Laptop
 
 
@@ -11,9 +14,31 @@ def deployed(laptop: Laptop) -> Laptop:
     laptop.write(
         "flows.py",
         """
+        from dataclasses import dataclass
         from pathlib import Path
 
-        from coflux import workflow
+        from coflux import File, workflow
+
+        @dataclass
+        class Settings:
+            path: Path
+
+        @workflow()
+        def configure(settings: Settings):
+            return str(settings.path)
+
+        @workflow()
+        def typed(path: Path):
+            return str(path)
+
+        @workflow()
+        def write(name: str):
+            Path(name).write_text("content")
+            return File(name)
+
+        @workflow()
+        def names(files: list[File]):
+            return [file.name for file in files]
 
         @workflow()
         def describe(path):
@@ -62,6 +87,51 @@ def test_error_for_a_path_with_a_drive_suggests_file(deployed: Laptop) -> None:
     """)
     assert "in.csv" in script.stdout
     assert "coflux.File" in script.stdout
+
+
+def test_path_in_data_is_converted_or_refused(mesh: Mesh, deployed: Laptop) -> None:
+    token = json.loads(mesh.cli("tokens", "create", "--name=joe", "--role=submit", "-o", "json"))
+    deployed.write(
+        "script.py",
+        r"""
+        from pathlib import Path
+
+        import coflux
+        from flows import Settings
+
+        client = coflux.Client()
+        print(client.submit("flows/configure", Settings(Path(r"data\a.csv"))).result())
+        client.submit("flows/configure", Settings(Path(r"C:\a.csv")))
+        """,
+    )
+    script = deployed.run("python", "script.py", status=1, env={"COFLUX_TOKEN": token["token"]})
+    assert script.stdout == "data/a.csv\n"
+    assert "cannot be sent as data" in script.stderr
+    assert "Windows drive" in script.stderr
+
+
+def test_paths_on_the_command_line(deployed: Laptop) -> None:
+    submit = "coflux", "submit", "--result"
+    assert json.loads(deployed.run(*submit, "flows/typed", r"data\a.csv").stdout) == "data/a.csv"
+    refused = deployed.run(*submit, "flows/typed", "--arg", "path=C:/a.csv", status=2)
+    assert "Windows drive" in refused.stderr
+
+    for name in "a.csv", "b.csv", "c.txt":
+        deployed.write(f"more/{name}", name)
+    uploaded = deployed.run(*submit, "flows/names", r"more\*.csv")
+    assert json.loads(uploaded.stdout) == ["a.csv", "b.csv"]
+
+
+def test_file_result_gets_a_valid_name(deployed: Laptop) -> None:
+    script = deployed.python(r"""
+        import coflux
+
+        for name in r"..\up.txt", "nul", "a?.txt", "r-10:00.txt":
+            file = coflux.Client().submit("flows/write", name).result()
+            print(file.name, file.read_text())
+    """)
+    names = ".._up.txt", "_nul", "a_.txt", "r-10_00.txt"
+    assert script.stdout.splitlines() == [f"{name} content" for name in names]
 
 
 def test_notebook_sends_a_global_path_and_gets_one_back(laptop: Laptop) -> None:
