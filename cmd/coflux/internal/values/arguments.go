@@ -23,7 +23,7 @@ func ParseArgument(input string, p client.Parameter) (string, error) {
 		return "", err
 	}
 	text, err := schema.ParseArgument(input, string(p.Schema), TypeAnnotation(p))
-	if err != nil || !MayHaveWindowsPaths([]string{input}) {
+	if err != nil || !MayHaveWindowsPaths([]string{input}) || hasPurePath(TypeAnnotation(p)) {
 		return text, err
 	}
 	return toPosixPaths(text, gjson.ParseBytes(p.Schema))

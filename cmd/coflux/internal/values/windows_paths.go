@@ -28,6 +28,12 @@ func MayHaveWindowsPaths(args []string) bool {
 	return runtime.GOOS == "windows" && slices.ContainsFunc(args, windowsSyntax.MatchString)
 }
 
+// hasPurePath reports whether an annotation names a class that states its system itself. Its schema
+// is that of a Path.
+func hasPurePath(annotation string) bool {
+	return strings.Contains(annotation, "PureWindowsPath") || strings.Contains(annotation, "PurePosixPath")
+}
+
 // toPosixPaths converts the Windows paths in JSON text, wherever its schema expects a Path.
 func toPosixPaths(text string, schema gjson.Result) (_ string, err error) {
 	if !strings.Contains(schema.Raw, pathTitle) {

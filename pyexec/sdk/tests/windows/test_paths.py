@@ -15,7 +15,7 @@ def deployed(laptop: Laptop) -> Laptop:
         "flows.py",
         """
         from dataclasses import dataclass
-        from pathlib import Path
+        from pathlib import Path, PureWindowsPath
 
         from coflux import File, workflow
 
@@ -26,6 +26,10 @@ def deployed(laptop: Laptop) -> Laptop:
         @workflow()
         def configure(settings: Settings):
             return str(settings.path)
+
+        @workflow()
+        def drive_of(path: PureWindowsPath):
+            return path.drive
 
         @workflow()
         def typed(path: Path):
@@ -115,6 +119,7 @@ def test_paths_on_the_command_line(deployed: Laptop) -> None:
     assert json.loads(deployed.run(*submit, "flows/typed", r"data\a.csv").stdout) == "data/a.csv"
     refused = deployed.run(*submit, "flows/typed", "--arg", "path=C:/a.csv", status=2)
     assert "Windows drive" in refused.stderr
+    assert json.loads(deployed.run(*submit, "flows/drive_of", r"C:\a.csv").stdout) == "C:"
 
     for name in "a.csv", "b.csv", "c.txt":
         deployed.write(f"more/{name}", name)
