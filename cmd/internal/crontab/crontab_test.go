@@ -68,9 +68,13 @@ func FuzzParse(f *testing.F) {
 	f.Add("MAILTO=ops\n15 2 * * mon-fri /opt/backup.sh%a\\%%b\n@daily root x\n", false)
 	f.Add("\"A B\" = 'c'\nRANDOM_DELAY=-5\n-* * * * * joe -n \\%%\n\x00 \xff\n@reboot\n", true)
 	f.Add(`* * * * * e\\%`, false) // must be unescaped only once
+	f.Add("\r0\r@daily x", false)
 	f.Fuzz(func(t *testing.T, text string, system bool) {
 		file := Parse(text, system)
 		lines := strings.Split(text, "\n")
+		if len(lines) == 1 {
+			lines = strings.Split(text, "\r")
+		}
 		for line := range file.Problems {
 			if line < 1 || line > len(lines) {
 				t.Errorf("line %d is out of range", line)

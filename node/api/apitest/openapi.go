@@ -166,18 +166,27 @@ type schemas struct {
 // SourceFiles returns the Go files that match a pattern below the directory node, without tests. It
 // finds them from node/api and from its subjects.
 func SourceFiles(pattern string) []string {
+	files := findSourceFiles(pattern)
+	if len(files) == 0 {
+		panic("no source file matches " + pattern)
+	}
+	return files
+}
+
+func findSourceFiles(pattern string) []string {
 	for _, dir := range []string{"..", "../.."} {
 		if files, _ := filepath.Glob(filepath.Join(dir, pattern)); len(files) > 0 {
 			return slices.DeleteFunc(files, func(file string) bool { return strings.HasSuffix(file, "_test.go") })
 		}
 	}
-	panic("no source file matches " + pattern)
+	return nil
 }
 
-// comments returns the comments on the struct fields in the API's packages and in apitype.
+// comments returns the comments on the struct fields in the API's packages and in apitype. Fuzz
+// targets run outside the repository, and get none.
 func comments() map[string]string {
 	out := map[string]string{}
-	for _, file := range slices.Concat(SourceFiles("api/*/*.go"), SourceFiles("apitype/*.go")) {
+	for _, file := range slices.Concat(findSourceFiles("api/*/*.go"), findSourceFiles("apitype/*.go")) {
 		parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments)
 		if err != nil {
 			panic(err)
