@@ -9,10 +9,12 @@ func TestUserModuleShadowsStandardLibrary(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{
 		"resource.py": "user_value = 1\n",
-		"m.py":        "import resource\nfrom coflux import task\n\n@task()\ndef t(a: int):\n    return resource.user_value + a\n",
+		"m.py":        "import resource\nfrom coflux import task\n\n@task(reuse_process=True)\ndef t(a: int):\n    return resource.user_value + a\n",
 	})
-	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = modePreloaded, []string{dir}, []string{"m"} })
-	if h := e.start(Job{Module: "m", Target: "t", FromClient: true, Arguments: values(t, 4)}).wait(t); string(h.value) != "5" {
-		t.Error(h.summary())
+	for _, mode := range []string{modePreloaded, "spawn"} {
+		e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = mode, []string{dir}, []string{"m"} })
+		if h := e.start(Job{Module: "m", Target: "t", FromClient: true, Arguments: values(t, 4)}).wait(t); string(h.value) != "5" {
+			t.Errorf("%s: %s", mode, h.summary())
+		}
 	}
 }

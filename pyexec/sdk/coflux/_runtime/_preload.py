@@ -22,6 +22,12 @@ def load() -> None:
     import_isolated(_import_modules)
 
 
+def load_if_shadowed() -> None:
+    """Preloads in a spawned executor, if a later import could find a user's module instead."""
+    if not _module_names(_user_paths()).isdisjoint(sys.stdlib_module_names):
+        import_isolated(_import_modules)
+
+
 def _import_modules() -> None:
     import ast  # noqa: F401  # for tracebacks
     import importlib.util  # noqa: F401  # for source lines in tracebacks, like tokenize
@@ -40,24 +46,26 @@ def _import_modules() -> None:
 
 def import_isolated(imports: Callable[[], T]) -> T:
     """Runs imports so that user and standard modules of the same name stay separate."""
-    user_paths = [
-        os.path.realpath(path)
-        for path in os.environ.get("PYTHONPATH", "").split(os.pathsep)
-        if path
-    ]
+    user_paths = _user_paths()
     already_loaded, paths = set(sys.modules), sys.path[:]
     sys.path[:] = [path for path in paths if os.path.realpath(path) not in user_paths]
     try:
         imported = imports()
     finally:
         sys.path[:] = paths
-    names = {
-        name.partition(".")[0]
-        for path in user_paths
-        if os.path.isdir(path)
-        for name in os.listdir(path)
-    } - {"coflux"}
+    names = _module_names(user_paths)
     for module in set(sys.modules) - already_loaded:
         if module.partition(".")[0] in names:
             del sys.modules[module]
     return imported
+
+
+def _user_paths() -> list[str]:
+    paths = os.environ.get("PYTHONPATH", "").split(os.pathsep)
+    return [os.path.realpath(path) for path in paths if path]
+
+
+def _module_names(paths: list[str]) -> set[str]:
+    return {
+        name.partition(".")[0] for path in paths if os.path.isdir(path) for name in os.listdir(path)
+    } - {"coflux"}

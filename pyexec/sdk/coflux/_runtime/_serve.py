@@ -6,13 +6,21 @@ import os
 
 from coflux import _context, _errors
 from coflux._channel import Channel
-from coflux._runtime import _execute, _interrupt, _missing_paths, _shutdown, _version_guard
+from coflux._runtime import (
+    _execute,
+    _interrupt,
+    _missing_paths,
+    _preload,
+    _shutdown,
+    _version_guard,
+)
 
 
 def main() -> int:
     """The entry point of an executor that was not forked."""
     _missing_paths.install()
     _version_guard.install()
+    _preload.load_if_shadowed()
     _interrupt.install()
     return serve(Channel.from_environment())
 
