@@ -1,10 +1,12 @@
 import datetime
 import threading
 import unittest
+from unittest import mock
 
 from fake_engine import EngineTest, Refusal, outcome
 
 import coflux as cf
+from coflux._runtime._execution import Context
 
 
 @cf.task(memo=True, retries=2)
@@ -333,11 +335,12 @@ class HandleTest(EngineTest):
     def test_suspense(self):
         self.handlers["select"] = lambda params: None
         handle = cf.Execution("a", "m", "t")
-        with cf.suspense(1.5):
-            with self.assertRaises(TimeoutError):
+        suspension = mock.patch.object(Context, "_end_suspended", side_effect=SystemExit)
+        with suspension, cf.suspense(1.5):
+            with self.assertRaises(SystemExit):
                 handle.result()
             with cf.suspense():
-                with self.assertRaises(TimeoutError):
+                with self.assertRaises(SystemExit):
                     cf.select([handle])
             handle.poll()
         sent = [(p.get("timeout_ms"), p["suspend"]) for p in self.sent("select")]

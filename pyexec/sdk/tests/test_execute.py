@@ -236,8 +236,9 @@ class ExecuteTest(unittest.TestCase):
             ("select", 1000, True),
         )
         self.send({"id": request["id"], "result": None})
-        # A real engine would have killed the process by now.
-        self.assertEqual(self.final_message()["type"], "builtins.TimeoutError")
+        self.process.stdin.close()
+        self.assertIsNone(self.read())  # the reply may come before the kill, and must raise nothing
+        self.assertEqual(self.process.wait(10), 0)
 
     def test_suspension(self):
         self.execute("call_suspend")

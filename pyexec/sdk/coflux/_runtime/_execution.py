@@ -305,6 +305,8 @@ class Context:
             reply = self.finish(
                 self.start_select(keys, timeout_ms, suspend, cancel_remaining, interruptible)
             )
+        if reply is None and suspend:
+            self._end_suspended()
         return None if reply is None else self.cache_outcome(keys, reply)
 
     async def outcome(
@@ -337,6 +339,8 @@ class Context:
         if number is None:
             return self.cached_outcome(key)
         reply = self.finish(number)
+        if reply is None and self.owns_process:
+            self._end_suspended()
         return None if reply is None else self.cache_outcome([key], reply)[1]
 
     def reply_future(self, number: int) -> Future[None]:
@@ -381,8 +385,12 @@ class Context:
     def suspend_until(self, keys: list[Key]) -> None:
         """Suspends until one of the handles has finished. Returns if one already has."""
         if self.finish(self.start_select(keys, 0, True, False)) is None:
-            self.channel.drain()  # other waits may have received replies, but must not resume
-            self.exit()
+            self._end_suspended()
+
+    def _end_suspended(self) -> NoReturn:
+        """Waits to be killed, because a suspension has ended a wait without an outcome."""
+        self.channel.drain()  # other waits may have received replies, but must not resume
+        self.exit()
 
     def cache_outcome(self, keys: list[Key], reply: Outcome) -> tuple[int, Outcome]:
         winner: int = reply["winner"]
