@@ -65,6 +65,9 @@ func TestSimPartitionedForAMinute(t *testing.T) {
 			t.Error("the node is not marked as unreachable")
 		}
 		time.Sleep(partitionedAt + time.Minute - c.clock())
+		if e := c.effects.forExecution(child.execution)[0]; e.outcome == "" {
+			t.Errorf("the task with the long lease did not finish during the partition: %+v", e)
+		}
 		c.isolate(n, false)
 		c.awaitValue(root, 10*time.Second, `"50s"`)
 		c.eventually("the node is marked as reachable again", time.Second, func() bool { return c.unreachableSince(n) == 0 })
