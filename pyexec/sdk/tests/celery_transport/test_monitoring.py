@@ -92,7 +92,9 @@ assert found["active"].pop("time_start") > 1e9 and found["active"].pop("args") =
 del found["active"]["worker_pid"]
 queried = inspect.query_task("active", "later", "unknown")["celery@a"]
 assert queried["active"][0] == "active" and queried["active"][1]["args"] == [gate]
-found["query"] = sorted(queried), queried["later"][1]["kwargs"], inspect.query_task("unknown")
+if later := queried.pop("later", None):  # the worker of an older Celery omits scheduled tasks
+    found["later"] = later[1]["kwargs"]
+found["query"] = sorted(queried), inspect.query_task("unknown")
 found["safe"] = ask("active", 1, safe=True)[0]["args"].replace(gate, "")
 found["reserved"], found["registered"] = ask("reserved"), ask("registered")
 found["queues"] = sorted(ask("active_queues"), key=lambda queue: queue["name"])
@@ -126,7 +128,7 @@ def test_replies_match_those_of_a_worker(site):
             os.killpg(worker.pid, 9)
     for entry in expected["active"], *(entry["request"] for entry in expected["scheduled"]):
         entry["delivery_info"]["redelivered"] = False  # some versions have None
-    assert actual["purge"][:2] == [4, 0]
+    assert actual["purge"][:2] == [4, 0] and "later" in actual
     for name in expected:
         assert actual[name] == expected[name], name
 
