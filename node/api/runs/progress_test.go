@@ -9,6 +9,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
@@ -16,9 +17,18 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
+// newProgressFixture gives each decision its own millisecond, as a rerun is later than the calls
+// that it replaces.
+func newProgressFixture(t *testing.T) (m *apitest.MemoryNode, s *api.Server, w string) {
+	m, s, w = apitest.NewWatchFixture(t)
+	now := m.Now()
+	m.Now = func() int64 { now++; return now }
+	return m, s, w
+}
+
 func TestProgress(t *testing.T) {
 	t.Parallel()
-	m, s, w := apitest.NewWatchFixture(t)
+	m, s, w := newProgressFixture(t)
 	run := m.Submit(w, "m", "flow")
 	workflow, task := run.ExecutionID, run.RunID+":2:1"
 	path := "/api/run_progress?workspaceId=" + w + "&runId="
@@ -82,7 +92,7 @@ func TestProgress(t *testing.T) {
 
 func TestRerunDropsTheProgressOfAnUnfinishedCall(t *testing.T) {
 	t.Parallel()
-	m, s, w := apitest.NewWatchFixture(t)
+	m, s, w := newProgressFixture(t)
 	run := m.Must(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "flow",
 		Options: state.Options{Durable: true}, Given: []string{"Durable"}})
 	task := m.Must(&calls.SubmitStep{Session: "s1", Parent: run.ExecutionID, Number: 1, Type: state.TypeTask, Module: "m", Target: "task"}).ExecutionID
