@@ -380,7 +380,7 @@ class Mesh:
             for run in self._runs:
                 if run._outcome is None:
                     run.cancel()
-            self._session.take_failure()  # discard any secondary failure
+            self._session.abandon_steps()
             raise failure
 
     def _schedule(self, workflow: Target[..., Any], at: datetime | str) -> int:

@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from coflux import _errors, _failures
@@ -68,6 +69,7 @@ class Session:
         # The copies of each error that its callers have raised, by function.
         self._reraised: dict[tuple[str, str], dict[str, BaseException]] = {}
         self._failure: BaseException | None = None
+        self._abandoned: set[str] = set()  # the steps whose further failures are secondary
         self._workers: dict[str, Worker] = {}
         self._suspended: set[str] = set()  # the steps whose next attempt continues a call
         self._replay_steps: dict[str, _replay_check.Step] = {}
@@ -169,14 +171,15 @@ class Session:
             recorded = set(self._node.call("recorded_calls", worker.execution_id))
         location = _replay_check.format_location(*_targets.definition_site(target))
         self._attempts[worker.step] = worker.replay_check = _replay_check.Attempt(
-            worker, self._replay_steps[worker.step], recorded, location, self.fail
+            worker, self._replay_steps[worker.step], recorded, location, partial(self.fail, worker)
         )
 
     def raise_divergence(self) -> None:
         """Raises an error if a replay has replaced a call, and its attempt has not ended."""
         attempts, self._attempts = self._attempts, {}
-        for attempt in list(attempts.values()):
+        for step, attempt in list(attempts.items()):
             if error := attempt.divergence(has_ended=False):
+                self._abandoned.add(step)
                 raise error from None
 
     def on_question(self, input_id: str, question: Question) -> None:
@@ -210,9 +213,16 @@ class Session:
         self.send(worker, b'{"method":"exit","params":{}}\n')
         del self._workers[worker.execution_id]
 
-    def fail(self, exc: BaseException) -> None:
+    def fail(self, worker: Worker, exc: BaseException) -> None:
         """Makes the test raise an exception as soon as it waits for the mesh."""
-        self._failure = self._failure or exc
+        if worker.step not in self._abandoned:
+            self._failure = self._failure or exc
+
+    def abandon_steps(self) -> None:
+        """Ignores further failures of the current steps, after their runs have been cancelled."""
+        running = [worker.step for worker in list(self._workers.values())]
+        self._abandoned.update(running, list(self._replay_steps))
+        self._failure = None
 
     def take_failure(self) -> BaseException | None:
         failure, self._failure = self._failure, None

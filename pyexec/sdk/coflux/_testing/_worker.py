@@ -56,7 +56,7 @@ class Host(Protocol):
     def on_error(self, worker: Worker, exc: BaseException) -> None: ...
     def on_main_thread_end(self) -> None: ...
     def on_exit(self, worker: Worker) -> None: ...
-    def fail(self, exc: BaseException) -> None: ...
+    def fail(self, worker: Worker, exc: BaseException) -> None: ...
 
 
 class Worker(Context):
@@ -109,7 +109,7 @@ class Worker(Context):
                 self._host.on_main_thread_end()
         except BaseException as exc:
             if not self.channel.killed and not isinstance(exc, Killed):
-                self._host.fail(exc)
+                self._host.fail(self, exc)
             self.kill()
         if not self.channel.killed:
             self._mark_stopped()
@@ -229,7 +229,7 @@ class Worker(Context):
 
     def abort(self, exc: BaseException) -> NoReturn:
         """Fails the test, without letting the workflow handle or retry the error."""
-        self._host.fail(exc)
+        self._host.fail(self, exc)
         self.exit()
 
     def exit(self) -> NoReturn:

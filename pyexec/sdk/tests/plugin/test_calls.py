@@ -159,6 +159,35 @@ def test_failure_in_task_is_neither_retried_nor_handled(coflux_mesh, failure, ki
     assert (coflux_mesh.calls(fetch), coflux_mesh.calls(double)) == (1, 1)
 
 
+def test_run_fails_the_test_only_once(coflux_mesh):
+    started, raised, threads = threading.Event(), threading.Event(), []
+
+    @workflow
+    def both():
+        return [call.result() for call in (fetch.submit(1), double.submit(1))]
+
+    def fail_first(number):
+        started.wait()
+        pytest.fail("first")
+
+    def fail_late(number):
+        threads.append(threading.current_thread())
+        started.set()
+        raised.wait()
+        pytest.fail("second")
+
+    coflux_mesh.replace(fetch, fail_first)
+    coflux_mesh.replace(double, fail_late)
+    run = coflux_mesh.submit(both)
+    late_cancellation = mock.patch.object(run, "cancel")
+    with late_cancellation, pytest.raises(pytest.fail.Exception, match="first"):
+        run.result()
+    raised.set()
+    threads[0].join()
+    run.cancel()
+    coflux_mesh.wait_until_idle()
+
+
 def test_task_defined_in_a_run_is_refused_as_on_a_node(coflux_mesh):
     @workflow
     def outer():
