@@ -19,6 +19,19 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
+func childPids(pid int) []int {
+	tasks, _ := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/task/*/children")
+	var pids []int
+	for _, f := range tasks {
+		b, _ := os.ReadFile(f)
+		for _, c := range strings.Fields(string(b)) {
+			n, _ := strconv.Atoi(c)
+			pids = append(pids, n)
+		}
+	}
+	return pids
+}
+
 const guardsPerExecutor = 0
 
 func prepareBackend() {}

@@ -2,26 +2,12 @@ package pyexec
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
 )
-
-func childPids(pid int) []int {
-	tasks, _ := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/task/*/children")
-	var pids []int
-	for _, f := range tasks {
-		b, _ := os.ReadFile(f)
-		for _, c := range strings.Fields(string(b)) {
-			n, _ := strconv.Atoi(c)
-			pids = append(pids, n)
-		}
-	}
-	return pids
-}
 
 func countOpenFDs(pid int) int {
 	fds, _ := os.ReadDir("/proc/" + strconv.Itoa(pid) + "/fd")

@@ -18,6 +18,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
+// detectForkServer is Python code that detects a fork server by its marker.
+const detectForkServer = "import os, resource\nin_fork_server = resource.getrlimit(10)[0] >= 1 << 62\n"
+
 // A module is imported once for all executions, and each execution sees the module's state from
 // right after the import.
 func TestImportedOnce(t *testing.T) {

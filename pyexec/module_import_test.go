@@ -9,9 +9,6 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/call"
 )
 
-// detectForkServer is Python code that detects a fork server by its marker.
-const detectForkServer = "import os, resource\nin_fork_server = resource.getrlimit(10)[0] >= 1 << 62\n"
-
 const trivialTask = "\nfrom coflux import task\n\n@task()\ndef t():\n    return 7\n"
 
 // The fork handler of the threading module is skipped only for the fork that creates an executor.

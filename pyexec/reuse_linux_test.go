@@ -5,6 +5,8 @@ package pyexec
 import (
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,6 +16,15 @@ import (
 
 	"github.com/coflux-mesh/coflux/pyexec/call"
 )
+
+var numberPattern = regexp.MustCompile(`\d+`)
+
+// serversSettled reports whether no fork server is starting.
+func (e *engine) serversSettled() bool {
+	e.pool.mu.Lock()
+	defer e.pool.mu.Unlock()
+	return !slices.ContainsFunc(e.pool.recent, func(fs *forkServer) bool { return fs.state == serverStarting })
+}
 
 // Processes that a call started and detached have exited before the next call starts.
 func TestReusedProcessesLeaveNoOrphans(t *testing.T) {

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -276,13 +274,4 @@ func TestExcessIdleProcesses(t *testing.T) {
 			t.Error("the most recently used process was stopped")
 		}
 	}
-}
-
-var numberPattern = regexp.MustCompile(`\d+`)
-
-// serversSettled reports whether no fork server is starting.
-func (e *engine) serversSettled() bool {
-	e.pool.mu.Lock()
-	defer e.pool.mu.Unlock()
-	return !slices.ContainsFunc(e.pool.recent, func(fs *forkServer) bool { return fs.state == serverStarting })
 }
