@@ -30,6 +30,11 @@ def wait_in_suspense():
         cf.Execution("R:9:1", "m", "t").result()
 
 @cf.workflow()
+async def await_in_suspense():
+    with cf.suspense(1):
+        await cf.Execution("R:9:1", "m", "t")
+
+@cf.workflow()
 def call_suspend():
     try:
         cf.suspend(5)
@@ -238,6 +243,19 @@ class ExecuteTest(unittest.TestCase):
         self.send({"id": request["id"], "result": None})
         self.process.stdin.close()
         self.assertIsNone(self.read())  # the reply may come before the kill, and must raise nothing
+        self.assertEqual(self.process.wait(10), 0)
+
+    def test_suspension_while_awaiting_with_cleanup(self):
+        self.execute("await_in_suspense", cleanup_ms=1000)
+        self.assertEqual(self.read()["method"], "await_interruption")
+        request = self.read()
+        self.assertEqual(request["method"], "cleanup")
+        self.send({"id": request["id"], "result": {"ready": True}})
+        request = self.read()
+        self.assertIn("interruptible", request["params"])
+        self.send({"id": request["id"], "result": None})
+        self.process.stdin.close()
+        self.assertIsNone(self.read())
         self.assertEqual(self.process.wait(10), 0)
 
     def test_suspension(self):

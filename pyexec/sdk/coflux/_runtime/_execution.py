@@ -324,6 +324,8 @@ class Context:
             if not self.cleanup.is_cleaning_up() and not await self.cleanup.fetch(
                 key, timeout_ms, wait
             ):
+                if self.owns_process:
+                    self._end_suspended()
                 return None
             timeout_ms = None  # the outcome is cached, or the workflow is cleaning up
         number = (
