@@ -19,7 +19,7 @@ from coflux._options import milliseconds
 from coflux._prompt import Prompt
 from coflux._state import State
 from coflux._target import Target
-from coflux._testing import _moved_clock, _questions, _redirection, _targets
+from coflux._testing import _moved_clock, _process_state, _questions, _redirection, _targets
 from coflux._testing._clock import real_time
 from coflux._testing._errors import ReplayError, StuckError
 from coflux._testing._node import Node
@@ -416,8 +416,10 @@ class Mesh:
     ) -> Target[..., T]:
         """Returns a workflow that calls a task."""
         task.parameters.pack(task.name, args, kwargs)
+        directory = os.getcwd()
 
         def call() -> T:
+            _process_state.enter_directory(directory)  # a relative File is one of the test's
             return task.submit(*args, **kwargs).result()
 
         caller = _targets.make_target(call, "workflow", f"run_{task.name}_{len(self._runs) + 1}")

@@ -188,6 +188,20 @@ def test_run_fails_the_test_only_once(coflux_mesh):
     coflux_mesh.wait_until_idle()
 
 
+@pytest.mark.parametrize("decorator", [task, workflow])
+def test_relative_file_is_in_the_directory_of_the_test(
+    coflux_mesh, tmp_path, monkeypatch, decorator
+):
+    @decorator
+    def read(files):
+        return [file.read_text() for file in files]
+
+    (tmp_path / "a.txt").write_text("text")
+    monkeypatch.chdir(tmp_path)
+    assert coflux_mesh.run(read, [coflux.File("a.txt")]) == ["text"]
+    assert os.listdir() == ["a.txt"]
+
+
 def test_task_defined_in_a_run_is_refused_as_on_a_node(coflux_mesh):
     @workflow
     def outer():
