@@ -379,7 +379,7 @@ class Mesh:
         if (failure := self._session.take_failure()) is not None:
             for run in self._runs:
                 if run._outcome is None:
-                    run.cancel()
+                    run.cancel(force=True)  # the execution that has failed cannot clean up
             self._session.abandon_steps()
             raise failure
 

@@ -202,6 +202,16 @@ def test_relative_file_is_in_the_directory_of_the_test(
     assert os.listdir() == ["a.txt"]
 
 
+def test_failed_run_does_not_wait_for_its_cleanup(coflux_mesh):
+    @workflow(durable=True, cleanup=60)
+    def fails():
+        pytest.fail("unexpected")
+
+    with pytest.raises(pytest.fail.Exception):
+        coflux_mesh.run(fails)
+    coflux_mesh.wait_until_idle()
+
+
 def test_task_defined_in_a_run_is_refused_as_on_a_node(coflux_mesh):
     @workflow
     def outer():
