@@ -253,6 +253,9 @@ func onSelect(x *execution, id int64, params json.RawMessage) error {
 	slot := x.exec.replies.unordered(id, "select_error")
 	x.call(func(h Caller) {
 		h.Select(req, func(o *Outcome, err error) {
+			if errors.Is(err, ErrSuspended) && x.exec.server.py.thirdParty {
+				err = nil // it would raise the error
+			}
 			if o == nil || err != nil {
 				slot.reply(nil, err)
 				return

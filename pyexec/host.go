@@ -288,6 +288,10 @@ type RequestError struct {
 
 func (e *RequestError) Error() string { return fmt.Sprintf("%s: %s", e.Code, e.Message) }
 
+// ErrSuspended ends a wait because another one has suspended the execution. Python raises nothing,
+// and waits to be killed.
+var ErrSuspended = &RequestError{Code: "suspended", Message: "the execution has been suspended"}
+
 // Millis is a duration in integer milliseconds on the wire; a float is truncated.
 type Millis int64
 

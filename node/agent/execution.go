@@ -334,7 +334,7 @@ func (a *Agent) handleAbort(id string, unwind bool) {
 	a.mu.Lock()
 	e := a.executions[id]
 	running := e != nil && !e.ended
-	var replies []func(*pyexec.Outcome, error)
+	var replies []func()
 	if e != nil {
 		unwind = unwind && !e.suspending
 		replies = e.abandonWaitsLocked()
@@ -344,7 +344,7 @@ func (a *Agent) handleAbort(id string, unwind bool) {
 	}
 	a.mu.Unlock()
 	for _, reply := range replies {
-		reply(nil, nil)
+		reply()
 	}
 	if running && unwind {
 		a.Runner.Interrupt(id)

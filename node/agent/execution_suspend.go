@@ -115,12 +115,17 @@ func (q *pendingSelect) suspendLocked() {
 
 // abandonWaitsLocked ends all waits of a suspended execution without a winner. The caller must hold
 // mu, and must release it before calling the replies.
-func (e *execution) abandonWaitsLocked() (replies []func(*pyexec.Outcome, error)) {
+func (e *execution) abandonWaitsLocked() (replies []func()) {
 	if !e.suspending {
 		return nil
 	}
 	for _, q := range e.selects {
-		replies = append(replies, q.reply)
+		var err error
+		if !q.request.Suspend {
+			err = pyexec.ErrSuspended // for this wait, no winner would mean a timeout
+		}
+		reply := q.reply
+		replies = append(replies, func() { reply(nil, err) })
 		e.withdrawLocked(q)
 	}
 	return replies

@@ -16,7 +16,7 @@ import (
 // suspensionsModule counts its own starts in the effects file. A suspended attempt restarts from
 // the beginning.
 const suspensionsModule = `
-import json, os, time
+import json, os, signal, threading, time
 import flows
 import coflux as cf
 from coflux import workflow, task
@@ -53,6 +53,25 @@ def wait_for_first(token, timeout, gate_a, gate_b):
     value = winner.result()
     flows.effect("read", token, child=winner.id, value=json.dumps(value))
     flows.effect("end", token)
+    return value
+
+@workflow()
+def poll_in_thread(token, gate):
+    def poll():
+        try:
+            if handle.poll(600) is None:
+                flows.effect("start", token + ".timeout")
+        except Exception:
+            flows.effect("start", token + ".error")
+
+    signal.signal(signal.SIGTERM, lambda *_: (time.sleep(0.5), os._exit(0)))  # a slow kill
+    flows.effect("start", token)
+    handle = leaf.submit(token + ".leaf", gate)
+    thread = threading.Thread(target=poll)
+    thread.start()
+    with cf.suspense(0.5):
+        value = handle.result()
+    thread.join()
     return value
 
 @task(wait=True)
@@ -140,6 +159,19 @@ func TestSuspension(t *testing.T) {
 		if !strings.Contains(e2e.Compact(o.Stdout), want) {
 			t.Errorf("output does not contain %s: %s", want, o)
 		}
+	}
+}
+
+func TestSuspensionEndsNoOtherWait(t *testing.T) {
+	t.Parallel()
+	m := startSuspensionsMesh(t, 1)
+	n := m.Nodes[0]
+	run := e2e.Document[struct{ RunID string }](n, "submit", "suspensions/poll_in_thread", `"p"`, `"gate"`, "--no-wait").RunID
+	awaitSuspended(m, n, "p", run)
+	m.OpenGate("gate")
+	n.ExpectCLI(`\nResult: "?p\.leaf`, "runs", "inspect", "--wait", run)
+	if started, _ := m.Counts(); started["p.timeout"]+started["p.error"] != 0 {
+		t.Errorf("the poll ended without its result: %v", started)
 	}
 }
 

@@ -623,6 +623,8 @@ class Context:
         except RequestFailed as exc:
             if self.cleanup is not None and exc.code == "interrupted":
                 raise RequestInterrupted from None
+            if exc.code == "suspended":
+                self._end_suspended()
             raise RuntimeError(str(exc)) from None
 
 
