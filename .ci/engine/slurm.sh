@@ -29,6 +29,9 @@ echo 'export TMPDIR=/var/tmp' >>pools/slurm.sbatch
 check_pool
 
 echo "a pool whose jobs reach Slurm's time limit"
+stop_launcher
+sed -i /^checkpoint-grace/d pools/slurm.toml # with it, a worker notices the new limit and exits in time
+start_launcher
 expire_jobs() { for job in $(squeue --noheader --format=%A); do scontrol update "JobId=$job" TimeLimit=1; done; }
 run_ranks 4 expire_jobs
 expect TIMEOUT squeue --states=all --format=%T
