@@ -218,7 +218,7 @@ func (k *check) awaitCode(ctx context.Context) (string, bool, error) {
 }
 
 // noexecError matches the errors of starting a program and of loading a library on a noexec mount.
-var noexecError = regexp.MustCompile(`fork/exec .*: permission denied|failed to map segment`)
+var noexecError = regexp.MustCompile(`(fork/exec|cannot start) .*: permission denied|failed to map segment`)
 
 // codeRemedy returns advice for a worker that cannot load a deployment.
 func codeRemedy(problem string) string {
