@@ -34,6 +34,10 @@ func (h *Host) Stats() Stats {
 // known, and the number of appends since startup.
 func (h *Host) AppendLatency() (typical time.Duration, count uint64) { return h.store.AppendLatency() }
 
+// SlowestAppend returns the longest latency among the recent appends to this node's log and the
+// write in progress.
+func (h *Host) SlowestAppend() time.Duration { return h.store.SlowestAppend() }
+
 // WritingFor returns how long the current write to this node's log has taken, or 0 if there is none.
 func (h *Host) WritingFor() time.Duration { return h.store.WritingFor() }
 

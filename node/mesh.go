@@ -300,6 +300,7 @@ func (n *Node) load() (l wire.Load) {
 	}
 	l.Full, l.Divided, l.Copying = n.disk.CheckSpace(false) != nil, n.host.Diverged(), n.blobJobs.NeedsRepair()
 	l.Append, _ = n.host.AppendLatency()
+	l.SlowestAppend = n.host.SlowestAppend()
 	l.Stopping = n.stopping.Load()
 	l.Machine, l.Forecast = n.machine.Usage(), n.disk.Forecast()
 	l.Pressure, l.Stalls, l.PausedTasks = string(n.pressure()), n.stalls.List(), n.pausedTasks()

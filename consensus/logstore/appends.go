@@ -49,9 +49,18 @@ func (a *appendLatencies) typical() (median time.Duration, count uint64) {
 	return sorted[recentAppends/2], a.count
 }
 
+func (a *appendLatencies) slowest() time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.Max(a.latencies[:])
+}
+
 // AppendLatency returns the typical latency of an append to the log, or 0 if it is not yet known,
 // and the number of appends since startup.
 func (s *Store) AppendLatency() (typical time.Duration, count uint64) { return s.appends.typical() }
+
+// SlowestAppend returns the longest latency among the recent appends and the write in progress.
+func (s *Store) SlowestAppend() time.Duration { return max(s.appends.slowest(), s.WritingFor()) }
 
 // beginWrite records that a write is in progress until end is called.
 func (s *Store) beginWrite() (end func()) {

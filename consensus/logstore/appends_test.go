@@ -36,3 +36,23 @@ func TestTypicalAppendLatency(t *testing.T) {
 		t.Errorf("after one append: %v, %d", got, count)
 	}
 }
+
+func TestSlowestAppend(t *testing.T) {
+	t.Parallel()
+	var s Store
+	s.appends.record(time.Second)
+	for range recentAppends {
+		if got := s.SlowestAppend(); got != time.Second {
+			t.Fatalf("after a slow append: %v", got)
+		}
+		s.appends.record(time.Millisecond)
+	}
+	if got := s.SlowestAppend(); got != time.Millisecond {
+		t.Errorf("after the disk has recovered: %v", got)
+	}
+	start := time.Now().Add(-time.Minute)
+	s.writingSince.Store(&start)
+	if got := s.SlowestAppend(); got < time.Minute {
+		t.Errorf("while a write hangs: %v", got)
+	}
+}

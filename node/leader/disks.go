@@ -12,9 +12,9 @@ const (
 	DiskCheckInterval = time.Second
 	// transferRetryDelay is how long the leader waits after a failed leadership transfer.
 	transferRetryDelay = 10 * time.Second
-	// slowAppend and slowFactor define a slow leader: its appends take at least slowAppend, and
-	// another voter's appends are slowFactor times as fast. The margin is large, so that leadership
-	// does not flap after a small change.
+	// slowAppend and slowFactor define a slow leader: its appends take at least slowAppend, and all
+	// recent appends of another voter are slowFactor times as fast. The margin is large, so that
+	// leadership does not flap after a small change.
 	slowAppend = 40 * time.Millisecond
 	slowFactor = 4
 	// slowChecks is how many consecutive checks must find the leader slow before it transfers
@@ -81,10 +81,15 @@ func (d VoterDisks) bestCandidate() string {
 	return cmp.Or(relaxed, d.fastest(func(l wire.Load) bool { return !l.Full }))
 }
 
+// worstAppend returns the latency by which a candidate is judged, or 0 if it is unknown. Its typical
+// latency is not enough: when all disks are busy, that of some voter is low by chance.
+func worstAppend(l wire.Load) time.Duration { return max(l.Append, l.SlowestAppend) }
+
 func (d VoterDisks) fastest(isEligible func(wire.Load) bool) (id string) {
 	for other, l := range d.Others {
-		known, fastest := l.Append > 0, d.Others[id].Append
-		if isEligible(l) && (id == "" || known && (fastest == 0 || l.Append < fastest)) {
+		latency, fastest := worstAppend(l), worstAppend(d.Others[id])
+		isFaster := latency > 0 && (fastest == 0 || latency < fastest)
+		if isEligible(l) && (id == "" || isFaster) {
 			id = other
 		}
 	}
@@ -101,7 +106,7 @@ func (d VoterDisks) worseOff() bool {
 
 // slow reports whether the best other voter is clearly faster than this node.
 func (d VoterDisks) slow() bool {
-	other := d.Others[d.bestCandidate()].Append
+	other := worstAppend(d.Others[d.bestCandidate()])
 	if d.Others[d.bestCandidate()].Pressure != "" { // it would hand the leadership back
 		return false
 	}
@@ -158,7 +163,7 @@ func (w *diskMonitor) check() {
 	case d.Self.Full:
 		w.Log.Warn("this node's disk is full: transferring leadership to another node", "to", target)
 	case persistentlySlow:
-		w.Log.Warn("this node's disk is slow: transferring leadership to another node", "to", target, "append", d.Self.Append, "append_there", d.Others[target].Append)
+		w.Log.Warn("this node's disk is slow: transferring leadership to another node", "to", target, "append", d.Self.Append, "append_there", worstAppend(d.Others[target]))
 	case w.worseOff >= pressureChecks && w.checks >= settleChecks:
 		w.Log.Warn("this node is under pressure: transferring leadership to another node", "to", target, "resource", d.Self.Pressure)
 	default:

@@ -52,6 +52,21 @@ func TestBestLeaderByDisk(t *testing.T) {
 	}
 }
 
+// When all disks are busy, the typical latencies differ by chance.
+func TestLeadershipGoesOnlyToSteadyDisk(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	erratic := wire.Load{Append: 2 * ms, SlowestAppend: 900 * ms}
+	d := VoterDisks{Voters: 3, Self: wire.Load{Append: 1000 * ms}, Others: map[string]wire.Load{"b": erratic, "c": erratic}}
+	if d.slow() {
+		t.Error("the leader yields to a disk that is as busy as its own")
+	}
+	d.Others["c"] = wire.Load{Append: 9 * ms, SlowestAppend: 30 * ms}
+	if best := d.bestCandidate(); best != "c" || !d.slow() {
+		t.Errorf("with one steady disk: best %q, slow %v", best, d.slow())
+	}
+}
+
 // A node does not lose leadership because of a single latency spike, or because of a stale
 // measurement from before an idle period.
 func TestSlownessMustPersist(t *testing.T) {

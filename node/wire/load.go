@@ -23,6 +23,8 @@ type Load struct {
 	Pressure    string                `json:",omitempty"` // see apitype.Node
 	Stalls      []apitype.Stall       `json:",omitempty"`
 	PausedTasks int                   `json:",omitempty"`
+
+	SlowestAppend time.Duration `json:",omitempty"` // among its recent appends; 0 from nodes before 0.6.0
 }
 
 // WorkerReport is what the list of nodes shows of a worker beyond its session. The field names are
