@@ -121,9 +121,17 @@ func TestPrometheusMetrics(t *testing.T) {
 			t.Errorf("promtool would report problems: %v %v", problems, err)
 		}
 	}
-	if sums["coflux_node_leader"] != 1 || sums["coflux_node_slots"] != 12 {
-		t.Errorf("%v leaders, %v slots", sums["coflux_node_leader"], sums["coflux_node_slots"])
+	if sums["coflux_node_slots"] != 12 {
+		t.Errorf("%v slots", sums["coflux_node_slots"])
 	}
+	// On a busy machine, an election can fall between the scrapes.
+	testkit.Eventually(t, 30*time.Second, "exactly one node reports that it is the leader", func() bool {
+		leaders := 0.0
+		for _, n := range nodes {
+			leaders += total(scrape(t, n)["coflux_node_leader"])
+		}
+		return leaders == 1
+	})
 	for _, name := range []string{"coflux_node_commit_seconds", "coflux_node_python_processes", "coflux_node_disk_free_bytes", "coflux_node_raft_log_bytes",
 		"coflux_node_raft_applied_index", "coflux_node_raft_apply_seconds", "coflux_node_gossip_probe_seconds", "coflux_node_gossip_members",
 		"go_goroutines", "process_resident_memory_bytes"} {
