@@ -20,19 +20,7 @@ import (
 
 // ignorableFields lists the unreleased fields, as "request Field", that older leaders may ignore,
 // and the consequence when they do.
-var ignorableFields = map[string]string{
-	"open_session Previous":    "prefetched executions count as lost attempts",
-	"submit_run Signature":     "the arguments are stored without names",
-	"start_run Signature":      "the arguments are passed by position",
-	"submit_step Signature":    "the arguments are stored without names",
-	"submit_step Replay.Map":   "the calls of a map are recognized by their target",
-	"undo_once Generation":     "the API refuses it while a node is older",
-	"call_webhook Signature":   "the arguments are stored without names",
-	"claim_once Signature":     "the arguments are compared by position",
-	"dismiss_run Successor":    "only the leader itself sends it",
-	"submit_step Item.Retries": "the item is listed as retrying only after its next failure",
-	"claim_once Digests":       "the arguments are compared by position",
-}
+var ignorableFields = map[string]string{}
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later
 // field needs a row with a higher number in state.Introduced, unless it is listed in

@@ -13,10 +13,8 @@ import (
 )
 
 // preservedFields lists unreleased fields, as "table Field", on which no decision of an older
-// version depends. Older versions preserve unknown fields. A field in the rows of a run must also
-// pass TestReleasedLeadersRestoreRows in cmd/internal/e2e/compat.
-var preservedFields = []string{"once_keys FirstTryAt", "once_keys SentEarlier", "steps Signature", "steps Map",
-	"executions BatchFailure", "served FailedAttempts", "served FailingSince", "runs KeyHash", "runs Successor"}
+// version depends. Older versions preserve unknown fields.
+var preservedFields = []string{}
 
 // testdata/fields.baseline lists the fields of all rows as of the released schema. A later field or
 // table needs a row with a higher number in Introduced, unless it is listed in preservedFields.

@@ -9,16 +9,16 @@ const Baseline = 1
 // Released is the highest schema number that a commit in .ci/baseline supports. A node that reports
 // this number understands exactly the formats of that commit, so a new format needs a higher
 // number.
-const Released = 6
+const Released = 7
 
 // Introduced lists the schema number that introduced each format. It is the only table of formats
 // that older versions of the program do not support. The leader writes such a format only if the
 // committed schema number allows it, and raises that number once every node supports it
 // (scheduler/core/schema.go). Rows are permanent.
 var Introduced = Formats{
-	// A table: {Schema: 7, Release: "0.6.0", Feature: "alerts", Table: TableAlerts},
-	// A request: {Schema: 7, Release: "0.6.0", Feature: "muting a workflow's alerts", Request: "mute_alerts"},
-	// A field of a row, which has Table, or of a request: {Schema: 7, Release: "0.6.0", Feature: "the priority of a run", Request: "submit_run", Field: "Priority"},
+	// A table: {Schema: 8, Release: "0.7.0", Feature: "alerts", Table: TableAlerts},
+	// A request: {Schema: 8, Release: "0.7.0", Feature: "muting a workflow's alerts", Request: "mute_alerts"},
+	// A field of a row, which has Table, or of a request: {Schema: 8, Release: "0.7.0", Feature: "the priority of a run", Request: "submit_run", Field: "Priority"},
 	{Schema: 2, Release: "0.1.0", Feature: "same_node=True", Request: "submit_step", Field: "SameNode"},
 	{Schema: 2, Release: "0.1.0", Feature: "a label", Request: "submit_run", Field: "Labels"},
 	{Schema: 2, Release: "0.1.0", Feature: "a label", Request: "put_schedule", Field: "Plan.Labels"},
