@@ -86,10 +86,20 @@ go_tool() {
   return 1
 }
 
+ruff_requirement='ruff==0.17.*'
+
+# density_tools prints the directories of the programs that cmd/internal/density runs, as for PATH.
+density_tools() {
+  local golines env
+  golines=$(go_tool github.com/golangci/golines@v0.16.1) || return
+  env=$(python_env ruff "$ruff_requirement") || return
+  echo "${golines%/*}:$env/bin"
+}
+
 # libraries_env prints the path of the environment with the linters, and with the libraries and
 # clients that the Python package and the examples work with.
 libraries_env() {
-  python_env libraries 'ruff==0.17.*' mypy pytest pytest-xdist uv attrs celery chardet cloudpickle dask django django-tasks \
+  python_env libraries "$ruff_requirement" mypy pytest pytest-xdist uv attrs celery chardet cloudpickle dask django django-tasks \
     flask ipykernel ipywidgets joblib matplotlib msgspec nbclient openpyxl opentelemetry-sdk optuna pandas polars 'psycopg[binary]' pyarrow pydantic \
     python-dotenv scikit-learn sqlalchemy tqdm fastapi httpx typer
 }
