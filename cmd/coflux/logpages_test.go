@@ -18,7 +18,6 @@ func TestLogsWithUnresponsiveNodes(t *testing.T) {
 	fake := clitest.NewFakeNode()
 	defer fake.Close()
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Coflux-Checks-Fields", "true")
 		if r.URL.Path != "/logs" {
 			fake.Config.Handler.ServeHTTP(w, r)
 			return

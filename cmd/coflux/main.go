@@ -121,11 +121,6 @@ func dispatch(ctx context.Context, a *cli.App, args []string, stdout *output.Wri
 		return err
 	}
 	flaghint.TrimLists(flags)
-	flags.Visit(func(f *pflag.Flag) {
-		if warning := flaghint.DeprecationWarning(f); warning != "" {
-			a.Logf("%s", warning)
-		}
-	})
 	if a.Opts.Version {
 		return printVersion(ctx, a, nil)
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
-// options are the options of a call, in the form in which Python sends them (Options.wire in
+// Options are the options of a call, in the form in which Python sends them (Options.wire in
 // pyexec/sdk/coflux/_options.py).
-type options struct {
+type Options struct {
 	// These are shared with the scheduler, so adding an option there requires no change here.
 	state.Options
 	calls.CallOptions
@@ -31,7 +31,7 @@ type options struct {
 
 // readOptions decodes the options of a call into r. This is the only place where they are decoded.
 func readOptions(r *calls.SubmitStep, raw json.RawMessage) (replay.CallHints, error) {
-	var o options
+	var o Options
 	if len(raw) > 0 {
 		if err := json.Unmarshal(raw, &o); err != nil {
 			return replay.CallHints{}, &pyexec.RequestError{Code: "parse_error", Message: err.Error()}
@@ -41,7 +41,7 @@ func readOptions(r *calls.SubmitStep, raw json.RawMessage) (replay.CallHints, er
 }
 
 // fill copies the options into a request.
-func (o *options) fill(r *calls.SubmitStep) (err error) {
+func (o *Options) fill(r *calls.SubmitStep) (err error) {
 	r.CallOptions, r.Once = o.CallOptions, o.Restart != nil && !*o.Restart
 	r.Options = o.Options
 	r.Delay, r.Timeout, r.Lease = int64(o.Delay), int64(o.Timeout), int64(o.Lease)

@@ -1,12 +1,12 @@
 package api_test
 
 import (
-	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/node/api/base"
+	"github.com/coflux-mesh/coflux/node/api/compat"
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
@@ -37,30 +37,22 @@ func TestRequiredFieldsAreChecked(t *testing.T) {
 
 // A forwarded request is checked for unsupported fields even if the client, such as the web UI,
 // declares no required fields.
-func TestForwardingToOlderNode(t *testing.T) {
-	t.Parallel()
+func TestForwardingToOlderNode(t *testing.T) { // not parallel, because it changes compat.Added
+	added := compat.Added
+	t.Cleanup(func() { compat.Added = added })
+	compat.Added = compat.Table{"POST /api/submit_workflow": {{Name: "priority"}, {Name: "color"}}}
 	leader := apitest.NewMemoryNode(t)
 	s, w := leader.Server(nil)
 	follower := apitest.NewMemoryNode(t)
 	follower.Behind = true
 	follower.Nodes.Doc.Nodes = []apitype.Node{{ID: "n1", Name: "alpha", Role: "voter"}, {ID: "n2", Name: "beta", Role: "leader"}}
-	follower.Nodes.OldLeader = http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) { // behaves like commit 4ed3e10
-		switch version := r.Header.Get("X-API-Version"); {
-		case version != "" && version != base.APIVersion:
-			rw.WriteHeader(http.StatusConflict)
-		case r.URL.Path == "/api/repair_step":
-			rw.WriteHeader(http.StatusNotFound)
-		case r.Method == http.MethodGet:
-			rw.WriteHeader(http.StatusMethodNotAllowed)
-		default:
-			s.Handler().ServeHTTP(rw, r)
-		}
-	})
+	follower.Nodes.OldLeader = s.Handler()
 	lagging := follower.Serve(base.Config{Logger: s.Logger})
 	body := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[],`
 	indexBefore := leader.Store.Index()
-	resp := apitest.DoRequest(lagging, "POST", "/api/submit_workflow", body+`"labels":{"a":"b"}}`)
-	if resp.Code != 409 || !strings.Contains(resp.Body.String(), "node beta, which runs an older version that does not support labels") || leader.Store.Index() != indexBefore {
+	resp := apitest.DoRequest(lagging, "POST", "/api/submit_workflow", body+`"color":"red"}`)
+	const refusal = "node beta, which runs an older version that does not support color"
+	if resp.Code != 409 || !strings.Contains(resp.Body.String(), refusal) || leader.Store.Index() != indexBefore {
 		t.Errorf("a field that the leader lacks: %d %s", resp.Code, resp.Body)
 	}
 	if resp := apitest.DoRequest(lagging, "POST", "/api/submit_workflow", body+`"priority":7}`); resp.Code != 200 || leader.Store.Index() != indexBefore+1 {

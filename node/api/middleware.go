@@ -35,7 +35,7 @@ func (s *Server) withGuards(next http.Handler) http.Handler {
 			// cancels the request's context.
 			_ = control.SetReadDeadline(time.Now().Add(base.BodyTimeout))
 		}
-		unsupported := compat.Added.Check(h, r)
+		unsupported := compat.Supported().Check(h, r)
 		if err := s.admit(r, origins, s.setCORSHeaders(h, r)); err != nil {
 			s.refuse(w, r, err)
 			return

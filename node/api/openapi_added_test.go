@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/node/api/compat"
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -16,22 +17,21 @@ import (
 )
 
 const (
-	// knownFieldsFile records the request fields of each route, so that a new one is detected.
-	knownFieldsFile = "testdata/request-fields.txt"
+	// knownFieldsFile is the source of compat.Supported.
+	knownFieldsFile = "compat/request-fields.txt"
 	pythonTableFile = "../../pyexec/sdk/coflux/_client/_added_fields.py"
 )
 
 // TestOpenAPIAddedFields fails if a field is added to an existing route without a row in
-// compat.Added, even with -update. It also writes the Python client's copy of that table.
+// compat.Added, even with -update. It also writes the Python client's copy of that table, and the
+// list of all fields.
 func TestOpenAPIAddedFields(t *testing.T) {
-	data, err := os.ReadFile(knownFieldsFile)
-	if err != nil {
-		t.Fatal(err)
-	}
 	known := map[string][]string{}
-	for line := range strings.Lines(string(data)) {
-		route, names, _ := strings.Cut(line, ":")
-		known[route] = strings.Fields(names)
+	for route, fields := range compat.Supported() {
+		known[route] = nil
+		for _, field := range fields {
+			known[route] = append(known[route], field.Name)
+		}
 	}
 	current := requestFields()
 	for _, problem := range tableProblems(compat.Added, known, current) {
@@ -59,7 +59,7 @@ func TestOpenAPIAddedFields(t *testing.T) {
 func TestTableProblems(t *testing.T) {
 	t.Parallel()
 	const submit = "POST /api/submit"
-	known := map[string][]string{submit: {"retries", "retries.limit"}, "POST /logs": nil}
+	known := map[string][]string{submit: {"retries", "retries.limit"}}
 	for _, tt := range []struct {
 		name, route string
 		added       []string
@@ -76,8 +76,6 @@ func TestTableProblems(t *testing.T) {
 		{"new field in an older object", submit, []string{"retries.jitter"}, compat.Field{Name: "retries"}, `"retries.jitter" is new`},
 		{"new route", "POST /api/other", []string{"color"}, compat.Field{}, ""},
 		{"misspelled row", submit, nil, compat.Field{Name: "retires"}, "is not a field"},
-		{"copied probe", submit, []string{"color"}, compat.Field{Name: "color", Probe: "/api/repair_step"}, "no Probe"},
-		{"write outside /api/", "POST /logs", []string{"color"}, compat.Field{Name: "color"}, "cannot be required"},
 	} {
 		table := compat.Table{}
 		if tt.row.Name != "" {
@@ -95,16 +93,9 @@ func tableProblems(table compat.Table, known, current map[string][]string) (prob
 	for route, rows := range table {
 		for _, row := range rows {
 			name := strings.TrimSuffix(row.Name, ".*")
-			if call, _, found := strings.Cut(name, ".options."); found {
-				name = call + ".options" // the OpenAPI document does not describe the options of a call
-			}
-			switch {
-			case !slices.Contains(current[route], name):
-				problems = append(problems, fmt.Sprintf("%s: %q in compat.Added is not a field of the route in the OpenAPI document", route, row.Name))
-			case row.Probe != "" && !slices.Contains(known[route], name):
-				problems = append(problems, fmt.Sprintf("%s: %q is new, so its row must have no Probe", route, row.Name))
-			case !row.Ignorable && !strings.HasPrefix(route, "GET ") && !strings.Contains(route, " /api/"):
-				problems = append(problems, fmt.Sprintf("%s: %q cannot be required, because older nodes execute every change outside /api/: add a route instead", route, row.Name))
+			if !slices.Contains(current[route], name) {
+				problems = append(problems,
+					fmt.Sprintf("%s: %q in compat.Added is not a field of the route", route, row.Name))
 			}
 		}
 	}
@@ -158,6 +149,10 @@ func requestFields() map[string][]string {
 	const register, deploy = "POST /api/register_manifests", "POST /api/deploy"
 	routes[register] = append(routes[register], typeFields("manifests.*.*.", reflect.TypeFor[apitype.Definition]())...)
 	routes[deploy] = append(routes[deploy], typeFields("environment.", reflect.TypeFor[environment.Spec]())...)
+	// The OpenAPI document does not describe the options of a call.
+	for route, prefix := range map[string]string{"POST /api/submit_calls": "calls.*.", "POST /api/submit_code": "call."} {
+		routes[route] = append(routes[route], typeFields(prefix+"options.", reflect.TypeFor[agent.Options]())...)
+	}
 	for route, names := range routes {
 		slices.Sort(names)
 		routes[route] = slices.Compact(names)
@@ -195,7 +190,7 @@ func typeFields(prefix string, t reflect.Type) (names []string) {
 		for f := range t.Fields() {
 			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); f.Anonymous && name == "" {
 				names = append(names, typeFields(prefix, f.Type)...)
-			} else if f.IsExported() && name != "-" {
+			} else if f.IsExported() && name != "-" && name != "" {
 				names = append(append(names, prefix+name), typeFields(prefix+name+".", f.Type)...)
 			}
 		}
@@ -205,23 +200,24 @@ func typeFields(prefix string, t reflect.Type) (names []string) {
 
 func pythonTable(table compat.Table) string {
 	var out strings.Builder
-	out.WriteString(`"""The request fields that older nodes must not ignore, by route, each with its probe route.
+	out.WriteString(`"""The request fields that older nodes must not ignore, by route.
 
 Generated from node/api/compat/added.go by 'go test ./node/api -run TestOpenAPI -update'. Do not edit.
 """
 
-ADDED: dict[str, dict[str, str]] = {
-`)
+ADDED: dict[str, list[str]] = {`)
+	end := "}\n"
 	for _, route := range slices.Sorted(maps.Keys(table)) {
 		rows := ""
 		for _, row := range table[route] {
 			if !row.Ignorable {
-				rows += fmt.Sprintf("        %q: %q,\n", row.Name, row.Probe)
+				rows += fmt.Sprintf("        %q,\n", row.Name)
 			}
 		}
 		if rows != "" {
-			fmt.Fprintf(&out, "    %q: {\n%s    },\n", route, rows)
+			fmt.Fprintf(&out, "\n    %q: [\n%s    ],", route, rows)
+			end = "\n}\n"
 		}
 	}
-	return out.String() + "}\n"
+	return out.String() + end
 }

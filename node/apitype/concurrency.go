@@ -1,11 +1,5 @@
 package apitype
 
-// Bound is a concurrency limit and a rate limit, such as "10/m". nil means no limit.
-type Bound struct {
-	Limit *int    `json:"limit"`
-	Rate  *string `json:"rate"`
-}
-
 // Limit describes a named limit: how many executions may run concurrently, and which are running.
 type Limit struct {
 	// Limit is the limit in effect, or null if there is none. A name with braces, such as
@@ -17,10 +11,6 @@ type Limit struct {
 	Set      *SetLimit       `json:"set"`      // limit set by a user, which overrides the declared ones
 	Running  []RunningLimit  `json:"running"`
 	Waiting  int             `json:"waiting"` // queued executions subject to the limit; a name with braces counts those whose own name is not listed
-	// MoreWaiting means that Waiting is only a lower bound. Only nodes before 0.5.0 set it.
-	MoreWaiting bool `json:"moreWaiting,omitempty"`
-	// Bound repeats Limit and Rate. Client.Concurrency in package client sets it.
-	Bound Bound `json:"-"`
 }
 
 // DeclaredLimit is the limit or rate that a target declares. The other field is nil.
@@ -29,8 +19,6 @@ type DeclaredLimit struct {
 	Target string  `json:"target"`
 	Limit  *int    `json:"limit"`
 	Rate   *string `json:"rate"`
-	// Bound repeats Limit and Rate. Client.Concurrency in package client sets it.
-	Bound Bound `json:"-"`
 }
 
 // SetLimit is the limit or rate that a user has set. The other field is nil.
@@ -39,8 +27,6 @@ type SetLimit struct {
 	Rate  *string `json:"rate"`
 	SetAt int64   `json:"setAt"`
 	SetBy *string `json:"setBy"`
-	// Bound repeats Limit and Rate. Client.Concurrency in package client sets it.
-	Bound Bound `json:"-"`
 }
 
 // RunningLimit is an execution that counts toward the limit. If it has not started, but keeps the

@@ -154,23 +154,19 @@ type DeploymentHost struct {
 
 // DeployRequest is the body of POST /api/deploy.
 type DeployRequest struct {
-	WorkspaceID string          `json:"workspaceId" check:"text"`
-	Name        string          `json:"name" check:"deployment"` // letters, digits, dots, _ and -, at most 63 characters
-	Bundle      string          `json:"bundle" check:"text"`     // key of the blob with the code: a zstd-compressed tar whose paths are the module paths
-	Modules     []string        `json:"modules"`                 // modules to import; may be empty if there is an environment, for sent code to use
-	Expects     int             `json:"expects,omitempty"`       // the version that you expect to be current, 0 for none; if it is not, nothing changes
-	Environment json.RawMessage `json:"environment,omitempty"`   // how to build the Python environment; if omitted, each node uses its own
-	Replace     bool            `json:"replace,omitempty"`       // for new runs, take over modules that another deployment serves, or that a node serves outside any deployment
-	Script      bool            `json:"script,omitempty"`        // a single file uploaded only to be run: its schedules do not start, and it is removed when the workspace has 100 deployments
-	Repair      bool            `json:"repair,omitempty"`        // the code is a repair that the project may lack; 'coflux deploy' warns before undoing it
-	HasSetup    bool            `json:"hasSetup,omitempty"`      // the project has setup or secrets in [tool.coflux]: refuse it while any node is too old to apply them
-	Git         *GitCommit      `json:"git,omitempty"`           // the commit that the code is from
-	// QueuedLatest declares that the project has queued-runs = "latest" in [tool.coflux]. It is then refused
-	// while any node is too old to apply that.
-	QueuedLatest bool `json:"queuedLatest,omitempty"`
-	// HasLayout declares that the bundle's imports depend on its .coflux-layout.json, or that it has
-	// working-directory in [tool.coflux]. It is then refused while any node is too old for that.
-	HasLayout bool `json:"hasLayout,omitempty"`
+	WorkspaceID  string          `json:"workspaceId" check:"text"`
+	Name         string          `json:"name" check:"deployment"` // letters, digits, dots, _ and -, at most 63 characters
+	Bundle       string          `json:"bundle" check:"text"`     // key of the blob with the code: a zstd-compressed tar whose paths are the module paths
+	Modules      []string        `json:"modules"`                 // modules to import; may be empty if there is an environment, for sent code to use
+	Expects      int             `json:"expects,omitempty"`       // the version that you expect to be current, 0 for none; if it is not, nothing changes
+	Environment  json.RawMessage `json:"environment,omitempty"`   // how to build the Python environment; if omitted, each node uses its own
+	Replace      bool            `json:"replace,omitempty"`       // for new runs, take over modules that another deployment serves, or that a node serves outside any deployment
+	Script       bool            `json:"script,omitempty"`        // a single file uploaded only to be run: its schedules do not start, and it is removed when the workspace has 100 deployments
+	Repair       bool            `json:"repair,omitempty"`        // the code is a repair that the project may lack; 'coflux deploy' warns before undoing it
+	HasSetup     bool            `json:"hasSetup,omitempty"`      // ignored
+	Git          *GitCommit      `json:"git,omitempty"`           // the commit that the code is from
+	QueuedLatest bool            `json:"queuedLatest,omitempty"`  // ignored
+	HasLayout    bool            `json:"hasLayout,omitempty"`     // ignored
 	// Edition declares the project's edition in [tool.coflux]. It is then refused while any node is
 	// too old to apply it.
 	Edition string `json:"edition,omitempty"`

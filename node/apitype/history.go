@@ -12,9 +12,7 @@ type Keep struct {
 // History describes how many of a project's finished runs are archived.
 type History struct {
 	ArchiveAfterMs int64 `json:"archiveAfterMs"`
-	// PackAfterMs is the former name of ArchiveAfterMs. Client.History in package client sets both.
-	PackAfterMs int64 `json:"-"`
-	KeepDisk    int64 `json:"keepDisk,omitempty"` // the limit on the bytes of all finished runs; absent if there is none
+	KeepDisk       int64 `json:"keepDisk,omitempty"` // the limit on the bytes of all finished runs; absent if there is none
 	Keep
 	// Values is the number of values of archived executions that are kept for their cache keys, in
 	// the whole mesh.

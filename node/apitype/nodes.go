@@ -40,7 +40,7 @@ type Nodes struct {
 	Standing string `json:"standing"`
 	Nodes    []Node `json:"nodes"`
 	// Workers lists the workers of the workspaces that the caller may see. They have the role worker
-	// and no addresses. Their version and utilization need 0.5.0 on the worker and on its node.
+	// and no addresses.
 	Workers []Node `json:"workers,omitempty"`
 	// FullDisks names the voters whose disks are full, if that is why there is no quorum.
 	FullDisks []string `json:"fullDisks,omitempty"`
@@ -110,7 +110,7 @@ type Node struct {
 	Python   string `json:"python,omitempty"`
 	Platform string `json:"platform,omitempty"`
 	// Pythons lists the versions that deployments can select on the node, starting with its own. Those
-	// of free-threaded builds end with t. Workers and nodes before 0.6.0 omit it.
+	// of free-threaded builds end with t. Workers omit it.
 	Pythons []string `json:"pythons,omitempty"`
 	Slots   *int     `json:"slots"` // executions that may run concurrently; null if the node did not respond in time
 	Used    *int     `json:"used"`  // slots in use

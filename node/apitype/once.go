@@ -100,8 +100,7 @@ type OnceSummary struct {
 	Before  int64     `json:"before"`  // the time to pass to it, ms
 	// LifetimeMS is how long the workspace keeps a key after its call has ended.
 	LifetimeMS int64 `json:"lifetimeMs"`
-	// Templates are the once= options of the code that the workspace's nodes and workers serve. They
-	// are omitted while one of those has version 0.5.0 or older.
+	// Templates are the once= options of the code that the workspace's nodes and workers serve.
 	Templates []string `json:"templates,omitempty"`
 }
 

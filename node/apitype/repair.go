@@ -68,7 +68,7 @@ type StepValues struct {
 	// HashSeed is the PYTHONHASHSEED of the mesh, unless the environment of a node sets one.
 	HashSeed int64 `json:"hashSeed,omitempty"`
 	// Batches lists the finished batches of the step's maps, or the step itself if it is a batch.
-	// Their arguments are the items and the settings of the batch. Older nodes omit the field.
+	// Their arguments are the items and the settings of the batch.
 	Batches []FinishedCall `json:"batches"`
 	// Events lists the outcomes of the step's event waits, in order.
 	Events []RecordedEvent `json:"events,omitempty"`

@@ -322,8 +322,7 @@ type RunPage struct {
 	// Total is the number of runs on all pages, if count or failure is set. It is omitted if some
 	// archived runs could not be read, or are still being counted.
 	Total *int `json:"total,omitempty"`
-	// Searched indicates that the runs were filtered by the search parameter, which older nodes do
-	// not support.
+	// Searched indicates that the runs were filtered by the search parameter.
 	Searched bool `json:"searched,omitempty"`
 	// Hours holds the run counts per hour for recent hours, oldest first, if the hours parameter is
 	// set.

@@ -123,7 +123,6 @@ func Handler() http.Handler {
 		mux.HandleFunc("GET "+route, serveContent("text/html; charset=utf-8", html))
 		mux.HandleFunc("GET /docs/"+l.Name+".md", serveContent(plainTextType, sync.OnceValue(func() []byte { return markdownPage(l.Name, "") })))
 	}
-	addRedirects(mux)
 	loadIndex := sync.OnceValue(func() *searchIndex { return newSearchIndex(sections(markdown, parts)) })
 	mux.HandleFunc("GET /docs/search", func(w http.ResponseWriter, r *http.Request) {
 		p := page{Title: "Search", Parts: parts, Search: loadIndex().search(r.URL.Query().Get("q"))}

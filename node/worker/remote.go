@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/api/compat"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
@@ -29,14 +28,6 @@ func (w *Worker) dial(ctx context.Context) (wire.Conn, error) {
 		return nil, err
 	}
 	c := w.link.nodes[s.node]
-	ctx, cancel := context.WithTimeout(ctx, wire.StallTimeout)
-	defer cancel()
-	if _, _, hc := c.WorkerStream(); (w.cfg.Register || w.cfg.TimeLimit > 0) && compat.DropsWorkerOptions(ctx, hc, c.Node(), s.handshake) {
-		if w.cfg.TimeLimit > 0 { // later versions refuse it themselves
-			w.halt(fmt.Errorf("the node at %s runs an old version that ignores --time-limit: upgrade it", c.Node()))
-		}
-		w.log.Error("the node is running an old version that ignores schedules, triggers and other newer options in the code: upgrade it", "node", c.Node())
-	}
 	return &welcomeConn{wire.NewSocketConn(s.conn), func() {
 		if w.link.switchTo(s.node) {
 			w.log.Info("connected through another node", "node", c.Node())

@@ -7,8 +7,6 @@ import (
 	"testing/fstest"
 
 	"github.com/spf13/pflag"
-
-	"github.com/coflux-mesh/coflux/cmd/internal/flaghint"
 )
 
 func TestCheck(t *testing.T) {
@@ -59,8 +57,7 @@ func TestFlags(t *testing.T) {
 	set.Int("limit", 50, strings.Repeat("a description that wraps ", 9))
 	set.BoolP("follow", "f", false, "keep printing")
 	set.String("name", "this-host", "the `NAME`")
-	flaghint.Alias(set, "max", "limit")
-	want := Properties{"--limit": "value, default 50", "--max": "value, default 50", "--follow": "switch", "-f": "switch", "--name": "value"}
+	want := Properties{"--limit": "value, default 50", "--follow": "switch", "-f": "switch", "--name": "value"}
 	if got := Flags(set); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

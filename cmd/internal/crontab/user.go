@@ -38,7 +38,7 @@ func (o *Importer) queryNodeUser(ctx context.Context, c *client.Client, workspac
 	}
 	status, err := c.AwaitRun(ctx, workspace, run.RunID, userTimeout)
 	if err != nil || !status.Done {
-		_ = c.CancelExecution(ctx, workspace, run.ExecutionID) // the result is no longer needed
+		_ = c.CancelExecution(ctx, workspace, run.ExecutionID, false) // the result is no longer needed
 		return ""
 	}
 	var name string

@@ -24,8 +24,12 @@ The exit status is 0 if you can upgrade as is, and 1 if you must do something fi
 
 `
 
+// removedFlag is a flag of the previous release that this version lacks.
+const removedFlag = "pack-after"
+
 func checkUpgradeMain(program string, args []string, env func(string) (string, bool), stdout, stderr io.Writer) int {
 	s := newSettings()
+	s.groups[0].flags.String(removedFlag, "", "") // so that it is found in the environment and the file too
 	err := s.parse(args, env)
 	if err == nil && s.help {
 		fmt.Fprintf(stdout, checkUpgradeHelp, program)
@@ -37,6 +41,11 @@ func checkUpgradeMain(program string, args []string, env func(string) (string, b
 	if err != nil {
 		fmt.Fprintln(stderr, err)
 		return exitUsage
+	}
+	if s.provided[removedFlag] {
+		fmt.Fprintf(stdout, "Before upgrading: replace --%s with --archive-after, also in environment variables "+
+			"and the configuration file. Then run this check again.\n", removedFlag)
+		return exitFailed
 	}
 	s.cfg.Secret, _ = env(keys.SecretEnvVar)
 	u, err := node.CheckUpgrade(s.cfg)
@@ -79,9 +88,6 @@ func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
 	for _, parameters := range u.SecretParameters {
 		finding := health.DescribeSecretParameters(parameters)
 		fmt.Fprintf(out, "Warning: %s. To keep its results, %s.\n", finding.Problem, finding.Remedy)
-	}
-	for _, warning := range s.deprecations {
-		fmt.Fprintln(out, warning)
 	}
 	if u.Prerequisite != nil {
 		fmt.Fprintf(out, "Before upgrading: %v\n", u.Prerequisite)

@@ -10,8 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/contract"
 )
 
-// Every subcommand and flag of the baseline commits still exists, with the same default. A renamed
-// flag keeps its old name through flaghint.Alias.
+// Every subcommand and flag of the baseline commits still exists, with the same default.
 func TestContractNode(t *testing.T) {
 	t.Parallel()
 	var settings []*pflag.FlagSet

@@ -125,9 +125,6 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	default:
 		err = s.check()
 	}
-	for _, warning := range s.deprecations {
-		fmt.Fprintln(stderr, warning)
-	}
 	if err != nil {
 		fmt.Fprintln(stderr, err)
 		return exitUsage
@@ -203,7 +200,6 @@ func (s *settings) check() error {
 	}
 	if s.cfg.BootstrapExpect == 1 {
 		s.cfg.BootstrapExpect, s.cfg.NewMesh = 0, true
-		s.deprecations = append(s.deprecations, "--bootstrap-expect 1 still works, but is now called --new-mesh")
 	}
 	return s.cfg.Validate()
 }

@@ -32,7 +32,6 @@ type settings struct {
 	printTokens   bool
 	groups        []group
 	provided      map[string]bool // the flags that are set, by any means
-	deprecations  []string        // warnings about deprecated flag names
 }
 
 // group is a section of flags in the help.
@@ -77,7 +76,6 @@ func newSettings() *settings {
 	f.StringVar(&c.Name, "name", c.Name, "display `NAME` of this node")
 	f.IntVar(&c.BootstrapExpect, "bootstrap-expect", c.BootstrapExpect, "create the mesh as soon as `N` nodes with the same secret and no state have found each other")
 	human.DurationVar(f, &c.ArchiveAfter, "archive-after", c.ArchiveAfter, "archive finished runs after `TIME`. Only the node that creates the mesh uses this; 'coflux history set' changes it later")
-	flaghint.Alias(f, "pack-after", "archive-after")
 	f.IntVar(&c.Voters, "voters", c.Voters, "use `N` voting nodes in the mesh. Only the node that creates the mesh uses this")
 	f.StringVar(&c.Workspace, "workspace", c.Workspace, "serve this `WORKSPACE`")
 	f.StringVar(&c.Project, "project", c.Project, "use the project `ID` for requests that do not specify one")
@@ -160,15 +158,16 @@ func (s *settings) parse(args []string, env func(string) (string, bool)) error {
 	defer flaghint.TrimLists(flagSet) // after the environment and the file
 	provided := map[string]bool{}
 	s.provided = provided
-	flagSet.Visit(func(f *pflag.Flag) { s.markSet(f, provided) })
+	flagSet.Visit(func(f *pflag.Flag) { provided[f.Name] = true })
 	var envErr error
 	flagSet.VisitAll(func(f *pflag.Flag) {
 		name := envName(f.Name)
 		v, ok := env(name)
-		if provided[flaghint.Name(f)] || !ok || v == "" || !configurable(f.Name) && f.Name != "config" || envErr != nil {
+		isSetting := configurable(f.Name) || f.Name == "config"
+		if provided[f.Name] || !ok || v == "" || !isSetting || envErr != nil {
 			return
 		}
-		s.markSet(f, provided)
+		provided[f.Name] = true
 		if err := f.Value.Set(v); err != nil {
 			envErr = fmt.Errorf("%s=%q is not valid for --%s: %w", name, v, f.Name, err)
 		}
@@ -177,14 +176,6 @@ func (s *settings) parse(args []string, env func(string) (string, bool)) error {
 		return envErr
 	}
 	return s.readFile(flagSet, provided)
-}
-
-// markSet records that a setting was provided, and adds a warning if its name is deprecated.
-func (s *settings) markSet(f *pflag.Flag, provided map[string]bool) {
-	provided[flaghint.Name(f)] = true
-	if warning := flaghint.DeprecationWarning(f); warning != "" {
-		s.deprecations = append(s.deprecations, warning)
-	}
 }
 
 // unknownEnvVars returns the environment variables that start with envPrefix but match no setting.
@@ -233,10 +224,10 @@ func (s *settings) readFile(flagSet *pflag.FlagSet, provided map[string]bool) er
 		if f == nil || !configurable(f.Name) {
 			return fmt.Errorf("unknown key %q in %s%s: the keys are the flag names, see --help", key, s.config, flaghint.Key(flagSet, strings.ReplaceAll(key, "_", "-")))
 		}
-		if provided[flaghint.Name(f)] {
+		if provided[f.Name] {
 			continue
 		}
-		s.markSet(f, provided)
+		provided[f.Name] = true
 		if err := setFromTOML(f, file[key]); err != nil {
 			return fmt.Errorf("the value of key %q in %s is not valid for --%s: %w", key, s.config, f.Name, err)
 		}

@@ -88,35 +88,37 @@ func TestUnknownEnvVars(t *testing.T) {
 
 // A renamed setting still works as a flag, as an environment variable and in files, and its current
 // name is reported.
-func TestFormerNames(t *testing.T) {
+func TestExpectingOneNodeCreatesMesh(t *testing.T) {
+	t.Parallel()
+	s := newSettings()
+	err := s.parse([]string{"--bootstrap-expect", "1"}, environment(nil))
+	if err != nil || s.check() != nil || !s.cfg.NewMesh {
+		t.Errorf("%v, %+v", err, s.cfg)
+	}
+}
+
+func TestCheckUpgradeReportsRemovedFlag(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "node.toml")
 	if err := os.WriteFile(file, []byte("pack_after = \"7m\""), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	const deprecation = "--pack-after still works, but has been renamed to --archive-after"
 	for _, tt := range []struct {
-		args, deprecations []string
-		env                map[string]string
-		want               time.Duration
+		args []string
+		env  map[string]string
 	}{
-		{[]string{"--pack-after", "7m"}, []string{deprecation}, nil, 7 * time.Minute},
-		{nil, []string{deprecation}, map[string]string{"COFLUX_NODE_PACK_AFTER": "7m"}, 7 * time.Minute},
-		{[]string{"--config", file}, []string{deprecation}, nil, 7 * time.Minute},
-		{[]string{"--config", file, "--archive-after", "8m"}, nil, map[string]string{"COFLUX_NODE_PACK_AFTER": "9m"}, 8 * time.Minute},
+		{args: []string{"--pack-after", "7m"}},
+		{env: map[string]string{"COFLUX_NODE_PACK_AFTER": "7m"}},
+		{args: []string{"--config", file}},
 	} {
-		s := newSettings()
-		if err := s.parse(tt.args, environment(tt.env)); err != nil || s.cfg.ArchiveAfter != tt.want || !slices.Equal(s.deprecations, tt.deprecations) {
-			t.Errorf("%v %v: %v, %s, %q", tt.args, tt.env, err, s.cfg.ArchiveAfter, s.deprecations)
+		var out strings.Builder
+		status := checkUpgradeMain("coflux-node", tt.args, environment(tt.env), &out, &out)
+		if status != exitFailed || !strings.Contains(out.String(), "replace --pack-after with --archive-after") {
+			t.Errorf("%v %v: status %d, %s", tt.args, tt.env, status, &out)
 		}
-	}
-	s := newSettings()
-	if err := s.parse([]string{"--bootstrap-expect", "1"}, environment(nil)); err != nil || s.check() != nil || !s.cfg.NewMesh || len(s.deprecations) != 1 {
-		t.Errorf("%v, %+v", err, s.deprecations)
 	}
 }
 
-// A misspelled key in the configuration file is reported with a suggestion.
 func TestUnknownConfigKey(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{"http_prot = 1": "(did you mean http-port?)", "colour = 1": ".toml: the keys are"} {

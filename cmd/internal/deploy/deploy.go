@@ -86,13 +86,6 @@ func explainError(err error, name string) error {
 	return fmt.Errorf("failed to deploy %s: %w", name, err)
 }
 
-// missesField reports whether a request was refused because it lacks a field.
-func missesField(err error, name string) bool {
-	var apiErr *client.Error
-	var details map[string]string
-	return errors.As(err, &apiErr) && json.Unmarshal(apiErr.Details, &details) == nil && details[name] == "required"
-}
-
 // failedPrefix is the prefix of the status of a node that will not be able to serve a version.
 const failedPrefix = "cannot "
 
@@ -208,8 +201,8 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 			for {
 				progress("a node is importing " + cmp.Or(strings.Join(p.Modules, ", "), "the packages") + " (times out after 10 minutes)")
 				result.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
-					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script, Repair: deployer.Repair, HasSetup: p.hasSetup, QueuedLatest: p.queuedLatest,
-					Edition: p.edition, HasLayout: p.layout.AffectsImports() || p.settings.WorkingDirectory != "", Git: git, Renames: renames})
+					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script,
+					Repair: deployer.Repair, Edition: p.edition, Git: git, Renames: renames})
 				warning := p.skipFailedModules(err, current)
 				if warning == "" {
 					return result.Deployed, err
@@ -221,16 +214,10 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		if conflicting := conflictingDeployment(ctx, c, workspace, p.Name, err); p.isCurrent(conflicting, spec) {
 			result.Deployed, result.Changed, err = client.Deployed{Name: p.Name, Version: conflicting.Version}, false, nil
 		}
-		if p.dropLayout(err) {
-			return deployer.deployForOlderNodes(ctx, p)
-		}
 		if err != nil {
 			p.importFailed = client.IsCode(err, client.CodeImportFailed)
 			if deployer.Script && client.IsCode(err, client.CodeModuleServed) {
 				return nil, clierr.WithHint(errors.New(clierr.Message(err)), "rename the file, or deploy the project that contains it. With --replace, the file replaces the existing module for new runs, and the schedules in that module's code stop")
-			}
-			if len(p.Modules) == 0 && missesField(err, "modules") {
-				return nil, clierr.WithHint(errors.New("this node is too old for a deployment with only packages"), "upgrade all nodes to 0.3.0, or add a module with a @task")
 			}
 			if len(keptNames) > 0 && needsShortNames(err) {
 				if !p.shortNames {

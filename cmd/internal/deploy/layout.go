@@ -1,8 +1,6 @@
 package deploy
 
 import (
-	"context"
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -24,14 +22,12 @@ func (p *Project) pack(sources bundle.Layout) error {
 			return err
 		}
 	}
-	if !p.forOlderNodes {
-		entries := slices.Clone(p.Modules)
-		if p.settings.Setup != "" {
-			entries = append(entries, p.settings.SetupModule())
-		}
-		p.layout.Neighbors, p.layoutWarnings = p.declared.Neighbors(p.layout, entries)
-		p.declared.AddShortNames(&p.layout, p.Bundle.Files)
+	entries := slices.Clone(p.Modules)
+	if p.settings.Setup != "" {
+		entries = append(entries, p.settings.SetupModule())
 	}
+	p.layout.Neighbors, p.layoutWarnings = p.declared.Neighbors(p.layout, entries)
+	p.declared.AddShortNames(&p.layout, p.Bundle.Files)
 	p.layout.LeftOut = p.declared.LeftOut(p.layout, p.Bundle.Files)
 	generated := maps.Clone(p.metadata)
 	p.declared.RemoveUnusedMetadata(generated, p.Bundle.Files, p.Modules)
@@ -52,7 +48,7 @@ func (p *Project) Repack(o bundle.Options) (err error) {
 // keepNames packs the project again without the source directories that would rename workflows. It
 // returns notes about those.
 func (p *Project) keepNames(deployments map[string]client.Deployment) (notes []string, err error) {
-	if p.listsModules || p.forOlderNodes || p.singleFile {
+	if p.listsModules || p.singleFile {
 		return nil, nil
 	}
 	var kept []string
@@ -75,33 +71,4 @@ var wrongNamePattern = regexp.MustCompile(`No module named|cannot import name|mo
 // needsShortNames reports whether a deploy may have failed because modules have their long names.
 func needsShortNames(refusal error) bool {
 	return client.IsCode(refusal, client.CodeImportFailed) && wrongNamePattern.MatchString(refusal.Error())
-}
-
-// dropLayout packs the project as older releases did, if it was refused because nodes are too old
-// for its layout. It reports whether the deploy should be repeated.
-func (p *Project) dropLayout(refusal error) bool {
-	if !client.IsCode(refusal, client.CodeUpgradeNeeded) || !p.layout.AffectsImports() || p.settings.WorkingDirectory != "" {
-		return false
-	}
-	p.forOlderNodes = true
-	return p.pack(bundle.Layout{}) == nil && len(p.Modules) > 0
-}
-
-// deployForOlderNodes repeats a deploy after dropLayout, and reports the difference.
-func (deployer *Deployer) deployForOlderNodes(ctx context.Context, p *Project) (*Result, error) {
-	text := "modules are imported only from the project directory and src, because other source directories and the neighbors of scripts need version 0.5.0 on every node and worker"
-	var skipped []string
-	for _, m := range p.Misnamed {
-		skipped = append(skipped, m.File)
-	}
-	if len(skipped) > 0 {
-		text += ". Not served: " + listNames(skipped)
-	}
-	text += ". Upgrade, and deploy again"
-	result, err := deployer.Deploy(ctx, p)
-	if err != nil {
-		return result, fmt.Errorf("%s\n%w", text, err)
-	}
-	result.Warnings = append(result.Warnings, text)
-	return result, nil
 }

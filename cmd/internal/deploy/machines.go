@@ -3,12 +3,9 @@ package deploy
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy/resolve"
@@ -43,9 +40,7 @@ func listMachines(ctx context.Context, c *client.Client, workspaceID, workspace 
 		}
 	}
 	pools, err := c.Pools(ctx, workspaceID)
-	apiErr, isRefusal := errors.AsType[*client.Error](err)
-	hasNoPools := isRefusal && apiErr.Status == http.StatusNotFound // an older node
-	if err != nil && !hasNoPools {
+	if err != nil {
 		return nil, fmt.Errorf("failed to get the pools: %w", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(pools.Value)) {
@@ -87,8 +82,4 @@ func (p *Project) compareMachines(python resolve.Python, machines []resolve.Mach
 		cannotSelect = fmt.Sprintf("To let nodes use another installed Python, add to pyproject.toml: [tool.coflux] edition = %q", project.Edition)
 	}
 	p.machineWarnings = python.Warnings(machines, cannotSelect)
-	isOlderNode := func(m resolve.Machine) bool { return !m.Finds && strings.HasPrefix(m.Name, "node ") }
-	if i := slices.IndexFunc(machines, isOlderNode); i >= 0 && len(p.layout.Commands) > 0 {
-		p.machineWarnings = append(p.machineWarnings, fmt.Sprintf("the project's console scripts are not on PATH on %s, because that needs version 0.6.0", machines[i].Name))
-	}
 }

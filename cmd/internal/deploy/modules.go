@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -82,8 +81,6 @@ func (p *Project) checkKeepsModules(current client.Deployment) error {
 		"to deploy only the packages, choose another --name, or add --replace")
 }
 
-var failedModulePattern = regexp.MustCompile(`^module (\S+) cannot be imported`)
-
 // skipFailedModules removes the modules that a node could not import, and returns a warning, or
 // "" if it removes none. It removes only optional modules that have no targets in the current
 // version.
@@ -95,9 +92,6 @@ func (p *Project) skipFailedModules(refusal error, current client.Deployment) (w
 	var details struct{ Modules string }
 	_ = json.Unmarshal(apiErr.Details, &details)
 	failed := strings.Fields(details.Modules)
-	if match := failedModulePattern.FindStringSubmatch(apiErr.Message); len(failed) == 0 && match != nil {
-		failed = match[1:] // older nodes report only the first module
-	}
 	required := func(name string) bool {
 		return !slices.Contains(p.optional, name) || !slices.Contains(p.Modules, name) || slices.Contains(current.Modules, name)
 	}

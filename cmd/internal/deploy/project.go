@@ -36,8 +36,6 @@ type Project struct {
 	Misnamed     []bundle.MisnamedFile
 	Bundle       *bundle.Bundle
 	packages     *resolve.Source // nil if the project needs no packages
-	hasSetup     bool            // it has a setup function or secrets
-	queuedLatest bool            // it has queued-runs = "latest"
 	edition      string          // "" if it has none
 	secrets      []string        // the secrets that all of its code gets
 	listsModules bool            // pyproject.toml lists the Modules
@@ -63,7 +61,6 @@ type Project struct {
 	usesNodePackages             bool              // packages = false
 	isNew                        bool              // the workspace has no version of it yet
 	importFailed                 bool              // a node has refused it for that reason
-	forOlderNodes                bool              // see dropLayout
 	shortNames                   bool              // the modules cannot be imported under their long names
 	readWarnings, layoutWarnings []string
 }
@@ -136,7 +133,8 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Project{Dir: dir, Name: name, Modules: s.Tool.Coflux.Modules, listsModules: len(s.Tool.Coflux.Modules) > 0, hasSetup: s.Import.NeedsSetup(), secrets: s.Import.Secrets, queuedLatest: s.Import.QueuedRuns != "", edition: s.Import.Edition}
+	p := &Project{Dir: dir, Name: name, Modules: s.Tool.Coflux.Modules, listsModules: len(s.Tool.Coflux.Modules) > 0,
+		secrets: s.Import.Secrets, edition: s.Import.Edition}
 	for _, fallback := range []string{s.Tool.Coflux.Name, s.Project.Name, invalidNameChars.ReplaceAllString(filepath.Base(dir), "-")} {
 		if p.Name == "" {
 			p.Name = fallback

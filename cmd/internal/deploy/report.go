@@ -20,7 +20,7 @@ type Workflow struct {
 // reportSettings adds the messages about the settings and files that the code will not find.
 func (deployer *Deployer) reportSettings(ctx context.Context, p *Project, result *Result) {
 	readEnv := sync.OnceValue(func() Environment {
-		// If a list cannot be read, or the node is too old to have it, its names count as missing.
+		// If a list cannot be read, its names count as missing.
 		variables, _ := deployer.Client.Env(ctx, deployer.WorkspaceID)
 		secrets, _ := deployer.Client.Secrets(ctx, deployer.WorkspaceID)
 		return Environment{slices.Collect(maps.Keys(variables.Value)), slices.Collect(maps.Keys(secrets.Value))}

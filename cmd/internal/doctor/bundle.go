@@ -24,9 +24,7 @@ var unsafeInFileName = regexp.MustCompile(`[^\w.-]`)
 // reason.
 func WriteBundle(ctx context.Context, c *client.Client, path, version string, snapshot health.Snapshot, report health.Report) (missing []string, err error) {
 	doc, err := c.Support(ctx)
-	if isUnsupported(err) {
-		return nil, errors.New("this node is too old to collect a bundle: use --host with an upgraded node")
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	var out bytes.Buffer

@@ -3,9 +3,7 @@ package doctor
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -19,11 +17,11 @@ func Gather(ctx context.Context, c *client.Client, now time.Time) (health.Snapsh
 		return health.Snapshot{}, fmt.Errorf("failed to list nodes: %w", err)
 	}
 	snapshot := health.Snapshot{Now: now, Mesh: mesh.Value}
-	if doc, err := c.Diagnostics(ctx); err == nil {
-		snapshot.Diagnostics = &doc.Value
-	} else if !isUnsupported(err) {
+	diagnostics, err := c.Diagnostics(ctx)
+	if err != nil {
 		return snapshot, fmt.Errorf("failed to get diagnostics: %w", err)
 	}
+	snapshot.Diagnostics = &diagnostics.Value
 	if !snapshot.Mesh.Quorum {
 		return snapshot, nil
 	}
@@ -39,7 +37,7 @@ func Gather(ctx context.Context, c *client.Client, now time.Time) (health.Snapsh
 		deployments, deploymentsErr := c.Deployments(ctx, id)
 		triggers, triggersErr := c.Triggers(ctx, id, "")
 		for _, err := range []error{sessionsErr, deploymentsErr, triggersErr} {
-			if err != nil && !isUnsupported(err) {
+			if err != nil {
 				return snapshot, fmt.Errorf("failed to read workspace %s: %w", w.Name, err)
 			}
 		}
@@ -59,29 +57,8 @@ func unknownOutcomes(ctx context.Context, c *client.Client, workspace string) (*
 	ctx, cancel := context.WithTimeout(ctx, unknownOutcomesTimeout)
 	defer cancel()
 	doc, err := c.Failures(ctx, client.FailuresQuery{WorkspaceID: workspace, Limit: health.UnknownEffectsShown})
-	if err != nil && !isUnsupported(err) {
+	if err != nil {
 		return nil, err.Error()
 	}
 	return doc.Value.Unknown, doc.Value.ArchiveError
-}
-
-// CorrectVersions corrects the versions in a list of nodes that came from an older node, in place.
-func CorrectVersions(ctx context.Context, c *client.Client, nodes []client.Node) {
-	if !health.MisreportsVersions(nodes) {
-		return
-	}
-	switch doc, err := c.Diagnostics(ctx); {
-	case err == nil:
-		health.CorrectVersions(nodes, &doc.Value)
-	case isUnsupported(err):
-		health.CorrectVersions(nodes, nil)
-	default:
-		health.CorrectVersions(nodes, &client.Diagnostics{})
-	}
-}
-
-// isUnsupported reports whether a request failed because the node lacks its route.
-func isUnsupported(err error) bool {
-	var apiErr *client.Error
-	return errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound
 }

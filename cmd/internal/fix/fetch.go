@@ -20,7 +20,6 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/cmd/internal/download"
 	"github.com/coflux-mesh/coflux/cmd/internal/jsonfile"
-	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
@@ -144,9 +143,7 @@ func Fetch(ctx context.Context, c *client.Client, r Request) (_ *Folder, err err
 // fetchEnv reads the current variables of the workspace, which a rerun would get too.
 func (f *fetcher) fetchEnv(ctx context.Context) error {
 	doc, err := f.c.Env(ctx, f.workspace)
-	if client.IsCode(err, client.CodeNotFound) { // an older node
-		return nil
-	} else if err != nil {
+	if err != nil {
 		return fmt.Errorf("failed to get the environment variables: %w", err)
 	}
 	f.Env = map[string]string{}
@@ -337,26 +334,11 @@ func (f *fetcher) download(ctx context.Context, dir string, files map[string]cli
 	return d.Fetch(ctx, slices.Sorted(maps.Keys(files)), files, func(string) {})
 }
 
-// needsBatches reports whether the step is a finished batch, or has called batches.
-func (f *fetcher) needsBatches(ctx context.Context) bool {
-	if f.step.Items > 0 {
-		return runview.Failure(f.step) == nil
-	}
-	doc, err := f.c.Run(ctx, f.workspace, f.run)
-	return err == nil && slices.ContainsFunc(f.execution.Children, func(c client.Child) bool {
-		s := doc.Value.Steps[c.StepID]
-		return s != nil && s.Items > 0
-	})
-}
-
 // fetchValues saves the step's values with all their blobs and files, so that the step can run
 // without the mesh.
 func (f *fetcher) fetchValues(ctx context.Context, doc client.Document[client.StepValues]) error {
 	f.HashSeed = doc.Value.HashSeed
 	values := slices.Concat(doc.Value.Arguments, slices.Collect(maps.Values(doc.Value.Results)))
-	if doc.Value.Batches == nil && f.needsBatches(ctx) {
-		return clierr.WithHint(errors.New("the node is too old to send batch results, so items that already succeeded would be rerun on this machine"), "upgrade it, or select a newer node with --host")
-	}
 	for _, call := range slices.Concat(doc.Value.Calls, doc.Value.Batches) {
 		values = append(append(values, call.Arguments...), call.Result)
 	}

@@ -1,9 +1,7 @@
-// Package flaghint suggests corrections for unknown flags and handles the deprecated names of
-// renamed flags.
+// Package flaghint suggests corrections for unknown flags.
 package flaghint
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 
@@ -40,32 +38,4 @@ func names(set *pflag.FlagSet) (visible []string) {
 		}
 	})
 	return visible
-}
-
-// Alias registers name as a deprecated alias of the flag current.
-func Alias(set *pflag.FlagSet, name, current string) {
-	f := *set.Lookup(current)
-	f.Name, f.Deprecated, f.Hidden, f.Value = name, current, true, aliasValue{f.Value, set, current}
-	set.AddFlag(&f)
-}
-
-// aliasValue forwards to the flag's current name, so that the flag counts as set.
-type aliasValue struct {
-	pflag.Value
-	set     *pflag.FlagSet
-	current string
-}
-
-func (f aliasValue) Set(value string) error { return f.set.Set(f.current, value) }
-
-// Name returns the current name of f.
-func Name(f *pflag.Flag) string { return cmp.Or(f.Deprecated, f.Name) }
-
-// DeprecationWarning returns a warning with the current name of f, or "" if f is not a deprecated
-// alias.
-func DeprecationWarning(f *pflag.Flag) string {
-	if f.Deprecated == "" {
-		return ""
-	}
-	return fmt.Sprintf("--%s still works, but has been renamed to --%s", f.Name, f.Deprecated)
 }

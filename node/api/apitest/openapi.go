@@ -43,10 +43,6 @@ var OpenAPI = sync.OnceValue(func() description {
 			paths[path].(Object)[strings.ToLower(r.Method)] = s.operation(r, sec.Title)
 		}
 	}
-	for alias, name := range schemaAliases {
-		// Some generators reject a component that is only a reference.
-		s.Components[alias] = Object{"description": "Another name for " + name + ".", "allOf": []Object{{"$ref": "#/components/schemas/" + name}}}
-	}
 	s.complete = true
 	return description{Schemas: s, Document: Object{
 		"openapi": "3.1.0",

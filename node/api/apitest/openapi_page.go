@@ -37,12 +37,12 @@ curl 'http://localhost:7777/api/await_run?workspaceId=Wb3k&runId=RUN'  # its res
 * **Authentication**: if the mesh requires tokens, send one with each request, as ` + "`Authorization: Bearer TOKEN`" + `. Each endpoint below lists the role that it requires.
 * **Projects**: the ` + "`X-Project`" + ` header selects the project. The default is the node's own project.
 * **Compression**: documents are compressed if the request has ` + "`Accept-Encoding: gzip`" + `, unless they are small. With curl, add ` + "`--compressed`" + `.
-* **Unknown fields**: endpoints that change or delete many things refuse unknown fields and query parameters with 400, and say so below. Version 0.5.0 and earlier ignore them.
-* **Older nodes**: other endpoints ignore unknown fields and parameters. To make a node refuse such a request under ` + "`/api/`" + ` instead, use a header to list the fields that
-  are newer than the endpoint: ` + "`X-API-Version: 0.11; requires=labels.*,priority`" + `. A node that does not support one of them returns 409 with ` + "`upgrade_needed`" + `, and a
-  build that cannot check them returns 409 with ` + "`version_mismatch`" + `. The CLI and the Go and Python clients do this for you.
+* **Unknown fields**: endpoints that change or delete many things refuse unknown fields and query parameters with 400, and say so below.
+* **Older nodes**: other endpoints ignore unknown fields and parameters. To make a node refuse such a request instead, use a header to list the fields that
+  are newer than the endpoint: ` + "`X-API-Version: 0.11; requires=labels.*,priority`" + `. A node that does not support one of them returns 409 with ` + "`upgrade_needed`" + `.
+  The CLI and the Go and Python clients do this for you.
 * **Downgrades**: a write that rules out [a downgrade](upgrading.md#downgrades-and-mixed-versions) has the response header ` + "`Coflux-Downgrade-Ended`" + `, with the reason. To have it
-  refused with 409 and ` + "`would_end_downgrade`" + ` instead, send ` + "`Coflux-Keep-Downgrade: true`" + `. Both need 0.6.0 on this node and on the leader.
+  refused with 409 and ` + "`would_end_downgrade`" + ` instead, send ` + "`Coflux-Keep-Downgrade: true`" + `.
 * **Browsers**: cross-origin requests are refused unless the node was started with ` + "`--allow-origin`" + `.
 
 `
@@ -58,7 +58,7 @@ const errorsHead = `## Errors
 |---|---|---|
 | ` + "`outcome: unknown`" + `, with any status | it may have been applied, or may be applied later | retry with the error's ` + "`requestId`" + `. If there is none, check first |
 | ` + "`outcome: not_applied`" + `, or a 4xx status without ` + "`outcome`" + ` | it was refused and changed nothing | fix the cause, and retry |
-| no response, or a 5xx status without ` + "`outcome`" + `, as from a proxy or a node before version 0.3.0 | unknown | retry with the ` + "`requestId`" + ` that you sent |
+| no response, or a 5xx status without ` + "`outcome`" + `, as from a proxy | unknown | retry with the ` + "`requestId`" + ` that you sent |
 
 A response describes only its own request: if a retry is refused, the outcome of the first attempt is still unknown. After ten minutes, a retry can be
 refused with ` + "`expired`" + `. Check whether the write was applied before you use a new ID. Uploads are always safe to repeat, and
@@ -95,8 +95,6 @@ func (r description) Markdown() string {
 	out.WriteString("\n## Documents\n\nThese types appear in the requests and responses above.\n")
 	for _, name := range slices.Sorted(maps.Keys(r.Schemas.Components)) {
 		switch t := r.Schemas.types[name]; {
-		case schemaAliases[name] != "":
-			fmt.Fprintf(out, "\n### %s\n\nAnother name for %s.\n", name, describeSchema(r.Schemas.Components[name].(Object)["allOf"].([]Object)[0]))
 		case t == nil:
 			fmt.Fprintf(out, "\n### %s\n\nOne of: %s.\n", name, describeSchema(r.Schemas.Components[name].(Object)))
 		case !r.isInlined(t):
@@ -107,14 +105,8 @@ func (r description) Markdown() string {
 	return out.String()
 }
 
-// isInlined reports whether a type is documented inline, under the only route that uses it. A
-// type with an alias is not, because the alias links to it.
+// isInlined reports whether a type is documented inline, under the only route that uses it.
 func (r description) isInlined(t reflect.Type) bool {
-	for _, name := range schemaAliases {
-		if r.Schemas.types[name] == t {
-			return false
-		}
-	}
 	return t == reflect.TypeFor[apitype.Error]() || t == reflect.TypeFor[apitype.ResumeRequest]() || r.Schemas.uses[t] == 1 && slices.ContainsFunc(api.Routes, func(e api.Route) bool {
 		return reflect.TypeOf(e.Body) == t || reflect.TypeOf(e.Reply) == t
 	})

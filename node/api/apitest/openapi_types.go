@@ -77,18 +77,6 @@ var releasedSchemaNames = map[string]string{
 	"WorkspaceRecord":          "WorkspaceHistory",
 }
 
-// schemaAliases maps the names that schemas had in 0.1.0 to their names since 0.2.0. Generated
-// clients have a type for each name, so the document keeps both.
-var schemaAliases = map[string]string{
-	"Ahead":          "Upcoming",
-	"Awaited":        "AwaitRunResponse",
-	"Called":         "WebhookResponse",
-	"FollowedResult": "ContinuedResult",
-	"RunFacts":       "RunInfo",
-	"Usual":          "Durations",
-	"UsualTask":      "TaskDuration",
-}
-
 var result = union{"Result", []any{apitype.ValueResult{}, apitype.ErrorResult{}, apitype.LostResult{}, apitype.ContinuedResult{}, apitype.LinkedResult{}, apitype.CancelledResult{}}}
 
 // typeOverrides provides types for the fields whose Go type is less precise than the API.

@@ -47,7 +47,7 @@ func (c *Client) MuteAlert(ctx context.Context, workspace, name string, d time.D
 func (c *Client) TestAlert(ctx context.Context, workspace, name string, wait time.Duration) (out Tested, err error) {
 	body := apitype.TestAlertRequest{WorkspaceID: workspace, Name: name, TimeoutMs: wait.Milliseconds()}
 	rep, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/test_alert", body: body, timeout: wait + 10*time.Second, idempotent: true, untilDone: true})
-	if err != nil || len(rep.body) == 0 { // older nodes do not wait
+	if err != nil {
 		return out, err
 	}
 	if err := json.Unmarshal(rep.body, &out); err != nil {

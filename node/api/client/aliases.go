@@ -28,7 +28,6 @@ type (
 	Support           = apitype.Support
 	Awaited           = apitype.Awaited
 	BatchItem         = apitype.BatchItem
-	Bound             = apitype.Bound
 	Cache             = apitype.Cache
 	CodeChange        = apitype.CodeChange
 	CodeChanges       = apitype.CodeChanges

@@ -7,19 +7,22 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// Audit reads the audit log. actor is the name or id of a token, or "" for all callers.
-func (c *Client) Audit(ctx context.Context, since time.Time, actor string, limit int) (Document[Audit], error) {
-	return c.audit(ctx, since, apitype.AuditQuery{Who: actor, Limit: int64(limit)})
+// AuditQuery selects entries of the audit log.
+type AuditQuery struct {
+	Since  time.Time // zero for all
+	Actor  string    // the name or id of a token, or "" for all callers
+	Limit  int
+	NoRuns bool // omit submissions, events, cancellations, reruns and moves
 }
 
-// AuditWithoutRuns is like Audit, but omits submissions, events, cancellations, reruns and moves.
-func (c *Client) AuditWithoutRuns(ctx context.Context, since time.Time, actor string, limit int) (Document[Audit], error) {
-	return c.audit(ctx, since, apitype.AuditQuery{Who: actor, Limit: int64(limit), NoRuns: 1})
-}
-
-func (c *Client) audit(ctx context.Context, since time.Time, params apitype.AuditQuery) (Document[Audit], error) {
-	if !since.IsZero() {
-		params.Since = since.UnixMilli()
+// Audit reads the audit log.
+func (c *Client) Audit(ctx context.Context, query AuditQuery) (Document[Audit], error) {
+	params := apitype.AuditQuery{Who: query.Actor, Limit: int64(query.Limit)}
+	if !query.Since.IsZero() {
+		params.Since = query.Since.UnixMilli()
+	}
+	if query.NoRuns {
+		params.NoRuns = 1
 	}
 	return read[Audit](ctx, c, "/api/audit", params)
 }

@@ -8,14 +8,19 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/api/compat"
 )
 
-// olderNode starts a node that serves under the path /flows and behaves like commit 4ed3e10 until
+// olderNode starts a node that serves under the path /flows, and lacks the new field labels until
 // upgraded is set. It counts the submissions that it executes.
 func olderNode(t *testing.T, upgraded *atomic.Bool, executed *atomic.Int32) (base string) {
+	added := compat.Added
+	t.Cleanup(func() { compat.Added = added })
+	compat.Added = compat.Table{"POST /api/submit_workflow": {{Name: "labels.*", Flag: "--label"}}}
 	node := httptest.NewServer(http.StripPrefix("/flows", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case !upgraded.Load() && r.Header.Get("X-API-Version") != APIVersion:
+		case !upgraded.Load() && compat.Table{}.Check(w.Header(), r) != nil:
 			w.WriteHeader(http.StatusConflict)
 		case r.URL.Path == "/api/submit_workflow":
 			executed.Add(1)

@@ -8,18 +8,7 @@ import (
 
 // Concurrency lists the concurrency limits of a workspace by name.
 func (c *Client) Concurrency(ctx context.Context, workspace string) (Document[map[string]Limit], error) {
-	doc, err := read[map[string]Limit](ctx, c, topic("workspaces", workspace, "concurrency"), nil)
-	for name, l := range doc.Value {
-		l.Bound = Bound{Limit: l.Limit, Rate: l.Rate}
-		for i, d := range l.Declared {
-			l.Declared[i].Bound = Bound{Limit: d.Limit, Rate: d.Rate}
-		}
-		if l.Set != nil {
-			l.Set.Bound = Bound{Limit: l.Set.Limit, Rate: l.Set.Rate}
-		}
-		doc.Value[name] = l
-	}
-	return doc, err
+	return read[map[string]Limit](ctx, c, topic("workspaces", workspace, "concurrency"), nil)
 }
 
 // SetConcurrency sets how many executions may run concurrently under a named limit.

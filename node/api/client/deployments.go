@@ -25,14 +25,7 @@ type Deploy struct {
 	Script bool `json:"script,omitempty"`
 	// Repair indicates that 'coflux fix' created the version, so the project may lack its changes.
 	Repair bool `json:"repair,omitempty"`
-	// HasSetup indicates that the project has setup or secrets in [tool.coflux]. It is then refused
-	// while any node is too old to apply them.
-	HasSetup bool `json:"hasSetup,omitempty"`
-	// QueuedLatest is like HasSetup, for queued-runs = "latest".
-	QueuedLatest bool `json:"queuedLatest,omitempty"`
-	// HasLayout is like HasSetup, for a generated layout or working-directory = "project".
-	HasLayout bool `json:"hasLayout,omitempty"`
-	// Edition is the project's edition in [tool.coflux], or "". It is refused like HasSetup.
+	// Edition is the project's edition in [tool.coflux], or "".
 	Edition string `json:"edition,omitempty"`
 	// Git is the commit that the code is from, or nil.
 	Git *GitCommit `json:"git,omitempty"`
@@ -65,7 +58,8 @@ const (
 // as the import.
 func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out Deployed, err error) {
 	req := apitype.DeployRequest{WorkspaceID: workspace, Name: d.Name, Bundle: d.Bundle, Modules: d.Modules, Expects: d.Expects,
-		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair, HasSetup: d.HasSetup, QueuedLatest: d.QueuedLatest, HasLayout: d.HasLayout, Edition: d.Edition, Git: d.Git, RenameOptions: d.Renames.options()}
+		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair,
+		Edition: d.Edition, Git: d.Git, RenameOptions: d.Renames.options()}
 	err = c.changeWith(ctx, importCall("/api/deploy"), req, &out)
 	return out, err
 }
@@ -79,16 +73,10 @@ func importCall(path string) call {
 // Rollback reverts to an older version, or to the previous one if version is 0. The version gets a
 // new number.
 func (c *Client) Rollback(ctx context.Context, workspace, name string, version, expects int) (out Deployed, err error) {
-	return c.RollbackWith(ctx, workspace, name, version, expects, Renames{})
+	return c.RollbackWithOptions(ctx, workspace, name, RollbackOptions{Version: version, Expects: expects})
 }
 
-// RollbackWith is like Rollback, but controls what happens to triggers that appear to have been
-// renamed.
-func (c *Client) RollbackWith(ctx context.Context, workspace, name string, version, expects int, renames Renames) (out Deployed, err error) {
-	return c.RollbackWithOptions(ctx, workspace, name, RollbackOptions{Version: version, Expects: expects, Renames: renames})
-}
-
-// RollbackOptions has the arguments of RollbackWith, and further options.
+// RollbackOptions has the arguments of Rollback, and further options.
 type RollbackOptions struct {
 	Version, Expects int
 	Renames          Renames

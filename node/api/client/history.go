@@ -1,9 +1,7 @@
 package client
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"maps"
 	"net/http"
 	"slices"
@@ -16,23 +14,13 @@ import (
 type HistoryChange struct {
 	Workspace, Workflow                         string // id; module/target
 	ArchiveAfterMs, KeepMs, KeepRuns, KeepBytes *int64
-	// PackAfterMs is the former name of ArchiveAfterMs, and is used if that is nil.
-	PackAfterMs *int64
 	// KeepDisk always applies to the whole mesh. For both fields, 0 removes the limit.
 	KeepDisk, KeepValuesMs *int64
 }
 
 // History returns statistics about archived runs.
 func (c *Client) History(ctx context.Context) (Document[History], error) {
-	doc, err := read[History](ctx, c, "/api/history", nil)
-	if err != nil {
-		return doc, err
-	}
-	var legacy struct{ PackAfterMs int64 } // the name used by the oldest nodes
-	err = json.Unmarshal(doc.Raw, &legacy)
-	doc.Value.ArchiveAfterMs = cmp.Or(doc.Value.ArchiveAfterMs, legacy.PackAfterMs)
-	doc.Value.PackAfterMs = doc.Value.ArchiveAfterMs
-	return doc, err
+	return read[History](ctx, c, "/api/history", nil)
 }
 
 // SetHistory changes how long finished runs stay in memory, and their retention.
@@ -41,7 +29,7 @@ func (c *Client) SetHistory(ctx context.Context, h HistoryChange) error {
 }
 
 func (h HistoryChange) request() apitype.SetHistoryRequest {
-	return apitype.SetHistoryRequest{WorkspaceID: h.Workspace, Workflow: h.Workflow, ArchiveAfterMs: cmp.Or(h.ArchiveAfterMs, h.PackAfterMs),
+	return apitype.SetHistoryRequest{WorkspaceID: h.Workspace, Workflow: h.Workflow, ArchiveAfterMs: h.ArchiveAfterMs,
 		KeepMs: h.KeepMs, KeepRuns: h.KeepRuns, KeepBytes: h.KeepBytes, KeepDisk: h.KeepDisk, KeepValuesMs: h.KeepValuesMs}
 }
 

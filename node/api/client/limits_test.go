@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"strings"
 	"testing"
 	"time"
 )
@@ -23,17 +22,5 @@ func TestLargeRepliesAreNotTruncated(t *testing.T) {
 	}
 	if _, err := c.Nodes(t.Context()); !IsCode(err, CodeTooLarge) {
 		t.Errorf("got %v, want an error that names the limit", err)
-	}
-}
-
-func TestLargeStateOnOlderNode(t *testing.T) {
-	t.Parallel()
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, `{"error":"too_large","message":"the body is too large"}`, http.StatusRequestEntityTooLarge)
-	}))
-	defer server.Close()
-	err := (&Client{Base: server.URL}).SetState(t.Context(), "W1", "seen", []byte("1"))
-	if !IsCode(err, CodeTooLarge) || !strings.Contains(err.Error(), "1 MiB") {
-		t.Errorf("got %v, want a refusal that names the limit", err)
 	}
 }

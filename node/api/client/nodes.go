@@ -43,9 +43,10 @@ func (c *Client) CreateJoinToken(ctx context.Context, uses int, ttl time.Duratio
 	return doc, json.Unmarshal(reply.body, &doc.Value)
 }
 
-// Resume resumes work in a mesh that was recovered or restored.
-func (c *Client) Resume(ctx context.Context) error {
-	return c.change(ctx, "/api/resume", struct{}{}, nil)
+// Resume resumes work in a mesh that was recovered or restored. holdNewKeys also holds the once=
+// calls of new runs, until ReleaseAllOnceKeys.
+func (c *Client) Resume(ctx context.Context, holdNewKeys bool) error {
+	return c.change(ctx, "/api/resume", apitype.ResumeRequest{HoldNewKeys: holdNewKeys}, nil)
 }
 
 // RemoveNode starts the removal of a node, identified by id or name. destroyed declares that its

@@ -37,12 +37,10 @@ func (c *Client) ForgetOnceKey(ctx context.Context, workspace, key string) error
 }
 
 // UndoOnceKey starts a new generation of a key, so that the next call runs with a new idempotency key.
-func (c *Client) UndoOnceKey(ctx context.Context, workspace, key string) (undone UndoneOnceKey, err error) {
-	return c.UndoOnceGeneration(ctx, workspace, key, 0)
-}
-
-// UndoOnceGeneration is like UndoOnceKey, but fails if a later generation has begun. A generation of 0 means any.
-func (c *Client) UndoOnceGeneration(ctx context.Context, workspace, key string, generation int) (undone UndoneOnceKey, err error) {
+// It fails if a later generation than the given one has begun; 0 means any.
+func (c *Client) UndoOnceKey(
+	ctx context.Context, workspace, key string, generation int,
+) (undone UndoneOnceKey, err error) {
 	err = c.change(ctx, "/api/undo_once", apitype.ForgetOnceRequest{WorkspaceID: workspace, Key: key, Generation: generation}, &undone)
 	return undone, err
 }

@@ -20,12 +20,6 @@ func (c *Client) OnceGaps(ctx context.Context, limit int64) (Document[OnceGaps],
 	return read[OnceGaps](ctx, c, "/api/once_gaps", apitype.OnceGapsQuery{Limit: limit})
 }
 
-// ResumeHoldingNewKeys is like Resume, but also holds the once= calls of new runs, until
-// ReleaseAllOnceKeys.
-func (c *Client) ResumeHoldingNewKeys(ctx context.Context) error {
-	return c.change(ctx, "/api/resume", apitype.ResumeRequest{HoldNewKeys: true}, nil)
-}
-
 // ReleaseOnceKeys lets the calls with the given keys run, and returns how many were waiting. It is
 // safe to repeat.
 func (c *Client) ReleaseOnceKeys(ctx context.Context, workspace string, keys []string) (calls int, err error) {

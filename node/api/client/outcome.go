@@ -108,5 +108,5 @@ func (e *Error) mayBeApplied() bool {
 	if e.reportedOutcome != "" {
 		return e.reportedOutcome != apitype.OutcomeNotApplied
 	}
-	return e.Status >= 500 && e.Code != CodeImporting // from an older node or a proxy
+	return e.Status >= 500 // from a proxy
 }

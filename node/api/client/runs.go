@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -70,24 +69,14 @@ func (c *Client) RerunStep(ctx context.Context, workspace, step string) (out Rer
 	return out, c.change(ctx, "/api/rerun_step", apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step}, &out)
 }
 
-// RerunSameVersion is like RerunStep, but uses the same version of the deployed code as the latest
-// attempt instead of the current version.
-func (c *Client) RerunSameVersion(ctx context.Context, workspace, step string) (out Rerun, err error) {
-	return out, c.change(ctx, "/api/rerun_step", apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step, SameVersion: true}, &out)
+// CancelExecution cancels an execution and all of its descendants. With force, workflows end without
+// a clean-up, or during it.
+func (c *Client) CancelExecution(ctx context.Context, workspace, execution string, force bool) error {
+	return c.cancel(ctx, apitype.CancelExecutionRequest{WorkspaceID: workspace, ExecutionID: execution, Force: force})
 }
 
-// CancelExecution cancels an execution and all of its descendants.
-func (c *Client) CancelExecution(ctx context.Context, workspace, execution string) error {
-	return c.cancel(ctx, apitype.CancelExecutionRequest{WorkspaceID: workspace, ExecutionID: execution})
-}
-
-// ForceCancelExecution is like CancelExecution, but ends workflows without a clean-up, or during it.
-func (c *Client) ForceCancelExecution(ctx context.Context, workspace, execution string) error {
-	return c.cancel(ctx, apitype.CancelExecutionRequest{WorkspaceID: workspace, ExecutionID: execution, Force: true})
-}
-
-// CancelQueuedExecution is like CancelExecution or ForceCancelExecution, but reports false instead if
-// the latest attempt has started. Nodes before version 0.5.0 cancel it anyway.
+// CancelQueuedExecution is like CancelExecution, but reports false instead if the latest attempt has
+// started.
 func (c *Client) CancelQueuedExecution(ctx context.Context, workspace, execution string, force bool) (bool, error) {
 	err := c.cancel(ctx, apitype.CancelExecutionRequest{WorkspaceID: workspace, ExecutionID: execution, Force: force, OnlyQueued: true})
 	if IsCode(err, "not_queued") {
@@ -130,14 +119,7 @@ type RunQuery struct {
 
 // Runs lists the runs of a workspace.
 func (c *Client) Runs(ctx context.Context, workspace string, query RunQuery) (Document[RunPage], error) {
-	page, err := read[RunPage](ctx, c, "/api/runs", query.params(workspace))
-	// Package compat cannot detect that a node of build 9a33083f has forwarded the request to an
-	// older node. The older node returns all runs unfiltered, and the caller may be about to cancel
-	// them.
-	if err == nil && query.Search != "" && !page.Value.Searched {
-		err = errors.New("the node runs an older version that does not support keyword search: upgrade it, or use another node")
-	}
-	return page, err
+	return read[RunPage](ctx, c, "/api/runs", query.params(workspace))
 }
 
 func (query RunQuery) params(workspace string) apitype.RunsQuery {

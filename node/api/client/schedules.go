@@ -22,7 +22,7 @@ func (c *Client) Schedules(ctx context.Context, workspace string) (Document[map[
 }
 
 // Schedule returns one schedule, with the status of all its runs. The document is empty if no
-// schedule has this name. Older nodes list all schedules.
+// schedule has this name.
 func (c *Client) Schedule(ctx context.Context, workspace, name string) (Document[map[string]Schedule], error) {
 	return read[map[string]Schedule](ctx, c, topic("workspaces", workspace, "schedules"), apitype.SchedulesQuery{Name: name})
 }

@@ -131,7 +131,7 @@ func TestSlowCallsAreNotRepeated(t *testing.T) {
 func TestUnsafeCallsAndTransfersAreNotCopied(t *testing.T) {
 	for name, call := range map[string]func(context.Context, *Client){
 		"drain":    func(ctx context.Context, c *Client) { _ = c.DrainNode(ctx, "n", false) },
-		"cancel":   func(ctx context.Context, c *Client) { _ = c.CancelExecution(ctx, "W1", "E1") },
+		"cancel":   func(ctx context.Context, c *Client) { _ = c.CancelExecution(ctx, "W1", "E1", false) },
 		"token":    func(ctx context.Context, c *Client) { _, _ = c.CreateJoinToken(ctx, 1, time.Hour) },
 		"upload":   func(ctx context.Context, c *Client) { _, _ = c.PutBlob(ctx, nil) },
 		"download": func(ctx context.Context, c *Client) { _, _ = c.Blob(ctx, "k") },

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"encoding/json"
-	"errors"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
@@ -22,11 +21,8 @@ func (c *Client) State(ctx context.Context, workspace, name string) (Document[St
 // SetState sets a state variable to a JSON value of up to 16 MiB. SetState and DeleteState fail
 // with the code "locked" while a run holds the lock.
 func (c *Client) SetState(ctx context.Context, workspace, name string, value json.RawMessage) error {
-	err := c.change(ctx, "/api/set_state", apitype.SetStateRequest{WorkspaceID: workspace, Name: name, Value: value}, nil)
-	if e, ok := errors.AsType[*Error](err); ok && e.Message == "the body is too large" { // up to version 0.2.0
-		e.Message, e.Hint = "the node runs an older version, which accepts at most 1 MiB of JSON", "upgrade it, or set the state with the Python client"
-	}
-	return err
+	req := apitype.SetStateRequest{WorkspaceID: workspace, Name: name, Value: value}
+	return c.change(ctx, "/api/set_state", req, nil)
 }
 
 // DeleteState deletes the workspace's own value of a state variable.

@@ -6,9 +6,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// Manifest is the former name of [Definition].
-type Manifest = Definition
-
 // Manifests lists the registered workflows, module -> name.
 func (c *Client) Manifests(ctx context.Context, workspace string) (Document[map[string]map[string]Definition], error) {
 	return read[map[string]map[string]Definition](ctx, c, topic("workspaces", workspace, "manifests"), nil)

@@ -10,19 +10,17 @@ import (
 const APIVersion = "0.11"
 
 const (
-	// versionHeader is "0.11" or "0.11; requires=NAME,NAME". For paths under /api/, nodes that
-	// predate this package reject the second form as a version mismatch, before executing the
-	// request.
+	// versionHeader is "0.11" or "0.11; requires=NAME,NAME".
 	versionHeader     = "X-API-Version"
 	requiresSeparator = "; requires="
-	// checksHeader is in every response of a node that understands the second form.
+	// checksHeader is in every response. Clients of 0.6.0 take its absence for a node that cannot
+	// check fields.
 	checksHeader = "Coflux-Checks-Fields"
-	// unsupportedHeader lists the required fields for which such a node has refused a request.
+	// unsupportedHeader lists the required fields for which a node has refused a request.
 	unsupportedHeader = "Coflux-Unsupported-Fields"
 )
 
-// Error reports that a request was not executed, or that the response to a read was discarded,
-// because the node does not support some fields.
+// Error reports that a request was not executed, because the node does not support some fields.
 type Error struct{ Fields []Field }
 
 func (e *Error) Error() string { return e.Message("the node") }
@@ -55,7 +53,7 @@ func Version(r *http.Request) string {
 }
 
 // Check returns an error if a request requires fields that are not in the table, and sets the
-// response headers. A node calls it before handling each request.
+// response headers. A node calls it on [Supported] before handling each request.
 func (t Table) Check(response http.Header, r *http.Request) *Error {
 	response.Set(checksHeader, "true")
 	_, names, _ := strings.Cut(r.Header.Get(versionHeader), requiresSeparator)
@@ -65,7 +63,8 @@ func (t Table) Check(response http.Header, r *http.Request) *Error {
 	known := t.fields(r.Method, r.URL.EscapedPath())
 	var unknown []Field
 	for name := range strings.SplitSeq(names, ",") {
-		if !slices.ContainsFunc(known, func(f Field) bool { return f.Name == name }) {
+		path := strings.TrimSuffix(name, ".*") // the elements of a field are not listed
+		if !slices.ContainsFunc(known, func(f Field) bool { return f.Name == path }) {
 			unknown = append(unknown, Field{Name: name})
 		}
 	}

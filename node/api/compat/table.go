@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// Field is a body field or query parameter that was added to an existing route.
+// Field is a body field or query parameter of a route.
 type Field struct {
 	// Name is "?name" for a query parameter, or a dotted path into the JSON body, in which "*"
 	// matches any element of an array or map. A field is set unless it is absent, null or an empty
@@ -22,9 +22,6 @@ type Field struct {
 	Flag string
 	// Ignorable means that no harm is done if a node ignores the field.
 	Ignorable bool
-	// Probe is a POST route that, on a node that cannot check requests, exists if and only if the
-	// node supports the field. It is empty for every field that is newer than this package.
-	Probe string
 }
 
 // String returns the name for messages, such as "labels (--label)".
@@ -36,18 +33,18 @@ func (f Field) String() string {
 	return name
 }
 
-// Table lists added fields by route, such as "GET /topics/workspaces/{workspace}/schedules".
+// Table lists fields by route, such as "GET /topics/workspaces/{workspace}/schedules".
 type Table map[string][]Field
 
-// fields returns the rows of the route that serves a request.
-func (t Table) fields(method, escapedPath string) []Field {
+// fields returns the rows of the routes that match a request.
+func (t Table) fields(method, escapedPath string) (rows []Field) {
 	request := strings.Split(method+" "+escapedPath, "/")
 	for route, fields := range t {
 		if strings.Count(route, "/") == len(request)-1 && slices.EqualFunc(strings.Split(route, "/"), request, segmentMatches) {
-			return fields
+			rows = append(rows, fields...)
 		}
 	}
-	return nil
+	return rows
 }
 
 func segmentMatches(pattern, segment string) bool {

@@ -117,7 +117,8 @@ var commitPattern = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 func Deploy(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeployRequest) (*apitype.Deployed, error) {
 	q := &deployments.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		BlobKey: req.Bundle, By: base.PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, Imports: req.Modules, Environment: req.Environment,
-		Replace: req.Replace, Script: req.Script, Repair: req.Repair, HasSetup: req.HasSetup, QueuedLatest: req.QueuedLatest, HasLayout: req.HasLayout, Edition: req.Edition, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
+		Replace: req.Replace, Script: req.Script, Repair: req.Repair,
+		Edition: req.Edition, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
 	if q.Git = (*state.GitCommit)(req.Git); q.Git != nil && !commitPattern.MatchString(q.Git.Commit) {
 		b.Invalid("git", "an object whose commit is a full Git hash")
 	}

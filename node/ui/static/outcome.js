@@ -7,11 +7,11 @@ const UNREPORTED =
   /^\/api\/(check_run|compare_automation|test_trigger|preview_history|login|open_link)\b/;
 
 /** Reports whether a POST request may be applied despite its error. */
-export function mayBeApplied(path, { status, code, outcome }) {
+export function mayBeApplied(path, { status, outcome }) {
   if (UNREPORTED.test(path)) return false;
   if (outcome) return outcome !== "not_applied";
-  // There was no response, or it came from a proxy or an older node.
-  return status === 0 || (status >= 500 && code !== "importing");
+  // There was no response, or it came from a proxy.
+  return status === 0 || status >= 500;
 }
 
 /** Adds an unknown outcome to an error. requestId is set if repeating the action will reuse it. */

@@ -82,9 +82,8 @@ class Call:
             raise RuntimeError(_identity.unavailable_reason)
         if not self._key:
             raise RuntimeError(
-                f"step {self.run_id}:{self.step} has no idempotency key, because a node older than"
-                " 0.3.0 has called or assigned it or one of its callers. Upgrade every node, and"
-                " then submit a new run"
+                f"step {self.run_id}:{self.step} has no idempotency key, because it or one of its"
+                " callers was stored by a version without such keys. Submit a new run"
             )
         return self._key
 

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 # Larger arguments are uploaded first. A request may have 1 MiB, and escaping can double their size.
 MAX_INLINE_BYTES = 256 << 10
 
-# A stored job has its signature, trace context and tenant in these labels, because older relays reject
-# unknown fields. They pass the labels on, so those must be within the mesh's limits.
+# A stored job has its signature, trace context and tenant in these labels. That format is in
+# users' databases, so it stays, including the mesh's limits for labels.
 _SIGNATURE_LABEL, _TRACE_LABEL = "coflux.signature", "coflux.trace"
 _TENANT_LABEL = "coflux.tenant"
 _MAX_LABELS, _MAX_LABEL_BYTES = 32, 200
@@ -258,6 +258,4 @@ def check_not_forked(name: str) -> None:
 def current_workspace() -> str:
     """Returns the name of the current execution's workspace."""
     name: str = _context.current().request("workspace", {})["name"]
-    if not name:
-        raise RuntimeError("a run can use jobs only if every node has version 0.3.0: upgrade them")
     return name

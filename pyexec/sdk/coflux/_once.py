@@ -47,7 +47,7 @@ class Claim:
 
     def __init__(self, target: Target[..., Any], key: str, generation: int, repeats: bool) -> None:
         self.target, self.key = target, key
-        self.generation = generation  # 0 if the mesh has a node without generations
+        self.generation = generation
         self.repeats = repeats  # an earlier attempt may have had the effect
         self._earlier_requests = 0
         if target.stops_callers:
@@ -67,12 +67,6 @@ class Claim:
         error = describe(exc, self.target, context.has_had_effect)
         if doubt and error["kind"] != "unknown":
             error["kind"] = "doubt"
-        if error["kind"] == "refused" and not self.generation:
-            error["kind"] = "other"
-            context.warn_once(
-                f"{self.target.name} was refused, but its key keeps its arguments and its"
-                " idempotency key until every node and worker runs version 0.5.0 or newer"
-            )
         return error
 
     def _explain_doubt(self, exc: BaseException) -> str:

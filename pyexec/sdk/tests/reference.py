@@ -181,7 +181,7 @@ def main() -> None:
 
 
 def read_exports() -> dict[str, str]:
-    """Returns the names that coflux re-exports, in __all__ or not, each with its module."""
+    """Returns the names that coflux re-exports, each with its module."""
     return {
         alias.name: node.module.removeprefix("coflux.")
         for node in ast.walk(ast.parse((PACKAGE / "__init__.py").read_text()))

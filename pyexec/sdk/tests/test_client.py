@@ -19,7 +19,7 @@ import warnings
 from unittest import mock
 
 import coflux as cf
-from coflux._client import _credentials, _runs, _silence, _transport, _values
+from coflux._client import _credentials, _runs, _silence, _transport, _uploads, _values
 
 # On a busy machine, fake nodes must not pass for silent ones.
 _silence.SILENCE = _transport.DISCOVERY_WAIT = 3600
@@ -49,8 +49,6 @@ class FakeMesh:
     def handle(self, node, method, path, body):
         if path == "/topics/workspaces":
             return 200, {"W1": {"name": "default", "state": "active"}}
-        if path == "/api/value_formats":
-            return 404, {"error": "not_found"}
         if path == "/api/nodes":
             return 200, {
                 "nodes": [
@@ -273,7 +271,8 @@ class ClientTest(unittest.TestCase):
             with self.subTest(value=str(value)[:50]):
                 client.submit("m/echo", value)
                 *_, (_, body) = mesh.runs.values()
-                self.assertEqual(body["arguments"], [_values.send(client._mesh, "W1", value, "")])
+                plain = _values.send(client._mesh, "W1", value, "", _uploads.Uploads(client))
+                self.assertEqual(body["arguments"], [plain])
 
     def test_code_of_main_without_cloudpickle(self):
         _, client = self.mesh()

@@ -11,11 +11,6 @@ from coflux._client import _added_fields, _compat, _transport
 
 SUBMIT = "/api/submit_workflow"
 LABELED = {"labels": {"a": "b"}}
-PROBES = {
-    "5e4fd66": [],
-    "4ed3e10": ["/api/remove_deployment"],
-    "9a33083f": ["/api/remove_deployment", "/api/repair_step"],
-}
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -23,24 +18,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self):
         self.rfile.read(int(self.headers["Content-Length"] or 0))
-        build, path, status, headers = (
-            next(self.server.builds),
-            self.path.removeprefix("/flows"),
-            200,
-            {},
-        )
+        build = next(self.server.builds)
+        status = 200
+        headers = {}
         required = self.headers["X-API-Version"].partition("; requires=")[2]
         self.server.requests += 1
         if build == "gateway":
             status = 502
-        elif build == "current":
-            headers[_compat.CHECKS_HEADER] = "true"
-            if unknown := [name for name in required.split(",") if "color" in name]:
-                status, headers[_compat.UNSUPPORTED_HEADER] = 409, ",".join(unknown)
-        elif required and path.startswith("/api/"):
+        elif build == "previous" and required:
             status = 409
-        elif path in PROBES["9a33083f"]:
-            status = 405 if path in PROBES[build] else 404
+            headers[_compat.UNSUPPORTED_HEADER] = required
         if status == 200 and self.command == "POST":
             self.server.executed.append(build)
         self.send_response(status)
@@ -66,12 +53,8 @@ class CompatTest(unittest.TestCase):
         self.url = f"http://127.0.0.1:{self.server.server_port}/flows"
         self.mesh = _transport.Mesh([_transport.parse(self.url)], {}, 60)
         future = {
-            f"POST {SUBMIT}": {
-                **_added_fields.ADDED[f"POST {SUBMIT}"],
-                "color": "",
-                "steps.*.color": "",
-            },
-            "GET /topics/things/{id}": {"?color": ""},
+            f"POST {SUBMIT}": ["labels.*", "color", "steps.*.color"],
+            "GET /topics/things/{id}": ["?color"],
         }
         _compat._checks.cache_clear()
         self.addCleanup(_compat._checks.cache_clear)
@@ -99,33 +82,12 @@ class CompatTest(unittest.TestCase):
         """One client talks to all builds, so it must not cache what a build supports."""
         for builds, path, body, want, requests in [
             ("current", SUBMIT, LABELED, "current", 1),
-            ("current", SUBMIT, {**LABELED, "color": False}, "color", 1),
-            ("current", SUBMIT, {"steps": [{}, {"color": 0}]}, "steps.*.color", 1),
-            ("9a33083f", SUBMIT, LABELED, "9a33083f", 3),
-            ("9a33083f", SUBMIT, {"color": "red"}, "color", 1),
-            ("4ed3e10", SUBMIT, {"priority": 0}, "4ed3e10", 3),
-            ("4ed3e10", SUBMIT, {**LABELED, "priority": 0}, "labels.*", 3),
-            ("5e4fd66", SUBMIT, {"priority": 0}, "priority", 2),
-            (
-                "5e4fd66",
-                SUBMIT,
-                {"color": None, "namedArguments": {}, "requires": {"color": "red"}},
-                "5e4fd66",
-                1,
-            ),
-            ("5e4fd66", "/logs?run=R&last=", None, "5e4fd66", 1),
-            ("9a33083f", "/logs?last=5", None, "9a33083f", 2),
-            ("4ed3e10", "/logs?last=5", None, "?last", 2),
-            ("9a33083f", "/topics/things/7?color=red", None, "?color", 1),
-            ("4ed3e10 current 4ed3e10", SUBMIT, LABELED, "current", 5),
-            ("9a33083f gateway current", SUBMIT, LABELED, "current", 3),
-            (
-                "4ed3e10 current" + " 4ed3e10" * 20,
-                SUBMIT,
-                LABELED,
-                "labels.*",
-                _compat.MAX_ATTEMPTS + 1,
-            ),
+            ("previous", SUBMIT, {**LABELED, "color": False}, "labels.*,color", 1),
+            ("previous", SUBMIT, {"steps": [{}, {"color": 0}]}, "steps.*.color", 1),
+            ("previous", SUBMIT, {"color": None, "labels": {}, "a": {"color": 1}}, "previous", 1),
+            ("previous", "/topics/things/7?color=", None, "previous", 1),
+            ("previous", "/topics/things/7?color=red", None, "?color", 1),
+            ("gateway current", SUBMIT, LABELED, "current", 2),
         ]:
             with self.subTest(builds=builds, path=path, body=body):
                 self.assertEqual(
@@ -133,10 +95,10 @@ class CompatTest(unittest.TestCase):
                 )
 
     def test_message(self):
-        self.send("4ed3e10", SUBMIT, LABELED)
+        self.send("previous", SUBMIT, LABELED)
         self.assertIn(
             f"the node at {self.url} runs an older version that does not support labels: upgrade that node",
             self.message,
         )
-        self.send("gateway 4ed3e10 4ed3e10", SUBMIT, LABELED)
+        self.send("gateway previous", SUBMIT, LABELED)
         self.assertIn("may have been applied", self.message)

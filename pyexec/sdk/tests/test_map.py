@@ -331,9 +331,9 @@ class MapTest(EngineTest):
         self.results["R:3:1"] = outcome(value="repaired")
         self.assertEqual(even.map([0, 1], chunksize=2), [0, "repaired"])
 
-    def test_older_leader_rejects_failed_items(self):
+    def test_leader_rejects_failed_items(self):
         def refuse(params):
-            raise Refusal("submit_error", 'target type "item" is neither task nor workflow')
+            raise Refusal("submit_error", "too many steps")
 
         self.item_handler = refuse
         with self.assertRaisesRegex(ValueError, "odd"):
@@ -341,7 +341,7 @@ class MapTest(EngineTest):
         self.context.settle()
         self.context.request("flush", {})
         self.assertEqual(
-            ["older than 0.2.0" in line["template"] for line in self.sent("log")], [True]
+            ["too many steps" in line["template"] for line in self.sent("log")], [True]
         )
 
     def test_only_some_of_many_failures_get_a_step(self):

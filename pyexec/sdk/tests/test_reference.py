@@ -34,7 +34,7 @@ class ReferenceTest(unittest.TestCase):
             for name in dir(coflux)
             if not name.startswith("_") and not isinstance(vars(coflux).get(name), types.ModuleType)
         }
-        self.assertIn("RetryAfter", names)  # it is loaded lazily, and is not in __all__
+        self.assertIn("RetryAfter", names)  # it is loaded lazily
         self.assertEqual(names - self.entries - {"TYPE_CHECKING"}, set())
 
     def test_names_of_its_public_modules(self) -> None:

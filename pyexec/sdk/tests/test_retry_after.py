@@ -5,7 +5,6 @@ import unittest
 from datetime import datetime, timedelta, timezone
 from unittest import mock
 
-import coflux
 from coflux import Retries, RetryAfter, _failures, task
 from coflux._runtime import _traceback
 
@@ -64,6 +63,3 @@ class RetryAfterTest(unittest.TestCase):
     def test_pickling(self):
         copy = pickle.loads(pickle.dumps(RetryAfter("2m", pause="api")))
         self.assertEqual((copy.seconds, copy.pause, str(copy)), (120, "api", "retry after 120 s"))
-
-    def test_it_is_not_exported(self):
-        self.assertNotIn("RetryAfter", coflux.__all__)

@@ -41,11 +41,7 @@ func (o *AuditOptions) Run(ctx context.Context, a *cli.App, c *client.Client, _ 
 			return fmt.Errorf("--since: %w", err)
 		}
 	}
-	read := c.Audit
-	if o.noRuns {
-		read = c.AuditWithoutRuns
-	}
-	doc, err := read(ctx, since, o.actor, o.limit)
+	doc, err := c.Audit(ctx, client.AuditQuery{Since: since, Actor: o.actor, Limit: o.limit, NoRuns: o.noRuns})
 	if err != nil {
 		return fmt.Errorf("failed to get the audit log: %w", err)
 	}

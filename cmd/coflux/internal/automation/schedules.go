@@ -110,7 +110,7 @@ func formatOutcome(o client.ScheduleOutcome) (run, status string) {
 	if o.RunID == nil {
 		return "-", "skipped: " + *o.Skipped
 	}
-	if o.Status == nil { // its record was removed, or the node runs an older build
+	if o.Status == nil { // its record was removed
 		return *o.RunID, "-"
 	}
 	return *o.RunID, *o.Status
@@ -130,8 +130,7 @@ func InspectSchedule(ctx context.Context, a *cli.App, c *client.Client, workspac
 		return &client.Error{Status: http.StatusNotFound, Code: client.CodeNotFound, Message: "schedule not found: " + args[0], Hint: "'coflux schedules' lists the existing schedules"}
 	}
 	runs, err := c.ScheduleRuns(ctx, client.ScheduleRunsQuery{WorkspaceID: workspace, Name: args[0], Limit: inspectedEntries})
-	hasEntries := err == nil
-	if refusal, ok := errors.AsType[*client.Error](err); err != nil && (!ok || refusal.Status != http.StatusNotFound) { // older nodes lack the route
+	if err != nil {
 		return fmt.Errorf("failed to get the runs of the schedule: %w", err)
 	}
 	if a.JSON() {
@@ -139,12 +138,8 @@ func InspectSchedule(ctx context.Context, a *cli.App, c *client.Client, workspac
 		if err := json.Unmarshal(doc.Raw, &all); err != nil {
 			return fmt.Errorf("decode the schedules: %w", err)
 		}
-		one := all[args[0]]
-		if hasEntries {
-			entries, _ := json.Marshal(runs.Value.Entries) // they were just decoded
-			one = fmt.Appendf(nil, `%s,"entries":%s}`, bytes.TrimSuffix(one, []byte("}")), entries)
-		}
-		return a.PrintJSON(one)
+		entries, _ := json.Marshal(runs.Value.Entries) // they were just decoded
+		return a.PrintJSON(fmt.Appendf(nil, `%s,"entries":%s}`, bytes.TrimSuffix(all[args[0]], []byte("}")), entries))
 	}
 	catchUp := "all missed times"
 	if ms, err := strconv.ParseInt(string(s.CatchUp), 10, 64); err == nil {
@@ -170,7 +165,7 @@ func InspectSchedule(ctx context.Context, a *cli.App, c *client.Client, workspac
 		for _, value := range s.Each.Failed {
 			rows = append(rows, []string{"Failed", string(value)})
 		}
-		if err := a.PrintFields(rows); err != nil || !hasEntries {
+		if err := a.PrintFields(rows); err != nil {
 			return err
 		}
 		return printScheduleEntries(a, s, runs.Value.Entries)
@@ -190,9 +185,6 @@ func InspectSchedule(ctx context.Context, a *cli.App, c *client.Client, workspac
 	}
 	if err := a.PrintFields(rows); err != nil {
 		return err
-	}
-	if !hasEntries {
-		return printPastOutcomes(a, s)
 	}
 	if runs.Value.Cursor != nil {
 		total := ""
@@ -229,28 +221,6 @@ func printScheduleEntries(a *cli.App, s client.Schedule, entries []client.Schedu
 			status += " (" + truncate.FitRunes(e.Detail, maxCallWidth, "...") + ")"
 		}
 		rows = append(rows, []string{due, cmp.Or(e.RunID, "-"), status})
-	}
-	return a.Table(rows)
-}
-
-// printPastOutcomes prints the outcomes of a schedule's latest due times, which is all that an
-// older node reports.
-func printPastOutcomes(a *cli.App, s client.Schedule) error {
-	if len(s.Past)+len(s.Waiting) == 0 {
-		return nil
-	}
-	fmt.Fprintln(a.Stdout)
-	rows := [][]string{{"Due", "Run", "Status"}}
-	for _, o := range s.Past {
-		due := workflows.FormatTimeInZone(o.At, s.Timezone)
-		if o.Before != nil {
-			due += " and later, before " + workflows.FormatTimeInZone(*o.Before, s.Timezone)
-		}
-		run, status := formatOutcome(o)
-		rows = append(rows, []string{due, run, status})
-	}
-	for _, at := range s.Waiting {
-		rows = append(rows, []string{workflows.FormatTimeInZone(at, s.Timezone), "-", "waiting for the previous run to finish"})
 	}
 	return a.Table(rows)
 }
@@ -395,7 +365,7 @@ func (o *SchedulesPutOptions) put(ctx context.Context, a *cli.App, c *client.Cli
 	if err != nil {
 		return err
 	}
-	warning := cron.Warning(o.cron) // an older node has no note for it
+	warning := cron.Warning(o.cron)
 	if warning != "" {
 		a.Logf("warning: %s", warning)
 	}

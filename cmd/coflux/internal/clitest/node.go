@@ -164,12 +164,6 @@ func NewFakeNode() *FakeNode {
 	mux.HandleFunc("GET /topics/workspaces/{w}/workflows/{module}/{target}", n.workflow)
 	mux.HandleFunc("GET /topics/workspaces/{w}/runs/{run}", n.run)
 	mux.HandleFunc("GET /api/runs", func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Get("search") == "forwarded" { // simulates a node that supports search but forwards to an older node
-			w.Header().Set("Coflux-Checks-Fields", "true")
-		} else if r.URL.Query().Has("search") { // like a build that does not support search
-			Refuse(w, 409, `{"error":"version_mismatch","message":"the client uses a different API version"}`)
-			return
-		}
 		doc := fakeRunList
 		if r.URL.Query().Get("status") != "" {
 			doc = fakeFilteredRuns
@@ -200,7 +194,6 @@ func NewFakeNode() *FakeNode {
 			page = `{"logs":[` + fakeLogs[strings.LastIndex(fakeLogs, ` {"executionId"`):]
 		}
 		if r.URL.Query().Get("last") == "1" {
-			w.Header().Set("Coflux-Checks-Fields", "true")
 			page = `{"logs":[` + strings.Replace(fakeLogs[strings.LastIndex(fakeLogs, ` {"executionId"`):], `"cursor"`, `"earlier":"e","more":true,"later"`, 1)
 		}
 		if r.URL.Query().Get("after") != "" { // there is only one page
@@ -286,7 +279,8 @@ func (n *FakeNode) workflow(w http.ResponseWriter, r *http.Request) {
 	defer n.mu.Unlock()
 	if r.PathValue("module") == "slow" && n.importing < 5 {
 		n.importing++
-		Refuse(w, 503, `{"error":"importing","message":"the node alpha is still importing module slow"}`)
+		Refuse(w, 503, `{"error":"importing","outcome":"not_applied",`+
+			`"message":"the node alpha is still importing module slow"}`)
 		return
 	}
 	if r.PathValue("target") == "unknown" || r.PathValue("module") != "example1.repo" && r.PathValue("module") != "slow" {

@@ -19,7 +19,7 @@ func checkNamedFailures(ctx context.Context, c *client.Client, req client.Change
 	if total == 0 && req.Filter.Failure != "open" {
 		err := fmt.Errorf("no open failure matches the group %s", req.Filter.Failure)
 		req.Action, req.Filter.Status, req.DryRun = "retry", "retrying", true
-		if retrying, _ := c.ChangeRuns(ctx, req); retrying.Total != nil && *retrying.Total > 0 { // older nodes refuse it
+		if retrying, _ := c.ChangeRuns(ctx, req); retrying.Total != nil && *retrying.Total > 0 {
 			return clierr.WithHint(err, fmt.Sprintf("its runs are still retrying: 'coflux failures retry %s --status retrying' starts their next attempts now", req.Filter.Failure))
 		}
 		return clierr.WithHint(err, hint)
@@ -38,12 +38,11 @@ func checkNamedFailures(ctx context.Context, c *client.Client, req client.Change
 	return nil
 }
 
-// checkNoUnknownOutcome returns an error if a bulk rerun must skip a run. Nodes up to 0.5.0 report
-// no unknown outcomes.
+// checkNoUnknownOutcome returns an error if a bulk rerun must skip a run.
 func checkNoUnknownOutcome(ctx context.Context, c *client.Client, workspace, run string) error {
 	doc, err := c.StepObservations(ctx, workspace, run, "1")
 	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Status == http.StatusNotFound {
-		return nil // the node lacks the route, or else the rerun reports the missing run
+		return nil // the rerun reports the missing run
 	}
 	if err != nil || !doc.Value.UnknownOutcome {
 		return err

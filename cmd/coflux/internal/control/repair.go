@@ -98,7 +98,9 @@ func (o *RunsRepairOptions) Run(ctx context.Context, a *cli.App, args []string) 
 	}
 	if step.itemWithoutStep {
 		return clierr.WithHint(fmt.Errorf("run %s failed because of an item in step %s, a batch of %s, and that item has no step of its own to repair", step.Run, step.ID(), step.Target),
-			fmt.Sprintf("'coflux runs rerun %s' reruns the failed items, each in its own step, if all nodes run version 0.2.0 or newer. Only a durable workflow keeps the results of the other items. To repair the workflow itself, specify it: %[1]s:1", step.Run))
+			fmt.Sprintf("'coflux runs rerun %s' reruns the failed items, each in its own step. "+
+				"Only a durable workflow keeps the results of the other items. "+
+				"To repair the workflow itself, specify it: %[1]s:1", step.Run))
 	}
 	r := client.RepairRequest{Step: step.ID(), Note: o.Note, Alone: o.noContinue}
 	message := "Step %s, %s, now has the result that you provided."
@@ -112,7 +114,7 @@ func (o *RunsRepairOptions) Run(ctx context.Context, a *cli.App, args []string) 
 		return err
 	}
 	if len(r.Arguments) > 0 && step.StepNumber > 1 {
-		history, _ := c.StepObservations(ctx, workspace, step.Run, strconv.Itoa(step.StepNumber)) // an older node has none
+		history, _ := c.StepObservations(ctx, workspace, step.Run, strconv.Itoa(step.StepNumber)) // only for warnings
 		if history.Value.RepeatedCall != "" {
 			a.Logf("warning: %s", history.Value.RepeatedCall)
 		}
@@ -197,7 +199,7 @@ func (o *ContinueOptions) ConfirmReruns(ctx context.Context, a *cli.App, c *clie
 	dryRun.Check = true
 	_, err := c.RepairStep(reqCtx, workspace, dryRun)
 	if e, _ := runs.ParseExecution(r.Step); err == nil && !r.Alone {
-		history, _ := c.StepObservations(ctx, workspace, e.Run, "1") // an older node has none
+		history, _ := c.StepObservations(ctx, workspace, e.Run, "1") // only for warnings
 		codeOnly := len(r.Arguments) == 0 && r.Result == "" && r.ResultValue == ""
 		return runs.ConfirmDiscardFailure(a, history.Value, e.Run, o.Yes, codeOnly, "")
 	}
@@ -371,8 +373,8 @@ func streamWriter(doc *client.Run, s *client.Step) (writer *client.Step) {
 var itemFramePattern = regexp.MustCompile(`(?s)^([^(,]+).*, item (\d+)$`)
 
 // ParentBatch returns the batch containing the item whose failure s propagated, if the item has no
-// step of its own. That is the case in version 0.1.0, and in maps with a very large number of
-// failures.
+// step of its own. That is the case in the oldest stored runs, and in maps with a very large number
+// of failures.
 func ParentBatch(doc *client.Run, s *client.Step) *client.Step {
 	stepErr := runview.Failure(s).Error
 	if stepErr == nil {

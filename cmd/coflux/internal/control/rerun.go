@@ -106,7 +106,7 @@ func (o *RunsRerunOptions) Run(ctx context.Context, a *cli.App, args []string) e
 		return err
 	}
 	repeats := inspectBeforeRerun(ctx, a, c, workspace, e)
-	history, _ := c.StepObservations(ctx, workspace, e.Run, strconv.Itoa(e.Step)) // an older node has none
+	history, _ := c.StepObservations(ctx, workspace, e.Run, strconv.Itoa(e.Step)) // only for warnings
 	if history.Value.RepeatedCall != "" {
 		a.Logf("warning: %s", history.Value.RepeatedCall)
 	}

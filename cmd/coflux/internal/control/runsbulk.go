@@ -229,10 +229,7 @@ func (o *RunsCancelOptions) AddFlags(f *pflag.FlagSet) {
 }
 
 func (o *RunsCancelOptions) cancel(ctx context.Context, c *client.Client, workspace, execution string) error {
-	if o.force {
-		return c.ForceCancelExecution(ctx, workspace, execution)
-	}
-	return c.CancelExecution(ctx, workspace, execution)
+	return c.CancelExecution(ctx, workspace, execution, o.force)
 }
 
 // isCleaningUp reports whether the workflow of a cancelled execution is known to be cleaning up.

@@ -53,8 +53,8 @@ does not accept their arguments. Without IDs or filters, it takes all of them:
   coflux runs move --queued
 
 A queued run keeps its place, and the options that it was submitted with, such as retries, timeout
-and requires. It is not moved if another run has called it, if it was repaired or rerun with
---same-version, or while a node or worker runs 0.4.0 or older. The command says why.
+and requires. It is not moved if another run has called it, or if it was repaired or rerun with
+--same-version. The command says why.
 
 Arguments do not fit if one is missing, or its parameter was removed or renamed, or has another
 type. The types of pickles and of values above 4 KiB are not checked. Celery and Django tasks need

@@ -268,9 +268,6 @@ func (o *RollbackOptions) rollBack(ctx context.Context, a *cli.App, c *client.Cl
 	if previous := deploy.FindVersion(d, d.Version); o.to == 0 && previous.From != nil && deployed.Version != d.Version {
 		a.Logf("warning: version %d was itself a rollback, which this has undone. If that was a mistake, run 'coflux rollback %s --to %[1]d'", d.Version, deployed.Name)
 	}
-	if deployed.From == 0 && deployed.Version != d.Version && !o.keepQueued && deploy.FindVersion(d, d.Version).Executions > 0 {
-		a.Logf("warning: queued runs may stay on version %d, because moving them requires 0.5.0 or newer on every node", d.Version)
-	}
 	if deployed.Version != d.Version {
 		a.Logf("note: results of version %d stay, also in runs that are retried. If they may be wrong, see 'coflux runs list version:%s@%[1]d'", d.Version, deployed.Name)
 	}
@@ -285,7 +282,7 @@ func RemoveDeployment(ctx context.Context, a *cli.App, c *client.Client, id stri
 	if err != nil {
 		return err
 	}
-	before, _ := c.Triggers(ctx, id, "") // older nodes do not support triggers
+	before, _ := c.Triggers(ctx, id, "") // only for the report
 	if err := c.RemoveDeployment(ctx, id, args[0]); err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func (o *renameOptions) AddFlags(f *pflag.FlagSet) {
 // activate calls send to make a version current, and reports the effect on schedules and triggers.
 // If a trigger appears to be renamed, it first prompts or warns, and then calls send again.
 func (o *renameOptions) activate(ctx context.Context, a *cli.App, c *client.Client, workspace string, send func(client.Renames) (client.Deployed, error)) (deploy.Changes, error) {
-	before, _ := c.Triggers(ctx, workspace, "") // older nodes do not support triggers
+	before, _ := c.Triggers(ctx, workspace, "") // only for the report
 	oldSchedules, _ := c.Schedules(ctx, workspace)
 	deployed, err := send(client.Renames{Confirm: !o.carryOver, CarryOver: o.carryOver})
 	var apiErr *client.Error

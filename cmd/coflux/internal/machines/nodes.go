@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
-	"github.com/coflux-mesh/coflux/cmd/internal/doctor"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -35,7 +34,6 @@ func (o *NodesOptions) Run(ctx context.Context, a *cli.App, c *client.Client, _ 
 	if a.JSON() {
 		return a.PrintJSON(doc.Raw)
 	}
-	doctor.CorrectVersions(ctx, c, doc.Value.Nodes)
 	total := len(doc.Value.Nodes)
 	if !o.all {
 		doc.Value.Nodes = slices.DeleteFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Past })
@@ -89,7 +87,6 @@ func (o *NodesInspectOptions) Run(ctx context.Context, a *cli.App, c *client.Cli
 	if !o.all {
 		doc.Value.Nodes = slices.DeleteFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Past })
 	}
-	doctor.CorrectVersions(ctx, c, doc.Value.Nodes)
 	if slices.ContainsFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Name == args[0] }) {
 		doc.Value.Workers = nil // a worker on the node's machine may have the same name
 	}
@@ -224,9 +221,6 @@ func printVersions(a *cli.App, nodes []client.Node) {
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n client.Node) bool { return n.Role == "none" })
 	if description, differ := health.DescribeVersions(nodes); differ {
 		a.Note("\nThe nodes run different versions: %s.\nFeatures of newer versions become available once every node has been upgraded.", cli.Printable(description))
-	}
-	if health.HasAmbiguousVersion(nodes) {
-		a.Note("\nThis node is too old to tell 0.1.0 from 0.2.0 on every node: use --host with an upgraded node, or run 'coflux-node check-upgrade' on each machine.")
 	}
 }
 

@@ -26,14 +26,10 @@ func (o *ResumeOptions) AddFlags(f *pflag.FlagSet) {
 }
 
 func (o *ResumeOptions) Run(ctx context.Context, a *cli.App, c *client.Client, _ []string) error {
-	resume := c.Resume
-	if o.holdNewKeys {
-		resume = c.ResumeHoldingNewKeys
-	}
-	if err := resume(ctx); err != nil {
+	if err := c.Resume(ctx, o.holdNewKeys); err != nil {
 		return fmt.Errorf("failed to resume: %w", err)
 	}
-	doc, _ := c.OnceGaps(ctx, health.OnceGapRuns) // the mesh has resumed either way, and an older node lacks the route
+	doc, _ := c.OnceGaps(ctx, health.OnceGapRuns) // the mesh has resumed either way
 	if a.JSON() {
 		return a.PrintJSONValue(struct {
 			Paused   bool             `json:"paused"`

@@ -2,7 +2,6 @@ package monitoring
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -117,9 +116,6 @@ func (o *LogsOptions) printTail(ctx context.Context, a *cli.App, c *client.Clien
 		unresponsive = max(unresponsive, page.Value.Silent)
 		if nextCursor == "" {
 			nextCursor = page.Value.Later
-		}
-		if nextCursor == "" {
-			return errors.New("this node runs an older version, which cannot read from the end of the log: omit --tail")
 		}
 		if backward.Before = page.Value.Earlier; backward.Before == "" || len(lines) >= o.tail {
 			break

@@ -55,7 +55,7 @@ func (o *QueueOptions) Run(ctx context.Context, a *cli.App, c *client.Client, wo
 
 func summarizeQueue(ctx context.Context, c *client.Client, workspace string, listed, omitted int) string {
 	var lines []string
-	if doc, err := c.QueueTotals(ctx, workspace); err == nil { // older nodes lack the route
+	if doc, err := c.QueueTotals(ctx, workspace); err == nil {
 		t := doc.Value.Total
 		lines = append(lines, fmt.Sprintf("%d running, %d queued, %d waiting, %d scheduled (--totals for details)", t.Running, t.Queued, t.Waiting, t.Scheduled))
 	}

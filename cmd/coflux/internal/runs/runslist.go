@@ -33,7 +33,7 @@ type RunSelection struct {
 var (
 	OpenStatuses  = []string{"queued", "running", "waiting"}
 	FinalStatuses = []string{"completed", "failed", "cancelled", "abandoned"}
-	// OpenFilters adds subsets of the runs, which older nodes do not know.
+	// OpenFilters adds subsets of the runs.
 	OpenFilters = append(slices.Clone(OpenStatuses), "backlog", "retrying")
 )
 

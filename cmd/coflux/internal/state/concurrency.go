@@ -46,9 +46,6 @@ func ListLimits(ctx context.Context, a *cli.App, c *client.Client, id string, _ 
 			}
 		}
 		waiting := strconv.Itoa(l.Waiting)
-		if l.MoreWaiting {
-			waiting = "at least " + waiting
-		}
 		var declared []string
 		for _, d := range l.Declared {
 			declared = append(declared, fmt.Sprintf("%s (%s/%s)", formatLimit(d.Limit, d.Rate), d.Module, d.Target))

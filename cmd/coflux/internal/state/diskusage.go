@@ -33,7 +33,7 @@ func diskUsage(ctx context.Context, a *cli.App, c *client.Client) *client.DiskUs
 		return &doc.Value
 	case ctx.Err() != nil:
 		a.Logf("note: disk usage has not been measured yet: try again in a few minutes")
-	case !client.IsCode(err, client.CodeNotFound) && !client.IsCode(err, client.CodeUpgradeNeeded): // from older nodes
+	default:
 		a.Logf("note: disk usage is not available: %s", clierr.Message(err))
 	}
 	return nil

@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
-	"github.com/coflux-mesh/coflux/cmd/internal/flaghint"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -94,7 +93,6 @@ type HistorySetOptions struct {
 func (o *HistorySetOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
 	f.StringVar(&o.archiveAfter, "archive-after", "", "archive finished runs after `TIME` (30s, 5m, 1h); this always applies to the whole mesh")
-	flaghint.Alias(f, "pack-after", "archive-after")
 	f.StringVar(&o.keep, "keep", "", "remove runs `TIME` after they finish (36h, 90d); at least a day")
 	f.Int64Var(&o.keepRuns, "keep-runs", 0, "keep the newest `N` runs")
 	f.StringVar(&o.keepBytes, "keep-bytes", "", "keep the newest runs, up to `SIZE` (500M, 20G) of archived records; larger values, files and logs do not count: see --keep-disk")

@@ -114,7 +114,7 @@ func quoteOnceKey(key string) string {
 
 // ExplainCancelledKey says how to keep a cancelled workflow with once= from resuming.
 func ExplainCancelledKey(ctx context.Context, a *cli.App, c *client.Client, workspace, run string) {
-	doc, _ := c.OnceKeys(ctx, client.OnceKeysQuery{WorkspaceID: workspace, RunID: run, Limit: 1000}) // an older node refuses it
+	doc, _ := c.OnceKeys(ctx, client.OnceKeysQuery{WorkspaceID: workspace, RunID: run, Limit: 1000}) // only for advice
 	for _, k := range doc.Value.Keys {
 		if k.StepID == run+":1" {
 			a.Logf("note: the next submission with the key %s resumes this run. To prevent that, once it has ended, run: coflux once record --closed %s", cli.Printable(k.Key), cli.Printable(quoteOnceKey(k.Key)))

@@ -148,7 +148,7 @@ func forgetOnceKey(ctx context.Context, a *cli.App, c *client.Client, workspace,
 func undoOnceKey(ctx context.Context, a *cli.App, c *client.Client, workspace, key string, generation int) error {
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	undone, err := c.UndoOnceGeneration(ctx, workspace, key, generation)
+	undone, err := c.UndoOnceKey(ctx, workspace, key, generation)
 	if err != nil {
 		return err
 	}

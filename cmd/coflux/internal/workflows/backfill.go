@@ -237,7 +237,7 @@ func WatchBackfill(ctx context.Context, a *cli.App, c *client.Client, r client.S
 // task was not refreshed, or that a run could not be resumed.
 func printBackfillWarnings(ctx context.Context, a *cli.App, c *client.Client, r client.ScheduleRequest) {
 	doc, err := c.ScheduleRuns(ctx, client.ScheduleRunsQuery{WorkspaceID: r.WorkspaceID, Name: r.Name, Limit: 1000})
-	if err != nil && !client.IsCode(err, client.CodeNotFound) { // an older node has no such route
+	if err != nil {
 		a.Logf("warning: cannot read the warnings of the runs: %v", err)
 		return
 	}

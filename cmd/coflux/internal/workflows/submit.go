@@ -159,7 +159,7 @@ func (o *SubmitOptions) target(ctx context.Context, a *cli.App, args []string) (
 
 // submit submits the run in a single request and lets the node parse the arguments. If the node
 // refuses, it falls back to SubmitStepwise, which either explains the error or succeeds: the
-// workspace may need to be created, and older nodes do not parse arguments.
+// workspace may need to be created.
 func (o *SubmitOptions) submit(ctx context.Context, a *cli.App, c *client.Client, module, target string, args []string) (client.Submitted, error) {
 	named, err := values.ParseNamedArguments(o.Named)
 	if err != nil {

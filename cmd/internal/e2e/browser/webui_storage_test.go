@@ -86,7 +86,7 @@ func TestWebUIShowsRetention(t *testing.T) {
 	open("/#/storage", "1 finished run:", "coflux history prune")
 	page.eval(`const realFetch = fetch; window.fetch = (url, options) => realFetch(url.replace("disk_usage", "unknown"), options)`)
 	page.fillAndClick("Refresh")
-	page.awaitText("The leader runs an older version", "90 days")
+	page.awaitText("/api/unknown", "90 days")
 	if len(page.scriptErrors) > 0 {
 		t.Errorf("script errors: %s", page.scriptErrors)
 	}

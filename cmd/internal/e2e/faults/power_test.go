@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -121,7 +120,7 @@ func TestPowerFailure(t *testing.T) {
 		}
 		m.Ready()
 
-		audit, err := m.Nodes[0].Client.Audit(t.Context(), time.Time{}, "", 1000)
+		audit, err := m.Nodes[0].Client.Audit(t.Context(), client.AuditQuery{Limit: 1000})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -155,7 +154,7 @@ func TestPowerFailureKeepsAuditedSubmissions(t *testing.T) {
 	n.Start()
 	m.Ready()
 	e2e.Await(t, e2e.WaitTimeout, func() string {
-		audit, err := n.Client.Audit(t.Context(), time.Time{}, "", 1000)
+		audit, err := n.Client.Audit(t.Context(), client.AuditQuery{Limit: 1000})
 		if err != nil {
 			return err.Error()
 		}

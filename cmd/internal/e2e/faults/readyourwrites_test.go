@@ -58,7 +58,7 @@ func checkReadYourWrites(ctx context.Context, clientAt func(int) *client.Client,
 	if queue, err := clientAt(0).Queue(ctx, w); err != nil || len(queue.Value) != 1 {
 		return fmt.Errorf("after submitting the run, the queue contains %v, %w", queue.Value, err)
 	}
-	if err := clientAt(1).CancelExecution(ctx, w, run.ExecutionID); err != nil {
+	if err := clientAt(1).CancelExecution(ctx, w, run.ExecutionID, false); err != nil {
 		return err
 	}
 	doc, err := clientAt(2).Run(ctx, w, run.RunID)

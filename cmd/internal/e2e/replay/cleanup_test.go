@@ -62,7 +62,7 @@ func (r *cleanupRun) awaitParked(times int) {
 func (r *cleanupRun) cancel() {
 	r.Helper()
 	r.awaitParked(1)
-	if err := r.m.Nodes[0].Client.CancelExecution(r.Context(), r.m.Workspace, r.id+":1:1"); err != nil {
+	if err := r.m.Nodes[0].Client.CancelExecution(r.Context(), r.m.Workspace, r.id+":1:1", false); err != nil {
 		r.Fatal(err)
 	}
 	if err := r.ledger.record("interrupted", "-"); err != nil {

@@ -62,7 +62,8 @@ func TestLedgerUnderCancellation(t *testing.T) {
 						}
 						return ""
 					})
-					if err := m.Nodes[0].Client.CancelExecution(t.Context(), m.Workspace, r.run+":1:1"); err != nil {
+					err := m.Nodes[0].Client.CancelExecution(t.Context(), m.Workspace, r.run+":1:1", false)
+					if err != nil {
 						t.Fatal(err)
 					}
 					r.record(t, "interrupted", f.site)

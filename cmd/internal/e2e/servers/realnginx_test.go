@@ -18,7 +18,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -103,7 +102,7 @@ func TestRealNginx(t *testing.T) {
 	if res := get("api/backup"); res.StatusCode != http.StatusUnauthorized {
 		t.Errorf("a request without a token returned %s", res.Status)
 	}
-	audit, err := n.Client.Audit(t.Context(), time.Time{}, "", 100)
+	audit, err := n.Client.Audit(t.Context(), client.AuditQuery{Limit: 100})
 	s.must(err)
 	if !slices.ContainsFunc(audit.Value.Entries, func(e client.AuditEntry) bool { return e.Outcome == "unauthorized" && e.From == "127.0.0.2" }) {
 		t.Errorf("the audit log has no refusal for 127.0.0.2: %+v", audit.Value.Entries)

@@ -35,8 +35,7 @@ function useDiskUsage() {
       const usage = await get("/api/disk_usage", { signal: AbortSignal.timeout(USAGE_TIMEOUT) });
       setState({ usage, measuredAt: now.peek() });
     } catch (error) {
-      const unsupported = "The leader runs an older version. Upgrade all nodes to see disk usage.";
-      setState({ problem: error.status === 404 ? unsupported : errorMessage(error) });
+      setState({ problem: errorMessage(error) });
     }
   };
   useEffect(() => {

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any, Literal
 
 from coflux._client import _values
-from coflux._client._errors import ClientError, not_found, reword
+from coflux._client._errors import not_found
 from coflux._client._transport import Call
 
 if TYPE_CHECKING:
@@ -92,16 +92,7 @@ class Follower:
             "timeoutMs": int(wait * 1000),
         }
         path = f"/api/await_stream?{urllib.parse.urlencode(query)}"
-        try:
-            return self._client._request("GET", path, wait=wait, call=call)
-        except ClientError as exc:
-            if not str(exc).startswith('path "/api/'):
-                raise
-            message = (
-                f"the node at {self._client._mesh.url} runs an older version that does not support"
-                " follow(): upgrade that node, or use a node that is already upgraded"
-            )
-            raise reword(exc, RuntimeError, message) from None
+        return self._client._request("GET", path, wait=wait, call=call)
 
     def _read(
         self, stream: str, step: int, position: int, item: int, call: Call

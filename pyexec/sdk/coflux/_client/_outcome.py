@@ -45,7 +45,7 @@ def may_be_applied(status: int, document: Mapping[str, object]) -> bool:
     """Reports whether a write may be applied despite this error response."""
     if "outcome" in document:
         return document["outcome"] != "not_applied"
-    return status >= 500 and document.get("error") != "importing"  # an older node or a proxy
+    return status >= 500  # from a proxy
 
 
 def new_key(milliseconds: int) -> str:

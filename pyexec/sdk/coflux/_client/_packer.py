@@ -104,12 +104,6 @@ def explaining_refusals() -> Iterator[None]:
         refusal = exc.__cause__
         if isinstance(refusal, Refusal) and refusal.code == "forbidden":
             raise reword(exc, PermissionError, f"cannot send code to the mesh: {refusal}") from None
-        if isinstance(refusal, Refusal) and refusal.message.startswith('path "/api/'):
-            raise reword(
-                exc,
-                RuntimeError,
-                "sending code requires version 0.2.0 or newer on every node: upgrade the mesh",
-            ) from None
         raise
 
 
@@ -182,8 +176,7 @@ class Packer:
         is_cached = any(used_target.options.cache for used_target in dependencies.targets)
         digest = dependencies.digest(definitions) if is_cached else None
         cache_digest, callees = None, {}
-        # An older node would store results whose classes have no stable ids.
-        if (is_cached or with_cache) and self.uploads.allows_layouts():
+        if is_cached or with_cache:
             cache_digest = dependencies.digest(definitions, positions=False)
             for callee in dict.fromkeys(dependencies.targets):
                 is_cached_callee = callee is not target and callee.options.cache

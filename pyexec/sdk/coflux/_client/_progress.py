@@ -7,7 +7,7 @@ import json
 import urllib.parse
 from typing import TYPE_CHECKING, Any
 
-from coflux._client._errors import ClientError, error, reword
+from coflux._client._errors import error
 
 if TYPE_CHECKING:
     from coflux._client._client import Client
@@ -73,13 +73,4 @@ def fetch_questions(client: Client, run_id: str) -> list[Question]:
 
 def _fetch(client: Client, **parameters: str | int) -> Any:
     query = urllib.parse.urlencode({"workspaceId": client._find_workspace(), **parameters})
-    try:
-        return client._request("GET", f"/api/run_progress?{query}")
-    except ClientError as exc:
-        if not str(exc).startswith('path "/api/'):
-            raise
-        message = (
-            f"the node at {client._mesh.url} runs an older version that does not report progress"
-            " or questions: upgrade that node, or use a node that is already upgraded"
-        )
-        raise reword(exc, RuntimeError, message) from None
+    return client._request("GET", f"/api/run_progress?{query}")

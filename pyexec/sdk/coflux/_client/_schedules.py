@@ -13,7 +13,7 @@ from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, Literal
 
 from coflux._client import _values
-from coflux._client._transport import Mesh, Refusal
+from coflux._client._transport import Mesh
 from coflux._schedules import Schedule
 from coflux._target import Target
 
@@ -94,13 +94,7 @@ class ScheduleMethods:
             priority=self._priority,
             paused=paused,
         )
-        try:
-            reply = self._post_once("/api/set_schedule", body)
-        except LookupError as exc:
-            if isinstance(refusal := exc.__cause__, Refusal) and "/api/set_schedule" in str(exc):
-                message = "set_schedule() requires version 0.4.0 on every node: upgrade them"
-                raise refusal.as_error(RuntimeError, message) from refusal
-            raise
+        reply = self._post_once("/api/set_schedule", body)
         if warning := reply.get("warning"):
             warnings.warn(f"schedule {schedule.name}: {warning}", stacklevel=2)
         return reply["change"]  # type: ignore[no-any-return]
@@ -117,7 +111,7 @@ class ScheduleMethods:
 
         name: its full name.
         """
-        query = "?" + urllib.parse.urlencode({"name": name})  # which older nodes ignore
+        query = "?" + urllib.parse.urlencode({"name": name})
         return next(iter(self._read_schedules(query, lambda other: other == name)), None)
 
     def pause_schedule(self, name: str) -> None:

@@ -1,7 +1,7 @@
 """Sends several submissions in few requests, with an outcome for each.
 
 A submission has the request ID that it would have on its own. So it can be retried in any batch, or
-alone, which is also the fallback for older nodes.
+alone.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ PATH, BATCH_PATH = "/api/submit_workflow", "/api/submit_workflows"
 # In one request. Nodes accept twice as much.
 MAX_COUNT, MAX_BYTES = 500, 512 << 10
 
-FALLBACK_PERIOD = 60.0  # seconds without batches after an older node has refused one
+FALLBACK_PERIOD = 60.0  # seconds without batches after a proxy has refused one as too large
 
 _log = logging.getLogger("coflux")
 
@@ -64,7 +64,7 @@ def send(client: Client, submissions: Sequence[Submission]) -> _errors.ClientErr
         try:
             results = _post(client, batch)
         except _errors.ClientError as exc:
-            if len(batch) > 1 and (exc.status in (404, 413) or exc.code == "upgrade_needed"):
+            if len(batch) > 1 and exc.status == 413:
                 client._mesh.no_batches_until = time.monotonic() + FALLBACK_PERIOD
                 continue
             if len(batch) > 1 or affects_all(exc):

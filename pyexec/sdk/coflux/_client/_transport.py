@@ -40,7 +40,6 @@ FIRST_CONTACT_TIMEOUT, DISCOVERY_INTERVAL = 1.0, 60.0
 # how long discovery keeps a silent node behind the others.
 DISCOVERY_WAIT, AVOIDANCE_PERIOD = 0.25, 60.0
 
-LAYOUT_CHECK_INTERVAL = 10.0  # seconds
 CHUNK_SIZE = 1 << 16  # bytes; small, because a socket's timeout applies to each write as a whole
 
 # In bytes per second. A node is silent while it replicates an upload, which is not a lack of progress.
@@ -213,7 +212,6 @@ class Mesh:
         self._reached = False
         self._liveness = _silence.Liveness(self._responds, self._avoid)
         self._avoided_until: dict[Node, float] = {}
-        self._layouts, self._next_layout_check = False, 0.0
 
     def request(
         self,
@@ -262,8 +260,7 @@ class Mesh:
             send_once = functools.partial(
                 self._send_once, *route, data, file, output, wait, call, timeout, connect_timeout
             )
-            probe = functools.partial(self._probe, node, call, timeout)
-            return _compat.send(send_once, probe, path, required)
+            return _compat.send(send_once, required)
 
         def send_watched(node: Node, call: Call) -> tuple[Node, _compat.Response]:
             nonlocal unknown
@@ -366,18 +363,6 @@ class Mesh:
         """The URL of the node that responded most recently."""
         return str(self._nodes[0])
 
-    def allows_layouts(self) -> bool:
-        """Reports whether every node supports fragments with a layout."""
-        if time.monotonic() >= self._next_layout_check:
-            try:
-                self._layouts = self.request("GET", "/api/value_formats")["layouts"]
-            except Refusal as refusal:
-                if refusal.status >= 500:
-                    raise refusal.as_error(ConnectionError, str(refusal)) from None
-                self._layouts = False  # an older node
-            self._next_layout_check = time.monotonic() + LAYOUT_CHECK_INTERVAL
-        return self._layouts
-
     def discover_nodes(self) -> None:
         """Fetches the list of nodes, unless that was done recently."""
         secure = any(node.scheme == "https" for node in self._configured)
@@ -470,13 +455,6 @@ class Mesh:
                 self._contexts.pop(node, None)
             raise
 
-    def _probe(
-        self, node: Node, call: Call, timeout: IdleTimeout, path: str, version: str
-    ) -> _compat.Response:
-        return self._send_once(
-            node, "GET", path, None, "", "", 0, call, timeout, CONNECT_TIMEOUT, version
-        )
-
     def _send_once(
         self,
         node: Node,
@@ -534,7 +512,7 @@ class Mesh:
             connection.on_silence = call.on_silence
             reply = connection.getresponse()
             if reply.status < 300 and _proxy_errors.is_web_page(reply.headers):
-                # It must not be taken for a download, or for the reply of an older node.
+                # It must not be taken for a download.
                 raise _WebPage(reply.status, reply.headers, reply.read(CHUNK_SIZE))
             if not output or reply.status != 200:
                 content = reply.read()

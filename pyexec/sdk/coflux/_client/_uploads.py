@@ -63,10 +63,10 @@ class Uploads:
         self._warnings: set[str] = set()
 
     def allows_layouts(self) -> bool:
-        return self._client._mesh.allows_layouts()
+        return True
 
     def allows_splitting(self) -> bool:
-        return self._sends_code and self.allows_layouts()
+        return self._sends_code
 
     def warn_once(self, text: str) -> None:
         if text not in self._warnings:

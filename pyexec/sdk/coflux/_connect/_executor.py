@@ -362,7 +362,7 @@ class Executor(concurrent.futures.Executor):
 
 
 def _call_first() -> Callable[..., Any]:
-    """Returns a function that calls its first argument. It is sent by value, for older nodes."""
+    """Returns a function that calls its first argument. It is sent by value."""
     return lambda fn, /, *args, **kwargs: fn(*args, **kwargs)
 
 

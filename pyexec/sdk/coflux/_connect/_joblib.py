@@ -95,7 +95,7 @@ class CofluxBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[mis
             batch = _plain_calls.Opaque(f"{len(func)} call{'s' * (len(func) != 1)}")
             batch.value = func.items
         level = (self.nesting_level or 0) + 1
-        args = (batch,) if level == 1 else (batch, level)  # older nodes do not take a level
+        args = (batch,) if level == 1 else (batch, level)
         future: concurrent.futures.Future[Any]
         try:
             with self._lock:

@@ -85,15 +85,10 @@ class FailedItems:
         for item in items:
             if not item.has_step() and item.refusal and not self._warned:
                 self._warned = True
-                reason = (
-                    "the leader runs a version older than 0.2.0"
-                    if '"item"' in item.refusal
-                    else item.refusal
-                )
                 _context.submitter().log(
                     4,
                     f"Failed items of {self._target.name} cannot be rerun or repaired"
-                    f" individually: {reason}",
+                    f" individually: {item.refusal}",
                     {},
                 )
 

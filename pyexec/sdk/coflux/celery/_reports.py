@@ -11,12 +11,9 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from coflux import _context
-from coflux._client._errors import ClientError
 from coflux.celery import _messages
 from coflux.celery._errors import Unsupported
 from coflux.celery._options import Options
-
-_TOO_OLD = "Celery's ping, inspect, purge and queue lengths need nodes with version 0.5.0"
 
 
 @dataclasses.dataclass
@@ -75,11 +72,4 @@ def _all_pages(
 def _page_over_http(
     options: Options, post: Callable[[dict[str, Any]], Any], query: dict[str, Any]
 ) -> Any:
-    client = options.client()
-    workspace = client._find_workspace()
-    try:
-        return post({**query, "workspaceId": workspace})
-    except ClientError as exc:
-        if exc.status in (404, 405) and "/api/" in str(exc):  # the route is what is missing
-            raise Unsupported(f"{_TOO_OLD}: upgrade the node at {client._mesh.url}") from exc
-        raise
+    return post({**query, "workspaceId": options.client()._find_workspace()})

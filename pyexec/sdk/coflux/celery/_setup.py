@@ -129,9 +129,6 @@ def _define_task(name: str, task: Any, options: Options) -> None:
     def run_task(args: Any = [], kwargs: Any = {}, celery: Any = None) -> object:
         if not _context.active():
             return _attempts.call_directly(task, [args, kwargs, celery or envelope("")])
-        if not _context.execution().job.follows and (celery or current().attempt > 1):
-            error = RuntimeError("Celery tasks need version 0.4.0 on every node: upgrade them")
-            raise _attempts.Retrying(error, 30)
         celery = envelope(str(current().uuid4())) if celery is None else celery
         return _attempts.Attempt(task, options, [args, kwargs, celery]).run()
 

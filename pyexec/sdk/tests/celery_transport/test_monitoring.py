@@ -210,16 +210,6 @@ def test_refusals_name_the_feature(site):
         }.items():
             with pytest.raises(NotImplementedError, match=name):
                 call()
-
-        from coflux._client._transport import Mesh
-
-        request = Mesh.request  # an older node lacks the routes
-        Mesh.request = lambda self, method, path, *args, **options: request(
-            self, method, path.replace("celery", "unknown"), *args, **options
-        )
-        for call in app.control.ping, app.control.purge:
-            with pytest.raises(NotImplementedError, match="0.5.0: upgrade the node"):
-                call()
         """)
 
 
