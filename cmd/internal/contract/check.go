@@ -6,77 +6,65 @@ import (
 	"io/fs"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 )
 
-// Parts names the recordings of a baseline commit.
+// Parts names the recordings of a release.
 var Parts = []string{"commands", "node", "routes", "openapi", "python", "scenario"}
 
 const (
 	// Dir is the directory of the recordings, relative to the root of the repository.
 	Dir = "cmd/internal/contract/testdata"
-	// firstFrozen is the index of commit 9a33083f in .ci/baseline. Earlier commits already differed
-	// from their successors. From that commit onward, behavior may change only to correct a wrong
-	// result.
-	firstFrozen = 2
-	// correctionPrefix is the prefix of the comment above differences that correct a wrong result.
-	correctionPrefix = "# Corrects a wrong result:"
+	// breaksFile lists the allowed differences.
+	breaksFile = Dir + "/breaks.txt"
+	// goClientPart is the part of the lines in breaksFile that .ci/apidiff checks.
+	goClientPart = "go"
 )
+
+// upgradeStep matches the start of a paragraph in breaksFile.
+var upgradeStep = regexp.MustCompile(`^# Upgrade step: \S`)
 
 // Lookup returns this build's properties of a recorded entry, and whether the entry still exists.
 type Lookup func(name string) (Properties, bool)
 
-// Baseline returns the abbreviated commits in .ci/baseline, oldest first. The commit at index i
-// wrote data format i+1.
-func Baseline(repository fs.FS) ([]string, error) {
+// PreviousRelease returns the abbreviated commit in .ci/baseline.
+func PreviousRelease(repository fs.FS) (string, error) {
 	text, err := fs.ReadFile(repository, ".ci/baseline")
-	if err != nil {
-		return nil, err
-	}
-	commits := strings.Fields(string(text))
-	if len(commits) <= firstFrozen {
-		return nil, errors.New(".ci/baseline is missing a commit: commits may only be appended")
-	}
-	for i, commit := range commits {
-		commits[i] = fmt.Sprintf("%.8s", commit)
-	}
-	return commits, nil
+	return fmt.Sprintf("%.8s", strings.TrimSpace(string(text))), err
 }
 
-// Check compares one part of every baseline commit's recording with this build. It returns an
-// error for each difference that is not listed, and for each listed one that no longer occurs. An
-// error names the newest commit that has the recorded line.
+// Check compares one part of the previous release's recording with this build. It returns an error
+// for each difference that is not listed, and for each listed one that no longer occurs.
 func Check(repository fs.FS, part string, current Lookup) error {
-	commits, err := Baseline(repository)
+	commit, err := PreviousRelease(repository)
 	if err != nil {
 		return err
 	}
-	known, err := knownDifferences(repository, commits)
+	listed, err := listedBreaks(repository)
 	if err != nil {
 		return err
+	}
+	recorded, err := readRecording(repository, commit, part)
+	if err != nil {
+		return fmt.Errorf("read the %s recording (see node/docs/development/releasing.md): %w", part, err)
 	}
 	var errs []error
-	for _, commit := range commits {
-		recorded, err := readRecording(repository, commit, part)
-		isCoveredByLater := errors.Is(err, fs.ErrNotExist) && commit != commits[len(commits)-1]
-		if err != nil && !isCoveredByLater {
-			return fmt.Errorf("read the %s recording of %s (node/docs/development/recipes.md explains how to create it): %w", part, commit, err)
-		}
-		found, listed := differences(part, recorded, current), known[source{commit, part}]
-		for _, d := range found {
-			if !slices.Contains(listed, d) {
-				errs = append(errs, fmt.Errorf("breaks compatibility with %s | %s | %s", commit, part, d))
-			}
-		}
-		for _, d := range listed {
-			if !slices.Contains(found, d) {
-				errs = append(errs, fmt.Errorf("listed in %s/differences.txt but does not occur: %s | %s | %s", Dir, commit, part, d))
-			}
+	found := differences(part, recorded, current)
+	for _, d := range found {
+		if !slices.Contains(listed[part], d) {
+			errs = append(errs, fmt.Errorf("%s | %s", part, d))
 		}
 	}
 	if errs != nil {
-		errs = append(errs, errors.New(`restore the old behavior, and add a new option if you need another: see "Compatibility" in node/docs/development/recipes.md`))
+		const remedy = "these differ from %s: restore the old behavior, or list them in %s with an upgrade step"
+		errs = append(errs, fmt.Errorf(remedy, commit, breaksFile))
+	}
+	for _, d := range listed[part] {
+		if !slices.Contains(found, d) {
+			errs = append(errs, fmt.Errorf("listed in %s but does not occur: %s | %s", breaksFile, part, d))
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -110,37 +98,27 @@ func differences(part string, recorded Transcript, current Lookup) (found []stri
 	return found
 }
 
-// source identifies a recording.
-type source struct{ commit, part string }
-
-// knownDifferences reads differences.txt: paragraphs of a comment that gives the reason, followed
-// by lines of the form "COMMIT... | PART | DIFFERENCE".
-func knownDifferences(repository fs.FS, commits []string) (map[source][]string, error) {
-	text, err := fs.ReadFile(repository, path.Join(Dir, "differences.txt"))
+// listedBreaks returns the differences in breaksFile, by part.
+func listedBreaks(repository fs.FS) (map[string][]string, error) {
+	text, err := fs.ReadFile(repository, breaksFile)
 	if err != nil {
 		return nil, err
 	}
-	known := map[source][]string{}
+	listed := map[string][]string{}
 	for paragraph := range strings.SplitSeq(string(text), "\n\n") {
 		for line := range strings.SplitSeq(paragraph, "\n") {
 			if line == "" || line[0] == '#' {
 				continue
 			}
-			columns := strings.SplitN(line, " | ", 3)
-			if len(columns) < 3 || !slices.Contains(Parts, columns[1]) || paragraph[0] != '#' {
-				return nil, fmt.Errorf("differences.txt: %q is not COMMIT... | PART | DIFFERENCE below a comment", line)
+			part, difference, _ := strings.Cut(line, " | ")
+			if !slices.Contains(Parts, part) && part != goClientPart {
+				return nil, fmt.Errorf("%s: %q is not PART | DIFFERENCE", breaksFile, line)
 			}
-			for commit := range strings.FieldsSeq(columns[0]) {
-				switch i := slices.Index(commits, commit); {
-				case i < 0:
-					return nil, fmt.Errorf("differences.txt: %s is not in .ci/baseline", commit)
-				case i >= firstFrozen && !strings.HasPrefix(paragraph, correctionPrefix):
-					return nil, fmt.Errorf("differences.txt: %q: the behavior of %s must be preserved, unless the comment starts with %q", line, commit, correctionPrefix)
-				}
-				s := source{commit, columns[1]}
-				known[s] = append(known[s], columns[2])
+			if !upgradeStep.MatchString(paragraph) {
+				return nil, fmt.Errorf(`%s: the paragraph of %q must start with "# Upgrade step:"`, breaksFile, line)
 			}
+			listed[part] = append(listed[part], difference)
 		}
 	}
-	return known, nil
+	return listed, nil
 }

@@ -1,24 +1,36 @@
 package e2e
 
 import (
-	"cmp"
+	"encoding/json"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/contract"
 )
 
-// Baseline returns the commits in .ci/baseline. The commit at index i wrote data format i+1.
-func Baseline(t *testing.T) []string {
+// PreviousRelease returns the abbreviated commit in .ci/baseline.
+func PreviousRelease(t *testing.T) string {
 	t.Helper()
-	commits, err := contract.Baseline(os.DirFS(Source()))
+	commit, err := contract.PreviousRelease(os.DirFS(Source()))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return commits
+	return commit
+}
+
+// NewestFormat returns the number of data formats in .ci/formats. The previous release wrote the last.
+func NewestFormat(t *testing.T) int {
+	t.Helper()
+	commits, err := os.ReadFile(Source(".ci", "formats"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return len(strings.Fields(string(commits)))
 }
 
 // Checkout unpacks the source of a commit into a temporary directory.
@@ -38,30 +50,47 @@ func Checkout(t *testing.T, commit string) string {
 // directory.
 func Build(t *testing.T, source, commit string, flags []string, names ...string) (dir string) {
 	t.Helper()
-	const internal = "-X github.com/coflux-mesh/coflux/cmd/internal/" // older builds store their commit in package daemon
-	stamp := internal + "version.commit=" + commit + " " + internal + "daemon.commit=" + commit
+	stamp := "-X github.com/coflux-mesh/coflux/cmd/internal/version.commit=" + commit
 	// With -trimpath, the build cache does not depend on the temporary directory. -w links faster.
 	flags = slices.Concat([]string{"-trimpath", "-ldflags", "-w " + stamp}, flags)
 	dir = t.TempDir()
-	if err := buildPrograms(dir, cmp.Or(commit, "unstamped"), source, flags, names...); err != nil {
+	if err := buildPrograms(dir, commit, source, flags, names...); err != nil {
 		t.Fatal(err)
 	}
 	return dir
 }
 
-// The positions in .ci/baseline of the first commits that support an option.
-const (
-	From5e4fd66 = iota
-	From4ed3e10
-	From9a33083f
-	From71f8ef24
-	FromE7d9da17
-	FromF4ae0209
-	FromF643f01f
-)
-
-// BuildNode builds the node from the source of a commit, or from the working tree with an overlay.
-func BuildNode(t *testing.T, source, commit string, flags ...string) (program string) {
+// BuildPreviousNode builds the node of the previous release.
+func BuildPreviousNode(t *testing.T) (program string) {
 	t.Helper()
-	return filepath.Join(Build(t, source, commit, flags, "coflux-node"), "coflux-node")
+	commit := PreviousRelease(t)
+	return filepath.Join(Build(t, Checkout(t, commit), commit, nil, "coflux-node"), "coflux-node")
+}
+
+// BuildNextNode builds the node of the working tree with two more rows in the table of formats, as if
+// pausing a workspace and dismissing failures were new in version 9.0.0.
+func BuildNextNode(t *testing.T) (program string) {
+	t.Helper()
+	file := Source("consensus", "state", "schema.go")
+	source, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const table = "var Introduced = Formats{"
+	const rows = `
+	{Schema: 1000, Release: "9.0.0", Feature: "pausing a workspace", Request: "pause_workspace"},
+	{Schema: 1000, Release: "9.0.0", Feature: "dismissing failures", Request: "dismiss_run"},
+`
+	changed := strings.Replace(string(source), table, table+rows, 1)
+	if changed == string(source) {
+		t.Fatalf("%s has no line %q: update this test to match the start of the table of formats", file, table)
+	}
+	patched := filepath.Join(t.TempDir(), "schema.go")
+	overlay := filepath.Join(t.TempDir(), "overlay.json")
+	replace, err := json.Marshal(map[string]map[string]string{"Replace": {file: patched}})
+	err = errors.Join(err, os.WriteFile(patched, []byte(changed), 0o600), os.WriteFile(overlay, replace, 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Join(Build(t, Source(), "next", []string{"-overlay", overlay}, "coflux-node"), "coflux-node")
 }

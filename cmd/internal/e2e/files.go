@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 )
@@ -28,10 +27,6 @@ func (m *Mesh) Read(file string) string {
 // WriteProject writes files to a directory of the mesh, and returns the directory.
 func (m *Mesh) WriteProject(name string, files map[string]string) string {
 	dir := filepath.Join(m.Dir, name)
-	if UsesEdition {
-		files = maps.Clone(files)
-		files[settingsFile] = withEdition(files[settingsFile])
-	}
 	for file, text := range files {
 		m.Must(os.MkdirAll(filepath.Dir(filepath.Join(dir, file)), 0o700))
 		m.Must(os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600))

@@ -48,9 +48,6 @@ func NewMesh(t *testing.T) *Mesh {
 		t.Fatal(err)
 	}
 	m.Write("flows.py", Flows)
-	if UsesEdition {
-		m.Write(settingsFile, withEdition(""))
-	}
 	t.Cleanup(m.close)
 	return m
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -17,16 +16,15 @@ type sample struct {
 	test string // its name, optionally followed by a slash and a pattern for each level of subtests
 }
 
-// readSample reads .ci/sample, and replaces $commit and $format with those of the newest baseline.
+// readSample reads .ci/sample, and replaces $format with the number of the newest data format.
 func readSample(repository fs.FS) (samples []sample, err error) {
-	baseline, baselineErr := readFields(repository, ".ci/baseline", 1)
+	formats, formatsErr := readFields(repository, ".ci/formats", 1)
 	lines, err := readFields(repository, ".ci/sample", 2)
-	if err := errors.Join(baselineErr, err); err != nil {
+	if err := errors.Join(formatsErr, err); err != nil {
 		return nil, err
 	}
-	newest := map[string]string{"commit": baseline[len(baseline)-1][0][:8], "format": fmt.Sprint(len(baseline))}
 	for _, fields := range lines {
-		test := os.Expand(fields[1], func(name string) string { return newest[name] })
+		test := strings.ReplaceAll(fields[1], "$format", fmt.Sprint(len(formats)))
 		samples = append(samples, sample{path.Join("cmd/internal/e2e", fields[0]), test})
 	}
 	return samples, nil

@@ -147,8 +147,8 @@ func TestShardRunsItsOwnTestsCompletely(t *testing.T) {
 
 func TestSampleMustSelectTests(t *testing.T) {
 	samples, err := readSample(fstest.MapFS{
-		".ci/baseline": {Data: []byte("1111111111\n2222222222\n")},
-		".ci/sample":   {Data: []byte("compat TestA/$commit\ncompat TestB/$format\n")},
+		".ci/formats": {Data: []byte("1111111111\n2222222222\n")},
+		".ci/sample":  {Data: []byte("compat TestA/22222222\ncompat TestB/$format\n")},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"syscall"
 	"testing"
@@ -18,36 +17,42 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
 )
 
-var record = flag.Bool("record", false, "write the recordings, and any missing data, for the commits in .ci/baseline (TestRecordBaseline)")
+var record = flag.Bool("record", false, "record the commit in .ci/baseline (TestRecordBaseline)")
 
-// TestRecordBaseline builds each commit in .ci/baseline and rewrites its recordings. It writes the
-// commit's stored data only if that is missing.
+// TestRecordBaseline builds the previous release and rewrites its recordings. It writes the release's
+// stored data only if that is missing.
 func TestRecordBaseline(t *testing.T) {
 	if !*record {
 		t.Skip("writes testdata; run with -record")
 	}
-	// The newest commit comes first, because Save omits the lines that later commits have.
-	for i, commit := range slices.Backward(e2e.Baseline(t)) {
-		t.Run(commit, func(t *testing.T) {
-			old, format := buildCommit(t, commit), i+1
-			if _, err := os.Stat(formatArchive(format)); errors.Is(err, fs.ErrNotExist) {
-				if e2e.LibrariesPython() == "" {
-					t.Fatal("set COFLUX_TEST_PYTHON to an interpreter with NumPy, pandas, pydantic, cloudpickle, SQLAlchemy, Django, django-tasks and Celery")
-				}
-				writeData(t, old, format, formatArchive(format))
-			}
-			s := startScenario(t, old)
-			recordings := map[string]contract.Transcript{"commands": commandSurface(t, old), "node": nodeSurface(t, old), "python": pythonSurface(t, old), "routes": s.routeSurface()}
-			openAPI, err := contract.OpenAPI(os.DirFS(old.source))
-			s.must(err)
-			recordings["openapi"] = openAPI
-			recordings["scenario"] = s.play(format)
-			if t.Failed() {
-				t.Fatal("no recording was written")
-			}
-			s.must(contract.Save(e2e.Source(), commit, recordings))
-		})
-	}
+	old := buildPreviousRelease(t)
+	t.Run("contract", func(t *testing.T) {
+		s := startScenario(t, old)
+		openAPI, err := contract.OpenAPI(os.DirFS(old.source))
+		s.must(err)
+		recordings := map[string]contract.Transcript{
+			"commands": commandSurface(t, old),
+			"node":     nodeSurface(t, old),
+			"python":   pythonSurface(t, old),
+			"routes":   s.routeSurface(),
+			"openapi":  openAPI,
+			"scenario": s.play(),
+		}
+		if t.Failed() {
+			t.Fatal("no recording was written")
+		}
+		s.must(contract.Save(e2e.Source(), recordings))
+	})
+	t.Run("data", func(t *testing.T) {
+		format := e2e.NewestFormat(t)
+		if _, err := os.Stat(formatArchive(format)); !errors.Is(err, fs.ErrNotExist) {
+			return
+		}
+		if e2e.LibrariesPython() == "" {
+			t.Fatal("set COFLUX_TEST_PYTHON as described in node/docs/development/releasing.md")
+		}
+		writeData(t, old, format, formatArchive(format))
+	})
 }
 
 // programs is one build of coflux and coflux-node.
@@ -62,9 +67,10 @@ func (p programs) node() string { return filepath.Join(p.bin, "coflux-node") }
 
 func (p programs) sdk() string { return filepath.Join(p.source, "pyexec", "sdk") }
 
-// buildCommit builds both programs of an earlier commit.
-func buildCommit(t *testing.T, commit string) programs {
+// buildPreviousRelease builds both programs of the previous release.
+func buildPreviousRelease(t *testing.T) programs {
 	t.Helper()
+	commit := e2e.PreviousRelease(t)
 	source := e2e.Checkout(t, commit)
 	return programs{bin: e2e.Build(t, source, commit, nil, "coflux", "coflux-node"), source: source}
 }
@@ -77,7 +83,8 @@ func formatArchive(format int) string {
 // writeData runs make.py with the programs of a format, and writes their data to archive.
 func writeData(t *testing.T, p programs, format int, archive string) {
 	t.Helper()
-	argv := []string{"/usr/bin/env", formatPython(), e2e.Testdata("formats", "make.py"), p.bin, strconv.Itoa(format), archive}
+	argv := []string{"/usr/bin/env", formatPython(), "-B", e2e.Testdata("formats", "make.py")}
+	argv = append(argv, p.bin, strconv.Itoa(format), archive)
 	for range 3 {
 		argv = append(argv, strconv.Itoa(e2e.FreePorts(t)))
 	}

@@ -3,11 +3,9 @@
 package compat
 
 import (
-	"cmp"
 	"encoding/json"
 	"maps"
 	"net/http"
-	"os"
 	"os/exec"
 	"path"
 	"regexp"
@@ -33,7 +31,7 @@ func captureStdout(program string, args ...string) string {
 // commandSurface lists the commands of coflux with their flags, as its help shows them.
 func commandSurface(t *testing.T, p programs) contract.Transcript {
 	t.Helper()
-	overview, globals, ok := strings.Cut(cmp.Or(captureStdout(p.client(), "help", "all"), captureStdout(p.client(), "help")), "\nGlobal flags:")
+	overview, globals, ok := strings.Cut(captureStdout(p.client(), "help", "all"), "\nGlobal flags:")
 	if !ok {
 		t.Fatalf("cannot parse the help output of coflux:\n%s", overview)
 	}
@@ -103,16 +101,10 @@ type openAPISchema struct {
 // from its OpenAPI document.
 func (s *scenario) routeSurface() (surface contract.Transcript) {
 	s.T.Helper()
-	var served, current openAPI
-	if r := s.send("GET /openapi.json", ""); r.status == http.StatusOK { // format 1 has none
-		s.must(json.Unmarshal([]byte(r.stdout), &served))
-	}
-	text, err := os.ReadFile(e2e.Source("node", "docs", "openapi.json"))
-	s.must(err)
-	s.must(json.Unmarshal(text, &current))
-	maps.Copy(current.Paths, served.Paths)
+	var served openAPI
+	s.must(json.Unmarshal([]byte(s.send("GET /openapi.json", "").stdout), &served))
 	parameter := regexp.MustCompile(`\{\w+\}`)
-	for _, route := range slices.Sorted(maps.Keys(current.Paths)) {
+	for _, route := range slices.Sorted(maps.Keys(served.Paths)) {
 		// No route accepts PATCH, and the refusal lists the allowed methods.
 		r := s.send("PATCH "+parameter.ReplaceAllString(route, "x"), "")
 		if r.status != http.StatusMethodNotAllowed || !json.Valid([]byte(r.stdout)) {

@@ -17,7 +17,7 @@ import (
 )
 
 // TestContract plays the scenario once against this build, and compares the outcome, the routes and
-// the Python names with the recordings of every baseline commit. See package contract.
+// the Python names with the recordings of the previous release. See package contract.
 func TestContract(t *testing.T) {
 	t.Parallel()
 	current := programs{bin: e2e.Bin, source: e2e.Source()}
@@ -29,36 +29,25 @@ func TestContract(t *testing.T) {
 	}
 	check("python", pythonSurface(t, current))
 	check("routes", s.routeSurface())
-	check("scenario", s.play(len(e2e.Baseline(t))))
+	check("scenario", s.play())
 }
 
-// play runs the steps that a commit of the given format supports. The steps of later formats come
-// last, so they cannot affect what the earlier steps observe.
-func (s *scenario) play(format int) contract.Transcript {
+// play runs all steps. Those of later formats come last, so they cannot affect what the earlier steps
+// observe.
+func (s *scenario) play() contract.Transcript {
 	s.playResults()
 	s.playListings()
 	s.playControl()
 	s.playHTTPRequests()
 	s.playBlockingCommands()
 	s.playInvalidCommands()
-	if format >= 2 {
-		s.playFormat2()
-	}
-	if format >= 3 {
-		s.playFormat3()
-	}
-	if format >= 4 {
-		s.playFormat4()
-	}
-	if format >= 5 {
-		s.playFormat5()
-	}
-	if format >= 6 {
-		s.playFormat6()
-	}
-	if format >= 7 {
-		s.playFormat7()
-	}
+	s.playFormat2()
+	s.playFormat3()
+	s.playFormat4()
+	s.playFormat5()
+	s.playFormat6()
+	s.playFormat7()
+	s.playFormat8()
 	s.playOutage()
 	return s.transcript()
 }
@@ -242,7 +231,7 @@ func (s *scenario) playFormat3() {
 		"coflux schedules create daily shop/order 1 --cron '0 6 * * *' --calendar shop --paused",
 		"coflux schedules list -o json",
 		"coflux calendars delete shop",
-		"coflux triggers look polled",
+		"coflux triggers poll polled",
 		"coflux triggers pause polled",
 		"coflux triggers inspect follower -o json",
 		"coflux triggers forget polled",
@@ -565,6 +554,21 @@ func (s *scenario) playBacklog() {
 	s.recordValues("coflux runs move --queued --workflow orders/double --yes -o json")
 	s.run("coflux runs cancel {postponed}")
 	s.request(`POST /api/cancel_execution {"workspaceId":"{workspace}","executionId":"{good}:1:1","onlyQueued":true}`)
+}
+
+// playFormat8 covers the features added in fb76a374.
+func (s *scenario) playFormat8() {
+	const submit = `POST /api/submit_workflow {"workspaceId":"{workspace}","module":"orders","target":"double",`
+	const options = `"arguments":[["json","1"]],"delay":86400000,"expires":60000,"tenant":"acme"}`
+	s.nameID("tenanted", "runId", s.request(submit+options))
+	s.run(
+		"coflux runs cancel {tenanted}",
+		"coflux failures retry --status retrying --yes -o json",
+		"coflux alerts create outage --on retrying --to workflow:payments/digest",
+		"coflux once forget --undone --generation 9 capture:a",
+		"coflux rollback sales --move-started",
+		"coflux docs durable",
+	)
 }
 
 // playOutage covers a mesh that loses quorum, and then its last node.

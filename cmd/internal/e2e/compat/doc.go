@@ -1,3 +1,3 @@
-// Package compat tests this build against the data, programs and nodes of the commits in
-// .ci/baseline. Some tests build those commits, so they need the Git history.
+// Package compat tests this build against the programs of the previous release (.ci/baseline), and
+// against the data of every release (.ci/formats). Building that release needs the Git history.
 package compat

@@ -22,14 +22,14 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// TestFormats opens the data written by each commit in .ci/baseline (../testdata/formats/make.py) and
+// TestFormats opens the data written by each commit in .ci/formats (../testdata/formats/make.py) and
 // checks that it behaves as it did under that commit: finished runs are complete, in-flight runs
 // resume, due runs start, and the options of unchanged code still apply. The values of NumPy,
 // pandas and pydantic, the outboxes of SQLAlchemy and Django, and Celery tasks are checked only if
 // COFLUX_TEST_PYTHON names an interpreter that has them.
 func TestFormats(t *testing.T) {
 	t.Parallel()
-	for i := range e2e.Baseline(t) {
+	for i := range e2e.NewestFormat(t) {
 		t.Run(strconv.Itoa(i+1), func(t *testing.T) {
 			t.Parallel()
 			openFormat(t, i+1, formatArchive(i+1)).checkAll()
@@ -37,20 +37,16 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// TestFormatsWithFreshData repeats TestFormats with freshly written data, from format 3 on. Webhook
-// deliveries, desk runs, queued events and the idempotency keys of outbox rows expire, and sent code
-// and pickles depend on the versions of Python and its libraries, so the committed data eventually
+// TestFormatsWithFreshData repeats TestFormats with data that the previous release has just written.
+// Webhook deliveries, desk runs, queued events and the idempotency keys of outbox rows expire, and sent
+// code and pickles depend on the versions of Python and its libraries, so the committed data eventually
 // stops showing that they survive an upgrade.
 func TestFormatsWithFreshData(t *testing.T) {
 	t.Parallel()
-	for i, commit := range e2e.Baseline(t)[e2e.From9a33083f:] {
-		number := e2e.From9a33083f + i + 1
-		t.Run(strconv.Itoa(number), func(t *testing.T) {
-			archive := filepath.Join(t.TempDir(), "data.tar.gz")
-			writeData(t, buildCommit(t, commit), number, archive)
-			openFormat(t, number, archive).checkAll()
-		})
-	}
+	number := e2e.NewestFormat(t)
+	archive := filepath.Join(t.TempDir(), "data.tar.gz")
+	writeData(t, buildPreviousRelease(t), number, archive)
+	openFormat(t, number, archive).checkAll()
 }
 
 // checkAll runs all checks that apply to the format.
@@ -94,7 +90,7 @@ func (f *format) checkAll() {
 func TestFormatsWithThreeNodes(t *testing.T) {
 	// Not parallel: each node imports every fixture while the old runs resume. Several such meshes
 	// starve two cores until leases expire, which abandons the runs that have no retries.
-	for i := range e2e.Baseline(t) {
+	for i := range e2e.NewestFormat(t) {
 		t.Run(strconv.Itoa(i+1), func(t *testing.T) {
 			f := openFormat(t, i+1, formatArchive(i+1))
 			joinFlags := append([]string{"--secret-file", filepath.Join(f.queryNode.Dir, "mesh-secret")}, f.flags...)

@@ -4,7 +4,6 @@ package compat
 
 import (
 	"bufio"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -12,7 +11,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
@@ -56,22 +54,6 @@ func expectIntact(n *e2e.Node, p programs, expression string) {
 }
 
 func clientResult(run string) string { return "coflux.Client().run('" + run + "').result()" }
-
-// awaitLayouts waits until GET /api/value_formats reports want.
-func awaitLayouts(n *e2e.Node, want bool) {
-	n.Mesh.T.Helper()
-	e2e.Await(n.Mesh.T, e2e.WaitTimeout, func() string {
-		resp, err := (&http.Client{Transport: n.Mesh.Transport}).Get("http://" + n.Host() + "/api/value_formats")
-		if err != nil {
-			return err.Error()
-		}
-		defer resp.Body.Close()
-		if body, _ := io.ReadAll(resp.Body); e2e.Compact(string(body)) != `{"layouts":`+strconv.FormatBool(want)+`}` {
-			return "the formats are " + string(body)
-		}
-		return ""
-	})
-}
 
 // expectCompletePickles checks that each document of a run has the blobKey of its complete result.
 func expectCompletePickles(n *e2e.Node, run string) {
@@ -160,56 +142,4 @@ func TestLayouts(t *testing.T) {
 			t.Errorf("%s contains the secret", path)
 		}
 	}
-}
-
-// TestLayoutsWithOlderVersion upgrades a node of the last version without layouts, and then uses it
-// with a client, a worker and a node of that version.
-func TestLayoutsWithOlderVersion(t *testing.T) {
-	t.Parallel()
-	needLibraries(t)
-	old := buildCommit(t, e2e.Baseline(t)[e2e.From71f8ef24])
-	m, n := startLayoutsNode(t, old.node())
-	inFlight := n.SubmitLayouts("compare", `"first"`)
-	m.AwaitStart("first")
-	n.HardKill()
-	n.Program = filepath.Join(e2e.Bin, "coflux-node")
-	n.Start()
-	m.Ready()
-	awaitLayouts(n, true)
-	n.HardKill() // the run may have resumed before the upgrade was recorded
-	m.OpenGate("first")
-	n.Start()
-	m.Ready()
-	m.AwaitValue(n, inFlight)
-	calls := e2e.Decode[int](t, n.ExpectCLI("", "runs", "result", inFlight))
-	n.ExpectParts(n.RunLayouts("compare", `""`), true)
-	counts := map[string]int{}
-	for _, e := range m.Effects() {
-		counts[e.Token]++
-	}
-	if counts["cached"] != calls || counts["recorded"] != 2*calls {
-		t.Errorf("two runs of %d calls each had the effects %v", calls, counts)
-	}
-
-	expectIntact(n, old, clientResult(n.RunLayouts("make")))
-	expectIntact(n, old, clientResult(n.RunLayouts("with_secret"))+"[1].content")
-
-	queued := n.SubmitLayouts("to_reader")
-	m.AwaitStart("submitted")
-	argv := []string{old.client(), "--host", n.Host(), "worker", "--path", m.Code, "--python", formatPython(), "--provides", "reader", "layouts"}
-	worker := e2e.Launch(t, filepath.Join(m.Dir, "worker.log"), m.Dir, argv, "TMPDIR="+t.TempDir())
-	t.Cleanup(func() { worker.Kill(t) })
-	m.AwaitValue(n, queued)
-	n.ExpectCLI("true", "runs", "result", queued)
-	n.ExpectParts(queued, true)
-	if doc := m.RunDocumentJSON(n, queued); !strings.Contains(doc, "runs an older version") {
-		t.Errorf("no warning about the shared objects: %s", doc)
-	}
-	awaitLayouts(n, false)
-	worker.Signal(t, syscall.SIGTERM)
-	awaitLayouts(n, true)
-
-	m.Add() // it can join, because the schema number has not changed
-	awaitLayouts(n, false)
-	n.ExpectParts(n.RunLayouts("make"), false)
 }

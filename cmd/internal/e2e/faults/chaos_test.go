@@ -325,7 +325,7 @@ func (c *chaos) get(name string, n *e2e.Node, run string, stale bool) {
 }
 
 func (c *chaos) cancel(name string, n *e2e.Node, run string) {
-	end := c.m.History.Invoke(checker.Event{Op: "cancel", Client: name, Node: n.Name, Run: run, MayCleanUp: e2e.UsesEdition})
+	end := c.m.History.Invoke(checker.Event{Op: "cancel", Client: name, Node: n.Name, Run: run, MayCleanUp: true})
 	ctx, cancel := context.WithTimeout(c.ctx, 6*time.Second)
 	defer cancel()
 	end(checker.Event{}, n.Client.CancelExecution(ctx, c.m.Workspace, run+":1:1", false))

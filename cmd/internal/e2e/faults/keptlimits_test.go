@@ -3,7 +3,6 @@
 package faults
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -109,35 +108,4 @@ func TestLimitsSurviveNodeLoss(t *testing.T) {
 		}
 	}
 	n.AwaitMention("releasing released the concurrency limit 'account:c' while it waits", "runs", "inspect", submitWithdrawal(n, "withdrawals/releasing", "c"))
-}
-
-// TestKeepLimitsWithOlderNode checks that a mesh with a node of the last release refuses only
-// keep_limits=True.
-func TestKeepLimitsWithOlderNode(t *testing.T) {
-	t.Parallel()
-	commit := e2e.Baseline(t)[e2e.From9a33083f+1]
-	m := e2e.NewMesh(t)
-	m.DelaySchema = true
-	m.Write("withdrawals.py", withdrawalsModule)
-	m.Write("keeping.py", keepingModule)
-	m.Program = e2e.BuildNode(t, e2e.Checkout(t, commit), commit)
-	m.Add("--repo", "flows")
-	m.Program = filepath.Join(e2e.Bin, "coflux-node")
-	for range 2 {
-		m.Add("--repo", "flows", "--repo", "withdrawals", "--repo", "keeping")
-	}
-	m.Ready()
-	n := m.Nodes[1]
-	refused := submitWithdrawal(n, "keeping/locking", "a")
-	if r, err := m.Result(n, refused, e2e.WaitTimeout); err != nil || !strings.Contains(string(r.Raw), "keep_limits= requires version 0.3.0") {
-		t.Errorf("the run with keep_limits=True ended as %+v, %v", r, err)
-	}
-	for account, workflow := range map[string]string{"b": "keeping/throttled", "c": "withdrawals/releasing"} {
-		run := submitWithdrawal(n, workflow, account)
-		n.AwaitMention("event", "why", run)
-		n.ExpectCLI("", "events", "send", account, "1")
-		if got := m.Value(n, run); got != `"paid"` {
-			t.Errorf("%s returned %s", workflow, got)
-		}
-	}
 }

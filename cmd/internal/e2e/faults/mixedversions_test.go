@@ -12,25 +12,16 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// TestMixedVersionsUnderFaults runs each release in .ci/baseline alongside this build, under load.
+// TestMixedVersionsUnderFaults runs the previous release alongside this build, under load.
 // Nodes crash and restart with the other version, and a leader of each version fails over to the
 // other version. All guarantees hold throughout.
 func TestMixedVersionsUnderFaults(t *testing.T) {
 	t.Parallel()
-	commits := e2e.Baseline(t)[e2e.From9a33083f:]
-	for _, commit := range commits {
-		isNewest := commit == commits[len(commits)-1]
-		hasSameSchema := isNewest && state.Introduced.MaxSchema() == state.Released
-		t.Run(commit, func(t *testing.T) { mixVersionsUnderFaults(t, commit, hasSameSchema) })
-	}
-}
-
-// mixVersionsUnderFaults runs one commit. If that supports the same schema as this build, the mesh
-// starts at that schema, so that both versions write the newest formats instead of the fallbacks.
-func mixVersionsUnderFaults(t *testing.T, commit string, hasSameSchema bool) {
-	old, current := e2e.BuildNode(t, e2e.Checkout(t, commit), commit), filepath.Join(e2e.Bin, "coflux-node")
+	old := e2e.BuildPreviousNode(t)
+	current := filepath.Join(e2e.Bin, "coflux-node")
 	m := e2e.NewMesh(t)
-	m.DelaySchema = !hasSameSchema
+	// If both versions support the same schema, the mesh starts at it, and both write the newest formats.
+	m.DelaySchema = state.Introduced.MaxSchema() > state.Released
 	m.Program = old
 	for range 3 {
 		m.Add("--repo", "flows", "--archive-after", "1s")

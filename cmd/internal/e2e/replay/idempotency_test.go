@@ -3,7 +3,6 @@
 package replay
 
 import (
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -68,21 +67,6 @@ def reused(log, name):
 def reuses(log):
     results = [reused(log, f"call{n}") for n in range(10)] + [reused(log, "retried")]
     return [number for number, _ in results], len({uuid for _, uuid in results})
-
-
-@task(requires={"new": True})
-def on_new_node():
-    return coflux.current().idempotency_key
-
-
-@task(requires={"old": True})
-def on_old_node():
-    return on_new_node()
-
-
-@workflow
-def from_old_node():
-    return on_old_node()
 `
 
 // expectKeys checks that each name in a log has one key, which no other name has, and that the given
@@ -149,21 +133,4 @@ func TestKeysSurviveNodeLoss(t *testing.T) {
 	run := e2e.SubmitNoWait(m.Nodes[0], "keyed/interrupted", "lost")
 	killNodeIn(m, "held.node").ExpectOutcome(run, "null")
 	expectKeys(m, "lost", map[string]int{"before": 2, "held": 2})
-}
-
-// A call from a node of the previous release has no key, and must not get one that may change.
-func TestKeyOfCallFromOlderNode(t *testing.T) {
-	t.Parallel()
-	commit := e2e.Baseline(t)[3]
-	old := e2e.BuildNode(t, e2e.Checkout(t, commit), commit)
-	m := e2e.NewMesh(t)
-	m.DelaySchema = true
-	m.Write("keyed.py", keysModule)
-	n := m.Add("--repo", "keyed", "--provides", "new")
-	m.Program = old
-	m.Add("--repo", "keyed", "--provides", "old")
-	m.Program = filepath.Join(e2e.Bin, "coflux-node")
-	m.Add()
-	m.Ready()
-	n.AwaitFailure(e2e.SubmitNoWait(n, "keyed/from_old_node"), "has no idempotency key, because a node older than 0.3.0")
 }

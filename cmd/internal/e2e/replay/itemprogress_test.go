@@ -4,7 +4,6 @@ package replay
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -290,35 +289,4 @@ func TestNodeLossInStrictMapRepeatsOneItem(t *testing.T) {
 	victim.HardKill()
 	m.Others(victim)[0].ExpectOutcome(run, "paid")
 	expectRepeatedItems(m, "hold", 250)
-}
-
-// A run of the previous release keeps its batches, and its interrupted batch starts again. While a
-// node has that release, batches record nothing.
-func TestStrictMapAcrossUpgrade(t *testing.T) {
-	t.Parallel()
-	commit := e2e.Baseline(t)[3]
-	m := e2e.NewMesh(t)
-	m.DelaySchema = true
-	m.Write("payouts.py", payoutsModule)
-	m.Program = e2e.BuildNode(t, e2e.Checkout(t, commit), commit)
-	n := m.Add("--repo", "payouts")
-	m.Ready()
-	run := e2e.SubmitNoWait(n, "payouts/payouts", "hold", "calls")
-	awaitHeldItem(m, "hold")
-	awaitOnlyBatch(m, n, run)
-	n.HardKill()
-	n.Program = filepath.Join(e2e.Bin, "coflux-node")
-	n.Start()
-	m.Ready()
-	n.ExpectOutcome(run, "paid")
-	if mails := strings.Count(m.Read("hold.mail"), "mail"); mails != 3 {
-		t.Errorf("three items have made %d calls", mails)
-	}
-	m.Add() // these have the old release, and serve nothing
-	m.Add()
-	m.Ready()
-	n.ExpectOutcome(e2e.SubmitNoWait(n, "payouts/payouts", "mixed", "plain", "[250]"), "paid")
-	if repeated := repeatedItems(m, "mixed"); !slices.Contains(repeated, 249) {
-		t.Errorf("the repeated items are %v", repeated)
-	}
 }

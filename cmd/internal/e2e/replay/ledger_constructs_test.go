@@ -4,8 +4,6 @@ package replay
 
 import (
 	"fmt"
-
-	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
 )
 
 // construct is a kind of statement in generated programs. Its function writes the Python source and
@@ -246,13 +244,7 @@ func (s scope) ask(option string, wantPrompts int) {
 	s.point()
 }
 
-func (s scope) sharedPrompt() {
-	option := ""
-	if e2e.UsesEdition {
-		option = ", reuse_answer=True"
-	}
-	s.ask(option, 1)
-}
+func (s scope) sharedPrompt() { s.ask(", reuse_answer=True", 1) }
 
 func (s scope) repeatedPrompt() { s.ask(", reuse_answer=False", 2) }
 

@@ -1,4 +1,4 @@
-"""Workflows for layouts_test.go. Every version of the package can run them."""
+"""Workflows for layouts_test.go."""
 
 import collections
 import os
@@ -6,7 +6,6 @@ import os
 import numpy
 import pandas
 from coflux import task, workflow
-from flows import effect, wait_for_gate
 
 SIZE = 2 << 20
 
@@ -43,48 +42,6 @@ def is_intact(value):
 @workflow()
 def make():
     return sample()
-
-
-@task(cache=True)
-def cached(first, second=None):
-    effect("start", "cached")
-
-
-@task()
-def recorded(first, second=None):
-    effect("start", "recorded")
-
-
-@workflow(durable="strict", secrets="TOKEN")
-def compare(gate):
-    box, large = Box([]), Box(sample())
-    calls = [(value,) for value in samples()]
-    calls += [(box, Box(box)), (large, Box(large)), (Login("y" * 5000, box), box)]
-    calls += [(Login(os.environ["TOKEN"] * count, large), large) for count in (1, 500)]
-    for arguments in calls:
-        cached(*arguments)
-        recorded(*arguments)
-    effect("start", gate)
-    wait_for_gate(gate)
-    return len(calls)
-
-
-@task(requires={"reader": True})
-def read(value):
-    return is_intact(value)
-
-
-@task(requires={"reader": True})
-def read_shared(model, optimizer):
-    return model.content == optimizer.content.content
-
-
-@workflow()
-def to_reader():
-    model = Box([1])
-    calls = [read.submit(value) for value in samples()] + [read_shared.submit(model, Box(model))]
-    effect("start", "submitted")
-    return all(call.result() for call in calls)
 
 
 @task()

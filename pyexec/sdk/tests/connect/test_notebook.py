@@ -557,7 +557,7 @@ def test_display_objects_and_handles(mesh: Mesh, project: Project) -> None:
 def test_cached_results_of_older_clients_are_found(mesh: Mesh, project: Project) -> None:
     old = project.directory.parent / "old"
     old.mkdir()
-    commit = (SDK.parents[1] / ".ci/baseline").read_text().split()[3]  # version 0.2.0
+    commit = (SDK.parents[1] / ".ci/baseline").read_text().strip()  # the previous release
     archive = subprocess.check_output(["git", "archive", commit, "coflux"], cwd=SDK)
     subprocess.run(["tar", "-xC", old], input=archive, check=True)
     source = CACHED.replace("FACTOR = 2", "FACTOR = 7")
