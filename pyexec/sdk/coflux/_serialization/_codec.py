@@ -229,9 +229,9 @@ def deserialize(value: Value | None, graphs: Graphs | None = None) -> Any:
     if value is None or value.get("type") not in ("inline", "file"):
         return None
     if value.get("format", "json") != "json":
-        from coflux._serialization import _fragments
+        from coflux._legacy import values
 
-        return _fragments.decode_legacy(value)
+        return values.decode(value)
     references = value.get("references") or []
     if is_exact(value) or references and layout(references[-1]).get("json") == "types":
         from coflux._serialization import _reader

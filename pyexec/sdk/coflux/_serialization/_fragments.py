@@ -13,7 +13,6 @@ from coflux import _failures, _json, _wire
 from coflux._serialization import _buffers, _class_fields, _unpickler
 
 if TYPE_CHECKING:
-    from coflux._messages import Value
     from coflux._serialization._encoder import Encoder
 
 _PLAIN = frozenset((dict, list, tuple, set, bool, bytes))
@@ -262,11 +261,11 @@ def decode(
     if format == "bytes":
         return bytearray(data) if metadata.get("type") == "bytearray" else data
     if metadata.get("model"):
-        return _resolve(metadata["model"]).model_validate_json(data)
+        return resolve_model(metadata["model"]).model_validate_json(data)
     return _json.loads(data)
 
 
-def _resolve(name: str) -> Any:
+def resolve_model(name: str) -> Any:
     """Imports a class, possibly nested, by its dotted name."""
     parts = name.split(".")
     for cut in range(len(parts) - 1, 0, -1):
@@ -283,18 +282,3 @@ def _resolve(name: str) -> Any:
         if obj is not None:
             return obj
     raise ValueError(f"cannot find the value's model class {name}")
-
-
-def decode_legacy(value: Value) -> Any:
-    """Loads a value in the format of an older protocol version."""
-    format, metadata = value.get("format"), value.get("metadata") or {}
-    if format == "pickle" and value["type"] == "inline":
-        import base64
-
-        return pickle.loads(base64.b64decode(value["value"]))
-    if format in ("pickle", "parquet") and value["type"] == "file":
-        return decode(format, value["path"], metadata)
-    if format == "pydantic":
-        model = _resolve(f"{metadata.get('model_module')}.{metadata.get('model_class')}")
-        return model.model_validate(_wire.plain(value))
-    raise ValueError(f"Unknown format '{format}'")

@@ -17,7 +17,6 @@ from coflux._serialization import (
     _class_fields,
     _computed_fields,
     _field_defaults,
-    _headerless,
     _object_state,
     _origins,
 )
@@ -183,7 +182,9 @@ class _Change:
 
     def _is_computed(self, name: str) -> bool:
         if self._recorded is None:
-            return _headerless.is_computed(self._kind, name)
+            from coflux._legacy import headerless
+
+            return headerless.is_computed(self._kind, name)
         if name in self._recorded[1]:
             return False
         kind, names = self._kind, _field_defaults.names(self._kind, name)
@@ -194,7 +195,9 @@ class _Change:
     def _needs_value(self, name: str) -> bool:
         kind = self._kind
         if self._recorded is None:
-            return _headerless.is_expected(kind, name)
+            from coflux._legacy import headerless
+
+            return headerless.is_expected(kind, name)
         if _field_defaults.is_managed(kind, name):
             return False
         return _field_defaults.factory(kind, name) is not None or (
@@ -309,7 +312,9 @@ class _Change:
 
     def _stored_values(self, style: str, state: Any) -> dict[str, Any]:
         if style in (TUPLE, LIST) and self._stored_fields is None:
-            self._stored_fields = _headerless.stored_fields(
+            from coflux._legacy import headerless
+
+            self._stored_fields = headerless.stored_fields(
                 self._kind, self._fields, state, self._shown
             )
             if self._stored_fields is None:
@@ -318,7 +323,7 @@ class _Change:
                     f" older version of coflux stored {len(state)} without their names",
                     "Restore the former fields",
                 )
-            if _headerless.is_renaming(self._stored_fields, self._fields):
+            if headerless.is_renaming(self._stored_fields, self._fields):
                 _warn(
                     f"the class {self._name} has the fields ({', '.join(self._fields)}), which get"
                     f" the stored values of ({', '.join(self._stored_fields)}). If they were not"

@@ -107,9 +107,9 @@ def _load(
         value = reader.load()
         if not reader.suspects:
             return value
-        from coflux._serialization import _headerless
+        from coflux._legacy import headerless
 
-        if _headerless.is_intact(reader, shown):
+        if headerless.is_intact(reader, shown):
             return value
         del value
     except Exception as exc:
