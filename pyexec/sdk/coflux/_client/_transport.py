@@ -410,9 +410,13 @@ class Mesh:
 
     def _responds(self, node: Node) -> bool:
         """Reports whether a node responds promptly, with any status. This needs no quorum."""
+        route = node, "GET", "/healthz"
+        timeout = IdleTimeout(_silence.SILENCE)
         try:
             with contextlib.suppress(_WebPage):
-                self._probe(node, Call(), IdleTimeout(_silence.SILENCE), "/healthz", API_VERSION)
+                self._send_once(
+                    *route, None, "", "", 0, Call(), timeout, CONNECT_TIMEOUT, API_VERSION
+                )
         except (OSError, http.client.HTTPException):
             return False
         return True
