@@ -2,6 +2,7 @@
 
 import asyncio
 import collections
+import email.message
 import itertools
 import re
 import threading
@@ -183,11 +184,19 @@ def test_lost_replies_double_nothing(client, network, small_batches):
         retry.submit_many("flows/later", range(10))
 
 
-def test_a_node_without_the_route(client, network, monkeypatch):
-    monkeypatch.setattr(_submissions, "BATCH_PATH", "/api/unknown")
+def test_a_proxy_that_refuses_large_requests(client, network, monkeypatch):
+    send = _transport.Mesh._send_once
+
+    def through_proxy(self, node, method, path, *args):
+        if path != _submissions.BATCH_PATH:
+            return send(self, node, method, path, *args)
+        network[path] += 1
+        return 413, email.message.Message(), b"too large"
+
+    monkeypatch.setattr(_transport.Mesh, "_send_once", through_proxy)
     error = incomplete(client, "flows/echo", range(3), keys=[None, "k" * 201, None])
     assert results(error.runs) == [0, None, 2]
-    assert network["/api/unknown"] == 1 and network[_submissions.PATH] == 3
+    assert network[_submissions.BATCH_PATH] == 1 and network[_submissions.PATH] == 3
 
 
 def test_expired_keys(client, monkeypatch, small_batches):
