@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -67,6 +68,62 @@ func TestFullRecordsOnlyResultsOfTheCommit(t *testing.T) {
 	expect("one='git commit --allow-empty -m second' .ci/full", 0, `not recorded: another commit.*not run \(2 of 2\)`)
 	expect(".ci/full", 0, `passed \(2 of 2\)`)
 	expect("touch new && one=false .ci/full", 1, "neither recorded nor reused.*ran one.*ran two")
+}
+
+func TestChangedSelectsShards(t *testing.T) {
+	heavy.Skip(t)
+	expect := fakeRepository(t)
+	const list = " && .ci/full --changed --list"
+	const commit = " && git add . && git commit -qm change"
+	expect(`printf '*.md none\n.ci/* none\na/* one\na/b/* two\nb/* two\ngo.mod all\n' >.ci/changes`, 0, "")
+	expect("mkdir -p a/b b && echo x >a/x"+commit+" && git rev-parse HEAD >.ci/baseline"+commit, 0, "")
+	expect("touch a/notes.md && .ci/full --changed", 0, "^The changes need no shard.\n$")
+	expect("touch a/new"+list, 0, "^one\n$")
+	expect("touch a/b/new"+list+" && rm a/b/new", 0, "^one\ntwo\n$")
+	expect("touch go.mod"+list+" && rm go.mod", 0, "^one\ntwo\n$")
+	expect("touch other"+list+" && rm other", 0, "^other matches no row.*\none\ntwo\n$")
+	expect("true"+commit+" && two=false .ci/full --changed", 0, `ran one.*passed \(1 of 1\): one`)
+	expect("one=false .ci/full --changed", 0, `passed \(1 of 1\): one\n$`)
+
+	// The upstream branch replaces the previous release, and its own later commits do not count.
+	expect("git checkout -qb up && echo y >a/y"+commit+" && git checkout -q - && git branch -qu up", 0, "")
+	expect("touch b/new"+commit+list, 0, "^two\n$")
+	expect(".ci/full --list --changed $(<.ci/baseline)", 0, "^one\ntwo\n$")
+	expect("git mv a/x b/x && .ci/full --changed HEAD --list", 0, "^one\ntwo\n$")
+	expect(".ci/full --changed missing --list", 128, "missing")
+}
+
+func TestEveryFileSelectsShards(t *testing.T) {
+	heavy.Skip(t)
+	full := script(t, "full")
+	known := strings.Fields(regexp.MustCompile(`\nshards=\(([^)]*)\)`).FindStringSubmatch(full)[1])
+	var patterns, named []string
+	for row := range strings.Lines(script(t, "changes")) {
+		if fields := strings.Fields(row); len(fields) > 0 {
+			patterns = append(patterns, fields[0])
+			named = append(named, fields[1:]...)
+		}
+	}
+	slices.Sort(named)
+	want := slices.Sorted(slices.Values(append(known, "all", "none")))
+	if named = slices.Compact(named); !slices.Equal(named, want) {
+		t.Errorf(".ci/changes names the shards\n%v, want\n%v", named, want)
+	}
+
+	const findUnmatched = `
+		declare -A used
+		files=$(git ls-files) || exit
+		while read -r file; do
+			found=
+			for pattern; do [[ $file != $pattern ]] || found=1 used[$pattern]=1; done
+			[ -n "$found" ] || echo "$file has no row"
+		done <<<"$files"
+		for pattern; do [ -n "${used[$pattern]}" ] || echo "$pattern matches no file"; done`
+	cmd := exec.Command("bash", append([]string{"-c", findUnmatched, "bash"}, patterns...)...)
+	cmd.Dir = "../../.."
+	if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
+		t.Errorf(".ci/changes: %v\n%s", err, out)
+	}
 }
 
 func TestOnlyOneScriptInstallsPackages(t *testing.T) {
