@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/contract"
 )
 
-// Every command and flag of the baseline commits still exists, with the same default.
+// Every command and flag of the previous release still exists, with the same default.
 func TestContractCommands(t *testing.T) {
 	t.Parallel()
 	err := contract.Check(os.DirFS("../.."), "commands", func(name string) (contract.Properties, bool) {

@@ -9,7 +9,7 @@ import (
 	"testing/fstest"
 )
 
-// Every operation, schema name, property and type in the openapi.json of a baseline commit still
+// Every operation, schema name, property and type in the openapi.json of the previous release still
 // exists, so that a regenerated client loses nothing. A renamed schema needs a row in
 // releasedSchemaNames, in node/api.
 func TestContractOpenAPI(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/contract"
 )
 
-// Every subcommand and flag of the baseline commits still exists, with the same default.
+// Every subcommand and flag of the previous release still exists, with the same default.
 func TestContractNode(t *testing.T) {
 	t.Parallel()
 	var settings []*pflag.FlagSet

@@ -83,6 +83,10 @@ func (f *format) checkAll() {
 	if f.number >= 7 {
 		f.checkFormat7Features()
 	}
+	if f.number >= 8 {
+		f.checkRunsInFlight()
+		f.checkFormat8Features()
+	}
 }
 
 // TestFormatsWithThreeNodes joins two new nodes to the node with the old data, and queries one of
@@ -125,6 +129,9 @@ func TestFormatsWithThreeNodes(t *testing.T) {
 			}
 			if f.number >= 7 {
 				f.checkFormat7Features()
+			}
+			if f.number >= 8 {
+				f.checkFormat8Features()
 			}
 		})
 	}
@@ -190,6 +197,10 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	if number >= 7 {
 		f.flags = append(f.flags, "--repo", "refunds")
 		f.checkStoredSchema(6)
+	}
+	if number >= 8 {
+		f.flags = append(f.flags, "--repo", "accounts")
+		f.checkStoredSchema(7)
 	}
 	f.checkUpgradeRequirements()
 	f.queryNode = f.Add(f.flags...)

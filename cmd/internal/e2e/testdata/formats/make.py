@@ -1,7 +1,7 @@
 """Writes the stored data of one format: make.py PROGRAMS FORMAT ARCHIVE PORT PORT PORT.
 
 A node from the directory PROGRAMS runs the workflows in code/, and is stopped while some of them
-are in flight. Each PORT is the first of three free ones. node/docs/development/recipes.md has the command that
+are in flight. Each PORT is the first of three free ones. node/docs/development/releasing.md has the command that
 builds the programs of a commit and runs this script.
 
 From format 4 on, MAIL_PORT and MAIL_CA describe an IMAP server with two emails, and PYTHONPATH has
@@ -16,103 +16,22 @@ import json
 import os
 import re
 import shutil
-import signal
 import sqlite3
 import subprocess
 import sys
 import tarfile
 import tempfile
 import time
-import urllib.request
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import inflight
+from nodes import Node, wait
+
 HERE = Path(__file__).resolve().parent
 LIBRARIES = ("numpy", "pandas", "pydantic", "cloudpickle") if os.environ.get("LIBRARIES") else ()
-
-
-class Node:
-    """A node built from the commit, with the client of the same commit."""
-
-    def __init__(self, programs: Path, home: Path, name: str, ports: int, *flags: str) -> None:
-        self.host = f"127.0.0.1:{ports}"
-        self.client = [str(programs / "coflux"), "--host", self.host]
-        (home / "notes").mkdir(parents=True, exist_ok=True)
-        command: list[str | Path] = [
-            programs / "coflux-node", "--path", home / "code", "--data-dir", home / name, "--name", name, "--drain-timeout", "1s",
-            "--python", sys.executable,
-            "--http-port", str(ports), "--gossip-port", str(ports + 1), "--peer-port", str(ports + 2), *flags,
-        ]  # fmt: skip
-        log = (home / f"{name}.log").open("ab")
-        # Read by the workflows, also when the client imports them.
-        os.environ["PROMISE"] = str(home / "notes")
-        self.process = subprocess.Popen(command, cwd=home, stderr=log, stdout=log)
-        modules = [flags[i + 1] for i, flag in enumerate(flags) if flag == "--repo"]
-        wait(lambda: all(module in self.run("manifests", "inspect").stdout for module in modules))
-
-    def run(self, *words: str, text: str = "") -> subprocess.CompletedProcess[str]:
-        return subprocess.run([*self.client, *words], input=text, capture_output=True, text=True)
-
-    def do(self, *words: str, text: str = "") -> str:
-        done = self.run(*words, text=text)
-        if done.returncode:
-            raise SystemExit(f"{' '.join(words)}: {done.stderr}")
-        return done.stdout
-
-    def document(self, *words: str) -> Any:
-        return json.loads(self.do("-o", "json", *words))
-
-    def request(self, method: str, path: str, body: bytes, headers: dict[str, str]) -> Any:
-        request = urllib.request.Request(
-            f"http://{self.host}{path}",
-            body,
-            {"Content-Type": "application/json", **headers},
-            method=method,
-        )
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
-            return json.load(response)
-
-    def submit(self, target: str, *words: str) -> str:
-        """Starts a workflow, and returns the run."""
-        run: str = self.document("submit", target, *words, "--no-wait")["runId"]
-        return run
-
-    def status(self, run: str) -> str:
-        runs: list[dict[str, Any]] = self.document("runs", "list", "--limit", "200")["runs"]
-        return next((str(one["status"]) for one in runs if one["runId"] == run), "")
-
-    def count_archived_runs(self) -> int:
-        count: int = self.document("history")["workspaces"].popitem()[1]["runs"]
-        return count
-
-    def wait_until_suspended(self, *runs: str) -> None:
-        """Waits until each run's workflow has released its process."""
-
-        def is_suspended(run: str) -> bool:
-            steps = json.loads(self.run("-o", "json", "runs", "inspect", run).stdout)["steps"]
-            attempts = steps[f"{run}:1"]["executions"]
-            return len(attempts) > 1 and not attempts[str(len(attempts))]["assignedAt"]
-
-        wait(lambda: all(map(is_suspended, runs)))
-
-    def wait_for_prompts(self, *runs: str) -> None:
-        wait(lambda: all(f"{run}/i" in self.do("inputs", "list") for run in runs))
-
-    def stop(self) -> None:
-        self.process.send_signal(signal.SIGTERM)
-        self.process.wait()
-
-
-def wait(done: Callable[[], bool]) -> None:
-    end = time.monotonic() + 60
-    while not done():
-        if time.monotonic() > end:
-            raise SystemExit(
-                f"timed out waiting for the condition at line {done.__code__.co_firstlineno}"
-            )
-        time.sleep(0.05)
 
 
 def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
@@ -140,6 +59,8 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
     if number >= 7:
         more += ["--repo", "refunds"]
         restored = restore_earlier_mesh(programs, home, ports[0])
+    if number >= 8:
+        more += ["--repo", "accounts"]
     node = Node(programs, home, "one", ports[0], *modules, *more, archive, "1s")
     try:
         fill(node, home, archive, number, restored)
@@ -168,6 +89,26 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
         wait(lambda: "side by side" in subprocess.run(check, capture_output=True, text=True).stdout)
     for node in two:
         node.stop()
+    if number >= 8:
+        for variant in ("plain", "edition"):
+            write_runs_in_flight(programs, home / variant, ports[0])
+
+
+def write_runs_in_flight(programs: Path, home: Path, ports: int) -> None:
+    """Leaves the runs of inflight.py in a mesh of their own, because the edition covers a whole node."""
+    inflight.prepare(home, home.name)
+    package = os.environ["PYTHONPATH"]
+    os.environ["PYTHONPATH"] += os.pathsep + str(home / "site-packages")
+    node = Node(programs, home, "n1", ports, *inflight.FLAGS)
+    os.environ["PYTHONPATH"] = package
+    try:
+        node.do("history", "set", "--mesh", "--keep", "36000d", "--keep-disk", "50G")
+        inflight.start(node, home, ["stored"])
+        failed = node.document("runs", "list", "--status", "failed")["runs"]
+        wait(lambda: node.count_archived_runs() >= len(failed))
+    finally:
+        node.stop()
+    (home / "n1.log").unlink()
 
 
 def fill(node: Node, home: Path, archive: str, number: int, restored: dict[str, str]) -> None:
@@ -238,6 +179,8 @@ def fill(node: Node, home: Path, archive: str, number: int, restored: dict[str, 
         node.do("runs", "delete", runs["deleted with epoch"], "--yes")
         if LIBRARIES:
             runs |= serial_queue(node, home)
+    if number >= 8:
+        runs |= accounts(node) | moved_run(node, home)
     node.do("workspaces", "create", "quiet")
     node.do("-w", "quiet", "manifests", "register", "--path", str(home / "code"), "promise")
     runs["quiet"] = node.submit("promise/second", "-w", "quiet")
@@ -263,6 +206,9 @@ def fill(node: Node, home: Path, archive: str, number: int, restored: dict[str, 
     if number >= 4:
         node.wait_until_suspended(runs["order"], runs["observer"], runs["objects"])
         runs |= timers(node)
+    if number >= 8:
+        runs["expiring"] = node.submit("accounts/offer")
+        finished_run(node, "accounts/pay", "late")
     add_run("delayed", "promise/delayed", wait_until_finished=False)
     (home / "written.json").write_text(json.dumps(runs, indent=1))
 
@@ -800,6 +746,37 @@ def serial_queue(node: Node, home: Path) -> dict[str, str]:
     return {"second entry": second["runId"]}
 
 
+def accounts(node: Node) -> dict[str, str]:
+    """Leaves two tenants' runs, a trigger with one of two successes, and three unknown outcomes."""
+    (workspace,) = node.document("history")["workspaces"]
+    submission = {"workspaceId": workspace, "module": "accounts", "target": "statement"}
+    node.do("concurrency", "set", "statements", "0")
+    for tenant in ["large"] * 6 + ["small"]:
+        body = submission | {"arguments": [["json", json.dumps(tenant)]], "tenant": tenant}
+        node.request("POST", "/api/submit_workflow", json.dumps(body).encode(), {})
+    runs = {
+        "upstream": finished_run(node, "accounts/orders"),
+        "stopped": finished_run(node, "accounts/pay", "stopped"),
+        "open outcome": finished_run(node, "accounts/announce", "open"),
+        "dismissed outcome": finished_run(node, "accounts/announce", "dismissed"),
+    }
+    node.do("failures", "dismiss", runs["dismissed outcome"] + ":2")
+    return runs
+
+
+def moved_run(node: Node, home: Path) -> dict[str, str]:
+    """Leaves a run that retries, and whose version a rollback has withdrawn."""
+    project = home / "code" / "carrier"
+    node.do("deploy", str(project))
+    module = project / "carrier.py"
+    module.write_text(module.read_text().replace('"restored"', '"withdrawn"'))
+    node.do("deploy", str(project))
+    run = node.submit("carrier/deliver")
+    node.wait_until_suspended(run)
+    node.do("rollback", "carrier", "--move-started")
+    return {"moved": run}
+
+
 def anonymize(file: tarfile.TarInfo) -> tarfile.TarInfo | None:
     """Omits temporary files, and the user who ran this script."""
     if "/scratch" in file.name or "__pycache__" in file.name:
@@ -825,6 +802,8 @@ def main(programs: str, number: str, archive: str, *ports: str) -> None:
                 "second/lineage",
                 "second/mesh-secret",
                 "second/raft",
+                "plain",
+                "edition",
             ):
                 if (home / part).exists():
                     out.add(home / part, part, filter=anonymize)
