@@ -35,9 +35,6 @@ func generateWithCleanup(seed int) *generatedProgram {
 // of their clean-up.
 func TestLedgerUnderCancellation(t *testing.T) {
 	t.Parallel()
-	if againstBaseline() {
-		t.Skip("no baseline has cleanup=")
-	}
 	for _, seed := range ledgerSeeds(t, len(constructs())) {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {
 			t.Parallel()

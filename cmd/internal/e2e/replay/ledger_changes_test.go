@@ -18,8 +18,6 @@ import (
 // TestLedgerUnderChange interrupts strict programs at each step, and changes something before they
 // continue: see scenarios. A run may stop, but only if its edit could repeat an effect, and it must
 // finish once an operator has decided.
-//
-// With COFLUX_LEDGER_BASELINE, the directory has the programs of 71f8ef24, which fails this test.
 func TestLedgerUnderChange(t *testing.T) {
 	t.Parallel()
 	var programs []*generatedProgram
@@ -116,9 +114,6 @@ func (r *trial) awaitInterruption(t *testing.T) {
 }
 
 func (r *trial) hasDeadline() bool {
-	if againstBaseline() {
-		return true // it records none
-	}
 	return slices.ContainsFunc(r.m.Nodes[0].Observations(r.run), func(o client.Observation) bool { return o.Kind == "deadline" })
 }
 

@@ -43,7 +43,7 @@ const (
 // the first seeds cover all constructs.
 func generate(seed int) *generatedProgram {
 	first, round := seed%len(constructs()), seed/len(constructs())
-	return generateProgram(seed, (first+round)%2 == 0 && !againstBaseline(), nil)
+	return generateProgram(seed, (first+round)%2 == 0, nil)
 }
 
 func generateProgram(seed int, strict bool, scenario *changeScenario) *generatedProgram {
@@ -96,10 +96,7 @@ func (g *generatedProgram) mainDecorator() string {
 	if g.scenario == nil || g.scenario.name != limitScenario {
 		return g.workflowDecorator()
 	}
-	options := ", " + accountLimit
-	if !againstBaseline() {
-		options += ", keep_limits=True"
-	}
+	options := ", " + accountLimit + ", keep_limits=True"
 	return strings.TrimSuffix(g.workflowDecorator(), ")") + options + ")"
 }
 
@@ -117,11 +114,10 @@ func (g *generatedProgram) oneOf(choices ...string) string { return choices[g.ra
 type property int
 
 const (
-	inAsync           property = 1 << iota // in an async function
-	onlyOnce                               // a run reaches this point at most once
-	sequential                             // reached at most once per function, with no other coroutine
-	nestable                               // not at the max depth
-	newerThanBaseline                      // the build under test is newer than 9a33083f
+	inAsync    property = 1 << iota // in an async function
+	onlyOnce                        // a run reaches this point at most once
+	sequential                      // reached at most once per function, with no other coroutine
+	nestable                        // not at the max depth
 )
 
 // scope is the position at which the generator writes. Methods return modified copies for inner
@@ -140,7 +136,9 @@ type scope struct {
 }
 
 func (s scope) has(p property) bool {
-	satisfied := map[property]bool{inAsync: s.async, onlyOnce: s.visits == 1, sequential: !s.interleaved, nestable: s.depth < maxDepth, newerThanBaseline: !againstBaseline()}
+	satisfied := map[property]bool{
+		inAsync: s.async, onlyOnce: s.visits == 1, sequential: !s.interleaved, nestable: s.depth < maxDepth,
+	}
 	for flag, ok := range satisfied {
 		if p&flag != 0 && !ok {
 			return false

@@ -29,12 +29,9 @@ import (
 // tasks record their effects with what the program allows.
 //
 //	COFLUX_LEDGER_SEEDS=100-199  runs the programs of other seeds, with all their faults
-//	COFLUX_LEDGER_BASELINE=DIR   runs coflux and coflux-node from DIR, and only what 9a33083f supports
 
 //go:embed testdata/ledger/world.py
 var worldModule string
-
-func againstBaseline() bool { return os.Getenv("COFLUX_LEDGER_BASELINE") != "" }
 
 // ledgerSeeds returns the seeds in COFLUX_LEDGER_SEEDS, or else the first count seeds.
 func ledgerSeeds(t *testing.T, count int) (seeds []int) {
@@ -97,7 +94,7 @@ func (g *generatedProgram) crashes(info site) []string {
 // is killed as soon as the run has made progress.
 func (g *generatedProgram) recoveries(info site) []string {
 	switch {
-	case !info.call, g.catchesErrors && againstBaseline():
+	case !info.call:
 		return nil
 	case !g.catchesErrors || g.strict:
 		return []string{"rerun", "rerun-kill", "repair", "repair-kill", "fix", "retry"}
@@ -217,10 +214,6 @@ func awaitNoExecutors(n *e2e.Node) {
 func startLedgerMesh(t *testing.T, nodes int, programs ...*generatedProgram) *e2e.Mesh {
 	t.Helper()
 	m := e2e.NewMesh(t)
-	if againstBaseline() {
-		m.DelaySchema = true
-		m.Program = filepath.Join(os.Getenv("COFLUX_LEDGER_BASELINE"), "coflux-node")
-	}
 	m.Write("world.py", worldModule)
 	args := []string{"--concurrency", "200"} // racers and parked tasks keep their slots
 	hasPrompts := false
@@ -356,11 +349,8 @@ func (r *trial) recover(t *testing.T) {
 // operate runs a command that must succeed.
 func (r *trial) operate(t *testing.T, args ...string) {
 	t.Helper()
-	program := "coflux"
-	if againstBaseline() {
-		program, _ = filepath.Rel(e2e.Bin, filepath.Join(os.Getenv("COFLUX_LEDGER_BASELINE"), program))
-	}
-	if o := e2e.RunBinary(t, r.m.Code, []string{"COFLUX_HOST=" + r.m.Nodes[0].Host()}, e2e.WaitTimeout, program, args...); o.Status != 0 {
+	env := []string{"COFLUX_HOST=" + r.m.Nodes[0].Host()}
+	if o := e2e.RunBinary(t, r.m.Code, env, e2e.WaitTimeout, "coflux", args...); o.Status != 0 {
 		t.Error(r.report(fmt.Sprintf("coflux %s: %s", strings.Join(args, " "), o)))
 	}
 }
