@@ -10,14 +10,11 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
-	"github.com/coflux-mesh/coflux/node/mesh/peers"
 	"github.com/coflux-mesh/coflux/node/telemetry/support"
 )
 
 // diagnosticsTimeout is how long a node waits for the diagnostics of the others.
 const diagnosticsTimeout = 2 * readyTimeout
-
-const olderVersionMessage = "it runs an older version"
 
 // lastBackupFile is an empty file in the data directory that is touched after each backup.
 const lastBackupFile = "last-backup"
@@ -66,7 +63,9 @@ func (n *Node) localSupport(context.Context) apitype.NodeSupport {
 // Diagnostics collects the diagnostics of all nodes.
 func (n nodes) Diagnostics(ctx context.Context) []apitype.NodeDiagnostics {
 	return collect(ctx, n.Node, pathDiagnostics, n.localDiagnostics, func(d *apitype.NodeDiagnostics, m gossip.Member, err string) {
-		d.ID, d.Name, d.Error, d.Older = m.ID, m.Name, err, err == olderVersionMessage
+		d.ID = m.ID
+		d.Name = m.Name
+		d.Error = err
 	})
 }
 
@@ -96,9 +95,7 @@ func collect[T any](ctx context.Context, n *Node, path string, local func(contex
 				docs[i] = local(ctx)
 			} else if m.State == gossip.Gone {
 				errMsg = "it has been offline since " + m.Since.UTC().Format(time.DateTime) + " UTC"
-			} else if err := n.peers.GetJSON(ctx, m.ID, path, &docs[i]); peers.IsNotFound(err) {
-				errMsg = olderVersionMessage
-			} else if err != nil {
+			} else if err := n.peers.GetJSON(ctx, m.ID, path, &docs[i]); err != nil {
 				errMsg = "it did not respond: " + err.Error()
 			}
 			annotate(&docs[i], m, errMsg)

@@ -47,18 +47,21 @@ type mesh struct {
 	joinServer  *keys.JoinServer
 	rotator     *keys.Rotator
 	unconfirmed unconfirmedState
+	startedAt time.Time // when gossip was started
 }
 
 // openMesh opens gossip and Raft.
 func (n *Node) openMesh() (err error) {
 	id := n.dir.Identity()
-	n.peers = peers.NewClient(transport.Dialer{Network: transport.TCP(), Credentials: n.keys.Credentials}, n.members.PeerAddress)
+	dialer := transport.Dialer{Network: transport.TCP(), Credentials: n.keys.Credentials}
+	n.peers = peers.NewClient(dialer, n.supportedPeerAddress)
 	n.gossip, err = gossip.New(gossip.Config{
 		NodeID:          id.NodeID,
 		Name:            n.cfg.Name,
 		Boot:            id.Boot,
 		Version:         n.cfg.Version,
 		Schema:          n.store.Formats().MaxSchema(),
+		MinSchema: state.Baseline,
 		MemoryLimit:     debug.SetMemoryLimit(-1), // only reads it
 		Label:           gossipLabel,
 		SecretKeys:      keys.GossipKeys(n.keys.Secrets()),
@@ -121,6 +124,7 @@ func (n *Node) openLeader() {
 		TestClock:          n.cfg.testLogTime(),
 		Trace:              n.trace,
 		Self:               id.NodeID,
+		CheckOlderNodes: n.checkOlderNodes,
 		InitialRequests:    n.initialRequests,
 		Archive:            n.archive,
 		Fence:              n.fenceFrom,
@@ -204,6 +208,7 @@ func (n *Node) targetVoters() int {
 func (n *Node) initialRequests() []core.Request {
 	n.warnUndecryptableSecrets()
 	return slices.Concat(n.members.PendingUpdates(), n.cfg.testSchemaRequests(), n.firstTokenRequests(), n.defaultDiskLimit(), modules.MigrateOptions(n.store.View()), []core.Request{
+		&core.RaiseSchema{},
 		&packs.EraseLeftovers{},
 		&workspaces.CreateWorkspace{Project: n.cfg.Project, Name: n.cfg.Workspace, Ensure: true, Seed: true},
 		&core.PutSetting{Name: state.SettingVoters, Value: int64(n.cfg.Voters), Seed: true},

@@ -112,6 +112,7 @@ func (n *Node) Start(ctx context.Context) error {
 	lifetime, isMember := n.lifetimeCtx, n.dir.HadState()
 	n.mux.Start()
 	n.serve(n.rpc, n.mux.HTTP())
+	n.startedAt = time.Now()
 	if err := n.gossip.Start(ctx); err != nil {
 		return err
 	}
@@ -125,7 +126,7 @@ func (n *Node) Start(ctx context.Context) error {
 	n.logs.Start()
 	n.metrics.Start()
 	background := []func(context.Context){
-		n.announce, n.faults.Run, n.removal.Watch, n.blobJobs.Repair, n.pickles.Sweep,
+		n.announce, n.refuseOlderNodes, n.faults.Run, n.removal.Watch, n.blobJobs.Repair, n.pickles.Sweep,
 		func(ctx context.Context) {
 			if err := n.archive.Index(ctx, n.router.LinearizableView); err != nil {
 				n.log.Warn("searches will repeatedly reread archive files", "reason", err)

@@ -73,7 +73,8 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 		}
 		absent := apitype.Node{ID: id, Role: role, State: "gone", Modules: []apitype.NodeModule{}}
 		if row := view.Member(id); row != nil {
-			absent.Name, absent.Version = row.Name, state.ActualVersion(row.Version, row.Schema)
+			absent.Name = row.Name
+			absent.Version = row.Version
 		}
 		out.Nodes = append(out.Nodes, absent)
 	}
@@ -155,7 +156,7 @@ func describeNode(m gossip.Member, role string, manifest []byte) apitype.Node {
 		Peer:    m.PeerAddr,
 		Role:    role,
 		State:   m.State.String(),
-		Version: state.ActualVersion(m.Version, m.Schema),
+		Version: m.Version,
 		Self:    m.Self,
 		Since:   m.Since.UnixMilli(),
 		Modules: []apitype.NodeModule{},

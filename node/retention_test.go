@@ -145,17 +145,9 @@ func TestHandleBesideASecretKeepsItsRun(t *testing.T) {
 // No scan could find the first handle, and no report has the others.
 func TestReportedHandleKeepsItsRun(t *testing.T) {
 	t.Parallel()
-	ctx, dir := t.Context(), module(t, "hidden", hiddenHandleFlows)
+	dir := module(t, "hidden", hiddenHandleFlows)
 	n := startNode(t, "one", func(c *Config) { c.Repos, c.Path = []string{"hidden"}, []string{dir} })
-	testkit.Eventually(t, time.Minute, "the schema number is raised", func() bool {
-		scratch := n.store.Scratch()
-		_ = scratch.Try(func(tx *state.Tx) error {
-			tx.Put(&state.Setting{Name: state.SettingSchema, Value: int64(state.FeatureHolds.Schema)})
-			return nil
-		})
-		entry, err := scratch.Entry(n.logTime()).Encode()
-		return n.retention.Load() != nil && err == nil && n.host.Propose(ctx, entry) == nil
-	})
+	testkit.Eventually(t, time.Minute, "retention has started", func() bool { return n.retention.Load() != nil })
 	for _, workflow := range []string{"send", "send_bytes", "send_bytes_in_object", "send_large_bytes"} {
 		awaitKeptByEvent(t, n, submit(t, n, "hidden", workflow))
 	}

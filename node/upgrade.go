@@ -13,25 +13,23 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
-	"github.com/coflux-mesh/coflux/scheduler/cron"
+	"github.com/coflux-mesh/coflux/scheduler/migrate"
 )
 
 // Upgrade describes what happens when this version of the program opens a node's data.
 type Upgrade struct {
-	// LegacyFormat reports that the data is in the first format, whose nodes do not encrypt their
-	// traffic and cannot run alongside newer ones.
-	LegacyFormat bool
-	// Version is the version that the node last ran, or "" if it is unknown.
+	// Version is the version that the node last ran, as a phrase such as "version 0.5.0".
 	Version string
+	// NeedsFullStop reports that a node is too old to share a mesh with this version.
+	NeedsFullStop bool
 	// UnrecordedRuns are the unfinished durable runs, if the mesh is too old to record the failures
-	// that they handle. A run repeats such a failed call whenever it moves to another node.
+	// that they handle. Such a run repeats its failed calls when it resumes.
 	UnrecordedRuns []string
 	// SecretParameters lists the workflows whose SecretStr parameters no longer get plain strings.
-	SecretParameters []apitype.SecretParameters
+	SecretParameters []definition.SecretParameters
 	// Nodes is the number of nodes in the mesh.
 	Nodes int
 	// MigratesOptions reports whether options that are currently stored only in workflow
@@ -39,7 +37,7 @@ type Upgrade struct {
 	MigratesOptions bool
 	// Prerequisite describes what the operator must do first, or is nil.
 	Prerequisite error
-	// Schedules lists the schedules that will run on different days.
+	// Schedules lists the schedules whose cron expressions will be rewritten.
 	Schedules []ChangedSchedule
 }
 
@@ -48,8 +46,8 @@ type ChangedSchedule struct {
 	Project, Workspace, Name string
 	// Cron is the stored expression. Equivalent is an expression that keeps its old meaning.
 	Cron, Equivalent string
-	// Invalid reports that this version rejects Cron.
-	Invalid bool
+	// IsDeclared reports that the expression comes from code, whose next registration restores it.
+	IsDeclared bool
 }
 
 // CheckUpgrade inspects the data directory of a node, which may be running, without modifying it.
@@ -92,26 +90,31 @@ func (c Config) checkCopy() (u Upgrade, err error) {
 	if offline.Damage != "" {
 		return u, errors.New("the log cannot be read completely: " + offline.Damage)
 	}
-	view := tables.View()
-	live := slices.DeleteFunc(slices.Collect(view.Members()), func(m *state.Member) bool { return m.Removed })
-	u.Nodes, u.MigratesOptions = len(live), len(modules.MigrateOptions(view)) > 0
-	u.LegacyFormat = !slices.ContainsFunc(live, func(m *state.Member) bool { return m.Version != "" })
-	if m := view.Member(offline.NodeID); m != nil {
-		u.Version = state.ActualVersion(m.Version, m.Schema)
-	}
-	if slices.ContainsFunc(live, func(m *state.Member) bool { return !state.FeatureHistory.SupportedBy(m.Schema) }) {
-		u.UnrecordedRuns = unfinishedDurableRuns(view)
-	}
-	if slices.ContainsFunc(live, func(m *state.Member) bool { return !state.FeatureCronParser.SupportedBy(m.Schema) }) {
-		u.Schedules = changedSchedules(view)
-	}
-	for w := range view.WorkspacesOfAllProjects() {
-		u.SecretParameters = append(u.SecretParameters, definition.ChangedSecretParameters(view, w.ID)...)
-	}
+	u = describeUpgrade(tables.View(), offline.NodeID)
 	if c.DataDir = tmpDir; !IsLoopback(c.BindAddress()) {
 		_, u.Prerequisite = c.MeshSecrets()
 	}
 	return u, nil
+}
+
+// describeUpgrade returns what the state of a node shows about its upgrade.
+func describeUpgrade(view *state.View, nodeID string) (u Upgrade) {
+	live := slices.DeleteFunc(slices.Collect(view.Members()), func(m *state.Member) bool { return m.Removed })
+	u.Nodes, u.MigratesOptions = len(live), len(modules.MigrateOptions(view)) > 0
+	oldest := state.Baseline
+	for _, m := range live {
+		oldest = min(oldest, m.Schema)
+	}
+	u.NeedsFullStop = state.IsUnsupported(oldest)
+	u.Version = describeVersion(view.Member(nodeID))
+	u.Schedules = changedSchedules(view)
+	if oldest < state.SchemaHistory {
+		u.UnrecordedRuns = unfinishedDurableRuns(view)
+	}
+	if oldest < state.SchemaSecretTypes {
+		u.SecretParameters = definition.FindSecretParameters(view)
+	}
+	return u
 }
 
 func unfinishedDurableRuns(view *state.View) []string {
@@ -124,18 +127,24 @@ func unfinishedDurableRuns(view *state.View) []string {
 	return slices.Sorted(maps.Keys(runs))
 }
 
+func describeVersion(m *state.Member) string {
+	switch {
+	case m == nil:
+		return "an unknown version"
+	case state.IsUnsupported(m.Schema):
+		return state.DescribeOlderRelease(m.Schema)
+	}
+	return "version " + m.Version
+}
+
 func changedSchedules(view *state.View) (changed []ChangedSchedule) {
-	for s := range view.AllSchedules() {
-		equivalent, differs := cron.Legacy(s.Plan.Cron)
-		w := view.Workspace(s.Workspace)
-		if !differs || s.Removed || w == nil {
-			continue
+	for _, s := range migrate.RewrittenSchedules(view) {
+		if w := view.Workspace(s.Workspace); w != nil {
+			changed = append(changed, ChangedSchedule{
+				Project: w.Project, Workspace: w.Name, Name: s.Name,
+				Cron: s.Plan.Cron, Equivalent: s.Equivalent, IsDeclared: s.Declared,
+			})
 		}
-		_, err := cron.Parse(s.Plan.Cron, 0, "")
-		changed = append(changed, ChangedSchedule{
-			Project: w.Project, Workspace: w.Name, Name: s.Name,
-			Cron: s.Plan.Cron, Equivalent: equivalent, Invalid: err != nil,
-		})
 	}
 	return changed
 }

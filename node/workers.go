@@ -58,7 +58,7 @@ func describeWorker(v *state.View, s *state.Session) apitype.Node {
 }
 
 // queryWorkerReports collects the reports of workers, by session, from the nodes that respond
-// promptly. Older nodes have none.
+// promptly.
 func (n *Node) queryWorkerReports(ctx context.Context) map[string]*wire.WorkerReport {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()

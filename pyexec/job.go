@@ -68,8 +68,6 @@ type History struct {
 	// LogTimeAtBoot is the log time, in milliseconds, at which CLOCK_BOOTTIME was zero. Without it,
 	// deadlines are neither recorded nor replayed.
 	LogTimeAtBoot int64 `json:"log_time_at_boot,omitempty"`
-	// Unavailable is the reason why observations cannot be recorded, or "" if they can.
-	Unavailable string `json:"unavailable,omitempty"`
 }
 
 // executeLine builds the message that sends an executor its job.

@@ -16,8 +16,7 @@ import (
 type Authenticated struct {
 	By core.Principal
 	core.Request
-	// KeepDowngrade refuses the request if it would rule out a downgrade. Leaders up to 0.5.0
-	// ignore it.
+	// KeepDowngrade refuses the request if it would rule out a downgrade.
 	KeepDowngrade bool
 }
 

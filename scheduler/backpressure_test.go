@@ -41,7 +41,7 @@ func TestFloodIsRefused(t *testing.T) {
 	r.OK(&deployments.RegisterManifests{Workspace: w, Modules: []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "flow"}}}}})
 
 	for id, limit := range map[string]int64{"A": 1 << 40, "B": 10 << 20, "older": 0} {
-		r.OK(&membership.RecordMember{ID: id, Name: id, Schema: state.Released, MemoryLimit: limit})
+		r.OK(&membership.RecordMember{ID: id, Name: id, Schema: state.Baseline, MemoryLimit: limit})
 	}
 	accepted := rig.SubmitRun(w, r.Now)
 	run := r.OK(accepted).RunID
@@ -55,7 +55,7 @@ func TestFloodIsRefused(t *testing.T) {
 		t.Errorf("a duplicate returned run %s, want %s", got, run)
 	}
 	r.OK(&calls.StartRun{Session: "S1", Execution: root, Module: "m", Target: "flow", IdempotencyKey: "1"})
-	r.OK(&membership.RecordMember{ID: "B", Name: "B", Schema: state.Released, MemoryLimit: 5 << 20})
+	r.OK(&membership.RecordMember{ID: "B", Name: "B", Schema: state.Baseline, MemoryLimit: 5 << 20})
 	r.Refused(core.CodeOverloaded, &calls.StartRun{Session: "S1", Execution: root, Module: "m", Target: "flow", IdempotencyKey: "2"})
 	r.OK(rig.Call("S1", root, 1))
 	r.OK(&core.Cancel{Workspace: w, Execution: root})

@@ -22,11 +22,12 @@ func (m *upgradedMesh) step(requests ...core.Request) core.Output {
 	return scheduler.Step(m.scratch, core.Input{Now: m.now, Random: rand.New(rand.NewPCG(1, 2)), Requests: requests})
 }
 
-// meshWithHistory returns a mesh whose nodes have reported versions, as in "a=0.4.0 a=0.5.0".
+// meshWithHistory returns a mesh whose nodes have reported versions, as in "a=old a=new".
 // "a=removed" removes a node, and "day" lets a day pass.
 func meshWithHistory(history string) *upgradedMesh {
-	schemas := map[string]int{"0.3.0": 4, "0.4.0": 5, "0.5.0": 6, "0.5.1": 6}
-	m := &upgradedMesh{scratch: state.New().Scratch()}
+	schemas := map[string]int{"older": previous - 1, "old": previous, "fixed": previous, "new": next, "patch": next}
+	formats := state.Formats{{Schema: next, Release: "2.0.0", Feature: "a setting", Request: "put_setting"}}
+	m := &upgradedMesh{scratch: state.NewWithFormats(formats).Scratch()}
 	for event := range strings.FieldsSeq(history) {
 		switch node, version, _ := strings.Cut(event, "="); version {
 		case "":
@@ -47,18 +48,18 @@ func TestDowngradeStatus(t *testing.T) {
 		history, release      string
 		possible, hasDeadline bool
 	}{
-		"new mesh":           {"a=0.5.0 b=0.5.0", "", false, false},
-		"restarted":          {"a=0.5.0 day a=0.5.0", "", false, false},
-		"partly upgraded":    {"a=0.4.0 b=0.4.0 day a=0.5.0 day", "0.4.0", true, false},
-		"upgraded":           {"a=0.4.0 b=0.4.0 day a=0.5.0 b=0.5.0", "0.4.0", true, true},
-		"young and upgraded": {"a=0.4.0 a=0.5.0", "0.4.0", true, true},
-		"a day later":        {"a=0.4.0 day a=0.5.0 day", "0.4.0", false, false},
-		"nodes replaced":     {"a=0.4.0 day b=0.5.0 a=removed", "0.4.0", true, true},
-		"replaced long ago":  {"a=0.4.0 day b=0.5.0 a=removed day", "0.4.0", false, false},
-		"two upgrades":       {"a=0.3.0 day a=0.4.0 a=0.5.0", "0.3.0", true, true},
-		"a later upgrade":    {"a=0.3.0 day a=0.4.0 day a=0.5.0", "0.4.0", true, true},
-		"same formats":       {"a=0.5.0 day a=0.5.1 day", "0.5.0", true, false},
-		"patched in time":    {"a=0.4.0 day a=0.5.0 a=0.5.1", "0.4.0", true, true},
+		"new mesh":           {"a=new b=new", "", false, false},
+		"restarted":          {"a=new day a=new", "", false, false},
+		"partly upgraded":    {"a=old b=old day a=new day", state.BaselineRelease, true, false},
+		"upgraded":           {"a=old b=old day a=new b=new", state.BaselineRelease, true, true},
+		"young and upgraded": {"a=old a=new", state.BaselineRelease, true, true},
+		"a day later":        {"a=old day a=new day", state.BaselineRelease, false, false},
+		"nodes replaced":     {"a=old day b=new a=removed", state.BaselineRelease, true, true},
+		"replaced long ago":  {"a=old day b=new a=removed day", state.BaselineRelease, false, false},
+		"a later upgrade":    {"a=older a=old day a=new", state.BaselineRelease, true, true},
+		"from an older one":  {"a=older b=older a=new", "", false, false},
+		"same formats":       {"a=old day a=fixed day", state.BaselineRelease, true, false},
+		"patched in time":    {"a=old day a=new a=patch", state.BaselineRelease, true, true},
 	} {
 		v := meshWithHistory(c.history).scratch.View()
 		got := v.Downgrade()
@@ -72,7 +73,7 @@ func TestDowngradeStatus(t *testing.T) {
 	}
 }
 
-// useFeature returns a client's request that needs the formats of 0.5.0.
+// useFeature returns a client's request that needs the formats of the new version.
 func useFeature(t *testing.T, keepDowngrade bool) core.Request {
 	setting := &core.PutSetting{Name: state.SettingOnceLifetime, Value: core.MinOnceKeyLifetime}
 	data, err := scheduler.EncodeRequest(&scheduler.Authenticated{By: core.Principal{Role: core.RoleAdmin, Workspaces: []string{"*"}}, Request: setting, KeepDowngrade: keepDowngrade})
@@ -88,7 +89,7 @@ func useFeature(t *testing.T, keepDowngrade bool) core.Request {
 
 func TestEndOfDowngradeIsReported(t *testing.T) {
 	t.Parallel()
-	m := meshWithHistory("a=0.4.0 day a=0.5.0")
+	m := meshWithHistory("a=old day a=new")
 	out := m.step(useFeature(t, true))
 	if err := out.Replies[0].Err; err == nil || err.Code != core.CodeWouldEndDowngrade || out.DowngradeEnd != nil {
 		t.Fatalf("got %+v, want a refusal", out)
@@ -97,7 +98,8 @@ func TestEndOfDowngradeIsReported(t *testing.T) {
 		t.Fatal("the refused request has changed the state")
 	}
 	out = m.step(useFeature(t, true), useFeature(t, false), useFeature(t, true))
-	const want = "the mesh can no longer be downgraded to version 0.4.0, because changing the lifetime of once= keys needs newer data formats"
+	const want = "the mesh can no longer be downgraded to version " + state.BaselineRelease +
+		", because a setting needs newer data formats"
 	if end := out.Replies[1].DowngradeEnd; end == nil || end.String() != want || out.DowngradeEnd != end {
 		t.Errorf("got %v and %v, want %q", end, out.DowngradeEnd, want)
 	}
@@ -108,20 +110,20 @@ func TestEndOfDowngradeIsReported(t *testing.T) {
 
 func TestEndOfDowngradeAfterADay(t *testing.T) {
 	t.Parallel()
-	m := meshWithHistory("a=0.4.0 day a=0.5.0")
+	m := meshWithHistory("a=old day a=new")
 	m.now += core.SchemaRaiseDelay
 	if end := m.step(&core.RaiseSchema{}).DowngradeEnd; end == nil || !strings.Contains(end.Cause, "for a day") {
 		t.Errorf("got %v", end)
 	}
 }
 
-// A new mesh raises its schema number too, and so may a young one that stays able to downgrade.
+// A new mesh raises its schema number too.
 func TestOtherSchemaChangesAreNotReported(t *testing.T) {
 	t.Parallel()
-	for _, history := range []string{"a=0.5.0", "a=0.5.0 a=0.5.1"} {
+	for _, history := range []string{"a=new", "a=new a=patch"} {
 		m := meshWithHistory(history)
 		out := m.step(useFeature(t, true))
-		if out.Replies[0].Err != nil || out.DowngradeEnd != nil || !state.FeatureOnceLifetime.Committed(m.scratch.View()) {
+		if out.Replies[0].Err != nil || out.DowngradeEnd != nil || m.scratch.View().Schema() != next {
 			t.Errorf("%s: got %+v", history, out)
 		}
 	}

@@ -53,7 +53,7 @@ func (c RunCheck) createAttempt(d *core.Decision) error {
 	rerun := *cmp.Or(c.Rerun, &core.RerunStep{})
 	rerun.Workspace, rerun.Step = c.Workspace, state.StepID{Run: c.Run, Number: 1}.String()
 	rerun.RequestID = ulid.MustNew(uint64(d.Now), nil).String()
-	if err := cmp.Or(authorize(c.By, &d.View, &rerun), d.Allow(state.FeatureRunChecks), d.RequireUnpacked(c.Workspace, c.Run)); err != nil {
+	if err := cmp.Or(authorize(c.By, &d.View, &rerun), d.RequireUnpacked(c.Workspace, c.Run)); err != nil {
 		return err
 	}
 	e := d.LatestAttempt(state.StepID{Run: c.Run, Number: 1})

@@ -37,7 +37,7 @@ func TestNewFieldsAreIntroduced(t *testing.T) {
 		for _, f := range reflect.VisibleFields(reflect.TypeOf(k.NewRequest()).Elem()) {
 			name := k.Name + " " + f.Name
 			introduced := func(f state.Format) bool {
-				return f.Schema > state.Released && f.Request == k.Name && (f.Field == "" || k.Name+" "+f.Field == name)
+				return f.Schema > state.Baseline && f.Request == k.Name && (f.Field == "" || k.Name+" "+f.Field == name)
 			}
 			isKnown := slices.Contains(known, name) || ignorableFields[name] != ""
 			if f.Anonymous || !f.IsExported() || isKnown || slices.ContainsFunc(state.Introduced, introduced) {
@@ -56,7 +56,7 @@ func TestNewFieldsAreIntroduced(t *testing.T) {
 
 // missingRow returns the instruction to add a request, or one of its fields, to state.Introduced.
 func missingRow(request, field string) string {
-	schema := state.Released + 1
+	schema := state.Baseline + 1
 	release := cmp.Or(state.Introduced.Release(schema), "NEXT VERSION")
 	row := fmt.Sprintf("Schema: %d, Release: %q, Feature: %q, Request: %q", schema, release, cmp.Or(field, request), request)
 	if field != "" {
@@ -71,9 +71,6 @@ func TestMissingCalendarIsReported(t *testing.T) {
 	plan := state.Plan{Cron: "0 6 * * *", Calendar: "bank"}
 	r.Refused(core.CodeNotFound, &schedules.PutSchedule{Workspace: w, Name: "s", Plan: plan, Given: []string{"Calendar"}})
 	register := &deployments.RegisterManifests{Workspace: w, Modules: []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "flow", Schedule: &plan}}}}}
-	if f := scheduler.FormatOf(scheduler.WireFormats, register); f.Feature != "a calendar" {
-		t.Errorf("an older leader would drop the calendar: %+v", f)
-	}
 	r.OK(register)
 	blockedReason := func() string { return schedules.BlockedReason(r.Store.View(), r.Store.View().Schedule(w, "m/flow")) }
 	r.AdvanceTo("2 12:00:00")

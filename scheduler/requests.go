@@ -65,7 +65,7 @@ func DecodeRequest(data []byte) (core.Request, error) {
 	if err := codec.NewDecoderBytes(data, wire).Decode(&e); err != nil {
 		return nil, fmt.Errorf("decode request: %w", err)
 	}
-	if e.Schema > state.Baseline && e.Schema > wireFormats.MaxSchema() { // MaxSchema reads the whole table
+	if e.Schema > wireFormats.MaxSchema() {
 		return &core.Unknown{What: e.Feature, Release: e.Release, Schema: e.Schema}, nil
 	}
 	for _, k := range kinds {

@@ -15,11 +15,18 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
+// The schema numbers of the previous release, and of two versions that do not exist yet.
+const (
+	previous = state.Baseline + iota
+	next
+	afterNext
+)
+
 // futureFormats are the formats of a version that does not exist yet: a request kind and a row
 // field.
 var futureFormats = state.Formats{
-	{Schema: 2, Release: "0.2.0", Feature: "pausing a workspace", Request: "pause_workspace"},
-	{Schema: 3, Release: "0.3.0", Feature: "run tags", Table: state.TableRuns, Field: "Requires"},
+	{Schema: next, Release: "2.0.0", Feature: "pausing a workspace", Request: "pause_workspace"},
+	{Schema: afterNext, Release: "3.0.0", Feature: "run tags", Table: state.TableRuns, Field: "Requires"},
 }
 
 // A format entry that names a nonexistent request would not gate anything.
@@ -62,12 +69,13 @@ func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 	t.Parallel()
 	r := newFutureFormatsRig(t)
 	w := r.Workspace()
-	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Version: "0.3.0", Schema: 3})
-	r.OK(&membership.RecordMember{ID: "N2", Name: "b", Version: "0.1.0", Schema: 1})
+	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Version: "3.0.0", Schema: afterNext})
+	r.OK(&membership.RecordMember{ID: "N2", Name: "b", Version: "1.0.0", Schema: previous})
 	r.OK(&membership.RecordMember{ID: "N3", Name: "c"}) // has reported nothing
-	r.OK(&membership.RecordMember{ID: "N4", Name: "d", Version: "0.1.0", Schema: 1})
+	r.OK(&membership.RecordMember{ID: "N4", Name: "d", Version: "1.0.0", Schema: previous})
 	r.OK(&membership.RemoveMember{ID: "N4"})
-	worker := &core.OpenSession{Session: "S", Project: "p", Workspace: "w", Node: core.WorkerPrefix + "1", NodeName: "w1", Boot: "1", Schema: 1}
+	worker := &core.OpenSession{Session: "S", Project: "p", Workspace: "w",
+		Node: core.WorkerPrefix + "1", NodeName: "w1", Boot: "1", Schema: previous}
 	r.OK(worker)
 	pause := &workspaces.PauseWorkspace{RequestID: rig.ULIDAt(r.Now), Workspace: w}
 	wantRefused := func(blockers string) {
@@ -76,30 +84,30 @@ func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 		if reply.Err == nil || reply.Err.Code != core.CodeUpgradeNeeded || !strings.HasSuffix(reply.Err.Message, ": "+blockers) {
 			t.Errorf("got %v, want a refusal that names %s", reply.Err, blockers)
 		}
-		r.WantSchema(1)
+		r.WantSchema(previous)
 	}
-	wantRefused("b (0.1.0), c, worker w1")
-	r.OK(&membership.RecordMember{ID: "N2", Name: "b", Version: "0.3.0", Schema: 3})
+	wantRefused("b (1.0.0), c, worker w1")
+	r.OK(&membership.RecordMember{ID: "N2", Name: "b", Version: "3.0.0", Schema: afterNext})
 	wantRefused("c, worker w1")
-	r.OK(&membership.RecordMember{ID: "N3", Name: "c", Version: "0.2.0", Schema: 2})
+	r.OK(&membership.RecordMember{ID: "N3", Name: "c", Version: "2.0.0", Schema: next})
 	wantRefused("worker w1")
 	r.OK(&core.LoseSession{Session: "S"})
 	r.OK(pause)
-	r.WantSchema(2)
+	r.WantSchema(next)
 	r.OK(&workspaces.ResumeWorkspace{RequestID: rig.ULIDAt(r.Now), Workspace: w})
 
 	tagged := rig.SubmitRun(w, r.Now)
 	tagged.Requires = state.Tags{"a": {"1"}}
 	r.Refused(core.CodeUpgradeNeeded, tagged)
 	r.OK(rig.SubmitRun(w, r.Now)) // a run without tags is unaffected
-	r.WantSchema(2)
-	r.OK(&membership.RecordMember{ID: "N3", Name: "c", Version: "0.3.0", Schema: 3})
+	r.WantSchema(next)
+	r.OK(&membership.RecordMember{ID: "N3", Name: "c", Version: "3.0.0", Schema: afterNext})
 	r.OK(tagged)
-	r.WantSchema(3)
+	r.WantSchema(afterNext)
 
 	worker.Session, worker.Node = "S2", core.WorkerPrefix+"2"
 	r.Refused(core.CodeUpgradeNeeded, worker)
-	worker.Schema = 3
+	worker.Schema = afterNext
 	r.OK(worker)
 }
 
@@ -114,20 +122,20 @@ func TestSchemaIsRaisedAfterADay(t *testing.T) {
 			t.Errorf("SchemaDue() = %d, want %d", got, want)
 		}
 		r.OK(&core.RaiseSchema{})
-		r.WantSchema(max(want, 1))
+		r.WantSchema(max(want, previous))
 	}
 	wantDue(0)
-	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Schema: 3})
-	r.OK(&membership.RecordMember{ID: "N2", Name: "b", Schema: 1})
+	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Schema: afterNext})
+	r.OK(&membership.RecordMember{ID: "N2", Name: "b", Schema: previous})
 	r.Now += 2 * core.SchemaRaiseDelay
 	wantDue(0)
-	r.OK(&membership.RecordMember{ID: "N2", Name: "b", Schema: 2})
+	r.OK(&membership.RecordMember{ID: "N2", Name: "b", Schema: next})
 	r.Now += core.SchemaRaiseDelay - 1
 	wantDue(0)
-	r.OK(&membership.RecordMember{ID: "N3", Name: "c", Schema: 2}) // a new node does not reset the one-day period
+	r.OK(&membership.RecordMember{ID: "N3", Name: "c", Schema: next}) // a new node does not reset the one-day period
 	r.Now++
-	wantDue(2)
-	if got := r.Store.View().SchemaRelease(); got != "0.2.0" {
+	wantDue(next)
+	if got := r.Store.View().SchemaRelease(); got != "2.0.0" {
 		t.Errorf("required release is %q", got)
 	}
 }
@@ -135,12 +143,12 @@ func TestSchemaIsRaisedAfterADay(t *testing.T) {
 func TestRaiseSchemaNowWaitsOnlyForOlderNodes(t *testing.T) {
 	t.Parallel()
 	r := newFutureFormatsRig(t)
-	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Schema: 2})
+	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Schema: next})
 	r.Refused(core.CodeUpgradeNeeded, core.RaiseSchemaNow())
-	r.WantSchema(1)
-	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Schema: 3})
+	r.WantSchema(previous)
+	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Schema: afterNext})
 	r.OK(core.RaiseSchemaNow())
-	r.WantSchema(3)
+	r.WantSchema(afterNext)
 }
 
 func TestRequestFromNewerVersionIsRefused(t *testing.T) {
@@ -155,9 +163,29 @@ func TestRequestFromNewerVersionIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := rig.New(t)
-	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Version: "0.1.0", Schema: 1})
+	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Version: "1.0.0", Schema: previous})
 	r.Refused(core.CodeUpgradeNeeded, unknown)
-	if reply := r.Step(unknown)[0]; !strings.Contains(reply.Err.Message, "a (0.1.0)") {
+	if reply := r.Step(unknown)[0]; !strings.Contains(reply.Err.Message, "a (1.0.0)") {
 		t.Error(reply.Err)
 	}
+}
+
+func TestAgentsBeforeThePreviousReleaseAreRefused(t *testing.T) {
+	t.Parallel()
+	r := rig.New(t)
+	r.OK(&core.RaiseSchema{})
+	worker := &core.OpenSession{Session: "S", Project: "p", Workspace: "w",
+		Node: core.WorkerPrefix + "1", NodeName: "w1"}
+	for schema, version := range map[int]string{0: "a build before version 0.1.0", 6: "version 0.5.0"} {
+		worker.Schema = schema
+		err := r.Step(worker)[0].Err
+		if err == nil || !strings.HasPrefix(err.Message, "w1 runs "+version) {
+			t.Fatalf("schema %d: got %v", schema, err)
+		}
+		if !strings.Contains(err.Message, "to "+state.BaselineRelease+" first, or stop them all") {
+			t.Errorf("the refusal has no remedy: %v", err)
+		}
+	}
+	worker.Schema = previous
+	r.OK(worker)
 }

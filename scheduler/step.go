@@ -89,19 +89,12 @@ func decideRequest(b *core.Batch, r core.Request) (reply core.Reply, full bool) 
 	}
 	format := formatOf(b.Scratch.Formats(), r)
 	err := b.Try(func(d *core.Decision) error {
-		if !state.FeatureHolds.Committed(&d.View) && state.HasHiddenIDs(unwrapRequest(r)) {
-			_ = d.Allow(state.FeatureHolds) // an older node's retention would not read the report anyway
-		}
 		err := d.Allow(format)
 		if err == nil {
 			reply.Response, err = decideWithBackpressure(d, r)
 		}
 		return err
 	})
-	if deploy, ok := unwrapRequest(r).(deployments.DeploymentRequest); ok && errors.As(err, new(*state.TooLargeError)) {
-		err = deployments.CopyVersions(b, deploy.DeploymentWorkspace(), err)
-		b.Out.More = true
-	}
 	if errors.Is(err, state.ErrBatchFull) {
 		return core.Reply{}, true
 	}

@@ -38,13 +38,10 @@ func submitAll(r *rig.Rig, runs []*core.SubmitRun) (roots []string, refusal *cor
 func TestSubmissionsStartInOrder(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
-	runs, schema := newSubmissions(r, 500), r.Store.View().Schema()
+	runs := newSubmissions(r, 500)
 	roots, _ := submitAll(r, runs)
 	if again, _ := submitAll(r, runs); len(roots) != len(runs) || !slices.Equal(again, roots) {
 		t.Fatal("repeated submissions have other runs")
-	}
-	if got := r.Store.View().Schema(); got != schema {
-		t.Errorf("the schema number was raised to %d", got)
 	}
 	r.Session("S1", 1)
 	r.Step()
@@ -77,7 +74,7 @@ func TestSubmissionsAreRefusedSeparately(t *testing.T) {
 func TestSubmissionsStopAtFullMesh(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
-	r.OK(&membership.RecordMember{ID: "A", Name: "A", Schema: state.Released, MemoryLimit: 1 << 20})
+	r.OK(&membership.RecordMember{ID: "A", Name: "A", Schema: state.Baseline, MemoryLimit: 1 << 20})
 	roots, refusal := submitAll(r, newSubmissions(r, 1500))
 	if refusal == nil || refusal.Code != core.CodeOverloaded || int(r.Store.View().RowCount(state.TableRuns)) != len(roots) {
 		t.Errorf("got %d runs and %v", len(roots), refusal)

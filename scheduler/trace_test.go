@@ -18,7 +18,7 @@ func TestTraceContextOfCalls(t *testing.T) {
 	submission := rig.SubmitRun(r.Workspace(), r.Now)
 	submission.Trace = request
 	r.Session("S1", 8)
-	root, schema := r.OK(submission), r.Store.View().Schema()
+	root := r.OK(submission)
 	for i, c := range []struct {
 		target      string
 		given, want state.TraceContext
@@ -33,8 +33,5 @@ func TestTraceContextOfCalls(t *testing.T) {
 		if got := r.Store.View().Step(r.Execution(call.ExecutionID).ID().StepID()).Trace; got != c.want {
 			t.Errorf("call %d has the context %q, want %q", i+1, got, c.want)
 		}
-	}
-	if got := r.Store.View().Schema(); got != schema || got > 4 { // 0.3.0 has schema 4, and no tracing
-		t.Errorf("the schema is %d, which prevents a rollback", got)
 	}
 }

@@ -16,7 +16,7 @@ type Deployment struct {
 	Name      string `codec:"n"`
 	// ServedModules lists the modules that new runs load from the current version.
 	ServedModules []string `codec:"s,omitempty"`
-	// Versions ends with the current version. Before FeatureOldVersions is committed, it has all
+	// Versions ends with the current version. Until scheduler/migrate has run, it may have all
 	// retained ones, oldest first. View.Versions reads both layouts.
 	Versions []DeployedVersion `codec:"v"`
 	// Script marks a single file that was uploaded only to be run. Its schedules do not start, and
@@ -58,11 +58,9 @@ type DeployedVersion struct {
 	Repair bool `codec:"~r,omitempty"`
 	// Git is nil unless the code was deployed from a Git repository. Only clients read it.
 	Git *GitCommit `codec:"~s,omitempty"`
-	// Parameters has sorted hashes of the parameters of its workflows, once it has been replaced. If an
-	// older node drops them, a move cannot detect renamed or reordered parameters.
+	// Parameters has sorted hashes of the parameters of its workflows, once it has been replaced.
 	Parameters []uint32 `codec:"~t,omitempty"`
-	// StoresSignatures reports that steps got a Signature when the version was deployed. If an older
-	// node drops it, a deploy may warn needlessly.
+	// StoresSignatures reports that steps got a Signature when the version was deployed.
 	StoresSignatures bool `codec:"~u,omitempty"`
 }
 

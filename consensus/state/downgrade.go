@@ -4,44 +4,27 @@ package state
 // It is absent in a mesh that has only ever run one version.
 const SettingPreviousSchema = "previous_schema"
 
-// SettingSecretTypesSince is the log time at which the last node was upgraded from version 0.4.0 or
-// earlier, which pass plain strings to SecretStr parameters.
-const SettingSecretTypesSince = "secret_types_since"
-
 // Downgrade describes whether an upgraded mesh can return to its previous version.
 type Downgrade struct {
-	// Schema and Release identify the previous version. They are zero if the mesh was not upgraded
-	// from a released version.
+	// Schema and Release identify the previous release. They are zero if the mesh was not upgraded
+	// from it.
 	Schema  int
 	Release string
 	// Possible reports that this version can read everything that the mesh has written.
 	Possible bool
 }
 
-// Downgrade returns the oldest version that the mesh has run and can return to, or else the last
-// one that it has left behind. A new mesh also starts below its nodes' schema number, so that number
-// alone does not show an upgrade.
+// Downgrade reports whether the mesh can return to the previous release. A new mesh also starts at
+// the baseline, so the committed schema number alone does not show an upgrade.
 func (v *View) Downgrade() Downgrade {
-	committed, newest := v.Schema(), 0
+	var hasPrevious, hasNewer bool
 	for m := range v.Members() {
-		if !m.Removed {
-			newest = max(newest, m.Schema)
-		}
+		hasPrevious = hasPrevious || m.Schema == Baseline // not upgraded yet, or replaced by a new node
+		hasNewer = hasNewer || (!m.Removed && m.Schema > Baseline)
 	}
-	var result Downgrade
-	consider := func(schema int) {
-		candidate := Downgrade{Schema: schema, Release: Introduced.Release(schema), Possible: schema >= committed}
-		isOlderOption := candidate.Possible && schema < result.Schema
-		isLaterVersion := !result.Possible && schema > result.Schema
-		if candidate.Release != "" && (isOlderOption || isLaterVersion) {
-			result = candidate
-		}
+	isUpgraded := v.Setting(SettingPreviousSchema, 0) == Baseline || (hasPrevious && hasNewer)
+	if !isUpgraded {
+		return Downgrade{}
 	}
-	consider(int(v.Setting(SettingPreviousSchema, 0)))
-	for m := range v.Members() {
-		if m.Schema < newest { // not upgraded yet, or replaced by a new node
-			consider(m.Schema)
-		}
-	}
-	return result
+	return Downgrade{Schema: Baseline, Release: BaselineRelease, Possible: v.Schema() == Baseline}
 }

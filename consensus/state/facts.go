@@ -2,8 +2,7 @@ package state
 
 import "iter"
 
-// Facts are what later attempts need to know about an execution, besides its result. Older versions
-// preserve them, but neither read nor write them.
+// Facts are what later attempts need to know about an execution, besides its result.
 type Facts struct {
 	// KeyRead reports that the function has read its idempotency key, so it probably has an effect.
 	KeyRead bool `codec:"k,omitempty"`
@@ -20,8 +19,8 @@ type Facts struct {
 	// Unrequested reports that it, or the workflow that it has started, has failed permanently
 	// without being Requested.
 	Unrequested bool `codec:"u,omitempty"`
-	// Once is the generation that it has claimed, or whose outcome it shares. It is nil if the mesh did
-	// not yet have FeatureOnceGenerations.
+	// Once is the generation that it has claimed, or whose outcome it shares. It may be nil if an
+	// earlier version has stored the execution.
 	Once *OnceGeneration `codec:"g,omitempty"`
 	// Dismissed reports that a user has checked its unknown outcome, and left it as it is.
 	Dismissed bool `codec:"d,omitempty"`

@@ -19,11 +19,6 @@ const maxHeldIDs, maxHeldIDBytes = 128, 32
 // HiddenID is in a report if a scan of the value would not find all of its other IDs.
 const HiddenID = "?"
 
-// HasHiddenIDs reports whether a row or request has a value whose references only its report shows.
-func HasHiddenIDs(r any) (found bool) {
-	ForEach(r, func(value *Value) { found = found || slices.Contains(value.HeldIDs(), HiddenID) })
-	return found
-}
 
 // NewHolds returns the report with the given IDs. It returns nil if ids is nil or too large, so that
 // the value is scanned instead.
@@ -48,21 +43,3 @@ func IsRunID(id string) bool { return strings.HasPrefix(id, "R") }
 // FileID returns the ID by which a report names an entry of an asset, which has only a blob key.
 func FileID(blobKey string) string { return "F" + blobKey[:min(len(blobKey), maxHeldIDBytes-1)] }
 
-// withStorableHolds returns r, or a copy without reports if the mesh may still be downgraded. An
-// older node would drop them, and could then not restore an archived run byte for byte.
-func (v *View) withStorableHolds(r Row) Row {
-	reported := false
-	ForEach(r, func(value *Value) { reported = reported || value.Holds != nil })
-	if !reported || FeatureHolds.Committed(v) {
-		return r
-	}
-	effect, err := EncodeRow(r)
-	if err == nil {
-		r, err = effect.Decode()
-	}
-	if err != nil {
-		panic(err) // the decision is refused, as it would be when its entry is encoded
-	}
-	ForEach(r, func(value *Value) { value.Holds = nil })
-	return r
-}

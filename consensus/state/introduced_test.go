@@ -30,7 +30,8 @@ func TestNewFieldsAreIntroduced(t *testing.T) {
 		isNewTable := !slices.ContainsFunc(released, func(line string) bool { return strings.HasPrefix(line, s.name+" ") })
 		for _, f := range reflect.VisibleFields(reflect.TypeOf(s.newRow()).Elem()) {
 			introduced := func(format Format) bool {
-				return format.Schema > Released && format.Table == s.number && (format.Field == "" || format.Field == f.Name)
+				return format.Schema > Baseline && format.Table == s.number &&
+					(format.Field == "" || format.Field == f.Name)
 			}
 			name := s.name + " " + f.Name
 			if f.Anonymous || !f.IsExported() || slices.Contains(known, name) || slices.ContainsFunc(Introduced, introduced) {
@@ -58,45 +59,13 @@ func missingRow(t *testing.T, table Table, field string) string {
 	if constant == nil {
 		t.Fatalf("tables.go has no constant for table %d", int(table))
 	}
-	release := cmp.Or(Introduced.Release(Released+1), "NEXT VERSION")
-	row := fmt.Sprintf("Schema: %d, Release: %q, Feature: %q, Table: %s", Released+1, release, cmp.Or(field, table.String()), constant[1])
+	release := cmp.Or(Introduced.Release(Baseline+1), "NEXT VERSION")
+	row := fmt.Sprintf("Schema: %d, Release: %q, Feature: %q, Table: %s",
+		Baseline+1, release, cmp.Or(field, table.String()), constant[1])
 	if field != "" {
 		row += fmt.Sprintf(", Field: %q", field)
 	}
 	return "Add this row to Introduced in consensus/state/schema.go, and word its Feature for users:\n\t{" + row + "},"
-}
-
-// A node that supports a released schema number accepts every format with that number, so the rows
-// of such a schema are frozen in testdata/schemas.released. Only Feature may be reworded.
-func TestReleasedSchemasAreFrozen(t *testing.T) {
-	t.Parallel()
-	data, err := os.ReadFile(filepath.Join("testdata", "schemas.released"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	frozen := strings.Split(strings.TrimSpace(string(data)), "\n")
-	var rows []string
-	for _, f := range Introduced {
-		if f.Schema > Released {
-			continue
-		}
-		subject := "request " + f.Request
-		if f.Table != 0 {
-			subject = fmt.Sprintf("table %d", int(f.Table))
-		}
-		rows = append(rows, strings.TrimSpace(fmt.Sprintf("%d %s %s %s", f.Schema, f.Release, subject, f.Field)))
-	}
-	for _, row := range rows {
-		if !slices.Contains(frozen, row) {
-			t.Errorf("%q was added to a released schema, or changed in it: use the next number, Schema: %d.\n"+
-				"If you have just raised Released, add this line to consensus/state/testdata/schemas.released instead:\n\t%[1]s", row, Released+1)
-		}
-	}
-	for _, row := range frozen {
-		if !slices.Contains(rows, row) {
-			t.Errorf("%q was removed from a released schema, or changed in it: restore it, and use the next number, Schema: %d, for the change", row, Released+1)
-		}
-	}
 }
 
 // olderExecution is an execution row as defined by a version with fewer fields.

@@ -18,11 +18,11 @@ type Job struct {
 	Run   string `codec:"r,omitempty"` // the outermost run, or "" if it is the execution's own
 	Start int64  `codec:"s,omitempty"` // when its root was assigned; 0 for the root itself
 	// Unpinned marks a rerun without --same-version, and its retries. It is here so that it is never
-	// archived. If an older node drops it, the run keeps its code.
+	// archived.
 	Unpinned bool `codec:"u,omitempty"`
 	// Pinned marks a rerun with --same-version, and its retries and calls, which follow no CodeMove.
 	Pinned bool `codec:"p,omitempty"`
-	// CeleryQueue is the queue of a Celery task. If an older node drops it, the task loses its order.
+	// CeleryQueue is the queue of a Celery task.
 	CeleryQueue string `codec:"v,omitempty"`
 	// Tenant is copied from the run. Round is a root's place among the tenants, or 0 (tenants.go).
 	Tenant string `codec:"t,omitempty"`

@@ -19,7 +19,8 @@ type Member struct {
 	Schema  int    `codec:"s,omitempty"`
 	// SchemaAt is the log time from which Schema applies.
 	SchemaAt int64 `codec:"sa,omitempty"`
-	// Schema4At is the result of UpgradedToSchema4At once the node supports a higher number.
+	// Schema4At is when the node was upgraded from a version without SchemaLayouts, or 0 if it was
+	// not. Package scheduler/migrate sets it.
 	Schema4At int64 `codec:"~~4,omitempty"`
 	// UnreachableSince is when the leader recorded that no node can reach the member, or 0 while it
 	// is reachable.
@@ -35,38 +36,10 @@ type Member struct {
 	MemoryLimit int64 `codec:"~~~m,omitempty"`
 }
 
-// Supports reports whether the node supports a schema number.
-func (m *Member) Supports(schema int) bool { return max(m.Schema, Baseline) >= schema }
+// Supports reports whether the node's last reported version supports a schema number.
+func (m *Member) Supports(schema int) bool { return m.Schema >= schema }
 
-// UpgradedToSchema4At returns when the node was upgraded from version 0.2.0 or earlier, or 0 if it
-// was not. It may also be 0 if an older leader has recorded a later upgrade, but not for the node
-// that was upgraded last.
-func (m *Member) UpgradedToSchema4At() int64 {
-	switch {
-	case m.Schema > 4:
-		return m.Schema4At
-	case m.Schema == 4 && m.SchemaAt > m.JoinedAt:
-		return m.SchemaAt
-	}
-	return 0
-}
 
-// ActualVersion returns the version of a node that reports a version and a schema number. It
-// differs for four releases. 0.2.0 reports itself as 0.1.0, but is the first to support schema 3.
-// 0.3.0, 0.4.0 and 0.5.0 have the suffix -dev, as do the development builds from other commits.
-func ActualVersion(reported string, schema int) string {
-	switch release, commit, _ := strings.Cut(reported, "+"); {
-	case release == "0.1.0" && schema >= 3:
-		return "0.2.0" + strings.TrimPrefix(reported, release)
-	case release == "0.3.0-dev" && schema >= 4 && (commit == "" || strings.HasPrefix(commit, "e7d9da17")):
-		return "0.3.0" + strings.TrimPrefix(reported, release)
-	case release == "0.4.0-dev" && schema >= 5 && (commit == "" || strings.HasPrefix(commit, "f4ae0209")):
-		return "0.4.0" + strings.TrimPrefix(reported, release)
-	case release == "0.5.0-dev" && schema >= 6 && (commit == "" || strings.HasPrefix(commit, "f643f01f")):
-		return "0.5.0" + strings.TrimPrefix(reported, release)
-	}
-	return reported
-}
 
 func (*Member) table() Table  { return TableMembers }
 func (m *Member) key() string { return m.ID }

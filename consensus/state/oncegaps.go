@@ -6,8 +6,7 @@ import (
 )
 
 // OnceGap records that a workspace may lack keys of once=, because the mesh was restored or
-// recovered. It is stored in settings, which need no schema number, so that older versions can still
-// join a restored mesh that does not use once=.
+// recovered. It is stored in settings.
 type OnceGap struct {
 	// Since is the log time of the last entry before the first loss, and Until that before the latest.
 	Since, Until int64

@@ -14,8 +14,7 @@ type Repair struct {
 type Argument struct {
 	Index int   `codec:"i"`
 	Value Value `codec:"v"`
-	// Name selects the argument of a request in place of Index, which is then -1, so that an older
-	// leader refuses it.
+	// Name selects the argument of a request in place of Index, which is then -1.
 	Name string `codec:"n,omitempty"`
 }
 

@@ -11,8 +11,8 @@ import (
 
 // futureFormats lists the formats of a hypothetical future version.
 var futureFormats = Formats{
-	{Schema: 2, Release: "0.2.0", Feature: "hits", Table: TableHits},
-	{Schema: 3, Release: "0.3.0", Feature: "the memo of a run", Table: TableRuns, Field: "Memo"},
+	{Schema: Baseline + 1, Release: "2.0.0", Feature: "hits", Table: TableHits},
+	{Schema: Baseline + 2, Release: "3.0.0", Feature: "the memo of a run", Table: TableRuns, Field: "Memo"},
 }
 
 // A row of Introduced must name something that exists, or it would gate nothing.
@@ -61,14 +61,14 @@ func TestNewFormatsRequireCommittedSchema(t *testing.T) {
 			t.Errorf("%+v: err = %v, has effects = %v", rows, err, !sc.Empty())
 		}
 	}
-	expectRefused(2, &Hit{Parent: "R1:1:1"})
-	expectRefused(3, &Run{ID: "R1", Memo: true})
+	expectRefused(Baseline+1, &Hit{Parent: "R1:1:1"})
+	expectRefused(Baseline+2, &Run{ID: "R1", Memo: true})
 	commit(t, s, 1, put(&Run{ID: "R1"}))
-	commit(t, s, 1, raiseSchema(2))
+	commit(t, s, 1, raiseSchema(Baseline+1))
 	commit(t, s, 1, put(&Hit{Parent: "R1:1:1"}))
-	expectRefused(3, &Run{ID: "R1", Memo: true})
+	expectRefused(Baseline+2, &Run{ID: "R1", Memo: true})
 	commit(t, s, 1, func(tx *Tx) error { // raised on first use
-		return errors.Join(raiseSchema(3)(tx), put(&Run{ID: "R1", Memo: true})(tx))
+		return errors.Join(raiseSchema(Baseline+2)(tx), put(&Run{ID: "R1", Memo: true})(tx))
 	})
 }
 
@@ -85,13 +85,15 @@ func TestOlderVersionStopsBeforeTheNewFormats(t *testing.T) {
 		}
 		return err
 	}
-	if err := apply(commit(t, current, 1, raiseSchema(2))); err != nil {
+	if err := apply(commit(t, current, 1, raiseSchema(Baseline+1))); err != nil {
 		t.Fatal(err)
 	}
 	var tooOld *TooOldError
-	data := commit(t, current, 1, func(tx *Tx) error { return errors.Join(raiseSchema(3)(tx), put(&Run{ID: "R1", Memo: true})(tx)) })
-	if err := apply(data); !errors.As(err, &tooOld) || tooOld.Release != "0.3.0" {
-		t.Errorf("an entry of schema 3: %v", err)
+	data := commit(t, current, 1, func(tx *Tx) error {
+		return errors.Join(raiseSchema(Baseline+2)(tx), put(&Run{ID: "R1", Memo: true})(tx))
+	})
+	if err := apply(data); !errors.As(err, &tooOld) || tooOld.Release != "3.0.0" {
+		t.Errorf("an entry of a newer schema: %v", err)
 	}
 	var snapshot bytes.Buffer
 	if _, err := current.Freeze().WriteTo(&snapshot); err != nil {
@@ -99,7 +101,7 @@ func TestOlderVersionStopsBeforeTheNewFormats(t *testing.T) {
 	}
 	index := old.Index()
 	if err := old.Restore(bytes.NewReader(snapshot.Bytes())); !errors.As(err, &tooOld) || old.Index() != index {
-		t.Errorf("a snapshot of schema 3: %v", err)
+		t.Errorf("a snapshot of a newer schema: %v", err)
 	}
 	for name, e := range map[string]Effect{"a row": {Table: 200, Row: []byte{0x80}}, "a deletion": {Table: 200, Key: []byte("k")}} {
 		data, _ := (&Entry{Base: old.Index(), Effects: []Effect{e}}).Encode()
@@ -110,5 +112,23 @@ func TestOlderVersionStopsBeforeTheNewFormats(t *testing.T) {
 	old.formats = current.formats
 	if err := apply(data); err != nil {
 		t.Errorf("after the upgrade: %v", err)
+	}
+}
+
+func TestSchemaOfOlderData(t *testing.T) {
+	t.Parallel()
+	s := New()
+	if v := s.View(); v.StoredSchema() != 1 || v.Schema() != Baseline {
+		t.Errorf("without a setting: stored %d, allowed %d", v.StoredSchema(), v.Schema())
+	}
+	commit(t, s, 1, raiseSchema(5))
+	if v := s.View(); v.StoredSchema() != 5 || v.Schema() != Baseline {
+		t.Errorf("with schema 5: stored %d, allowed %d", v.StoredSchema(), v.Schema())
+	}
+	if got := Introduced.Release(Baseline); got != BaselineRelease {
+		t.Errorf("the baseline has the release %q", got)
+	}
+	if _, ok := olderReleases[Baseline-1]; !ok {
+		t.Error("olderReleases lacks the release before the baseline")
 	}
 }

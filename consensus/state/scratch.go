@@ -198,7 +198,7 @@ func (t *Tx) Put(r Row) {
 	if p, ok := r.(*Pack); ok {
 		t.packed.add(p)
 	}
-	t.txn.put(t.withStorableHolds(r))
+	t.txn.put(r)
 }
 
 // Delete removes a row, which must exist.

@@ -17,7 +17,7 @@ type SentCode struct {
 	// Digest identifies the behavior of the code. Calls share results only if it is equal.
 	Digest string `codec:"d"`
 	// CacheDigest, if set, is like Digest, but omits the file names and line numbers of the code.
-	// Only caches use it. An older version ignores it, which can only cause a cache miss.
+	// Only caches use it.
 	CacheDigest string `codec:"c,omitempty"`
 	// ProcessGroup identifies the calls that may share a process.
 	ProcessGroup string `codec:"g,omitempty"`

@@ -30,8 +30,7 @@ type DeclaredTarget struct {
 	Type   TargetType `codec:"y"`
 	// Secrets are the space-separated names of the secrets that its executions receive.
 	Secrets string `codec:"s,omitempty"`
-	// ProjectSecrets are those that its project lists, which its trigger receives too. If an older
-	// leader drops them, the executions fail.
+	// ProjectSecrets are those that its project lists, which its trigger receives too.
 	ProjectSecrets string `codec:"~p,omitempty"`
 	// Limits are the named concurrency limits that apply to its executions.
 	Limits []DeclaredLimit `codec:"l,omitempty"`
@@ -42,8 +41,7 @@ type DeclaredTarget struct {
 	Python string `codec:"py,omitempty"`
 	// Resources are the node resources reserved for each of its executions.
 	Resources Amounts `codec:"ne,omitempty"`
-	// SharedCalls is the number of its calls that may run concurrently in one process, or 0. If an
-	// older leader drops it, each call gets its own process.
+	// SharedCalls is the number of its calls that may run concurrently in one process, or 0.
 	SharedCalls int `codec:"~~s,omitempty"`
 	// Requires are the tags that the code declares for the target. Calls may override them, so they
 	// are for display only.
@@ -55,11 +53,11 @@ type DeclaredTarget struct {
 	// none.
 	Trigger string `codec:"tr,omitempty"`
 	// Partial reports that the session omits other targets of the same old code, because they have no
-	// queued or running executions. An older leader drops it.
+	// queued or running executions.
 	Partial bool `codec:"~~~p,omitempty"`
-	// Signature is that of the function. It is "" if the node or the leader has version 0.5.0 or older.
+	// Signature is that of the function.
 	Signature Signature `codec:"~~~s,omitempty"`
-	// Once is the template of its once= key. It is only for warnings, and an older leader drops it.
+	// Once is the template of its once= key. It is only for warnings.
 	Once string `codec:"~~~~o,omitempty"`
 }
 
@@ -133,7 +131,7 @@ type Session struct {
 	Deadline int64 `codec:"~~~d,omitempty"`
 	// Report is nil unless the session is a worker that runs deployed code.
 	Report *CodeReport `codec:"~~~r,omitempty"`
-	// FullDisk is set while a worker lacks disk space. An older leader ignores it.
+	// FullDisk is set while a worker lacks disk space.
 	FullDisk *FullDisk `codec:"~~~~f,omitempty"`
 }
 

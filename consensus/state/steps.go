@@ -98,7 +98,7 @@ type Step struct {
 	// Trace identifies the span in which the call was made, or is "".
 	Trace TraceContext `codec:"~~w,omitempty"`
 	// Signature has the names of the arguments, or for a batch those of each call. It is "" if they
-	// are unknown, and is only written with FeatureSignatures.
+	// are unknown.
 	Signature Signature `codec:"~~~~s,omitempty"`
 	// Map identifies the map whose later items the call has, in a durable run. It is NoMap for any other
 	// call there, and "" if that is unknown. It is written under the same condition as Signature.

@@ -19,8 +19,7 @@ type Usage struct {
 	// OOMKilled means that one of its processes was OOM-killed because the machine ran out of
 	// memory.
 	OOMKilled bool `codec:"s,omitempty"`
-	// SlowImport names the module and line of an import that took most of its time. See
-	// FeatureSlowImports.
+	// SlowImport names the module and line of an import that took most of its time.
 	SlowImport string `codec:"i,omitempty"`
 }
 

@@ -128,9 +128,7 @@ type Config struct {
 	// be nil.
 	CheckDisk func()
 	// Deadline is when a worker with a time limit interrupts its executions, by Clock, or 0.
-	// OnTooOld is called if the mesh does not support that.
 	Deadline time.Duration
-	OnTooOld func(error)
 	// SignalsTasks reports whether it is time for a stopping agent to send its tasks SIGTERM. May be nil.
 	SignalsTasks func() bool
 	// MinLease is the lease that it requests for steps that have none of their own, or 0.
@@ -150,7 +148,6 @@ type Agent struct {
 	stop           context.CancelFunc
 	wg             sync.WaitGroup
 	vault          atomic.Pointer[vault.Vault] // encrypts values that contain a secret; set by the first welcome
-	leaderIsOld    atomic.Bool                 // the latest Welcome lacked SupportsHandover
 	underPressure  atomic.Bool                 // see watchPressure
 	filePolls      filePollState
 	mu             sync.Mutex // guards the fields below
@@ -529,10 +526,6 @@ func (a *Agent) handleWelcome(conn wire.Conn, w *wire.Welcome, sentAt time.Durat
 	if w.Term < a.term {
 		return fmt.Errorf("refused the leader of term %d: term %d has already been seen", w.Term, a.term)
 	}
-	if w.Term != a.term && !w.SupportsHandover && (a.MinLease > 0 || a.SignalsTasks != nil) {
-		a.Log.Warn("the leader runs a version before 0.5.0, which ignores --lease, and limits how often a task can continue from a checkpoint: upgrade the nodes")
-	}
-	a.leaderIsOld.Store(!w.SupportsHandover)
 	wasFresh := a.fresh
 	if wasFresh {
 		a.previous = nil
@@ -555,13 +548,7 @@ func (a *Agent) handleWelcome(conn wire.Conn, w *wire.Welcome, sentAt time.Durat
 	if !wasFresh || a.targetsChanged || a.manifests != nil || a.Deadline != 0 || a.report != nil || a.fullDisk != nil {
 		// The targets may have changed since hello or while disconnected. Declaring them again is
 		// harmless.
-		a.declareLocked(func(r core.Reply) {
-			if r.Err != nil && r.Err.Code == core.CodeUpgradeNeeded && a.OnTooOld != nil {
-				a.OnTooOld(r.Err)
-				return
-			}
-			a.markOffered()
-		})
+		a.declareLocked(func(core.Reply) { a.markOffered() })
 	} else {
 		a.markOffered()
 	}

@@ -49,7 +49,7 @@ type history struct {
 
 // newHistory returns nil if nothing is recorded.
 func newHistory(run, target string, h *calls.History, checkpoints []core.CheckpointWrite) *history {
-	if h == nil || h.Unavailable != "" {
+	if h == nil {
 		return nil
 	}
 	result := &history{done: map[string]state.Observation{}, resolvedTo: map[string]string{}, callByRequest: map[int64]string{}, callsByExecution: map[string][]string{},
@@ -92,13 +92,12 @@ func (h *history) track(writes []core.CheckpointWrite, update *pyexec.Checkpoint
 // durable run.
 func (e *execution) historyForPython() *pyexec.History {
 	h := e.assign.History
-	switch {
-	case !e.assign.RunDurable:
+	if h == nil {
 		return nil
-	case h == nil:
-		return &pyexec.History{Unavailable: "recording the history of a durable run requires version 0.2.0 or newer on every node, but the leader is running an older version"}
 	}
-	out := &pyexec.History{NextID: h.NextID, Strict: h.Strict, NoExemption: h.NoExemption, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls) + len(h.ChangedCalls),
+	out := &pyexec.History{
+		NextID: h.NextID, Strict: h.Strict, NoExemption: h.NoExemption, Suspensions: h.Suspensions,
+		Calls:     len(h.Calls) + len(h.ChangedCalls),
 		Recurrent: e.assign.Recurrent, Changed: h.Change != calls.NoChange}
 	if h.Journal != nil {
 		out.Calls += len(h.Journal.Operations)

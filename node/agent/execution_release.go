@@ -51,7 +51,7 @@ func (e *execution) releaseObstacleLocked() string {
 	case !e.assign.StepDurable || e.history == nil:
 		return "it is not durable"
 	case !e.assign.CanRelease:
-		return "a node or worker runs an older version"
+		return "it is not the first step of its run"
 	case len(e.sameNode) > 0:
 		return "it has made a call with same_node=True"
 	case e.history.attempt.HasDiverged():

@@ -53,5 +53,5 @@ func (e *execution) RevokeTasks(req pyexec.RevokeRequest, reply func(error)) {
 	})
 }
 
-// Workspace returns the name of the execution's workspace, or "" under an older leader.
+// Workspace returns the name of the execution's workspace.
 func (e *execution) Workspace() string { return e.assign.WorkspaceName }

@@ -125,11 +125,7 @@ func (a *Agent) logUndelivered() {
 
 // noteReturnAfterSIGTERM marks the result or the end of a stream that is reported next.
 func (e *execution) noteReturnAfterSIGTERM() {
-	if e.a.leaderIsOld.Load() {
-		e.logWarning(e.assign.Target + " returned after SIGTERM, so its result may be incomplete. The leader runs a version before 0.5.0, and may cache it: replace it with --refresh")
-	} else {
-		e.logWarning(core.ReturnedAfterSIGTERM(e.assign.Target))
-	}
+	e.logWarning(core.ReturnedAfterSIGTERM(e.assign.Target))
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	e.returnedAfterSIGTERM = true

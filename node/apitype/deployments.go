@@ -79,7 +79,7 @@ type QueuedRuns struct {
 
 // StayingRuns counts the runs that cannot move for one kind of reason.
 type StayingRuns struct {
-	// Code is workflow_missing, arguments_mismatch, caller_version, same_version or upgrade_needed. For
+	// Code is workflow_missing, arguments_mismatch, caller_version or same_version. For
 	// started runs, it may also be function_missing, arguments_unchecked, once_changed, checkpoint or has_calls.
 	Code   string `json:"code"`
 	Reason string `json:"reason"` // the explanation for runId

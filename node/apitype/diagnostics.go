@@ -30,9 +30,6 @@ type Diagnostics struct {
 	FullWorkers []FullWorker `json:"fullWorkers,omitempty"`
 	// MissingSecrets lists the secrets that the current code declares, but that are not set.
 	MissingSecrets []MissingSecret `json:"missingSecrets,omitempty"`
-	// SecretParameters lists the workflows with a SecretStr parameter whose code was deployed with
-	// version 0.4.0 or earlier, and so behaves differently now.
-	SecretParameters []SecretParameters `json:"secretParameters,omitempty"`
 	// OnceGaps lists the workspaces that may lack keys of once=, each with up to 20 runs.
 	OnceGaps []OnceGap `json:"onceGaps,omitempty"`
 	// Truncated has an entry for each list that is incomplete.
@@ -102,10 +99,8 @@ type LostArchiveFile struct {
 type NodeDiagnostics struct {
 	ID   string `json:"id"`
 	Name string `json:"name"`
-	// Error is set if the node did not respond, or is too old to support the request. The other
-	// fields are then unknown.
+	// Error is set if the node did not respond. The other fields are then unknown.
 	Error    string `json:"error,omitempty"`
-	Older    bool   `json:"older,omitempty"`    // Error is set because the node is too old
 	NotReady string `json:"notReady,omitempty"` // why the node cannot serve clients yet
 	// ImportErrors maps modules that the node serves but can no longer import to their errors, for
 	// example after a package was upgraded.

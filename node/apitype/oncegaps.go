@@ -31,8 +31,6 @@ type OnceGap struct {
 	// they are archived.
 	Runs      []OnceGapRun `json:"runs"`
 	TotalRuns int          `json:"totalRuns"` // their number, if the list were complete
-	// OutdatedNodes names the nodes and workers that are too old to hold calls.
-	OutdatedNodes []string `json:"outdatedNodes,omitempty"`
 }
 
 // OnceGapRun is a run that may have had effects that the mesh has no record of.

@@ -18,10 +18,3 @@ type Downgrade struct {
 	Until int64 `json:"until,omitempty"`
 }
 
-// SecretParameters names the parameters of a workflow that have one of pydantic's secret types.
-// Versions up to 0.4.0 pass them plain strings.
-type SecretParameters struct {
-	Workspace  string   `json:"workspace"` // name
-	Workflow   string   `json:"workflow"`  // MODULE/NAME
-	Parameters []string `json:"parameters"`
-}

@@ -101,7 +101,9 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 		a.ItemProgress, a.Layouts = string(core.ItemProgressOf(view, s, e)), core.WritesLayouts(view, s, e)
 	}
 	if a.StepDurable && e.Step == 1 {
-		a.CanRelease, a.TimeoutLeftMS, a.Releases = state.FeatureRelease.Available(view), core.TimeoutLeft(e), core.CountReleases(view, e)
+		a.CanRelease = true
+		a.TimeoutLeftMS = core.TimeoutLeft(e)
+		a.Releases = core.CountReleases(view, e)
 	}
 	if e.Resumption != nil {
 		a.ReleasedAt, a.ResumedAt = e.CreatedAt, e.AssignedAt

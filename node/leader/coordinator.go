@@ -59,6 +59,9 @@ type Config struct {
 	// Fence re-enables lease expiry for this node's own agent, measured from the given time
 	// (agent.FenceFrom). It is nil if the node has no agent.
 	Fence func(at time.Duration)
+	// CheckOlderNodes returns an error while a node that is older than the previous release may be
+	// running. It may be nil.
+	CheckOlderNodes func(*state.View) error
 	// InitialRequests returns the requests that every new leader submits first.
 	InitialRequests func() []core.Request
 	// Archive stores finished runs. If it is nil, they stay in the tables.

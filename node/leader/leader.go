@@ -90,8 +90,8 @@ type pending struct {
 	piggybacks bool
 }
 
-// newLeader waits until this node has applied everything that earlier leaders committed, and
-// returns a leader.
+// newLeader waits until this node has applied everything that earlier leaders committed,
+// migrates the data of earlier releases, and returns a leader.
 func newLeader(ctx context.Context, c Config) (*leader, error) {
 	_, term, _ := c.Host.Leader()
 	if err := c.Host.Barrier(ctx); err != nil {
@@ -109,6 +109,9 @@ func newLeader(ctx context.Context, c Config) (*leader, error) {
 	l := &leader{
 		Config: c, ctx: ctx, term: term, electedAt: c.Clock(), wake: make(chan struct{}, 1), random: rand.New(rand.NewChaCha8(seed)),
 		Time: newLogClock(c.Store.View().Time(), voters.Reached, c.Clock), firstLazyAt: -1, checks: checks{slots: make(chan struct{}, maxChecks)},
+	}
+	if err := l.migrate(); err != nil {
+		return nil, err
 	}
 	l.Agents, l.poller = newAgents(l), newPoller(l)
 	if c.Archive != nil && c.TestClock == nil {

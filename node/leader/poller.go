@@ -228,7 +228,7 @@ func (p *poller) sendLocked(view *state.View, t *state.Trigger, op *openPoll) {
 		poll.Hold, v.fresh = v.empty && op.testResult == nil && !ps.Last.Held, false
 	}
 	for m := range view.Members() {
-		if state.FeatureProbes.SupportedBy(m.Schema) && t.Source.Kind == state.SourceFiles {
+		if !state.IsUnsupported(m.Schema) && t.Source.Kind == state.SourceFiles {
 			poll.UpgradedAt = min(cmp.Or(poll.UpgradedAt, m.SchemaAt), m.SchemaAt)
 		}
 	}

@@ -90,12 +90,9 @@ func (a *agents) beginBatch(requests []core.Request) (core.Soft, []state.Executi
 			a.takeBackLocked(k)
 		}
 	}
-	soft, enabled := a.softLocked(), false
+	soft := a.softLocked()
 	for id, k := range a.conns {
 		if room := k.quota(now) - len(k.withheld); room > 0 && now >= a.prefetchFrom {
-			if enabled = enabled || state.FeaturePrefetch.Available(view); !enabled {
-				break
-			}
 			session := soft.Sessions[id]
 			session.Prefetch, session.Short = room, maps.Clone(k.short)
 			soft.Sessions[id] = session

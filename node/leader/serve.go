@@ -102,6 +102,9 @@ func (l *leader) handshake(ctx context.Context, conn wire.Conn) (h *wire.Hello, 
 // admit creates the session if it is new, and refuses one that was lost.
 func (l *leader) admit(ctx context.Context, h *wire.Hello) error {
 	view := l.Store.View()
+	if err := h.Open.CheckVersion(view); err != nil { // its session may predate the upgrade
+		return err
+	}
 	row := view.Session(h.Open.Session)
 	if row == nil && h.Fresh {
 		l.Agents.recordRenewal(h.Open.Session, l.Uptime()) // otherwise it would count as unreachable since the start of the term

@@ -115,7 +115,7 @@ func (p *poller) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibi
 	maps.DeleteFunc(v.failed, func(session string, _ bool) bool { return view.Session(session) == nil })
 	v.survey, v.fresh = s, false
 	singleNode := len(s.sessions) == 1 && v.bySession[s.sessions[0].ID] != core.DirectoryMissing
-	if singleNode || slices.ContainsFunc(s.sessions, func(s *state.Session) bool { return !state.FeatureProbes.SupportedBy(s.Schema) }) {
+	if singleNode {
 		for _, session := range s.sessions {
 			v.bySession[session.ID] = core.DirectoryVisible
 		}

@@ -80,7 +80,7 @@ func TestInconclusiveSurveyWaitsForSlowNodes(t *testing.T) {
 func TestNodeWithoutShareIsResurveyedWithoutPolls(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
-	agents, put := newTestAgents(t, func() time.Duration { return now }, &state.Setting{Name: state.SettingSchema, Value: 3})
+	agents, put := newTestAgents(t, func() time.Duration { return now })
 	put(&state.Trigger{Workspace: "w", Module: "m", Target: "f", Paused: true, Source: state.Source{Kind: state.SourceFiles, What: []string{"/drop/*"}}})
 	agents.l.Agents = agents
 	p, key, first := newPoller(agents.l), triggerKey{"w", "m/f"}, parseSurvey("x|")

@@ -33,7 +33,7 @@ type Frame struct {
 	// ReadStream is handled by the node to which a worker is attached, and never reaches the
 	// leader.
 	ReadStream *ReadStream `codec:"rs,omitempty"`
-	// Check is sent in both directions, and only if all nodes support it.
+	// Check is sent in both directions.
 	Check *Check `codec:"ck,omitempty"`
 	// Leader to agent.
 	Welcome    *Welcome    `codec:"w,omitempty"`  // response to Hello
@@ -131,9 +131,9 @@ type Renew struct {
 	// can abandon its executions, so its leases do not expire.
 	SoleVoter bool `codec:"f,omitempty"`
 	// Memory replaces the agent's previous report on this connection. It is nil if nothing has
-	// changed. An older leader ignores it and relies on estimates alone.
+	// changed.
 	Memory *MemoryReport `codec:"m,omitempty"`
-	// UnderPressure asks for no further work. An older leader ignores it.
+	// UnderPressure asks for no further work.
 	UnderPressure bool `codec:"p,omitempty"`
 	// Worker is for the node to which a worker is attached, and never reaches the leader.
 	Worker *WorkerReport `codec:"w,omitempty"`
@@ -155,9 +155,9 @@ type Welcome struct {
 	// ValuesKeys holds 32-byte keys for values that contain a secret. The first key encrypts, and
 	// any of them decrypts.
 	ValuesKeys []byte `codec:"k,omitempty"`
-	// HashSeed is the PYTHONHASHSEED of the mesh; 0 from an older leader.
+	// HashSeed is the PYTHONHASHSEED of the mesh.
 	HashSeed uint32 `codec:"hs,omitempty"`
-	// SupportsHandover is false from a leader that ignores ExtendLease.AtLeast and ReportResult.Progressed.
+	// SupportsHandover is always true. The agents of version 0.6.0 warn without it.
 	SupportsHandover bool `codec:"ho,omitempty"`
 }
 
@@ -181,7 +181,7 @@ type Assign struct {
 	Root        bool          `codec:"r,omitempty"`
 	// CleanupMS is the cleanup option of the attempt that this one continues, or 0.
 	CleanupMS int64 `codec:"cl,omitempty"`
-	// CanRelease indicates that the mesh supports core.Release. TimeoutLeftMS, unless it is 0, is what
+	// CanRelease indicates that the step may use core.Release. TimeoutLeftMS, unless it is 0, is what
 	// remains of TimeoutMS after one.
 	CanRelease    bool  `codec:"crl,omitempty"`
 	TimeoutLeftMS int64 `codec:"tlf,omitempty"`
@@ -199,12 +199,12 @@ type Assign struct {
 	GPUs []int `codec:"g,omitempty"`
 	// Checkpoints holds the checkpoints saved by earlier attempts.
 	Checkpoints []core.CheckpointWrite `codec:"cp,omitempty"`
-	// History is what a step of a durable run replays. An older leader sends none.
+	// History is what a step of a durable run replays.
 	History *calls.History `codec:"hi,omitempty"`
 	// Recurrent and Streams are copied from the step.
 	Recurrent bool   `codec:"rc,omitempty"`
 	Streams   string `codec:"sm,omitempty"`
-	// WorkspaceName is for links to the web UI. An older leader sends none.
+	// WorkspaceName is for links to the web UI.
 	WorkspaceName string `codec:"wn,omitempty"`
 	// Env holds the workspace's variables as of the start of the run. It is empty until all nodes
 	// support it. EnvExpired reports that they are no longer stored.
@@ -212,8 +212,7 @@ type Assign struct {
 	EnvExpired bool              `codec:"ex,omitempty"`
 	// Sent is copied from the step. Only an agent that offers to run sent code receives it.
 	Sent *state.SentCode `codec:"sn,omitempty"`
-	// Pausable indicates that the step has no lease of its own, so its expiry only pauses it. It is false
-	// from an older leader.
+	// Pausable indicates that the step has no lease of its own, so its expiry only pauses it.
 	Pausable bool `codec:"pa,omitempty"`
 }
 
@@ -228,8 +227,7 @@ type Secret struct {
 // Abort instructs the agent to kill a process.
 type Abort struct {
 	Execution string `codec:"e"`
-	// Unwind reports that the call will not continue elsewhere, so its function may clean up. Older
-	// agents ignore it.
+	// Unwind reports that the call will not continue elsewhere, so its function may clean up.
 	Unwind bool `codec:"u,omitempty"`
 }
 

@@ -175,7 +175,7 @@ func (b *workerBlobs) releaseUploads(ctx context.Context, awaitLines func(contex
 	}
 	for batch := range slices.Chunk(names, holdBatchSize) {
 		if err := b.link.retry(ctx, func(ctx context.Context, c *client.Client) error { return c.ReleaseBlobs(ctx, batch) }); err != nil {
-			b.Log.Debug("cannot release uploads, so the nodes keep them for two hours", "error", err) // as older ones always do
+			b.Log.Debug("cannot release uploads, so the nodes keep them for two hours", "error", err)
 		}
 	}
 }

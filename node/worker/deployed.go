@@ -27,8 +27,7 @@ func (w *Worker) followCode(ctx context.Context) {
 	versionsDigest, knowsWork, used := "", false, usedDeployments{}
 	for digest, warned := "", false; ctx.Err() == nil; {
 		code, err := w.readCode(ctx, digest, "")
-		latest := cmp.Or(code.VersionsDigest, code.Digest) // older nodes send no demand
-		if err == nil && latest != versionsDigest {
+		if err == nil && code.VersionsDigest != versionsDigest {
 			err = w.env.refresh(ctx) // for the secrets
 		}
 		apiErr, responded := errors.AsType[*client.Error](err)
@@ -52,7 +51,7 @@ func (w *Worker) followCode(ctx context.Context) {
 			continue
 		}
 		w.env.setCode(code.Versions)
-		w.deployed.SetNeeds(used.needs(code, w.deployed.HasPackages), latest != versionsDigest)
+		w.deployed.SetNeeds(used.needs(code, w.deployed.HasPackages), code.VersionsDigest != versionsDigest)
 		if digest == "" && len(code.Versions) == 0 {
 			w.log.Warn("nothing is deployed in this workspace: check --workspace, unless this worker is only for notebooks", "workspace", w.cfg.Workspace)
 		}
@@ -60,7 +59,8 @@ func (w *Worker) followCode(ctx context.Context) {
 			knowsWork = code.Selection == nil || code.Selection.Connected
 			w.declare(func() { w.hasCode = knowsWork })
 		}
-		digest, versionsDigest = code.Digest, latest
+		digest = code.Digest
+		versionsDigest = code.VersionsDigest
 		if knowsWork {
 			clock.Sleep(ctx, codeInterval)
 		}

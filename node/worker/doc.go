@@ -14,8 +14,6 @@
 //   - It declares its targets after registering its workflows, so that they can be submitted as
 //     soon as users see the worker.
 //   - It learns of deployed code by long polling (deployed.go), and imports what it has work for.
-//   - It declares its deadline together with its targets, in a request that older nodes refuse. In the
-//     first frame, a relaying node could drop the field unnoticed.
 //   - It persists nothing. Its directory is temporary, and is removed on exit or by the next worker
 //     on the machine. Only installed code may outlive it, in a cache (pyexec/dircache).
 package worker

@@ -52,7 +52,7 @@ func (r *remoteEnv) refresh(ctx context.Context) error {
 	if r.workspace == "" {
 		return nil
 	}
-	env, err := c.Env(ctx, r.workspace) // an older node has no such route
+	env, err := c.Env(ctx, r.workspace)
 	if err != nil {
 		return err
 	}

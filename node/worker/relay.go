@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
 // Relay forwards frames between an agent that is attached to this node and the leader, until either
@@ -32,6 +33,11 @@ func Relay(ctx context.Context, project string, principal core.Principal, agent 
 		return errors.New("the first frame of a stream must be hello")
 	case !strings.HasPrefix(hello.Open.Node, core.WorkerPrefix):
 		return fmt.Errorf("a worker must not identify itself as node %q", hello.Open.Node)
+	case state.IsUnsupported(hello.Open.Schema): // a leader of the previous release may admit it
+		refusal := hello.Open.RefuseUnsupported()
+		agent.Send(&wire.Frame{Refused: &wire.Refused{Reason: refusal.Message}})
+		_, _ = agent.Recv(helloCtx) // the agent closes the connection once it has read this
+		return refusal
 	}
 	hello.Open.Project, hello.Principal = project, &principal
 	session := hello.Open.Session

@@ -34,7 +34,8 @@ func startRelay(t *testing.T, dialErr error) (worker, leader wire.Conn, relayErr
 }
 
 func helloFrom(node string) *wire.Frame {
-	return &wire.Frame{Hello: &wire.Hello{Fresh: true, Open: core.OpenSession{Session: "S1", Node: node, Project: "other"}}}
+	open := core.OpenSession{Session: "S1", Node: node, Project: "other", Schema: state.Baseline}
+	return &wire.Frame{Hello: &wire.Hello{Fresh: true, Open: open}}
 }
 
 func requestFrame(t *testing.T, r core.Request) *wire.Frame {

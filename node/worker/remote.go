@@ -28,6 +28,10 @@ func (w *Worker) dial(ctx context.Context) (wire.Conn, error) {
 		return nil, err
 	}
 	c := w.link.nodes[s.node]
+	if err := w.checkVersion(ctx, c); err != nil {
+		_ = s.conn.CloseNow()
+		return nil, err
+	}
 	return &welcomeConn{wire.NewSocketConn(s.conn), func() {
 		if w.link.switchTo(s.node) {
 			w.log.Info("connected through another node", "node", c.Node())

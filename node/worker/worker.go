@@ -134,6 +134,8 @@ type Worker struct {
 	stopImports context.CancelFunc // of deployed code
 	wg          sync.WaitGroup
 	fatal       chan error
+	// supportedNodes has the clients of the nodes that have passed checkVersion.
+	supportedNodes sync.Map
 }
 
 // New returns a worker without starting it.
@@ -213,7 +215,6 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		Deadline:        w.deadline(),
 		MinLease:        cfg.Lease,
 		WorkerReport:    func() *wire.WorkerReport { return w.report.Swap(nil) },
-		OnTooOld:        w.halt,
 		CheckDisk:       w.checkDisk,
 		OnRefused: func(reason string) {
 			if cfg.Launch != nil {
@@ -253,7 +254,7 @@ func (w *Worker) start(ctx context.Context) error {
 		}
 	}
 	if len(w.cfg.Repos) > 0 {
-		_ = w.env.refresh(ctx) // an older node has no variables
+		_ = w.env.refresh(ctx) // follow retries
 		s := modules.Serving{Pool: w.pool, Reload: w.cfg.Reload, OnDiscovery: w.handleDiscovery, CheckFatal: modules.CheckHasTargets, Halt: w.halt}
 		if err := s.Start(ctx, w.runCtx, &w.wg); err != nil {
 			return err

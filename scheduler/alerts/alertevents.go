@@ -241,21 +241,6 @@ func failingCondition(e *state.Execution) string {
 	return failingPrefix + e.Workspace + " " + e.Module + "/" + e.Target
 }
 
-// clearLegacyCondition clears a condition written by a build that did not record the schedule. It
-// reports whether the workflow's next success is a recovery: with several schedules, another one
-// may still be failing.
-func (w *alertEvaluator) clearLegacyCondition(e *state.Execution) bool {
-	if !w.clearCondition(failingCondition(e)) {
-		return false
-	}
-	schedules := 0
-	for s := range w.Schedules(e.Workspace) {
-		if s.Plan.Module == e.Module && s.Plan.Target == e.Target {
-			schedules++
-		}
-	}
-	return schedules <= 1
-}
 
 // hasOtherBackfillFailures reports whether a run belongs to a backfill in which other values have
 // failed or are being rerun. The run's success does not mean that they have recovered.
@@ -291,14 +276,13 @@ func (w *alertEvaluator) scanEndedRuns() {
 		}
 		event := w.event(AlertFailed, e)
 		event.Schedule = w.Run(submitted.Run).Schedule
-		recovered := w.clearLegacyCondition(e)
 		condition := failingCondition(e) + " " + event.Schedule
 		if result.Type.Failed() {
 			event.Text = core.FailureReason(result)
 			w.addFailure(condition, event)
 		} else if !w.hasOtherBackfillFailures(e, event.Schedule) {
 			event.Kind = AlertRecovered
-			w.addSuccess(condition, event, w.clearCondition(condition) || recovered)
+			w.addSuccess(condition, event, w.clearCondition(condition))
 		}
 	}
 }
@@ -511,11 +495,10 @@ func (w *alertEvaluator) findUnreachableNodes(since int64, found map[string]Aler
 
 // reportNodeRecovery adds an event if a node that the rule reported as unreachable is reachable
 // again. Full disks and faults have no such event, because the leader gets them from the nodes and
-// may simply not have received them yet. A node running an older version, which may become the next
-// leader, has no message text for this event.
+// may simply not have received them yet.
 func (w *alertEvaluator) reportNodeRecovery(condition string) {
 	id, isNodeCondition := strings.CutPrefix(condition, AlertNode+" ")
-	if m := w.Member(id); isNodeCondition && m != nil && !m.Removed && m.UnreachableSince == 0 && state.FeatureNodeRecoveryAlert.SupportedByAll(&w.View) {
+	if m := w.Member(id); isNodeCondition && m != nil && !m.Removed && m.UnreachableSince == 0 {
 		w.urgent = true
 		w.events = append(w.events, AlertEvent{Kind: AlertNodeRecovered, At: w.Now, Node: m.Name})
 	}

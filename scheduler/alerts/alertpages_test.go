@@ -97,10 +97,9 @@ func TestHandlersGetEveryFailure(t *testing.T) {
 	}
 }
 
-func TestHandlersWithOlderNodes(t *testing.T) {
+func TestHandlersOfOlderData(t *testing.T) {
 	t.Parallel()
-	r, w := rig.NewAlertRig(t, alerts.PutAlert{On: []string{alerts.AlertFailed}}) // as an older leader stores it
-	r.Write(&state.Member{ID: "N1", Name: "old", Schema: 4})
+	r, w := rig.NewAlertRig(t, alerts.PutAlert{On: []string{alerts.AlertFailed}}) // as version 0.4.0 has stored it
 	fail := func(n int) {
 		for range n {
 			endRun(r, w, strings.Repeat("<", 300))
@@ -112,7 +111,7 @@ func TestHandlersWithOlderNodes(t *testing.T) {
 		t.Fatalf("the first page has %d of 100 events", got)
 	}
 	a := *r.Store.View().Alert("", "a")
-	a.EvaluatedUntil = r.Now // an older leader reports the rest, and preserves Resume
+	a.EvaluatedUntil = r.Now // that version has reported the rest, and preserved Resume
 	r.Write(&a)
 	fail(30)
 	if got := len(handledRuns(r, func() {})); got != 30 {

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
@@ -127,7 +126,4 @@ func TestQuietAlertRefusals(t *testing.T) {
 	r.Refused(core.CodeBadRequest, &alerts.MuteAlert{Name: "a", For: rig.Hour})
 	r.Refused(core.CodeNotFound, &alerts.MuteAlert{Name: "b", For: rig.Hour})
 	r.Refused(core.CodeBadRequest, &alerts.PutAlert{Name: "b", On: []string{alerts.AlertNode}, To: []byte("x"), Remind: rig.Hour})
-	r = rig.New(t)
-	r.Write(&state.Member{ID: "N1", Name: "old", Schema: 4})
-	r.Refused(core.CodeUpgradeNeeded, &alerts.PutAlert{Name: "b", On: []string{alerts.AlertFailed}, To: []byte("x"), Remind: rig.Hour})
 }

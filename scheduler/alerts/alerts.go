@@ -79,11 +79,6 @@ func (r *PutAlert) Decide(d *core.Decision) (core.Response, error) {
 	if err := r.Check(); err != nil {
 		return core.Response{}, err
 	}
-	for _, kind := range r.On {
-		if err := d.Allow(alertFeatures[kind]); err != nil {
-			return core.Response{}, err
-		}
-	}
 	if d.Alert(r.Workspace, r.Name) != nil {
 		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "an alert named " + r.Name + " is already defined", Hint: "delete it first, or choose another name", Details: map[string]string{"name": "exists"}}
 	}
@@ -296,13 +291,3 @@ func newNotificationID(d *core.Decision) string {
 	return d.NewID("A"+base36(d.Now), 4, func(id string) bool { return d.Notification(id) != nil })
 }
 
-// alertFeatures holds the version gates of the alert kinds that are newer than alerts.
-var alertFeatures = map[string]state.Format{
-	AlertAlive:        state.FeatureAliveAlert,
-	AlertSkipped:      state.FeatureSkippedAlert,
-	AlertQuota:        state.FeatureQuotaAlert,
-	AlertDiskForecast: state.FeatureDiskForecastAlert,
-	AlertTaskFailed:   state.FeatureTaskFailedAlert,
-	AlertPool:         state.FeaturePoolAlert,
-	AlertRetrying:     state.FeatureRetryingAlert,
-}

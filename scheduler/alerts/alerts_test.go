@@ -105,20 +105,28 @@ func TestBackfillRecoversAsAWhole(t *testing.T) {
 	r.WantNotifications(r.Notifications(alerts.AlertBatchWindow), "1 recovered m/flow s")
 }
 
-// Earlier builds recorded which workflow was failing, but not which of its schedules.
 func TestFailuresRecordedByEarlierBuild(t *testing.T) {
 	t.Parallel()
 	for _, names := range [][]string{{}, {"backup"}, {"backup", "hello"}} {
 		r, w := rig.NewAlertRig(t, alerts.PutAlert{On: []string{alerts.AlertRecovered}})
+		plan := state.Plan{Module: "m", Target: "flow", Cron: "@yearly"}
 		for _, name := range names {
-			r.OK(&schedules.PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "@yearly"}})
+			r.OK(&schedules.PutSchedule{Workspace: w, Name: name, Create: true, Plan: plan})
 		}
 		recorded := *r.Store.View().Alert("", "a")
 		recorded.Reported = []string{"failing " + w + " m/flow"}
 		r.Write(&recorded)
-		r.OK(rig.ReportValue("S1", r.OK(rig.SubmitRun(w, r.Now)).ExecutionID, "1"))
+		r.Migrate()
+		root := r.OK(rig.SubmitRun(w, r.Now))
+		if len(names) > 0 {
+			scheduled := *r.Store.View().Run(root.RunID)
+			scheduled.Schedule = names[0]
+			r.Write(&scheduled)
+		}
+		r.OK(rig.ReportValue("S1", root.ExecutionID, "1"))
 		if len(names) <= 1 {
-			r.WantNotifications(r.Notifications(alerts.AlertBatchWindow+1), "1 recovered m/flow")
+			want := strings.Join(append([]string{"1 recovered m/flow"}, names...), " ")
+			r.WantNotifications(r.Notifications(alerts.AlertBatchWindow+1), want)
 		} else {
 			r.WantNotifications(r.Notifications(alerts.AlertBatchWindow + 1)) // it is unknown which schedule failed
 		}
@@ -147,22 +155,20 @@ func TestOutcomesNotReportedAsFailures(t *testing.T) {
 func TestConditionsAreReportedOnce(t *testing.T) {
 	t.Parallel()
 	r, w := rig.NewAlertRig(t, alerts.PutAlert{On: []string{alerts.AlertNode, alerts.AlertDisk, alerts.AlertNotFinished}, After: 2 * membership.UnreachableAfter})
-	r.OK(&membership.RecordMember{ID: "N1", Name: "host1", Schema: 2})
+	r.OK(&membership.RecordMember{ID: "N1", Name: "host1"})
 	root := r.OK(rig.SubmitRun(w, r.Now)).ExecutionID
 	r.Now += membership.UnreachableAfter
 	r.OK(&membership.RecordMember{ID: "N1", Away: true})
 	r.WantNotifications(r.Notifications(59_000))
 	r.WantNotifications(r.Notifications(1000, "host2"), "3 disk host2 node host1 no node can reach it: restart it, or check its network not-finished m/flow")
 	r.WantNotifications(r.Notifications(60_000, "host2"))
-	r.OK(&membership.RecordMember{ID: "N1", Name: "host1", Schema: 2})
+	r.OK(&membership.RecordMember{ID: "N1", Name: "host1"})
 	r.OK(rig.ReportValue("S1", root, "1"))
 	r.WantNotifications(r.Notifications(1000), "1 back host1")
 	r.WantNotifications(r.Notifications(60_000))
 	r.OK(&membership.RecordMember{ID: "N1", Away: true})
 	r.WantNotifications(r.Notifications(60_000, "host2"), "2 disk host2 node host1 no node can reach it: restart it, or check its network")
-	r.OK(&membership.RecordMember{ID: "N2", Name: "older", Schema: 1}) // the older node would write the message without its text
-	r.OK(&membership.RecordMember{ID: "N1", Name: "host1", Schema: 2})
-	r.WantNotifications(r.Notifications(60_000, "host2"))
+
 }
 
 // The leader marks a node as unreachable after a minute without contact. That minute counts toward

@@ -161,12 +161,3 @@ func TestDiskForecastIsReportedDaily(t *testing.T) {
 	r.WantNotifications(evaluate(23 * rig.Hour))
 	r.WantNotifications(evaluate(rig.Hour), "1 disk-forecast n 1 soon")
 }
-
-func TestStandstillAlertsNeedUpgradedNodes(t *testing.T) {
-	t.Parallel()
-	r := rig.New(t)
-	r.Write(&state.Member{ID: "N1", Name: "old", Schema: 3})
-	for _, kind := range []string{alerts.AlertSkipped, alerts.AlertQuota, alerts.AlertDiskForecast} {
-		r.Refused(core.CodeUpgradeNeeded, &alerts.PutAlert{Name: "a", On: []string{alerts.AlertFailed, kind}, To: []byte("x")})
-	}
-}

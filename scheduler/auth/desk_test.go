@@ -13,7 +13,6 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
-	"github.com/coflux-mesh/coflux/scheduler/membership"
 )
 
 func startAtDesk(r *rig.Rig, principal core.Principal, workspace string) core.Response {
@@ -24,7 +23,6 @@ func startAtDesk(r *rig.Rig, principal core.Principal, workspace string) core.Re
 
 var deskUser = core.Principal{User: "ann", Role: "desk:office", Workspaces: []string{core.AllWorkspaces}}
 
-// Older nodes look up a role in the same table, but their copy lacks the desk roles.
 func TestDeskRolesAllowNothingElse(t *testing.T) {
 	t.Parallel()
 	for role, valid := range map[string]bool{"desk:office": true, "desk:a,b": true, "link:a.b/c": true, "desk": false, "desk:": false, "desk:a,": false, "desk:*": false, "link:a": false} {
@@ -39,8 +37,6 @@ func TestDeskRolesAllowNothingElse(t *testing.T) {
 	}
 	r.Refused(core.CodeBadRequest, token("link:m/flow", 0))
 	r.Refused(core.CodeForbidden, &scheduler.Authenticated{By: deskUser, Request: rig.SubmitRun(r.Workspace(), r.Now)})
-	r.OK(&membership.RecordMember{ID: "old", Name: "old"})
-	r.Refused(core.CodeUpgradeNeeded, token("desk:office", 0))
 }
 
 func TestDeskSendsOneEmailWhenRunEnds(t *testing.T) {

@@ -28,11 +28,6 @@ func (r *AddIssuer) Decide(d *core.Decision) (core.Response, error) {
 	if err := r.check(); err != nil {
 		return core.Response{}, err
 	}
-	for _, g := range r.Grants {
-		if err := allowRole(d, g.Role); err != nil {
-			return core.Response{}, err
-		}
-	}
 	if old := d.IssuerByURL(r.URL); old != nil {
 		if r.matches(old) {
 			return core.Response{}, nil

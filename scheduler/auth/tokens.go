@@ -49,9 +49,6 @@ func (r *CreateToken) Decide(d *core.Decision) (core.Response, error) {
 	if err := checkEscalation(d, r); err != nil {
 		return core.Response{}, err
 	}
-	if err := allowRole(d, r.Role); err != nil {
-		return core.Response{}, err
-	}
 	if r.Issuer != "" {
 		if d.Issuer(r.Issuer) == nil {
 			return core.Response{}, core.Refuse(core.CodeUnauthorized, "the mesh no longer accepts logins from this issuer")
@@ -150,10 +147,3 @@ func ValidPattern(pattern string) bool {
 // unknownRoleMessage is the error message for a role that does not exist.
 const unknownRoleMessage = "unknown role %q: use read, submit, worker, operate or admin, or desk:GROUP for workflows with share=\"GROUP\""
 
-// allowRole refuses a desk role as long as the mesh has older nodes that do not support it.
-func allowRole(d *core.Decision, role string) error {
-	if !core.DeskRolePattern.MatchString(role) {
-		return nil
-	}
-	return d.Allow(state.FeatureDeskRoles)
-}

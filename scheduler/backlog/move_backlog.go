@@ -20,17 +20,13 @@ func moveSweep(v *state.View, workspace, module string) *state.Sweep {
 }
 
 // MoveBacklog starts the sweep for a version that has just become current, or restarts the one in
-// progress. A rollback withdraws all versions that it passes. While a node is too old for the sweep, or
-// with keepQueued, runs keep their code, which CountBacklog reports.
+// progress. A rollback withdraws all versions that it passes. With keepQueued, runs keep
+// their code, which CountBacklog reports.
 func MoveBacklog(d *core.Decision, deployment *state.Deployment, withdrawn []string, keepQueued bool) {
 	if EndMoves(d, deployment, withdrawn); keepQueued {
 		return
 	}
-	s := newMoveSweep(d, deployment, withdrawn)
-	// Raising the schema number prevents a downgrade, so it needs a reason.
-	if f := state.FeatureQueuedMoves; f.Committed(&d.View) || f.Available(&d.View) && movesAny(d, s) && d.Allow(f) == nil {
-		d.Put(s)
-	}
+	d.Put(newMoveSweep(d, deployment, withdrawn))
 }
 
 // newMoveSweep returns a sweep from the beginning, which also does the work of the one in progress.
@@ -43,15 +39,6 @@ func newMoveSweep(d *core.Decision, deployment *state.Deployment, withdrawn []st
 	return s
 }
 
-func movesAny(d *core.Decision, s *state.Sweep) bool {
-	m := NewMover(&d.View)
-	for e := range d.Unfinished(s.Subject) {
-		if m.isSwept(s, e) {
-			return true
-		}
-	}
-	return false
-}
 
 // isSwept reports whether a sweep moves e. A deploy leaves delayed runs to their timers, or it would
 // rewrite them each time.
@@ -151,16 +138,16 @@ func CountBacklog(before, after *state.View, workspace, deployment string) (b Ba
 			}
 		}
 	}
-	m, outdatedNodes := NewMover(after), state.FeatureQueuedMoves.Require(after)
+	m := NewMover(after)
 	for e := range after.Unfinished(workspace) {
 		if m.IsOutdated(e) && isCovered(e) {
-			b.add(m, e, outdatedNodes)
+			b.add(m, e)
 		}
 	}
 	return b
 }
 
-func (b *Backlog) add(m *Mover, e *state.Execution, outdatedNodes error) {
+func (b *Backlog) add(m *Mover, e *state.Execution) {
 	refusal, sweep := m.obstacle(e), moveSweep(m.view, e.Workspace, e.Module)
 	switch {
 	case refusal == nil && sweep != nil && m.isSwept(sweep, e):
@@ -170,8 +157,6 @@ func (b *Backlog) add(m *Mover, e *state.Execution, outdatedNodes error) {
 	case !e.Due && m.movesWhenDue(e): // it is not queued yet
 	case refusal != nil:
 		b.Staying = addStaying(b.Staying, e.Run, refusal)
-	case outdatedNodes != nil:
-		b.Staying = addStaying(b.Staying, e.Run, core.UpgradeNeeded(outdatedNodes))
 	case m.TakesVariablesAtStart(e):
 		b.Moved++
 	default:

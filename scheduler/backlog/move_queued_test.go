@@ -179,9 +179,6 @@ func TestWhichQueuedRunsMove(t *testing.T) {
 				if got := r.change(d); got != want || (r.Bundle(id) == "good") != (want == moved) {
 					t.Fatalf("counts %q and bundle %s, want %q", got, r.Bundle(id), want)
 				}
-				if raised := state.FeatureQueuedMoves.Committed(r.Store.View()); raised != (want == moved) {
-					t.Errorf("the schema number was raised: %v", raised)
-				}
 				r.OK(r.setEnv("1"))
 				move := &backlog.MoveQueuedRun{Workspace: r.w, Run: state.ExtractRunID(id)}
 				if tt.refusal != "" {
@@ -345,20 +342,6 @@ func TestDelayedRunLeavesCacheOfOldCode(t *testing.T) {
 			t.Errorf("with the version %s, the run is %+v", version, e)
 		}
 	}
-}
-
-func TestQueuedRunsStayBesideAnOlderNode(t *testing.T) {
-	t.Parallel()
-	r := newBacklogRig(t, "{}")
-	r.Write(&state.Member{ID: "N1", Name: "old", Schema: 5})
-	id := r.submit()
-	if got := r.change(r.deploy("good", "{}", 1)); got != "0 0 upgrade_needed=1" || r.Bundle(id) != "bad" {
-		t.Errorf("counts %q, bundle %s", got, r.Bundle(id))
-	}
-	r.Refused(core.CodeUpgradeNeeded, &backlog.MoveQueuedRun{Workspace: r.w, Run: state.ExtractRunID(id)})
-	d := r.deploy("next", latestDefinition, 0)
-	d.QueuedLatest = true
-	r.Refused(core.CodeUpgradeNeeded, d)
 }
 
 func TestAdviceForOldCodeNamesTheRun(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/core"
-	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 )
 
 // definitionWith returns a definition with parameters, whose names are separated by spaces. Those
@@ -92,18 +91,5 @@ func TestRepairSelectsArgumentsOfTheStep(t *testing.T) {
 		if !strings.Contains(got, tt.want) {
 			t.Errorf("%+v: got %s", tt, got)
 		}
-	}
-}
-
-func TestOlderNodeGetsNoReorderedArguments(t *testing.T) {
-	t.Parallel()
-	step := &state.Step{Signature: "(ref,cents=)", Arguments: rig.IntArgs(1)}
-	callee := core.Callee{Signatures: []state.Signature{"(ref,discount=,cents=)"}, OlderNode: "n2"}
-	if got := callee.Misfit(step); got != "" {
-		t.Errorf("no argument has moved, but: %s", got)
-	}
-	step.Arguments = append(step.Arguments, rig.IntArgs(900)...)
-	if got := callee.Misfit(step); !strings.Contains(got, "cents in another position, and node n2") {
-		t.Errorf("the problem is %q", got)
 	}
 }

@@ -108,7 +108,6 @@ func TestCacheMatchesEntriesByEitherKey(t *testing.T) {
 		if hit := r.Execution(r.Execution(root).Run+":3:1").Result != nil; hit != tt.hit {
 			t.Errorf("%s: cache hit = %t", tt.name, hit)
 		}
-		r.WantSchema(state.Baseline)
 	}
 }
 

@@ -39,9 +39,6 @@ func TestInvalidEventsAreRefused(t *testing.T) {
 	wait := awaitEventRequest(root, "k", 1)
 	wait.Timeout = new(int64(-1))
 	r.Refused(core.CodeBadRequest, wait)
-	if schema := r.Store.View().Schema(); schema >= 3 {
-		t.Errorf("refused requests raised the schema to %d", schema)
-	}
 }
 
 func TestEventWaitIsNotUserInput(t *testing.T) {

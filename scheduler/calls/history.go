@@ -24,7 +24,7 @@ type History struct {
 	ChangedCalls []ChangedCall `codec:"d,omitempty"`
 	// RenewedCalls take a stream or a handle that a replay gets anew, so they match no later call.
 	RenewedCalls []RecordedCall `codec:"e,omitempty"`
-	// Change is what has changed since the earlier calls, such as ChangeOfCode. Older leaders omit it.
+	// Change is what has changed since the earlier calls, such as ChangeOfCode.
 	Change string `codec:"h,omitempty"`
 	// LastCall is the last call before that change, whatever its outcome, or nil.
 	LastCall *RecordedCall `codec:"l,omitempty"`
@@ -39,7 +39,7 @@ type History struct {
 	Reusable []ChangedCall `codec:"r,omitempty"`
 	// Moved is as in state.Run.
 	Moved []state.MovedTask `codec:"m,omitempty"`
-	// Workflow is the module and name of the run's workflow. Older leaders omit it.
+	// Workflow is the module and name of the run's workflow.
 	Workflow string `codec:"k,omitempty"`
 	// Strict reports that the run fails instead of diverging.
 	Strict bool `codec:"s,omitempty"`
@@ -55,8 +55,6 @@ type History struct {
 	Journal *Journal `codec:"j,omitempty"`
 	// Now is the log time of the assignment, or 0 if the attempt must not use recorded deadlines.
 	Now int64 `codec:"t,omitempty"`
-	// Unavailable is the reason why this mesh cannot record observations, or "" if it can.
-	Unavailable string `codec:"x,omitempty"`
 }
 
 // FollowsChange reports whether the attempt is compared with calls or decisions from before a change.
@@ -95,9 +93,6 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 	if run == nil || !run.Durable {
 		return nil
 	}
-	if err := state.FeatureHistory.Require(v); err != nil {
-		return &History{Unavailable: err.Error()}
-	}
 	h := &History{NextID: 1, Strict: run.Strict}
 	if e.Attempt > 1 {
 		r := replayFor(v, e)
@@ -107,7 +102,10 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 		h.Reusable, h.Journal = r.reusable, r.journal(e, h.ChangedCalls)
 	}
 	h.NoExemption = run.NoExemption
-	h.Now, h.Accepted, h.Moved, h.Workflow = deadlineClock(v), core.AcceptedDifferences(v, run), run.Moved, run.Module+"/"+run.Target
+	h.Now = v.Time()
+	h.Accepted = core.AcceptedDifferences(v, run)
+	h.Moved = run.Moved
+	h.Workflow = run.Module + "/" + run.Target
 	return h
 }
 

@@ -232,11 +232,10 @@ func (c *changedCalls) markDropped(calls []positionedCall) {
 // listChanged adds the calls that e must not repeat to its history, except those in History.Calls.
 func (r *replay) listChanged(h *History, e *state.Execution) {
 	c, v := &r.changed, r.v
-	if h.Change = c.change; !c.active || c.changedAt == 0 && !knowsStrictRule(v, e) {
+	h.Change = c.change
+	if !c.active {
 		return
 	}
-	// An older agent would stop at a Renewable call even after a new result.
-	omitsRenewable := c.hasUnkeyed && !agentSupports(v, e, state.FeatureRenewedCalls)
 	exact, handled := map[int]bool{}, r.handledFailures()
 	for _, call := range h.Calls {
 		exact[call.Step] = true
@@ -271,21 +270,14 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 		changed := ChangedCall{RecordedCall: recordedCall(r.v, call.Step), Owed: isOwed, Items: call.Items, Exclusive: gone[t], Gone: gone[t], Handled: handled[call.Number]}
 		changed.Skipped = c.skippedIn[call.Number] > c.madeIn[call.Number]
 		hasEffect := changed.addEffects(v, call.Run, steps, isOld)
-		isReleased := changed.Renewable && (omitsRenewable || c.madeIn[call.Number] < c.renewedIn)
+		isReleased := changed.Renewable && c.madeIn[call.Number] < c.renewedIn
 		if hasEffect && !isReleased {
 			h.ChangedCalls = append(h.ChangedCalls, changed)
 		}
 	}
 }
 
-func knowsStrictRule(v *state.View, e *state.Execution) bool {
-	return agentSupports(v, e, state.FeatureStrictRule)
-}
 
-func agentSupports(v *state.View, e *state.Execution, feature state.Format) bool {
-	s := v.Session(e.Session)
-	return s != nil && feature.SupportedBy(s.Schema)
-}
 
 // handledFailures returns the steps whose failure the history keeps, and to which a call has reacted.
 func (r *replay) handledFailures() map[int]bool {

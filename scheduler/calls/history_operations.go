@@ -179,7 +179,7 @@ func (list operations) forgetChanged() {
 func (r *replay) journal(e *state.Execution, calls []ChangedCall) *Journal {
 	j := &Journal{Recurrence: e.RecurrenceStart, Decided: r.decidedOperations(calls)}
 	if !r.isRoot {
-		if len(j.Decided) == 0 || !knowsStrictRule(r.v, e) || r.v.Step(e.ID().StepID()).Items > 0 {
+		if len(j.Decided) == 0 || r.v.Step(e.ID().StepID()).Items > 0 {
 			return nil
 		}
 		j.Task = e.Step

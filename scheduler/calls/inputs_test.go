@@ -389,5 +389,4 @@ func TestOnlyFirstExecutionWarnsAboutReusedAnswer(t *testing.T) {
 	if !r.OK(&calls.SubmitInput{Session: "S1", Execution: rig.Next(root, 1), Number: 2, Reused: input}).Repeated {
 		t.Error("the next attempt warned again")
 	}
-	r.WantSchema(state.Baseline)
 }

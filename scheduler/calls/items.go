@@ -12,8 +12,7 @@ import (
 )
 
 // TypeItem is the SubmitStep.Type of a call for an item that has failed in a batch. Its step is a
-// regular task. Older leaders refuse the type, so they never run the item a second time, and the
-// call needs no new schema version.
+// regular task.
 const TypeItem state.TargetType = "item"
 
 // ItemCall marks a call for a map item that was previously part of a batch.
@@ -43,7 +42,7 @@ type batchItem struct {
 // resolveItem validates the Item of a call and returns the call as a regular task call.
 func resolveItem(d *core.Decision, parent *state.Execution, r *SubmitStep) (*SubmitStep, *batchItem, error) {
 	if r.Item == nil {
-		return r, nil, nil // an older node may have dropped the field: TypeItem is then refused
+		return r, nil, nil
 	}
 	id, _ := state.ParseExecutionID(r.Item.Batch)
 	batch := d.Execution(id)
@@ -148,7 +147,7 @@ func recordFailure(d *core.Decision, i *batchItem, e *state.Execution) {
 
 // recordRetriedFailure gives the first attempt of a step the failure in a batch that it retries, if any.
 func recordRetriedFailure(d *core.Decision, i *batchItem, e *state.Execution) {
-	if i == nil || i.Retries == nil || !i.Retries.Type.Failed() || !core.StoresSignatures(&d.View) {
+	if i == nil || i.Retries == nil || !i.Retries.Type.Failed() {
 		return
 	}
 	result := state.Result{Type: i.Retries.Type, Reason: core.TruncateLine(i.Retries.Reason)}

@@ -75,9 +75,6 @@ func TestFailedItemRunsAgainOnlyAfterRerun(t *testing.T) {
 	if a, b := r.OK(itemCall(root, 1, batch, 1)).ExecutionID, r.OK(retried).ExecutionID; a != steps[1] || b != steps[2] {
 		t.Errorf("items that succeeded as %v are now %s and %s", steps[1:], a, b)
 	}
-	if schema := r.Store.View().Schema(); schema > state.FeatureHistory.Schema {
-		t.Errorf("failed items raised the schema to %d", schema)
-	}
 }
 
 func TestItemFailingAfterRerunStartedIsNotRerun(t *testing.T) {
@@ -115,7 +112,7 @@ func TestBadItemCallsAreRefused(t *testing.T) {
 	root := r.StartDurableRun()
 	batch := finishedBatch(r, root, 1)
 	for _, corrupt := range []func(*calls.SubmitStep){
-		func(c *calls.SubmitStep) { c.Item = nil }, // as an older node would decode the request
+		func(c *calls.SubmitStep) { c.Item = nil },
 		func(c *calls.SubmitStep) { c.Item.Batch = root },
 		func(c *calls.SubmitStep) { c.Item.Batch = "nonsense" },
 		func(c *calls.SubmitStep) { c.Item.Failure = nil },

@@ -34,7 +34,7 @@ func checkMovedDecision(d *core.Decision, caller *state.Execution, name string, 
 	case in.Event != nil:
 		what = "it waits for the event " + in.Event.Key + ", which " + asker + " has already received"
 	}
-	if !d.Run(caller.Run).Strict || !knowsStrictRule(&d.View, caller) {
+	if !d.Run(caller.Run).Strict {
 		d.Warn(caller, "The code has changed, and "+caller.Target+" may contradict an earlier decision: "+what+".")
 		return nil
 	}

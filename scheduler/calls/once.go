@@ -95,7 +95,7 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, 
 		if k.Status == state.OnceFailed { // a run that continues the owner was rerun
 			d.PutOnceStatus(k, state.OnceRunning, nil)
 		}
-		return permitCall(d, k), nil
+		return permitCall(k), nil
 	}
 	isOwner := k.Owner().StepID() == e.ID().StepID()
 	if k.Arguments != "" && k.Arguments != arguments && !(isOwner && k.Status == state.OnceFailed && d.Step(e.ID().StepID()).Edited) {
@@ -114,7 +114,7 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, 
 	case k.Status == state.OnceUnknown:
 		return core.Response{}, refuseUnknown(d, k)
 	case isOwner && k.Resumes && k.Status == state.OnceSucceeded: // a replay, which repeats no call
-		return permitCall(d, k), nil
+		return permitCall(k), nil
 	case isOwner && k.Status != state.OnceSucceeded && (!k.Partial || d.Run(e.Run).Durable):
 		return claimOnce(d, e, k, arguments, r.Window)
 	case k.Status == state.OnceSucceeded:
@@ -141,12 +141,9 @@ func checkOnceQuota(d *core.Decision, code string) error {
 }
 
 // permitCall returns the response to the execution that owns a key.
-func permitCall(d *core.Decision, k *state.OnceKey) core.Response {
-	resp := core.Response{Key: core.OnceIdempotencyKey(k), Once: &core.OnceResponse{Repeats: k.Repeats}}
-	if state.FeatureOnceGenerations.Available(&d.View) {
-		resp.Once.Generation = k.Generation()
-	}
-	return resp
+func permitCall(k *state.OnceKey) core.Response {
+	once := &core.OnceResponse{Repeats: k.Repeats, Generation: k.Generation()}
+	return core.Response{Key: core.OnceIdempotencyKey(k), Once: once}
 }
 
 // CheckOnceKey returns an error if a key is invalid.
@@ -191,7 +188,8 @@ func refuseUnknown(d *core.Decision, k *state.OnceKey) *core.Error {
 // refuseOnce returns the error for a call that is not run.
 func refuseOnce(d *core.Decision, k *state.OnceKey, code, problem string) *core.Error {
 	err := &core.Error{Code: code, Message: "the key " + strconv.Quote(k.Key) + " " + problem}
-	step, undo := k.Owner().StepID().String(), "run: coflux "+core.UndoCommand(&d.View, k)
+	step := k.Owner().StepID().String()
+	undo := "run: coflux " + core.UndoCommand(k)
 	if k.Execution != "" {
 		err.Message += " (" + k.Target + ", step " + step + ")"
 	}
@@ -249,7 +247,7 @@ func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, argumen
 		step.Key = key
 		d.Put(&step)
 	}
-	return permitCall(d, &k), nil
+	return permitCall(&k), nil
 }
 
 // checkOwnGeneration refuses a step that would replay the calls that it made in a generation that has
@@ -316,7 +314,7 @@ func resumeOnceOwner(d *core.Decision, e *state.Execution, k *state.OnceKey) err
 			return err
 		} else if refusal != nil {
 			stop := refuseOnce(d, k, CodeOnceRefused, "was used by a run that failed, and cannot be resumed: "+core.AsError(refusal).Message)
-			stop.Hint = "If nothing remains of its work, run this and submit again: coflux " + core.UndoCommand(&d.View, k)
+			stop.Hint = "If nothing remains of its work, run this and submit again: coflux " + core.UndoCommand(k)
 			return stop
 		}
 		warnAboutResumption(d, e, k, owner, resumed)
@@ -335,7 +333,8 @@ func joinOnce(d *core.Decision, e *state.Execution, k *state.OnceKey, first *sta
 		}
 	}
 	if first.ID().StepID() == e.ID().StepID() {
-		d.Warn(e, e.Target+" did not run again, because it has once=. If its effect has been undone, first run: coflux "+core.UndoCommand(&d.View, k))
+		d.Warn(e, e.Target+" did not run again, because it has once=. "+
+			"If its effect has been undone, first run: coflux "+core.UndoCommand(k))
 	}
 	endWithoutCall(d, e, k, &state.Result{Type: state.ResultCached, Link: first.ID().String(), Value: value})
 	return nil

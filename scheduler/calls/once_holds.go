@@ -78,10 +78,6 @@ func isInUse(d *core.Decision, k *state.OnceKey) bool {
 
 // holdOnce suspends e until its key is released. The next attempt claims the key again.
 func holdOnce(d *core.Decision, e *state.Execution, key string) error {
-	if err := d.Allow(state.FeatureOnceHolds); err != nil {
-		return &core.Error{Code: CodeOnceRefused, Message: "the key " + strconv.Quote(key) + " may have been lost in a restore or recovery, and " + core.AsError(err).Message,
-			Hint: "Upgrade them, follow 'coflux once missing', and rerun the run."}
-	}
 	wait := state.Reference{Kind: state.KindOnceKey, ID: state.OnceKeySubject(e.Workspace, key)}
 	_, err := (&core.Suspend{Session: e.Session, Execution: e.ID().String(), Handles: []state.Reference{wait}}).Decide(d)
 	return err
@@ -116,7 +112,7 @@ func releaseOrClose(key string) string {
 
 // releaseOnceKey lets the calls with a key proceed, now and later.
 func releaseOnceKey(d *core.Decision, workspace, key string) {
-	if gap := d.OnceGap(workspace); gap != nil && state.FeatureOnceHolds.Available(&d.View) {
+	if gap := d.OnceGap(workspace); gap != nil {
 		d.Put(&state.OnceRelease{Workspace: workspace, Key: key, Until: gap.Until})
 		d.WakeOnceKey(workspace, key)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
-	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
@@ -106,7 +105,6 @@ func TestOnlyCallsThatWouldRunAreHeld(t *testing.T) {
 			r.OK(rig.Failure(first, "declined"))
 		}
 		loseEntries(r)
-		r.WantSchema(state.FeatureOnceHolds.Schema)
 		second := r.OK(rig.Call("S1", root, 2)).ExecutionID
 		if r.OK(r.Claim(second)); r.Result(second) != map[bool]string{false: "suspended", true: "cached"}[succeeded] {
 			t.Errorf("succeeded is %t, and the second call is %s", succeeded, r.Result(second))
@@ -188,16 +186,6 @@ func TestReleaseAllLeavesNoRows(t *testing.T) {
 	if r.Drain(); r.Store.View().OnceGap(w) != nil || r.Store.View().OnceRelease(w, "k") != nil {
 		t.Error("the archived workspace has rows")
 	}
-}
-
-func TestGapWithoutKeysAdmitsOlderNodes(t *testing.T) {
-	t.Parallel()
-	r := rig.New(t)
-	root := r.StartRoot()
-	loseEntries(r)
-	r.WantSchema(state.Baseline)
-	r.OK(&membership.RecordMember{ID: "old", Name: "old", Version: "0.4.0", Schema: 5})
-	r.Refused(calls.CodeOnceRefused, r.Claim(r.OK(rig.Call("S1", root, 1)).ExecutionID))
 }
 
 func TestUnfinishedAtLoss(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
-	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/quotas"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
@@ -67,9 +66,6 @@ func TestOnceLifetime(t *testing.T) {
 		}
 		expectKeys(r, w, "running")
 	}
-	r, w, _ := newOnceRig(t)
-	r.OK(&membership.RecordMember{ID: "old", Name: "old", Schema: 5})
-	r.Refused(core.CodeUpgradeNeeded, set(w, 1000)) // as the leader, it would expire keys after 400 days
 }
 
 func TestForgetOnceKeysChecksEachKeyAgain(t *testing.T) {

@@ -68,18 +68,3 @@ func TestOnceStatus(t *testing.T) {
 		}
 	}
 }
-
-// A scan would miss the references of such a value, so its report must be stored from the first day.
-func TestHiddenReferenceRaisesSchema(t *testing.T) {
-	t.Parallel()
-	r := rig.New(t)
-	root := r.StartRoot()
-	for i, ids := range [][]string{{"Rother"}, {state.HiddenID, "Rother"}} {
-		submit := rig.Call("S1", root, int64(i+1))
-		submit.Arguments = []state.Value{{Data: []byte("null"), Holds: state.NewHolds(ids)}}
-		id, _ := state.ParseStepID(r.OK(submit).StepID)
-		if stored := r.Store.View().Step(id).Arguments[0].Holds != nil; stored != (i == 1) {
-			t.Errorf("the report %q is stored: %t", ids, stored)
-		}
-	}
-}

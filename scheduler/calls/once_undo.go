@@ -81,7 +81,7 @@ func (r *UndoOnceInTask) Decide(d *core.Decision) (core.Response, error) {
 	if e.Type != state.TypeTask || r.Generation < 0 {
 		return core.Response{}, core.Refuse(core.CodeBadRequest, "only a task can undo a key, and generations count from 1")
 	}
-	if err := cmp.Or(CheckOnceKey(r.Key), d.Allow(state.FeatureOnceGenerations)); err != nil {
+	if err := CheckOnceKey(r.Key); err != nil {
 		return core.Response{}, err
 	}
 	k, generation := d.OnceKey(e.Workspace, r.Key), r.Generation
@@ -111,12 +111,14 @@ func (r *UndoOnceInTask) Decide(d *core.Decision) (core.Response, error) {
 	case generation <= k.LastUndone, k.IsOpen() && generation < k.Generation(), k.Status == state.OnceClosed:
 		if r.Generation > 0 && k.Status == state.OnceSucceeded && k.Execution == "" {
 			d.WarnRun(e, fmt.Sprintf("%s has left the key %q as it is, because a user has recorded a result for a later generation than %d. "+
-				"If that is the effect that it undoes, run: coflux %s", e.Target, r.Key, generation, core.UndoCommand(&d.View, k)))
+				"If that is the effect that it undoes, run: coflux %s",
+				e.Target, r.Key, generation, core.UndoCommand(k)))
 		}
 		return resp, nil
 	case generation != k.Generation():
 		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("the key %q is in generation %d, and has no generation %d with an effect", r.Key, k.Generation(), generation),
-			Hint: "Pass the current().generation of the call that had the effect. To undo the current generation, run: coflux " + core.UndoCommand(&d.View, k)}
+			Hint: "Pass the current().generation of the call that had the effect. " +
+				"To undo the current generation, run: coflux " + core.UndoCommand(k)}
 	case r.Generation > 0 && k.Status == state.OnceSucceeded && k.Execution == "":
 		d.WarnRun(e, fmt.Sprintf("%s has undone the key %q, but a user had recorded its result, which may belong to a later generation than %d. "+
 			"If that effect remains, record it again with 'coflux once record'.", e.Target, r.Key, generation))
@@ -186,7 +188,7 @@ type undo struct {
 }
 
 func undoOnce(d *core.Decision, u undo) (*core.OnceResponse, error) {
-	if err := cmp.Or(CheckOnceKey(u.key), d.Allow(state.FeatureOnceGenerations)); err != nil {
+	if err := CheckOnceKey(u.key); err != nil {
 		return nil, err
 	}
 	resp, k := &core.OnceResponse{}, d.OnceKey(u.workspace, u.key)
@@ -256,7 +258,9 @@ func checkUndoSucceeded(d *core.Decision, k *state.OnceKey) error {
 		return err
 	}
 	return &core.Error{Code: CodeOnceUnknown, Message: fmt.Sprintf("the effect of the key %q may remain, because the task that was to undo it has not succeeded (step %s)", k.Key, step),
-		Hint: fmt.Sprintf("Find out what has happened. If the effect remains, rerun that task, or keep the effect with: coflux once record --value VALUE %s\nIf it is gone, run: coflux %s", core.ShellQuote(k.Key), core.UndoCommand(&d.View, k))}
+		Hint: fmt.Sprintf("Find out what has happened. If the effect remains, rerun that task, "+
+			"or keep the effect with: coflux once record --value VALUE %s\nIf it is gone, run: coflux %s",
+			core.ShellQuote(k.Key), core.UndoCommand(k))}
 }
 
 // hasUndoFailed reports whether the task that has undone a key has ended without a value.

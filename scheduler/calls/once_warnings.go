@@ -88,7 +88,8 @@ func warnAboutResumption(d *core.Decision, e *state.Execution, k *state.OnceKey,
 		d.Warn(resumed, text)
 	case compensated(&d.View, ended):
 		d.Warn(e, fmt.Sprintf("This run resumes run %s, because both have the key %q. That run has made calls after a failure, which it keeps, so it will probably fail again. "+
-			"If those calls have undone its work, run this and submit again: coflux %s", ended.Run, k.Key, core.UndoCommand(&d.View, k)))
+			"If those calls have undone its work, run this and submit again: coflux %s",
+			ended.Run, k.Key, core.UndoCommand(k)))
 	}
 }
 

@@ -265,7 +265,6 @@ func TestWindowOfKeyFromOlderVersion(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newKeyRig(t)
-			r.Write(&state.Setting{Name: state.SettingSchema, Value: 6})
 			for range c.tries {
 				r.loseResponse(0)
 			}
@@ -340,12 +339,4 @@ func TestKeyIsKeptUntilWindowEnds(t *testing.T) {
 	r.OK(&calls.ForgetOnceKeys{Workspace: r.workspace, Keys: []string{"k"}, Before: r.Now})
 	r.wait(4 * core.DayMillis)
 	r.expectStop(r.call("1"), 7*core.DayMillis)
-}
-
-func TestWindowNeedsUpgradedNodes(t *testing.T) {
-	t.Parallel()
-	r := newKeyRig(t)
-	r.Write(&state.Member{ID: "N1", Name: "old", Schema: 6})
-	r.loseResponse(0)
-	r.Refused(core.CodeUpgradeNeeded, r.claimWithin(r.call("1"), window))
 }

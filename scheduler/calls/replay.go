@@ -151,7 +151,7 @@ const callBatchBase = 1 << 40
 // recordCall adds a call with a memo option to the history, in the entry that makes the call. Its
 // memo key alone would not lead a replay to the same step.
 func recordCall(d *core.Decision, parent *state.Execution, r *SubmitStep, resp core.Response) {
-	if r.Memo != nil && r.Replay.Call != "" && r.Replay.Execution != resp.ExecutionID && d.Allow(state.FeatureHistory) == nil {
+	if r.Memo != nil && r.Replay.Call != "" && r.Replay.Execution != resp.ExecutionID {
 		d.Put(&state.ObservationBatch{Run: parent.Run, Step: parent.Step, Attempt: parent.Attempt, Number: callBatchBase + r.Number,
 			List: []state.Observation{{Kind: state.ObservedCall, Key: resp.ExecutionID, Call: r.Replay.Call, Request: r.Number}}})
 	}
@@ -170,8 +170,7 @@ type Observed struct {
 	Warning string `codec:"w,omitempty"`
 	// KeyRead is as in state.Facts.
 	KeyRead bool `codec:"k,omitempty"`
-	// TimedOut has calls for which the function, which is about to return, has stopped waiting. Leaders
-	// up to 0.5.0 ignore it.
+	// TimedOut has calls for which the function, which is about to return, has stopped waiting.
 	TimedOut []string `codec:"to,omitempty"`
 }
 

@@ -69,7 +69,7 @@ func (r *StartRun) Decide(d *core.Decision) (core.Response, error) {
 		started.InOnceGap = true
 		d.Put(&started)
 	}
-	if r.Transient && state.FeatureCallerKeys.Committed(&d.View) {
+	if r.Transient {
 		d.Put(&state.Request{Kind: state.RequestIdempotency, Workspace: caller.Workspace, ID: r.IdempotencyKey, Result: run,
 			ExpiresAt: d.Now + core.RequestWindow, Caller: r.Execution})
 	} else {

@@ -53,7 +53,6 @@ func TestStartRun(t *testing.T) {
 func TestTransientKeyLastsWhileItsCallerRuns(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
-	r.OK(core.RaiseSchemaNow())
 	w := r.OK(&core.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "N", Slots: 8, Schema: state.Introduced.MaxSchema()}).WorkspaceID
 	r.MarkReady("S1", w)
 	r.OK(&deployments.RegisterManifests{Workspace: w, Modules: []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "flow"}}}}})

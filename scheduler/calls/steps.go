@@ -40,7 +40,7 @@ type SubmitStep struct {
 	Replay Replay `codec:",omitempty"`
 	// Unmatched has the oldest unmatched call of each target in History.ChangedCalls, in a strict run.
 	Unmatched []state.UnmatchedCall `codec:",omitempty"`
-	// Identity is nil for the calls of clients and older agents.
+	// Identity is nil for the calls of clients.
 	Identity *core.CallIdentity `codec:",omitempty"`
 	// FormerModule is the module by which the run identifies the calls of a task that has moved, or "".
 	FormerModule string `codec:",omitempty"`
@@ -270,9 +270,7 @@ func createStep(d *core.Decision, c *stepCall) (*state.Step, error) {
 		Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow), Reuses: r.Replay.Reuse, Cleanup: r.Cleanup,
 	}
 	d.SetSignature(step, r.Signature)
-	if r.Replay.Map != "" && core.StoresSignatures(&d.View) {
-		step.Map = r.Replay.Map
-	}
+	step.Map = r.Replay.Map
 	step.Key, step.Unmatched = newStepKey(d, c), unmatchedFor(d, c)
 	step.Trace = cmp.Or(r.Trace.Sanitized(), d.Step(c.caller.ID().StepID()).Trace)
 	if c.caller.Session == state.ClientSession && r.Type == state.TypeWorkflow {

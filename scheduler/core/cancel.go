@@ -145,8 +145,7 @@ func (d *Decision) cancelOneRun(root *state.Execution, reason string, force bool
 // attempts of its step, up to and including attempt number through.
 func (d *Decision) CancelDescendants(first state.ExecutionID, through int, force bool) {
 	sweep := &state.Sweep{ID: "cancel " + first.String(), Kind: state.SweepCancel, Subject: first.String(), NextStep: first.Step + 1}
-	// Until the feature is committed, no workflow has cleaned up.
-	sweep.Force = force && state.FeatureCleanup.Committed(&d.View)
+	sweep.Force = force
 	if running := d.Sweep(sweep.ID); running != nil { // the running sweep is replaced, so its range must not shrink
 		through = max(through, running.LastAttempt)
 		sweep.Force = sweep.Force || running.Force

@@ -88,7 +88,7 @@ func (d *Decision) keepPlaceInQueue(e, next *state.Execution, result *state.Resu
 		return
 	}
 	for _, name := range d.concurrencyLimits(e, hold.Limits()) {
-		if updated := *d.Execution(next.ID()); IsQueueLimit(name) && updated.Result == nil && d.Allow(state.FeatureKeptLimits) == nil {
+		if updated := *d.Execution(next.ID()); IsQueueLimit(name) && updated.Result == nil {
 			updated.KeptLimits = []string{name}
 			d.Put(&updated)
 		}

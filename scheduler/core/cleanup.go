@@ -281,7 +281,8 @@ func (d *Decision) ExpireCleanup() {
 func (d *Decision) onceKeysNote(run string) string {
 	for k := range d.OnceKeysByRun(run) {
 		if k.Status == state.OnceSucceeded && !d.Step(k.Owner().StepID()).Cleanup {
-			return ". A new run does not repeat calls with once=, so first forget the keys whose effects were undone, as in: coflux " + UndoCommand(&d.View, k)
+			return ". A new run does not repeat calls with once=, " +
+				"so first forget the keys whose effects were undone, as in: coflux " + UndoCommand(k)
 		}
 	}
 	return ""

@@ -39,9 +39,8 @@ func (d *Decision) codeFor(s *state.Step, workspace string, attempt int) string 
 	return d.CodeForModule(workspace, s.Module)
 }
 
-// reactivateCode makes nodes serve the code of an execution again. It may belong to an old version
-// that is no longer in use.
-func (d *Decision) reactivateCode(e *state.Execution) error {
+// checkCodeRetained refuses an execution whose deployed version has been removed.
+func (d *Decision) checkCodeRetained(e *state.Execution) error {
 	code := state.DeployedCode(e.Code)
 	if code == "" {
 		return nil
@@ -49,9 +48,6 @@ func (d *Decision) reactivateCode(e *state.Execution) error {
 	deployment, _ := d.DeploymentByCode(e.Workspace, code)
 	if deployment == nil {
 		return &Error{Code: CodeNotFound, Message: "the version that the execution ran with was removed", Hint: "rerun it with the current version"}
-	}
-	if !state.FeatureOldVersions.Available(&d.View) {
-		d.Put(new(*deployment)) // older nodes recheck which versions are needed only when the row is written
 	}
 	return nil
 }

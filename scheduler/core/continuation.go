@@ -12,7 +12,7 @@ const MaxBusyRuns = 100
 // ContinueAsNew is the part of a ReportResult that restarts a workflow as a new run (../RULES.md 16).
 type ContinueAsNew struct {
 	Arguments []state.Value
-	// Signature is that of the function that has run, or "" from an older agent.
+	// Signature is that of the function that has run.
 	Signature state.Signature `codec:",omitempty"`
 }
 

@@ -8,9 +8,7 @@ import (
 	"strings"
 )
 
-// Desk roles encode their scope in the role name. An older node does not recognize such a role, and
-// so allows nothing. If the scope were a separate field, an older node would ignore the
-// restriction.
+// Desk roles encode their scope in the role name.
 const (
 	// RoleDesk is the permission that desk requests need. The role desk:office,sales allows desk
 	// requests for workflows that are shared with one of those groups.

@@ -26,18 +26,11 @@ func (e *DowngradeEnd) refusal() *Error {
 	return Refuse(CodeWouldEndDowngrade, "after this change, %s", e)
 }
 
-// RecordUpgrade remembers the version of a member that restarts with another one, unless the mesh
-// can still return to an older version. It also notes when SecretStr parameters have changed.
+// RecordUpgrade remembers that a member has restarted with a newer version than the previous release.
 func (d *Decision) RecordUpgrade(before, after *state.Member) {
-	isUpgrade := after.Supports(before.Schema) && (after.Version != before.Version || after.Schema != before.Schema)
-	if !isUpgrade || d.formats.Release(before.Schema) == "" {
-		return
-	}
-	if f := state.FeatureSecretTypes; !f.SupportedBy(before.Schema) && f.SupportedBy(after.Schema) {
-		d.Put(&state.Setting{Name: state.SettingSecretTypesSince, Value: d.Now})
-	}
-	if previous := int(d.Setting(state.SettingPreviousSchema, 0)); previous < d.Schema() {
-		d.Put(&state.Setting{Name: state.SettingPreviousSchema, Value: int64(before.Schema)})
+	hasChanged := after.Version != before.Version || after.Schema != before.Schema
+	if before.Schema == state.Baseline && after.Supports(state.Baseline) && hasChanged {
+		d.Put(&state.Setting{Name: state.SettingPreviousSchema, Value: state.Baseline})
 	}
 }
 

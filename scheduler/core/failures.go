@@ -7,8 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// This file stores what must be known about failures after their runs are gone. It uses only rows and
-// fields that older versions preserve, so a failure never rules out a downgrade.
+// This file stores what must be known about failures after their runs are gone.
 
 const (
 	// groupMemory is how long a group is remembered after its latest failure, in milliseconds.

@@ -26,8 +26,6 @@ func ItemProgressOf(v *state.View, s *state.Step, e *state.Execution) ItemProgre
 		return ""
 	}
 	switch prev := PredecessorOf(v, e); {
-	case !state.FeatureItemProgress.Available(v):
-		return ""
 	case prev == nil:
 		return ItemsStart
 	case prev.Result.Type == state.ResultTimeout:

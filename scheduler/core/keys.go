@@ -121,8 +121,8 @@ func writeNumber(h io.Writer, n int) {
 }
 
 // A value may have two keys. The regular key can differ between processes, but every version
-// computes it. The canonical key is stable, but older agents do not send it and older leaders
-// ignore it. Steps and inputs are therefore stored under their regular keys, which every version
+// computes it. The canonical key is stable, but older data lacks it.
+// Steps and inputs are therefore stored under their regular keys, which every version
 // can look up, and the canonical key is an alias.
 
 func HasCanonical(v state.Value) bool { return v.Canonical != "" }

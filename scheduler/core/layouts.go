@@ -9,12 +9,8 @@ import (
 
 // WritesLayouts reports whether an attempt of step s may write values with layouts. Outside durable
 // runs, the idempotency keys of its calls depend on the format of their arguments, so a step that
-// started during an upgrade keeps the old format. Older versions of the Python package can read
-// such values, so writing them does not raise the committed schema number.
+// started before the upgrade to state.SchemaLayouts keeps the old format.
 func WritesLayouts(v *state.View, s *state.Step, e *state.Execution) bool {
-	if !state.FeatureLayouts.Available(v) {
-		return false
-	}
 	if e.Attempt == 1 || s.Key == "" || v.Run(e.Run).Durable {
 		return true
 	}
@@ -23,7 +19,7 @@ func WritesLayouts(v *state.View, s *state.Step, e *state.Execution) bool {
 		return true
 	}
 	for m := range v.Members() {
-		if m.UpgradedToSchema4At() > first.AssignedAt {
+		if m.Schema4At > first.AssignedAt {
 			return false
 		}
 	}
@@ -32,13 +28,6 @@ func WritesLayouts(v *state.View, s *state.Step, e *state.Execution) bool {
 
 func sharesObjects(v state.Value) bool { return v.SharesObjects() }
 
-// WarnIfSharingIsLost warns if an older agent, which has connected since the call was made, gets
-// arguments that share objects.
-func (d *Decision) WarnIfSharingIsLost(e *state.Execution, s *state.Session) {
-	if !state.FeatureLayouts.SupportedBy(s.Schema) && slices.ContainsFunc(d.Step(e.ID().StepID()).Arguments, sharesObjects) {
-		d.Warn(e, fmt.Sprintf("The arguments of %s share objects, but %s runs an older version, which gives each argument its own copy of them. Upgrade it, and rerun the step", e.Target, s.NodeName))
-	}
-}
 
 // SharingWarnings returns a warning if a repair, which may be nil, has replaced only some of the
 // arguments of step s that share objects.

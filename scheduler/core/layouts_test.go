@@ -8,7 +8,6 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
-	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 )
 
@@ -63,36 +62,6 @@ func TestKeysOfLayouts(t *testing.T) {
 	}
 }
 
-func TestLayoutsWaitForEveryNode(t *testing.T) {
-	t.Parallel()
-	r := rig.New(t)
-	root := r.StartRoot()
-	want := func(id string, want bool) {
-		t.Helper()
-		v, e := r.Store.View(), r.Execution(id)
-		if got := core.WritesLayouts(v, v.Step(e.ID().StepID()), e); got != want {
-			t.Errorf("WritesLayouts(%s) = %v", id, got)
-		}
-	}
-	want(root, true) // before the first member is recorded
-	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Schema: 3})
-	r.OK(&membership.RecordMember{ID: "N1", Away: true})
-	want(root, false)
-	r.Now++
-	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Schema: 4})
-	child := callWithRetries(r, root, 1, nil)
-	want(child, true)
-	r.OK(&core.OpenSession{Session: "W", Project: "p", Workspace: "w", Node: core.WorkerPrefix + "1", NodeName: "w1", Boot: "1", Schema: 3})
-	want(child, false)
-	r.OK(&core.LoseSession{Session: "W"})
-	want(child, true)
-	r.FailAll(child, root)
-	want(r.OK(r.Rerun(r.Execution(root).ID().StepID().String())).ExecutionID, false) // it started before the upgrade
-	if state.FeatureLayouts.Committed(r.Store.View()) {
-		t.Error("the schema number was raised")
-	}
-}
-
 func TestWarningsAboutSharedArguments(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
@@ -101,9 +70,6 @@ func TestWarningsAboutSharedArguments(t *testing.T) {
 	c.Arguments = []state.Value{{Data: []byte("1")}, shared, shared}
 	id := r.OK(c).ExecutionID
 	warns := func(text string) bool { return strings.Contains(fmt.Sprint(r.Execution(id).Warnings), text) }
-	if !warns("S1 runs an older version") {
-		t.Error("no warning about the older agent")
-	}
 	for index, want := range []bool{false, true, false} {
 		r.FailAll(id)
 		q := r.Repair(id, "")

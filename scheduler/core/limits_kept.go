@@ -73,8 +73,6 @@ func (d *Decision) PassLimits(e, next *state.Execution, interrupted bool) {
 			d.warnOfRelease(e, names, "while it waits, so other work may take it before the next attempt. "+
 				"Set keep_limits=True if it is a lock, or keep_limits=False if it limits load.")
 		}
-	case d.Allow(state.FeatureKeptLimits) != nil:
-		d.warnOfRelease(e, names, "when it was interrupted, because a node runs a version older than "+state.FeatureKeptLimits.Release+".")
 	default:
 		updated.KeptLimits = names
 		d.Put(&updated)

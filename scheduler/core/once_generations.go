@@ -18,16 +18,14 @@ func OnceIdempotencyKey(k *state.OnceKey) string {
 
 // WithGeneration returns the stored version of e, which uses the current generation of a key.
 func (d *Decision) WithGeneration(e *state.Execution, k *state.OnceKey) *state.Execution {
-	if e = d.Execution(e.ID()); !state.FeatureOnceGenerations.Committed(&d.View) {
-		return e
-	}
+	e = d.Execution(e.ID())
 	return e.WithFacts(func(f *state.Facts) { f.Once = &state.OnceGeneration{Key: k.Key, Number: k.Generation()} })
 }
 
-// UndoCommand returns the arguments of coflux that undo a key. They name its generation if every node
-// supports that, because an error or a warning may be read after a later call has had its effect.
-func UndoCommand(v *state.View, k *state.OnceKey) string {
-	if generation := k.UndoableGeneration(); generation > 0 && state.FeatureUndoGeneration.Available(v) {
+// UndoCommand returns the arguments of coflux that undo a key. They name its generation, because
+// an error or a warning may be read after a later call has had its effect.
+func UndoCommand(k *state.OnceKey) string {
+	if generation := k.UndoableGeneration(); generation > 0 {
 		return fmt.Sprintf("once forget --undone --generation %d %s", generation, ShellQuote(k.Key))
 	}
 	return "once forget --undone " + ShellQuote(k.Key)
@@ -38,11 +36,7 @@ func UndoCommand(v *state.View, k *state.OnceKey) string {
 func (d *Decision) acceptRefusal(k *state.OnceKey, e *state.Execution) bool {
 	if reason := uncoveredEffect(&d.View, e); reason != "" {
 		d.WarnRun(e, fmt.Sprintf("%s was refused, but the key %q keeps its arguments and its idempotency key, because %s. If nothing remains of its work, run: coflux %s",
-			e.Target, k.Key, reason, UndoCommand(&d.View, k)))
-		return false
-	}
-	if err := d.Allow(state.FeatureOnceGenerations); err != nil {
-		d.WarnRun(e, fmt.Sprintf("%s was refused, but the key %q keeps its arguments and its idempotency key: %s.", e.Target, k.Key, AsError(err).Message))
+			e.Target, k.Key, reason, UndoCommand(k)))
 		return false
 	}
 	next := k.WithoutCall(state.OnceRefused, d.Now)
@@ -121,7 +115,7 @@ func (d *Decision) checkNotUndone(e *state.Execution) error {
 		if used := FactsOf(latest).Once; used == nil || used.UndoneBy == "" {
 			startOver := "submit a new run"
 			for own := range d.OnceKeysByStep(state.StepID{Run: e.Run, Number: 1}) {
-				startOver = "to start over, run this and submit again: coflux " + UndoCommand(&d.View, own)
+				startOver = "to start over, run this and submit again: coflux " + UndoCommand(own)
 			}
 			return &Error{Code: CodeCleanedUp, Message: fmt.Sprintf("run %s would reuse the result of %s, but the effect of its key %q has been undone", e.Run, call.Target, k.Key),
 				Hint: fmt.Sprintf("%s. Or first repeat that effect with 'coflux runs rerun %s'. To continue although it is undone, use 'coflux runs rerun --keep-failures=false %s'", startOver, call.ID(), e.Run)}

@@ -84,7 +84,7 @@ func describeKeyInDoubt(v *state.View, k *state.OnceKey, canResend bool) string 
 		text += "It has read its idempotency key, so a rerun can safely send it again. Otherwise:\n"
 	}
 	return text + fmt.Sprintf("Find out what has happened. If it has had its effect, provide its result with 'coflux runs repair %s --value VALUE'. If it has had none, run: coflux %s",
-		step, UndoCommand(v, k))
+		step, UndoCommand(k))
 }
 
 // cleanupStop returns why a clean-up must not make calls, or "".

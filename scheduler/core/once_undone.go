@@ -92,6 +92,6 @@ func (d *Decision) lastCompensation(root *state.Execution) *state.Step {
 func (d *Decision) WarnIfUndone(e *state.Execution, k *state.OnceKey) {
 	if k.MaybeUndone && k.Owner().Run != e.Run {
 		d.WarnRun(e, fmt.Sprintf("%s did not run, and has the result of step %s. A run that used this result has made more calls around a failure or in a clean-up, or the key of one of its own calls has been undone. If its effect is gone, as after a refund, run: coflux %s",
-			e.Target, k.Owner().StepID(), UndoCommand(&d.View, k)))
+			e.Target, k.Owner().StepID(), UndoCommand(k)))
 	}
 }

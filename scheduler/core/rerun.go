@@ -193,17 +193,17 @@ func (r *RerunStep) recordDecisions(d *Decision, e *state.Execution) {
 
 // selectCode sets the code of the attempt e, which follows latest.
 func (r *RerunStep) selectCode(d *Decision, e, latest *state.Execution) error {
-	e.Job.Unpinned = e.Step == 1 && !r.SameVersion && state.FeatureQueuedMoves.Available(&d.View)
+	e.Job.Unpinned = e.Step == 1 && !r.SameVersion
 	if !r.SameVersion {
 		d.UseCurrentCode(e)
 	} else if before := AttemptBeforeStop(&d.View, latest); before != latest && latest.Workspace == r.Workspace {
 		e.Code, e.Files, e.EnvRevision = before.Code, before.Files, before.EnvRevision
 	}
-	e.Job.Pinned = r.SameVersion && state.FeatureCodeMoves.Available(&d.View)
+	e.Job.Pinned = r.SameVersion
 	if err := d.CheckSentPackages(e.Workspace, e.Code); err != nil || !r.SameVersion {
 		return err
 	}
-	return cmp.Or(d.checkEnvRetained(e), d.reactivateCode(e))
+	return cmp.Or(d.checkEnvRetained(e), d.checkCodeRetained(e))
 }
 
 // ResumeRun reruns a durable run that has ended without a value, and returns the new attempt. refusal

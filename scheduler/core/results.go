@@ -85,10 +85,6 @@ func (r *ReportResult) Decide(d *Decision) (Response, error) {
 // withUsage returns a copy of e with its resource usage, and updates the memory estimate of its
 // target. It returns e itself if the usage is unchanged.
 func (d *Decision) withUsage(e *state.Execution, used *state.Usage) *state.Execution {
-	if used != nil && used.SlowImport != "" && !isReadableByAll(&d.View, state.FeatureSlowImports) {
-		compatible := *used
-		compatible.SlowImport, used = "", &compatible
-	}
 	if used == nil || e.Usage != nil && *e.Usage == *used {
 		return e
 	}

@@ -4,12 +4,8 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
-	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
-	"github.com/coflux-mesh/coflux/scheduler/membership"
 )
 
 func exponentialRetries(minDelay, maxDelay int64) *state.Retries {
@@ -51,22 +47,5 @@ func TestExponentialBackoffHasJitterAtItsMaximum(t *testing.T) {
 	}
 	if len(delays) < 15 {
 		t.Errorf("too few distinct delays: %v", delays)
-	}
-}
-
-func TestExponentialBackoffWaitsForOlderNodes(t *testing.T) {
-	t.Parallel()
-	r := rig.New(t)
-	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Version: "0.2.0", Schema: 3})
-	options := state.Options{Retries: exponentialRetries(1, 2)}
-	modules := []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "w", Options: options}}}}
-	for _, request := range []core.Request{
-		&core.SubmitRun{Options: options},
-		&calls.SubmitStep{Options: options},
-		&connections.SubmitCalls{Calls: []calls.SubmitStep{{}, {Options: options}}},
-		&deployments.RegisterManifests{Modules: modules},
-		&deployments.Deploy{Modules: modules},
-	} {
-		r.Refused(core.CodeUpgradeNeeded, request)
 	}
 }

@@ -110,7 +110,7 @@ func (r *SubmitRun) Start(d *Decision, schedule *state.Schedule) (string, error)
 		Requires: o.Requires, Memo: o.Memo, Durable: o.Durable, CreatedBy: d.Creator(),
 		ScheduledAt: r.At, ForAlert: r.ForAlert, Labels: r.Labels.With(nil), Refresh: RefreshSince(r.Refresh, d.Now), Tenant: r.Tenant,
 	}
-	if r.IdempotencyKey != "" && StoresSignatures(&d.View) {
+	if r.IdempotencyKey != "" {
 		run.KeyHash = xxhash.Sum64String(r.IdempotencyKey)
 	}
 	if schedule != nil {

@@ -1,18 +1,15 @@
 package core
 
-import (
-	"strings"
-
-	"github.com/coflux-mesh/coflux/consensus/state"
-)
+import "github.com/coflux-mesh/coflux/consensus/state"
 
 // SchemaRaiseDelay is how long, in milliseconds, every node must have supported a schema number
 // before the leader raises the committed number even though nothing uses the new formats. Until
 // then the mesh can be downgraded.
 const SchemaRaiseDelay = 24 * 60 * 60 * 1000
 
-// RaiseSchema raises the committed schema number to the one that every node has supported for long
-// enough. The leader issues it when SchemaDue returns a number. It is idempotent.
+// RaiseSchema raises the committed schema number to the baseline, or to the one that every node has
+// supported for long enough. The leader issues it in a new mesh, and when SchemaDue returns a number.
+// It is idempotent.
 type RaiseSchema struct {
 	now bool // not encoded, so only the leader itself can set it
 }
@@ -21,6 +18,7 @@ type RaiseSchema struct {
 func RaiseSchemaNow() Request { return &RaiseSchema{now: true} }
 
 func (r *RaiseSchema) Decide(d *Decision) (Response, error) {
+	d.CommitBaseline()
 	if r.now {
 		return Response{}, d.Allow(d.formats.Latest())
 	}
@@ -28,6 +26,13 @@ func (r *RaiseSchema) Decide(d *Decision) (Response, error) {
 		d.putSchema(to, "every node has run a newer version for a day")
 	}
 	return Response{}, nil
+}
+
+// CommitBaseline commits the schema number of the previous release, which stops all older versions.
+func (d *Decision) CommitBaseline() {
+	if state.IsUnsupported(d.StoredSchema()) {
+		d.putSchema(state.Baseline, "")
+	}
 }
 
 // SchemaDue returns the number to which the committed schema number should be raised, or 0 if it
@@ -78,17 +83,6 @@ func UpgradeNeeded(cause error) *Error {
 	return err
 }
 
-// WithActualVersions corrects the versions of nodes in the refusal of an older leader, which names
-// those that they report (state.ActualVersion).
-func WithActualVersions(v *state.View, refusal *Error) *Error {
-	corrected := *refusal
-	for m := range v.Members() {
-		label := func(version string) string { return " " + m.Name + " (" + version + ")" }
-		corrected.Message = strings.ReplaceAll(corrected.Message, label(m.Version), label(state.ActualVersion(m.Version, m.Schema)))
-	}
-	return &corrected
-}
-
 // SchemaSince returns the time from which a new member counts as supporting a schema number. It
 // inherits the time of the nodes that already support it, so that a mesh that grows every day is
 // not held back.
@@ -102,22 +96,25 @@ func (d *Decision) SchemaSince(schema int) int64 {
 	return since
 }
 
-// SetMemberSchema sets the schema number that a member supports, and the times of its upgrades.
-func (d *Decision) SetMemberSchema(m *state.Member, schema int) {
+// CheckVersion refuses an agent that is older than the previous release, or that lacks formats
+// which the mesh may write.
+func (r *OpenSession) CheckVersion(v *state.View) error {
 	switch {
-	case m.Schema == schema:
-	case m.Schema > 4 && schema == 4: // a downgrade must not look like an upgrade to 4
-		m.SchemaAt = max(m.Schema4At, m.JoinedAt)
-	case m.Schema < 4 && schema > 4:
-		m.SchemaAt, m.Schema4At = d.Now, d.Now
-	default:
-		m.SchemaAt, m.Schema4At = d.Now, m.UpgradedToSchema4At()
+	case max(r.Schema, 1) >= v.StoredSchema():
+		return nil
+	case state.IsUnsupported(r.Schema):
+		return r.RefuseUnsupported()
 	}
-	m.Schema = schema
+	return Refuse(CodeUpgradeNeeded,
+		"%s runs a version that is too old for this mesh: install version %s or newer there",
+		r.NodeName, v.SchemaRelease())
 }
 
-// isTooOld reports whether an agent with a schema number lacks formats that the mesh may write.
-func (d *Decision) isTooOld(schema int) bool { return max(schema, state.Baseline) < d.Schema() }
+// RefuseUnsupported returns the refusal for an agent that is older than the previous release.
+func (r *OpenSession) RefuseUnsupported() *Error {
+	cause := &state.UnsupportedVersionError{Who: r.NodeName, Version: state.DescribeOlderRelease(r.Schema)}
+	return Refuse(CodeUpgradeNeeded, "%v", cause)
+}
 
 // Unknown is a placeholder for a request from a newer version. It is always refused. What describes
 // the feature that the request uses.

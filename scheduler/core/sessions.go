@@ -69,8 +69,8 @@ func (r *OpenSession) Decide(d *Decision) (Response, error) {
 		d.unassignUnreceived(s, r.Previous)
 		d.LoseSession(s, "node "+s.NodeName+" was restarted")
 	}
-	if d.isTooOld(r.Schema) {
-		return Response{}, Refuse(CodeUpgradeNeeded, "%s runs a version that is too old for this mesh: install version %s or newer there", r.NodeName, d.SchemaRelease())
+	if err := r.CheckVersion(&d.View); err != nil {
+		return Response{}, err
 	}
 	w, err := r.resolveWorkspace(d)
 	if err != nil {

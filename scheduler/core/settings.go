@@ -64,29 +64,13 @@ func (r *PutSetting) Decide(d *Decision) (Response, error) {
 	if err := r.Check(); err != nil {
 		return Response{}, err
 	}
-	name, scope, scoped := strings.Cut(r.Name, " ")
+	_, scope, scoped := strings.Cut(r.Name, " ")
 	workspace, _, _ := strings.Cut(scope, " ")
 	if scoped && d.Workspace(workspace) == nil {
 		return Response{}, Refuse(CodeNotFound, "workspace %s does not exist", workspace)
 	}
 	if r.Seed && d.Setting(r.Name, -1) >= 0 {
 		return Response{}, nil
-	}
-	// The default of a new mesh does not keep older nodes from joining.
-	if (name == state.SettingKeepDisk || name == state.SettingKeepValues) && r.Value > 0 && !r.Seed {
-		if err := d.Allow(state.FeatureRetention); err != nil {
-			return Response{}, err
-		}
-	}
-	if name == state.SettingOnceLifetime {
-		if err := d.Allow(state.FeatureOnceLifetime); err != nil {
-			return Response{}, err
-		}
-	}
-	if name == state.SettingOnceGapUntil && d.OnceKeyCount() > 0 { // an older leader would hold no calls
-		if err := d.Allow(state.FeatureOnceHolds); err != nil {
-			return Response{}, err
-		}
 	}
 	d.Put(&state.Setting{Name: r.Name, Value: r.Value})
 	return Response{}, nil

@@ -2,7 +2,6 @@ package core
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,26 +16,10 @@ import (
 // CodeArgumentsMismatch is the error code for stored arguments that other code does not accept.
 const CodeArgumentsMismatch = "arguments_mismatch"
 
-// StoresSignatures reports whether new steps get a signature. Leaders up to 0.4.0 could not restore
-// such a step from an archive.
-func StoresSignatures(v *state.View) bool { return isReadableByAll(v, state.FeatureSignatures) }
-
-// isReadableByAll reports whether every node supports f, even after a downgrade.
-func isReadableByAll(v *state.View, f state.Format) bool {
-	if f.Committed(v) {
-		return true
-	}
-	if !f.SupportedByAll(v) {
-		return false
-	}
-	previous := v.Downgrade()
-	return !previous.Possible || f.SupportedBy(previous.Schema)
-}
-
 // SetSignature gives a new step the signature for which its arguments were given.
 func (d *Decision) SetSignature(s *state.Step, signature state.Signature) {
 	s.Signature = ""
-	if signature.HasNames() && s.Sent == nil && StoresSignatures(&d.View) { // sent code never changes
+	if signature.HasNames() && s.Sent == nil { // sent code never changes
 		s.Signature = signature
 	}
 }
@@ -123,8 +106,6 @@ func DescribeRename(target string, arguments []state.Value, from, to state.Signa
 type Callee struct {
 	// Signatures has several elements if the local files of nodes differ, and none if it is unknown.
 	Signatures []state.Signature
-	// OlderNode names a node that serves the function and passes arguments by position, or is "".
-	OlderNode string
 }
 
 // CalleeOf returns what the sessions declare about a class. A workflow's registration stands in for
@@ -136,10 +117,8 @@ func CalleeOf(v *state.View, c state.Class) (callee Callee) {
 		if i < 0 || s.State == state.SessionLost {
 			continue
 		}
-		signature := s.Targets[i].Signature // an older leader has not stored it
-		if !state.FeatureNamedArguments.SupportedBy(s.Schema) {
-			callee.OlderNode = s.NodeName
-		} else if signature != "" && !slices.Contains(callee.Signatures, signature) {
+		signature := s.Targets[i].Signature
+		if signature != "" && !slices.Contains(callee.Signatures, signature) {
 			callee.Signatures = append(callee.Signatures, signature)
 		}
 	}
@@ -159,14 +138,14 @@ func (c Callee) Misfit(s *state.Step) (problem string) {
 		return ""
 	}
 	for _, signature := range c.Signatures {
-		if problem = c.misfit(arguments, s.Signature, signature); problem == "" {
+		if problem = misfit(arguments, s.Signature, signature); problem == "" {
 			break
 		}
 	}
 	return problem
 }
 
-func (c Callee) misfit(arguments []state.Value, from, to state.Signature) string {
+func misfit(arguments []state.Value, from, to state.Signature) string {
 	if from == to || !to.HasNames() {
 		return ""
 	}
@@ -176,14 +155,6 @@ func (c Callee) misfit(arguments []state.Value, from, to state.Signature) string
 	}
 	if name := MissingArgument(arranged, to); name != "" && !from.IsStub() { // a decorator may supply what a stub omits
 		return "requires the argument " + name
-	}
-	if c.OlderNode == "" {
-		return ""
-	}
-	for i, position := range from.Positions(to) {
-		if IsGiven(arguments, i) && position != i {
-			return fmt.Sprintf("has the parameter %s in another position, and node %s must be upgraded to pass arguments by name", from.Names()[i], c.OlderNode)
-		}
 	}
 	return ""
 }

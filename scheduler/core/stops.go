@@ -69,7 +69,6 @@ func HasReturnedEarly(r *state.Result) bool {
 }
 
 // BoundReuse returns an entry of Execution.Reuse that applies only to the call that the error shows.
-// Versions before 0.5.0 would ignore it.
 func (s Stop) BoundReuse() string {
 	_, hash := SplitDifferenceID(s.Accept)
 	return s.Reuse + "@" + hash

@@ -14,9 +14,6 @@ func (d *Decision) withUnrequested(e *state.Execution, result *state.Result) *st
 	if s := d.Step(call.ID().StepID()); s == nil || s.Item != nil || CalledByClient(&d.View, s) { // the map has received an item's failure
 		return e
 	}
-	if !state.FeatureRequestReports.Available(&d.View) {
-		return e
-	}
 	for shared := range Chain(&d.View, e.ID()) {
 		if shared.Facts != nil && shared.Facts.Requested {
 			return e

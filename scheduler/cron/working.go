@@ -43,8 +43,6 @@ func (t *Timetable) SetCalendar(calendar Calendar, policy string) error {
 	return nil
 }
 
-// IsPhrase reports whether the schedule is a phrase such as "last working day".
-func (t *Timetable) IsPhrase() bool { return t.expression != nil && t.phrase != nil }
 
 // MovesDueTimes reports whether a non-working day moves due times instead of dropping them.
 func (t *Timetable) MovesDueTimes() bool {

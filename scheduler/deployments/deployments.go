@@ -60,18 +60,10 @@ type Deploy struct {
 	CarryOver      bool `codec:",omitempty"`
 	// PauseSchedules is as in RegisterManifests.
 	PauseSchedules bool `codec:",omitempty"`
-	// HasSetup reports that the project has a setup function or secrets, which older nodes would
-	// ignore.
-	HasSetup bool `codec:",omitempty"`
-	// PackagesOnly allows a version without modules, whose environment is for sent code. Older
-	// nodes would not serve it.
+	// PackagesOnly allows a version without modules, whose environment is for sent code.
 	PackagesOnly bool `codec:",omitempty"`
 	// KeepQueued leaves all queued runs on their versions.
 	KeepQueued bool `codec:",omitempty"`
-	// QueuedLatest reports that the project has queued-runs = "latest", which older nodes would ignore.
-	QueuedLatest bool `codec:",omitempty"`
-	// HasLayout is like QueuedLatest, for a bundle.Layout or working-directory = "project".
-	HasLayout bool `codec:",omitempty"`
 	// Edition is as in core.WorkflowDefinition. It also covers a project that has only tasks.
 	Edition string `codec:",omitempty"`
 }
@@ -110,7 +102,7 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 	next.Script = (old == nil || old.Script) && (r.Script || r.From != 0)
 	version := state.DeployedVersion{Number: r.Expects + 1, Code: state.CodeID(r.Name, r.BlobKey, r.Imports, r.Environment), BlobKey: r.BlobKey, Size: r.Size,
 		Imports: r.Imports, Environment: r.Environment, Files: files, At: d.Now, By: r.By, From: r.From, Repair: r.Repair, Git: r.Git,
-		StoresSignatures: core.StoresSignatures(&d.View)}
+		StoresSignatures: true}
 	for _, m := range r.Modules {
 		version.Modules = append(version.Modules, m.Module)
 	}
@@ -118,7 +110,7 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 		if current := cmp.Or(old.Current().Git, &state.GitCommit{}); r.Git != nil && !r.Git.Dirty && r.Git.Time >= max(current.Time, 1) {
 			next.Versions = slices.Clone(next.Versions) // a later commit has the same files, as after a revert
 			next.Versions[len(next.Versions)-1].Git = r.Git
-			putDeployment(d, &next)
+			PutDeployment(d, &next)
 		}
 		if r.From != 0 { // a deploy may have restored the code, without moving anything
 			backlog.MoveBacklog(d, old, slices.Sorted(maps.Keys(backlog.PassedVersions(&d.View, old, r.From))), r.KeepQueued)
@@ -137,7 +129,7 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 	withdrawn := slices.Sorted(maps.Keys(backlog.PassedVersions(&d.View, &next, r.From)))
 	pruneVersions(d, &next)
 	next.EnvRevision = d.EnvRevision(r.Workspace)
-	putDeployment(d, &next)
+	PutDeployment(d, &next)
 	d.ResetEstimatesForVersion(r.Workspace, version)
 	modules := slices.Clone(r.Modules)
 	if next.Script {
@@ -232,7 +224,7 @@ func claimModules(d *core.Decision, target *state.Deployment, modules []string, 
 		case other != nil:
 			updated := *other
 			updated.ServedModules = slices.DeleteFunc(slices.Clone(other.ServedModules), func(m string) bool { return m == module })
-			putDeployment(d, &updated)
+			PutDeployment(d, &updated)
 		}
 	}
 	return nil

@@ -14,23 +14,17 @@ const (
 	// and five others.
 	RetainedVersions = 6
 	// An older version is retained for FailedVersionRetention milliseconds after a durable run has
-	// failed with it, for --same-version. While older nodes require all versions to share a row, that
-	// applies to the newest maxFailedVersions, as far as all versions fit in maxVersionsBytes.
+	// failed with it, for --same-version.
 	FailedVersionRetention = 90 * core.DayMillis
-	maxFailedVersions      = 50
-	maxVersionsBytes       = state.MaxEntry / 2
 )
 
 // pruneVersions removes the old versions that no unfinished execution or failed durable run needs.
 func pruneVersions(d *core.Decision, deployment *state.Deployment) {
 	const maxDeletedRows = 1000 // the next deploy continues
 	inUse := sync.OnceValue(func() map[string]int { return d.CodeInUse(deployment.Workspace) })
-	sharesRow := !state.FeatureOldVersions.Available(&d.View)
-	// A rollback then replaces the version that it repeats, so that a full row does not grow.
-	isCrowded := sharesRow && inlineBytes(deployment) > maxVersionsBytes
 	var inline []state.DeployedVersion
 	seen, failures := map[string]bool{}, map[string]int64{}
-	kept, bytes, failed, deleted := 0, 0, 0, 0
+	var kept, deleted int
 	for v := range d.Versions(deployment) {
 		row, failedAt := d.OldVersion(deployment, v.Number), deployment.FailedAt[v.Code]
 		if row != nil {
@@ -39,11 +33,9 @@ func pruneVersions(d *core.Decision, deployment *state.Deployment) {
 		if failedAt > failures[v.Code] {
 			failures[v.Code] = failedAt // a rollback inherits it
 		}
-		hasRoom := !sharesRow || failed < maxFailedVersions && bytes+versionSize(v) <= maxVersionsBytes
 		switch redeployed := seen[v.Code]; {
-		case kept < RetainedVersions && !(redeployed && isCrowded), !redeployed && inUse()[v.Code] > 0:
-		case !redeployed && failedAt > 0 && d.Now-failedAt < FailedVersionRetention+core.DayMillis && hasRoom:
-			failed++
+		case kept < RetainedVersions, !redeployed && inUse()[v.Code] > 0:
+		case !redeployed && failedAt > 0 && d.Now-failedAt < FailedVersionRetention+core.DayMillis:
 		default:
 			if deleted++; row != nil && deleted <= maxDeletedRows {
 				d.Delete(row)
@@ -52,7 +44,7 @@ func pruneVersions(d *core.Decision, deployment *state.Deployment) {
 		}
 		kept, seen[v.Code] = kept+1, true
 		if v.Number >= deployment.Versions[0].Number {
-			inline, bytes = append(inline, *v), bytes+versionSize(v)
+			inline = append(inline, *v)
 		}
 	}
 	slices.Reverse(inline)
@@ -76,9 +68,6 @@ func KeepVersionOfFailedRun(d *core.Decision, e *state.Execution) {
 			row.FailedAt = d.Now
 			d.Put(&row)
 		}
-		return
-	}
-	if inlineBytes(old) > maxVersionsBytes { // the result must fit in the same entry
 		return
 	}
 	updated := *old

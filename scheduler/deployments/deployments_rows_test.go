@@ -45,14 +45,9 @@ func (r *versionsRig) deploy(bundle int) *core.Error {
 	if bundle <= r.number {
 		q.From = bundle
 	}
-	for range 5 {
-		if replies := r.Step(q); len(replies) > 0 {
-			r.number = max(r.number, replies[0].Response.Version)
-			return replies[0].Err
-		}
-	}
-	r.Fatal("the deploy is never decided")
-	return nil
+	reply := r.Step(q)[0]
+	r.number = max(r.number, reply.Response.Version)
+	return reply.Err
 }
 
 func (r *versionsRig) mustDeploy(bundle int) {
@@ -94,11 +89,9 @@ func TestManyVersionsInUse(t *testing.T) {
 	r := newVersionsRig(t)
 	var runs []string
 	for bundle := 1; bundle <= 300; bundle++ {
-		if r.mustDeploy(bundle); bundle > 50 && r.EntrySize > 32<<10 {
+		r.mustDeploy(bundle)
+		if r.EntrySize > 32<<10 {
 			t.Fatalf("deploy %d wrote %d bytes", bundle, r.EntrySize)
-		}
-		if bundle == 10 && state.FeatureOldVersions.Committed(r.Store.View()) {
-			t.Error("the mesh can no longer be downgraded, although the row has room")
 		}
 		runs = append(runs, r.sleep())
 	}
@@ -136,37 +129,9 @@ func TestManyVersionsInUse(t *testing.T) {
 	}
 }
 
-func TestFullRowOfAnOlderMesh(t *testing.T) {
-	t.Parallel()
-	for _, rollsBack := range []bool{true, false} {
-		r := newVersionsRig(t)
-		r.Write(&state.Member{ID: "N1", Name: "old", Schema: 5})
-		err := r.deploy(1)
-		for ; err == nil; err = r.deploy(r.number + 1) {
-			r.sleep()
-		}
-		full := r.number
-		if err.Code != core.CodeUpgradeNeeded || !strings.Contains(err.Hint, "runs move") {
-			t.Errorf("deploy %d returned %+v", full+1, err)
-		}
-		r.mustDeploy(full - 1)
-		r.Write(&state.Member{ID: "N1", Name: "old", Schema: state.Introduced.MaxSchema()})
-		if rollsBack {
-			r.mustDeploy(full)
-		}
-		r.mustDeploy(r.number + 1)
-		for bundle := 1; bundle <= full; bundle++ {
-			if d, _ := r.Store.View().DeploymentByCode(r.w, r.code(bundle)); d == nil || len(d.Versions) != 1 {
-				t.Fatalf("bundle %d was lost, or the row was not split", bundle)
-			}
-		}
-	}
-}
-
 func TestOldCodeThatIsNotFullyDeclared(t *testing.T) {
 	t.Parallel()
 	r := newVersionsRig(t)
-	r.Write(&state.Setting{Name: state.SettingSchema, Value: int64(state.Introduced.MaxSchema())})
 	r.mustDeploy(1)
 	run := r.sleep()
 	r.mustDeploy(2)

@@ -171,7 +171,7 @@ func (r *RedefineCode) Decide(d *core.Decision) (core.Response, error) {
 	}
 	if updated.EnvRevision != r.EnvRevision || len(updated.ServedModules) > len(deployment.ServedModules) {
 		updated.EnvRevision = r.EnvRevision
-		putDeployment(d, updated)
+		PutDeployment(d, updated)
 	}
 	modules := slices.DeleteFunc(slices.Clone(r.Modules), func(m core.ModuleManifest) bool { return !slices.Contains(updated.ServedModules, m.Module) })
 	if deployment.Script {

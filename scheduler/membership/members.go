@@ -43,7 +43,10 @@ func (r *RecordMember) Decide(d *core.Decision) (core.Response, error) {
 		}
 		return core.Response{}, nil
 	}
-	d.SetMemberSchema(&m, r.Schema)
+	if m.Schema != r.Schema {
+		m.Schema = r.Schema
+		m.SchemaAt = d.Now
+	}
 	m.Name, m.Version, m.MemoryLimit, m.UnreachableSince = r.Name, r.Version, r.MemoryLimit, 0
 	d.RecordUpgrade(old, &m)
 	if m.Name != old.Name || m.Version != old.Version || m.Schema != old.Schema || m.MemoryLimit != old.MemoryLimit || m.UnreachableSince != old.UnreachableSince {

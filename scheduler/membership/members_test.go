@@ -20,7 +20,7 @@ func TestSchedulePinnedToNodeID(t *testing.T) {
 		resp := r.OK(&core.OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: "db.1", Boot: "1", Slots: 8,
 			Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}}})
 		r.MarkReady(id, resp.WorkspaceID)
-		r.OK(&membership.RecordMember{ID: "node-" + id, Name: "db.1", Schema: 2})
+		r.OK(&membership.RecordMember{ID: "node-" + id, Name: "db.1"})
 	}
 	open("A")
 	open("B")
@@ -33,10 +33,6 @@ func TestSchedulePinnedToNodeID(t *testing.T) {
 		}
 	}
 	r.OK(&schedules.PutSchedule{Workspace: workspace, Name: "nightly", Create: true, Plan: state.Plan{Module: "m", Target: "flow", Every: 1000, Requires: state.Tags{"node": {"x", "node-A"}}}})
-	r.OK(&membership.RecordMember{ID: "old", Name: "old", Schema: 1})
-	if r.Store.View().Schema() != state.FeatureNodeIDTags.Schema {
-		t.Error("a node of an older version can still join, and would start nothing on the pinned node")
-	}
 	r.Step(&core.LoseSession{Session: "A"})
 	submit := rig.SubmitRun(workspace, r.Now)
 	submit.Requires = state.Tags{"node": {"node-A"}}
@@ -45,12 +41,12 @@ func TestSchedulePinnedToNodeID(t *testing.T) {
 	if got := core.NoSessionReason(r.Store.View(), e.Class()); e.Session != "" || got != want {
 		t.Errorf("on %q: %s", e.Session, got)
 	}
-	r.OK(&membership.RecordMember{ID: "node-B", Name: "db.2", Schema: 2})
+	r.OK(&membership.RecordMember{ID: "node-B", Name: "db.2"})
 	want = "it can only run on node db.1, which is offline or does not serve this workspace"
 	if got := core.NoSessionReason(r.Store.View(), e.Class()); got != want {
 		t.Errorf("with unique names: %s", got)
 	}
-	r.OK(&membership.RecordMember{ID: "node-B", Name: "db.1", Schema: 2})
+	r.OK(&membership.RecordMember{ID: "node-B", Name: "db.1"})
 	r.OK(&membership.RemoveMember{ID: "node-A"})
 	s := r.Store.View().Schedule(workspace, "nightly")
 	if diff := cmp.Diff(state.Tags{"node": {"x", "db-1"}}, s.Plan.Requires); diff != "" {

@@ -3,7 +3,6 @@ package packs
 import (
 	"slices"
 
-	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
@@ -43,12 +42,4 @@ func (r *RewritePack) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, err
 	}
 	return (&MergePacks{File: r.File, From: []MergedPack{r.From}}).Decide(d)
-}
-
-// CheckRetentionSupported returns an error while a node is too old for deleting runs and values.
-func CheckRetentionSupported(v *state.View) error {
-	if err := state.FeatureRetention.Require(v); err != nil {
-		return core.UpgradeNeeded(err)
-	}
-	return nil
 }

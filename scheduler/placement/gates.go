@@ -135,22 +135,6 @@ func (p *placer) openGate(c state.Class, g *state.Gate) (opened bool) {
 	return opened
 }
 
-// createMissingGates creates the gates of a target that are missing from state written by an
-// earlier version. The first gate is created last, so its presence implies that all exist.
-func (p *placer) createMissingGates(first state.Class) {
-	newGate := func(c state.Class) *state.Gate {
-		return &state.Gate{Workspace: c.Workspace, Module: c.Module, Target: c.Target, Type: c.Type, Code: c.Code, Name: c.BlockedBy}
-	}
-	if p.view.HasGate(newGate(first)) {
-		return
-	}
-	var missing []func(*core.Decision) error
-	for c, ok := first, true; ok && c.BlockedBy != "" && c.Untagged() == first.Untagged(); c, ok = p.view.ClassFrom(c.Next()) {
-		missing = append(missing, func(d *core.Decision) error { d.Put(newGate(c)); return nil })
-	}
-	slices.Reverse(missing)
-	p.gates, p.more = append(p.gates, missing...), true
-}
 
 // add adds the executions of a class to the placement. Draining sessions accept only a few
 // executions, so for these sessions the queue is searched past its head.

@@ -99,7 +99,7 @@ func TestCallsWaitingWithoutGateStart(t *testing.T) {
 	if data, err := scratch.Entry(r.Now).Encode(); err != nil || r.Store.Apply(data) != nil {
 		t.Fatal(err)
 	}
-	r.Step()
+	r.Migrate()
 	r.OK(&core.SetLimit{Workspace: w, Name: customer.Name, Clear: true})
 	r.Drain()
 	if started := r.AssignedIndexes(ids); len(started) != len(ids) {

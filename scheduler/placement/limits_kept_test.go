@@ -8,7 +8,6 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
-	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
@@ -515,16 +514,4 @@ func TestRateLimitIsNotKept(t *testing.T) {
 	r.wantWarning(sleeper, "")
 	r.wantWarning(lost, "")
 	r.wantNothingKept()
-}
-
-func TestLimitsAreNotKeptWithAnOlderNode(t *testing.T) {
-	t.Parallel()
-	forEachLimit(t, func(r *withdrawals) {
-		r.OK(&membership.RecordMember{ID: "N1", Name: "old", Version: "0.2.0", Schema: 3})
-		r.Refused(core.CodeUpgradeNeeded, &core.KeepLimits{Session: "S1", Execution: r.first, Keep: true})
-		r.end(r.first, reportError(r.first, true))
-		r.wantStarted(r.second)
-		r.wantWarning(r.first, "a node runs a version older than 0.3.0")
-		r.wantNothingKept()
-	})
 }

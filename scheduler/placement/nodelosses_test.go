@@ -70,10 +70,8 @@ func TestLostCallPrefersNonVoter(t *testing.T) {
 			declaredSession(r, "S2", 8)
 			declaredSession(r, "W", 8)
 			occupySlots(r, "W", 6)
-			schema := r.Store.View().Schema()
 			c.fail(r, root)
 			r.WantPlacedOn(rig.Next(root, 1), c.want)
-			r.WantSchema(schema)
 		})
 	}
 }

@@ -113,7 +113,6 @@ func assign(d *core.Decision, m move) error {
 	if len(e.KeptLimits) == 0 {
 		d.WarnIfResumedWithoutLimits(&assigned, m.names)
 	}
-	d.WarnIfSharingIsLost(&assigned, s)
 	if m.prefetched {
 		d.Emit(core.EventPrefetched, s.ID, e.ID())
 	} else {
@@ -225,7 +224,6 @@ func (p *placer) classFrom(from string) (state.Class, bool) {
 		n, open := slices.BinarySearch(p.open, c.Workspace)
 		switch {
 		case open && c.BlockedBy != "": // handled by openGates
-			p.createMissingGates(c)
 			c, ok = p.view.ClassFrom(c.PositionAfter(""))
 			continue
 		case open:

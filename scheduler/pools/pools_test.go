@@ -573,10 +573,3 @@ func TestPoolRowsAreBounded(t *testing.T) {
 		t.Errorf("an archived workspace has %d launches and %d tokens", launches, tokens)
 	}
 }
-
-func TestPoolsNeedUpgradedNodes(t *testing.T) {
-	t.Parallel()
-	r := rig.New(t)
-	r.Write(&state.Member{ID: "N1", Name: "old", Schema: 4})
-	r.Refused(core.CodeUpgradeNeeded, &pools.SyncPool{Workspace: r.Workspace(), Name: "gpu", Launcher: "L", Spec: testSpec(nil)})
-}

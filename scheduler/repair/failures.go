@@ -84,10 +84,10 @@ func (r *DismissRun) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, err
 	}
 	switch run := *d.Run(r.Run); {
-	case r.Successor != nil && core.StoresSignatures(&d.View):
+	case r.Successor != nil:
 		run.Successor = &state.Successor{Run: r.Successor.Run, OtherKey: r.Successor.OtherKey, Attempt: root.Attempt}
 		d.Put(&run)
-	case r.Successor == nil && run.DismissedAttempt != root.Attempt:
+	case run.DismissedAttempt != root.Attempt:
 		run.DismissedAttempt = root.Attempt
 		d.Put(&run)
 	}

@@ -146,7 +146,8 @@ func (r *DismissOutcome) Decide(d *core.Decision) (core.Response, error) {
 	for k := range d.OnceKeysByStep(id) {
 		if k.Workspace == r.Workspace && k.Status == state.OnceUnknown {
 			return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "step " + r.Step + " has the key " + strconv.Quote(k.Key) + ", whose later calls fail until its outcome is known",
-				Hint: "if it has had its effect, run: coflux once record --value VALUE " + core.ShellQuote(k.Key) + ". If it has had none, run: coflux " + core.UndoCommand(&d.View, k)}
+				Hint: "if it has had its effect, run: coflux once record --value VALUE " + core.ShellQuote(k.Key) +
+					". If it has had none, run: coflux " + core.UndoCommand(k)}
 		}
 	}
 	if err := d.RequireUnpacked(r.Workspace, id.Run); err != nil {

@@ -90,11 +90,6 @@ func (r *PutSchedule) Decide(d *core.Decision) (core.Response, error) {
 // is kept. Otherwise no past time becomes due.
 func savePlan(d *core.Decision, s, old *state.Schedule) error {
 	p := &s.Plan
-	if slices.ContainsFunc(p.Requires["node"], func(id string) bool { return d.Member(id) != nil }) {
-		if err := d.Allow(state.FeatureNodeIDTags); err != nil {
-			return err
-		}
-	}
 	if p.Overlap == "" {
 		p.Overlap = state.OverlapSkip
 	}
@@ -134,9 +129,6 @@ func planTimes(d *core.Decision, s, old *state.Schedule) error {
 		s.Due, s.Local = 0, ""
 		d.Put(s)
 		return nil
-	}
-	if err == nil && timetable.IsPhrase() {
-		err = d.Allow(state.FeatureWorkingDays)
 	}
 	if err != nil {
 		return err

@@ -167,7 +167,7 @@ func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session,
 		}
 	}
 	if reason = core.NoSessionReason(v, class); reason == "" {
-		reason = "the nodes that could poll do not have the latest code for module " + t.Module + ", or run an older version of coflux-node"
+		reason = "the nodes that could poll do not have the latest code for module " + t.Module
 	}
 	return nil, reason, false
 }

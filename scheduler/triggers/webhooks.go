@@ -22,7 +22,7 @@ const (
 	// milliseconds.
 	refusalAlertInterval = 60 * 60_000
 
-	// NoteRefusal recognizes these messages, which older nodes send too.
+	// NoteRefusal recognizes these messages.
 	pausedMessage    = "the webhook is paused"
 	rateLimitMessage = "the webhook has reached its limit of runs"
 

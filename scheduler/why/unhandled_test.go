@@ -121,17 +121,6 @@ func TestUnhandledFailureOfAReusedCall(t *testing.T) {
 	wantUnhandled(r, root, 1)
 }
 
-func TestUnhandledFailuresAndOlderNodes(t *testing.T) {
-	t.Parallel()
-	r := rig.New(t)
-	root := r.StartRoot()
-	schema := r.Store.View().Schema()
-	wantUnhandled(r, failUnrequested(r, root), 1)
-	r.WantSchema(schema)
-	r.OK(&core.OpenSession{Session: "S2", Project: "p", Workspace: "w", Node: core.WorkerPrefix + "old", NodeName: "old", Boot: "1", Slots: 1, Schema: 4})
-	wantUnhandled(r, failUnrequested(r, r.OK(rig.SubmitRun(r.Workspace(), r.Now)).ExecutionID), 0)
-}
-
 func TestTaskFailedRemindersInARecurrentRun(t *testing.T) {
 	t.Parallel()
 	r, w := rig.NewAlertRig(t, alerts.PutAlert{On: []string{alerts.AlertTaskFailed}, Remind: 3 * rig.Minute})

@@ -1,21 +1,20 @@
 package daemon
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
-	"github.com/coflux-mesh/coflux/node/telemetry/health"
 )
 
 const checkUpgradeHelp = `%s [node flags]
 
 Reports what will happen when this version opens a node's data: whether old and new nodes can run
-side by side, what will be converted, which schedules will run on different days, which runs may
+side by side, what will be converted, which schedules will be rewritten, which runs may
 repeat a task, which workflows may return other results, and what you must do first. Run the new
 binary with the flags, environment variables and configuration file of the old node, which may still
 be running. Nothing is changed.
@@ -61,33 +60,37 @@ func checkUpgradeMain(program string, args []string, env func(string) (string, b
 }
 
 func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
-	format, instructions := "version "+cmp.Or(u.Version, "unknown"), "Old and new nodes can run side by side: upgrade one machine at a time."
-	if u.LegacyFormat {
-		format, instructions = "a build from November 2026, before version 0.1.0", "Old and new nodes cannot talk to each other: stop all nodes, upgrade them, and start them again."
+	instructions := "Old and new nodes can run side by side: upgrade one machine at a time."
+	if u.NeedsFullStop {
+		instructions = "Old and new nodes cannot share a mesh: stop all nodes and workers, upgrade them, " +
+			"and start them again. Or upgrade to version " + state.BaselineRelease + " first."
 	}
 	if u.Nodes < 2 {
 		instructions = "The mesh has no other nodes: stop this one, upgrade it, and start it again."
 	}
-	fmt.Fprintf(out, "%s was written by %s. Version %s can open it.\n%s\n", s.cfg.DataDir, format, version.String(), instructions)
+	fmt.Fprintf(out, "%s was written by %s. Version %s can open it.\n", s.cfg.DataDir, u.Version, version.String())
+	fmt.Fprintln(out, instructions)
 	fmt.Fprintln(out, "'coflux docs upgrading' has the steps and changes for each version, and says how long you can downgrade.")
 	if u.MigratesOptions {
 		fmt.Fprintln(out, "Workflow options are converted at startup. Runs, results, files and logs are unchanged.")
 	}
 	for _, c := range u.Schedules {
-		effect := "will run on different days"
-		if c.Invalid {
-			effect = "will be paused, because its expression is no longer valid"
+		fmt.Fprintf(out, "Schedule %s (project %s, workspace %s) is changed from %q to %q, which keeps its days.\n",
+			c.Name, c.Project, c.Workspace, c.Cron, c.Equivalent)
+		if c.IsDeclared {
+			fmt.Fprintln(out, "Make the same change in its code, or the next registration reverts it.")
 		}
-		fmt.Fprintf(out, "Schedule %s (project %s, workspace %s) %s. To keep its current days, change %q to %q.\n",
-			c.Name, c.Project, c.Workspace, effect, c.Cron, c.Equivalent)
 	}
 	if runs := u.UnrecordedRuns; len(runs) > 0 {
-		fmt.Fprintf(out, "Warning: until every node runs version 0.2.0 or newer, a durable run repeats its failed tasks whenever its node restarts, "+
-			"even if it has handled the failure. If that would do harm, let these runs finish first: %s.\n", strings.Join(runs, ", "))
+		fmt.Fprintf(out, "Warning: after the upgrade, a durable run repeats the tasks that have failed so far, "+
+			"even if it has handled the failure. If that would do harm, let these runs finish first: %s.\n",
+			strings.Join(runs, ", "))
 	}
-	for _, parameters := range u.SecretParameters {
-		finding := health.DescribeSecretParameters(parameters)
-		fmt.Fprintf(out, "Warning: %s. To keep its results, %s.\n", finding.Problem, finding.Remedy)
+	for _, p := range u.SecretParameters {
+		fmt.Fprintf(out, "Warning: workflow %s(%s) in workspace %s gets a plain string for a SecretStr parameter, "+
+			"but this version passes a SecretStr, which is formatted as ********** and changes once= keys. "+
+			"To keep its results, annotate the parameter as str, or call get_secret_value() after the upgrade.\n",
+			p.Workflow, strings.Join(p.Parameters, ", "), p.Workspace)
 	}
 	if u.Prerequisite != nil {
 		fmt.Fprintf(out, "Before upgrading: %v\n", u.Prerequisite)

@@ -47,9 +47,12 @@ func TestVersionFollowsEveryRelease(t *testing.T) {
 func TestFormatsNameTheirRelease(t *testing.T) {
 	t.Parallel()
 	released := releases(t)
+	if !released[state.BaselineRelease] {
+		t.Errorf("the baseline is %s, which is not released", state.BaselineRelease)
+	}
 	for _, f := range state.Introduced {
-		if f.Schema <= state.Released && !released[f.Release] || f.Schema > state.Released && f.Release != upcoming {
-			t.Errorf("%s has schema %d and release %s, but schema %d is released, and the next one belongs to %s", f.Feature, f.Schema, f.Release, state.Released, upcoming)
+		if f.Release != upcoming {
+			t.Errorf("%s has release %s, but new formats belong to %s", f.Feature, f.Release, upcoming)
 		}
 	}
 }

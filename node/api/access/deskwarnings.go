@@ -26,8 +26,7 @@ const (
 
 // deskWarnings returns the warnings of a run that are addressed to the user who submitted it, such
 // as the warnings from File.rows(). They are log lines with the value shown_to=sender. The desk
-// shows no other log lines. Because warnings are log lines, they need no new format, work with
-// older nodes, and are kept as long as the log.
+// shows no other log lines. Because warnings are log lines, they are kept as long as the log.
 func deskWarnings(ctx context.Context, s *base.Service, v *state.View, run *state.DeskRun) []string {
 	ctx, cancel := context.WithTimeout(ctx, deskWarningsTimeout)
 	defer cancel()

@@ -139,7 +139,6 @@ func verifyLoginCallback(ctx context.Context, s *base.Service, r *http.Request) 
 	}
 	id, rest, _ := strings.Cut(cookie.Value, ".")
 	secret, uiPath, _ := strings.Cut(rest, ".")
-	uiPath = cmp.Or(uiPath, "/") // an older node may have started the login
 	i, login, err := prepareLogin(ctx, s, r, id, secret, uiPath)
 	if err != nil {
 		return nil, principal, "", err

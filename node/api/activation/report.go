@@ -1,6 +1,6 @@
 // Package activation reports what new code or variables have done to the schedules and triggers of
 // a workspace. A node serves the report to the web UI. The CLI computes it from the documents that
-// it reads, which also works with older nodes.
+// it reads.
 package activation
 
 import (

@@ -309,7 +309,7 @@ type Query struct {
 	Since int64  `json:"since"` // Unix milliseconds
 	Who   string `json:"who"`   // name or id of a token; empty = all
 	Limit int    `json:"limit"` // maximum number of entries; the newest are kept
-	// NoRuns omits submissionRoutes and runRoutes. Older nodes ignore it.
+	// NoRuns omits submissionRoutes and runRoutes.
 	NoRuns bool `json:"noRuns,omitempty"`
 }
 

@@ -131,7 +131,7 @@ func SendTestAlert(s *base.Service, w http.ResponseWriter, r *http.Request, req 
 		return nil, err
 	}
 	var doc apitype.Tested
-	if reply.NotificationID != "" && timeout > 0 { // older leaders do not return the notification id
+	if timeout > 0 {
 		doc = awaitNotification(s, r, reply.NotificationID, time.Duration(timeout)*time.Millisecond)
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(base.ReplyTimeout))

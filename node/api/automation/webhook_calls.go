@@ -61,9 +61,7 @@ func CheckWebhook(s *base.Service, w http.ResponseWriter, r *http.Request) error
 // CallWebhook authenticates the sender and starts the webhook's workflow.
 //
 // The node authenticates the sender, because only nodes can decrypt the secret; the leader checks
-// that the secret has not changed since. The node also extracts the delivery ID. The options for
-// the ID's location and for the signature scheme therefore require schema 3, which ensures that no
-// node in the mesh ignores them.
+// that the secret has not changed since. The node also extracts the delivery ID.
 func CallWebhook(s *base.Service, w http.ResponseWriter, r *http.Request) error {
 	v, h, err := findWebhook(s, r)
 	if err != nil {

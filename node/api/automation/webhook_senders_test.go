@@ -54,20 +54,6 @@ func TestResultsAsSlackMessages(t *testing.T) {
 	}
 }
 
-func TestOnlySenderOptionsBumpSchemaVersion(t *testing.T) {
-	t.Parallel()
-	for _, option := range []string{`"sender":"jira"`, `"signature":"X-Sig"`, `"deliveryId":"body:item"`} {
-		h := apitest.NewWebhookFixture(t, `,"perMinute":1,"sender":"","signature":"","deliveryId":""`)
-		h.CheckResponse(h.Call(`{"item":1}`, "Idempotency-Key", "a"), 202, "")
-		h.CheckResponse(h.Call(`{"item":1}`, "Idempotency-Key", "a"), 202, "")
-		h.CheckResponse(h.Call(`{"item":1}`), 429, "")
-		schemaBefore := h.Store.View().Schema()
-		if h.CheckResponse(h.Manage("update", ","+option), 204, ""); schemaBefore != 2 || h.Store.View().Schema() != 3 {
-			t.Errorf("%s: schema %d, then %d", option, schemaBefore, h.Store.View().Schema())
-		}
-	}
-}
-
 func TestRedeliveryReportsTheFailedRun(t *testing.T) {
 	t.Parallel()
 	h := apitest.NewWebhookFixture(t, `,"deliveryId":"body:item"`)

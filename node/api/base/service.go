@@ -214,7 +214,6 @@ const (
 	// CodeDemandInterval is the minimum time between two reads of the demand for a waiting worker.
 	CodeDemandInterval = 250 * time.Millisecond
 	// CodeListTTL is how long a list of versions is reused, unless the deployments or variables change.
-	// Making one for older workers reads all unfinished executions, and hundreds may ask for it.
 	CodeListTTL = 10 * time.Second
 	// maxCodeLists is the number of workspaces whose lists are cached.
 	maxCodeLists = 64
@@ -226,6 +225,5 @@ type CodeList struct {
 	Digest      string
 	Deployments []*state.Deployment // every write of a row makes a new one
 	Env         string
-	OnDemand    bool // all workers can import old code on demand
 	MadeAt      time.Time
 }

@@ -76,7 +76,7 @@ func (record *WriteRecord) ErrorWithOutcome(r *http.Request, err error) *apitype
 	case e.Code == core.CodeExpired && record.RequestID != "":
 		e.Hint = "if this was a retry, check whether an earlier attempt was applied before you use a new ID; if the ID was new, the client's clock is off by more than ten minutes"
 	case Statuses[e.Code] >= 500:
-		e.Outcome = apitype.OutcomeNotApplied // explicit, because older nodes never report an outcome
+		e.Outcome = apitype.OutcomeNotApplied // explicit, because the errors of a proxy have no outcome
 		if e.Code == apitype.CodeNoQuorum {
 			e.Hint = "nothing was changed: retry once a majority of the voting nodes is up"
 		}

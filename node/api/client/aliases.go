@@ -92,7 +92,6 @@ type (
 	DiskForecast      = apitype.DiskForecast
 	MachineUse        = apitype.MachineUse
 	MissingSecret     = apitype.MissingSecret
-	SecretParameters  = apitype.SecretParameters
 	MetricDefinition  = apitype.MetricDefinition
 	MetricPage        = apitype.MetricPage
 	MetricPoint       = apitype.MetricPoint

@@ -13,7 +13,7 @@ import (
 )
 
 // CompareAutomation serves the web UI's report of a change. The response to the change cannot
-// contain it: an older node may handle that request, and a retry no longer sees the earlier state.
+// contain it: a retry no longer sees the earlier state.
 func CompareAutomation(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CompareAutomationRequest) (*apitype.AutomationReport, error) {
 	var before activation.Snapshot
 	if req.Snapshot != "" && json.Unmarshal([]byte(req.Snapshot), &before) != nil {

@@ -19,7 +19,8 @@ func TestBundleWithLiveTokenNeedsWorkerRole(t *testing.T) {
 	leaked, leakedID := m.Token(core.RoleWorker, 0, "*")
 	m.RunVersion(w, 1, map[string]string{"m.py": "", "deploy.sh": "COFLUX_TOKEN=" + leaked})
 	m.RunVersion(w, 2, map[string]string{"m.py": "", "prod.env": "PASSWORD=1"})
-	versions := m.Store.View().Deployment(w, "shop").Versions
+	versions := slices.Collect(m.Store.View().Versions(m.Store.View().Deployment(w, "shop")))
+	slices.Reverse(versions)
 	expect := func(role, key string, want int) {
 		t.Helper()
 		token, _ := m.Token(role, 0, "*")

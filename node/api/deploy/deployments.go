@@ -19,7 +19,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
-	"github.com/coflux-mesh/coflux/node/telemetry/health"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
@@ -225,7 +224,6 @@ func deployVersion(s *base.Service, w http.ResponseWriter, r *http.Request, q *d
 	if after, err := s.State.Read(r.Context(), true); err == nil {
 		deployed.Resumed = resumedBetween(snap.View, after.View, q.Workspace)
 		deployed.Queued = queuedRuns(before.View, after.View, q.Workspace, q.Name)
-		warnings = append(warnings, secretParameterWarnings(after.View, q)...)
 		// A repeated request has derived q.From from the state after the rollback.
 		if d := after.View.Deployment(q.Workspace, q.Name); q.From != 0 && d != nil && d.Current().Number == reply.Version {
 			if deployed.From = d.Current().From; deployed.From != 0 {
@@ -241,19 +239,6 @@ func deployVersion(s *base.Service, w http.ResponseWriter, r *http.Request, q *d
 		deployed.Notes = &notes
 	}
 	return deployed, nil
-}
-
-// secretParameterWarnings names the workflows of a deployment that behave differently than when
-// their code was first deployed, as after a rollback to a version from 0.4.0.
-func secretParameterWarnings(v *state.View, q *deployments.Deploy) (warnings []string) {
-	for _, changed := range definition.ChangedSecretParameters(v, q.Workspace) {
-		module, _, _ := strings.Cut(changed.Workflow, "/")
-		if d := v.DeploymentByModule(q.Workspace, module); d != nil && d.Name == q.Name {
-			finding := health.DescribeSecretParameters(changed)
-			warnings = append(warnings, finding.Problem+": "+finding.Remedy)
-		}
-	}
-	return warnings
 }
 
 // resumedBetween returns the schedules and triggers that are removed in before but not in after, or

@@ -91,9 +91,6 @@ func withdraw(s *base.Service, w http.ResponseWriter, r *http.Request, v *state.
 		if inUse[code] == 0 {
 			continue
 		}
-		if err := state.FeatureCodeMoves.Require(v); err != nil {
-			return core.UpgradeNeeded(err)
-		}
 		comparison, err := compareCode(r.Context(), s, v, d, passed[code])
 		if err != nil {
 			return err
@@ -242,14 +239,10 @@ func MoveRun(s *base.Service, w http.ResponseWriter, r *http.Request, req *apity
 }
 
 // compareTaskCode returns the comparisons that the unfinished tasks of a run need to follow its workflow.
-// They rule out a downgrade, which only a task that is already being retried justifies.
 func compareTaskCode(s *base.Service, w http.ResponseWriter, r *http.Request, v *state.View, workspace, run string) (all []backlog.Comparison, err error) {
-	if !state.FeatureCodeMoves.Available(v) {
-		return nil, nil
-	}
-	keepsDowngrade, seen := v.Downgrade().Possible && !state.FeatureCodeMoves.Committed(v), map[string]bool{}
+	seen := map[string]bool{}
 	for e := range v.RunExecutions(run, 2) {
-		if e.Result != nil || e.Workspace != workspace || seen[e.Code] || keepsDowngrade && !e.FollowsFailure() {
+		if e.Result != nil || e.Workspace != workspace || seen[e.Code] {
 			continue
 		}
 		seen[e.Code] = true

@@ -67,12 +67,10 @@ func neededCode(s *base.Service, v *state.View, req *apitype.WorkerCodeRequest) 
 		doc.Versions = maps.Clone(doc.Versions)
 		doc.Versions[include] = workerVersion(v, d, version)
 	}
-	if list.OnDemand {
-		for code, demand := range v.CodeDemand(workspace) {
-			doc.Demand[code] = apitype.WorkerDemand(demand)
-		}
+	for code, demand := range v.CodeDemand(workspace) {
+		doc.Demand[code] = apitype.WorkerDemand(demand)
 	}
-	if list.OnDemand && req.Worker != "" {
+	if req.Worker != "" {
 		doc.Selection = selectCode(v, workspace, req.Worker)
 	}
 	doc.Digest = printedDigest(list.Digest, len(doc.Versions), doc.Demand, doc.Selection)
@@ -91,24 +89,18 @@ func selectCode(v *state.View, workspace, worker string) *apitype.WorkerSelectio
 
 // mustInstall reports whether a worker is told to install a current version.
 func mustInstall(v *state.View, worker *state.Session, code string) bool {
-	return !state.FeatureOldVersions.Available(v) || deployments.WantedCode(v, worker, time.Now().UnixMilli())[code]
+	return deployments.WantedCode(v, worker, time.Now().UnixMilli())[code]
 }
 
 func codeList(s *base.Service, v *state.View, workspace string) base.CodeList {
 	list := base.CodeList{Versions: map[string]apitype.WorkerVersion{}, Deployments: slices.Collect(v.Deployments(workspace)), Env: v.EnvFingerprint(workspace),
-		OnDemand: state.FeatureOldVersions.Available(v), MadeAt: time.Now()}
-	if old, ok := s.CodeLists.Get(workspace); ok && time.Since(old.MadeAt) < base.CodeListTTL && slices.Equal(old.Deployments, list.Deployments) && old.Env == list.Env && old.OnDemand == list.OnDemand {
+		MadeAt: time.Now()}
+	if old, ok := s.CodeLists.Get(workspace); ok && time.Since(old.MadeAt) < base.CodeListTTL &&
+		slices.Equal(old.Deployments, list.Deployments) && old.Env == list.Env {
 		return old
 	}
 	for d, version := range v.CurrentVersions(workspace) {
 		list.Versions[version.Code] = workerVersion(v, d, version)
-	}
-	if !list.OnDemand {
-		for code := range v.CodeInUse(workspace) {
-			if d, version := v.DeploymentByCode(workspace, code); version != nil {
-				list.Versions[code] = workerVersion(v, d, version)
-			}
-		}
 	}
 	list.Digest = printedDigest(list.Env, list.Versions)
 	s.CodeLists.Add(workspace, list)

@@ -2,7 +2,6 @@ package machines
 
 import (
 	"cmp"
-	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/deploy"
 	stateapi "github.com/coflux-mesh/coflux/node/api/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/telemetry/health"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -57,9 +55,6 @@ func diagnose(s *base.Service, w http.ResponseWriter, r *http.Request, nodes []a
 	addScheduleProblems(doc, snap.View, visible, now)
 	doc.Quotas = usedQuotas(snap.View, visible, access)
 	doc.MissingSecrets = stateapi.AllMissingSecrets(snap.View, visible)
-	for _, id := range slices.Sorted(maps.Keys(visible)) {
-		doc.SecretParameters = append(doc.SecretParameters, definition.ChangedSecretParameters(snap.View, id)...)
-	}
 	doc.PoolProblems = poolProblems(snap.View, visible)
 	doc.OnceGaps = stateapi.VisibleOnceGaps(snap.View, visible, health.OnceGapRuns)
 	for session := range snap.View.Sessions() {

@@ -37,14 +37,15 @@ func aliveNodes(nodes []apitype.Node) map[string]bool {
 // NewSessionsDoc lists the sessions that are not lost. A session is connected if its node is alive.
 // A worker's session counts as connected until it has been out of contact for ten seconds.
 func NewSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[string]apitype.Session {
-	doc, allocations, byID := map[string]apitype.Session{}, placement.NewAllocations(v), state.FeatureNodeIDTags.SupportedByAll(v)
+	doc := map[string]apitype.Session{}
+	allocations := placement.NewAllocations(v)
 	for s := range v.SessionsByWorkspace(workspace) {
 		if s.State == state.SessionLost {
 			continue
 		}
 		entry := apitype.Session{Connected: s.UnresponsiveSince == 0 && (alive[s.Node] || strings.HasPrefix(s.Node, core.WorkerPrefix)), SilentSince: base.TimeOrNil(s.UnresponsiveSince), Concurrency: s.Slots,
 			Node: s.NodeName, Targets: SessionTargets(s), Provides: apitype.NormalizeTags(s.Provides), Accepts: apitype.NormalizeTags(s.Accepts), Resources: SessionResources(s, allocations)}
-		if byID && !strings.HasPrefix(s.Node, core.WorkerPrefix) {
+		if !strings.HasPrefix(s.Node, core.WorkerPrefix) {
 			entry.NodeID = s.Node
 		}
 		if l := v.LaunchByNode(s.Node); l != nil {

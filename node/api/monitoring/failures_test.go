@@ -37,7 +37,6 @@ func withJobQueue(t *testing.T, test func(*testing.T, *jobQueue)) {
 		q := &jobQueue{MemoryNode: apitest.NewMemoryNode(t), t: t}
 		q.s, q.w = q.Server(nil)
 		q.OpenSession("s1", "n1", "alpha", apitest.WorkflowTarget("m", "mail"), apitest.WorkflowTarget("m", "child"), apitest.TaskTarget("m", "task"))
-		q.PutRow(&state.Setting{Name: state.SettingSchema, Value: int64(state.Introduced.MaxSchema())})
 		test(t, q)
 	})
 }

@@ -49,7 +49,7 @@ func newUnknownEffect(v *state.View, workspace string, o *runindex.UnknownOutcom
 	}
 	if o.Key != "" {
 		add("if it had its effect", "once record --value VALUE "+core.ShellQuote(o.Key))
-		add("if it had none", core.UndoCommand(v, v.OnceKey(workspace, o.Key)))
+		add("if it had none", core.UndoCommand(v.OnceKey(workspace, o.Key)))
 		return doc
 	}
 	if o.Items == 0 { // a batch cannot be repaired

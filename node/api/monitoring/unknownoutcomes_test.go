@@ -36,11 +36,8 @@ func TestFailuresListUnknownOutcomes(t *testing.T) {
 
 func TestRemediesNameTheWorkspaceAndGeneration(t *testing.T) {
 	t.Parallel()
-	for schema, flag := range map[int]string{6: "", 7: "--generation 3 "} {
 		scratch := state.New().Scratch()
 		if err := scratch.Try(func(tx *state.Tx) error {
-			tx.Put(&state.Setting{Name: state.SettingSchema, Value: 6})
-			tx.Put(&state.Member{ID: "n1", Name: "n1", Schema: schema})
 			tx.Put(&state.Workspace{ID: "w", Name: "prod"})
 			tx.Put(&state.OnceKey{Workspace: "w", Key: "-it's", Status: state.OnceUnknown, EndedGenerations: 2})
 			return nil
@@ -48,8 +45,7 @@ func TestRemediesNameTheWorkspaceAndGeneration(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := monitoring.NewUnknownEffect(scratch.View(), "w", &runindex.UnknownOutcome{Key: "-it's"}).Remedies[1].Command
-		if want := "coflux -w prod once forget --undone " + flag + `-- '-it'\''s'`; got != want {
+		if want := "coflux -w prod once forget --undone --generation 3 " + `-- '-it'\''s'`; got != want {
 			t.Errorf("got %s, want %s", got, want)
-		}
 	}
 }

@@ -120,17 +120,13 @@ func OnceSummary(s *base.Service, w http.ResponseWriter, r *http.Request, q *api
 	return doc, nil
 }
 
-// onceTemplates returns the distinct once= options that the sessions of a workspace declare, or nil
-// if the list might be incomplete.
+// onceTemplates returns the distinct once= options that the sessions of a workspace declare.
 func onceTemplates(v *state.View, workspace string) (templates []string) {
 	for session := range v.SessionsByWorkspace(workspace) {
 		if session.State == state.SessionLost {
 			continue
 		}
 		for _, t := range session.Targets {
-			if isFromOlderNode := t.Name != "" && t.Signature == ""; isFromOlderNode {
-				return nil
-			}
 			if t.Once != "" {
 				templates = append(templates, t.Once)
 			}
@@ -175,15 +171,11 @@ func ForgetOnceKeys(s *base.Service, w http.ResponseWriter, r *http.Request, req
 }
 
 func SetOnceLifetime(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.SetOnceLifetimeRequest) error {
-	snap, err := s.ReadWorkspace(w, r, req.WorkspaceID)
-	if err != nil {
+	if _, err := s.ReadWorkspace(w, r, req.WorkspaceID); err != nil {
 		return err
 	}
 	if err := calls.CheckOnceLifetime(req.LifetimeMS); err != nil {
 		return err
-	}
-	if err := state.FeatureOnceLifetime.Require(snap.View); err != nil { // an older leader would not name the cause
-		return &core.Error{Code: core.CodeUpgradeNeeded, Message: err.Error(), Hint: "upgrade them"}
 	}
 	base.RequestAuditRecord(r).AddSubject("lifetimeMs", strconv.FormatInt(req.LifetimeMS, 10))
 	name := state.ScopedName(state.SettingOnceLifetime, req.WorkspaceID, "")

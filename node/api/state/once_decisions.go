@@ -8,13 +8,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/api/values"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 func ForgetOnce(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.ForgetOnceRequest) error {
@@ -38,15 +36,6 @@ func UndoOnce(s *base.Service, w http.ResponseWriter, r *http.Request, req *apit
 	}
 	if record := base.RequestAuditRecord(r); record != nil {
 		record.About["key"] = req.Key
-	}
-	if req.Generation != 0 {
-		snap, err := s.ReadWorkspace(w, r, req.WorkspaceID)
-		if err != nil {
-			return nil, err
-		}
-		if err := state.FeatureUndoGeneration.Require(snap.View); err != nil { // an older leader would ignore it
-			return nil, core.UpgradeNeeded(err)
-		}
 	}
 	q := &calls.UndoOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key, Generation: req.Generation}
 	reply, err := s.DecideInWorkspace(w, r, q.Workspace, q, &q.RequestID)

@@ -11,20 +11,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler/packs"
 )
 
 // withRetention calls fn, which may take long, on the leader.
 func withRetention[T any](s *base.Service, w http.ResponseWriter, r *http.Request, fn func(context.Context, base.Retention) (*T, error)) (*T, error) {
-	if r.Method == http.MethodPost { // an older leader would only report an unknown route
-		snap, err := s.Read(w, r)
-		if err == nil {
-			err = packs.CheckRetentionSupported(snap.View)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
 	retention, err := s.Retention()
 	if err != nil {
 		return nil, err

@@ -1,7 +1,6 @@
 package values
 
 import (
-	"context"
 	"encoding/json"
 	"net/http"
 
@@ -13,14 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
-func ValueFormats(s *base.Service, _ http.ResponseWriter, r *http.Request) (apitype.ValueFormats, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), base.ReadTimeout)
-	defer cancel()
-	read, err := s.State.Read(ctx, false)
-	if err != nil {
-		return apitype.ValueFormats{}, err
-	}
-	return apitype.ValueFormats{Layouts: state.FeatureLayouts.Available(read.View)}, nil
+func ValueFormats(*base.Service, http.ResponseWriter, *http.Request) (apitype.ValueFormats, error) {
+	return apitype.ValueFormats{Layouts: true}, nil
 }
 
 // NewActor returns the actor for a creator: the holder of a token, a webhook, or a user

@@ -24,7 +24,7 @@ func TargetOf(p interpreter.Probe) Target {
 }
 
 // Targets returns the interpreters of a machine from the results of their Version methods, its own
-// first. Workers and older nodes have no such list, but only their own version.
+// first. Workers have no such list, but only their own version.
 func Targets(versions []string, own, platform string) (targets []Target) {
 	if len(versions) == 0 {
 		versions = []string{own}

@@ -64,10 +64,6 @@ func positionalSources(v *state.View, workspace string, t pyexec.Target) (source
 	if d == nil {
 		return nil
 	}
-	class := state.Class{Workspace: workspace, Module: t.Module, Target: t.Name, Type: state.TargetType(t.Type), Code: d.Current().Code}
-	if node := core.CalleeOf(v, class).OlderNode; node != "" {
-		sources = append(sources, "node "+node+" passes stored arguments by position: upgrade it, or roll back")
-	}
 	for version := range v.Versions(d) {
 		if !version.StoresSignatures {
 			sources = append(sources, fmt.Sprintf("the runs of version %d and earlier may have stored their arguments by position: rerun them with --same-version, and do not move them", version.Number))

@@ -26,6 +26,8 @@ type Config struct {
 	Boot    string // changes each time the process starts
 	Version string
 	Schema  int // the highest schema number that the program supports
+	// MinSchema is the lowest schema number that other members must support.
+	MinSchema int
 	// MemoryLimit is the memory that the process may use, in bytes, or 0 if unknown.
 	MemoryLimit int64
 	Label       string // isolates different meshes; the same on all nodes

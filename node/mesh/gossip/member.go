@@ -60,6 +60,8 @@ type Member struct {
 	State                          State
 	Since                          time.Time // when this node observed the change to State
 	Self                           bool
+	// IsRefused reports that it is running, but counts as Gone because it is below Config.MinSchema.
+	IsRefused bool
 }
 
 // row is a member and its manifest, which is valid only while the content matches the hash that the
@@ -104,6 +106,10 @@ func (g *Gossip) upsert(n *memberlist.Node) {
 	if err != nil {
 		g.log.Warn("cannot read a member's metadata; listing it by address only", "node", n.Name, "error", err)
 	}
+	if err == nil && m.Schema < g.cfg.MinSchema {
+		m.State = Gone
+		m.IsRefused = true
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	m.Since = time.Now()
@@ -128,7 +134,8 @@ func (g *Gossip) upsert(n *memberlist.Node) {
 func (g *Gossip) markGone(id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if r := g.rows[id]; r != nil && !r.Self && r.State != Gone {
+	if r := g.rows[id]; r != nil && !r.Self && (r.State != Gone || r.IsRefused) {
+		r.IsRefused = false
 		g.setStateLocked(r, Gone)
 	}
 }
@@ -185,7 +192,7 @@ func (g *Gossip) prune() {
 	now := time.Now()
 	for id, r := range g.rows {
 		switch {
-		case r.State == Gone && now.Sub(r.Since) > goneMemberTTL:
+		case r.State == Gone && !r.IsRefused && now.Sub(r.Since) > goneMemberTTL:
 			delete(g.rows, id)
 			g.notifyLocked()
 		case r.State == Suspect && now.Sub(r.suspectedAt) > suspicionTTL:

@@ -4,7 +4,6 @@ package oncegap
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -16,10 +15,6 @@ import (
 // Each gap lists at most limit runs, or all if limit is 0.
 func Describe(v *state.View, limit int, gapOf func(workspace string) *state.OnceGap) []apitype.OnceGap {
 	docs := []apitype.OnceGap{}
-	var outdated []string
-	if upgrade, ok := errors.AsType[*state.UpgradeNeededError](state.FeatureOnceHolds.Require(v)); ok {
-		outdated = upgrade.Outdated
-	}
 	for w := range v.WorkspacesOfAllProjects() {
 		gap := gapOf(w.ID)
 		if gap == nil || !w.Live() {
@@ -27,7 +22,7 @@ func Describe(v *state.View, limit int, gapOf func(workspace string) *state.Once
 		}
 		runs := calls.UnfinishedAtLoss(v, w.ID, gap)
 		doc := apitype.OnceGap{WorkspaceID: w.ID, Workspace: w.Name, Project: w.Project, Since: gap.Since, HoldsNewKeys: gap.HoldsNewRuns,
-			Runs: []apitype.OnceGapRun{}, TotalRuns: len(runs), OutdatedNodes: outdated}
+			Runs: []apitype.OnceGapRun{}, TotalRuns: len(runs)}
 		for _, run := range runs[:min(len(runs), cmp.Or(limit, len(runs)))] {
 			doc.Runs = append(doc.Runs, apitype.OnceGapRun{RunID: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt})
 		}

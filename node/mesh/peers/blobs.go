@@ -160,8 +160,7 @@ func writeQuery(ctx context.Context) url.Values {
 	return query
 }
 
-// Retain reports whether a node has a blob, and leases it there. An older node responds with 404,
-// as if it did not have the blob.
+// Retain reports whether a node has a blob, and leases it there.
 func (b Blobs) Retain(ctx context.Context, node, key string) bool {
 	body, err := b.do(ctx, http.MethodPost, node, pathRetain+key, writeQuery(ctx), nil)
 	return err == nil && body.Close() == nil

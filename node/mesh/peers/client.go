@@ -139,9 +139,6 @@ func (p *Client) GetJSON(ctx context.Context, id, path string, v any) error {
 	return json.NewDecoder(io.LimitReader(body, 1<<20)).Decode(v)
 }
 
-// IsNotFound reports whether a peer responded with 404, as an older node does for an endpoint that
-// it does not support.
-func IsNotFound(err error) bool { return errors.Is(err, errPeerNotFound) }
 
 // errPeerNotFound and errPeerFull represent a peer's 404 and 507 responses.
 var (

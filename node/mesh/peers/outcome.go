@@ -24,9 +24,6 @@ func (r *Router) DecideWith(ctx context.Context, send SendFunc) (core.Reply, err
 		unknown = unknown || err != nil && !errors.Is(err, leader.ErrOverloaded)
 		return err
 	})
-	if reply.Err != nil && reply.Err.Code == core.CodeUpgradeNeeded {
-		reply.Err = core.WithActualVersions(r.Store.View(), reply.Err)
-	}
 	switch {
 	case unknown && err != nil:
 		return core.Reply{}, &apitype.UnknownOutcomeError{Err: err}

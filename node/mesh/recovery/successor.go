@@ -29,9 +29,13 @@ func beginSuccessor(tables *state.Store, reason string) error {
 	requests = append(requests, &core.PutSetting{Name: state.SettingPaused, Value: 1})
 	requests = append(requests, calls.OpenOnceGaps(view)...)
 	now := view.Time() + 1 // so that the work that ends here counts as unfinished at the time of the state
+	random := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
+	if err := scheduler.Migrate(tables, core.Input{Now: now, Random: random}, tables.Apply); err != nil {
+		return err
+	}
 	for len(requests) > 0 {
 		scratch := tables.Scratch()
-		out := scheduler.Step(scratch, core.Input{Now: now, Random: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), Requests: requests})
+		out := scheduler.Step(scratch, core.Input{Now: now, Random: random, Requests: requests})
 		for _, reply := range out.Replies {
 			if reply.Err != nil {
 				return reply.Err
@@ -54,9 +58,5 @@ func beginSuccessor(tables *state.Store, reason string) error {
 
 // successorGaps returns the keys of once= that a successor of v may lack.
 func successorGaps(v *state.View) []apitype.OnceGap {
-	gaps := oncegap.Describe(v, 0, func(workspace string) *state.OnceGap { return calls.NextOnceGap(v, workspace) })
-	for i := range gaps {
-		gaps[i].OutdatedNodes = nil // the successor starts without members
-	}
-	return gaps
+	return oncegap.Describe(v, 0, func(workspace string) *state.OnceGap { return calls.NextOnceGap(v, workspace) })
 }

@@ -16,10 +16,9 @@ const (
 	unusedInterval = 12 * 60 * 60 * 1000
 )
 
-// forget drops the rows that only deleted runs have needed. It does not raise the schema number, so
-// it never prevents a downgrade.
+// forget drops the rows that only deleted runs have needed.
 func (p *Archiver) forget(ctx context.Context) error {
-	if v := p.State.View(); !state.FeatureForgetting.Committed(v) || v.Paused() {
+	if p.State.View().Paused() {
 		return nil
 	}
 	return cmp.Or(p.forgetDeletedRuns(ctx), p.expireUnused(ctx))

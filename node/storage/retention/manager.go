@@ -15,7 +15,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
-	"github.com/coflux-mesh/coflux/scheduler/packs"
 )
 
 const (
@@ -174,9 +173,6 @@ func (m *Manager) apply(ctx context.Context, choose func(*survey) actions) error
 	planned := choose(s)
 	if len(planned) == 0 {
 		return nil
-	}
-	if err := packs.CheckRetentionSupported(s.view); err != nil {
-		return err
 	}
 	if changed, err := m.storeSuccessors(ctx); err != nil {
 		return err

@@ -17,15 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
-	"github.com/coflux-mesh/coflux/scheduler/membership"
 )
-
-// allowReports raises the schema number, as the leader does a day after an upgrade.
-func (f *fixture) allowReports() {
-	f.do(&membership.RecordMember{ID: "n", Name: "n", Schema: state.FeatureHolds.Schema})
-	f.now += 25 * 60 * minute
-	f.do(&core.RaiseSchema{})
-}
 
 func (f *fixture) put(content []byte) (key string, size int64) {
 	key, size, err := f.local.Put(f.Context(), bytes.NewReader(content))
@@ -68,9 +60,6 @@ func (f *fixture) hide(random *rand.Rand, id string) state.Value {
 		payload, _ := json.Marshal(map[string]any{"text": nil, "exact": content})
 		v.Sealed = &state.Value{Data: payload}
 	case 4:
-		if f.store.View().Schema() < state.FeatureHolds.Schema {
-			return f.hide(random, id)
-		}
 		if key, isEntry := strings.CutPrefix(id, entryPrefix); isEntry {
 			id = state.FileID(key)
 		}
@@ -128,9 +117,6 @@ func TestNestedReferencesAreKept(t *testing.T) {
 			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
 				f, random := newFixture(t), rand.New(rand.NewPCG(seed, uint64(len(name))))
 				f.m.Reader.Unseal = func(sealed []byte) (string, error) { return string(sealed), nil }
-				if random.IntN(2) == 0 {
-					f.allowReports()
-				}
 				var id, asset, source string
 				switch kind := []string{":1:1", ":1_0", "/i1", "asset", "entry"}[seed%5]; kind {
 				case "asset":
@@ -170,7 +156,6 @@ func TestNestedReferencesAreKept(t *testing.T) {
 
 func TestNestedAssetExpiresWithItsHolder(t *testing.T) {
 	f := newFixture(t)
-	f.allowReports()
 	id, source := f.assetOfRun("a")
 	holder := f.finished(state.Value{Data: null.Data, Pickle: "opaque", Holds: state.NewHolds([]string{id})})
 	f.delete(source)
@@ -183,18 +168,6 @@ func TestNestedAssetExpiresWithItsHolder(t *testing.T) {
 	v, err := f.m.Reader.WithRun(t.Context(), f.store.View(), holder)
 	if err != nil || !v.LatestAttempt(state.StepID{Run: holder, Number: 1}).Result.Value.Expired() {
 		t.Errorf("the value is not marked as expired: %v", err)
-	}
-}
-
-func TestReportsWaitForTheSchema(t *testing.T) {
-	f := newFixture(t)
-	for _, stored := range []bool{false, true} {
-		argument := state.Value{Data: null.Data, Holds: state.NewHolds([]string{})}
-		run := f.start(state.Options{}, argument)
-		if got := f.store.View().Step(state.StepID{Run: run, Number: 1}).Arguments[0].Holds; (got != nil) != stored || argument.Holds == nil {
-			t.Errorf("schema %d: %v", f.store.View().Schema(), got)
-		}
-		f.allowReports()
 	}
 }
 

@@ -270,20 +270,6 @@ func TestCachedHandleOfRemovedRunIsAMiss(t *testing.T) {
 	}
 }
 
-func TestOlderNodePreventsRemoval(t *testing.T) {
-	f := newFixture(t)
-	f.do(&membership.RecordMember{ID: "old", Name: "old", Schema: 3})
-	run := f.finished(value("a"))
-	f.do(&core.PutSetting{Name: state.SettingKeepDisk, Value: 1, Seed: true})
-	_, deleteErr := f.m.Delete(t.Context(), &apitype.DeleteRunsRequest{WorkspaceID: f.workspace, RunIDs: []string{run}})
-	for _, err := range []any{deleteErr, f.m.enforce(t.Context(), &lastRound{}), f.try(&core.PutSetting{Name: state.SettingKeepValues, Value: 1}).Err} {
-		if !strings.Contains(fmt.Sprint(err), "older version") {
-			t.Error(err)
-		}
-	}
-	f.expectKept("a")
-}
-
 // A plan meets the limit, and deletes no run while records use at most half of it.
 func TestRandomPlans(t *testing.T) {
 	for seed := range uint64(500) {

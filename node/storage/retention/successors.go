@@ -8,7 +8,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
@@ -24,7 +23,7 @@ const (
 // that success would reopen the failure.
 func (m *Manager) storeSuccessors(ctx context.Context) (changed bool, err error) {
 	v := m.State.View()
-	if v.Index() == m.successorsIndex || !core.StoresSignatures(v) {
+	if v.Index() == m.successorsIndex {
 		return false, nil
 	}
 	var failed []failedRun

@@ -135,7 +135,6 @@ func Names() (names []string) {
 // Check runs the checks.
 func Check(f Snapshot, o Options) Report {
 	f.Mesh.Nodes = slices.DeleteFunc(slices.Clone(f.Mesh.Nodes), func(n apitype.Node) bool { return n.Past })
-	CorrectVersions(f.Mesh.Nodes, f.Diagnostics)
 	f.Workspaces = slices.SortedFunc(slices.Values(f.Workspaces), func(a, b Workspace) int { return strings.Compare(a.Name, b.Name) })
 	report := Report{Healthy: true, Quorum: f.Mesh.Quorum}
 	for _, c := range checks {
@@ -170,13 +169,11 @@ func (r Report) RestartBlocker() string {
 	return ""
 }
 
-// unavailable marks a check as unknown, and reports whether it did.
-func (c checker) unavailable(r *CheckResult, needsQuorum, needsDiagnostics bool) bool {
-	switch {
-	case needsQuorum && !c.Mesh.Quorum:
-		r.Status, r.Summary = Unknown, "cannot be checked without a quorum"
-	case needsDiagnostics && c.Diagnostics == nil:
-		r.Status, r.Summary = Unknown, "this node is too old to report it: use --host with an upgraded node"
+// lacksQuorum marks a check as unknown if the mesh has no quorum, and reports whether it did.
+func (c checker) lacksQuorum(r *CheckResult) bool {
+	if !c.Mesh.Quorum {
+		r.Status = Unknown
+		r.Summary = "cannot be checked without a quorum"
 	}
 	return r.Status == Unknown
 }
@@ -218,11 +215,9 @@ func (c checker) nodes(r *CheckResult) {
 }
 
 func (s Snapshot) nodeDiagnostics(n apitype.Node) apitype.NodeDiagnostics {
-	if s.Diagnostics != nil {
-		for _, d := range s.Diagnostics.Nodes {
-			if d.ID == n.ID {
-				return d
-			}
+	for _, d := range s.Diagnostics.Nodes {
+		if d.ID == n.ID {
+			return d
 		}
 	}
 	return apitype.NodeDiagnostics{Error: "not reported"}
@@ -353,10 +348,8 @@ func (c checker) disks(r *CheckResult) {
 	defer c.diskLimit(r)
 	defer c.collectionProblems(r)
 	c.hangingDisks(r)
-	if c.Diagnostics != nil {
-		for _, w := range c.Diagnostics.FullWorkers {
-			r.add("free some space, or restart the worker with another TMPDIR", "%s", w.Text)
-		}
+	for _, w := range c.Diagnostics.FullWorkers {
+		r.add("free some space, or restart the worker with another TMPDIR", "%s", w.Text)
 	}
 	remedy := c.fullDiskRemedy()
 	var unreported []string
@@ -381,9 +374,6 @@ func (c checker) disks(r *CheckResult) {
 const certificateWarningPeriod = 14 * 24 * time.Hour
 
 func (c checker) certificates(r *CheckResult) {
-	if c.unavailable(r, false, true) {
-		return
-	}
 	const remedy = "replace the files specified by --tls-cert and --tls-key; the node reloads them"
 	for _, d := range c.Diagnostics.Nodes {
 		switch left := time.UnixMilli(d.CertificateExpires).Sub(c.Now); {
@@ -417,7 +407,7 @@ func (r *CheckResult) noteUnreported(names []string) {
 }
 
 func (c checker) runs(r *CheckResult) {
-	if c.unavailable(r, true, true) {
+	if c.lacksQuorum(r) {
 		return
 	}
 	for _, s := range c.Diagnostics.Stuck {
@@ -446,7 +436,7 @@ func workspaceFlag(name string) string {
 }
 
 func (c checker) triggers(r *CheckResult) {
-	if c.unavailable(r, true, false) {
+	if c.lacksQuorum(r) {
 		return
 	}
 	for _, w := range c.Workspaces {
@@ -471,14 +461,11 @@ func (c checker) triggers(r *CheckResult) {
 // isTemporary reports whether all nodes that have responded run with --temporary.
 func (c checker) isTemporary() bool {
 	temporary := func(d apitype.NodeDiagnostics) bool { return d.Temporary }
-	permanent := func(d apitype.NodeDiagnostics) bool { return !d.Temporary && (d.Error == "" || d.Older) }
+	permanent := func(d apitype.NodeDiagnostics) bool { return !d.Temporary && d.Error == "" }
 	return slices.ContainsFunc(c.Diagnostics.Nodes, temporary) && !slices.ContainsFunc(c.Diagnostics.Nodes, permanent)
 }
 
 func (c checker) backups(r *CheckResult) {
-	if c.unavailable(r, false, true) {
-		return
-	}
 	const remedy = "run 'coflux backup save FILE' regularly, and keep the file on another machine"
 	var last int64
 	for _, d := range c.Diagnostics.Nodes {

@@ -93,7 +93,10 @@ func TestChecks(t *testing.T) {
 		{"disks", "a value of state s cannot be scanned", false, func(f *Snapshot) {
 			f.Diagnostics.Nodes[0].Collection = &apitype.Collection{Unscanned: []apitype.UnscannedHolder{{Text: "a value of state s cannot be scanned"}}}
 		}},
-		{"", "", false, func(f *Snapshot) { f.Diagnostics.Quotas, f.Diagnostics.DeployedTokens = nil, nil }}, // an older node
+		{"", "", false, func(f *Snapshot) { // a node that is not ready
+			f.Diagnostics.Quotas = nil
+			f.Diagnostics.DeployedTokens = nil
+		}},
 		{"backups", "the last backup was saved", false, func(f *Snapshot) { f.Diagnostics.Nodes[1].LastBackup = now.Add(-8 * day).UnixMilli() }},
 		{"backups", "no node has a record", false, func(f *Snapshot) { f.Diagnostics.Nodes[1].LastBackup = 0 }},
 	} {
@@ -115,22 +118,6 @@ func TestChecks(t *testing.T) {
 		if !Check(f, Options{Skip: []string{c.check}, MaxBackupAge: 7 * day}).Healthy {
 			t.Errorf("%q: the mesh is not healthy although the check is skipped", c.want)
 		}
-	}
-}
-
-func TestMissingDiagnosticsAreNotReportedAsHealthy(t *testing.T) {
-	t.Parallel()
-	f := healthySnapshot()
-	f.Diagnostics = nil
-	report := Check(f, Options{})
-	var unknown []string
-	for _, r := range report.Checks {
-		if r.Status == Unknown {
-			unknown = append(unknown, r.Name)
-		}
-	}
-	if got := strings.Join(unknown, ","); got != "certificates,runs,backups" || report.Healthy || report.RestartBlocker() != "" {
-		t.Errorf("with an older node: unknown checks = %s, Healthy = %t, RestartBlocker() = %q", got, report.Healthy, report.RestartBlocker())
 	}
 }
 
@@ -163,7 +150,9 @@ func TestNotesDoNotFailChecks(t *testing.T) {
 			f.Diagnostics.Truncated = []apitype.TruncatedList{{List: "blocked", Workspace: "prod", Shown: 20, Total: 450}}
 		},
 		"the mesh uses 90%; remove the calendars": func(f *Snapshot) {
-			f.Diagnostics.Quotas = []apitype.Quota{{Kind: "calendars", Used: 9, Limit: 10, Text: "uses 90%"}}
+			f.Diagnostics.Quotas = []apitype.Quota{
+				{Kind: "calendars", Used: 9, Limit: 10, Text: "uses 90%", Remedy: "remove the calendars"},
+			}
 		},
 		"node c is offline":          func(f *Snapshot) { f.Diagnostics.Nodes[0].Collection = &apitype.Collection{Delay: "node c is offline"} },
 		"has no limit":               func(f *Snapshot) { f.Diagnostics.KeepDiskUnset = true },

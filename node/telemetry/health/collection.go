@@ -9,11 +9,9 @@ import (
 
 // collection returns what the leader reports about the removal of old values.
 func (c checker) collection() apitype.Collection {
-	if c.Diagnostics != nil {
-		for _, d := range c.Diagnostics.Nodes {
-			if d.Collection != nil {
-				return *d.Collection
-			}
+	for _, d := range c.Diagnostics.Nodes {
+		if d.Collection != nil {
+			return *d.Collection
 		}
 	}
 	return apitype.Collection{}

@@ -9,9 +9,6 @@ import (
 // diskLimit recommends a limit on the disk space of finished runs, unless the mesh has one that its
 // disks can hold, or a user has turned it off.
 func (c checker) diskLimit(r *CheckResult) {
-	if c.Diagnostics == nil {
-		return
-	}
 	var smallest int64
 	var name string
 	for _, n := range c.Mesh.Nodes {

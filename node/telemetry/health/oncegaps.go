@@ -70,9 +70,6 @@ func DescribeOnceGaps(gaps []apitype.OnceGap) string {
 	} else {
 		b.WriteString("The calls of new runs are held too.\n")
 	}
-	if outdated := gaps[0].OutdatedNodes; len(outdated) > 0 {
-		fmt.Fprintf(&b, "Upgrade these first, because calls fail or run unchecked instead of being held: %s.\n", escape.Text(strings.Join(outdated, ", ")))
-	}
 	return b.String()
 }
 
@@ -116,8 +113,5 @@ func (c checker) onceGaps(r *CheckResult) {
 	isUsed := slices.ContainsFunc(gaps, func(g apitype.OnceGap) bool { return g.UsesOnce })
 	if len(gaps) > 0 && !isUsed && c.Mesh.Paused {
 		r.note(nil, "see 'coflux once missing'", "if you use once=, keys since %s may be missing", formatUTC(gaps[0].Since))
-	}
-	if isUsed && len(gaps[0].OutdatedNodes) > 0 {
-		r.add("upgrade them", "these are too old to hold calls with once=: %s", strings.Join(gaps[0].OutdatedNodes, ", "))
 	}
 }

@@ -17,7 +17,7 @@ var poolRemedies = map[string]string{
 }
 
 func (c checker) pools(r *CheckResult) {
-	if c.unavailable(r, true, false) || c.Diagnostics == nil { // an older node has no pools
+	if c.lacksQuorum(r) {
 		return
 	}
 	for _, p := range c.Diagnostics.PoolProblems {

@@ -21,9 +21,6 @@ func DescribeMissingSecret(s apitype.MissingSecret) Finding {
 
 // noteMissingSecrets does not fail the check, because the machines may provide the variables.
 func (c checker) noteMissingSecrets(r *CheckResult) {
-	if c.Diagnostics == nil {
-		return
-	}
 	for _, s := range c.Diagnostics.MissingSecrets {
 		r.Notes = append(r.Notes, DescribeMissingSecret(s))
 	}

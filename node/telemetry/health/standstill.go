@@ -5,12 +5,12 @@ import (
 	"fmt"
 )
 
-const notReportedSummary = "this node does not report it: use --host with an upgraded node that is ready"
+const notReportedSummary = "this node does not report it: use --host with a node that is ready"
 
 // lacksStandstillData marks a check as unknown or skipped, and reports whether it did. It is
-// skipped on an older node, so that upgrading only the CLI does not make a mesh unhealthy.
+// skipped on a node that is not ready.
 func (c checker) lacksStandstillData(r *CheckResult) bool {
-	if !c.unavailable(r, true, false) && (c.Diagnostics == nil || c.Diagnostics.Quotas == nil) {
+	if !c.lacksQuorum(r) && c.Diagnostics.Quotas == nil {
 		r.Status, r.Summary = Skipped, notReportedSummary
 	}
 	return r.Status != OK
@@ -57,8 +57,6 @@ func (c checker) quotas(r *CheckResult) {
 		if q.Workspace != "" {
 			owner = "workspace " + q.Workspace
 		}
-		// Nodes before 0.5.0 send no remedy.
-		remedy := cmp.Or(q.Remedy, fmt.Sprintf("remove the %s that you no longer need", q.Kind))
-		report(&Subject{Workspace: q.Workspace, Quota: q.Kind}, remedy, "%s %s", owner, q.Text)
+		report(&Subject{Workspace: q.Workspace, Quota: q.Kind}, q.Remedy, "%s %s", owner, q.Text)
 	}
 }

@@ -10,10 +10,10 @@ import (
 
 // tokens reports the live tokens in deployed code.
 func (c checker) tokens(r *CheckResult) {
-	if c.unavailable(r, true, false) {
+	if c.lacksQuorum(r) {
 		return
 	}
-	if c.Diagnostics == nil || c.Diagnostics.DeployedTokens == nil {
+	if c.Diagnostics.DeployedTokens == nil {
 		r.Status, r.Summary = Skipped, notReportedSummary
 		return
 	}

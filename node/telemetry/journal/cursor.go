@@ -118,7 +118,7 @@ type Page struct {
 	Positions []Position `json:"positions,omitempty"`
 	Ranges    []SeqRange `json:"covers,omitempty"`
 	// End is where reading ended, and Trailing holds the ranges scanned after the last entry of
-	// each origin. Older nodes omit both.
+	// each origin.
 	End      Position   `json:"end,omitzero"`
 	Trailing []SeqRange `json:"rest,omitempty"`
 

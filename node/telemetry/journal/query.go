@@ -52,18 +52,6 @@ type Query struct {
 	Timeout time.Duration `json:"patience,omitempty"`
 }
 
-// SatisfiedBy reports whether a page from another node is a valid response to q. Nodes of older
-// versions ignore some fields, and return entries that were not requested.
-func (q Query) SatisfiedBy(p Page) bool {
-	if p.Backward != q.Backward || q.Last > 0 && p.More {
-		return false
-	}
-	prog, err := q.After.decode()
-	f := filter{Query: q}
-	return err == nil && !slices.ContainsFunc(p.Entries, func(e Entry) bool {
-		return e.Timestamp < max(q.From, prog.From) || q.Until > 0 && e.Timestamp >= q.Until || !f.matchesSteps(e.ExecutionID)
-	})
-}
 
 // Steps is a list of inclusive ranges of step numbers.
 type Steps [][2]int

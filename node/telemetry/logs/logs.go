@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"time"
 
@@ -202,7 +201,6 @@ func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, n
 	localQuery.Timeout = queryTimeout / 2
 	local, err := l.QueryLocal(ctx, localQuery)
 	wg.Wait()
-	pages = slices.DeleteFunc(pages, func(p journal.Page) bool { return !q.SatisfiedBy(p) })
 	unresponsive := queried - len(pages)
 	var patternErr *journal.BadPatternError
 	switch {

@@ -188,21 +188,6 @@ func TestLinesOutliveTheirNode(t *testing.T) {
 	}
 }
 
-// An older node does not contribute to the result, because it does not support the query.
-func TestOlderNodeIsExcludedFromResults(t *testing.T) {
-	t.Parallel()
-	m := startLogMesh(t, 3)
-	m.logLines("n0", 0, 20)
-	m.set(func() { m.oldNode = "n1" })
-	for _, q := range []journal.Query{{Steps: journal.Steps{{7, 7}}}, {Steps: journal.Steps{{7, 7}}, Backward: true}} {
-		q.RunID = "R1"
-		page, err := m.nodes["n2"].Query(t.Context(), q)
-		if err != nil || len(page.Entries) > 0 || page.Unresponsive != 1 {
-			t.Errorf("%+v: %d lines, %d unresponsive nodes, %v", q, len(page.Entries), page.Unresponsive, err)
-		}
-	}
-}
-
 // A replica that has already stored a batch receives it again.
 func TestLostResponsesDoNotDuplicateLines(t *testing.T) {
 	t.Parallel()

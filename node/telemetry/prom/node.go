@@ -70,7 +70,7 @@ var metricDefs = []metricDef{
 			return single(n.Health.Current(ctx).Survives)
 		}},
 	{"coflux_schema", "Schema number of the data formats in use across the mesh. A version that supports only a lower number cannot join.", gauge, nil,
-		func(n *snapshot) []sample { return single(n.Store.View().Schema()) }},
+		func(n *snapshot) []sample { return single(n.Store.View().StoredSchema()) }},
 	{"coflux_node_schema_supported", "Highest schema number that this node's version supports.", gauge, nil,
 		func(n *snapshot) []sample { return single(n.Store.Formats().MaxSchema()) }},
 	{"coflux_node_info", "Always 1, labeled with the name, ID and version of this node.", gauge, []string{"name", "id", "version"},

@@ -120,17 +120,6 @@ func TestSimPrefetchNeedsRetries(t *testing.T) {
 	})
 }
 
-func TestSimPrefetchWaitsForUpgrade(t *testing.T) {
-	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		b := newBacklog(c)
-		b.decide(&core.OpenSession{Session: "Sold", Project: "p", Workspace: "other", Node: state.WorkerPrefix + "old", NodeName: "old", Boot: "b", Slots: 1, Schema: 5})
-		b.pause()
-		ids := b.add(200, "2ms", repeatable)
-		b.resume()
-		b.finishWithoutPrefetch(ids)
-	})
-}
-
 func TestSimPrefetchPauseAndCancel(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		b := newBacklog(c)

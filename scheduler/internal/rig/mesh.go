@@ -16,6 +16,20 @@ func (r *Rig) WantSchema(want int) {
 	}
 }
 
+// Migrate converts stored data like a new leader, and returns the number of entries that it took.
+func (r *Rig) Migrate() (entries int) {
+	r.Helper()
+	in := core.Input{Now: r.Now, Random: r.IDs, Log: func(message string, args ...any) { r.Error(message, args) }}
+	err := scheduler.Migrate(r.Store, in, func(entry []byte) error {
+		entries++
+		return r.Store.Apply(entry)
+	})
+	if err != nil {
+		r.Fatal(err)
+	}
+	return entries
+}
+
 // Token creates a token on behalf of a principal (nil for the mesh itself), and returns the new
 // token's principal.
 func (r *Rig) Token(principal *core.Principal, role, project string, workspaces ...string) *core.Principal {

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
-	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -55,21 +54,7 @@ def wait(execution):
 // after the node that packed them is killed, and after the whole mesh restarts.
 func TestPackedRuns(t *testing.T) {
 	t.Parallel()
-	usePackedRuns(t, e2e.NewMesh(t))
-}
-
-// Until a mesh raises its schema number, values are packed without reports of their references.
-func TestPackedRunsWithDelayedSchema(t *testing.T) {
-	t.Parallel()
 	m := e2e.NewMesh(t)
-	m.DelaySchema = true
-	usePackedRuns(t, m)
-	if schema, _ := m.Nodes[0].Schema(); schema >= state.FeatureHolds.Schema {
-		t.Errorf("the schema number was raised to %d", schema)
-	}
-}
-
-func usePackedRuns(t *testing.T, m *e2e.Mesh) {
 	m.Write("old.py", oldRunsModule)
 	for range 3 {
 		m.Add("--repo", "old", "--archive-after", "1s")

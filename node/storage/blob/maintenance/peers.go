@@ -11,7 +11,6 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"golang.org/x/sync/errgroup"
 )
@@ -39,9 +38,9 @@ func (j *Jobs) Missing(ctx context.Context, node string, keys []string) ([]strin
 
 // Hold leases blobs on a node. It returns the keys of the blobs that are missing on the node.
 func (j *Jobs) Hold(ctx context.Context, node string, keys []string) ([]string, error) {
-	if m := j.State.View().Member(node); blob.IsUpload(ctx) && m != nil && state.FeatureSharedClaims.SupportedBy(m.Schema) {
+	if blob.IsUpload(ctx) {
 		path := PathHoldUploads
-		if name := blob.UploadName(ctx); name != "" && state.FeatureNamedUploads.SupportedBy(m.Schema) {
+		if name := blob.UploadName(ctx); name != "" {
 			path += "/" + name
 		}
 		return j.postKeys(ctx, node, path, keys)
@@ -54,7 +53,7 @@ func (j *Jobs) ReleaseUploads(ctx context.Context, names []string) error {
 	j.Local.ReleaseUploads(names)
 	var group errgroup.Group
 	for _, node := range j.liveNodes() {
-		if m := j.State.View().Member(node); node != j.Node && m != nil && state.FeatureNamedUploads.SupportedBy(m.Schema) {
+		if node != j.Node {
 			group.Go(func() error {
 				_, err := j.postKeys(ctx, node, PathReleaseUploads, names)
 				return err

@@ -96,7 +96,7 @@ func (c *collector) unreferenced(ctx context.Context, nodes []string) (map[strin
 			}
 		})
 		if err != nil {
-			return nil, fmt.Errorf("cannot list the blobs of node %s, which may run an older version: %w", view.NodeName(node), err)
+			return nil, fmt.Errorf("cannot list the blobs of node %s: %w", view.NodeName(node), err)
 		}
 	}
 	return candidates, nil
@@ -110,15 +110,15 @@ func checkClaimsKnown(v *state.View, queried []string, now int64) error {
 		if m.Removed && !isRecent(m.RemovedAt) {
 			continue
 		}
-		if !state.FeatureSharedClaims.SupportedBy(m.Schema) {
-			unshared = "node " + m.Name + " runs version 0.3.0 or earlier"
+		if state.IsUnsupported(m.Schema) {
+			unshared = "node " + m.Name + " has not been upgraded"
 		} else if m.SchemaAt > m.JoinedAt && isRecent(m.SchemaAt) {
 			unshared = "node " + m.Name + " was upgraded in the last two hours"
 		}
 	}
 	for m := range v.Members() {
 		switch {
-		case slices.Contains(queried, m.ID) && isRecent(m.UpgradedToSchema4At()):
+		case slices.Contains(queried, m.ID) && isRecent(m.Schema4At):
 			return errors.New("node " + m.Name + " was upgraded in the last two hours")
 		case slices.Contains(queried, m.ID):
 		case (m.Removed || m.UnreachableSince > 0) && !isRecent(cmp.Or(m.UnreachableSince, m.RemovedAt, m.LeavingAt)):

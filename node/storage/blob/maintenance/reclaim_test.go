@@ -240,16 +240,15 @@ func TestReclaimWaitsForUnknownClaims(t *testing.T) {
 		known  bool
 	}{
 		"new mesh":            {state.Member{ID: "a", JoinedAt: recently, SchemaAt: recently}, true},
-		"upgraded":            {state.Member{ID: "a", JoinedAt: longAgo, Schema: 4, SchemaAt: recently}, false},
-		"upgraded from 0.2.0": {state.Member{ID: "a", JoinedAt: longAgo, Schema: 5, SchemaAt: recently, Schema4At: recently}, false},
-		"upgraded from 0.3.0": {state.Member{ID: "a", JoinedAt: longAgo, Schema: 5, SchemaAt: recently}, true},
+		"upgraded from 0.2.0": {state.Member{ID: "a", JoinedAt: longAgo, Schema: state.Baseline, SchemaAt: recently, Schema4At: recently}, false},
+		"upgraded from 0.3.0": {state.Member{ID: "a", JoinedAt: longAgo, Schema: state.Baseline, SchemaAt: recently}, true},
 		"joined meanwhile":    {state.Member{ID: "x", JoinedAt: now}, false},
 		"just removed":        {state.Member{ID: "x", Removed: true, LeavingAt: longAgo, RemovedAt: recently}, false},
 		"removed long ago":    {state.Member{ID: "x", Removed: true, LeavingAt: longAgo}, true},
-		"offline":             {state.Member{ID: "x", Schema: 5, UnreachableSince: recently}, true},
-		"just gone offline":   {state.Member{ID: "x", Schema: 5}, true},
+		"offline":             {state.Member{ID: "x", Schema: state.Baseline, UnreachableSince: recently}, true},
+		"just gone offline":   {state.Member{ID: "x", Schema: state.Baseline}, true},
 		"offline with 0.3.0":  {state.Member{ID: "x", Schema: 4, UnreachableSince: recently}, false},
-		"offline with work":   {state.Member{ID: "busy", Schema: 5, UnreachableSince: recently}, false},
+		"offline with work":   {state.Member{ID: "busy", Schema: state.Baseline, UnreachableSince: recently}, false},
 		"long offline":        {state.Member{ID: "x", UnreachableSince: longAgo}, true},
 	} {
 		h, _ := newGCFixture(t)
