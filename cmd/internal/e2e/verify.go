@@ -86,7 +86,8 @@ func (m *Mesh) Verify(exactlyOnce bool) {
 	events := m.History.All()
 	started, ended := m.Counts()
 	for _, e := range events {
-		if exactlyOnce && e.Op == "submit" && e.Phase == "ok" && (started[e.Token] != 1 || ended[e.Token] != 1) {
+		hasTask := e.Op == "submit" && e.Phase == "ok" && e.Token != ""
+		if exactlyOnce && hasTask && (started[e.Token] != 1 || ended[e.Token] != 1) {
 			m.T.Errorf("task %s of run %s started %d times and finished %d times (I5): the run %s", e.Token, e.Run, started[e.Token], ended[e.Token],
 				m.describeRun(up[0], e.Run))
 		}

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/checker"
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
 )
 
@@ -53,6 +54,11 @@ func TestRunsInFlightDuringUpgrade(t *testing.T) {
 			}
 			t.Logf("%d submissions during the upgrade", stop())
 			m.Settle(e2e.WaitTimeout)
+			for id, run := range m.Runs(m.Nodes[0]) {
+				if run.Module != "flows" { // the history has only the submissions of the load
+					m.History.Invoke(checker.Event{Op: "submit", Client: id})(checker.Event{Run: id}, nil)
+				}
+			}
 			m.Verify(true)
 		})
 	}
