@@ -34,7 +34,7 @@ func (f *format) checkTriggers() {
 	f.expectOutput("paused", "triggers", "inspect", "bill")
 	f.coflux("triggers", "resume", "bill")
 	for _, name := range []string{"load", "confirm", "pack", "bill"} {
-		f.coflux("triggers", "look", name)
+		f.coflux("triggers", "poll", name)
 	}
 	for workflow, result := range map[string]string{
 		"load": "loaded ?.csv: ???", "report": "reported loaded ?.csv: ???", "confirm": "confirmed ?", "pack": "packed ?", "bill": "billed ?",

@@ -274,7 +274,7 @@ def triggers(node: Node, notes: Path) -> None:
         with (notes / "orders").open("a") as orders:
             orders.write(name + "\n")
         for trigger in ("load", "confirm", "pack", *(["bill"] if name == "a" else [])):
-            node.do("triggers", "look", trigger)
+            node.do("triggers", "poll", trigger)
         wait(
             lambda: (
                 completed
