@@ -108,6 +108,14 @@ func TestOnlyNewLinesCount(t *testing.T) {
 	})
 	r.expect()
 
+	// Later commits of the base do not count.
+	r.git("checkout", "--detach")
+	r.git("rm", "old.go")
+	r.commit()
+	r.git("tag", "--no-sign", "--force", "base")
+	r.git("checkout", "-")
+	r.expect()
+
 	r.git("rm", "deleted.go")
 	r.write("old.go", goFile("if ok {", "\ta, b = 1, 2", "}", "e, f = 5, 6"))
 	r.write("moved/new.go", goFile("c, d = 3, 4", "\t\tg, h  = 7, 8"))

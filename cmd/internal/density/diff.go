@@ -24,11 +24,11 @@ type addedLine struct {
 	text   string
 }
 
-// newLines returns the lines that the working tree has gained since the commit base, by file. A line
-// has only moved if the same text, apart from spaces, was removed from any file.
+// newLines returns the lines that the working tree has gained since it branched from base, by file.
+// A line has only moved if the same text, apart from spaces, was removed from any file.
 func newLines(root, base string) (map[string]lines, error) {
 	diff := []string{"-c", "core.quotePath=false", "diff", "--unified=0", "--inter-hunk-context=0"}
-	format := []string{"--no-renames", "--no-prefix", "--no-color", "--no-ext-diff", base}
+	format := []string{"--no-renames", "--no-prefix", "--no-color", "--no-ext-diff", "--merge-base", base}
 	patch, err := run(root, "git", slices.Concat(diff, format, checkedFiles)...)
 	if err != nil {
 		return nil, fmt.Errorf("compare with %s, which needs the full Git history: %w", base, err)
