@@ -3,6 +3,7 @@ package e2e
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -77,10 +78,10 @@ func BuildNextNode(t *testing.T) (program string) {
 		t.Fatal(err)
 	}
 	const table = "var Introduced = Formats{"
-	const rows = `
-	{Schema: 1000, Release: "9.0.0", Feature: "pausing a workspace", Request: "pause_workspace"},
-	{Schema: 1000, Release: "9.0.0", Feature: "dismissing failures", Request: "dismiss_run"},
-`
+	rows := fmt.Sprintf(`
+	{Schema: 1000, Release: %[1]q, Feature: "pausing a workspace", Request: "pause_workspace"},
+	{Schema: 1000, Release: %[1]q, Feature: "dismissing failures", Request: "dismiss_run"},
+`, "9.0.0")
 	changed := strings.Replace(string(source), table, table+rows, 1)
 	if changed == string(source) {
 		t.Fatalf("%s has no line %q: update this test to match the start of the table of formats", file, table)
