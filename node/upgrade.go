@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -39,6 +40,8 @@ type Upgrade struct {
 	Prerequisite error
 	// Schedules lists the schedules whose cron expressions will be rewritten.
 	Schedules []ChangedSchedule
+	// Defaults describes the code whose defaults change.
+	Defaults ChangedDefaults
 }
 
 // ChangedSchedule is a schedule whose cron expression has a different meaning in this version.
@@ -60,7 +63,13 @@ func CheckUpgrade(cfg Config) (u Upgrade, err error) {
 			break
 		}
 	}
-	return u, err
+	if err != nil {
+		return u, err
+	}
+	if err := u.Defaults.checkImports(cfg); err != nil {
+		u.Defaults.Unchecked = append(u.Defaults.Unchecked, err.Error())
+	}
+	return u, nil
 }
 
 func (c Config) checkCopy() (u Upgrade, err error) {
@@ -108,6 +117,7 @@ func describeUpgrade(view *state.View, nodeID string) (u Upgrade) {
 	u.NeedsFullStop = state.IsUnsupported(oldest)
 	u.Version = describeVersion(view.Member(nodeID))
 	u.Schedules = changedSchedules(view)
+	u.Defaults = describeDefaults(view, time.Now())
 	if oldest < state.SchemaHistory {
 		u.UnrecordedRuns = unfinishedDurableRuns(view)
 	}

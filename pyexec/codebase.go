@@ -72,6 +72,7 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 	}
 	py = py.forProject(p.log, code.Dir)
 	py.dir, py.env = code.Dir, append(py.env, "COFLUX_DEPLOYED="+code.Dir) // for hints
+	py.keepDeployedDefaults()
 	c := &codebase{name: code.Name, modules: code.Modules, py: py, code: newCodeStore(p.code.dir), moduleStates: map[string]Module{}}
 	c.code.shared = py.project.Setup != ""
 	p.mu.Lock()

@@ -207,7 +207,8 @@ func (p *Pool) importModule(ctx context.Context, c *codebase, name string) disco
 		p.protectSecrets(&f, importEnv.ImportEnv)
 		for i := range f.manifest.Targets {
 			f.manifest.Targets[i].ProjectSecrets = py.project.Secrets
-			f.manifest.Targets[i].QueuedRuns = py.project.QueuedRuns
+			f.manifest.Targets[i].KeepQueuedRuns = py.project.KeepQueuedRuns || py.thirdParty
+			f.manifest.Targets[i].HasEdition = py.project.HasEdition()
 			p.limitSharing(&f.manifest.Targets[i], py)
 		}
 		_ = confine.AsOwner(f.snapshot, func() error { // without a digest, the module is treated as changed

@@ -14,6 +14,8 @@ import (
 // execution is one job with its host. mu is held during each call to the host, which serializes the
 // calls. Because Log may block for a long time, kill does not acquire it.
 type execution struct {
+	keepsProcess bool // release-waiting does not apply
+
 	job  Job
 	host Caller
 	pool *Pool

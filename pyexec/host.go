@@ -172,23 +172,20 @@ type InputRequest struct {
 	Placeholders map[string]Value    `json:"placeholders"`
 	Schema       string              `json:"schema"`     // JSON Schema, as JSON text; "" allows any answer
 	Key          string              `json:"key"`        // "" always creates a new input
-	LegacyKey    string              `json:"former_key"` // Key in the original storage format
+	LegacyKey    string              `json:"former_key"` // as calls.SubmitInput.FormerKey
 	Title        string              `json:"title"`
 	Actions      []string            `json:"actions"` // labels: respond, dismiss
 	Initial      json.RawMessage     `json:"initial"`
 	Requires     map[string][]string `json:"requires"`
 	Alias        string              `json:"alias"`    // as in calls.SubmitInput
 	Unshared     bool                `json:"unshared"` // reuse_answer=False: each call creates a new question
-	Reused       string              `json:"reused"`   // as in calls.SubmitInput
 	Iteration
 	OperationHints
 }
 
 // InputReply identifies the input that was created or reused.
 type InputReply struct {
-	InputID  string `json:"input_id"`
-	Unshared bool   `json:"unshared,omitempty"` // confirms InputRequest.Unshared
-	Warned   bool   `json:"warned,omitempty"`   // another execution has warned about InputRequest.Reused
+	InputID string `json:"input_id"`
 }
 
 // SuspendRequest suspends the execution (suspend): it ends without a result, and its target is

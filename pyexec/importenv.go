@@ -79,6 +79,7 @@ func (x *execution) takeImportEnv(c *codebase) error {
 		secrets = nil
 	}
 	x.env = ImportEnv{Vars: x.job.Vars}
+	x.keepRunDefaults(py)
 	if len(secrets) > 0 {
 		x.env.Secrets, x.job.Secrets = map[string]string{}, maps.Clone(x.job.Secrets)
 	}

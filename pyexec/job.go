@@ -45,6 +45,8 @@ type Job struct {
 	MayShare bool
 	// Pausable makes the expiry of its lease pause the execution instead of killing it.
 	Pausable bool
+	// OldRun reports that the run lacks state.Run.SafeDefaults. See old_defaults.go.
+	OldRun bool
 	// Streams holds the call's stream settings, which apply unless the code specifies them:
 	// {"buffer": n or null, "timeout_ms"?: ms}.
 	Streams json.RawMessage
@@ -96,6 +98,9 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		Index       int     `json:"process_index,omitempty"`
 		CPUs        float64 `json:"processors,omitempty"` // number of CPUs required
 
+		KeepsProcess bool `json:"keeps_process,omitempty"`
+		OldRun       bool `json:"old_run,omitempty"`
+
 		Checkpoints map[string]Value `json:"checkpoints,omitempty"`
 		Streams     json.RawMessage  `json:"streams,omitempty"`
 		History     *History         `json:"history,omitempty"`
@@ -146,6 +151,8 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 			maps.Copy(p.Environment, job.Environment)
 		}
 		p.CPUs, p.Poll, p.History, p.SharedCalls = x.cpus, job.Poll, job.History, x.kind.concurrent
+		p.KeepsProcess = x.keepsProcess
+		p.OldRun = job.OldRun
 		p.Isolation, p.Index = x.checksIsolation, e.index
 		p.Reuse, p.Offset, p.Grace = x.kind.maxCalls > 0, job.ZoneOffset, e.pool.cfg.KillGrace.Milliseconds()
 	}

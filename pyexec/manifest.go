@@ -96,12 +96,9 @@ type Target struct {
 	CeleryQueue   string          `json:"celery_queue,omitempty"`
 	CeleryQueues  map[string]*int `json:"celery_queues,omitempty"` // concurrency limits
 
-	// Edition is that of its project, or "" if none covers it. EditionChanges lists the options that it adds.
-	Edition        string   `json:"edition,omitempty"`
-	EditionChanges []string `json:"edition_changes,omitempty"`
-
 	ProjectSecrets []string `json:"-"` // the secrets that its project lists
-	QueuedRuns     string   `json:"-"` // as in project.Settings
+	KeepQueuedRuns bool     `json:"-"` // its project has queued-runs = "keep"
+	HasEdition     bool     `json:"-"` // its project sets edition, which nodes of version 0.6.0 look for
 }
 
 // SharedLimit is a named concurrency or rate limit. {x} in the name is a placeholder for the value

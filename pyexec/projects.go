@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
@@ -31,10 +30,22 @@ func (py *python) forProject(log hclog.Logger, dirs ...string) *python {
 		c.projectError = err.Error()
 	}
 	// Empty values override those of a node that another node's task has started.
-	c.env = append(slices.Clone(py.env), "COFLUX_SETUP="+c.project.Setup, "COFLUX_PROJECT_ERROR="+c.projectError, "COFLUX_WORKING_DIRECTORY="+c.project.WorkingDirectory,
-		"COFLUX_IMPORT_CALLS="+c.project.ImportCalls, "COFLUX_PROJECT_DIR="+c.project.Dir, "COFLUX_PROJECT_SECRETS="+strings.Join(c.project.Secrets, ","),
-		"COFLUX_RELEASE_WAITING="+strconv.FormatBool(c.project.ReleaseWaiting), "COFLUX_EDITION="+c.project.Edition)
+	c.env = append(slices.Clone(py.env),
+		"COFLUX_SETUP="+c.project.Setup,
+		"COFLUX_PROJECT_ERROR="+c.projectError,
+		"COFLUX_WORKING_DIRECTORY="+c.project.WorkingDirectory,
+		"COFLUX_PROJECT_DIR="+c.project.Dir,
+		"COFLUX_PROJECT_SECRETS="+strings.Join(c.project.Secrets, ","),
+		importCallsVariable(c.project),
+	)
 	return &c
+}
+
+func importCallsVariable(s project.Settings) string {
+	if s.AllowImportCalls {
+		return "COFLUX_IMPORT_CALLS=allow"
+	}
+	return "COFLUX_IMPORT_CALLS="
 }
 
 // sameProject reports whether two interpreters import modules with the same project settings.
@@ -87,6 +98,8 @@ func (p *Pool) warnIfProjectsChanged(stamp *string) {
 		return py.sameProject(py.forProject(hclog.NewNullLogger(), project.ModuleDirs(name, py.path)...))
 	})
 	if len(changed) > 0 {
-		p.log.Warn("edition, release-waiting, working-directory, setup, secrets or import-calls have changed in "+project.FileName+": restart this program to apply them", "modules", strings.Join(changed, ", "))
+		const settings = "release-waiting, working-directory, setup, secrets or import-calls"
+		p.log.Warn(settings+" have changed in "+project.FileName+": restart this program to apply them",
+			"modules", strings.Join(changed, ", "))
 	}
 }

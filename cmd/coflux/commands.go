@@ -50,7 +50,8 @@ func commands() (all []cli.Command) {
 // startCommands returns the commands that start work and deploy code.
 func startCommands() []cli.Command {
 	return []cli.Command{
-		{Name: "init", Offline: true, Args: "[DIR]", Short: "Create a project, or add the edition to an existing one", Long: deploy.InitHelp, Max: 1, Make: func() cli.Options { return &deploy.InitOptions{} }},
+		{Name: "init", Offline: true, Args: "[DIR]", Short: "Create a project", Long: deploy.InitHelp, Max: 1,
+			Make: func() cli.Options { return &deploy.InitOptions{} }},
 		{Name: "submit", Args: "MODULE/TARGET [ARGUMENT...]", Short: "Start a workflow and wait for it",
 			Long: workflows.SubmitHelp, Min: 1, Max: -1, Make: func() cli.Options { return &workflows.SubmitOptions{} }},
 		{Name: "workflow.run", Args: "MODULE TARGET [ARGUMENT...]", Short: "Same as submit, with module and target as separate arguments",

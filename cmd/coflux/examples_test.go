@@ -18,9 +18,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
-// editionSettings is the pyproject.toml that the documentation assumes.
-const editionSettings = "[tool.coflux]\nedition = \"2027\"\n"
-
 // The examples in the documentation run on a node and return the results that their annotations
 // specify.
 func TestExamplesInDocs(t *testing.T) {
@@ -29,9 +26,6 @@ func TestExamplesInDocs(t *testing.T) {
 	all, _ := examples(t)
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "documents"), 0o700); err != nil { // one package starts faster than many modules
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "pyproject.toml"), []byte(editionSettings), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for i, e := range all {

@@ -70,7 +70,6 @@ func TestReadmeExampleSurvivesFailover(t *testing.T) {
 		}
 	}
 	write := func(name, text string) { must(os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)) }
-	write("pyproject.toml", editionSettings)
 	write("sales.py", readmeExample(t)+randintGate)
 	mesh, err := localmesh.Start(localmesh.Config{Nodes: 3, Path: []string{dir}, Repos: []string{"sales"}, Required: []string{"sales"}, Temporary: true})
 	must(err)

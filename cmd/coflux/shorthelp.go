@@ -16,7 +16,7 @@ var commonCommands = []struct {
 	commands [][2]string
 }{
 	{"Develop", [][2]string{
-		{"init", "Create a project, or add the edition to an existing one"},
+		{"init", "Create a project"},
 		{"dev", "Serve the project on this machine, or run one workflow"},
 		{"docs", "Print or search the manual"},
 	}},

@@ -62,6 +62,8 @@ type DeployedVersion struct {
 	Parameters []uint32 `codec:"~t,omitempty"`
 	// StoresSignatures reports that steps got a Signature when the version was deployed.
 	StoresSignatures bool `codec:"~u,omitempty"`
+	// SafeDefaults reports that the version is known to have the current defaults. See View.HasOldDefaults.
+	SafeDefaults bool `codec:"sd,omitempty"`
 }
 
 // GitCommit is the commit that was checked out when code was deployed. The field names are part of

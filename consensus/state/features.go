@@ -13,6 +13,9 @@ import (
 //
 // The row of a gate for a frame or a new value has neither Table nor Request.
 
+// FeatureSafeDefaults gives code without an edition the defaults of version 0.7.0.
+var FeatureSafeDefaults = Introduced.Gate("a project's new defaults")
+
 // Gate returns the version gate of a feature in the table.
 func (f Formats) Gate(feature string) Format {
 	for _, format := range f {
@@ -22,7 +25,6 @@ func (f Formats) Gate(feature string) Format {
 	}
 	panic("Introduced has no row for " + feature)
 }
-
 
 // SupportedBy reports whether a node or agent that reports a schema number supports f.
 func (f Format) SupportedBy(schema int) bool { return max(schema, Baseline) >= f.Schema }

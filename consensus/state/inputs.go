@@ -58,7 +58,7 @@ type Input struct {
 	CreatedAt int64 `codec:"c"`
 	// Response closes the input. It is nil while the input is open.
 	Response *Response `codec:"z,omitempty"`
-	// ReusedBy is the first execution that consumed the response twice, and warned about it.
+	// ReusedBy is the first execution that consumed the response twice. Only versions up to 0.6.0 set it.
 	ReusedBy string `codec:"ru,omitempty"`
 	// Event is set if the input is a wait for an event. It then has no template.
 	Event *EventWait `codec:"ev,omitempty"`

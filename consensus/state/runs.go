@@ -75,6 +75,9 @@ type Run struct {
 	NoExemption bool `codec:"~~~~x,omitempty"`
 	// Tenant is the customer for which it was submitted, or "". Runs that it calls or starts inherit it.
 	Tenant string `codec:"~~~~y,omitempty"`
+	// SafeDefaults reports that it was created when every node and worker supported FeatureSafeDefaults. In
+	// any other run, code that is not deployed keeps the defaults of version 0.6.0.
+	SafeDefaults bool `codec:"sd,omitempty"`
 }
 
 // Successor is a run that has succeeded after another has failed. The field names are part of the wire

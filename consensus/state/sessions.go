@@ -36,8 +36,7 @@ type DeclaredTarget struct {
 	Limits []DeclaredLimit `codec:"l,omitempty"`
 	// Code is the deployed code that contains the target, or "" for the node's local code.
 	Code string `codec:"c,omitempty"`
-	// Python is the release that runs Code, if it is not the session's own. Only code with an edition
-	// has one, so no node before 0.6.0 sees it.
+	// Python is the release that runs Code, if it is not the session's own.
 	Python string `codec:"py,omitempty"`
 	// Resources are the node resources reserved for each of its executions.
 	Resources Amounts `codec:"ne,omitempty"`

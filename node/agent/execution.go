@@ -162,6 +162,7 @@ func (e *execution) start() {
 		Module: e.assign.Module, Target: e.assign.Target, FromClient: e.assign.Root || e.assign.Edited,
 		Timeout: e.timeout(), Pausable: e.assign.Pausable,
 		ZoneOffset: zoneOffset(e.assign.Zone, e.assign.ScheduledAt), Environment: e.a.gpuEnvironment(e.assign.GPUs), Cleanup: wire.Millis(e.assign.CleanupMS)}
+	job.OldRun = !e.assign.SafeDefaults
 	for i, v := range e.assign.Arguments {
 		arg, err := e.loadValue(e.ctx, &v)
 		if err != nil {

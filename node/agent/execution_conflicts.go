@@ -170,7 +170,7 @@ func (e *execution) strictAdvice(outcome string) string {
 	if e.history.attempt.Strict {
 		return ""
 	}
-	return " With strict=True, the run " + outcome + "."
+	return " A strict run " + outcome + "."
 }
 
 // explainHold returns lines about what may have caused a stop at a held call, or "".
@@ -262,7 +262,8 @@ func compareWithDecision(decided *calls.Operation, now string) string {
 func (e *execution) describeOmittedEffect(c *replay.Conflict) string {
 	earlier, msg := e.readEarlier(c), e.describeChange()
 	if now := earlier.Replacement; now != nil && !e.history.attempt.Strict && (c.Earlier.Exclusive || replay.IncludesTarget(c.Earlier, now.Target)) {
-		msg += "a new call may have repeated an earlier one.\n" + e.compareCalls(earlier.Recorded, *now) + "With strict=True, the run stops before such a call starts."
+		msg += "a new call may have repeated an earlier one.\n" + e.compareCalls(earlier.Recorded, *now)
+		msg += "A strict run stops before such a call starts."
 	} else {
 		msg += "it has not made this earlier call again: " + preview.Call(earlier.Recorded.Target, earlier.Recorded.Arguments) + "."
 	}

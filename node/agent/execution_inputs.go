@@ -31,7 +31,7 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 			return
 		}
 		r := &calls.SubmitInput{Execution: e.id, Number: req.Number, Key: req.Key, FormerKey: req.LegacyKey, Template: req.Template, Schema: req.Schema,
-			Initial: req.Initial, Title: req.Title, Actions: req.Actions, Requires: req.Requires, Reused: req.Reused, Alias: req.Alias}
+			Initial: req.Initial, Title: req.Title, Actions: req.Actions, Requires: req.Requires, Alias: req.Alias}
 		if req.Unshared {
 			r.Ordinal = e.countPrompt(&req)
 		}
@@ -49,7 +49,7 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 				fail(inputError(p.Err.Error()))
 				return
 			}
-			reply(pyexec.InputReply{InputID: p.Response.InputID, Unshared: req.Unshared, Warned: p.Response.Repeated}, nil)
+			reply(pyexec.InputReply{InputID: p.Response.InputID}, nil)
 		})
 	})
 }

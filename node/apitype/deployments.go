@@ -15,7 +15,7 @@ type Deployed struct {
 	// Warnings describe values that the import has read, and that are wrong for runs, such as the
 	// current time. They are set only in the response to a deploy or a rollback.
 	Warnings *[]string `json:"warnings,omitempty"` // a pointer, so that Deployed stays comparable
-	// Notes is set only in the response to a deploy or a rollback that changes the edition.
+	// Notes is set only in the response to a deploy or a rollback that changes the defaults.
 	Notes *[]string `json:"notes,omitempty"`
 	// Resumed is set only in the response to a deploy or a rollback that has resumed something.
 	Resumed *Resumed `json:"resumed,omitempty"`
@@ -167,9 +167,12 @@ type DeployRequest struct {
 	Git          *GitCommit      `json:"git,omitempty"`           // the commit that the code is from
 	QueuedLatest bool            `json:"queuedLatest,omitempty"`  // ignored
 	HasLayout    bool            `json:"hasLayout,omitempty"`     // ignored
-	// Edition declares the project's edition in [tool.coflux]. It is then refused while any node is
-	// too old to apply it.
+	// Edition is the project's edition in [tool.coflux], with which nodes of version 0.6.0 give it the
+	// current defaults too.
 	Edition string `json:"edition,omitempty"`
+	// NeedsDefaults declares that the project has no edition. It is then refused while any node or worker
+	// runs version 0.6.0.
+	NeedsDefaults bool `json:"needsDefaults,omitempty"`
 	RenameOptions
 	Idempotent
 }

@@ -30,10 +30,19 @@ type Diagnostics struct {
 	FullWorkers []FullWorker `json:"fullWorkers,omitempty"`
 	// MissingSecrets lists the secrets that the current code declares, but that are not set.
 	MissingSecrets []MissingSecret `json:"missingSecrets,omitempty"`
+	// OldDefaults lists the deployments whose current version keeps the defaults of version 0.6.0.
+	OldDefaults []OldDefaults `json:"oldDefaults,omitempty"`
 	// OnceGaps lists the workspaces that may lack keys of once=, each with up to 20 runs.
 	OnceGaps []OnceGap `json:"onceGaps,omitempty"`
 	// Truncated has an entry for each list that is incomplete.
 	Truncated []TruncatedList `json:"truncated,omitempty"`
+}
+
+// OldDefaults is a version of a deployment that keeps the defaults of version 0.6.0.
+type OldDefaults struct {
+	Workspace  string `json:"workspace"` // name
+	Deployment string `json:"deployment"`
+	Version    int    `json:"version"`
 }
 
 // FullWorker is a worker that lacks disk space.

@@ -18,7 +18,7 @@ type SubmitWorkflowRequest struct {
 	Labels         map[string]string   `json:"labels,omitempty"`                          // labels for finding the run later, such as "customer": "4711"
 	Refresh        *Refresh            `json:"refresh,omitempty"`                         // ignore cached results, and replace them
 	Tenant         string              `json:"tenant,omitempty"`                          // the customer for which it runs; the tenants of a token take turns within its share
-	// EditionDefaults lets the workflow's edition, if it has one, complete the options of this request:
+	// EditionDefaults names the options of this request that the mesh completes with their defaults:
 	// "backoff" replaces the backoff of retries, and "code" adds a hash of the code to the cache's version.
 	EditionDefaults []string `json:"editionDefaults,omitempty"`
 	RunOptions

@@ -119,6 +119,7 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 		a.GPUs = h.GPUs
 	}
 	if run := view.Run(e.Run); run != nil {
+		a.SafeDefaults = run.SafeDefaults
 		a.RunDurable, a.ScheduledAt, a.Zone, a.Memo = run.Durable, run.ScheduledAt, run.Zone, run.Memo && !run.Durable
 	}
 	return &wire.Frame{Assign: a}

@@ -166,6 +166,8 @@ type Assign struct {
 	Execution string `codec:"e"`
 	Workspace string `codec:"w"`
 	call.Details
+	// SafeDefaults reports that the run has the mark of that name, which a leader of 0.6.0 never sends.
+	SafeDefaults bool `codec:"sd,omitempty"`
 	// SharedCalls is the size of the shared process that the execution is counted in, or 0 if it must
 	// have its own.
 	SharedCalls int `codec:"sp,omitempty"`

@@ -3,7 +3,6 @@
 package project
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +11,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/BurntSushi/toml"
 )
 
 // FileName is the name of the file that holds a project's settings.
@@ -20,25 +21,24 @@ const FileName = "pyproject.toml"
 // LayoutFile is the name of the generated file that describes how a project is imported.
 const LayoutFile = ".coflux-layout.json"
 
-// Edition is the only edition so far. It selects defaults: those of the settings here, and those of
-// functions in sdk/coflux/_edition.py.
+// Edition is the only valid value of the setting edition, which has no effect on new code.
 const Edition = "2027"
 
-// Settings holds the import settings in the [tool.coflux] table, with the defaults of its edition.
+// Settings holds the import settings in the [tool.coflux] table. The zero value has the defaults.
 type Settings struct {
-	Edition string   // Edition, or ""
 	Dir     string   // the directory of pyproject.toml; "" if no file has any of these settings
 	Setup   string   // "module:function", called before the project's modules are imported
 	Secrets []string // the names of the secrets that imports can read, sorted
-	// ImportCalls is what happens when an import calls a task or workflow: "warn", "error" or "allow".
-	// It is "" if the project does not choose.
-	ImportCalls string
-	// QueuedRuns is "latest" if runs take the current code and variables until they start, or else "".
-	QueuedRuns string
-	// ReleaseWaiting makes durable workflows release their processes in any long wait.
-	ReleaseWaiting bool
+	// AllowImportCalls lets an import call tasks and workflows.
+	AllowImportCalls bool
+	// KeepQueuedRuns leaves runs that have not started on their code and variables.
+	KeepQueuedRuns bool
+	// KeepWaitingProcess makes durable workflows keep their processes in long waits.
+	KeepWaitingProcess bool
 	// WorkingDirectory is "project" if executions start in a copy of Dir, or else "".
 	WorkingDirectory string
+
+	given []string // those of Keys that the file sets
 }
 
 // Keys lists the keys of these settings.
@@ -55,8 +55,9 @@ func (s Settings) NeedsSetup() bool { return s.Setup != "" || len(s.Secrets) > 0
 
 // Equal reports whether two settings are the same.
 func (s Settings) Equal(other Settings) bool {
-	return s.Dir == other.Dir && s.Edition == other.Edition && s.Setup == other.Setup && s.ImportCalls == other.ImportCalls && s.QueuedRuns == other.QueuedRuns &&
-		s.ReleaseWaiting == other.ReleaseWaiting && s.WorkingDirectory == other.WorkingDirectory && slices.Equal(s.Secrets, other.Secrets)
+	return s.Dir == other.Dir && s.Setup == other.Setup && slices.Equal(s.Secrets, other.Secrets) &&
+		s.AllowImportCalls == other.AllowImportCalls && s.KeepQueuedRuns == other.KeepQueuedRuns &&
+		s.KeepWaitingProcess == other.KeepWaitingProcess && s.WorkingDirectory == other.WorkingDirectory
 }
 
 // ErrUnreadable is wrapped by the error for a file that cannot be read or parsed, unless the file
@@ -125,12 +126,12 @@ func HasModule(dir, module string) bool {
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasSuffix(e.Name(), ".py") })
 }
 
-// ParseEdition checks the value of edition in a file. It may be a string or a number.
-func ParseEdition(file string, value any) (string, error) {
-	if edition := fmt.Sprint(value); edition != Edition {
-		return "", fmt.Errorf(`%s has an unknown edition %q in [tool.coflux]: this version of coflux knows only edition = %q`, file, edition, Edition)
+// CheckEdition checks the value of edition in a file. It may be a string, a number or nil.
+func CheckEdition(file string, value any) error {
+	if value != nil && fmt.Sprint(value) != Edition {
+		return fmt.Errorf(`%s has an unknown edition "%v" in [tool.coflux]: remove the line`, file, value)
 	}
-	return Edition, nil
+	return nil
 }
 
 // Read returns the settings in the pyproject.toml of a directory. A missing file has none.
@@ -152,8 +153,9 @@ func Read(dir string) (Settings, error) {
 			}
 		}
 	}
+	var meta toml.MetaData
 	if err == nil {
-		_, err = p.Decode(&document)
+		meta, err = p.Decode(&document)
 	}
 	if err != nil && p.Contains(hasSetting) {
 		return Settings{}, fmt.Errorf("cannot read %s: %w", file, err)
@@ -163,36 +165,37 @@ func Read(dir string) (Settings, error) {
 	}
 	var s Settings
 	table := document.Tool.Coflux
-	if table.Edition != nil {
-		if s.Edition, err = ParseEdition(file, table.Edition); err != nil {
-			return Settings{}, err
-		}
-		table.ImportCalls = cmp.Or[any](table.ImportCalls, "error")
-		table.QueuedRuns = cmp.Or[any](table.QueuedRuns, "latest")
-		table.ReleaseWaiting = cmp.Or[any](table.ReleaseWaiting, true)
+	if err := CheckEdition(file, table.Edition); err != nil {
+		return Settings{}, err
 	}
 	if table.Setup != nil {
 		if s.Setup, _ = table.Setup.(string); !setupValue.MatchString(s.Setup) {
 			return Settings{}, fmt.Errorf(`%s has an invalid setup %#v in [tool.coflux]: name a module and a function, such as setup = "shop.config:setup"`, file, table.Setup)
 		}
 	}
-	if table.ImportCalls != nil {
-		if s.ImportCalls, _ = table.ImportCalls.(string); !slices.Contains([]string{"warn", "error", "allow"}, s.ImportCalls) {
-			return Settings{}, fmt.Errorf(`%s has an invalid import-calls %#v in [tool.coflux]: use "warn", "error" or "allow"`, file, table.ImportCalls)
-		}
+	switch table.ImportCalls {
+	case nil, "error":
+	case "allow", "warn":
+		s.AllowImportCalls = true
+	default:
+		const format = `%s has an invalid import-calls %#v in [tool.coflux]: use "error" or "allow"`
+		return Settings{}, fmt.Errorf(format, file, table.ImportCalls)
 	}
 	switch table.QueuedRuns {
-	case nil, "keep":
-	case "latest":
-		s.QueuedRuns = "latest"
+	case nil, "latest":
+	case "keep":
+		s.KeepQueuedRuns = true
 	default:
 		return Settings{}, fmt.Errorf(`%s has an invalid queued-runs %#v in [tool.coflux]: use "latest", or "keep" so that queued runs keep their version`, file, table.QueuedRuns)
 	}
 	if s.WorkingDirectory, _ = table.WorkingDirectory.(string); table.WorkingDirectory != nil && s.WorkingDirectory != "project" {
 		return Settings{}, fmt.Errorf(`%s has an invalid working-directory %#v in [tool.coflux]: use "project", or remove it so that executions start in an empty directory`, file, table.WorkingDirectory)
 	}
-	var isBool bool
-	if s.ReleaseWaiting, isBool = table.ReleaseWaiting.(bool); table.ReleaseWaiting != nil && !isBool {
+	switch table.ReleaseWaiting {
+	case nil, true:
+	case false:
+		s.KeepWaitingProcess = true
+	default:
 		return Settings{}, fmt.Errorf(`%s has an invalid release-waiting %#v in [tool.coflux]: use true or false, without quotes`, file, table.ReleaseWaiting)
 	}
 	items, isList := table.Secrets.([]any)
@@ -207,7 +210,13 @@ func Read(dir string) (Settings, error) {
 		s.Secrets = append(s.Secrets, name)
 	}
 	slices.Sort(s.Secrets)
-	if s.Secrets = slices.Compact(s.Secrets); !s.Equal(Settings{}) {
+	s.Secrets = slices.Compact(s.Secrets)
+	for _, key := range Keys {
+		if meta.IsDefined("tool", "coflux", key) {
+			s.given = append(s.given, key)
+		}
+	}
+	if len(s.given) > 0 || !s.Equal(Settings{}) { // the decoder ignores the case of keys
 		s.Dir = dir
 	}
 	return s, nil

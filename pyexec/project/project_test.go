@@ -9,19 +9,23 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
-func TestEdition(t *testing.T) {
+func TestSettings(t *testing.T) {
 	t.Parallel()
-	defaults := project.Settings{Edition: "2027", ImportCalls: "error", QueuedRuns: "latest", ReleaseWaiting: true}
 	for lines, c := range map[string]struct {
 		want    project.Settings
 		problem string
 	}{
-		`edition = "2027"`: {want: defaults},
-		`edition = 2027`:   {want: defaults},
-		"edition = 2027\nimport-calls = 'warn'\nqueued-runs = 'keep'\nrelease-waiting = false": {want: project.Settings{Edition: "2027", ImportCalls: "warn"}},
-		`edition = "2030"`:                       {problem: `unknown edition "2030"`},
-		"edition = 2027\nqueued-runs = ['keep']": {problem: "invalid queued-runs"},
-		"edition = 2027\nimport-calls = ['a']":   {problem: "invalid import-calls"},
+		`edition = "2027"`: {},
+		`edition = 2027`:   {},
+		"import-calls = 'error'\nqueued-runs = 'latest'\nrelease-waiting = true": {},
+		"import-calls = 'allow'":  {want: project.Settings{AllowImportCalls: true}},
+		"import-calls = 'warn'":   {want: project.Settings{AllowImportCalls: true}},
+		"queued-runs = 'keep'":    {want: project.Settings{KeepQueuedRuns: true}},
+		"release-waiting = false": {want: project.Settings{KeepWaitingProcess: true}},
+		`edition = "2030"`:        {problem: `unknown edition "2030"`},
+		"queued-runs = ['keep']":  {problem: "invalid queued-runs"},
+		"import-calls = ['a']":    {problem: "invalid import-calls"},
+		"release-waiting = ['a']": {problem: "invalid release-waiting"},
 	} {
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, project.FileName), []byte("[tool.coflux]\n"+lines), 0o600); err != nil {

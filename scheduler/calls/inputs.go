@@ -28,8 +28,8 @@ type SubmitInput struct {
 	// Key identifies an equivalent input of the run, which is reused. If Key is empty, a new input
 	// is always created.
 	Key string
-	// FormerKey is the value of Key in the first storage format, if that differs. An older leader
-	// ignores it.
+	// FormerKey is the value of Key in the first storage format, if that differs. With Ordinal, it is the
+	// key under which a run with the old defaults may have shared the answer.
 	FormerKey string `codec:",omitempty"`
 	// Alias is Key computed from the canonical keys of the placeholders, or "" if they have none.
 	Alias string `codec:",omitempty"`
@@ -37,9 +37,8 @@ type SubmitInput struct {
 	// 1, among the questions with this Key that Execution asks. Only other attempts of the same
 	// step and recurrence can reuse the input.
 	Ordinal int `codec:",omitempty"`
-	// Reused is the ID of an input whose answer Execution has consumed twice. Such a request
-	// creates no input. Response.Repeated reports whether another execution did so first, so that
-	// the run warns only once.
+	// Reused is the ID of an input. Agents of version 0.6.0 set it to ask whether they should warn that its
+	// answer is shared. Such a request creates no input.
 	Reused string `codec:",omitempty"`
 
 	Template     string
@@ -71,7 +70,7 @@ func (r *SubmitInput) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, err
 	}
 	if r.Reused != "" {
-		return recordReuse(d, caller, r.Reused)
+		return core.Response{InputID: r.Reused, Repeated: true}, nil
 	}
 	if err := r.check(); err != nil {
 		return core.Response{}, err
@@ -85,7 +84,7 @@ func (r *SubmitInput) Decide(d *core.Decision) (core.Response, error) {
 	key := r.inputKey(caller)
 	alias := inputAlias(d, caller, r)
 	existing := findInput(d, caller, key, d.InputByKey)
-	useFallbackKeys := existing == nil && r.Ordinal == 0
+	useFallbackKeys := existing == nil && (r.Ordinal == 0 || r.FormerKey != "")
 	if useFallbackKeys {
 		existing = cmp.Or(findInput(d, caller, r.FormerKey, d.InputByKey), findInput(d, caller, alias, d.InputByAlias))
 	}
@@ -95,7 +94,6 @@ func (r *SubmitInput) Decide(d *core.Decision) (core.Response, error) {
 				r.Key, existing.ID())
 		}
 		d.Put(&state.Hit{Parent: caller.ID().String(), Request: r.Number, Input: existing.ID().String()})
-		warnIfApprovalIsShared(d, existing, caller)
 		return core.Response{InputID: existing.ID().String()}, nil
 	}
 	isEqual := func(in *state.Input) bool {
@@ -103,6 +101,9 @@ func (r *SubmitInput) Decide(d *core.Decision) (core.Response, error) {
 	}
 	if err := checkMovedDecision(d, caller, r.Key, isEqual); err != nil {
 		return core.Response{}, err
+	}
+	if r.Ordinal != 0 {
+		alias = "" // the next equal question must not find this one
 	}
 	run := *d.Run(caller.Run)
 	run.Inputs++
@@ -120,24 +121,6 @@ func (r *SubmitInput) inputKey(caller *state.Execution) string {
 		return r.Key
 	}
 	return fmt.Sprintf("%s (step %d, recurrence %d, ask %d)", r.Key, caller.Step, caller.RecurrenceStart, r.Ordinal)
-}
-
-// recordReuse records that a step has consumed the answer of an input twice.
-func recordReuse(d *core.Decision, caller *state.Execution, input string) (core.Response, error) {
-	in := core.VisibleInput(&d.View, caller.Workspace, input)
-	if in == nil {
-		return core.Response{}, core.Refuse(core.CodeNotFound, "input %s does not exist", input)
-	}
-	if in.ReusedBy == "" {
-		updated := *in
-		updated.ReusedBy = caller.ID().String()
-		d.Put(&updated)
-		in = &updated
-		// The text is constant, so that a loop does not use up the run's warnings.
-		d.WarnRun(caller, "A step asked an equal question again, so one answer applies to both. The run's log names the question. "+
-			"To ask each time, use Prompt(..., reuse_answer=False).")
-	}
-	return core.Response{InputID: input, Repeated: in.ReusedBy != caller.ID().String()}, nil
 }
 
 func (r *SubmitInput) check() error {

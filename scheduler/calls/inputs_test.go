@@ -371,22 +371,34 @@ func TestUnsharedQuestionsBelongToTheirStepAndRecurrence(t *testing.T) {
 	submitNew(unsharedQuestion(rig.Next(child, 2), 1, 1))
 }
 
-func TestOnlyFirstExecutionWarnsAboutReusedAnswer(t *testing.T) {
+func TestOlderAgentIsToldNotToWarnAboutSharedAnswer(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	root := r.StartRoot()
 	input := r.OK(rig.Question("S1", root, 1, "k")).InputID
-	for range 2 { // the request may be repeated
-		if r.OK(&calls.SubmitInput{Session: "S1", Execution: root, Number: 2, Reused: input}).Repeated {
-			t.Error("the first execution did not warn")
-		}
+	if !r.OK(&calls.SubmitInput{Session: "S1", Execution: root, Number: 2, Reused: input}).Repeated {
+		t.Error("the agent would warn")
 	}
-	other := r.OK(rig.Question("S1", root, 3, "other")).InputID
-	r.OK(&calls.SubmitInput{Session: "S1", Execution: root, Number: 4, Reused: other})
-	r.WantOneWarning(root, "A step asked an equal question again")
-	r.OK(rig.Suspend("S1", root))
-	r.Step()
-	if !r.OK(&calls.SubmitInput{Session: "S1", Execution: rig.Next(root, 1), Number: 2, Reused: input}).Repeated {
-		t.Error("the next attempt warned again")
+}
+
+func TestRunFromOldCodeKeepsOnlyItsSharedAnswers(t *testing.T) {
+	t.Parallel()
+	r := rig.New(t)
+	root := r.StartRoot()
+	shared := r.OK(rig.Question("S1", root, 1, "old")).InputID
+	number := int64(1)
+	ask := func(key string, ordinal int) string {
+		number++
+		q := rig.Question("S1", root, number, key)
+		q.Ordinal = ordinal
+		q.FormerKey = key
+		q.Alias = key + " alias"
+		return r.OK(q).InputID
+	}
+	if got := ask("old", 1); got != shared {
+		t.Errorf("the question became %s, want %s", got, shared)
+	}
+	if first := ask("new", 1); first == shared || first == ask("new", 2) {
+		t.Errorf("the new question %s is shared", first)
 	}
 }

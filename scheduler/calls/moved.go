@@ -235,7 +235,7 @@ func movedCallError(d *core.Decision, c *stepCall, earlier *state.Step, change *
 	step, caller := earlier.ID().String(), core.ParentOf(&d.View, earlier.ID()).Target
 	if !d.Run(c.caller.Run).Strict {
 		d.Warn(c.caller, "The code has changed, and a call of "+c.Target+" may have repeated step "+step+", which "+caller+
-			" made with the same arguments. With strict=True, the run stops before such a call starts.")
+			" made with the same arguments. A strict run stops before such a call starts.")
 		return nil
 	}
 	outcome := cmp.Or(core.Outcome(&d.View, d.LatestAttempt(earlier.ID()).ID()), &state.Result{Type: state.ResultValue})

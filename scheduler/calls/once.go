@@ -236,7 +236,6 @@ func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, argumen
 			d.PutOnceStatus(other, state.OnceUnknown, nil)
 		}
 	}
-	warnIfSentLate(d, e, old)
 	k := *old
 	k.Arguments, k.Execution, k.Target, k.Resumes = arguments, e.ID().String(), e.Target, e.Step == 1 && step.Durable && !step.Recurrent
 	k.Repeats = !k.Resumes && (old.Repeats || old.Status == state.OnceFailed || old.Status == state.OnceRunning)

@@ -2,7 +2,6 @@ package calls
 
 import (
 	"cmp"
-	"fmt"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -132,23 +131,4 @@ func describeEndedWindow(k *state.OnceKey) string {
 		firstTry = "its first try was at " + core.FormatUTCTime(k.FirstTryAt)
 	}
 	return "Its once_window= has ended (" + firstTry + "), so the receiver may have forgotten its idempotency key. "
-}
-
-// warnIfSentLate warns that a task without a window repeats an idempotency key after more than a day.
-func warnIfSentLate(d *core.Decision, e *state.Execution, k *state.OnceKey) {
-	if k.Window > 0 || !k.SentEarlier || e.Type != state.TypeTask {
-		return
-	}
-	triedAt := k.FirstTryAt
-	if triedAt == 0 { // an older version has not recorded it, so take the earliest that is known
-		triedAt = k.UsedAt
-		if owner := d.Execution(k.Owner()); owner != nil {
-			triedAt = firstClaimTime(d, owner)
-		}
-	}
-	if d.Now-triedAt > core.DayMillis {
-		d.WarnRun(e, fmt.Sprintf("%s runs again with the key %q, more than a day after a try that may have had its effect. "+
-			"If the receiver has forgotten the idempotency key, the effect repeats. "+
-			"To stop instead, give the task a shorter time than the receiver's, as in once_window=\"23h\".", e.Target, k.Key))
-	}
 }

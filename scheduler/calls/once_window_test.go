@@ -279,32 +279,6 @@ func TestWindowOfKeyFromOlderVersion(t *testing.T) {
 	}
 }
 
-func TestLateRepeatWithoutWindowWarns(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		tries       func(r *keyRig)
-		age, window int64
-		want        bool
-	}{
-		"within a day":         {func(r *keyRig) { r.loseResponse(0) }, 23 * hour, 0, false},
-		"after a day":          {func(r *keyRig) { r.loseResponse(0) }, 25 * hour, 0, true},
-		"after frequent ones":  {func(r *keyRig) { r.loseResponse(0); r.wait(23 * hour); r.loseResponse(0) }, 2 * hour, 0, true},
-		"an older version":     {func(r *keyRig) { r.loseResponse(0); r.loseResponse(0); r.dropTries() }, 25 * hour, 0, true},
-		"a longer window":      {func(r *keyRig) { r.loseResponse(0) }, 25 * hour, 48 * hour, false},
-		"the key was not read": {func(r *keyRig) { r.FailAll(r.try(r.call("1"), 0)) }, 25 * hour, 0, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := newKeyRig(t)
-			c.tries(r)
-			r.wait(c.age)
-			r.try(r.call("1"), c.window)
-			if got := r.wasWarnedOfLateRepeat(); got != c.want {
-				t.Errorf("warned: %t, want %t", got, c.want)
-			}
-		})
-	}
-}
-
 func TestWorkflowHasNoWindow(t *testing.T) {
 	t.Parallel()
 	r := newKeyRig(t)

@@ -372,6 +372,7 @@ func warnIfLessStrict(d *core.Decision, run *state.Run) {
 		return
 	}
 	if caller := d.CallerOfRun(run.ID); caller != nil && d.Run(caller.Run).Strict {
-		d.Warn(caller, "This run is strict, but the workflow "+run.Target+" that it calls is not, so that workflow may repeat a call when it resumes. Give it strict=True.")
+		d.Warn(caller, "This run is strict, but the workflow "+run.Target+" that it calls is not, so that workflow "+
+			"may repeat a call when it resumes. Give it durable=True, without strict=False.")
 	}
 }

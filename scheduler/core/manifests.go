@@ -25,8 +25,7 @@ type WorkflowDefinition struct {
 	// CeleryQueue and QueueLimits are as in state.Workflow.
 	CeleryQueue string                `codec:",omitempty"`
 	QueueLimits []state.DeclaredLimit `codec:",omitempty"`
-	// Edition is that of its project, or "". It only makes a mesh with older nodes refuse the request:
-	// the edition has already been resolved into options.
+	// Edition is that of its project, or "". Only a leader of version 0.6.0 reads it.
 	Edition string `codec:",omitempty"`
 }
 

@@ -66,6 +66,8 @@ type Deploy struct {
 	KeepQueued bool `codec:",omitempty"`
 	// Edition is as in core.WorkflowDefinition. It also covers a project that has only tasks.
 	Edition string `codec:",omitempty"`
+	// NeedsDefaults reports that the project has no edition, so version 0.6.0 would give it other defaults.
+	NeedsDefaults bool `codec:",omitempty"`
 }
 
 // HasSchedules reports whether the version would activate any schedule or trigger.
@@ -102,7 +104,7 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 	next.Script = (old == nil || old.Script) && (r.Script || r.From != 0)
 	version := state.DeployedVersion{Number: r.Expects + 1, Code: state.CodeID(r.Name, r.BlobKey, r.Imports, r.Environment), BlobKey: r.BlobKey, Size: r.Size,
 		Imports: r.Imports, Environment: r.Environment, Files: files, At: d.Now, By: r.By, From: r.From, Repair: r.Repair, Git: r.Git,
-		StoresSignatures: true}
+		StoresSignatures: true, SafeDefaults: r.hasSafeDefaults(&d.View, old)}
 	for _, m := range r.Modules {
 		version.Modules = append(version.Modules, m.Module)
 	}
@@ -144,6 +146,19 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 	backlog.MoveBacklog(d, &next, withdrawn, r.KeepQueued)
 	d.StoreResponse(r.RequestID, strconv.Itoa(version.Number))
 	return core.Response{Version: version.Number}, nil
+}
+
+// hasSafeDefaults reports whether the version, or the one that it rolls back to, has the current defaults.
+func (r *Deploy) hasSafeDefaults(v *state.View, old *state.Deployment) bool {
+	if r.From == 0 {
+		return r.NeedsDefaults || r.Edition != ""
+	}
+	for source := range v.Versions(old) {
+		if source.Number == r.From {
+			return source.SafeDefaults
+		}
+	}
+	return false
 }
 
 // CheckUpToDate returns an error if the request would be refused because another version is

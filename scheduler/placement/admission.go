@@ -150,8 +150,10 @@ func (ex *QueueExplainer) findRootLimit(e *state.Execution) *RootLimit {
 			len(earlier), nodes, earlier[0].Run, core.RootsPerSlot)}
 	}
 	// The remedy comes first, because the home page shows only two lines.
-	l := &RootLimit{Reason: fmt.Sprintf("%d workflows already hold processes on %s. With release-waiting = true in [tool.coflux], durable workflows wait without a process. "+
-		"Beyond %d per slot, a node adds more only while the waiting ones fit in half of its memory, and at most %d", len(all), nodes, core.RootsPerSlot, MaxWaitingRoots)}
+	const reason = "%d workflows already hold processes on %s. With durable=True and the default release-waiting, " +
+		"workflows wait without a process. Beyond %d per slot, a node adds more only while the waiting ones fit in " +
+		"half of its memory, and at most %d"
+	l := &RootLimit{Reason: fmt.Sprintf(reason, len(all), nodes, core.RootsPerSlot, MaxWaitingRoots)}
 	l.Roots = map[string]int{}
 	for _, root := range all {
 		l.FullSince = max(l.FullSince, root.AssignedAt)

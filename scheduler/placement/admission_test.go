@@ -29,7 +29,7 @@ func TestAdmissionBeyondWaitingRoots(t *testing.T) {
 	}{
 		"questions":                   {question, small, 0, "flow", ""},
 		"short waits":                 {question, core.MemoryUsage{Bytes: 6 << 20}, 0, "flow", "16 workflows already hold processes on S1"},
-		"large processes":             {question, large, 0, "other", "release-waiting = true"},
+		"large processes":             {question, large, 0, "other", "default release-waiting"},
 		"a large task":                {question, small, 1700 << 20, "other", "half of its memory"},
 		"samples of 0 bytes":          {question, core.MemoryUsage{Waiting: true}, 1700 << 20, "other", "half of its memory"},
 		"a burst":                     {queuedCall, small, 0, "flow", "16 earlier runs of it on S1 are waiting for their queued calls"},

@@ -34,7 +34,7 @@ const workflowsPerGroup, questionsPerGroup = 4, 2
 
 // measureWaiting runs W13 on nodes with the default slots.
 func (o *Runner) measureWaiting(ctx context.Context, program string) ([]Result, error) {
-	files := map[string][]byte{waitingModule + ".py": waitingSource, "pyproject.toml": []byte("[tool.coflux]\nrelease-waiting = true\n")}
+	files := map[string][]byte{waitingModule + ".py": waitingSource}
 	return o.onNewMesh(ctx, program, waitingModule, files, 0, func(b *Bench) ([]Result, error) {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {

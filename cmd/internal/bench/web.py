@@ -33,7 +33,6 @@ SDK = PROJECT.parents[3] / "pyexec" / "sdk"
 
 BASELINE = "the view without a job"
 SYSTEMS = (
-    "coflux-node without the edition",
     "coflux-node",
     "coflux-node with the outbox",
     "Celery, Redis with `appendfsync always`",
@@ -144,11 +143,8 @@ def postgres() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def coflux_node(programs: Path, has_edition: bool, directory: str) -> Iterator[None]:
+def coflux_node(programs: Path, directory: str) -> Iterator[None]:
     project = shutil.copytree(PROJECT, Path(directory, "webshop"))
-    if not has_edition:
-        settings = project / "pyproject.toml"
-        settings.write_text(settings.read_text().replace('edition = "2027"\n', ""))
     port = free_port()
     os.environ["COFLUX_HOST"] = f"127.0.0.1:{port}"
     ports = ["--http-port", port, "--gossip-port", 0, "--peer-port", 0]
@@ -176,8 +172,7 @@ def measure_system(system: str, programs: Path) -> Any:
     os.environ["SYSTEM"] = system
     with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
         if system.startswith("coflux"):
-            has_edition = "without the edition" not in system
-            stack.enter_context(coflux_node(programs, has_edition, directory))
+            stack.enter_context(coflux_node(programs, directory))
         elif system.startswith("Celery"):
             stack.enter_context(celery_worker("appendfsync" in system, directory))
         command = [sys.executable, os.path.abspath(__file__), "measure"]

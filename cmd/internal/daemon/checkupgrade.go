@@ -14,10 +14,10 @@ import (
 const checkUpgradeHelp = `%s [node flags]
 
 Reports what will happen when this version opens a node's data: whether old and new nodes can run
-side by side, what will be converted, which schedules will be rewritten, which runs may
-repeat a task, which workflows may return other results, and what you must do first. Run the new
-binary with the flags, environment variables and configuration file of the old node, which may still
-be running. Nothing is changed.
+side by side, what will be converted, which code gets other defaults, which runs may repeat a task,
+which workflows may return other results, and what you must do first. Run the new binary with the
+flags, environment variables and configuration file of the old node, which may still be running. It
+imports the modules of --repo, and changes none of the node's data.
 
 The exit status is 0 if you can upgrade as is, and 1 if you must do something first.
 
@@ -53,7 +53,7 @@ func checkUpgradeMain(program string, args []string, env func(string) (string, b
 		return exitFailed
 	}
 	printUpgrade(stdout, s, u)
-	if u.Prerequisite != nil {
+	if u.Prerequisite != nil || len(u.Defaults.ImportCalls) > 0 {
 		return exitFailed
 	}
 	return 0
@@ -92,7 +92,38 @@ func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
 			"To keep its results, annotate the parameter as str, or call get_secret_value() after the upgrade.\n",
 			p.Workflow, strings.Join(p.Parameters, ", "), p.Workspace)
 	}
+	printDefaults(out, u.Defaults)
 	if u.Prerequisite != nil {
 		fmt.Fprintf(out, "Before upgrading: %v\n", u.Prerequisite)
+	}
+}
+
+// newDefaults summarizes the table in node/docs/upgrading.md.
+const newDefaults = "With the new defaults, a durable run stops if its replay makes other calls, and cannot use a " +
+	"Checkpoint. Equal questions are asked separately, an unknown once= outcome stops its callers, retries wait " +
+	"at least 5 seconds, and caches start empty. First run your tests with this version's Python package."
+
+func printDefaults(out io.Writer, c node.ChangedDefaults) {
+	say := func(format string, args ...any) { fmt.Fprintf(out, format+"\n", args...) }
+	if len(c.Versions) > 0 {
+		say("These keep the old defaults until you deploy them again: %s.", strings.Join(c.Versions, ", "))
+	}
+	if len(c.Modules) > 0 {
+		say("New runs of these modules get the new defaults once every node and worker is upgraded: %s. "+
+			"Unfinished runs (%d) keep the old ones.", strings.Join(c.Modules, ", "), c.Runs)
+	}
+	if len(c.Versions)+len(c.Modules) > 0 {
+		say(newDefaults)
+		if c.OnceKeys > 0 {
+			say("Failed once= keys that were first tried over 23 hours ago, or at an unknown time (%d), become "+
+				"unknown at their next call. To retry them without a decision, do so before the upgrade.", c.OnceKeys)
+		}
+	}
+	for _, problem := range c.Unchecked {
+		say("Not checked for calls during the import: %s", problem)
+	}
+	for _, problem := range c.ImportCalls {
+		say("Before upgrading, change this module, or its runs will stay queued: %s", problem)
+		say(`To keep the call, set import-calls = "allow" in [tool.coflux].`)
 	}
 }

@@ -202,7 +202,8 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 				progress("a node is importing " + cmp.Or(strings.Join(p.Modules, ", "), "the packages") + " (times out after 10 minutes)")
 				result.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
 					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script,
-					Repair: deployer.Repair, Edition: p.edition, Git: git, Renames: renames})
+					Repair: deployer.Repair, Edition: p.edition, NeedsDefaults: p.edition == "",
+					Git: git, Renames: renames})
 				warning := p.skipFailedModules(err, current)
 				if warning == "" {
 					return result.Deployed, err

@@ -12,7 +12,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/environment"
 	"github.com/coflux-mesh/coflux/node/text/escape"
-	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 // listMachines returns the nodes, workers and pools that run the deployments of a workspace.
@@ -75,11 +74,8 @@ func (p *Project) findPython(ctx context.Context) resolve.Python {
 // compareMachines records the warnings about machines that lack the project's Python or commands.
 func (p *Project) compareMachines(python resolve.Python, machines []resolve.Machine) {
 	cannotSelect := ""
-	switch {
-	case p.packages == nil:
+	if p.packages == nil {
 		cannotSelect = "A deployment without packages uses the Python that a node or worker has been started with (--python)"
-	case p.edition == "":
-		cannotSelect = fmt.Sprintf("To let nodes use another installed Python, add to pyproject.toml: [tool.coflux] edition = %q", project.Edition)
 	}
 	p.machineWarnings = python.Warnings(machines, cannotSelect)
 }

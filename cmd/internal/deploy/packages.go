@@ -69,12 +69,9 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 		return nil, err
 	}
 	var targets []environment.Target
-	var selected string
 	var lacking []string
-	if p.edition != "" {
-		python = python.Complete(machines, spec.Python)
-		selected = python.Release
-	}
+	python = python.Complete(machines, spec.Python)
+	selected := python.Release
 	for _, m := range machines {
 		target := m.Pythons[0]
 		if selected != "" {

@@ -36,7 +36,7 @@ type Project struct {
 	Misnamed     []bundle.MisnamedFile
 	Bundle       *bundle.Bundle
 	packages     *resolve.Source // nil if the project needs no packages
-	edition      string          // "" if it has none
+	edition      string          // "" if it has none, so that nodes of version 0.6.0 cannot run it
 	secrets      []string        // the secrets that all of its code gets
 	listsModules bool            // pyproject.toml lists the Modules
 	singleFile   bool            // a single file rather than a project
@@ -106,7 +106,10 @@ func ReadSettings(dir string) (s Settings, err error) {
 	}
 	for _, key := range meta.Undecoded() {
 		if len(key) == 3 && key[0] == "tool" && key[1] == "coflux" && !slices.Contains(project.Keys, key[2]) {
-			return s, fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: valid settings are edition, name, modules, include, packages, requirements, exclude-packages, setup, secrets, import-calls, queued-runs, release-waiting and working-directory", file, key[2])
+			const valid = "name, modules, include, packages, requirements, exclude-packages, setup, secrets, " +
+				"import-calls, queued-runs, release-waiting and working-directory"
+			const format = "%s has an unknown setting %s in [tool.coflux]: valid settings are %s"
+			return s, fmt.Errorf(format, file, key[2], valid)
 		}
 	}
 	s.Import, err = project.Read(dir)
@@ -134,7 +137,10 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 		return nil, err
 	}
 	p := &Project{Dir: dir, Name: name, Modules: s.Tool.Coflux.Modules, listsModules: len(s.Tool.Coflux.Modules) > 0,
-		secrets: s.Import.Secrets, edition: s.Import.Edition}
+		secrets: s.Import.Secrets}
+	if s.Import.HasEdition() {
+		p.edition = project.Edition
+	}
 	for _, fallback := range []string{s.Tool.Coflux.Name, s.Project.Name, invalidNameChars.ReplaceAllString(filepath.Base(dir), "-")} {
 		if p.Name == "" {
 			p.Name = fallback

@@ -47,10 +47,9 @@ func ReadScript(file string) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	if p.edition, _ = applied.Edition.(string); applied != (scriptSettings{}) {
-		if generated[project.FileName], err = applied.encode(); err != nil {
-			return nil, err
-		}
+	p.edition = project.Edition
+	if generated[project.FileName], err = applied.encode(); err != nil {
+		return nil, err
 	}
 	// The other settings need the project's files, so they do not apply, and neither do errors in them.
 	settings, _ := project.Read(root)

@@ -25,10 +25,10 @@ type scriptDocument struct {
 	Tool struct{ Coflux scriptSettings }
 }
 
-var editionSetting = regexp.MustCompile(`(?ms)^\s*\[tool\.coflux\].*^\s*edition\s*=`)
+var scriptSetting = regexp.MustCompile(`(?ms)^\s*\[tool\.coflux\].*^\s*(import-calls|release-waiting)\s*=`)
 
-// readScriptSettings returns the settings of a file in the project at root. With an edition, the
-// file's inline metadata overrides the project's settings. Without one, it is ignored.
+// readScriptSettings returns the settings of a file in the project at root. The file's inline
+// metadata overrides the project's settings.
 func readScriptSettings(file, root string) (s scriptSettings, err error) {
 	text, err := decode.File(file)
 	if err != nil {
@@ -41,44 +41,25 @@ func readScriptSettings(file, root string) (s scriptSettings, err error) {
 	}
 	declared, _ := project.Load(root) // it is optional, and may be meant only for other tools
 	projectFile := declared.File()
-	if _, err := declared.Decode(&enclosing); err != nil && declared.Contains(editionSetting) {
+	if _, err := declared.Decode(&enclosing); err != nil && declared.Contains(scriptSetting) {
 		return s, fmt.Errorf("read %s: %w", projectFile, err)
 	}
 	own, inherited := inline.Tool.Coflux, enclosing.Tool.Coflux
-	switch {
-	case own.Edition != nil:
-		s.Edition, err = project.ParseEdition(file, own.Edition)
-	case inherited.Edition != nil:
-		s.Edition, err = project.ParseEdition(projectFile, inherited.Edition)
-	default:
-		return settingsWithoutEdition(root), nil
-	}
+	err = cmp.Or(project.CheckEdition(file, own.Edition), project.CheckEdition(projectFile, inherited.Edition))
 	for _, key := range meta.Undecoded() {
 		if err == nil && len(key) == 3 && key[0] == "tool" && key[1] == "coflux" {
-			err = fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: valid settings for a script are edition, import-calls and release-waiting", file, key[2])
+			const valid = "valid settings for a script are import-calls and release-waiting"
+			err = fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: %s", file, key[2], valid)
 		}
 	}
 	s.ImportCalls, s.ReleaseWaiting = cmp.Or(own.ImportCalls, inherited.ImportCalls), cmp.Or(own.ReleaseWaiting, inherited.ReleaseWaiting)
 	return s, err
 }
 
-// settingsWithoutEdition returns the settings that a file inherits from a project without an edition.
-func settingsWithoutEdition(root string) (s scriptSettings) {
-	settings, _ := project.Read(root) // the file does not depend on them
-	if settings.ImportCalls != "" {
-		s.ImportCalls = settings.ImportCalls
-	}
-	if settings.ReleaseWaiting {
-		s.ReleaseWaiting = true
-	}
-	return s
-}
-
 // encode returns the pyproject.toml that is sent with the file.
 func (s scriptSettings) encode() (string, error) {
+	s.Edition = project.Edition // so that nodes of version 0.6.0 can run it too
 	table, err := toml.Marshal(s)
-	if s.Edition != nil { // each 'coflux run' means to run the file as it was then
-		table = append(table, "queued-runs = \"keep\"\n"...)
-	}
-	return "[tool.coflux]\n" + string(table), err
+	// Each 'coflux run' means to run the file as it was then.
+	return "[tool.coflux]\n" + string(table) + "queued-runs = \"keep\"\n", err
 }

@@ -9,20 +9,19 @@ import (
 
 func TestScriptSettings(t *testing.T) {
 	const edition, keep = "edition = \"2027\"\n", "queued-runs = \"keep\"\n"
+	const allow = "import-calls = \"allow\"\n"
+	const hold = "release-waiting = false\n"
 	for name, c := range map[string]struct{ inline, project, want, refusal string }{
-		"none":                    {},
-		"as released":             {project: "release-waiting = true\nimport-calls = 'warn'\nqueued-runs = 'latest'\n", want: "import-calls = \"warn\"\nrelease-waiting = true\n"},
-		"inline without edition":  {inline: "release-waiting = true\ncolor = 1\n"},
-		"inline":                  {inline: edition, want: edition + keep},
-		"a number":                {inline: "edition = 2027\n", want: edition + keep},
-		"inherited":               {project: edition + "setup = 7\n", want: edition + keep},
-		"inherited opt-outs":      {project: edition + "release-waiting = false\nimport-calls = 'warn'\n", want: edition + "import-calls = \"warn\"\nrelease-waiting = false\n" + keep},
-		"inline opt-out wins":     {inline: "release-waiting = false\n", project: edition + "release-waiting = true\n", want: edition + "release-waiting = false\n" + keep},
-		"invalid for other tools": {project: "["},
-		"unknown inline":          {inline: "edition = '2031'\n", project: edition, refusal: `job.py has an unknown edition "2031"`},
-		"unknown inherited":       {project: "edition = '2031'\n", refusal: `pyproject.toml has an unknown edition "2031"`},
-		"invalid with edition":    {project: edition + "[", refusal: "pyproject.toml"},
-		"unknown setting":         {inline: edition + "setup = 'a:b'\n", refusal: "unknown setting setup"},
+		"none":                    {want: edition + keep},
+		"edition":                 {inline: "edition = 2027\n", project: edition, want: edition + keep},
+		"settings for projects":   {project: "queued-runs = 'latest'\nsetup = 7\n", want: edition + keep},
+		"inherited opt-out":       {project: allow, want: edition + allow + keep},
+		"inline opt-out wins":     {inline: hold, project: "release-waiting = true\n", want: edition + hold + keep},
+		"invalid for other tools": {project: "[", want: edition + keep},
+		"unknown inline":          {inline: "edition = '2031'\n", refusal: `job.py has an unknown edition "2031"`},
+		"unknown inherited":       {project: "edition = 2031\n", refusal: `pyproject.toml has an unknown edition`},
+		"invalid with a setting":  {project: hold + "[", refusal: "pyproject.toml"},
+		"unknown setting":         {inline: "setup = 'a:b'\n", refusal: "unknown setting setup"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -2,6 +2,7 @@
 package scaffold
 
 import (
+	"cmp"
 	"embed"
 	"errors"
 	"fmt"
@@ -74,20 +75,19 @@ func create(path, content string) error {
 
 var projectNameWord = regexp.MustCompile(`[a-z0-9]+`)
 
-// newPyproject returns the pyproject.toml for a directory that has none. Only an empty directory
-// gets a [project] table, because another one may declare its dependencies elsewhere.
-func newPyproject(dir string) string {
-	entries, _ := os.ReadDir(dir)
-	name := strings.Join(projectNameWord.FindAllString(strings.ToLower(filepath.Base(dir)), -1), "-")
-	text := tableHeader + "\n" + EditionLine + "\n"
-	if name == "" || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !strings.HasPrefix(e.Name(), ".") }) {
-		return text
+// AddPyproject creates the pyproject.toml of an empty directory. Another one may declare its
+// dependencies elsewhere. It returns the names of the new files.
+func AddPyproject(dir string) (created []string, err error) {
+	entries, err := os.ReadDir(dir)
+	isVisible := func(e fs.DirEntry) bool { return !strings.HasPrefix(e.Name(), ".") }
+	if err != nil || slices.ContainsFunc(entries, isVisible) {
+		return nil, err
 	}
-	return fmt.Sprintf("[project]\nname = %q\nversion = \"0.1.0\"\ndependencies = []\n\n%s", name, text)
-}
-
-// HasPyproject reports whether dir has a pyproject.toml.
-func HasPyproject(dir string) bool {
-	_, err := os.Lstat(filepath.Join(dir, project.FileName))
-	return err == nil
+	words := projectNameWord.FindAllString(strings.ToLower(filepath.Base(dir)), -1)
+	name := cmp.Or(strings.Join(words, "-"), sampleModule)
+	text := fmt.Sprintf("[project]\nname = %q\nversion = \"0.1.0\"\ndependencies = []\n", name)
+	if err := create(filepath.Join(dir, project.FileName), text); err != nil {
+		return nil, err
+	}
+	return []string{project.FileName}, nil
 }

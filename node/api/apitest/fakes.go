@@ -107,8 +107,6 @@ func (m *fakeModules) ImportWarnings(string) []string { return nil }
 
 func (m *fakeModules) KeyWarnings(*state.View, string, string, string) []string { return nil }
 
-func (m *fakeModules) EditionNotes(*state.View, string, string, string) []string { return nil }
-
 func (m *fakeModules) CodeHosts(*state.Workspace, string) []apitype.DeploymentHost {
 	return []apitype.DeploymentHost{{ID: "n1", Name: "alpha", Python: "3.12", Slots: 4}, {ID: "n2", Name: "beta", Python: "3.12", ImportError: "no numpy"}}
 }

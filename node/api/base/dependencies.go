@@ -42,8 +42,6 @@ type Modules interface {
 	ImportWarnings(code string) []string
 	// KeyWarnings describes how imported code for a deployment changes the once= keys of the current code.
 	KeyWarnings(v *state.View, workspace, deployment, code string) []string
-	// EditionNotes is like KeyWarnings, for a change of the edition.
-	EditionNotes(v *state.View, workspace, deployment, code string) []string
 	// CompareCode returns the functions that are declared differently in the code to. TryCode must
 	// hold both.
 	CompareCode(from, to string) []state.FunctionChange

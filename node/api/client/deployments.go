@@ -27,6 +27,9 @@ type Deploy struct {
 	Repair bool `json:"repair,omitempty"`
 	// Edition is the project's edition in [tool.coflux], or "".
 	Edition string `json:"edition,omitempty"`
+	// NeedsDefaults refuses the version while a node or worker runs version 0.6.0, which would give
+	// code without an edition other defaults.
+	NeedsDefaults bool `json:"needsDefaults,omitempty"`
 	// Git is the commit that the code is from, or nil.
 	Git *GitCommit `json:"git,omitempty"`
 	// Renames controls what happens if a trigger appears to have been renamed.
@@ -59,7 +62,7 @@ const (
 func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out Deployed, err error) {
 	req := apitype.DeployRequest{WorkspaceID: workspace, Name: d.Name, Bundle: d.Bundle, Modules: d.Modules, Expects: d.Expects,
 		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair,
-		Edition: d.Edition, Git: d.Git, RenameOptions: d.Renames.options()}
+		Edition: d.Edition, NeedsDefaults: d.NeedsDefaults, Git: d.Git, RenameOptions: d.Renames.options()}
 	err = c.changeWith(ctx, importCall("/api/deploy"), req, &out)
 	return out, err
 }

@@ -3,4 +3,6 @@ package compat
 // Added lists the request fields that the previous release lacks on a route that it has.
 // TestOpenAPIAddedFields fails until a new field has a row, and writes the copy for the Python
 // client. Empty it after each release.
-var Added = Table{}
+var Added = Table{
+	"POST /api/deploy": {{Name: "needsDefaults", Flag: "the defaults of version 0.7.0"}},
+}

@@ -16,7 +16,6 @@ import (
 	stateapi "github.com/coflux-mesh/coflux/node/api/state"
 	"github.com/coflux-mesh/coflux/node/api/workflows"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -117,12 +116,10 @@ func Deploy(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.O
 	q := &deployments.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		BlobKey: req.Bundle, By: base.PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, Imports: req.Modules, Environment: req.Environment,
 		Replace: req.Replace, Script: req.Script, Repair: req.Repair,
-		Edition: req.Edition, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
+		Edition: req.Edition, NeedsDefaults: req.NeedsDefaults,
+		ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
 	if q.Git = (*state.GitCommit)(req.Git); q.Git != nil && !commitPattern.MatchString(q.Git.Commit) {
 		b.Invalid("git", "an object whose commit is a full Git hash")
-	}
-	if err := definition.CheckEdition(q.Edition); err != nil {
-		b.Reject("edition", "invalid", err.Error())
 	}
 	if len(q.Imports) == 0 && len(q.Environment) == 0 {
 		b.Missing("modules")
@@ -210,7 +207,6 @@ func deployVersion(s *base.Service, w http.ResponseWriter, r *http.Request, q *d
 	}
 	code := state.CodeID(q.Name, q.BlobKey, q.Imports, q.Environment)
 	keyWarnings := s.Modules.KeyWarnings(before.View, q.Workspace, q.Name, code) // while the node still has the current version
-	notes := s.Modules.EditionNotes(before.View, q.Workspace, q.Name, code)
 	reply, err := s.DecideOnce(w, r, q, &q.RequestID)
 	if err != nil {
 		return nil, err
@@ -224,6 +220,7 @@ func deployVersion(s *base.Service, w http.ResponseWriter, r *http.Request, q *d
 	if after, err := s.State.Read(r.Context(), true); err == nil {
 		deployed.Resumed = resumedBetween(snap.View, after.View, q.Workspace)
 		deployed.Queued = queuedRuns(before.View, after.View, q.Workspace, q.Name)
+		deployed.Notes = defaultsNotes(before.View, after.View, q)
 		// A repeated request has derived q.From from the state after the rollback.
 		if d := after.View.Deployment(q.Workspace, q.Name); q.From != 0 && d != nil && d.Current().Number == reply.Version {
 			if deployed.From = d.Current().From; deployed.From != 0 {
@@ -234,9 +231,6 @@ func deployVersion(s *base.Service, w http.ResponseWriter, r *http.Request, q *d
 	}
 	if len(warnings) > 0 {
 		deployed.Warnings = &warnings
-	}
-	if len(notes) > 0 {
-		deployed.Notes = &notes
 	}
 	return deployed, nil
 }

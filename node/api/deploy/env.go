@@ -50,7 +50,7 @@ func ChangeEnv(s *base.Service, w http.ResponseWriter, r *http.Request, req *api
 	warnings := apitype.OrEmpty(s.Modules.AwaitEnv(r.Context(), q.Workspace))
 	if err == nil && snap.View.HasCachedResults(q.Workspace) {
 		warnings = append(warnings, "tasks with cache= still return results from before this change. If one depends on these variables, "+
-			"pass them as arguments, or read them into module-level constants and use Cache(code=True)")
+			"pass them as arguments, or read them into module-level constants")
 	}
 	return &apitype.EnvChanged{Warnings: warnings, Queued: queued}, nil
 }

@@ -55,6 +55,12 @@ func diagnose(s *base.Service, w http.ResponseWriter, r *http.Request, nodes []a
 	addScheduleProblems(doc, snap.View, visible, now)
 	doc.Quotas = usedQuotas(snap.View, visible, access)
 	doc.MissingSecrets = stateapi.AllMissingSecrets(snap.View, visible)
+	for d := range snap.View.AllDeployments() {
+		if workspace, ok := visible[d.Workspace]; ok && !d.Script && snap.View.HasOldDefaults(d) {
+			old := apitype.OldDefaults{Workspace: workspace.Name, Deployment: d.Name, Version: d.Current().Number}
+			doc.OldDefaults = append(doc.OldDefaults, old)
+		}
+	}
 	doc.PoolProblems = poolProblems(snap.View, visible)
 	doc.OnceGaps = stateapi.VisibleOnceGaps(snap.View, visible, health.OnceGapRuns)
 	for session := range snap.View.Sessions() {

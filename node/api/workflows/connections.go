@@ -60,9 +60,8 @@ func SubmitCalls(s *base.Service, w http.ResponseWriter, r *http.Request, b *fie
 		}
 		for i, doc := range req.Calls {
 			if call := &q.Calls[i]; call.Sent == nil {
-				definition.ApplyEdition(snap.View, req.WorkspaceID, call.Module, call.Target, &call.Options, doc.EditionDefaults)
-			} else if err := definition.CheckSentEdition(snap.View, req.WorkspaceID, call.Module, doc.Edition); err != nil {
-				return nil, err
+				definition.CompleteOptions(
+					snap.View, req.WorkspaceID, call.Module, call.Target, &call.Options, doc.EditionDefaults)
 			}
 		}
 	}

@@ -25,7 +25,7 @@ type Submission struct {
 	Positional      []bind.Argument
 	Named           map[string]bind.Argument
 	givenFor        state.Signature // the sender's parameters, or ""
-	editionDefaults []string        // see definition.ApplyEdition
+	editionDefaults []string        // see definition.CompleteOptions
 	reloaded        bool            // the workflow was just re-registered
 	OmitsDefaults   bool            // skipped parameters get the default of the code that runs
 	ApplyLimits     bool            // see bind.ApplyLimits
@@ -93,7 +93,7 @@ func prepareSubmission(s *base.Service, r *http.Request, sub *Submission, worksp
 		if err != nil {
 			return err
 		}
-		definition.ApplyEdition(snap.View, sub.Workspace, sub.Module, sub.Target, &sub.Options, sub.editionDefaults)
+		definition.CompleteOptions(snap.View, sub.Workspace, sub.Module, sub.Target, &sub.Options, sub.editionDefaults)
 	}
 	principal := base.PrincipalFromContext(r.Context())
 	for _, a := range arguments {

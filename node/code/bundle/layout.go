@@ -32,12 +32,13 @@ type Layout struct {
 	// LeftOut maps imported modules to their files, if the bundle lacks them. It is only for hints.
 	LeftOut map[string]string `json:"leftOut,omitempty"`
 	// Annotations is the revision of the rules by which annotations convert arguments. It is 0 for
-	// code that was deployed with version 0.5.0 or earlier. See _signatures/_revision.py.
+	// code that was deployed with version 0.5.0 or earlier. See _signatures/_revision.py. From
+	// project.Revision on, it also selects the current defaults.
 	Annotations int `json:"annotations,omitempty"`
 }
 
 // AnnotationsRevision is the Layout.Annotations of new bundles.
-const AnnotationsRevision = 1
+const AnnotationsRevision = pyproject.Revision
 
 // AffectsImports reports whether a node that ignores the layout would import differently.
 func (l Layout) AffectsImports() bool { return len(l.Path)+len(l.Packages)+len(l.Neighbors) > 0 }

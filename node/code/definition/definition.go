@@ -5,7 +5,6 @@ package definition
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -43,7 +42,7 @@ func Registration(name string, d apitype.Definition) (w core.WorkflowDefinition,
 	if b.Err() != nil {
 		return w, errors.New("its options are invalid: " + b.Message())
 	}
-	if err := cmp.Or(core.CheckPriority(w.Options.Priority), CheckEdition(d.Edition)); err != nil {
+	if err := core.CheckPriority(w.Options.Priority); err != nil {
 		return w, err
 	}
 	if w.Schedule, err = parseSchedule(d.Schedule); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/project"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
@@ -107,8 +108,16 @@ func CheckTarget(t pyexec.Target) error {
 func newDefinition(t pyexec.Target) apitype.Definition {
 	w := apitype.Definition{Parameters: []apitype.Parameter{}, WaitFor: append([]int{}, t.WaitFor...), Delay: int64(t.Delay), Recurrent: t.Recurrent, Timeout: int64(t.Timeout),
 		Requires: map[string][]string{}, Memo: bytes.Equal(t.Memo, []byte("true")), Instruction: apitype.OrNil(t.Instruction), Share: t.Share, Durable: t.Durable, Lease: int64(t.Lease), Priority: t.Priority, Schedule: t.Schedule, Schedules: t.Schedules, Watch: t.Watch, Trigger: t.Trigger}
-	w.QueuedRuns, w.TaskSignature, w.CeleryQueue, w.CeleryQueues = t.QueuedRuns, t.TaskSignature, t.CeleryQueue, t.CeleryQueues
-	w.Edition, w.Expires = t.Edition, int64(t.Expires)
+	w.TaskSignature = t.TaskSignature
+	w.CeleryQueue = t.CeleryQueue
+	w.CeleryQueues = t.CeleryQueues
+	w.Expires = int64(t.Expires)
+	if !t.KeepQueuedRuns {
+		w.QueuedRuns = "latest"
+	}
+	if t.HasEdition {
+		w.Edition = project.Edition
+	}
 	maps.Copy(w.Requires, t.Requires)
 	for _, p := range t.Parameters {
 		w.Parameters = append(w.Parameters, apitype.Parameter{Name: p.Name, Default: p.Default, Annotation: p.Annotation, Optional: p.Optional, Variadic: p.Variadic, Schema: p.Schema})

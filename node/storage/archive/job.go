@@ -77,8 +77,8 @@ func NewJob(v *state.View, run *state.Run, root, last *state.Execution) Job {
 // errorCleanupFailed is the error type of a cancelled run whose clean-up has not finished.
 const errorCleanupFailed = "CleanupFailed"
 
-// hasUnfinishedCleanup reports whether a cancelled run counts as failed. Without the edition, it only has
-// a warning, as in 0.5.0.
+// hasUnfinishedCleanup reports whether a cancelled run counts as failed. A run that is not strict, or
+// that has the old defaults, only has a warning.
 func hasUnfinishedCleanup(v *state.View, last *state.Execution) bool {
 	return last.Result.Type == state.ResultCancelled && core.FactsOf(last).CleanupFailed && v.Run(last.Run).NoExemption
 }

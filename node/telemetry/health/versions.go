@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -29,10 +30,25 @@ func DescribeVersions(nodes []apitype.Node) (description string, differ bool) {
 }
 
 func (c checker) versions(r *CheckResult) {
+	c.noteOldDefaults(r)
 	description, differ := DescribeVersions(c.Mesh.Nodes)
 	if differ {
 		r.add("upgrade the older nodes, one at a time", "the nodes run different versions: %s", description)
 		return
 	}
 	r.Summary = description
+}
+
+func (c checker) noteOldDefaults(r *CheckResult) {
+	if c.Diagnostics == nil {
+		return
+	}
+	for _, old := range c.Diagnostics.OldDefaults {
+		r.Notes = append(r.Notes, Finding{
+			Problem: fmt.Sprintf("version %d of %s in workspace %s keeps the defaults of version 0.6.0, "+
+				"with which a replay may repeat an effect", old.Version, old.Deployment, old.Workspace),
+			Remedy:  "read 'coflux docs upgrading', and deploy it again",
+			Subject: &Subject{Workspace: old.Workspace},
+		})
+	}
 }

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from _thread import get_ident
 
-from coflux import _context
+from coflux import _context, _package
 from coflux._durable import _history
 from coflux._errors import ClassChanged, StateError
 from coflux._generic import Generic, T
@@ -21,17 +22,16 @@ if TYPE_CHECKING:
 
 _CURSOR_PREFIX = "_cursor/"
 
-_CHECKPOINT_WARNING = (
-    "This durable workflow uses a Checkpoint, so a replay may skip part of the function, and lose"
-    " variables or calls. Use plain variables, which a replay restores. For a very long loop, pass"
-    " them to coflux.continue_as_new(*args)."
+_CHECKPOINT_ERROR = (
+    "a durable workflow cannot use a Checkpoint, because a replay would skip part of the function,"
+    " and lose variables or calls. Use plain variables, which a replay restores. For a very long"
+    " loop, pass them to coflux.continue_as_new(*args)"
 )
-_CURSOR_WARNING = (
-    "This durable workflow loops over a stream inside suspense(), so a replay skips the finished"
-    " items, and loses the variables that they have changed. Use the same loop without suspense()."
+_CURSOR_ERROR = (
+    "a durable workflow cannot loop over a stream inside suspense(), because a replay would skip the"
+    " finished items, and lose the variables that they have changed. Use the same loop without"
+    " suspense()"
 )
-# Warnings about what a replay might do, as opposed to what one has done.
-ADVISORY_WARNINGS = _CHECKPOINT_WARNING, _CURSOR_WARNING
 
 
 class _Decoded:
@@ -52,8 +52,8 @@ class Checkpoint(Generic[T]):
     stored almost immediately, and always before the attempt ends; if the node is lost, the last
     change may be lost with it. To keep a value from one run to the next, use State.
 
-    Use it in tasks that make no calls. A durable workflow that uses one gets a warning, because its
-    replay may skip part of the function: use plain variables there.
+    Use it in tasks that make no calls. In a durable workflow it raises an error, because a replay
+    would skip part of the function: use plain variables there.
 
     name: identifies the checkpoint within the function.
     default: what get() returns while no value is set.
@@ -120,7 +120,7 @@ class Checkpoint(Generic[T]):
         """Returns _values() and records the read, which may affect what a resumed call skips."""
         values, history = _values(), _context.current().history
         if history is not None:
-            _warn_at_first_use(_CHECKPOINT_WARNING, lambda name: not name.startswith("_"))
+            _refuse_in_durable_workflow(_CHECKPOINT_ERROR, lambda name: not name.startswith("_"))
             history.read(self._name)
         if _context.active():
             _context.execution().checkpoints_read.add(self._name)
@@ -198,7 +198,7 @@ class Cursor:
         self._before: dict[str, Any] = {}  # the values to restore on drop()
         self._events: list[Event] = []  # the calls and observations of the item
         self.done: int = _read(_values(), name, 0)
-        _warn_at_first_use(_CURSOR_WARNING, lambda name: name.startswith(_CURSOR_PREFIX))
+        _refuse_in_durable_workflow(_CURSOR_ERROR, lambda name: name.startswith(_CURSOR_PREFIX))
         self._context.checkpoints_read.add(name)
         _history.uses_checkpoints = True
 
@@ -265,7 +265,7 @@ def _change(
     """Sends a change, or buffers it in the enclosing stream loop. A None value is a reset."""
     _require_no_state(f"the checkpoint {name!r} cannot change")
     if not name.startswith("_"):
-        _warn_at_first_use(_CHECKPOINT_WARNING, lambda name: not name.startswith("_"))
+        _refuse_in_durable_workflow(_CHECKPOINT_ERROR, lambda name: not name.startswith("_"))
     cursors, history = _active_cursors.get(get_ident()), _context.current().history
     if cursors and cursors[-1].is_current():
         cursors[-1].buffer(values, name, wire_value)
@@ -279,15 +279,13 @@ def _change(
         )
 
 
-def _warn_at_first_use(warning: str, is_same_kind: Callable[[str], bool]) -> None:
-    """Warns a durable workflow, unless a stored checkpoint shows that an attempt already has."""
+def _refuse_in_durable_workflow(problem: str, is_same_kind: Callable[[str], bool]) -> None:
+    """Raises an error in a durable workflow, unless its run or its code is from before that rule."""
     context = _context.execution()
-    if (
-        context.history is not None
-        and context.is_workflow
-        and not any(map(is_same_kind, list(context.checkpoints)))
-    ):
-        context.history.warn_once(warning)
+    if context.history is None or not context.is_workflow or _package.OLD_DEFAULTS in os.environ:
+        return
+    if not any(map(is_same_kind, list(context.checkpoints))):
+        raise RuntimeError(problem)
 
 
 def _require_no_state(message_prefix: str) -> None:

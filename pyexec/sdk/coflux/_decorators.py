@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 import sys
 
-from coflux import _context, _limits, _schedules, _sharing
+from coflux import _context, _limits, _package, _schedules, _sharing
 from coflux._options import max_calls, milliseconds, secret_names, shared_calls
+from coflux._parameters import is_generator_function
 from coflux._target import Target
 
 TYPE_CHECKING = False
@@ -73,7 +74,7 @@ def _optional_parentheses(factory: Callable[O, Decorator]) -> Decorators[O]:
                 raise TypeError(_unknown_option_message(factory.__name__, name))
             if problem := _misread_option(name, options[name]):
                 _warn_at_caller(f"@{factory.__name__}({name}={options[name]!r}) {problem}")
-        decorate = _with_edition(factory, factory.__name__, options)
+        decorate = _with_options(factory, factory.__name__, options)
         return decorate if fn is None else decorate(fn)
 
     for attribute in ("__module__", "__name__", "__qualname__", "__doc__"):
@@ -104,21 +105,21 @@ def _warn_at_caller(text: str) -> None:
         _context.setup_warnings.append(text)
 
 
-def _with_edition(factory: Callable[..., Decorator], kind: str, given: dict[str, Any]) -> Decorator:
-    """Returns the decorator with the given options, and the defaults of the function's edition."""
-    plain = factory(**given)
-    # A node's process, for a project without one. Sent modules that have one import _edition first.
-    if os.environ.get("COFLUX_EDITION") == "" and "coflux._edition" not in sys.modules:
-        return plain
-    from coflux import _edition
+def _with_options(factory: Callable[..., Decorator], kind: str, given: dict[str, Any]) -> Decorator:
+    """Returns the decorator with the given options. kind is "task", "workflow" or "stub"."""
+    if _package.OLD_DEFAULTS in os.environ:
+        from coflux._legacy import defaults
 
-    def decorate(fn: Any) -> Any:
-        if _edition.of_function(fn):
-            return _edition.decorate(factory, kind, given, fn)
-        return plain(fn)
+        return defaults.decorator(factory, kind, given)  # type: ignore[no-any-return]
+    return factory(**given)
 
-    return decorate
 
+class _Default(str):
+    """A default that can be told from an equal argument."""
+
+
+_ONCE_WINDOW = _Default("23h")  # many providers forget an idempotency key after a day
+_CLEANUP = "5m"  # of a durable workflow
 
 _SAME_NODE_ERROR = (
     "same_node is only for tasks: a submitted workflow has no caller whose node it could share"
@@ -180,8 +181,8 @@ def task(
     restart: bool = True,
     once: str | None = None,
     once_compare: Names | None = None,
-    once_window: Duration | None = None,
-    on_unknown: Literal["raise", "stop"] = "raise",
+    once_window: Duration | None = _ONCE_WINDOW,
+    on_unknown: Literal["raise", "stop"] | None = None,
     lease: Duration = 0,
     secrets: Names = (),
     reuse_process: bool | int = False,
@@ -201,10 +202,9 @@ def task(
     wait: parameters whose executions must have finished before the task starts; True means all of
         them.
     cache: reuse the result of an earlier call with equal arguments, if it is at most this old; True
-        means any age. With the edition, changed code computes a new result.
-    retries: how many times the task is retried after a failure; True means forever. With the
-        edition, the delay is 5 to 10 seconds, and doubles up to 10 minutes. Without it, a number
-        retries immediately, and True after 1 to 60 seconds. For finer control, pass Retries.
+        means any age. Changed code computes a new result.
+    retries: how many times the task is retried after a failure; True means forever. The delay is
+        5 to 10 seconds, and doubles up to 10 minutes. For finer control, pass Retries.
     recurrent: run the task again whenever it returns None.
     defer: if several calls are waiting to start, run only the newest one.
     delay: the time before the start, and between recurrences.
@@ -239,14 +239,13 @@ def task(
         is a parameter. It is unique in the workspace. A later call with the same key waits for the
         first one or gets its result, and fails if its arguments differ.
     once_compare: the parameters whose arguments must be equal in that later call; by default, all.
-    once_window: how long after its first try a task with once= may send its idempotency key again,
-        such as "23h". Choose less than the time for which the receiver remembers that key. After
-        that, the outcome is unknown. By default there is no limit, and a repeat after more than a
-        day gets a warning. The edition sets "23h".
-    on_unknown: what happens to the callers of a task with once= whose outcome is unknown. With
-        "raise", they get an exception. With "stop", which the edition sets, they fail at once, so
-        that no handler or clean-up acts on a guess. A lost response, or a bug after a request,
-        then counts as an unknown outcome too.
+    once_window: how long after its first try a task with once= may send its idempotency key again.
+        Choose less than the time for which the receiver remembers that key. After that, the
+        outcome is unknown. None means no limit.
+    on_unknown: what happens to the callers of a task with once= whose outcome is unknown. By
+        default ("stop") they fail at once, so that no handler or clean-up acts on a guess. A lost
+        response, or a bug after a request, counts as an unknown outcome too. With "raise", it does
+        not, and the callers get an exception, which they must reconcile.
     lease: how long the task may continue while its node is disconnected, before it is killed and
         abandoned. 0 means ten seconds if another attempt would follow, otherwise an hour, and the
         task is only paused at first. In its first five seconds, a task always has ten seconds.
@@ -275,7 +274,7 @@ def workflow(
     memo: bool | None = None,
     requires: Tags | None = None,
     timeout: Duration = 0,
-    cleanup: Duration = 0,
+    cleanup: Duration | None = None,
     concurrency: Concurrency | None = None,
     keep_limits: bool | None = None,
     rate: Rates | None = None,
@@ -283,7 +282,7 @@ def workflow(
     limits: Limits | None = None,
     linger: Duration | None = None,
     durable: bool = False,
-    strict: bool = False,
+    strict: bool | None = None,
     once: str | None = None,
     once_compare: Names | None = None,
     lease: Duration = 0,
@@ -328,13 +327,12 @@ def workflow(
     timeout: the time after which an attempt is terminated; 0 means no timeout.
     cleanup: how long the workflow may call tasks after a cancellation or a timeout, such as "5m".
         Its current wait raises Interrupted, or CancelledError in an async function, so its
-        `except` and `finally` blocks can undo its work. With 0, such calls are refused. The edition
-        gives durable workflows "5m".
+        `except` and `finally` blocks can undo its work. With 0, such calls are refused. The default
+        is "5m" for a durable workflow without reuse_process or yield, and otherwise 0.
     concurrency: named limits on the number of concurrent calls, as for a task.
     keep_limits: True keeps the concurrency limits while the workflow waits without a process, as in
         a long sleep, a wait for an event, or before a retry. Use it if a limit is a lock. False
-        releases them. By default they are released, and a durable run gets a warning. The edition
-        sets True for a durable workflow that has a limit of 1.
+        releases them. The default is True for a durable workflow that has a limit of 1.
     rate: named rate limits on starts, as for a task.
     needs: the resources that an execution reserves on its node, as for a task.
     limits: resource limits for each process, as for a task.
@@ -344,10 +342,10 @@ def workflow(
         calls then return the results from before the loss, so completed steps do not run again. The
         run fails after three consecutive losses with no step completed in between. This applies to
         everything it calls, except tasks with restart=False.
-    strict: stop the run before it starts a call that may repeat an earlier effect or contradict an
-        earlier decision, or if a replay returns before it has made its earlier calls. Otherwise, it
-        continues with a warning. Failures that the workflow has handled also stay failures when it
-        is retried or rerun. It implies durable=True. With the edition, durable=True implies it.
+    strict: whether a replay must make its earlier calls again before it starts a new one or
+        returns. Otherwise, the run stops. Failures that the workflow has handled also stay failures
+        when it is retried or rerun. It is the default of a durable workflow, and True implies
+        durable=True. With False, a replay may repeat effects, so use it only if there are none.
     once: a key that only one run can have, as for a task. If that run has failed, a later one
         resumes it. It implies strict=True.
     once_compare: the parameters that are compared for once=, as for a task.
@@ -393,7 +391,7 @@ def workflow(
     options = dict(locals())  # the parameters, so this must be the first statement
     if memo is not None and not isinstance(memo, bool):
         raise TypeError(f"a workflow's memo must be True or False, not {memo!r}")
-    options["strict"] = strict or once is not None
+    options["strict"] = once is not None or (durable if strict is None else strict)
     options["durable"] = durable or options["strict"]
     for option in _START_OPTIONS:
         del options[option]
@@ -461,7 +459,7 @@ def stub(
         raise ValueError(f"the type of a stub must be 'task' or 'workflow', not {type!r}")
     if same_node and type == "workflow":
         raise TypeError(_SAME_NODE_ERROR)
-    return _with_edition(lambda **given: _decorator(type, module, given), "stub", options)
+    return _with_options(lambda **given: _decorator(type, module, given), "stub", options)
 
 
 def _decorator(
@@ -479,9 +477,9 @@ def _decorator(
     once = options.pop("once", None)
     once_compare = options.pop("once_compare", None)
     once_window = options.pop("once_window", None)
-    on_unknown = options.pop("on_unknown", "raise")
+    on_unknown = options.pop("on_unknown", None)
     strict = options.pop("strict", False)
-    cleanup = options.pop("cleanup", 0)
+    cleanup = options.pop("cleanup", None)
     reuse = options.pop("reuse_process", False)
     linger = options.pop("linger", None)
     keep_limits = options.pop("keep_limits", None)
@@ -490,6 +488,11 @@ def _decorator(
     late_after = options.pop("late_after", None)
     deadline = options.pop("deadline", None)
     on_failure = options.pop("on_failure", None)
+    is_durable = bool(options.get("durable"))
+    if once is None and once_window is _ONCE_WINDOW:
+        once_window = None
+    if on_unknown is None:
+        on_unknown = "stop" if kind == "task" and once is not None else "raise"
     if on_unknown not in ("raise", "stop"):
         raise ValueError(f'on_unknown must be "raise" or "stop", not {on_unknown!r}')
     if on_unknown == "stop" and once is None:
@@ -498,6 +501,8 @@ def _decorator(
         raise TypeError(f"keep_limits must be True or False, not {keep_limits!r}")
     if keep_limits is not None and not concurrency:
         raise TypeError('keep_limits applies to concurrency limits: add concurrency={"name": 1}')
+    if keep_limits is None and is_durable and _has_lock(concurrency):
+        keep_limits = True
     if cleanup is True:
         raise TypeError('cleanup must be a duration, such as "5m", not True')
     cleanup_ms = milliseconds("cleanup", cleanup)
@@ -514,7 +519,7 @@ def _decorator(
     if concurrent_calls := shared_calls(options.pop("share_process", 0)):
         given = {
             "once": once is not None,
-            "durable": options.get("durable"),
+            "durable": is_durable,
             "restart": not options.get("restart", True),
             "cleanup": cleanup_ms,
             "needs": resources,
@@ -539,6 +544,9 @@ def _decorator(
             target.keep_limits = keep_limits
         if cleanup_ms:
             target._allow_cleanup(cleanup_ms)
+        elif is_durable and cleanup is None and not reuse and not is_generator_function(fn):
+            target._allow_cleanup(milliseconds("cleanup", _CLEANUP))
+            target.has_default_cleanup = True
         if on_unknown == "stop":
             target.stops_callers = True
         if concurrent_calls:
@@ -565,3 +573,7 @@ def _decorator(
         return target
 
     return decorate
+
+
+def _has_lock(concurrency: Any) -> bool:
+    return hasattr(concurrency, "values") and 1 in concurrency.values()

@@ -37,9 +37,7 @@ _ADVICE = {
     "bind": "omit it, and call coflux.current()",
     "log_prints": "omit it, because all printed output is logged",
     "persist_result": "omit it, because every result is stored",
-    "cache_policy": (
-        "use cache=True, or cache=Cache(code=True) to invalidate results when the code changes"
-    ),
+    "cache_policy": ("use cache=True, which also invalidates results when the code changes"),
     "cache_expiration": 'use cache="1h"',
     "description": "write a docstring",
 }

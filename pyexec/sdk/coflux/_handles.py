@@ -12,7 +12,7 @@ from coflux._package import ROOT
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Sequence
+    from collections.abc import Generator, Sequence
     from typing import Any, NoReturn, TypeVar, overload
 
     from coflux._context import Context, Submission
@@ -278,7 +278,6 @@ class Input(Handle[T_co]):
 
     _kind = "input"
     __orig_class__: Any
-    _on_consumed: Callable[[], None] | None = None  # called once, when the outcome is first read
 
     def __init__(self, input_id: str) -> None:
         self._id = input_id
@@ -293,11 +292,6 @@ class Input(Handle[T_co]):
         """The type argument, or None."""
         alias = getattr(self, "__orig_class__", None)
         return None if alias is None else alias.__args__[0]
-
-    def _value(self, outcome: Outcome) -> T_co:
-        if on_consumed := vars(self).pop("_on_consumed", None):
-            on_consumed()
-        return super()._value(outcome)
 
     def _decode(self, value: Value | None) -> T_co:
         answer = _wire.plain(value)

@@ -22,17 +22,7 @@ if TYPE_CHECKING:
 class _Frozen:
     """A substitute for dataclass(frozen=True), which is slow to import."""
 
-    __slots__ = ("_given",)
-    _given: frozenset[str]
-
-    def __new__(cls, *args: Any, **options: Any) -> Any:
-        self = super().__new__(cls)
-        self._set(_given=frozenset(options))
-        return self
-
-    def _was_given(self, name: str) -> bool:
-        """Reports whether a keyword argument was passed, even with its default value."""
-        return name in self._given
+    __slots__ = ()
 
     def _set(self, **values: object) -> None:
         for name, value in values.items():
@@ -68,7 +58,7 @@ class Cache(_Frozen):
     """Reuses the result of an earlier call with equal arguments, for example
     `@task(cache=Cache(3600, params="day"))`.
 
-    With `code=True`, a module that is imported inside a function, or passed on as a value, counts
+    In the code, a module that is imported inside a function, or passed on as a value, counts
     as a whole. Installed packages are ignored. So are comments and formatting, unless they change
     the compiled code, as moving a class to another line can from Python 3.13 on.
 
@@ -83,7 +73,7 @@ class Cache(_Frozen):
     namespace: calls with the same namespace share results; by default, calls of the same target do.
     version: results of other versions are not used. Change it when the function's behavior changes.
     code: whether the cache key includes the code of the function, and of all functions and values
-        that it uses from your modules. Comments and installed packages are ignored.
+        that it uses from your modules. By default it does, except with a namespace or in a stub.
     """
 
     __slots__ = ("max_age", "params", "namespace", "version", "code")
@@ -91,7 +81,7 @@ class Cache(_Frozen):
     params: Names | None
     namespace: str | None
     version: str | None
-    code: bool
+    code: bool | None
 
     def __init__(
         self,
@@ -100,7 +90,7 @@ class Cache(_Frozen):
         params: Names | None = None,
         namespace: str | None = None,
         version: str | None = None,
-        code: bool = False,
+        code: bool | None = None,
     ) -> None:
         self._set(
             max_age=max_age,
@@ -109,6 +99,9 @@ class Cache(_Frozen):
             version=version,
             code=code,
         )
+
+    def _with_code(self, code: bool) -> Cache:
+        return Cache(**{**self._values(), "code": code})  # type: ignore[arg-type]
 
     def wire(self, parameters: tuple[str, ...]) -> dict[str, object]:
         out: dict[str, object] = {"params": True}
@@ -141,10 +134,14 @@ class Defer(_Frozen):
         return {"params": indexes("Defer.params", self.params, parameters)}
 
 
+_DEFAULT_BACKOFF = (5, 600)  # three retries outlast an outage of half a minute
+
+
 class Retries(_Frozen):
     """Retries after a failure, for example
     `@task(retries=Retries(5, backoff=(1, 300), when=ConnectionError))`.
 
+    Without backoff and exponential, the delay is 5 to 10 seconds, and doubles up to 10 minutes.
     With exponential backoff, an item that fails in a batch of `map()` has its first retry after
     exactly the minimum.
 
@@ -152,7 +149,8 @@ class Retries(_Frozen):
     backoff: the minimum and maximum delay. With a limit, the delay grows from the minimum to the
         maximum. Without one, each delay is random within that range.
     exponential: whether the delay doubles instead, with jitter. With `backoff=(1, 300)`, it is 1 to
-        2 seconds, then 2 to 4, and so on, up to 150 to 300.
+        2 seconds, then 2 to 4, and so on, up to 150 to 300. If you pass only this option, backoff
+        is (1, 60).
     when: an exception class, a tuple of them, or a function that takes the exception and returns
         whether to retry. None retries every failure.
     """
@@ -167,10 +165,17 @@ class Retries(_Frozen):
         self,
         limit: int | None = None,
         *,
-        backoff: tuple[Duration, Duration] = (1, 60),
-        exponential: bool = False,
+        backoff: tuple[Duration, Duration] | None = None,
+        exponential: bool | None = None,
         when: When | None = None,
     ) -> None:
+        if backoff is None and exponential is None:
+            backoff = _DEFAULT_BACKOFF
+            exponential = True
+        if backoff is None:
+            backoff = (1, 60)
+        if exponential is None:
+            exponential = False
         if limit is not None and (
             isinstance(limit, bool) or not isinstance(limit, int) or limit < 0
         ):
@@ -201,7 +206,12 @@ class Retries(_Frozen):
             and not all(_is_exception(entry) for entry in classes)
         ):
             raise TypeError(f"Invalid 'when' argument: {when!r}")
-        self._set(limit=limit, backoff=(min_delay, max_delay), exponential=exponential, when=when)
+        if backoff is not _DEFAULT_BACKOFF:
+            backoff = (min_delay, max_delay)
+        self._set(limit=limit, backoff=backoff, exponential=exponential, when=when)
+
+    def _has_default_backoff(self) -> bool:
+        return self.backoff is _DEFAULT_BACKOFF  # an equal one that was passed is a copy
 
     def _values(self) -> dict[str, object]:
         values = super()._values()
@@ -366,10 +376,13 @@ class Options:
         if isinstance(value, bool) or value is None:
             value = Retries() if value else Retries(0)
         elif isinstance(value, int):
-            value = Retries(value, backoff=(0, 0))
-            value._set(_given=frozenset())  # the user has chosen no backoff
+            value = Retries(value)
         elif not isinstance(value, Retries):
             raise TypeError(f"retries must be a number, a bool or Retries, not {value!r}")
+        if value._has_default_backoff():  # the options must keep it wherever they are unpickled
+            value = Retries(
+                value.limit, backoff=(*value.backoff,), exponential=True, when=value.when
+            )
         self.retries = None if value.limit == 0 else value
 
     def _set_defer(self, value: object) -> None:

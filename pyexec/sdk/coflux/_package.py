@@ -6,6 +6,9 @@ import os
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "")
 _STDLIB_DIR = os.path.join(os.path.dirname(os.__file__), "")
 
+# The environment variable that is set while stored code or a stored run needs _legacy/defaults.py.
+OLD_DEFAULTS = "COFLUX_OLD_DEFAULTS"
+
 # Stored pickles and Cache(code=True) hashes contain qualified names. For names that have moved
 # since version 0.1.0, this maps (former module, top-level name) to the current module.
 MOVED = {

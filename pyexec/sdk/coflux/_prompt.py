@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 import datetime
-import functools
 import hashlib
-import itertools
 import json
+import os
 import sys
 from collections.abc import Mapping
 from typing import Any, Generic, TypeVar
 
-from coflux import _context, _edition, _json, _wire
+from coflux import _context, _json, _package
 from coflux._handles import Input
 from coflux._options import tags
-from coflux._serialization import _codec
 
 TYPE_CHECKING = False
 
@@ -23,8 +21,6 @@ if TYPE_CHECKING:
     from coflux._options import Tags
 
 T = TypeVar("T")
-
-_WARNING = 4  # log level
 
 _PRIMITIVES: dict[Any, dict[str, str]] = {
     str: {"type": "string"},
@@ -51,12 +47,11 @@ class Prompt(Generic[T]):
     schema: a JSON Schema instead of a model, as a dict or a string. With neither, every answer is
         accepted.
     requires: tags that are shown with the question. They are not enforced.
-    reuse_answer: whether equal questions in a run share one answer. Pass False if the answer guards
-        a side effect or is requested in a loop: each call then asks a new question. A restarted
-        step still reuses the answers that it already received. The edition sets False.
+    reuse_answer: whether equal questions in a run share one answer. By default, each call asks a
+        new question, and only a restarted step reuses the answers that it already received.
     """
 
-    _reuse_answer = True  # a class default, because pickles of version 0.1.0 lack the attribute
+    _reuse_answer = True  # for stored pickles that lack the attribute
 
     def __init__(
         self,
@@ -67,8 +62,10 @@ class Prompt(Generic[T]):
         actions: tuple[str, str] | None = None,
         schema: Mapping[str, Any] | str | None = None,
         requires: Tags | None = None,
-        reuse_answer: bool = True,
+        reuse_answer: bool | None = None,
     ) -> None:
+        if reuse_answer is None:
+            reuse_answer = _shared_answers_are_default()
         if not isinstance(reuse_answer, bool):
             raise TypeError(f"reuse_answer must be True or False, not {reuse_answer!r}")
         if not reuse_answer:
@@ -82,13 +79,10 @@ class Prompt(Generic[T]):
         self._key: str | None = None
         self._initial: dict[str, Any] = {}  # empty, or {"initial": value}
 
-    if not TYPE_CHECKING:
-        __init__ = _edition.with_prompt_defaults(__init__)
-
     def submit(self, **placeholders: object) -> Input[T]:
         """Asks the question and returns a handle immediately.
 
-        Equal questions in one run are asked once, unless reuse_answer is False.
+        Each call asks a new question, unless the prompt has reuse_answer=True.
         """
         context = _context.current()
         values = {
@@ -102,19 +96,25 @@ class Prompt(Generic[T]):
                 or self._default_key({name: _content(value) for name, value in values.items()})
             ),
         }
+        if not self._reuse_answer and _has_moved_from_old_defaults():
+            params["former_key"] = params["key"]
         if self._key is None and any("canonical" in value for value in values.values()):
             contents = {
                 name: {"canonical": value["canonical"]} if "canonical" in value else _content(value)
                 for name, value in values.items()
             }
             params["alias" if self._reuse_answer else "key"] = self._default_key(contents)
+            if "former_key" in params:
+                params["alias"] = params["key"]
         if not self._reuse_answer:
             params["unshared"] = True
         # Without values, the key is the same in all formats. Outside of a run, values are not
         # encoded, and there are no earlier questions to match.
         elif self._key is None and values and all("type" in value for value in values.values()):
+            from coflux._legacy import prompt_keys
+
             legacy_contents = {
-                name: _legacy_object(placeholders[name]) or _legacy_content(value)
+                name: prompt_keys.content(placeholders[name], value, _references(value))
                 for name, value in values.items()
             }
             params["former_key"] = self._default_key(legacy_contents)
@@ -133,17 +133,6 @@ class Prompt(Generic[T]):
         handle: Input[T] = (generic if self._model is None else generic[self._model])(
             reply["input_id"]
         )
-        if not _context.active():
-            return handle  # outside of a run, every call asks a new question
-        if self._reuse_answer:
-            handle._on_consumed = functools.partial(
-                _count_use, _context.execution(), handle.id, self._title or self._template
-            )
-        elif not reply.get("unshared"):
-            raise RuntimeError(
-                "this node does not support reuse_answer=False: upgrade it to version 0.2.0 or"
-                " newer"
-            )
         return handle
 
     def __call__(self, **placeholders: object) -> T:
@@ -153,7 +142,8 @@ class Prompt(Generic[T]):
     def with_key(self, key: str) -> Prompt[T]:
         """Returns a copy with its own key.
 
-        In one run, questions with equal keys are asked once.
+        The key identifies the question instead of its content, so it keeps its answer if new code
+        rewords it.
 
         key: any string.
         """
@@ -201,27 +191,19 @@ class Prompt(Generic[T]):
         return digest.hexdigest()[:16]
 
 
-def _count_use(context: _context.Context, input_id: str, question: str) -> None:
-    """Counts a use of an answer, and warns on the second one."""
-    # The items of a batch are separate calls, which may share an answer as steps do.
-    if (
-        context.in_batch
-        or not context.is_connected()
-        or next(context.answers.setdefault(input_id, itertools.count(1))) != 2
-    ):
-        return
-    try:
-        if context.request("submit_input", {"reused": input_id}).get("warned"):
-            return
-    except RuntimeError:
-        pass  # an older leader does not record warnings
-    context.log(
-        _WARNING,
-        "This step asked {question} again and got the same answer ({input}), because equal"
-        " questions in a run share one answer. To ask each time, use Prompt(...,"
-        " reuse_answer=False). To use one answer twice, keep it in a variable.",
-        {"question": question[:200], "input": input_id},
-    )
+def _shared_answers_are_default() -> bool:
+    """Reports whether the code that creates a prompt has the old defaults."""
+    if _package.OLD_DEFAULTS not in os.environ:
+        return False
+    from coflux._legacy import defaults
+
+    return defaults.apply_to_caller(sys._getframe(2))
+
+
+def _has_moved_from_old_defaults() -> bool:
+    """Reports whether the run may have answers under the keys of shared questions."""
+    is_old_run = _context.active() and _context.execution().job.old_run
+    return is_old_run and _package.OLD_DEFAULTS not in os.environ
 
 
 def _labels(respond: str, dismiss: str) -> list[str]:
@@ -250,77 +232,6 @@ def _content(value: Value) -> dict[str, Any]:
     else:
         key = hashlib.sha256(_json.dumps(value["value"])).hexdigest()
     return {"key": key, "references": _references(value)}
-
-
-def _legacy_content(value: Value) -> dict[str, Any]:
-    """Like _content, but in the original format, to find questions asked before an upgrade."""
-    content = {"type": value["type"], "format": "json", "references": _references(value)}
-    plain = _legacy_json(_wire.plain(value))
-    if "path" in value:
-        content["path"] = hashlib.sha256(_json.dumps(plain)).hexdigest()
-    else:
-        content["value"] = plain
-    return content
-
-
-def _legacy_object(value: object) -> dict[str, Any] | None:
-    """Like _legacy_content for models, dataclasses and enums, which were stored as fragments.
-
-    Returns None for other values.
-    """
-    model = getattr(sys.modules.get("pydantic"), "BaseModel", None)
-    kind = type(value)
-    if model is not None and isinstance(value, model) and hasattr(value, "model_dump_json"):
-        format, data, metadata = (
-            "json",
-            value.model_dump_json().encode(),
-            {"model": f"{kind.__module__}.{kind.__qualname__}"},
-        )
-    elif (
-        hasattr(kind, "__dataclass_fields__")
-        or "enum" in sys.modules
-        and isinstance(value, sys.modules["enum"].Enum)
-        and not isinstance(value, (str, int, float))
-    ):
-        import pickle
-
-        try:
-            format, data, metadata = "pickle", pickle.dumps(value), {"type": kind.__name__}
-        except Exception:  # older versions also fell back to its repr
-            return None
-    else:
-        return None
-    reference = ["fragment", format, hashlib.sha256(data).hexdigest(), len(data), metadata]
-    return {
-        "type": "inline",
-        "format": "json",
-        "value": {"type": "ref", "index": 0},
-        "references": [reference],
-    }
-
-
-def _legacy_json(plain: Any) -> Any:
-    """Returns JSON in the original format: dicts and sets sorted by repr, and no extra fields."""
-    if isinstance(plain, list):
-        return [_legacy_json(item) for item in plain]
-    if not isinstance(plain, dict):
-        return plain
-    items: Any = plain.get("items")
-    if plain["type"] == "dict":
-        pairs = sorted(
-            zip(items[::2], items[1::2]), key=lambda pair: repr(_codec.decode(pair[0], []))
-        )
-        return {"type": "dict", "items": [_legacy_json(part) for pair in pairs for part in pair]}
-    if plain["type"] == "set":
-        return {
-            "type": "set",
-            "items": _legacy_json(sorted(items, key=lambda item: repr(_codec.decode(item, [])))),
-        }
-    return {
-        name: _legacy_json(part)
-        for name, part in plain.items()
-        if name in ("type", "items", "value", "index")
-    }
 
 
 def _references(value: Value) -> list[list[Any]]:

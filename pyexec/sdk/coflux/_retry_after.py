@@ -23,9 +23,9 @@ _MAX_HEADER_SECONDS = 32 * 24 * 3600  # a monthly quota
 class RetryAfter(CofluxError):
     """Raise it to fail this attempt, and to start the next one after a delay.
 
-    With the edition, the first 100 of a call use none of its `retries`. Any other counts toward
-    `retries`, without which the call fails. `Retries(when=...)` does not apply to it. The attribute
-    seconds is the delay, or None.
+    The first 100 of a call use none of its `retries`. Any other counts toward `retries`, without
+    which the call fails. `Retries(when=...)` does not apply to it. The attribute seconds is the
+    delay, or None.
 
     If no retry is left, the caller receives the exception, which does not delay the caller's own
     retry. Without a usable delay or a backoff, the delay is 1 to 2 seconds, and doubles up to a

@@ -109,9 +109,8 @@ class Target(Generic[P, T, C]):
     once_compare: tuple[str, ...] | None = None  # the parameters that calls with one key share
     once_window = 0  # how long it may send its idempotency key again, in milliseconds
     stops_callers = False  # on_unknown="stop"
-    edition = ""  # that of its project, if it covers the function
-    edition_changes: tuple[str, ...] = ()  # the options that the edition has added
-    has_exemption = True  # a strict run may add, remove and reorder calls after a change
+    # The class has the values for stored pickles that lack these two attributes.
+    has_old_defaults = True  # see _legacy/defaults.py
     has_free_retries = False  # RetryAfter uses none of its retries
     has_default_cleanup = False  # it may have nothing to clean up
     cleanup_ms = 0  # how long it may clean up after a cancellation or a timeout
@@ -164,9 +163,12 @@ class Target(Generic[P, T, C]):
         self.linger = None
         self.reuse = 0
         self.strict = False
+        self.has_old_defaults = False
+        self.has_free_retries = True
         self.options = Options(tuple(self.parameters.kinds)).with_changes(
             **({} if self.refusal else options)
         )
+        self.options = self._complete_cache(self.options)
         if "recurrent" in self.options.flags and is_generator_function(fn):
             raise TypeError(
                 f"{self.name}: a {kind} with yield cannot be recurrent, as its result is a stream"
@@ -214,12 +216,21 @@ class Target(Generic[P, T, C]):
             from coflux._code import _hash
 
             # The function of a Django task's workflow belongs to this package.
-            fn = self.wrapped_task[1] if self.wrapped_task and self.edition else self.fn
+            is_current = not self.has_old_defaults
+            fn = self.wrapped_task[1] if self.wrapped_task and is_current else self.fn
             options["cache"] = {
                 **cache.wire(tuple(self.parameters.kinds)),
-                "version": f"{cache.version or ''}+{_hash.digest(fn, bool(self.edition))}",
+                "version": f"{cache.version or ''}+{_hash.digest(fn, with_files=is_current)}",
             }
         return options
+
+    def _complete_cache(self, options: Options) -> Options:
+        """Decides whether a cache depends on the code. For a stub, only the mesh knows that code."""
+        cache = options.cache
+        if cache is None or cache.code is not None or self.stub:
+            return options
+        is_shared = bool(cache.namespace)  # with other code
+        return options.with_changes(cache=cache._with_code(not is_shared))
 
     def _unpack(self, packed: Sequence[Any]) -> tuple[Sequence[Any], dict[str, Any]]:
         """Returns the args and kwargs with which a packed call runs the function."""
@@ -786,16 +797,15 @@ class Target(Generic[P, T, C]):
         return self._with(streams=streams)
 
     def _with_defaults(self, **changes: object) -> Self:
-        if self.edition:
-            from coflux import _edition
+        if self.has_old_defaults:
+            from coflux._legacy import defaults
 
-            changes.update(_edition.call_defaults(changes, self.stub))
+            changes.update(defaults.call_options(changes))
         return self._with(**changes)
 
     def _with(self, **changes: object) -> Self:
-        return _changed(
-            self.original or self, self.options.with_changes(**changes), (*self.changed, *changes)
-        )  # type: ignore[return-value]
+        options = self._complete_cache(self.options.with_changes(**changes))
+        return _changed(self.original or self, options, (*self.changed, *changes))  # type: ignore[return-value]
 
     def problem(self) -> str:
         """Returns why other processes cannot run the target, with advice, or "" if they can."""

@@ -51,7 +51,12 @@ class SubmitTest(EngineTest):
                 "signature": "(a,b=)",
                 "group_id": 0,
                 "memo": True,
-                "retries": {"limit": 2},
+                "retries": {
+                    "limit": 2,
+                    "backoff_min_ms": 5000,
+                    "backoff_max_ms": 600_000,
+                    "exponential": True,
+                },
                 "arguments": [{**inline, "value": 1}, {**inline, "value": 2}],
             },
         )

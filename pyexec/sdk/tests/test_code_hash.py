@@ -169,9 +169,8 @@ class CodeHashTest(unittest.TestCase):
             self.assertNotIn("errors", manifest)
             return {target["name"]: target for target in manifest["targets"]}
 
-    def test_named_files_count_with_the_edition(self):
+    def test_named_files_count(self):
         files = {
-            "pyproject.toml": '[tool.coflux]\nedition = "2027"\n',
             "flows.py": (
                 "import pathlib, coflux\n"
                 "RATES = pathlib.Path(__file__).parent / 'data' / 'rates.csv'\n"
@@ -187,9 +186,6 @@ class CodeHashTest(unittest.TestCase):
         self.assertEqual(self.version("data/other.csv", "old", "new", files=files), baseline)
         for file in "data/rates.csv", "sql/daily.sql":
             self.assertNotEqual(self.version(file, "old", "new", files=files), baseline)
-        del files["pyproject.toml"]
-        changed = self.version("data/rates.csv", "old", "new", files=files)
-        self.assertEqual(changed, self.version(files=files))
 
     def test_changes(self):
         baseline = self.version()

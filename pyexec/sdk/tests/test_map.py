@@ -300,7 +300,7 @@ class MapTest(EngineTest):
                 (call["arguments"][0]["value"], call["retries"]["limit"], call["delay"])
                 for call in retried
             ],
-            [(100, 1, 1000)],
+            [(100, 1, 5000)],
         )
 
     def reply_with_batch_id(self, params):

@@ -359,7 +359,7 @@ class OutsideRunTest(unittest.TestCase):
     def test_targets_can_be_sent_to_other_processes(self):
         self.assertIs(pickle.loads(pickle.dumps(twice)), twice)
         changed = pickle.loads(pickle.dumps(twice.with_retries(3)))
-        self.assertEqual((changed(), changed.options.wire()), (2, {"retries": {"limit": 3}}))
+        self.assertEqual((changed(), changed.options.retries), (2, cf.Retries(3)))
         with self.assertRaisesRegex(TypeError, "another task has the same name"):
             pickle.dumps(first)
 

@@ -107,7 +107,7 @@ class OnceTest(unittest.TestCase):
             target = cf.task(once="a", once_window=window)(function)
             self.assertEqual(target.once_window, 23 * 3_600_000)
         self.assertIn(b"OnceWindow", pickle.dumps(target.once_window))  # older nodes lack the class
-        self.assertNotIn("once_window", vars(cf.task(once="a")(function)))  # cache keys stay
+        self.assertEqual(cf.task(once="a", once_window=None)(function).once_window, 0)
 
     def test_invalid_window(self):
         for decorator, options, message in [

@@ -4,6 +4,8 @@ import unittest
 
 import coflux as cf
 
+BACKOFF = {"backoff_min_ms": 5000, "backoff_max_ms": 600_000, "exponential": True}
+
 
 def wire(**options):
     @cf.task(**options)
@@ -82,8 +84,8 @@ class OptionsTest(unittest.TestCase):
                 {"cache": {"params": [2, 0], "max_age_ms": 0, "namespace": "n", "version": "v"}},
             ),
             ({"cache": cf.Cache(namespace="", params=[])}, {"cache": {"params": []}}),
-            ({"retries": 3}, {"retries": {"limit": 3}}),
-            ({"retries": True}, {"retries": {"backoff_min_ms": 1000, "backoff_max_ms": 60000}}),
+            ({"retries": 3}, {"retries": {"limit": 3, **BACKOFF}}),
+            ({"retries": True}, {"retries": BACKOFF}),
             (
                 {"retries": cf.Retries(2, backoff=(0, minute))},
                 {"retries": {"limit": 2, "backoff_max_ms": 60000}},
@@ -247,7 +249,8 @@ class OptionsTest(unittest.TestCase):
     def test_exponential_backoff(self):
         import pickle
 
-        linear, exponential = cf.Retries(2), cf.Retries(2, exponential=True)
+        linear = cf.Retries(2, exponential=False)
+        exponential = cf.Retries(2, exponential=True)
         self.assertEqual(exponential.wire(), {**linear.wire(), "exponential": True})
         self.assertNotEqual(linear, exponential)
         self.assertRaisesRegex(TypeError, "True or False", cf.Retries, exponential=2)
@@ -296,7 +299,7 @@ class OptionsTest(unittest.TestCase):
             .with_streams(cf.Streams())
         )
         self.assertRaises(TypeError, target.with_streams, None)
-        self.assertEqual(target.options.wire(), {"retries": {"limit": 1}})
+        self.assertEqual(target.options.wire(), {"retries": {"limit": 1, **BACKOFF}})
         self.assertEqual(
             changed.options.wire(),
             {
@@ -320,7 +323,9 @@ class OptionsTest(unittest.TestCase):
         self.assertEqual(cache, cf.Cache(5, params=("a",)))
         self.assertEqual(hash(cache), hash(cf.Cache(5, params=("a",))))
         self.assertNotEqual(cf.Cache(), cf.Defer())
-        self.assertEqual(repr(cf.Retries(2)), "Retries(limit=2, backoff=(1, 60), when=None)")
+        self.assertEqual(
+            repr(cf.Retries(2)), "Retries(limit=2, backoff=(5, 600), exponential=True, when=None)"
+        )
         for change in (
             lambda: setattr(cache, "max_age", 6),
             lambda: delattr(cache, "max_age"),

@@ -9,6 +9,7 @@ import uuid
 from fake_engine import EngineTest, outcome
 
 import coflux as cf
+from coflux import _context
 
 
 class Answer:
@@ -57,7 +58,7 @@ class PromptTest(EngineTest):
             {
                 "template": "Well, {who}?",
                 "key": key.hexdigest()[:16],
-                "former_key": "3b9690ef1583bcdb",
+                "unshared": True,
                 "placeholders": {"who": placeholder},
                 "schema": '{"type": "object"}',
                 "title": "T",
@@ -67,30 +68,23 @@ class PromptTest(EngineTest):
             },
         )
 
-    def test_unshared_answers(self):
-        prompt = cf.Prompt("{a}", reuse_answer=False).with_actions("a", "b")
-        with self.assertRaisesRegex(RuntimeError, "does not support reuse_answer=False"):
-            prompt.submit(a=1)
-        self.handlers["submit_input"] = lambda params: {"input_id": "R/i1", "unshared": True}
-        prompt.submit(a=1)
+    def test_shared_answers(self):
+        for reuse_answer in (None, False, True):
+            cf.Prompt("{a}", reuse_answer=reuse_answer).with_actions("a", "b").submit(a=1)
         self.assertEqual(
-            [(sent["unshared"], "former_key" in sent) for sent in self.sent("submit_input")],
-            [(True, False)] * 2,
+            [("unshared" in sent, "former_key" in sent) for sent in self.sent("submit_input")],
+            [(True, False), (True, False), (False, True)],
         )
         with self.assertRaisesRegex(TypeError, "must be True or False"):
             cf.Prompt("t", reuse_answer="no")
 
-    def test_answer_that_is_consumed_twice_warns_once(self):
-        self.handlers["select"] = lambda params: outcome(value=True)
-        prompt = cf.Prompt("t")
-        prompt.submit()
-        handle = prompt.submit()
-        handle.result(), handle.result(), handle.poll()
-        self.assertEqual(self.sent("log"), [])
-        prompt(), prompt(), prompt()
-        [warning] = self.sent("log")
-        self.assertEqual(warning["level"], 4)
-        self.assertIn("reuse_answer=False", warning["template"])
+    def test_run_from_old_code_finds_its_shared_answers(self):
+        _context.execution().job.old_run = True
+        for reuse_answer in (True, False):
+            cf.Prompt("{a}", reuse_answer=reuse_answer).submit(a={"x", "y"})
+        shared, unshared = self.sent("submit_input")
+        self.assertEqual(unshared["former_key"], shared["key"])
+        self.assertEqual(unshared.get("alias"), shared.get("alias"))
 
     def test_copies(self):
         prompt = cf.Prompt("t")
@@ -107,9 +101,12 @@ class PromptTest(EngineTest):
                 "actions": ["a", "b"],
                 "requires": {"x": ["true"]},
                 "initial": None,
+                "unshared": True,
             },
         )
-        self.assertEqual(plain, {"template": "t", "key": hashlib.sha256(b"t").hexdigest()[:16]})
+        self.assertEqual(
+            plain, {"template": "t", "key": hashlib.sha256(b"t").hexdigest()[:16], "unshared": True}
+        )
 
     def test_keys_depend_on_content(self):
         keys = []
@@ -145,10 +142,12 @@ class PromptTest(EngineTest):
             ("x" * 70000, "f3a8e6417dc0b39e"),
             ({i: "x" for i in range(20000, 0, -1)}, "22605f3e275a54fd"),
         ]:
-            cf.Prompt("Go {a} {b}?", str, title="T", actions=("Y", "N")).submit(b=value, a=1)
+            cf.Prompt("Go {a} {b}?", str, title="T", actions=("Y", "N"), reuse_answer=True).submit(
+                b=value, a=1
+            )
             self.assertEqual(self.sent("submit_input")[-1]["former_key"], key, repr(value)[:50])
         value = uuid.SafeUUID.safe  # older versions stored objects as fragment files
-        cf.Prompt("{a}").submit(a=value)
+        cf.Prompt("{a}", reuse_answer=True).submit(a=value)
         data = pickle.dumps(value)
         fragment = [
             "fragment",

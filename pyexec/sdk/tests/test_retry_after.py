@@ -50,7 +50,9 @@ class RetryAfterTest(unittest.TestCase):
 
     def test_it_overrides_the_filter(self):
         error = _traceback.describe(RetryAfter(1.2341, pause="api:{user}"), limited)
-        self.assertEqual(error["retry_after"], {"delay_ms": 1235, "pause": "api:{user}"})
+        self.assertEqual(
+            error["retry_after"], {"delay_ms": 1235, "pause": "api:{user}", "free": True}
+        )
         self.assertNotIn("retryable", error)
 
     def test_it_does_not_apply_to_the_caller(self):

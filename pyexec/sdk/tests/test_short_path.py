@@ -11,7 +11,6 @@ from fake_engine import new_context
 # Runs a no-op task and a workflow that calls it, as an executor does after its fork server.
 SCRIPT = """
 import os, sys
-os.environ["COFLUX_EDITION"] = ""  # as a node sets it
 from coflux._runtime import _fork_server, _preload, _serve, _stages, _warmup
 
 _preload.load()
@@ -41,7 +40,7 @@ BUDGETS = {
     (3, 12): (1600, 3315),
     (3, 13): (1700, 3470),
 }
-MAX_MODULES = 106  # in the fork server
+MAX_MODULES = 109  # in the fork server
 
 
 class ShortPathTest(unittest.TestCase):

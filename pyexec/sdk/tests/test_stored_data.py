@@ -14,20 +14,27 @@ import pickletools
 import sys
 import tempfile
 import unittest
+from unittest import mock
 
 import wire_values
 
 import coflux
-from coflux import _failures
+from coflux import _failures, _package
 from coflux._code import _hash
 from coflux._serialization import _class_fields, _copies, _fragments, _unpickler
 
 VERSION = "%d.%d" % sys.version_info[:2]
 
 
-@coflux.task(retries=2)
-def build(part: int) -> int:
-    return part
+OLD_DEFAULTS = mock.patch.dict(os.environ, {_package.OLD_DEFAULTS: "all"})  # as in a stored run
+setUpModule = OLD_DEFAULTS.start
+tearDownModule = OLD_DEFAULTS.stop
+
+with OLD_DEFAULTS:
+
+    @coflux.task(retries=2)
+    def build(part: int) -> int:
+        return part
 
 
 def adder(amount):

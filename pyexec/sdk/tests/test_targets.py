@@ -70,9 +70,7 @@ class TargetTest(unittest.TestCase):
         self.assertEqual(
             (stub.module, stub.name, stub.kind, stub(1)), ("other.mod", "remote", "workflow", 3)
         )
-        self.assertEqual(
-            (pack_arguments(stub, a=1), stub.options.wire()), ([1], {"retries": {"limit": 1}})
-        )
+        self.assertEqual((pack_arguments(stub, a=1), stub.options.retries), ([1], cf.Retries(1)))
         with self.assertRaisesRegex(ValueError, "'task' or 'workflow', not 'x'"):
             cf.stub("m", type="x")
         with self.assertRaisesRegex(TypeError, "name of the target's module"):
@@ -84,6 +82,7 @@ class TargetTest(unittest.TestCase):
             """Example docstring."""
 
         definition = target.definition
+        self.assertRegex(definition["cache"].pop("version"), r"^\+[0-9a-f]{16}$")
         self.assertEqual(
             definition,
             {

@@ -34,7 +34,6 @@ The deployment contains the files that Git tracks or does not ignore. .venv, cof
 coflux.toml, .env*, *.pem and *.key are excluded, unless pyproject.toml lists them:
 
   [tool.coflux]
-  edition = "2027"             # safe defaults: see 'coflux docs reference-edition'
   name = "shop"                # default: the project's name
   modules = ["shop.flows"]     # default: all modules that import coflux
   include = ["models/*.bin"]   # files to add even though they are ignored
@@ -53,16 +52,15 @@ for notebooks and scripts.
 
 The lock files of uv, Poetry, PDM, Hatch and pipenv determine the versions, also from the root of a uv
 workspace. The command names a lock file that is unused or outdated, and never changes one. Other
-packages get the versions in the project's virtual environment. With the edition, nodes use the Python
-that the project selects, if they have it.
+packages get the versions in the project's virtual environment. Nodes use the Python that the
+project selects, if they have it.
 
 One node imports the modules before the new version becomes current. If the import fails, the
 command shows the error and nothing changes. New runs use the new version. Runs that have already
 started keep their version.
 
 The command lists the workflows that the version serves. It warns about workflows and settings files
-that it leaves out, and if it replaces a newer Git commit. If the edition changes, it lists the
-functions whose options change.
+that it leaves out, and if it replaces a newer Git commit.
 
 If the current version is a repair made by 'coflux fix --done' that is missing from your files, the
 command warns you and, on a terminal, asks for confirmation.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -14,35 +16,31 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/cmd/internal/scaffold"
 	"github.com/coflux-mesh/coflux/node/text/escape"
-	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 const InitHelp = `
-Creates a project in DIR, or in the current directory: a pyproject.toml with the edition, which
-selects safe defaults, a durable workflow, its tests, and an AGENTS.md for coding agents.
+Creates a project in DIR, or in the current directory: a pyproject.toml, a durable workflow, its
+tests, and an AGENTS.md for coding agents.
 
-In an existing project, it first imports the modules that a deploy would serve, and lists what the
-edition would change. After a confirmation, it adds the edition to pyproject.toml. It replaces no
-file, and adds the sample only if no module imports coflux. It is safe to repeat.
+It changes no existing file, and adds the sample only if no module imports coflux. It is safe to
+repeat.
 `
 
-// InitOptions implements 'coflux init', which creates a project or adds the edition to one.
-type InitOptions struct{ yes bool }
+// InitOptions implements 'coflux init', which creates a project.
+type InitOptions struct{}
 
-func (o *InitOptions) AddFlags(f *pflag.FlagSet) {
-	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before adding the edition to an existing project; required without a terminal")
+func (*InitOptions) AddFlags(f *pflag.FlagSet) {
+	f.BoolP("yes", "y", false, "has no effect, because nothing needs a confirmation")
+	_ = f.MarkHidden("yes") // the flag exists
 }
 
 // initResult is the JSON output of 'coflux init'.
 type initResult struct {
-	Directory    string          `json:"directory"`
-	Edition      string          `json:"edition"`
-	EditionAdded bool            `json:"editionAdded"`
-	Created      []string        `json:"created"`
-	Changes      *editionPreview `json:"changes,omitempty"`
+	Directory string   `json:"directory"`
+	Created   []string `json:"created"`
 }
 
-func (o *InitOptions) Run(ctx context.Context, a *cli.App, args []string) error {
+func (*InitOptions) Run(_ context.Context, a *cli.App, args []string) error {
 	dir, err := filepath.Abs(filepath.Join(args...))
 	if err != nil {
 		return err
@@ -53,20 +51,11 @@ func (o *InitOptions) Run(ctx context.Context, a *cli.App, args []string) error 
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return clierr.Failed(err)
 	}
-	settings, err := deploy.ReadSettings(dir)
-	if err != nil {
-		return err
-	}
 	modules, err := deploy.FindModules(dir)
 	if err != nil {
 		return err
 	}
-	result := initResult{Directory: dir, Edition: project.Edition, EditionAdded: settings.Import.Edition == "", Created: []string{}}
-	if result.EditionAdded && (len(modules) > 0 || scaffold.HasPyproject(dir)) {
-		if result.Changes, err = o.confirmEdition(ctx, a, dir, modules); err != nil {
-			return err
-		}
-	}
+	result := initResult{Directory: dir, Created: []string{}}
 	hasSample, err := result.write(len(modules) == 0)
 	if err != nil {
 		return clierr.Failed(err)
@@ -74,35 +63,11 @@ func (o *InitOptions) Run(ctx context.Context, a *cli.App, args []string) error 
 	return a.Report(result, "%s\n%s", result.summary(), nextCommands(args, hasSample))
 }
 
-// confirmEdition shows what the edition would change in an existing project, and asks whether to
-// add it.
-func (o *InitOptions) confirmEdition(ctx context.Context, a *cli.App, dir string, modules []string) (*editionPreview, error) {
-	pyproject, err := scaffold.Pyproject(dir)
-	if err != nil {
-		return nil, err
-	}
-	var preview *editionPreview
-	if len(modules) > 0 {
-		if preview, err = previewEdition(ctx, a, dir, pyproject, modules); err != nil {
-			return nil, err
-		}
-		preview.print(a)
-	}
-	if o.yes {
-		return preview, nil
-	}
-	return preview, a.ConfirmAction(fmt.Sprintf("add %s to %s", scaffold.EditionLine, project.FileName))
-}
-
 // write writes the missing files, and records them. It reports whether it has added the sample.
 func (r *initResult) write(wantsSample bool) (hasSample bool, err error) {
-	if r.EditionAdded {
-		if !scaffold.HasPyproject(r.Directory) {
-			r.Created = append(r.Created, project.FileName)
-		}
-		if err := scaffold.AddEdition(r.Directory); err != nil {
-			return false, err
-		}
+	settings, err := scaffold.AddPyproject(r.Directory)
+	if err != nil {
+		return false, err
 	}
 	var sample []string
 	if wantsSample {
@@ -111,19 +76,15 @@ func (r *initResult) write(wantsSample bool) (hasSample bool, err error) {
 		}
 	}
 	instructions, err := scaffold.AddInstructions(r.Directory)
-	r.Created = append(append(r.Created, sample...), instructions...)
+	r.Created = append(r.Created, slices.Concat(settings, sample, instructions)...)
 	return len(sample) > 0, err
 }
 
 func (r *initResult) summary() string {
-	text := fmt.Sprintf("%s already has %s.\n", project.FileName, scaffold.EditionLine)
-	if r.EditionAdded {
-		text = fmt.Sprintf("Set %s in %s.\n", scaffold.EditionLine, project.FileName)
+	if len(r.Created) == 0 {
+		return fmt.Sprintf("%s already has a project.\n", cli.Printable(r.Directory))
 	}
-	if len(r.Created) > 0 {
-		text = fmt.Sprintf("Created %s in %s\n", strings.Join(r.Created, ", "), cli.Printable(r.Directory)) + text
-	}
-	return text
+	return fmt.Sprintf("Created %s in %s\n", strings.Join(r.Created, ", "), cli.Printable(r.Directory))
 }
 
 // nextCommands returns the commands to try in the project.
@@ -142,7 +103,7 @@ func nextCommands(args []string, hasSample bool) string {
 	} {
 		text += fmt.Sprintf("  %-*s # %s\n", len(coflux+" docs")+2, line[0], line[1])
 	}
-	if !canRunNodes {
+	if runtime.GOOS == "windows" {
 		text += fmt.Sprintf("Nodes do not run on Windows, so run pytest and '%s dev' in WSL.\n", coflux)
 	}
 	return text

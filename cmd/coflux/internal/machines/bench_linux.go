@@ -43,7 +43,7 @@ These also run only on request, and use share_process=200:
   w12                     1,000 calls that each wait 5 s for a server, with the default slots
   w12-growth              the memory and cost of 2,500, 5,000 and 10,000 such calls in flight
 
-This one runs only on request, takes minutes, and uses release-waiting = true:
+This one runs only on request, and takes minutes:
 
   w13  waiting  10,000 durable workflows wait for questions, children and slow calls, and are then
                 answered at once: the memory, and how long a new run takes meanwhile

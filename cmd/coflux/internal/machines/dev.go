@@ -48,8 +48,8 @@ quitting it ends the command.
 Without --run, the mesh stays up until Ctrl-C. It serves the modules that a deploy of the current
 directory would, unless you pass --repo or --empty. Without --path, modules are found as in a deploy.
 
-In a project with the edition, each durable run is replayed once when it returns, and fails if the
-replay makes other calls. The replay also stops at a breakpoint() in the workflow.
+Each durable run is replayed once when it returns, and fails if the replay makes other calls. The
+replay also stops at a breakpoint() in the workflow.
 
   coflux dev                                       # the project in this directory
   coflux dev --run shop/report 2026-12             # the function report in shop.py

@@ -186,7 +186,8 @@ func printMeshStatus(a *cli.App, doc client.Nodes) {
 	for _, n := range slices.Concat(doc.Nodes, doc.Workers) {
 		if n.BlockingWorkflows > 0 {
 			a.Note("\n%s is full: %d waiting workflows hold processes there, so new runs are queued although it has free slots. "+
-				"With release-waiting = true in [tool.coflux], durable workflows wait without a process.", cli.Printable(n.Name), n.BlockingWorkflows)
+				"With durable=True and the default release-waiting, workflows wait without a process.",
+				cli.Printable(n.Name), n.BlockingWorkflows)
 		}
 	}
 	if doc.Standing != "" {

@@ -75,7 +75,8 @@ func (o *SubmitOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the run and everything it calls, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
 	cli.AddLabelFlag(f, &o.labels, "the run")
 	o.refresh.AddFlags(f)
-	f.IntVar(&o.retries, "retries", 0, "if the workflow fails, retry it up to `N` times, with the backoff of its edition or else without delay; 0 disables retries")
+	f.IntVar(&o.retries, "retries", 0,
+		"if the workflow fails, retry it up to `N` times, after 5 seconds and then longer; 0 disables retries")
 	f.StringSliceVar(&o.requires, "requires", nil, "run only on nodes that provide this tag, `NAME:VALUE`, instead of the workflow's own tags. NAME alone means NAME:true. Repeatable: if a name has several values, any one of them may match")
 	f.BoolVar(&o.noRequires, "no-requires", false, "run on any node, regardless of the tags that the workflow requires")
 	f.BoolVar(&o.memo, "memo", false, "let identical calls within the run share one result, even if the workflow does not enable this")

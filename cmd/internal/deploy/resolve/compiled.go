@@ -59,7 +59,7 @@ func (t uvTool) explainCompiled(ctx context.Context, kind environment.Target, r 
 	}
 	text := fmt.Sprintf("%s %s is not pure Python, and has no wheel for that", name, version)
 	if len(releases) > 0 && !slices.Contains(releases, kind.Release()) {
-		text += fmt.Sprintf(". It has wheels for Python %s: select one in %s, which needs the edition", strings.Join(releases, ", "), versionFile)
+		text += ". It has wheels for Python " + strings.Join(releases, ", ") + ": select one in " + versionFile
 	}
 	if newer := query(name+">"+version, kind.Python, platform, "--resolution", "lowest"); newer.Version != "" {
 		text += fmt.Sprintf(". Its first release with a wheel for Python %s is %s", environment.Release(kind.Python), newer.Version)

@@ -205,5 +205,5 @@ func TestFullNode(t *testing.T) {
 	n.AwaitOutput(`(?s)alive, full .* is full: 16 waiting workflows`, "nodes")
 	n.AwaitMention("queued: its nodes are full of waiting workflows", "queue")
 	page := openTab(t, "http://"+n.Host()+"/")
-	page.awaitText("1 late or stuck", "16 workflows already hold processes on "+n.Name, "release-waiting = true")
+	page.awaitText("1 late or stuck", "16 workflows already hold processes on "+n.Name, "release-waiting")
 }

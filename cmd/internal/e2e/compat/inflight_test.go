@@ -91,8 +91,12 @@ func (f *format) finishStoredRuns(t *testing.T, variant string) {
 	m.Dir = filepath.Join(f.Dir, variant)
 	m.Code = filepath.Join(m.Dir, "code")
 	m.Env = inFlightEnv(m.Dir)
+	checkDefaultsReport(m, variant)
 	n := m.Add(slices.Concat(inFlightFlags, []string{"--python", formatPython()})...)
 	m.Ready()
+	if doctor := n.CLI("doctor").Stdout; strings.Contains(doctor, "keeps the defaults") != (variant == "plain") {
+		t.Errorf("doctor printed:\n%s", doctor)
+	}
 	runs := readRunsInFlight(n, m.Dir, variant)
 	if !f.hasSamePython() { // sent code and the keys of Cache(code=True) contain bytecode
 		t.Log("the data is for another Python version: some checks are left to TestFormatsWithFreshData")
@@ -101,6 +105,26 @@ func (f *format) finishStoredRuns(t *testing.T, variant string) {
 		})
 	}
 	runs.finish("stored")
+}
+
+// checkDefaultsReport checks what check-upgrade says about the projects of a stored mesh.
+func checkDefaultsReport(m *e2e.Mesh, variant string) {
+	report := func(status int, modules ...string) string {
+		args := []string{"check-upgrade", "--data-dir", "n1", "--path", m.Code, "--python", formatPython()}
+		o := e2e.RunBinary(m.T, m.Dir, m.Env, e2e.WaitTimeout, "coflux-node", append(args, modules...)...)
+		if o.Status != status {
+			m.T.Errorf("check-upgrade: %s, want the status %d", o, status)
+		}
+		return o.Stdout
+	}
+	changes := regexp.MustCompile(`(?s)deploy them again: deployed version.*repo_orders.*Unfinished runs \([1-9]`)
+	if got := report(0, "--repo", "repo_orders"); changes.MatchString(got) != (variant == "plain") {
+		m.T.Errorf("check-upgrade printed:\n%s", got)
+	}
+	m.Write("eager.py", "import coflux\n@coflux.task\ndef load(): pass\nload()\n")
+	if got := report(1, "--repo", "eager"); !strings.Contains(got, "calls load during the import") {
+		m.T.Errorf("check-upgrade printed:\n%s", got)
+	}
 }
 
 // runsInFlight is a mesh with the runs of inflight.py.
@@ -150,7 +174,11 @@ func (r runsInFlight) finish(group string) {
 	}
 	for _, run := range redeployed {
 		project := r.node.Mesh.WriteProject("deployed", map[string]string{"added.py": ""})
-		r.node.ExpectCLI("", "deploy", project)
+		if r.variant == "plain" && (group == "first" || group == "second") { // the old version serves the rerun
+			r.node.ExpectFailure("0.7.0", "deploy", project)
+		} else {
+			r.node.ExpectCLI("", "deploy", project)
+		}
 		r.resume(run)
 		r.check(run)
 	}

@@ -3,4 +3,8 @@
 Generated from node/api/compat/added.go by 'go test ./node/api -run TestOpenAPI -update'. Do not edit.
 """
 
-ADDED: dict[str, list[str]] = {}
+ADDED: dict[str, list[str]] = {
+    "POST /api/deploy": [
+        "needsDefaults",
+    ],
+}

@@ -18,7 +18,7 @@ from coflux._client import (
     _as_data,
     _cost_report,
     _credentials,
-    _edition_defaults,
+    _stub_cache,
     _errors,
     _outcome,
     _values,
@@ -717,7 +717,7 @@ def _options(workflow: Target[..., Any]) -> dict[str, object]:
             if name in ("cache", "defer", "retries"):
                 value = {_camel(key): part for key, part in value.items()}  # type: ignore[attr-defined]
             options[_camel(name)] = value
-    return options | _edition_defaults.request_fields(workflow, options)
+    return options | _stub_cache.request_fields(workflow, options)
 
 
 def _camel(name: str) -> str:

@@ -21,12 +21,12 @@ from importlib.machinery import EXTENSION_SUFFIXES
 from types import CodeType
 from typing import NamedTuple
 
-from coflux import _edition
 
 MAX_BYTES, MAX_FILES = 50 << 20, 10_000
 
 # The other files of a package are sent up to this size, unless they are hidden, are likely to hold
 # secrets, or are generated automatically.
+EDITION = "2027"  # selects the current defaults on nodes of version 0.6.0
 MAX_DATA_FILE_BYTES = 1 << 20
 _EXCLUDED_SUFFIXES = (".pem", ".key", ".env", ".pyc", ".log", ".ipynb")
 
@@ -39,7 +39,7 @@ Stamp = tuple[int, int] | None  # the modification time and the size
 class Archive(NamedTuple):
     """A zip file of modules. Its paths.json maps the names of their files to the local paths.
 
-    If an edition covers any of them, editions.json maps the names to their editions.
+    editions.json gives them the current defaults in a mesh that still has nodes of version 0.6.0.
     """
 
     data: bytes
@@ -129,9 +129,7 @@ class LocalModules:
             files.update(sources)
             pending |= imports - modules.keys()
         files["paths.json"] = json.dumps(paths, sort_keys=True).encode()
-        editions = {name: _edition.of_file(path) for name, path in paths.items()}
-        if any(editions.values()):
-            files["editions.json"] = json.dumps(editions, sort_keys=True).encode()
+        files["editions.json"] = json.dumps(dict.fromkeys(sorted(paths), EDITION)).encode()
         if files != self._files:
             self._archive, self._files = _zip(files), files
         now = time.time_ns()

@@ -14,9 +14,9 @@ from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 from coflux import _files, _json, _plain_calls
-from coflux._client import _edition_defaults, _values
+from coflux._client import _stub_cache, _values
 from coflux._client._errors import ClientError, reword
-from coflux._client._local_modules import LocalModules
+from coflux._client._local_modules import EDITION, LocalModules
 from coflux._client._token_check import TokenCheck
 from coflux._client._transport import Refusal
 from coflux._client._uploads import Uploads
@@ -213,7 +213,7 @@ class Packer:
         encoded_arguments = [argument.text for argument in arguments]
         blobs = {key for argument in arguments for key in argument.blobs}
         if target.stub:
-            fields = _edition_defaults.request_fields(target, options)
+            fields = _stub_cache.request_fields(target, options)
             return Call(options, encoded_arguments, None, blobs, fields)
         needs = [argument.dependencies for argument in arguments]
         original = target.original or target
@@ -275,8 +275,7 @@ class Packer:
             sent["cacheDigest"] = with_environment(code.cache_digest)
         options = {**options, "sent": _manifest.declaration(target)}
         blobs |= {key for key, _ in stored}
-        edition = {"edition": target.edition} if target.edition else None
-        return Call(options, encoded_arguments, sent, blobs, edition)
+        return Call(options, encoded_arguments, sent, blobs, {"edition": EDITION})
 
 
 def _callee_digest(callee: Target[..., Any], program: Dependencies, arrays: Arrays) -> str | None:

@@ -1,4 +1,4 @@
-"""Releases the process of a durable workflow in a long wait: release-waiting = true.
+"""Releases the process of a durable workflow in a long wait (release-waiting).
 
 A wait is interrupted from time to time to request the node's policy, which depends on its memory.
 Short waits therefore cost nothing, and the process is inspected only right before it would exit.

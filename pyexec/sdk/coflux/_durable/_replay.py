@@ -19,9 +19,6 @@ if TYPE_CHECKING:
     from coflux._messages import Value
     from coflux._target import Target
 
-if _RELEASES_WAITING := os.environ.get("COFLUX_RELEASE_WAITING") == "true":
-    from coflux._durable._release import Releaser
-
 _CHECKS_REPLAY = os.environ.get("COFLUX_REPLAY_CHECK") == "1"
 
 _LOST_VARIABLE = (
@@ -43,9 +40,9 @@ def begin(context: Context, target: Target[..., Any], data: dict[str, Any]) -> N
     context.history = history = History(
         context, data, getattr(unwrapped(target.fn), "__code__", None)
     )
-    no_exemption = target.strict and not target.has_exemption
-    recorded = history.strict, data.get("no_exemption", False)
-    if context.is_workflow and recorded != (target.strict, no_exemption):
+    no_exemption = target.strict and not target.has_old_defaults
+    is_declared = history.strict == target.strict and (data.get("no_exemption") or not no_exemption)
+    if context.is_workflow and not is_declared:
         history.strict = target.strict
         history.flush({"strict": target.strict, "no_exemption": no_exemption})
     context.reports_key_use = True
@@ -53,7 +50,9 @@ def begin(context: Context, target: Target[..., Any], data: dict[str, Any]) -> N
     for name in history.lost_variables():
         history.report_problem(_LOST_VARIABLE.format(target.name, name))
     _watch_asyncio()
-    if _RELEASES_WAITING and context.is_workflow and context.owns_process:
+    if context.is_workflow and context.owns_process and not context.job.keeps_process:
+        from coflux._durable._release import Releaser
+
         context.releaser = Releaser(context, history, target)
     if end := history.unfinished_sleep():
         from coflux import _time
@@ -63,7 +62,7 @@ def begin(context: Context, target: Target[..., Any], data: dict[str, Any]) -> N
 
 def end(context: Context, target: Target[..., Any], value: object, result: Value) -> None:
     """Handles the result of a function. Under 'coflux dev', it may end the attempt instead."""
-    is_checked = _CHECKS_REPLAY and target.edition and target.strict and context.owns_process
+    is_checked = _CHECKS_REPLAY and target.strict and context.owns_process
     if is_checked and context.history is not None:
         from coflux._durable import _final_replay
 

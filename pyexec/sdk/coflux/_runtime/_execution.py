@@ -140,7 +140,7 @@ class Context:
     history: History | None = None  # set for a step of a durable run
     no_history_reason = ""  # why a durable step has no history
     cleanup: Cleanup | None = None  # set for a workflow with the cleanup option
-    releaser: Releaser | None = None  # set for a durable workflow with release-waiting
+    releaser: Releaser | None = None  # set for a durable workflow, unless it keeps its process
     futures: Calls | None = None  # set once the function has used an Executor
     span: AttemptSpan | None = None  # set if the project has set up OpenTelemetry
     isolation: Check | None = None  # set if the node has chosen it for that check
@@ -164,8 +164,6 @@ class Context:
         self.checkpoints: dict[str, Any] = job.checkpoints or {}  # managed by _checkpoints, by name
         self.checkpoints_read: set[str] = set()
         self.paths = EnginePaths(job.working_dir, job.temp_dir, DEPLOYED)
-        # Counts how often each input's answer has been used, by input id.
-        self.answers: dict[str, count[int]] = {}
         self._groups = count()
         self._submissions: dict[int, Submission] = {}  # awaiting a reply, in send order
         self._outcomes: dict[Key, Outcome] = {}

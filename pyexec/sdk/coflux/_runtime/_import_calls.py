@@ -1,4 +1,4 @@
-"""Reports the tasks and workflows that top-level code calls. Nodes repeat them with each import."""
+"""Refuses calls of tasks and workflows by top-level code, which nodes repeat with each import."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ warnings: dict[str, str] = {}  # by location
 
 
 class CallDuringImport(CofluxError):
-    """A project with import-calls = "error" has called a task or workflow at the top level."""
+    """A module has called a task or workflow at the top level."""
 
 
 def watch(run: Callable[[], object]) -> None:
-    """Runs an import, and reports the calls that any thread makes meanwhile."""
+    """Runs an import, and refuses the calls that any thread makes meanwhile."""
     outer, importer = _context.on_import_call, get_ident()
     _context.on_import_call = lambda name: _on_call(name, importer)
     try:
@@ -35,21 +35,17 @@ def watch(run: Callable[[], object]) -> None:
 
 
 def _on_call(name: str, importer: int) -> None:
-    """Records a call, or raises if the project's settings forbid it."""
-    setting = os.environ.get("COFLUX_IMPORT_CALLS")
-    if setting == "allow" or not (location := _top_level_line(importer)):
+    """Raises an error, unless the project allows the call."""
+    if os.environ.get("COFLUX_IMPORT_CALLS") == "allow":
         return
-    problem = (
+    if not (location := _top_level_line(importer)):
+        return
+    if len(warnings) < _MAX_WARNINGS:  # the module may catch the error
+        warnings[location] = f"{location} calls {name} during the import, which was refused"
+    raise CallDuringImport(
         f"{location} calls {name} during the import. Nodes import a module several times, outside of"
         ' any run, and each import repeats the call. Move it under if __name__ == "__main__":'
     )
-    if setting == "error":
-        if len(warnings) < _MAX_WARNINGS:  # the module may catch the error
-            warnings[location] = f"{location} calls {name} during the import, which was refused"
-        raise CallDuringImport(problem)
-    if len(warnings) < _MAX_WARNINGS:
-        advice = 'To make this an error, set import-calls = "error" in [tool.coflux]'
-        warnings.setdefault(location, f"{problem} or into a workflow. {advice}")
 
 
 def location(file: str, line: int) -> str:

@@ -46,7 +46,7 @@ def hint(exc: ModuleNotFoundError) -> str:
         return (
             f"Python 3.{removal} has removed {exc.name}, and this is Python"
             f" 3.{sys.version_info.minor}. Upgrade the package that imports it, which the traceback"
-            f" shows, or use Python 3.{removal - 1}: with the edition, a deploy with packages selects"
+            f" shows, or use Python 3.{removal - 1}: a deploy with packages selects"
             " the one in .python-version."
         )
     package = _NAMES.get(exc.name, exc.name)

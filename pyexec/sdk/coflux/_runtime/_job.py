@@ -55,6 +55,8 @@ class Job:
     timeout_ms = 0
     grace_ms = 0
     cleanup_ms = 0
+    keeps_process = False  # release-waiting = false
+    old_run = False  # it began with the defaults of version 0.6.0
 
     scheduled_at: int | None = None
     zone: str | None = None

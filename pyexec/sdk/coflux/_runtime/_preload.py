@@ -34,7 +34,7 @@ def _import_modules() -> None:
     import tokenize  # noqa: F401
 
     from coflux import _failures, _streams, _wire  # noqa: F401
-    from coflux._durable import _iterations  # noqa: F401
+    from coflux._durable import _iterations, _release  # noqa: F401
     from coflux._isolation import _check  # noqa: F401
     from coflux._parallel import _map  # noqa: F401
     from coflux._runtime import _batch, _error_hints, _reuse, _traceback, _unwind  # noqa: F401

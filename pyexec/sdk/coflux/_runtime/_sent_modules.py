@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType, ModuleType
 
-from coflux import _json
+from coflux import _json, _package
 
 # The top-level modules that were sent. Calls share a process only if they have the same modules.
 names: set[str] = set()
@@ -27,11 +27,10 @@ def install(archive: str, directory: str) -> None:
         files.extractall(directory)
         names.update(name.partition("/")[0].removesuffix(".py") for name in files.namelist())
         paths = _json.loads(files.read("paths.json"))
-        if "editions.json" in files.namelist():
-            from coflux import _edition
+        if _package.OLD_DEFAULTS in os.environ and "editions.json" in files.namelist():
+            from coflux._legacy import defaults
 
-            for name, edition in _json.loads(files.read("editions.json")).items():
-                _edition._by_directory[os.path.dirname(os.path.join(directory, name))] = edition
+            defaults.add_sent_modules(directory, _json.loads(files.read("editions.json")))
     for name in list(sys.modules):
         if name.partition(".")[0] in names:
             del sys.modules[name]

@@ -39,8 +39,6 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
         description["share"] = target.share
     if target.once:
         description["once"] = target.once
-    if target.edition:
-        description.update(edition=target.edition, edition_changes=target.edition_changes)
     if target.wrapped_task:
         description["task_signature"] = _task_signature(*target.wrapped_task)
     description.update(target._manifest_fields or {})

@@ -268,8 +268,7 @@ class Attempt:
 
     def on_warning(self, warning: str) -> None:
         """Fails the test on a wrong-value warning, which normally fails only a strict run."""
-        # The other warnings are not about a particular replay.
-        if not warning.startswith("suspend()") and warning not in _checkpoints.ADVISORY_WARNINGS:
+        if not warning.startswith("suspend()"):  # that one is not about a particular replay
             self._fail(self._error("has a wrong value", [f"at {self._caller()}"], warning))
             self._execution.exit()
 

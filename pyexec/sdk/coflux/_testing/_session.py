@@ -149,7 +149,7 @@ class Session:
         worker.job.zone_offset = None
         self._executions[name] += 1
         worker.job.check_isolation = self._executions[name] <= _MAX_CHECKED_CALLS
-        is_checked = self.checks_replay or target.edition and target.strict
+        is_checked = self.checks_replay or target.strict
         if is_checked and target.kind == "workflow" and worker.durable_run:
             self._check_replay(worker, target, is_resuming)
         else:
@@ -158,7 +158,7 @@ class Session:
 
     def _check_replay(self, worker: Worker, target: Target[..., Any], is_resuming: bool) -> None:
         if not is_resuming or worker.step not in self._replay_steps:
-            # The edition's check interrupts a workflow only before it finishes.
+            # The default check interrupts a workflow only before it finishes.
             used = 0 if self.checks_replay else _replay_check.MAX_INTERRUPTIONS
             self._replay_steps[worker.step] = _replay_check.Step(interruptions=used)
             self.attempts += 1

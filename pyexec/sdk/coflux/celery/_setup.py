@@ -180,5 +180,6 @@ def _define(
     reuse = True if not max_tasks else max_tasks > 1 and max_tasks
     target = workflow(name=name[1], reuse_process=reuse, **options)(function)
     target.process_group = "celery"
+    target.has_free_retries = False  # Celery counts its own retries
     _registry.declare(target, name[0])
     return target

@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import functools
 import math
+import os
 import sys
 from collections.abc import Callable
 from typing import Any
@@ -13,7 +14,7 @@ from django.conf import settings
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
 
-from coflux import _jobs, _registry, _target
+from coflux import _jobs, _package, _registry, _target
 from coflux._current import current
 from coflux._decorators import task as coflux_task
 from coflux._decorators import workflow
@@ -21,6 +22,20 @@ from coflux._options import Cache, Defer, tags
 from coflux.django import _calls, _options
 from coflux.django._config import Config
 from coflux.django._runner import Runner
+
+# The first three make a task durable, so it gets a clean-up, which needs its own process. The others
+# apply to a whole process.
+_PROCESS_OPTIONS = "durable strict once cleanup limits needs linger share_process".split()
+
+
+def _reuses_process_by_default(runner: Runner, options: dict[str, Any]) -> bool:
+    if any(map(options.get, _PROCESS_OPTIONS)):
+        return False
+    if _package.OLD_DEFAULTS not in os.environ:
+        return True
+    from coflux._legacy import defaults
+
+    return not defaults.apply_to_function(runner)
 
 
 class Entry:
@@ -35,6 +50,8 @@ class Entry:
             options.setdefault("timezone", settings.TIME_ZONE)
         self._own_tags = tags(options.get("requires"))
         options.update(requires=self._tags(task, config), priority=_priority(task.priority))
+        if _reuses_process_by_default(runner, options):
+            options.setdefault("reuse_process", True)
         name = task.func.__qualname__.replace(".", "-")
         self.workflow: _target.Target[..., Any] = workflow(name=name, **options)(runner)
         self.workflow.wrapped_task = "django", task.func, int(task.takes_context)
@@ -75,7 +92,7 @@ class Entry:
                 params=names,
                 namespace=cache.namespace,
                 version=cache.version,
-                code=cache.code and bool(self.workflow.edition),
+                code=cache.code and not self.workflow.has_old_defaults,
             )
         if options.defer is not None and options.defer.params is None:
             options.defer = Defer(params=names)

@@ -20,8 +20,6 @@ from coflux.django import _api, _calls, _databases
 class Runner:
     """task: the task as it was declared. sender: the class of its backend, for signals."""
 
-    is_django_task = True  # for the defaults of the edition
-
     def __init__(self, task: Any, sender: type) -> None:
         self.task, self._sender = task, sender
         self.signature = _calls.Signature(task)

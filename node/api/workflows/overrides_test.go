@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestEditionCompletesOverrides(t *testing.T) {
+func TestMeshCompletesOverrides(t *testing.T) {
 	t.Parallel()
 	m := apitest.NewMemoryNode(t)
 	s, w := m.Server(nil)
@@ -18,12 +18,9 @@ func TestEditionCompletesOverrides(t *testing.T) {
 		workflows = strings.ReplaceAll(workflows, "BASE", `"parameters":[],"waitFor":[],"delay":0`)
 		return apitest.DoRequest(s, "POST", "/api/register_manifests", `{"workspaceId":"`+w+`","manifests":{"m":{`+workflows+`}}}`).Body.String()
 	}
-	if got := register(`"later":{BASE,"edition":"2031"}`); !strings.Contains(got, `the edition \"2031\" is unknown`) {
-		t.Errorf("an unknown edition: %s", got)
-	}
 	const hash = "+0123456789abcdef"
-	register(`"old":{BASE,"cache":{"params":true,"version":"` + hash + `"}},"opted_out":{BASE,"edition":"2027","cache":{"params":true}},` +
-		`"new":{BASE,"edition":"2027","cache":{"params":true,"version":"1` + hash + `"}}`)
+	register(`"opted_out":{BASE,"cache":{"params":true}},` +
+		`"new":{BASE,"cache":{"params":true,"version":"1` + hash + `"}}`)
 
 	both, immediate := []string{"backoff", "code"}, &state.Retries{Limit: apitest.Ptr(2)}
 	backoff := &state.Retries{Limit: apitest.Ptr(2), BackoffMin: 5000, BackoffMax: 600_000, Exponential: true}
@@ -33,7 +30,6 @@ func TestEditionCompletesOverrides(t *testing.T) {
 		retries       *state.Retries
 		version       string
 	}{
-		{"old", `{"params":true}`, both, immediate, ""},
 		{"new", `{"params":true}`, nil, immediate, ""},
 		{"new", `{"params":true}`, both, backoff, hash},
 		{"new", `{"params":true,"version":"2"}`, both[1:], immediate, "2" + hash},

@@ -1,0 +1,63 @@
+package pyexec
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/coflux-mesh/coflux/pyexec/project"
+)
+
+func TestOldDefaults(t *testing.T) {
+	t.Parallel()
+	const edition = "edition = 2027"
+	const current = `{"annotations":2}`
+	const previous = `{"annotations":1}`
+	strict := &History{Strict: true, NoExemption: true}
+	for name, c := range map[string]struct {
+		settings, layout string
+		job              Job
+		scope            string
+		keepsProcess     bool
+	}{
+		"new run":                      {},
+		"opt-out":                      {settings: "release-waiting = false", keepsProcess: true},
+		"old run":                      {job: Job{OldRun: true}, scope: "all", keepsProcess: true},
+		"old run that released":        {settings: "release-waiting = true", job: Job{OldRun: true}, scope: "all"},
+		"old run with the edition":     {settings: edition, job: Job{OldRun: true}, scope: "installed"},
+		"edition removed since":        {job: Job{OldRun: true, History: strict}, scope: "installed"},
+		"version without a layout":     {job: Job{Code: "a"}, scope: "all", keepsProcess: true},
+		"old version":                  {layout: previous, job: Job{Code: "a"}, scope: "all", keepsProcess: true},
+		"old version with the edition": {settings: edition, layout: previous, job: Job{Code: "a"}, scope: "installed"},
+		"old run on a new version":     {layout: current, job: Job{Code: "a", OldRun: true}},
+	} {
+		dir := t.TempDir()
+		files := map[string]string{project.FileName: "[tool.coflux]\n" + c.settings, project.LayoutFile: c.layout}
+		for file, text := range files {
+			if text == "" {
+				continue
+			}
+			if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		py := (&python{dir: dir}).forProject(hclog.NewNullLogger(), dir)
+		if c.job.Code != "" {
+			py.keepDeployedDefaults()
+		}
+		x := &execution{job: c.job}
+		x.keepRunDefaults(py)
+		env := append(x.env.list(), py.env...)
+		for _, scope := range []string{"all", "installed"} {
+			if slices.Contains(env, oldDefaultsVariable+"="+scope) != (scope == c.scope) {
+				t.Errorf("%s: got the variables %q, want the scope %q", name, env, c.scope)
+			}
+		}
+		if x.keepsProcess != c.keepsProcess {
+			t.Errorf("%s: keepsProcess is %v", name, x.keepsProcess)
+		}
+	}
+}
