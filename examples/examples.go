@@ -7,7 +7,7 @@ import "embed"
 // one with a token that a user has added, and nodes serve the manual without authentication.
 //
 //go:embed ai-agents/README.md
-//go:embed card-payments/README.md card-payments/mock_provider.py card-payments/pyproject.toml
+//go:embed card-payments/README.md card-payments/mock_provider.py
 //go:embed card-payments/services.py card-payments/shop.py card-payments/test_shop.py
 //go:embed compose/.dockerignore compose/.gitignore compose/Containerfile compose/README.md
 //go:embed compose/billing.py compose/compose.dev.yaml compose/compose.yaml compose/pyproject.toml
@@ -19,7 +19,7 @@ import "embed"
 //go:embed django/shop/views.py django/tests/test_shop.py
 //go:embed fastapi/README.md
 //go:embed flask/README.md
-//go:embed incremental-etl/.gitignore incremental-etl/README.md incremental-etl/pyproject.toml
+//go:embed incremental-etl/.gitignore incremental-etl/README.md
 //go:embed incremental-etl/sample_data.py incremental-etl/test_warehouse.py
 //go:embed incremental-etl/warehouse.py
 //go:embed kubernetes/.gitignore kubernetes/README.md kubernetes/kustomization.yaml
@@ -27,12 +27,12 @@ import "embed"
 //go:embed kubernetes/workers/workers.yaml
 //go:embed notebook/README.md notebook/grid-search.ipynb
 //go:embed order-payments/README.md order-payments/checkout.py order-payments/mock_services.py
-//go:embed order-payments/pyproject.toml order-payments/test_checkout.py
+//go:embed order-payments/test_checkout.py
 //go:embed pools/README.md pools/batch-driver.sh pools/job.yaml pools/kubernetes.toml
 //go:embed pools/podman.toml pools/rbac.yaml pools/slurm.sbatch pools/slurm.toml
 //go:embed prometheus/README.md prometheus/alerts.yml
 //go:embed slurm/README.md slurm/worker.sbatch
-//go:embed support-agent/README.md support-agent/mock_api.py support-agent/pyproject.toml
+//go:embed support-agent/README.md support-agent/mock_api.py
 //go:embed support-agent/support.py support-agent/test_support.py
 //go:embed training/README.md training/model.py training/pyproject.toml training/training.py
 var Files embed.FS

@@ -134,7 +134,6 @@ func (s *shop) startNode(m *e2e.Mesh) {
 	if s.node != nil {
 		s.addCoupons(m)
 	}
-	copyExample(m, "card-payments/pyproject.toml", "")
 	copyExample(m, "card-payments/services.py", "")
 	copyExample(m, "card-payments/shop.py", "\nimport shop_variants\n")
 	window := "@task(once_window=" + strconv.Quote(keyLifetime.String()) + ", "

@@ -93,7 +93,6 @@ func killNodeIn(m *e2e.Mesh, file string) *e2e.Node {
 func TestOrderExampleChargesOnce(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)
-	copyExample(m, "pyproject.toml", "")
 	copyExample(m, "order.py", slowGateway)
 	for range 3 {
 		m.Add("--repo", "order")
@@ -114,7 +113,6 @@ func TestOrderExampleChargesOnce(t *testing.T) {
 func TestCheckoutExampleChargesOnce(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)
-	copyExample(m, "order-payments/pyproject.toml", "")
 	copyExample(m, "order-payments/checkout.py", notedCheckout)
 	copyExample(m, "order-payments/mock_services.py", "")
 	python, err := exec.LookPath("python3")

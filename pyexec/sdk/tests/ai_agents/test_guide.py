@@ -68,7 +68,7 @@ def crash(node):
 @pytest.mark.parametrize("module", ["with_pydantic_ai", "with_langgraph", "with_openai_agents"])
 def test_agent_survives_crashes(mesh, model, project, module):
     ledger = mesh.directory / "ledger"
-    copy_blocks(project, EXAMPLE, "pyproject.toml", "llm.py", "tools.py")
+    copy_blocks(project, EXAMPLE, "llm.py", "tools.py")
     copy_blocks(project, "recipes.md" if module == "with_pydantic_ai" else EXAMPLE, f"{module}.py")
     project.write("shop.py", f"LEDGER = {str(ledger)!r}\n{SHOP}")
     deploy(mesh, project)
