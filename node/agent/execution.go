@@ -121,7 +121,7 @@ func (a *Agent) handleAssign(w *wire.Assign) {
 		reads: map[int64]*subscription{}, idleWaits: map[int64]bool{}, backlog: semaphore.NewWeighted(maxBacklog)}
 	e.claim.CoversReads = true
 	e.ctx, e.cancel = context.WithCancel(e.claim.Context(a.Ctx))
-	e.history = newHistory(e.run, w.Target, w.History, w.Checkpoints)
+	e.history = newHistory(w.History, w.Checkpoints)
 	e.series = newSeries(e.storeMetric, e.warnMetric)
 	e.receivedSlot = a.received.add(e.id)
 	a.executions[e.id] = e
@@ -130,6 +130,9 @@ func (a *Agent) handleAssign(w *wire.Assign) {
 		a.runs[e.run] = &runCache{outcomes: map[string]*wire.Outcome{}}
 	}
 	a.runs[e.run].live++
+	if w.History != nil {
+		e.beginAttemptLocked(w.History)
+	}
 	a.mu.Unlock()
 	a.Trace.Record(e.id, "assign_received")
 	a.wg.Go(func() {

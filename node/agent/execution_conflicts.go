@@ -52,24 +52,16 @@ func (e *execution) describeStop(c *replay.Conflict) string {
 	case replay.RepeatsMovedDecision:
 		return fmt.Sprintf("%s was stopped: the code has changed, and it may contradict an earlier decision: %s.\n%s",
 			e.assign.Target, c.Refusal.Message, e.describeChoices(calls.ChangeOfCode, c, &core.Calls{}))
-	case replay.ContinuesEarly:
-		recorded, change, advice := e.readEarlier(c).Recorded, e.history.attempt.Change(), acceptAllAdvice(e.run)
-		if change == calls.ChangeOfCode {
-			advice = e.oldCodeAdvice(e.run) + "\n" + advice
-		}
-		return fmt.Sprintf("%s was stopped: %s, and the next run may repeat an earlier call.\n  before: %s\n  now:    continue_as_new()\nThe next run was not started.\n%s",
-			e.assign.Target, change, preview.Call(recorded.Target, recorded.Arguments), advice)
 	}
 	panic(fmt.Sprintf("conflict of kind %d has no error message", c.Kind))
 }
 
-// describeOwedChange explains a stop that the exemption would have allowed, and for which nondeterminism is
+// describeOwedChange explains a stop at an operation or a return after a change, for which nondeterminism is
 // not the likely cause. It returns "" for any other.
 func (e *execution) describeOwedChange(c *replay.Conflict) string {
-	attempt := e.history.attempt
-	change := attempt.Change()
+	change := e.history.attempt.Change()
 	isOwed := c.Kind == replay.ReplacesOperation || c.Kind == replay.ReturnsEarly
-	if !attempt.NoExemption || change == calls.NoChange || !isOwed {
+	if change == calls.NoChange || !isOwed {
 		return ""
 	}
 	before, now, outcome := "", "return", "Its result was not recorded."

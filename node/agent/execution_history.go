@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/migrate"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -25,7 +26,7 @@ const (
 
 // history holds the observations that an execution of a durable run replays and records. It is
 // guarded by a.mu, except that the effects queue may read the following fields without the lock
-// because it is their only writer: done, resolvedTo, callByRequest, current, previous and
+// because it is their only writer: done, resolvedTo, callByRequest, current, previous, attempt and
 // attempt.Strict.
 type history struct {
 	// done holds the records of calls that preceded a checkpoint, by call.
@@ -48,12 +49,12 @@ type history struct {
 }
 
 // newHistory returns nil if nothing is recorded.
-func newHistory(run, target string, h *calls.History, checkpoints []core.CheckpointWrite) *history {
+func newHistory(h *calls.History, checkpoints []core.CheckpointWrite) *history {
 	if h == nil {
 		return nil
 	}
 	result := &history{done: map[string]state.Observation{}, resolvedTo: map[string]string{}, callByRequest: map[int64]string{}, callsByExecution: map[string][]string{},
-		size: len(h.Observations), attempt: replay.New(run, target, h)}
+		size: len(h.Observations)}
 	result.current, result.previous = map[string]*state.Value{}, map[string]*state.Value{}
 	for _, c := range checkpoints {
 		result.current[c.Name] = c.Value
@@ -69,6 +70,16 @@ func newHistory(run, target string, h *calls.History, checkpoints []core.Checkpo
 		}
 	}
 	return result
+}
+
+// beginAttemptLocked starts to compare the execution with a history.
+func (e *execution) beginAttemptLocked(h *calls.History) {
+	h, record := migrate.History(h)
+	e.history.attempt = replay.New(e.run, e.assign.Target, h)
+	if len(record) > 0 {
+		e.unsaved.observed = append(e.unsaved.observed, record...)
+		e.saveLocked()
+	}
 }
 
 // track records the values of checkpoints, and appends the writes that revert some of them.
@@ -172,12 +183,10 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 		return nil, nil
 	}
 	if update.Strict != nil {
-		if update.NoExemption != h.attempt.NoExemption { // this precedes the first call
-			declared := *e.assign.History
-			declared.NoExemption = update.NoExemption
-			*h.attempt = *replay.New(e.run, e.assign.Target, &declared)
-		}
-		h.attempt.Strict = *update.Strict
+		declared := *e.assign.History
+		declared.Strict = *update.Strict
+		declared.NoExemption = update.NoExemption
+		e.beginAttemptLocked(&declared) // this precedes the first call
 		e.sendRequestLocked(&calls.SaveCheckpoints{Execution: e.id, Observed: &calls.Observed{Strict: update.Strict, NoExemption: update.NoExemption}}, nil)
 	}
 	if h.deadlineLost = h.deadlineLost || update.DeadlineLost; len(update.BlockedOn) > 0 {

@@ -19,8 +19,8 @@ type History struct {
 	NextID int64 `codec:"n,omitempty"`
 	// Calls are the earlier calls that the attempt makes again if it is deterministic.
 	Calls []RecordedCall `codec:"c,omitempty"`
-	// ChangedCalls are the other earlier calls that may have had an effect. The attempt must not repeat
-	// them, and may omit only those that it has not made since a change.
+	// ChangedCalls are the other earlier calls that may have had an effect. A strict attempt owes
+	// them too. Any other may omit those that it has not made since a change.
 	ChangedCalls []ChangedCall `codec:"d,omitempty"`
 	// RenewedCalls take a stream or a handle that a replay gets anew, so they match no later call.
 	RenewedCalls []RecordedCall `codec:"e,omitempty"`
@@ -31,7 +31,8 @@ type History struct {
 	// WaitingCalls were made just before a suspend() that preceded the change. They may be part of the
 	// wait, so another call of their targets only gets a warning.
 	WaitingCalls []RecordedCall `codec:"w,omitempty"`
-	// ReturnedEarly reports that an attempt was stopped at an early return before the change.
+	// ReturnedEarly reports that an attempt was stopped at an early return before the change. Only
+	// migrate.History reads it.
 	ReturnedEarly bool `codec:"y,omitempty"`
 	// Accepted holds the IDs of the differences that users have accepted.
 	Accepted []string `codec:"a,omitempty"`
@@ -56,6 +57,11 @@ type History struct {
 	// Now is the log time of the assignment, or 0 if the attempt must not use recorded deadlines.
 	Now int64 `codec:"t,omitempty"`
 }
+
+// OwesAll records that a step of a strict run without state.Run.NoExemption has no calls that
+// migrate.History would mark as passed. It has the form of a completed call, which version 0.6.0 keeps
+// in every history too, and hides from Python.
+var OwesAll = state.Observation{Kind: state.ObservedDone, Call: "#owes all"}
 
 // FollowsChange reports whether the attempt is compared with calls or decisions from before a change.
 func (h *History) FollowsChange() bool {
@@ -240,7 +246,6 @@ func (r *replay) add(e *state.Execution) {
 	}
 	if e.Attempt < r.changed.changedAt && core.HasReturnedEarly(e.Result) {
 		r.returnedEarly = true
-		r.changed.noteEarlyReturn(e)
 	}
 	start, r.iteration, r.undone = len(r.observed), nil, nil
 	var batch []state.Observation
@@ -305,8 +310,10 @@ func countBefore(calls []positionedCall, at position) int {
 func (r *replay) restart(prev, next *state.Execution) {
 	r.discardedFailure, r.asOf = "", cmp.Or(next.AssignedAt, math.MaxInt64)
 	defer func() { r.asOf = math.MaxInt64 }()
-	hasExemption := !r.v.Run(next.Run).NoExemption
-	r.operations.forgetChanged()
+	owesAll := r.v.Run(next.Run).NoExemption || slices.Contains(r.done, OwesAll)
+	if !owesAll {
+		r.operations.forgetChanged()
+	}
 	switch {
 	case core.ResumesCleanup(prev, next):
 		r.retryCleanup(prev)
@@ -323,6 +330,7 @@ func (r *replay) restart(prev, next *state.Execution) {
 	}
 	accepted, differs := next.AcceptChanges, codeDiffers(prev, next) || hasNewArguments(next)
 	if accepted {
+		r.returnedEarly = false
 		r.changed.dropAll()
 		r.decisions.dropFrom(position{})
 	}
@@ -330,12 +338,11 @@ func (r *replay) restart(prev, next *state.Execution) {
 		r.reusable = reusableCalls(r.v, next)
 	}
 	if accepted || differs {
-		r.changed.codeSince = next.Attempt
 		r.calls = nil // different code or arguments may make different calls, from different call sites
 		if accepted {
 			r.operations.drop(position{}, nil)
 		}
-		if hasExemption {
+		if !owesAll {
 			r.operations.markChanged()
 		}
 		r.done = slices.DeleteFunc(r.done, func(o state.Observation) bool { return o.Key != "" })

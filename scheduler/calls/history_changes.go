@@ -11,10 +11,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// Two values of History.Change, which completes a sentence about the step.
+// Some values of History.Change, which completes a sentence about the step.
 const (
-	ChangeOfCode = "its code has changed"
-	NoChange     = "its replay differs from an earlier attempt"
+	ChangeOfCode      = "its code has changed"
+	ChangeOfArguments = "its arguments were repaired"
+	NoChange          = "its replay differs from an earlier attempt"
 )
 
 // ChangedCall is an earlier call that may have had an effect, and that has failed or precedes a change.
@@ -22,8 +23,10 @@ type ChangedCall struct {
 	RecordedCall
 	// Owed means that the function has made it since the latest change.
 	Owed bool `codec:"r,omitempty"`
-	// Skipped means that the function was stopped for returning before it, and has not made it since.
+	// Skipped means that it is not Owed, in a history with ReturnedEarly.
 	Skipped bool `codec:"y,omitempty"`
+	// Passed means that a strict run does not owe it. Only migrate.History sets it.
+	Passed bool `codec:"-"`
 	// Renewable means that it has failed since then, and that none of its effects is declared. It stops
 	// counting once a call with memo=False, which may have provided its arguments, has another result.
 	Renewable bool `codec:"w,omitempty"`
@@ -80,10 +83,6 @@ type changedCalls struct {
 	madeIn  map[int]int      // the latest attempt that has made each call
 	// owedSince has where each call was first made since the latest change or suspend().
 	owedSince map[int]position
-	// codeSince is the first attempt with the code and arguments of the one being added. skippedIn has the
-	// latest attempt that was stopped for returning before each call.
-	codeSince int
-	skippedIn map[int]int
 	// renewedIn is the latest attempt that has made a new call after one with memo=False. hasUnkeyed
 	// reports that there has been such a call.
 	renewedIn  int
@@ -104,7 +103,8 @@ func newChangedCalls(v *state.View, attempts []*state.Execution) changedCalls {
 		if codeDiffers(prev, e) {
 			c.changedAt, c.change = e.Attempt, ChangeOfCode
 		} else if hasNewArguments(e) {
-			c.changedAt, c.change = e.Attempt, "its arguments were repaired"
+			c.changedAt = e.Attempt
+			c.change = ChangeOfArguments
 		}
 		for s := range v.Children(prev.ID()) {
 			if next := replacementOfResult(v, s.ID()); next != nil && (replaced == nil || next.CreatedAt > replaced.CreatedAt) {
@@ -171,18 +171,6 @@ func (c *changedCalls) add(v *state.View, e *state.Execution) {
 	for step, request := range c.requests {
 		if _, isOwed := c.owedSince[step]; !isOwed && e.Attempt >= c.changedAt {
 			c.owedSince[step] = position{e.Attempt, request}
-		}
-	}
-}
-
-// noteEarlyReturn records the calls of the same code that an attempt has not made again.
-func (c *changedCalls) noteEarlyReturn(e *state.Execution) {
-	if c.skippedIn == nil {
-		c.skippedIn = map[int]int{}
-	}
-	for step, attempt := range c.madeIn {
-		if c.codeSince <= attempt && attempt < e.Attempt {
-			c.skippedIn[step] = e.Attempt
 		}
 	}
 }
@@ -268,7 +256,7 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 			h.LastCall = new(recordedCall(r.v, call.Step))
 		}
 		changed := ChangedCall{RecordedCall: recordedCall(r.v, call.Step), Owed: isOwed, Items: call.Items, Exclusive: gone[t], Gone: gone[t], Handled: handled[call.Number]}
-		changed.Skipped = c.skippedIn[call.Number] > c.madeIn[call.Number]
+		changed.Skipped = r.returnedEarly && !isOwed
 		hasEffect := changed.addEffects(v, call.Run, steps, isOld)
 		isReleased := changed.Renewable && c.madeIn[call.Number] < c.renewedIn
 		if hasEffect && !isReleased {
@@ -276,8 +264,6 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 		}
 	}
 }
-
-
 
 // handledFailures returns the steps whose failure the history keeps, and to which a call has reacted.
 func (r *replay) handledFailures() map[int]bool {

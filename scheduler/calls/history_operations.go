@@ -14,6 +14,8 @@ type Journal struct {
 	Operations []Operation `codec:"o,omitempty"`
 	// Decided has the operations whose outcome was decided before the latest change.
 	Decided []Operation `codec:"d,omitempty"`
+	// Passed means that a strict run may return without those. Only migrate.History sets it.
+	Passed bool `codec:"-"`
 	// Task is the number of the step if it is a task. Only Decided is then compared.
 	Task int `codec:"t,omitempty"`
 }
@@ -158,7 +160,8 @@ func (list operations) drop(from position, until *position) {
 	}
 }
 
-// markChanged stops expecting the operations, but keeps them for a check of the new code.
+// markChanged stops expecting the operations, but keeps them for one attempt: a check of the new code
+// compares them, and a function that has just become strict owes them.
 func (list operations) markChanged() {
 	for i, o := range list {
 		list[i].Expected, list[i].Changed = false, o.Expected

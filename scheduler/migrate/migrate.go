@@ -2,7 +2,7 @@
 //
 // Each new leader commits the steps before it decides anything else, so the rest of the scheduler
 // never meets the shapes that they replace. The files of a node are never converted when it opens
-// them: the replicas would then differ.
+// them: the replicas would then differ. Only History is applied on use.
 //
 // A step must find nothing to do in data that is up to date, and find that quickly, because it
 // delays every failover. It may be interrupted after any change. The previous release must be able

@@ -29,11 +29,9 @@ func (a *Attempt) acceptsCall(c *Call) bool {
 	shown := a.accepted[a.callHash(c)]
 	for _, recorded := range shown {
 		step, _ := strconv.Atoi(recorded) // there is no step 0
-		if earlier := a.exempt.unmatched[step]; earlier.Target == c.Target || earlier.Gone {
-			a.exempt.remove(step)
-			if a.NoExemption {
-				a.owed.remove(step)
-			}
+		if earlier := a.changed.unmatched[step]; earlier.Target == c.Target || earlier.Gone {
+			a.changed.remove(step)
+			a.owed.remove(step)
 		}
 	}
 	return len(shown) > 0

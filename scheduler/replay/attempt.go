@@ -9,17 +9,14 @@ import (
 // Attempt compares an attempt of a step in a durable run with the earlier ones. It is not safe for
 // concurrent use.
 type Attempt struct {
-	// Strict reports that the attempt stops at a conflict. The driver updates it when the function
-	// declares its option.
+	// Strict reports that the attempt stops at a conflict. If the function declares another option, the
+	// driver creates a new Attempt.
 	Strict bool
-
-	// NoExemption reports that the attempt owes the calls and operations from before a change too.
-	NoExemption bool
 
 	run, target string
 	operations  operations
 	owed        owedCalls
-	exempt      exemptCalls
+	changed     changedCalls
 	reusable    []calls.ChangedCall // the rest of calls.History.Reusable
 	// accepted has what was recorded in each accepted difference, by the hash of the new call.
 	accepted map[string][]string
@@ -29,8 +26,6 @@ type Attempt struct {
 	// them too, and calledByThreads.
 	ahead, calledByThreads []string
 	sized                  bool
-	// returnedEarly is as in calls.History.
-	returnedEarly bool
 	// interrupted reports that the function is cleaning up after a cancellation or a timeout.
 	interrupted bool
 	// mayHaveDiverged reports that a new call was made while recorded ones were unmatched.
@@ -43,13 +38,15 @@ type Attempt struct {
 
 // New returns an attempt of the function target in a run. It never modifies the history.
 func New(run, target string, h *calls.History) *Attempt {
-	return &Attempt{Strict: h.Strict, NoExemption: h.NoExemption, run: run, target: target, operations: newOperations(h.Journal, h.NoExemption), owed: newOwedCalls(h),
-		exempt: newExemptCalls(h), reusable: slices.Clone(h.Reusable), accepted: parseAccepted(h.Accepted), undecided: map[string]int{},
-		returnedEarly: h.ReturnedEarly}
+	return &Attempt{
+		Strict: h.Strict, run: run, target: target,
+		operations: newOperations(h.Journal, h.Strict), owed: newOwedCalls(h), changed: newChangedCalls(h),
+		reusable: slices.Clone(h.Reusable), accepted: parseAccepted(h.Accepted), undecided: map[string]int{},
+	}
 }
 
 // Change returns what has changed since the earlier attempts, as in calls.History. It is constant.
-func (a *Attempt) Change() string { return a.exempt.change }
+func (a *Attempt) Change() string { return a.changed.change }
 
 // Decision is what the driver has to do after an event.
 type Decision struct {

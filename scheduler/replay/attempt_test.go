@@ -15,6 +15,9 @@ var (
 	unchangedHistory = calls.History{Strict: true, Change: calls.NoChange, Calls: []calls.RecordedCall{charged[0].RecordedCall}}
 	retriedHistory   = calls.History{Strict: true, Change: calls.NoChange, ChangedCalls: charged}
 	changedHistory   = calls.History{Strict: true, ChangedCalls: charged}
+	passedHistory    = calls.History{
+		Strict: true, ChangedCalls: []calls.ChangedCall{{RecordedCall: charged[0].RecordedCall, Passed: true}},
+	}
 )
 
 // makeNewCall makes a call that no attempt has made, and returns the decision on the leader's reply.
@@ -44,7 +47,10 @@ func TestHolds(t *testing.T) {
 		{"later items of the same map", unchangedHistory, "charge", CallHints{ContinuesMap: true}, TimerProgress},
 		{"a map that was left early", retriedHistory, "charge", inMap, TimerUnchanged},
 		{"any new call before a failed one with an effect", retriedHistory, "ship", CallHints{}, TimerProgress},
-		{"a map after a change", changedHistory, "charge", inMap, TimerProgress},
+		{"any new call after a change", changedHistory, "ship", CallHints{}, TimerProgress},
+		{"a map that was left early before a change", changedHistory, "charge", inMap, TimerUnchanged},
+		{"the target of a passed call", passedHistory, "charge", inMap, TimerProgress},
+		{"another target than that of a passed call", passedHistory, "ship", CallHints{}, TimerUnchanged},
 	} {
 		d := makeNewCall(New("R1", "flow", &tt.history), calls.SubmitStep{Target: tt.target}, tt.hints)
 		if d.CallTimer != tt.want || d.Held != (tt.want != TimerUnchanged) {
@@ -93,13 +99,12 @@ func TestBatchIsReusedOnlyForSameItems(t *testing.T) {
 	}
 }
 
-func TestContinueAsNewHasNoExemption(t *testing.T) {
+func TestContinueAsNewOwesEveryCall(t *testing.T) {
 	t.Parallel()
-	if c := New("R1", "flow", &changedHistory).ContinueAsNew(); c == nil || c.Kind != ContinuesEarly || c.Earlier.Step != 2 {
-		t.Errorf("got %+v, want a conflict with step 2", c)
-	}
-	if c := New("R1", "flow", &retriedHistory).ContinueAsNew(); c == nil || c.Kind != ReturnsEarly {
-		t.Errorf("got %+v, want an early return", c)
+	for _, h := range []calls.History{changedHistory, retriedHistory, passedHistory} {
+		if c := New("R1", "flow", &h).ContinueAsNew(); c == nil || c.Kind != ReturnsEarly || c.Earlier.Step != 2 {
+			t.Errorf("history %+v: got %+v, want a return before step 2", h, c)
+		}
 	}
 	for _, h := range []calls.History{{ChangedCalls: charged}, {Strict: true}} {
 		if c := New("R1", "flow", &h).ContinueAsNew(); c != nil {
@@ -118,10 +123,10 @@ func TestCallFromBeforeSuspensionWarnsOnce(t *testing.T) {
 	}
 }
 
-func TestCompare(t *testing.T) {
+func TestCompareWithoutStrict(t *testing.T) {
 	t.Parallel()
 	for target, repeats := range map[string]bool{"charge": true, "ship": false} {
-		a := New("R1", "flow", &changedHistory)
+		a := New("R1", "flow", &calls.History{ChangedCalls: charged})
 		if got := a.Compare([]*calls.SubmitStep{{Target: target}}); (got.Repeating != nil) != repeats || got.Step != 2 || a.IsComplete() {
 			t.Errorf("%s: got %+v, want step 2 and a repetition = %v", target, got, repeats)
 		}

@@ -60,7 +60,7 @@ func (a *Attempt) send(d *Decision, c *Call) {
 		a.ahead, a.sized = c.Ahead, c.Sized
 	}
 	if a.Strict {
-		c.Unmatched = a.exempt.oldestByTarget(a.run, c.Ahead)
+		c.Unmatched = a.changed.oldestByTarget(a.run, c.Ahead)
 	}
 	a.inflight++
 	d.Send = append(d.Send, c)
@@ -83,7 +83,7 @@ func (a *Attempt) CallReply(c *Call, p core.Reply) (d Decision) {
 		if p.Response.New {
 			d.Warning = a.noteNewCall(c)
 		}
-		a.exempt.noteCall(c, id.Step)
+		a.changed.noteCall(c, id.Step)
 	}
 	if c.undecided && !d.Held {
 		a.undecided[c.Target]--
@@ -97,7 +97,7 @@ func (a *Attempt) CallReply(c *Call, p core.Reply) (d Decision) {
 func (a *Attempt) noteNewCall(c *Call) (warning *Conflict) {
 	a.mayHaveDiverged = a.mayHaveDiverged || a.expects(c)
 	a.operations.noteNewCall(c)
-	if step := a.exempt.takeWaiting(c); step != 0 {
+	if step := a.changed.takeWaiting(c); step != 0 {
 		return &Conflict{Kind: RepeatsWaitingCall, Call: c, Earlier: earlierCall(step, c.Target)}
 	}
 	return nil
@@ -127,7 +127,7 @@ func (a *Attempt) expects(c *Call) bool { return a.owesBefore(c) || a.hasConflic
 // match marks step as called if it belongs to a recorded call.
 func (a *Attempt) match(step int) {
 	a.owed.remove(step)
-	a.exempt.match(step)
+	a.changed.match(step)
 	a.reusable = slices.DeleteFunc(a.reusable, func(c calls.ChangedCall) bool { return c.Step == step })
 }
 
@@ -136,5 +136,5 @@ func (a *Attempt) earlier(step int) calls.ChangedCall {
 	if call, ok := a.owed.unmatched[step]; ok {
 		return call
 	}
-	return a.exempt.unmatched[step]
+	return a.changed.unmatched[step]
 }

@@ -13,7 +13,8 @@ func (a *Attempt) IsHolding() bool { return len(a.held)+len(a.operations.waiting
 // IsComplete reports whether the whole history has been replayed, and nothing is held.
 func (a *Attempt) IsComplete() bool {
 	ops := &a.operations
-	return len(a.owed.unmatched)+len(a.exempt.unmatched)+len(ops.missing)+len(ops.changed)+len(ops.decided) == 0 && !a.IsHolding()
+	unmatchedCalls := len(a.owed.unmatched) + len(a.changed.unmatched)
+	return unmatchedCalls+len(ops.missing)+len(ops.changed)+len(ops.decided) == 0 && !a.IsHolding()
 }
 
 // Comparison is how an attempt that has ended compares with its history, whether or not it is strict.
@@ -33,7 +34,7 @@ type Comparison struct {
 // Compare compares the held calls, and the new calls that the leader has started, with the history.
 func (a *Attempt) Compare(started []*calls.SubmitStep) Comparison {
 	ops := &a.operations
-	result := Comparison{Step: cmp.Or(a.owed.unmatched.oldest(a.isOutsideMaps).Step, a.omittedExemptCall().Step),
+	result := Comparison{Step: cmp.Or(a.owed.unmatched.oldest(a.isOutsideMaps).Step, a.omittedChangedCall().Step),
 		Omitted: cmp.Or(ops.firstMissing(""), ops.oldest(ops.changed, ""), a.contradicted(true))}
 	newCalls := slices.Clone(a.held)
 	for _, r := range started {

@@ -27,8 +27,6 @@ const (
 	ContradictsDecision
 	// RepeatsMovedDecision means that another function has already received the answer or the event.
 	RepeatsMovedDecision
-	// ContinuesEarly means that the next run after continue_as_new() may repeat Earlier.
-	ContinuesEarly
 	// ReturnsEarly means that the function has ended although it owes Earlier or EarlierOperation.
 	ReturnsEarly
 

@@ -70,9 +70,9 @@ func (a *Attempt) HeldConflict() *Conflict {
 	return found
 }
 
-// precedesChange reports whether an owed call is one that the exemption would cover.
+// precedesChange reports whether an owed call has not been made since the latest change.
 func (a *Attempt) precedesChange(call calls.ChangedCall) bool {
-	return a.NoExemption && !call.Owed && a.exempt.unmatched[call.Step].Step != 0
+	return !call.Owed && a.changed.unmatched[call.Step].Step != 0
 }
 
 func (a *Attempt) conflictOfHeld(c *Call) *Conflict {

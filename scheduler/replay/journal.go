@@ -11,7 +11,7 @@ type operations struct {
 	journal *calls.Journal   // nil if nothing is compared
 	byName  map[string][]int // the indexes into the journal that are still expected, for every known name
 	missing map[int]bool
-	changed map[int]bool      // like missing, for the operations of different code
+	changed map[int]bool      // like missing, for the operations of different code if those are not owed
 	decided []calls.Operation // the rest of calls.Journal.Decided
 	waiting []*Operation      // new operations that a strict run holds back
 	// replacement is the first new operation that was made while something recorded was unmatched.

@@ -28,10 +28,10 @@ type ruleCase struct {
 	effects string
 }
 
-// manualRows has the cases for each row of the table in "What a strict run refuses" in
+// manualRows has the cases for each row of the table in "After a change" in
 // node/docs/reference-durable.md, by its first cell.
 var manualRows = map[string][]ruleCase{
-	"a call that has succeeded, or has failed after it read its idempotency key, with `restart=False` or `once=`, or with its failure handled": {
+	"a call of the function": {
 		{"succeeded", "charge(1)", "charge(2)", nil, replay.RepeatsCall, ""},
 		{"failed after reading its key", "keyed(1)", "keyed(2)", program{"keyed": ""}, replay.RepeatsCall, ""},
 		{"failed with restart=False", "broken_once(1)", "broken_once(2)", program{"broken_once": ""}, replay.RepeatsCall, ""},
@@ -41,45 +41,33 @@ var manualRows = map[string][]ruleCase{
 		{"refusal handled", "try:declined_key(1) refund(1)", "try:declined_key(2) refund(1)", program{"declined_key": ""}, replay.RepeatsCall, ""},
 		{"failure handled", "try:broken(1) refund(1)", "try:broken(2) refund(1)", program{"broken": ""}, replay.RepeatsCall, ""},
 		{"target of a nested call", "pay(1)", "charge(2)", nil, replay.RepeatsCall, ""},
-		{"moved into a task", "charge(2)", "try:pay(1) refund(1)", nil, replay.RepeatsMovedCall, ""},
+		{"moved into a task", "charge(2)", "try:pay(1) refund(1)", nil, replay.RepeatsCall, ""},
 		{"other failure", "broken(1)", "broken(2)", program{"broken": ""}, 0, "broken(2)"},
 		{"made again first", "charge(1)", "charge(1) charge(2)", nil, 0, "charge(2)"},
 		{"made again by another thread", "ship(1) charge(1)", "charge(2) | ship(1) charge(1)", nil, 0, "charge(2)"},
-		{"other target", "charge(1)", "ship(1) charge(1)", nil, 0, "ship(1)"},
-		{"removed and reordered", "charge(1) bill(1) ship(1)", "ship(1) charge(1)", nil, 0, ""},
-	},
-	"the same, if its task no longer exists, or it has `restart=False` or `once=` and has succeeded or has an unknown outcome": {
+		{"inserted", "charge(1)", "ship(1) charge(1)", nil, replay.RepeatsCall, ""},
+		{"replaced", "charge(1)", "bill(1)", nil, replay.RepeatsCall, ""},
 		{"task renamed", "charge(1)", "bill(1)", program{"charge": deleted}, replay.RepeatsCall, ""},
-		{"restart=False replaced", "charge_once(1)", "bill(1)", nil, replay.RepeatsCall, ""},
-		{"once= replaced", "charge_key(1)", "bill(1)", nil, replay.RepeatsCall, ""},
-		{"nested once= replaced", "pay_keyed(1)", "bill(1)", nil, replay.RepeatsCall, ""},
-		{"unknown once= replaced", "lost_key(1)", "bill(1)", nil, replay.RepeatsCall, ""},
-		{"failed once= replaced", "broken_key(1)", "bill(1)", nil, 0, "bill(1)"},
-		{"refused once= replaced", "declined_key(1)", "bill(1)", nil, 0, "bill(1)"},
-		{"once= removed", "charge_key(1) ship(1)", "ship(1) bill(1)", nil, 0, "bill(1)"},
-		{"task still exists", "charge(1)", "bill(1)", nil, 0, "bill(1)"},
-		{"restart=False removed", "charge_once(1) ship(1)", "ship(1) bill(1)", nil, 0, "bill(1)"},
+		{"removed", "charge(1) bill(1) ship(1)", "charge(1) ship(1)", nil, replay.ReturnsEarly, ""},
+		{"reordered", "charge(1) ship(1)", "ship(1) charge(1) bill(1)", nil, 0, "bill(1)"},
+	},
+	"a question, a wait for an event, or a sent event": {
+		{"call for an answer", "ask(ok)", "ship(1)", nil, replay.ReplacesOperation, ""},
+		{"question for an answer", "ask(ok)", "ask(sure)", nil, replay.ReplacesOperation, ""},
+		{"wait for an event", "wait(paid)", "wait(settled)", nil, replay.ReplacesOperation, ""},
+		{"call for a timeout", "expire(paid)", "ship(1)", nil, replay.ReplacesOperation, ""},
+		{"question removed", "ask(ok) ship(1)", "ship(1)", nil, replay.ReturnsEarly, ""},
+		{"replayed", "ask(ok) wait(paid)", "ask(ok) wait(paid) ship(1)", nil, 0, "ship(1)"},
 	},
 	"a call inside another task or child workflow": {
 		{"equal call", "pay(1)", "pay(1) charge(1)", nil, replay.RepeatsMovedCall, ""},
-		{"inserted with restart=False", "pay_safely(1) ship(1)", "pay_safely(1) charge_once(2) ship(1)", nil, replay.RepeatsNestedCall, ""},
-		{"inserted after reading its key", "pay_and_post(1) ship(1)", "pay_and_post(1) post(2) ship(1)", nil, replay.RepeatsNestedCall, ""},
-		{"inserted with once=", "pay_keyed(1) ship(1)", "pay_keyed(1) charge_key(2) ship(1)", nil, replay.RepeatsNestedCall, ""},
-		{"inserted without either", "pay(1) ship(1)", "pay(1) charge(2) ship(1)", nil, 0, "charge(2)"},
+		{"inserted", "pay_safely(1) broken(1)", "pay_safely(1) charge_once(2)", nil, replay.RepeatsNestedCall, ""},
+		{"without a declared effect", "pay(1) broken(1)", "pay(1) charge(2)", nil, 0, "charge(2)"},
 		{"appended", "pay_safely(1) ship(1)", "pay_safely(1) ship(1) charge_once(2)", nil, 0, "charge_once(2)"},
 	},
-	"an answer, a received event, or an event's timeout that calls have followed": {
-		{"call for an answer", "ask(ok)", "ship(1)", nil, replay.ContradictsDecision, ""},
-		{"question for an answer", "ask(ok)", "ask(sure)", nil, replay.ContradictsDecision, ""},
-		{"wait for an event", "wait(paid)", "wait(settled)", nil, replay.ContradictsDecision, ""},
-		{"call for a timeout", "expire(paid) refund(1)", "ship(1)", nil, replay.ContradictsDecision, ""},
+	"an answer or an event that another function has received": {
 		{"asked by another function", "confirm(1)", "confirm(1) ask(ok)", nil, replay.RepeatsMovedDecision, ""},
 		{"awaited by another function", "listen(1)", "listen(1) wait(paid)", nil, replay.RepeatsMovedDecision, ""},
-		{"restart=False further up", "bill(1) ask(ok)", "charge_once(1) bill(1) ask(ok)", nil, replay.ContradictsDecision, ""},
-		{"once= further up", "bill(1) ask(ok)", "charge_key(1) bill(1) ask(ok)", nil, replay.ContradictsDecision, ""},
-		{"call further up", "bill(1) ask(ok)", "ship(1) bill(1) ask(ok)", nil, 0, "ship(1)"},
-		{"timeout without later calls", "expire(paid)", "ship(1)", nil, 0, "ship(1)"},
-		{"replayed", "ask(ok) wait(paid)", "ask(ok) wait(paid) ship(1)", nil, 0, "ship(1)"},
 	},
 }
 
@@ -182,7 +170,7 @@ func TestEveryManualRowHasCases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, table, _ := strings.Cut(string(page), "| recorded | a new call may repeat or contradict it if |\n|---|---|\n")
+	_, table, _ := strings.Cut(string(page), "| recorded | the run stops if |\n|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")
 	rows := slices.Collect(strings.Lines(table))
 	if len(rows) != len(manualRows) {
@@ -210,12 +198,12 @@ func TestContinueAfterStop(t *testing.T) {
 		remedy replay.Remedy
 		choose func(*world) core.RerunStep
 	}{
-		{ruleCase{"reuse a result", "charge(1) ship(1)", "charge(2) bill(1) ship(2)", nil, replay.RepeatsCall, "bill(1)"}, replay.ReuseResult, reuse},
+		{ruleCase{"reuse a result", "charge(1) ship(1)", "charge(2) ship(2)", nil, replay.RepeatsCall, ""}, replay.ReuseResult, reuse},
 		{ruleCase{"reuse a key", "keyed(1)", "keyed(2)", program{"keyed": ""}, 0, "keyed(2)"}, replay.ReuseKey, reuse},
 		{ruleCase{"reuse a moved call", "pay(1)", "pay(1) charge(1)", nil, 0, ""}, replay.ReuseResult, reuse},
-		{ruleCase{"accept a call", "charge(1) ship(1)", "charge(2) charge(3) ship(2)", nil, replay.RepeatsCall, "charge(2) charge(3)"}, replay.ReuseResult, accept},
+		{ruleCase{"accept a call", "charge(1) ship(1)", "charge(2) ship(2)", nil, replay.RepeatsCall, "charge(2)"}, replay.ReuseResult, accept},
 		{ruleCase{"accept a nested target", "pay(1)", "charge(2) charge(3)", nil, replay.RepeatsCall, "charge(2)"}, replay.NoRemedy, accept},
-		{ruleCase{"accept a question", "ask(ok)", "ask(sure) ship(1)", nil, 0, "ask(sure) ship(1)"}, replay.NoRemedy, accept},
+		{ruleCase{"accept an inserted call", "charge(1)", "ship(1) charge(1)", nil, 0, "ship(1)"}, replay.NoRemedy, accept},
 		{ruleCase{"accept all", "charge(1) ship(1)", "charge(2) ship(2)", nil, 0, "charge(2) ship(2)"}, replay.ReuseResult, acceptAll},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -237,7 +225,7 @@ func TestStopsAndWarnings(t *testing.T) {
 		stop, warning replay.Kind
 	}{
 		{"charge(1)", "charge(2)", false, replay.RepeatsCall, replay.OmitsEffect},
-		{"ask(ok)", "ship(1)", false, replay.ContradictsDecision, replay.OmitsDecision},
+		{"ask(ok)", "ship(1)", false, replay.ReplacesOperation, replay.OmitsDecision},
 		{"charge(1)", "ship(1)", true, replay.ReplacesCall, replay.OmitsCall},
 		{"ask(ok)", "ask(sure)", true, replay.ReplacesOperation, replay.ReplacesOperation},
 		{"ask(ok)", "wait(paid)", true, replay.ReplacesOperation, replay.ReplacesOperation},

@@ -41,7 +41,8 @@ func newOwedCalls(h *calls.History) owedCalls {
 		o.add(calls.ChangedCall{RecordedCall: call})
 	}
 	for _, call := range h.ChangedCalls {
-		if call.Owed = call.Owed || h.Change == calls.NoChange; call.Owed || h.NoExemption { // older leaders do not mark them
+		call.Owed = call.Owed || h.Change == calls.NoChange
+		if call.Owed || (h.Strict && !call.Passed) {
 			o.add(call)
 		}
 	}

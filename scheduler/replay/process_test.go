@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/migrate"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -50,13 +51,17 @@ func newProcess(w *world, e *state.Execution) *process {
 	v, body := w.store.View(), w.code[e.Target]
 	p := &process{w: w, execution: e, id: e.ID().String(), call: formatCall(e.Target, v.Step(e.ID().StepID()).Arguments), hasEffect: body == "",
 		history: calls.HistoryOf(v, e), threads: parseThreads(body), counts: map[string]int{}}
-	p.history.NoExemption = w.noExemption
-	p.attempt = replay.New(e.Run, e.Target, p.history)
 	p.log("starts")
 	if e.Step == 1 {
-		p.attempt.Strict = w.strict
-		p.save(calls.Observed{Strict: &w.strict, NoExemption: w.noExemption})
+		p.history.Strict = w.strict
+		p.history.NoExemption = w.strict && !w.oldDefaults
+		p.save(calls.Observed{Strict: &w.strict, NoExemption: p.history.NoExemption})
 	}
+	migrated, record := migrate.History(p.history)
+	if len(record) > 0 && !w.beforeUpgrade {
+		p.save(calls.Observed{List: record})
+	}
+	p.attempt = replay.New(e.Run, e.Target, migrated)
 	if strings.HasSuffix(e.Target, "_key") {
 		p.claim(strings.Trim(strings.TrimPrefix(p.call, e.Target), "()"))
 	}

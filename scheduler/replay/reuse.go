@@ -55,7 +55,7 @@ func (a *Attempt) nextReuse() (held int, earlier calls.ChangedCall) {
 // isOnlyCandidate reports whether one call is held, and at most one of a target is unmatched, so that the
 // order of threads does not matter.
 func (a *Attempt) isOnlyCandidate(target string) bool {
-	return len(a.held) == 1 && max(a.owed.byTarget[target], a.exempt.byTarget[target]) <= 1
+	return len(a.held) == 1 && max(a.owed.byTarget[target], a.changed.byTarget[target]) <= 1
 }
 
 // resembles reports whether a call may be an earlier one with other arguments, or with a renamed task.

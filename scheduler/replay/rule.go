@@ -1,7 +1,6 @@
 package replay
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -10,12 +9,12 @@ import (
 )
 
 // The rule: a strict function starts nothing new, and does not return, until it has made all its
-// recorded calls, questions and waits again. exemption.go has the one exemption.
+// recorded calls, questions and waits again.
 
 // owesBefore reports whether the function has yet to make something that the new call c must follow.
 func (a *Attempt) owesBefore(c *Call) bool {
 	switch {
-	case a.owed.isRenewedBy(c), a.NoExemption && c.Replay.Accepted:
+	case a.owed.isRenewedBy(c), c.Replay.Accepted:
 		return false
 	case a.interrupted:
 		return a.owed.byTarget[c.Target] > 0
@@ -48,19 +47,20 @@ func (a *Attempt) owedBefore(c *Call) calls.ChangedCall {
 
 // Return returns the conflict of a strict function that returns too early, or nil.
 func (a *Attempt) Return() *Conflict {
-	if found := cmp.Or(a.omission(), a.repeatedEarlyReturn()); found != nil && a.Strict {
+	if found := a.omission(); found != nil && a.Strict {
 		found.Kind = ReturnsEarly
 		return found
 	}
 	return nil
 }
 
-// ContinueAsNew is like Return for a workflow that calls continue_as_new(). It has no exemption, because
-// the next run could repeat any call.
+// ContinueAsNew is like Return for a workflow that calls continue_as_new(). Even a call with
+// calls.ChangedCall.Passed counts, because the next run could repeat it.
 func (a *Attempt) ContinueAsNew() *Conflict {
-	found, omitted := a.Return(), a.omittedExemptCall()
+	found := a.Return()
+	omitted := a.omittedChangedCall()
 	if found == nil && a.Strict && omitted.Step != 0 {
-		return &Conflict{Kind: ContinuesEarly, Earlier: omitted}
+		return &Conflict{Kind: ReturnsEarly, Earlier: omitted}
 	}
 	return found
 }
@@ -74,8 +74,8 @@ func (a *Attempt) omission() *Conflict {
 		return &Conflict{Kind: OmitsCall, Earlier: call}
 	}
 	o := a.operations.firstMissing("")
-	if o == nil && a.NoExemption {
-		o = a.contradicted(true)
+	if decided := a.contradicted(true); o == nil && decided != nil && a.Strict && !a.operations.journal.Passed {
+		o = decided
 	}
 	if o != nil && !hasGenerator(a.ahead, a.sized) {
 		return &Conflict{Kind: OmitsCall, EarlierOperation: o}
@@ -87,14 +87,15 @@ func (a *Attempt) omission() *Conflict {
 // call is compared only with the calls of an earlier clean-up, and the function may return at any time.
 func (a *Attempt) Interrupt() (d Decision) {
 	a.interrupted = true
-	for _, call := range slices.Concat(slices.Collect(maps.Values(a.owed.unmatched)), slices.Collect(maps.Values(a.exempt.unmatched))) {
+	for _, call := range slices.Concat(slices.Collect(maps.Values(a.owed.unmatched)), slices.Collect(maps.Values(a.changed.unmatched))) {
 		if !call.Cleanup {
 			a.owed.remove(call.Step)
-			a.exempt.remove(call.Step)
+			a.changed.remove(call.Step)
 		}
 	}
 	clear(a.operations.missing)
-	a.operations.decided, a.exempt.last = nil, nil
+	a.operations.decided = nil
+	a.changed.last = nil
 	a.releaseCalls(&d)
 	a.releaseOperations(&d)
 	return d

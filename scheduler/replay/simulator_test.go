@@ -28,25 +28,18 @@ func TestStrictSimulator(t *testing.T) {
 	}
 	first, last := faulttest.Seeds(t, "COFLUX_STRICT_SEEDS", count)
 	for seed := first; seed <= last; seed++ {
-		passed := t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			t.Run("with the exemption", func(t *testing.T) { simulate(t, seed, true) })
-			t.Run("without the exemption", func(t *testing.T) { simulate(t, seed, false) })
-		})
+		passed := t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { simulate(t, seed) })
 		if !passed {
 			t.Errorf("replay: COFLUX_STRICT_SEEDS=%d-%[1]d go test ./scheduler/replay -run StrictSimulator", seed)
 		}
 	}
 }
 
-func simulate(t *testing.T, seed uint64, exempt bool) {
+func simulate(t *testing.T, seed uint64) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	kind := pick(random, edits)
-	for kind.exempt && exempt {
-		kind = pick(random, edits)
-	}
 	original := generate(random)
 	w := newWorld(t, random, original, true)
-	w.noExemption = !exempt
 	w.runWithFaults()
 	if len(w.stops) > 0 {
 		t.Fatal("unchanged code has stopped")
@@ -70,9 +63,7 @@ func simulate(t *testing.T, seed uint64, exempt bool) {
 		}
 		done[purposeOf(effect)] = true
 	}
-	// After a deploy, the exemption compares a new call with the items that a map of its task has left.
-	mayStop := exempt && !kind.hidden && strings.Contains(fmt.Sprint(original), "first:")
-	if maps.Equal(original, edited) && !mayStop && (!succeeded || len(w.stops)+len(w.warnings) > 0) {
+	if maps.Equal(original, edited) && (!succeeded || len(w.stops)+len(w.warnings) > 0) {
 		t.Fatalf("unchanged code: succeeded = %v, with %d stops and %d warnings", succeeded, len(w.stops), len(w.warnings))
 	}
 	for _, purpose := range original.purposes("flow") {
@@ -219,8 +210,6 @@ type edit struct {
 	name string
 	// hidden makes it a function that is not deterministic, instead of new code.
 	hidden bool
-	// exempt means that the exemption lets it repeat an effect.
-	exempt bool
 	// replace returns the new text for a statement. It may change other functions.
 	replace func(p program, text string) string
 }
@@ -249,7 +238,7 @@ var edits = []edit{
 		}
 		return text
 	}},
-	{name: "other task", exempt: true, replace: func(p program, text string) string {
+	{name: "other task", replace: func(p program, text string) string {
 		if s := parseStatement(text); slices.Contains(effectTasks, s.name) {
 			p["other"] = ""
 			return strings.Replace(text, s.name, "other", 1)

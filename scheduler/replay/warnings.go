@@ -28,8 +28,8 @@ func (a *Attempt) omittedEffect(returned bool) *Conflict {
 	if !returned && !a.mayHaveDiverged {
 		return nil
 	}
-	if omitted := a.omittedExemptCall(); omitted.Step != 0 {
-		return &Conflict{Kind: OmitsEffect, Earlier: omitted, Others: len(a.exempt.unmatched) - 1}
+	if omitted := a.omittedChangedCall(); omitted.Step != 0 {
+		return &Conflict{Kind: OmitsEffect, Earlier: omitted, Others: len(a.changed.unmatched) - 1}
 	}
 	return nil
 }

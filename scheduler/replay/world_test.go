@@ -28,9 +28,10 @@ type world struct {
 	serves         map[state.Class]bool
 	workspace, run string
 	strict         bool
-	noExemption    bool
 	code           program
 	processes      []*process
+	// oldDefaults keeps the workflow from declaring NoExemption. beforeUpgrade omits calls.OwesAll.
+	oldDefaults, beforeUpgrade bool
 	// modules has the module of each task that is not in "m". extra is declared besides the code.
 	modules map[string]string
 	extra   []state.DeclaredTarget

@@ -9,19 +9,20 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// The one exemption from the rule: after a change, a function may add, remove and reorder calls. What it
-// has not made again since then holds back only a call that may repeat or contradict it. An attempt
-// with NoExemption owes all of that as well.
+// These comparisons find the earlier call or decision that a new call may repeat or contradict. They cover
+// what the rule does not: the calls inside other calls, the later items of a renamed map, and what an
+// attempt does not owe. See "Strict runs" in DESIGN.md.
 
 // hasConflict reports whether conflictOf would find a conflict. It is cheap.
 func (a *Attempt) hasConflict(c *Call) bool {
-	return !c.Replay.Accepted && (a.mayRepeat(c) || a.exempt.nestedRepeatedBy(c).Step != "" || a.contradictedByCall(c) != nil)
+	return !c.Replay.Accepted &&
+		(a.mayRepeat(c) || a.changed.nestedRepeatedBy(c).Step != "" || a.contradictedByCall(c) != nil)
 }
 
-// mayRepeat reports whether a new call may repeat one from before the change. Without the exemption, the
+// mayRepeat reports whether a new call may repeat one from before the change. If those are all owed, the
 // rule already holds it, unless it is a later item of a map whose task was renamed.
 func (a *Attempt) mayRepeat(c *Call) bool {
-	return (!a.NoExemption || a.exempt.gone > 0) && a.exempt.mayBeRepeatedBy(c)
+	return (!a.changed.allOwed || a.changed.gone > 0) && a.changed.mayBeRepeatedBy(c)
 }
 
 // conflictOf returns the recorded effect that a new call may repeat, or the recorded decision that it
@@ -31,9 +32,9 @@ func (a *Attempt) conflictOf(c *Call) *Conflict {
 		return nil
 	}
 	if a.mayRepeat(c) {
-		return a.repetition(c, a.exempt.repeatedBy(c))
+		return a.repetition(c, a.changed.repeatedBy(c))
 	}
-	if step := a.exempt.nestedRepeatedBy(c).Step; step != "" {
+	if step := a.changed.nestedRepeatedBy(c).Step; step != "" {
 		return &Conflict{Kind: RepeatsNestedCall, Call: c, Step: step, Run: a.run, DifferenceID: core.DifferenceID("0", a.callHash(c))}
 	}
 	decided := a.contradictedByCall(c)
@@ -82,31 +83,16 @@ func (a *Attempt) contradictedBy(o *Operation) *calls.Operation {
 // contradicted returns the oldest decision that has not been replayed, or nil. Unless anywhere is set,
 // it counts only once the replay has reached its place, so that a call can be added further up.
 func (a *Attempt) contradicted(anywhere bool) *calls.Operation {
-	if decided := a.operations.decided; len(decided) > 0 && (anywhere || !a.exempt.isBefore(decided[0].Decision.Follows)) {
+	decided := a.operations.decided
+	if len(decided) > 0 && (anywhere || !a.changed.isBefore(decided[0].Decision.Follows)) {
 		first := decided[0]
 		return &first
 	}
 	return nil
 }
 
-// omittedExemptCall returns the oldest call from before the change that the function has not made again.
+// omittedChangedCall returns the oldest call from before the change that the function has not made again.
 // Its Step is 0 if there is none.
-func (a *Attempt) omittedExemptCall() calls.ChangedCall {
-	return a.exempt.unmatched.oldest(a.isOutsideMaps)
-}
-
-// repeatedEarlyReturn returns what a function omits that was stopped at an early return before the change,
-// or nil. An omission then shows that the change has not corrected that.
-func (a *Attempt) repeatedEarlyReturn() *Conflict {
-	if !a.returnedEarly {
-		return nil
-	}
-	isSkipped := func(c calls.ChangedCall) bool { return c.Skipped && a.isOutsideMaps(c) }
-	if omitted := a.exempt.unmatched.oldest(isSkipped); omitted.Step != 0 {
-		return &Conflict{Kind: OmitsCall, Earlier: omitted}
-	}
-	if decided := a.contradicted(true); decided != nil {
-		return &Conflict{Kind: OmitsCall, EarlierOperation: decided}
-	}
-	return nil
+func (a *Attempt) omittedChangedCall() calls.ChangedCall {
+	return a.changed.unmatched.oldest(a.isOutsideMaps)
 }

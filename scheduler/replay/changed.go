@@ -9,10 +9,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
-// exemptCalls tracks the calls from before a change that this attempt has not made again.
-type exemptCalls struct {
+// changedCalls tracks the calls from before a change that this attempt has not made again.
+type changedCalls struct {
 	change    string // as in calls.History
 	unmatched callSet
+	allOwed   bool // they are all in owedCalls too
 	// byTarget counts the unmatched calls by their own and their nested targets. exclusiveByTarget
 	// counts those that are Exclusive.
 	byTarget, exclusiveByTarget map[string]int
@@ -32,8 +33,8 @@ type exemptCalls struct {
 	waiting map[string]int // the latest unmatched step of each target in calls.History.WaitingCalls
 }
 
-func newExemptCalls(h *calls.History) exemptCalls {
-	c := exemptCalls{change: cmp.Or(h.Change, calls.ChangeOfCode), last: h.LastCall}
+func newChangedCalls(h *calls.History) changedCalls {
+	c := changedCalls{change: cmp.Or(h.Change, calls.ChangeOfCode), last: h.LastCall, allOwed: h.Strict}
 	if c.change == calls.NoChange || len(h.ChangedCalls)+len(h.WaitingCalls) == 0 {
 		return c
 	}
@@ -41,6 +42,7 @@ func newExemptCalls(h *calls.History) exemptCalls {
 	c.guarded, c.waiting, c.unmapped = map[string]state.UnmatchedCall{}, map[string]int{}, map[string][]int{}
 	for _, call := range h.ChangedCalls {
 		c.unmatched[call.Step] = call
+		c.allOwed = c.allOwed && !call.Passed
 		c.count(call, 1)
 		for _, target := range append([]string{call.Target}, call.Nested...) {
 			c.steps[target] = append(c.steps[target], call.Step)
@@ -59,7 +61,7 @@ func newExemptCalls(h *calls.History) exemptCalls {
 	return c
 }
 
-func (c *exemptCalls) count(call calls.ChangedCall, n int) {
+func (c *changedCalls) count(call calls.ChangedCall, n int) {
 	for _, target := range call.Nested {
 		c.byTarget[target] += n
 	}
@@ -72,7 +74,7 @@ func (c *exemptCalls) count(call calls.ChangedCall, n int) {
 }
 
 // remove stops comparing new calls with an earlier one.
-func (c *exemptCalls) remove(step int) {
+func (c *changedCalls) remove(step int) {
 	if call, ok := c.unmatched[step]; ok {
 		delete(c.unmatched, step)
 		c.count(call, -1)
@@ -80,7 +82,7 @@ func (c *exemptCalls) remove(step int) {
 }
 
 // match records that the attempt has made the call of a step.
-func (c *exemptCalls) match(step int) {
+func (c *changedCalls) match(step int) {
 	maps.DeleteFunc(c.waiting, func(_ string, waiting int) bool { return waiting == step })
 	call, ok := c.unmatched[step]
 	if c.last != nil && c.last.Step == step {
@@ -103,7 +105,7 @@ func (c *exemptCalls) match(step int) {
 
 // noteCall records that a call has the given step. If that is from after the change, it may have
 // replaced the last earlier call.
-func (c *exemptCalls) noteCall(made *Call, step int) {
+func (c *changedCalls) noteCall(made *Call, step int) {
 	if c.last != nil && step > c.last.Step && (made.Target == c.last.Target || len(c.unmatched) == 0) {
 		c.last = nil
 	}
@@ -111,7 +113,7 @@ func (c *exemptCalls) noteCall(made *Call, step int) {
 
 // takeWaiting returns the step of a call from before a suspend() that a new call may have repeated, or
 // 0. It returns each step once.
-func (c *exemptCalls) takeWaiting(newCall *Call) int {
+func (c *changedCalls) takeWaiting(newCall *Call) int {
 	step := c.waiting[newCall.Target]
 	delete(c.waiting, newCall.Target)
 	return step
@@ -119,7 +121,7 @@ func (c *exemptCalls) takeWaiting(newCall *Call) int {
 
 // oldestByTarget returns the oldest unmatched call of each target, except the later items of maps
 // that are in progress.
-func (c *exemptCalls) oldestByTarget(run string, ahead []string) (oldest []state.UnmatchedCall) {
+func (c *changedCalls) oldestByTarget(run string, ahead []string) (oldest []state.UnmatchedCall) {
 	if len(c.unmatched) == 0 {
 		return nil
 	}
@@ -136,7 +138,7 @@ func (c *exemptCalls) oldestByTarget(run string, ahead []string) (oldest []state
 }
 
 // dropMatched removes the matched steps from the start of the list of a target, and returns the rest.
-func (c *exemptCalls) dropMatched(lists map[string][]int, target string) []int {
+func (c *changedCalls) dropMatched(lists map[string][]int, target string) []int {
 	for len(lists[target]) > 0 && c.unmatched[lists[target][0]].Step == 0 {
 		lists[target] = lists[target][1:]
 	}
@@ -144,7 +146,7 @@ func (c *exemptCalls) dropMatched(lists map[string][]int, target string) []int {
 }
 
 // mayBeRepeatedBy reports whether a new call may repeat an unmatched one.
-func (c *exemptCalls) mayBeRepeatedBy(newCall *Call) bool {
+func (c *changedCalls) mayBeRepeatedBy(newCall *Call) bool {
 	for target, n := range c.exclusiveByTarget {
 		if n > 0 && newCall.mustFollow(target) {
 			return true
@@ -156,7 +158,7 @@ func (c *exemptCalls) mayBeRepeatedBy(newCall *Call) bool {
 
 // nestedRepeatedBy returns a nested call that a new one may repeat, because the new one has its target
 // and is inserted among the earlier calls. Its Step is "" if there is none.
-func (c *exemptCalls) nestedRepeatedBy(newCall *Call) state.UnmatchedCall {
+func (c *changedCalls) nestedRepeatedBy(newCall *Call) state.UnmatchedCall {
 	if c.last == nil || newCall.Target == c.last.Target || !newCall.mustFollow(c.last.Target) {
 		return state.UnmatchedCall{}
 	}
@@ -164,13 +166,13 @@ func (c *exemptCalls) nestedRepeatedBy(newCall *Call) state.UnmatchedCall {
 }
 
 // isBefore reports whether the replay has yet to reach the earlier call of a step.
-func (c *exemptCalls) isBefore(step int) bool {
+func (c *changedCalls) isBefore(step int) bool {
 	return c.reached < step && c.unmatched[step].Step != 0
 }
 
 // repeatedBy returns the oldest unmatched call that a new call may repeat, of the same target if
 // possible.
-func (c *exemptCalls) repeatedBy(newCall *Call) calls.ChangedCall {
+func (c *changedCalls) repeatedBy(newCall *Call) calls.ChangedCall {
 	if c.byTarget[newCall.Target] > 0 {
 		return c.unmatched.oldest(func(call calls.ChangedCall) bool { return IncludesTarget(call, newCall.Target) })
 	}
