@@ -2,6 +2,7 @@ package pyexec
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/pyexec/project"
 )
@@ -24,8 +25,10 @@ func (py *python) keepDeployedDefaults() {
 	if !project.IsOldBundle(py.dir) {
 		return
 	}
+	replaced := importCallsVariable(py.project)
 	py.project = py.project.WithOldDefaults()
 	scope := oldDefaultsScope(py.project.HasEdition())
+	py.env = slices.DeleteFunc(py.env, func(variable string) bool { return variable == replaced })
 	py.env = append(py.env, oldDefaultsVariable+"="+scope, importCallsVariable(py.project))
 }
 

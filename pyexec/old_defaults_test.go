@@ -56,6 +56,10 @@ func TestOldDefaults(t *testing.T) {
 				t.Errorf("%s: got the variables %q, want the scope %q", name, env, c.scope)
 			}
 		}
+		allowsImportCalls := c.job.Code != "" && c.scope == "all"
+		if slices.Contains(env, "COFLUX_IMPORT_CALLS=") == allowsImportCalls { // Python takes the first of two
+			t.Errorf("%s: got the variables %q", name, env)
+		}
 		if x.keepsProcess != c.keepsProcess {
 			t.Errorf("%s: keepsProcess is %v", name, x.keepsProcess)
 		}

@@ -51,8 +51,8 @@ func (f *format) checkUnknownOutcomes() {
 	f.queryNode.ExpectFailure("EffectUnknown", "runs", "result", f.runs["stopped"])
 	if f.withinRetention(400 * 24 * time.Hour) {
 		f.awaitOutput("once list transfer:late", "transfer:late +unknown")
-		f.expectRun(`"EffectUnknown"`, "accounts/pay", "late")
-		f.expectEffects("transferred late", "", ", and caught", ", and caught")
+		f.queryNode.ExpectFailure("EffectUnknown: pay was stopped", "submit", "--result", "accounts/pay", "late")
+		f.expectEffects("transferred late", "", ", and caught")
 	}
 	f.expectEffects("transferred stopped", "")
 	listed := f.coflux("failures", "-o", "json")

@@ -37,12 +37,14 @@ func (f *format) checkEndedOnceKeys() {
 	for _, tt := range []struct{ name, status, result string }{
 		{"succeeded", "succeeded", `"paid 500"`},
 		{"failed", "failed", `"same key"`},
-		{"unknown", "unknown", `"EffectUnknown"`},
-		{"interrupted", "unknown", `"EffectUnknown"`},
 		{"erased", "erased", `"OnceError"`},
 	} {
 		f.awaitOutput("once list", "charge:"+tt.name+" +"+tt.status)
 		f.expectRun(tt.result, "payments/settle", tt.name)
+	}
+	for _, name := range []string{"unknown", "interrupted"} {
+		f.awaitOutput("once list", "charge:"+name+" +unknown")
+		f.queryNode.ExpectFailure("EffectUnknown: settle was stopped", "submit", "--result", "payments/settle", name)
 	}
 	f.expectRun(`"OnceError"`, "payments/settle", "succeeded", "600")
 	f.expectEffects("once charged ", "succeeded", "failed", "failed", "unknown", "interrupted", "erased")

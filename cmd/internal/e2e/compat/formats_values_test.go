@@ -86,7 +86,7 @@ func (f *format) checkKeys(module string, kinds []string) {
 }
 
 // checkSentCode checks that a workflow of ../testdata/formats/code/notebook.py resumes from its stored
-// code, and that the script finds its cached result when it runs with this build's package.
+// code, and that the script runs with this build's package. Its cache starts empty.
 func (f *format) checkSentCode() {
 	f.T.Helper()
 	if f.runs["notebook"] == "" || !f.hasSamePython() {
@@ -111,7 +111,5 @@ func (f *format) checkSentCode() {
 			f.T.Errorf("notebook.py %s: %v, want %s%s", depth, err, want, out)
 		}
 	}
-	if installedVersion("cloudpickle") == f.runs["cloudpickle"] { // its source is part of the key
-		f.expectEffects("notebook cached ", "1", "2")
-	}
+	f.expectEffects("notebook cached ", "1", "1", "2")
 }
