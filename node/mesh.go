@@ -47,7 +47,7 @@ type mesh struct {
 	joinServer  *keys.JoinServer
 	rotator     *keys.Rotator
 	unconfirmed unconfirmedState
-	startedAt time.Time // when gossip was started
+	startedAt   time.Time // when gossip was started
 }
 
 // openMesh opens gossip and Raft.
@@ -61,7 +61,7 @@ func (n *Node) openMesh() (err error) {
 		Boot:            id.Boot,
 		Version:         n.cfg.Version,
 		Schema:          n.store.Formats().MaxSchema(),
-		MinSchema: state.Baseline,
+		MinSchema:       state.Baseline,
 		MemoryLimit:     debug.SetMemoryLimit(-1), // only reads it
 		Label:           gossipLabel,
 		SecretKeys:      keys.GossipKeys(n.keys.Secrets()),
@@ -124,7 +124,7 @@ func (n *Node) openLeader() {
 		TestClock:          n.cfg.testLogTime(),
 		Trace:              n.trace,
 		Self:               id.NodeID,
-		CheckOlderNodes: n.checkOlderNodes,
+		CheckOlderNodes:    n.checkOlderNodes,
 		InitialRequests:    n.initialRequests,
 		Archive:            n.archive,
 		Fence:              n.fenceFrom,

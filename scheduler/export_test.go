@@ -11,7 +11,6 @@ type Envelope = envelope
 
 var (
 	AdmissionOf    = admissionOf
-	FormatOf       = formatOf
 	Kinds          = kinds
 	RequiredAccess = requiredAccess
 	Wire           = wire

@@ -9,16 +9,12 @@ import (
 // blobs. It may repeat the value's References.
 type Holds struct {
 	// IDs has the IDs of assets, of single files (FileID), and of the runs that own its handles and
-	// streams.
+	// streams. It may also have "?", which asks a leader of version 0.6.0 not to drop the report.
 	IDs []string `codec:"i,omitempty"`
 }
 
 // maxHeldIDs and maxHeldIDBytes limit the size of a report in a row.
 const maxHeldIDs, maxHeldIDBytes = 128, 32
-
-// HiddenID is in a report if a scan of the value would not find all of its other IDs.
-const HiddenID = "?"
-
 
 // NewHolds returns the report with the given IDs. It returns nil if ids is nil or too large, so that
 // the value is scanned instead.
@@ -42,4 +38,3 @@ func IsRunID(id string) bool { return strings.HasPrefix(id, "R") }
 
 // FileID returns the ID by which a report names an entry of an asset, which has only a blob key.
 func FileID(blobKey string) string { return "F" + blobKey[:min(len(blobKey), maxHeldIDBytes-1)] }
-

@@ -39,8 +39,6 @@ type Member struct {
 // Supports reports whether the node's last reported version supports a schema number.
 func (m *Member) Supports(schema int) bool { return m.Schema >= schema }
 
-
-
 func (*Member) table() Table  { return TableMembers }
 func (m *Member) key() string { return m.ID }
 

@@ -16,7 +16,7 @@ import (
 )
 
 // sharedDifferenceID returns the ID that a conflict has in all runs that stop at the same difference.
-// It returns "" if they cannot be told from others, or if the leader is too old to decide for them.
+// It returns "" if they cannot be told from others.
 func (e *execution) sharedDifferenceID(change string, c *replay.Conflict, recorded core.Call) string {
 	h := e.assign.History
 	if h == nil || h.Workflow == "" || c.Kind == replay.RepeatsMovedDecision || c.EarlierOperation == nil && recorded.Module == "" {

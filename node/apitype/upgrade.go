@@ -17,4 +17,3 @@ type Downgrade struct {
 	// earlier. It is absent until all nodes and workers support newer data formats.
 	Until int64 `json:"until,omitempty"`
 }
-

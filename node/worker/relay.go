@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/storage/streams"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
-	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
 // Relay forwards frames between an agent that is attached to this node and the leader, until either

@@ -241,7 +241,6 @@ func failingCondition(e *state.Execution) string {
 	return failingPrefix + e.Workspace + " " + e.Module + "/" + e.Target
 }
 
-
 // hasOtherBackfillFailures reports whether a run belongs to a backfill in which other values have
 // failed or are being rerun. The run's success does not mean that they have recovered.
 func (w *alertEvaluator) hasOtherBackfillFailures(e *state.Execution, schedule string) bool {

@@ -290,4 +290,3 @@ func putNotification(d *core.Decision, a *state.Alert, events []AlertEvent, omit
 func newNotificationID(d *core.Decision) string {
 	return d.NewID("A"+base36(d.Now), 4, func(id string) bool { return d.Notification(id) != nil })
 }
-

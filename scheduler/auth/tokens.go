@@ -146,4 +146,3 @@ func ValidPattern(pattern string) bool {
 
 // unknownRoleMessage is the error message for a role that does not exist.
 const unknownRoleMessage = "unknown role %q: use read, submit, worker, operate or admin, or desk:GROUP for workflows with share=\"GROUP\""
-

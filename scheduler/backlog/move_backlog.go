@@ -39,7 +39,6 @@ func newMoveSweep(d *core.Decision, deployment *state.Deployment, withdrawn []st
 	return s
 }
 
-
 // isSwept reports whether a sweep moves e. A deploy leaves delayed runs to their timers, or it would
 // rewrite them each time.
 func (m *Mover) isSwept(s *state.Sweep, e *state.Execution) bool {

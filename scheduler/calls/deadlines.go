@@ -2,7 +2,6 @@ package calls
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-
 // ArrivedAt returns the log time at which the response to an input counts as having arrived, for
 // comparison with a deadline. An event may have been queued, and a timer may have fired late.
 func ArrivedAt(in *state.Input) int64 {

@@ -28,7 +28,6 @@ func WritesLayouts(v *state.View, s *state.Step, e *state.Execution) bool {
 
 func sharesObjects(v state.Value) bool { return v.SharesObjects() }
 
-
 // SharingWarnings returns a warning if a repair, which may be nil, has replaced only some of the
 // arguments of step s that share objects.
 func SharingWarnings(s *state.Step, repair *state.Repair) []string {

@@ -43,7 +43,6 @@ func (t *Timetable) SetCalendar(calendar Calendar, policy string) error {
 	return nil
 }
 
-
 // MovesDueTimes reports whether a non-working day moves due times instead of dropping them.
 func (t *Timetable) MovesDueTimes() bool {
 	return t.expression != nil && (t.nonWorkingPolicy == Before || t.nonWorkingPolicy == After || t.phrase != nil && t.phrase.nth > 0 || t.monthDays.countsWorkingDays())

@@ -135,7 +135,6 @@ func (p *placer) openGate(c state.Class, g *state.Gate) (opened bool) {
 	return opened
 }
 
-
 // add adds the executions of a class to the placement. Draining sessions accept only a few
 // executions, so for these sessions the queue is searched past its head.
 func (p *placer) add(c state.Class, eligible []*candidate) {

@@ -25,8 +25,7 @@ import (
 //
 // The desk roles satisfy only PermDesk, so every other route refuses them, including routes added
 // later. The desk routes build their own documents instead of filtering the documents of other
-// routes. A role carries its groups in its name (desk:office), because an older node grants nothing
-// to an unknown role, but would ignore a new field.
+// routes. A role carries its groups in its name (desk:office).
 func Desk(s *base.Service, w http.ResponseWriter, r *http.Request) (*apitype.Desk, error) {
 	access, err := s.Scope(r)
 	if err != nil {

@@ -139,7 +139,6 @@ func (p *Client) GetJSON(ctx context.Context, id, path string, v any) error {
 	return json.NewDecoder(io.LimitReader(body, 1<<20)).Decode(v)
 }
 
-
 // errPeerNotFound and errPeerFull represent a peer's 404 and 507 responses.
 var (
 	errPeerNotFound = errors.New("not found on the peer")

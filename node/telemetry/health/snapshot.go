@@ -9,9 +9,8 @@ import (
 
 // Snapshot holds the data that the checks examine.
 type Snapshot struct {
-	Now  time.Time
-	Mesh apitype.Nodes
-	// Diagnostics is nil if the node is too old to report them.
+	Now         time.Time
+	Mesh        apitype.Nodes
 	Diagnostics *apitype.Diagnostics
 	// Workspaces is empty without a quorum.
 	Workspaces []Workspace

@@ -52,7 +52,6 @@ type Query struct {
 	Timeout time.Duration `json:"patience,omitempty"`
 }
 
-
 // Steps is a list of inclusive ranges of step numbers.
 type Steps [][2]int
 
