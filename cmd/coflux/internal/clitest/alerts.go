@@ -26,6 +26,6 @@ func fakeAlerts(mux *http.ServeMux) {
 		}
 	}
 	mux.HandleFunc("POST /api/test_alert", replyByName(map[string]string{"W1 ops": `{"delivered":true,"trouble":null}`, "W1 oops": `{"delivered":false,"trouble":"the server returned 500"}`,
-		"W1 slow": `{"delivered":false,"trouble":null}`, "W1 old": "", " machines": `{"delivered":true,"trouble":null}`}))
+		"W1 slow": `{"delivered":false,"trouble":null}`, " machines": `{"delivered":true,"trouble":null}`}))
 	mux.HandleFunc("POST /api/delete_alert", replyByName(map[string]string{"W1 ops": "", " machines": ""}))
 }

@@ -149,6 +149,8 @@ func NewFakeNode() *FakeNode {
 		mux.HandleFunc("GET /topics/workspaces/W1/"+name, text(doc))
 		mux.HandleFunc("GET /topics/workspaces/W3/"+name, text("{}"))
 	}
+	mux.HandleFunc("GET /api/schedule_runs", text(`{"cursor":null,"entries":[
+ {"at":1795330800000,"status":"pending"},{"at":1795244400000,"runId":"Rgood","status":"completed"}]}`))
 	mux.HandleFunc("GET /api/failures", text(`{"groups":[],"groupCount":0,"total":0,"unknown":{"total":10000,"inFailedRuns":0,"effects":[
  {"key":"charge:7","target":"charge","stepId":"Rgone:2","at":1795417523552,"remedies":[{"when":"if it had none","command":"coflux once forget --undone 'charge:7'"}]},
  {"target":"wire","stepId":"Rgood:3","items":5,"at":1795417523552,"workflow":"shop/pay","runStatus":"completed",
