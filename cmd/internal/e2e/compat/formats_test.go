@@ -245,14 +245,21 @@ func (f *format) checkStoredSchema(want int) {
 // multi-machine meshes had no secret.
 func (f *format) checkUpgradeRequirements() {
 	f.T.Helper()
+	instructions := "stop all nodes and workers"
+	if f.number == e2e.NewestFormat(f.T) {
+		instructions = "one machine at a time"
+	}
 	for _, tt := range []struct {
 		args              []string
 		firstFormatOutput string // expected output for the first format
 		firstFormatStatus int
 		laterFormatOutput string
 	}{
-		{[]string{"--data-dir", "n1"}, "(?s)November 2026.*no other nodes.*Workflow options are converted", 0, "(?s)written by version 0.*no other nodes"},
-		{[]string{"--data-dir", "second", "--bind", "0.0.0.0", "--insecure"}, "(?s)stop all nodes.*Before upgrading: the 2 nodes of this mesh need a shared secret.*coflux-node init", 1, "one machine at a time"},
+		{[]string{"--data-dir", "n1"}, "(?s)before version 0.1.0.*no other nodes.*Workflow options are converted", 0,
+			"(?s)written by .*version 0.*no other nodes"},
+		{[]string{"--data-dir", "second", "--bind", "0.0.0.0", "--insecure"},
+			"(?s)stop all nodes.*Before upgrading: the 2 nodes of this mesh need a shared secret.*coflux-node init", 1,
+			instructions},
 	} {
 		want, status := tt.laterFormatOutput, 0
 		if f.number == 1 {
@@ -265,7 +272,7 @@ func (f *format) checkUpgradeRequirements() {
 	}
 	// Only a mesh that cannot record failures repeats them.
 	o := e2e.RunBinary(f.T, f.Dir, nil, e2e.WaitTimeout, "coflux-node", "check-upgrade", "--data-dir", "n1")
-	_, warning, warned := strings.Cut(o.Stdout, "repeats its failed tasks")
+	_, warning, warned := strings.Cut(o.Stdout, "repeats the tasks that have failed")
 	if f.number == 3 && !strings.Contains(warning, f.runs["interrupted"]) || f.number > 3 && warned {
 		f.T.Errorf("check-upgrade has the wrong warning about durable runs: %s", o)
 	}
