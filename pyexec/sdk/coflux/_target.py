@@ -203,11 +203,15 @@ class Target(Generic[P, T, C]):
 
         return _manifest.describe_target(self)
 
-    def wire(self) -> dict[str, object]:
-        """Returns the enabled options in the format of submissions and manifests."""
+    def wire(self, is_sent: bool = False) -> dict[str, object]:
+        """Returns the enabled options in the format of submissions and manifests.
+
+        is_sent: the call carries its code, whose digest is already part of a cache key. A second
+            hash would differ between the client and the nodes.
+        """
         options = self.options.wire()
         cache = self.options.cache
-        if cache is not None and cache.code:
+        if cache is not None and cache.code and (self.stub or not is_sent):
             if self.stub:
                 raise ValueError(
                     f"{self.name}: a stub does not have the code that Cache(code=True) hashes. Use"
@@ -342,7 +346,7 @@ class Target(Generic[P, T, C]):
             params["group_id"] = group_id
         if self.kind == "workflow":  # omitted options default to the registered ones
             params.update(dict.fromkeys(self.changed))
-        params.update(self.wire())
+        params.update(self.wire(is_sent=context.send is not None))
         for argument in arguments:
             if "migrated" in argument:
                 from coflux._serialization import _migrated_calls

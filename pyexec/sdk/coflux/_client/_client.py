@@ -286,7 +286,8 @@ class Client(ScheduleMethods):
             for value, spec in zip(workflow.parameters.pack(name, args, kwargs), parameters)
         ]
         arguments = packer.arguments(values, f"{name}() was given")
-        options = {"module": workflow.module, "target": name, "type": "workflow", **workflow.wire()}
+        options: dict[str, Any] = {"module": workflow.module, "target": name, "type": "workflow"}
+        options.update(workflow.wire(is_sent=True))
         body = {
             **_packer.runtime(deployment),
             "workspaceId": self._find_workspace(create=True),

@@ -554,7 +554,7 @@ def test_display_objects_and_handles(mesh: Mesh, project: Project) -> None:
         assert "updated" in output and "found nothing" not in output
 
 
-def test_cached_results_of_older_clients_are_found(mesh: Mesh, project: Project) -> None:
+def test_cached_results_of_the_previous_release(mesh: Mesh, project: Project) -> None:
     old = project.directory.parent / "old"
     old.mkdir()
     commit = (SDK.parents[1] / ".ci/baseline").read_text().strip()  # the previous release
@@ -564,9 +564,12 @@ def test_cached_results_of_older_clients_are_found(mesh: Mesh, project: Project)
     with start_kernel(mesh, project) as kernel:
         kernel.run(f"import sys; sys.path.insert(0, {str(old)!r}); import coflux")
         assert str(old) in kernel.run("coflux.__file__").data()[0]
-        tokens = kernel.run(source).stream()
+        version = kernel.run("print(coflux.__version__)").stream()
+        old_tokens = kernel.run(source).stream().split()
     with start_kernel(mesh, project) as kernel:
-        assert kernel.run(source).stream() == tokens
+        tokens = kernel.run(source).stream().split()
+    has_same_keys = not version.startswith("0.6.")  # its keys cover other defaults
+    assert [token in old_tokens for token in tokens] == [has_same_keys] * 3
 
 
 WAITS = {
@@ -738,3 +741,40 @@ def test_kernel_loses_a_node(start_mesh: Callable[..., Mesh], project: Project) 
         assert len(set(lines)) == len(lines)
         assert len(lines) >= 200 - len(gate.nodes("free"))  # the victim may have had the only copy
         assert kernel.run("square(3)").stream() == "item 3\n"
+
+
+SHARED = """
+import abc, dataclasses, enum, logging, os, numpy, coflux, helpers
+coflux.connect()
+LARGE = numpy.arange(10**6)
+LOG = logging.getLogger("notebook")
+
+def late():
+    import helpers
+    return helpers.rate()
+
+@dataclasses.dataclass
+class Shape(abc.ABC):
+    side: int
+    def area(self): return self.side**2
+
+class Color(enum.Enum): RED = 1
+
+@coflux.task(cache=True)
+def leaf():
+    used = helpers.rate(), late(), Shape(2).area(), Color.RED, LARGE.sum(), LOG.name, LIMIT
+    return os.urandom(8).hex(), used
+
+@coflux.workflow
+def flow(): return leaf()
+"""
+
+
+def test_cached_result_is_shared_by_callers_and_kernels(mesh: Mesh, project: Project) -> None:
+    project.write("helpers.py", "def rate(): return 3")
+    with start_kernel(mesh, project) as kernel:
+        kernel.run(f"{SHARED}\nLIMIT = 1; leaf()")
+        direct, nested = kernel.run("LIMIT = 2; print(leaf()[0], flow()[0])").stream().split()
+        assert nested == direct
+    with start_kernel(mesh, project) as kernel:
+        assert kernel.run(f"{SHARED}\nLIMIT = 2; print(leaf()[0])").stream().split() == [direct]
