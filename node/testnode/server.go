@@ -21,7 +21,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/leader"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
@@ -123,8 +122,6 @@ func (s *server) handle(message []byte) (any, error) {
 		return withParams(c, s.skip)
 	case "pause":
 		return withParams(c, s.pause)
-	case "recorded_calls":
-		return withParams(c, s.recordedCalls)
 	}
 	return nil, fmt.Errorf("unknown command %q", c.Method)
 }
@@ -194,18 +191,4 @@ func (s *server) skip(ms int64) (any, error) {
 func (s *server) pause(paused bool) (any, error) {
 	s.Clock.setPaused(paused)
 	return nil, nil
-}
-
-// recordedCalls returns the steps that an execution is expected to call again as it replays.
-func (s *server) recordedCalls(execution string) (any, error) {
-	steps, view := []string{}, s.Store.View()
-	id, _ := state.ParseExecutionID(execution)
-	if e := view.Execution(id); e != nil {
-		if history := calls.HistoryOf(view, e); history != nil {
-			for _, call := range history.Calls {
-				steps = append(steps, fmt.Sprintf("%s:%d", id.Run, call.Step))
-			}
-		}
-	}
-	return steps, nil
 }

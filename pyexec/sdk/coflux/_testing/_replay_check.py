@@ -17,7 +17,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 
-from coflux import _checkpoints, _prompt
+from coflux import _prompt
 from coflux._durable import _history, _stack
 from coflux._serialization import _codec
 from coflux._target import Target
@@ -35,10 +35,6 @@ _DETERMINISM_ADVICE = (
     "A durable workflow must make the same calls when it is replayed. Get the time from"
     " coflux.now(), and get random numbers and external data from tasks."
 )
-_CHECKPOINT_ADVICE = (
-    "In a checkpointed loop, set the checkpoint after the iteration's last call. Better, use plain"
-    " variables."
-)
 
 _repr = reprlib.Repr()
 _repr.maxstring = _repr.maxother = 80
@@ -48,7 +44,6 @@ class Execution(Protocol):
     """The worker interface that a replay check uses."""
 
     job: Job
-    checkpoints: dict[str, Any]
     history: _history.History | None
 
     def serialize(self, value: object, *, keyed: bool, canonical: bool) -> Value: ...
@@ -75,7 +70,6 @@ class _Call:
     text: str
     location: str
     is_step: bool
-    positions: dict[str, int]  # the integer checkpoints when it was made
     id: str | None = None  # the step or input ID, once the node has replied
     items: list[_Value] = field(default_factory=list)  # if it is the first call of a map
 
@@ -99,7 +93,6 @@ class Step:
     calls: list[_Call] = field(default_factory=list)
     withheld: _Call | None = None
     ids: set[str] = field(default_factory=set)  # the IDs of all calls so far
-    keys: set[str] = field(default_factory=set)  # the keys of all calls sent so far
     interruptions: int = 0
     outcome: _Value | None = None  # set by the interruption just before the workflow finishes
 
@@ -111,7 +104,6 @@ class Step:
 class Attempt:
     """Checks one attempt of a durable workflow. It is thread-safe.
 
-    recorded: the steps that the node expects it to call, if a checkpoint may make it skip others.
     location: where the workflow is defined.
     """
 
@@ -119,15 +111,11 @@ class Attempt:
         self,
         execution: Execution,
         step: Step,
-        recorded: set[str] | None,
         location: str,
         fail: Callable[[BaseException], None],
     ) -> None:
         self._execution, self._step, self._location, self._fail = execution, step, location, fail
         self._name = execution.job.target
-        self._may_skip_steps = recorded is not None
-        if recorded is not None:
-            step.calls = [call for call in step.calls if call.id in recorded]
         self._lock = threading.Lock()
         self._expected: dict[str, deque[_Call]] = {}
         for call in (*step.calls, *([step.withheld] if step.withheld else [])):
@@ -149,7 +137,6 @@ class Attempt:
                 admitted, _ = self._sent.get(number, (call, False))
             if should_interrupt:
                 self._execution.interrupt()
-            self._step.keys.add(call.key)
             if call.is_step and (
                 pending_map := self._pending_maps.pop(threading.get_ident(), None)
             ):
@@ -203,7 +190,7 @@ class Attempt:
                     f"before: {earlier[index].text}",
                     f"now:    {item.text}",
                 ]
-                self._fail(self._error("made a different call", lines, self._advice()))
+                self._fail(self._error("made a different call", lines, _DETERMINISM_ADVICE))
                 self._execution.exit()
         current.compared = len(current.items)
 
@@ -218,10 +205,7 @@ class Attempt:
             if earlier is step.withheld:
                 step.withheld = None
                 step.calls.append(earlier)
-                self._check_position(earlier, call)
             return False
-        if not call.is_step and self._may_skip_steps and call.key in step.keys:
-            return False  # the node reports only which steps a checkpoint has skipped
         if not self._expected and not step.has_ended and self._may_interrupt():
             step.withheld = call
             step.interruptions += 1
@@ -285,7 +269,7 @@ class Attempt:
             self._execution.interrupt()
         if outcome != earlier:
             lines = [f"at {self._location}", f"before: {earlier.text}", f"now:    {outcome.text}"]
-            self._fail(self._error("ended differently", lines, self._advice()))
+            self._fail(self._error("ended differently", lines, _DETERMINISM_ADVICE))
             self._execution.exit()
 
     def _outcome(self, params: dict[str, Any]) -> _Value:
@@ -320,28 +304,13 @@ class Attempt:
                 return None
             if replacements:
                 lines = [f"before: {missing[0]}", f"now:    {replacements[0]}"]
-                return self._error("made a different call", lines, self._advice())
-            return self._error("dropped a call", [f"{missing[0]}"], self._advice())
+                return self._error("made a different call", lines, _DETERMINISM_ADVICE)
+            return self._error("dropped a call", [f"{missing[0]}"], _DETERMINISM_ADVICE)
 
     def _missing(self) -> list[_Call]:
         """Returns the expected calls that have not been made, oldest first."""
         missing = {call for queue in self._expected.values() for call in queue}
         return [c for c in (*self._step.calls, self._step.withheld) if c and c in missing]
-
-    def _check_position(self, withheld: _Call, call: _Call) -> None:
-        """Detects a loop that has skipped one of several equal calls."""
-        for name, before in withheld.positions.items():
-            if (now := call.positions.get(name, before)) != before:
-                lines = [
-                    f"{withheld}",
-                    f"The checkpoint {name!r} was {before} at this call, and is {now} on replay.",
-                ]
-                self._fail(self._error("dropped a call", lines, _CHECKPOINT_ADVICE))
-
-    def _advice(self) -> str:
-        if has_checkpoints(self._execution):
-            return f"{_DETERMINISM_ADVICE} {_CHECKPOINT_ADVICE}"
-        return _DETERMINISM_ADVICE
 
     def _error(self, problem: str, lines: list[str], advice: str) -> ReplayError:
         details = "".join(f"  {line}\n" for line in lines)
@@ -370,20 +339,7 @@ class Attempt:
             key += map(_identity, values)
             text = f"{params['target']}({', '.join(map(_show, values))})"
         is_step = method == "submit_execution"
-        return _Call(json.dumps(key), text, self._caller(), is_step, self._positions())
-
-    def _positions(self) -> dict[str, int]:
-        positions = {}
-        for name, stored in list(self._execution.checkpoints.items()):
-            value = stored.value if type(stored) is _checkpoints._Decoded else None
-            if type(value) is int and not name.startswith("_"):
-                positions[name] = value
-        return positions
-
-
-def has_checkpoints(execution: Execution) -> bool:
-    """Reports whether the execution has checkpoints other than Coflux's internal ones."""
-    return any(not name.startswith("_") for name in list(execution.checkpoints))
+        return _Call(json.dumps(key), text, self._caller(), is_step)
 
 
 def format_location(file: str, line: int) -> str:

@@ -166,12 +166,9 @@ class Session:
             getattr(unwrapped(target.fn), "__globals__", None),
             int(worker.execution_id.rpartition(":")[2]) - 1,
         )
-        recorded = None
-        if _replay_check.has_checkpoints(worker):
-            recorded = set(self._node.call("recorded_calls", worker.execution_id))
         location = _replay_check.format_location(*_targets.definition_site(target))
         self._attempts[worker.step] = worker.replay_check = _replay_check.Attempt(
-            worker, self._replay_steps[worker.step], recorded, location, partial(self.fail, worker)
+            worker, self._replay_steps[worker.step], location, partial(self.fail, worker)
         )
 
     def raise_divergence(self) -> None:

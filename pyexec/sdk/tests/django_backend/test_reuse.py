@@ -1,4 +1,4 @@
-"""With the edition, consecutive jobs share a process, and none is affected by an earlier one."""
+"""Consecutive jobs share a process, and none is affected by an earlier one."""
 
 import shutil
 import subprocess
@@ -45,7 +45,6 @@ async def visit_async(alias, text, statement=None):
 def copy_project(directory, tasks):
     project = shutil.copytree(HERE / "project", directory / "project")
     additions = {
-        "pyproject.toml": 'edition = "2027"\n',
         "mysite/settings.py": SETTINGS,
         "shop/tasks.py": tasks,
     }
@@ -134,11 +133,11 @@ print([bool(_registry.find("shop.tasks", f"task{{i}}").reuse) for i in range({le
 """
 
 
-@pytest.mark.parametrize("edition", ["2027", ""])
-def test_default_yields_to_other_options(tmp_path, monkeypatch, edition):
+@pytest.mark.parametrize("is_old", [False, True])
+def test_default_yields_to_other_options(tmp_path, monkeypatch, is_old):
     tasks = (f"@task\n@options({o})\nasync def task{i}(): pass\n" for i, o in enumerate(OPTIONS))
     project = copy_project(tmp_path, "".join(tasks))
-    monkeypatch.setenv("COFLUX_PROJECT_DIR", str(project))
-    monkeypatch.setenv("COFLUX_EDITION", edition)
+    if is_old:
+        monkeypatch.setenv("COFLUX_OLD_DEFAULTS", "all")
     output = subprocess.check_output([sys.executable, "-c", LIST_REUSE], cwd=project, text=True)
-    assert output.strip() == str([is_reused and bool(edition) for is_reused in OPTIONS.values()])
+    assert output.strip() == str([is_reused and not is_old for is_reused in OPTIONS.values()])

@@ -12,11 +12,10 @@ from unittest import mock
 import pytest
 
 import coflux
-from coflux import Checkpoint, Prompt, task, workflow
+from coflux import Prompt, task, workflow
 from coflux.pytest_plugin import ReplayError
 
-approve = Prompt("Go ahead?", bool, reuse_answer=False)
-position = Checkpoint("position", default=0)
+approve = Prompt("Go ahead?", bool)
 
 
 @task
@@ -79,24 +78,13 @@ def coroutines():
     return asyncio.run(main())
 
 
-def checkpointed_loop():
-    step("prepare")
-    while position.get() < 3:
-        step()
-        child(1)
-        position.set(position.get() + 1)
-        coflux.sleep("1h")
-    return position.get()
-
-
-def checkpointed_events():
+def events():
     coflux.send_event("start")
-    while position.get() < 3:
+    for number in range(3):
         coflux.send_event("tick")
-        coflux.send_event("number", position.get())
+        coflux.send_event("number", number)
         step(coflux.wait_for_event("number"))
         coflux.wait_for_event("tick")
-        position.set(position.get() + 1)
     coflux.send_event("end")
     return approve(), approve()
 
@@ -117,8 +105,7 @@ def maps_with_equal_first_items():
         maps,
         threads,
         coroutines,
-        checkpointed_loop,
-        checkpointed_events,
+        events,
         maps_with_equal_first_items,
     ],
 )
@@ -165,19 +152,7 @@ def repeated_call(seen):
     seen[:] = [True]
 
 
-def checkpoint_before_call(seen):
-    while position.get() < 4:
-        position.set(position.get() + 1)
-        step()  # offending line
-
-
 def random_event(seen):
-    coflux.send_event("code", uuid.uuid4().hex)  # offending line
-
-
-def random_event_after_checkpoint(seen):
-    position.set(1)
-    step()
     coflux.send_event("code", uuid.uuid4().hex)  # offending line
 
 
@@ -216,10 +191,8 @@ def random_question(seen):
         (branch_on_external_state, "(dropped a|made a different) call"),
         (dropped_last_call, "dropped a call"),
         (repeated_call, "repeated a call"),
-        (checkpoint_before_call, "dropped a call"),
         (random_event, "made a different call"),
         (random_question, "made a different call"),
-        (random_event_after_checkpoint, "made a different call"),
         (random_event_after_batches, "made a different call"),
         (random_item, "made a different call"),
         (random_batched_item, "made a different call"),
@@ -293,19 +266,6 @@ def test_map_may_vary_arguments_that_the_node_ignores(coflux_mesh):
         return notify.map([1, 2], [0, uuid.uuid4().hex])
 
     assert (coflux_mesh.check_replay(subject), coflux_mesh.calls(notify)) == ([1, 2], 2)
-
-
-def test_variable_lost_in_checkpointed_loop_fails(coflux_mesh):
-    @workflow(durable=True)
-    def subject():
-        results = []
-        while position.get() < 3:
-            results.append(step(position.get()))
-            position.set(position.get() + 1)
-        return results
-
-    with pytest.raises(ReplayError, match="variable 'results'"):
-        coflux_mesh.check_replay(subject)
 
 
 def test_suspend_restarts_the_workflow(coflux_mesh):

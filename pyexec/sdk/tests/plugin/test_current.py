@@ -69,10 +69,12 @@ def change_first_item(chunksize):
 
 
 plain_change = workflow(name="plain_change", retries=1)(change_first_item)
-durable_change = workflow(name="durable_change", retries=1, durable=True)(change_first_item)
+durable_change = workflow(name="durable_change", retries=1, durable=True, strict=False)(
+    change_first_item
+)
 
 
-@workflow(durable=True, retries=1)
+@workflow(durable=True, strict=False, retries=1)
 def duplicates_an_item():
     keys = key.map([current().attempt, 2])
     if current().attempt == 1:
@@ -107,7 +109,7 @@ plain_items = workflow(name="plain_items")(retry_items)
 durable_items = workflow(name="durable_items", durable=True)(retry_items)
 
 
-@workflow(durable=True, strict=True)
+@workflow(durable=True)
 def draws():
     values = [str(current().uuid4()), str(current().uuid4()), current().random.random()]
     key(values)
@@ -193,7 +195,7 @@ def test_an_item_and_its_calls_keep_their_keys_when_retried_alone(coflux_mesh, t
 
 def test_random_values_are_replayed(coflux_mesh):
     assert coflux_mesh.run(draws) == 3
-    assert seen == [seen[0]] * 2
+    assert seen == [seen[0]] * 3  # after the sleep, and in the fixture's check
 
 
 def test_threads_cannot_share_a_sequence(coflux_mesh):
@@ -228,10 +230,15 @@ def test_plain_python():
         current()
 
 
+@task
+def record(*keys):
+    seen.extend(keys)
+    return len(seen)
+
+
 @workflow(durable=True)
 def continues():
-    seen.extend([current().idempotency_key, key()])
-    if len(seen) < 8:
+    if record(current().idempotency_key, key()) < 8:
         coflux.continue_as_new()
 
 

@@ -83,8 +83,7 @@ async def order(form, before=None, compensate=True):
     ship()
 
 
-@workflow(durable=True, retries=RETRIES)
-async def packed_order(form):
+async def pack_order(form):
     listener = asyncio.ensure_future(next_event("cancelled"))
     try:
         await FORMS[form](pack.submit())
@@ -94,6 +93,12 @@ async def packed_order(form):
     finally:
         listener.cancel()
     ship()
+
+
+packed_order = workflow(name="packed_order", durable=True, retries=RETRIES)(pack_order)
+tolerant_order = workflow(name="tolerant_order", durable=True, strict=False, retries=RETRIES)(
+    pack_order
+)
 
 
 def pay_late(mesh, *arguments):
@@ -118,5 +123,10 @@ def test_timeout_without_later_calls_waits_again(coflux_mesh, form):
 
 
 @pytest.mark.parametrize("form", ["wait_for", "wait"])
-def test_timeout_of_a_call_is_retried_while_an_event_is_awaited(coflux_mesh, form):
-    assert pay_late(coflux_mesh, packed_order, form) == (1, 1)
+def test_handled_timeout_of_a_call_stays_a_timeout(coflux_mesh, form):
+    assert pay_late(coflux_mesh, packed_order, form) == (1, 0)
+
+
+@pytest.mark.parametrize("form", ["wait_for", "wait"])
+def test_tolerant_run_retries_the_timeout_of_a_call_while_an_event_is_awaited(coflux_mesh, form):
+    assert pay_late(coflux_mesh, tolerant_order, form) == (1, 1)

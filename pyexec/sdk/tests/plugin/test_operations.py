@@ -6,8 +6,9 @@ import pytest
 
 import coflux
 from coflux import Prompt, next_event, send_event, sleep, task, workflow
+from coflux._testing._session import Session
 
-approve = Prompt("Pay {number}?", bool, reuse_answer=False)
+approve = Prompt("Pay {number}?", bool)
 
 
 @task
@@ -32,19 +33,19 @@ def body(form, varies):
     send_event("new")
 
 
-@workflow(durable=True, strict=True)
+@workflow(durable=True)
 def strict(form, varies):
     body(form, varies)
 
 
-@workflow(durable=True, strict=True)
+@workflow(durable=True)
 async def strict_async(form, varies):
     FORMS[form][0](next(attempts) if varies else 0)
     await coflux.asleep("1h")
     send_event("new")
 
 
-@workflow(durable=True)
+@workflow(durable=True, strict=False)
 def tolerant(form):
     body(form, True)
 
@@ -56,8 +57,9 @@ def count_from_zero(monkeypatch):
 
 @pytest.mark.parametrize("flow", [strict, strict_async])
 @pytest.mark.parametrize("form", FORMS)
-def test_strict_run_stops(coflux_mesh, flow, form):
+def test_strict_run_stops(coflux_mesh, monkeypatch, flow, form):
     coflux_mesh.run(flow, form, False)
+    monkeypatch.setattr(Session, "_check_replay", lambda *_: None)  # it would precede the node's
     with pytest.raises(coflux.NondeterminismError) as caught:
         coflux_mesh.run(flow, form, True)
     assert all(text in str(caught.value) for text in FORMS[form][1:])

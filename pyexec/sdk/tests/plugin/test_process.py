@@ -149,7 +149,6 @@ def test_documentation_examples(project, tmp_path):
     text = DOC_PATH.read_text().partition("## Django")[0]  # .ci/web runs that example
     module, *tests = re.findall(r"^```python.*?\n(.*?)^```", text, re.M | re.S)
     (tmp_path / "shop.py").write_text(module)
-    (tmp_path / "pyproject.toml").write_text('[tool.coflux]\nedition = "2027"\n')
     count = sum(block.count("def test_") for block in tests)
     assert f"{count} passed" in assert_passes(project("\n".join(tests)))
 

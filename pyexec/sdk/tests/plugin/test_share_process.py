@@ -66,10 +66,10 @@ def wait_for_server(refusals):
     return (throttled(refusals) - started).total_seconds() // 3600
 
 
-def test_each_delay_uses_a_retry(coflux_mesh):
-    assert coflux_mesh.run(wait_for_server, 2) == 2
+def test_only_delays_after_the_first_100_use_a_retry(coflux_mesh):
+    assert coflux_mesh.run(wait_for_server, 102) == 102
     with pytest.raises(RetryAfter, match="retry after 3600 s"):
-        coflux_mesh.run(wait_for_server, 3)
+        coflux_mesh.run(wait_for_server, 103)
 
 
 refused = set()

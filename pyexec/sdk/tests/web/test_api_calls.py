@@ -78,7 +78,7 @@ def serve():
 def test_httpx(mesh, project, serve):
     server = serve(lambda: formatdate(time.time() + 4, usegmt=True))
     copy_blocks(project, "processes.md", "pages.py")
-    project.write("pyproject.toml", '[tool.coflux]\nedition = "2027"\nname = "pages"\n')
+    project.write("pyproject.toml", '[tool.coflux]\nname = "pages"\n')
     deploy(mesh, project)
     paths = [f"/{n}" for n in range(CALLS)]
     run = coflux.Client().submit("pages/crawl", [server.url + path for path in paths])
@@ -89,7 +89,7 @@ def test_httpx(mesh, project, serve):
 def test_openai(mesh, project, serve):
     server = serve(lambda: "3")
     copy_blocks(project, "processes.md", "summaries.py")
-    project.write("pyproject.toml", '[tool.coflux]\nedition = "2027"\nname = "summaries"\n')
+    project.write("pyproject.toml", '[tool.coflux]\nname = "summaries"\n')
     settings = f"OPENAI_BASE_URL={server.url}/v1\nOPENAI_API_KEY=not-a-real-key"
     mesh.cli("env", "import", str(project.write(".env", settings)), "--secret", "OPENAI_API_KEY")
     deploy(mesh, project)

@@ -1,4 +1,4 @@
-"""A durable workflow gets one warning if a replay could skip part of it."""
+"""A durable workflow may not use what would let a replay skip part of it."""
 
 import pytest
 
@@ -45,7 +45,7 @@ def task_of_map(number):
     pass
 
 
-@workflow(durable=True, strict=True)
+@workflow(durable=True)
 def durable(form):
     FORMS[form]()
 
@@ -59,14 +59,13 @@ def regular(form):
     "form, advice",
     [("loop", "continue_as_new"), ("write", "plain variables"), ("suspense", "without suspense")],
 )
-def test_first_use_warns(coflux_mesh, caplog, form, advice):
+def test_first_use_raises(coflux_mesh, form, advice):
     coflux_mesh.run(regular, form)
-    assert caplog.messages == []
-    coflux_mesh.run(durable, form)
-    assert [advice in message for message in caplog.messages] == [True]
+    with pytest.raises(RuntimeError, match=advice):
+        coflux_mesh.run(durable, form)
 
 
 @pytest.mark.parametrize("form", ["task", "stream", "map"])
-def test_other_workflows_get_no_warning(coflux_mesh, caplog, form):
+def test_other_workflows_are_accepted(coflux_mesh, caplog, form):
     coflux_mesh.run(durable, form)
     assert caplog.messages == []
