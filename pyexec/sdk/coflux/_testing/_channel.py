@@ -78,9 +78,9 @@ class ThreadChannel(GuestChannel):
             while True:
                 self._changed.wait()
 
-    def expects_message(self) -> bool:
-        """Reports whether a thread or an event loop is waiting for the node."""
-        return bool(self.waiting or self._callbacks)
+    def expects_message(self, ignored_threads: set[int]) -> bool:
+        """Reports whether another thread or an event loop is waiting for the node."""
+        return bool(self.waiting - ignored_threads or self._callbacks)
 
     def request(self, method: str, params: dict[str, object]) -> int:
         with self._write:

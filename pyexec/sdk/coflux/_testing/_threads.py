@@ -33,6 +33,10 @@ _WAIT_FUNCTIONS = {
     ("coflux._parallel._map", "_next"),
     ("coflux._parallel._map", "_submit"),
 }
+# It waits for the node throughout a workflow that may clean up, even while that is working.
+_WATCH = "coflux._runtime._cleanup_watcher", "_watch"
+# It waits for a thread that is not alive yet.
+_START = "threading", "start"
 # An exception at an arbitrary point in these packages could leave a shared lock held or an event
 # loop with pending tasks, or be ignored.
 _UNINTERRUPTIBLE = "threading concurrent asyncio logging importlib weakref _weakrefset".split()
@@ -105,13 +109,15 @@ class Threads:
 
     def status(self, frames: dict[int, FrameType]) -> Status:
         """Returns what the threads are doing, given the result of current_frames()."""
-        expects_message = self._channel.expects_message()
+        idents = [thread.ident or 0 for thread in list(self.internal)]
+        watchers = {ident for ident in idents if _is_inside(_WATCH, frames.get(ident))}
+        expects_message = self._channel.expects_message(watchers)
         activity, timers = Activity.WAITING, []
         for thread in (self.started[0], *self.secondary_threads()):
             if thread.ident in self._channel.waiting:
                 continue
             frame = frames.get(thread.ident or 0)
-            if frame is None:
+            if frame is None or _is_inside(_START, frame):
                 return Status(Activity.BUSY)
             loop = _asyncio_internals.selecting_loop(frame)
             if loop is None and _function(frame) not in _WAIT_FUNCTIONS:
@@ -181,6 +187,12 @@ class Threads:
 
 def _function(frame: FrameType) -> tuple[str, str]:
     return str(frame.f_globals.get("__name__")), frame.f_code.co_name
+
+
+def _is_inside(function: tuple[str, str], frame: FrameType | None) -> bool:
+    while frame is not None and _function(frame) != function:
+        frame = frame.f_back
+    return frame is not None
 
 
 def _package(frame: FrameType) -> str:

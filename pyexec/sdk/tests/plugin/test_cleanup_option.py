@@ -1,9 +1,13 @@
 """@workflow(cleanup=) under the fixture."""
 
+import threading
+import time
+
 import pytest
 
 import coflux
 from coflux import task, workflow
+from coflux._testing import _session
 
 effects = []
 
@@ -79,3 +83,32 @@ def shields_without_option():
 def test_shield_needs_the_option(coflux_mesh):
     with pytest.raises(RuntimeError, match="cleanup="):
         coflux_mesh.submit(shields_without_option).result()
+
+
+def test_time_is_not_skipped_while_the_workflow_works(coflux_mesh, monkeypatch):
+    monkeypatch.setattr(_session, "GRACE_PERIOD", 0.05)
+
+    @workflow(durable=True, timeout="1h")
+    def works():
+        time.sleep(0.5)
+        do("done")
+
+    coflux_mesh.run(works)
+    assert effects == ["done"]
+
+
+def test_run_is_not_stuck_while_a_thread_starts(coflux_mesh):
+    class SlowThread(threading.Thread):
+        def _bootstrap(self):
+            time.sleep(0.5)
+            super()._bootstrap()
+
+    @workflow(durable=True)
+    def starts():
+        waiter = threading.Thread(target=coflux.wait_for_event, args=["started"])
+        waiter.start()
+        SlowThread().start()
+        coflux.send_event("started")
+        waiter.join()
+
+    coflux_mesh.run(starts)
