@@ -115,8 +115,9 @@ type adviceCase struct {
 }
 
 const (
-	acceptCommand = `runs rerun --accept \S+ R\w+`
-	reuseCommand  = `runs rerun --reuse \S+ R\w+`
+	acceptCommand    = `runs rerun --accept \S+ R\w+`
+	acceptAllCommand = `runs rerun --accept-changes R\w+`
+	reuseCommand     = `runs rerun --reuse \S+ R\w+`
 )
 
 var adviceCases = []adviceCase{
@@ -124,13 +125,17 @@ var adviceCases = []adviceCase{
 	{"moved", "checkout(log); <|transfer(log, 1); >courier(log)", "checkout made earlier", []string{reuseCommand}, "charge 1, transfer 1, courier"},
 	{"moved_and_changed", "checkout(log); <|transfer(log, 2); >courier(log)", "It may have moved here", []string{acceptCommand}, "charge 1, transfer 1, transfer 2, courier"},
 	{"moved_handled", "handles(log); <|courier(log + '2'); >courier(log)", "handles made earlier", []string{`runs rerun --same-version R\w+`}, "charge -1, courier"},
-	{"moved_failed", "wraps(log); <|captures(log)>", "wraps made earlier", []string{`runs rerun --same-version R\w+`}, "capture"},
+	{"moved_failed", "wraps(log); <|captures(log)>", "wraps was stopped", []string{`runs rerun --same-version R\w+`},
+		"capture"},
 	{"unwrapped_handled", "\n    try:\n        <sends(log)|courier(log + '2')>\n    except AssertionError:\n        charge(log, -1)\n    courier(log)", "before: sends", []string{`runs rerun --same-version R\w+`}, "charge -1, courier"},
 	{"after_nested", "checkout(log); courier(log); transfer(log, 2)", "", nil, "charge 1, transfer 1, courier, transfer 2"},
 	{"fixed_and_crashed", "checkout(log); ship(log<|, 'van'>) if FIXED else courier(log); FIXED and first(log + '.crash') and os.kill(os.getpid(), 9); transfer(log, 2)", "", nil, "charge 1, transfer 1, ship van, transfer 2"},
 	{"added", "<|check(log); >transfer(log, <1|2>); courier(log)", "now: +check", []string{acceptCommand, reuseCommand}, "transfer 1, check, courier"},
 	{"replaced", "charge(log, <1|2>); courier(log); charge(log, 3)", "now: +charge", []string{acceptCommand}, "charge 1, charge 2, courier, charge 3"},
-	{"nested_loops", `courier(log)
+	{"nested_loops", `loops(log)
+@task
+def loops(log):
+    courier(log)
     outer, inner = coflux.Checkpoint("outer", default=0), coflux.Checkpoint("inner", default=0)
     while (n := outer.get()) < 2:
         check(log)
@@ -141,8 +146,11 @@ var adviceCases = []adviceCase{
         coflux.flush()
         first(log + ".crash") and os.kill(os.getpid(), 9)`, "", nil, "courier, check, charge 1, check, charge 1"},
 	{"polled", "polls_then_fails(log, <1|2>)", "", nil, "courier"},
-	{"removed", "<transfer(log, 1); |>courier(log); check(log)", "", nil, "transfer 1, courier, check"},
-	{"rekeyed", "coflux.send_event(log[-90:], 1); coflux.<wait_for_event(log[-90:], timeout=9)|next_event('other', timeout=9).poll(0)>; courier(log)", "received its event", []string{acceptCommand}, "courier"},
+	{"removed", "<transfer(log, 1); |>courier(log); check(log)",
+		"before: transfer", []string{acceptCommand, acceptAllCommand}, "transfer 1, courier, check"},
+	{"rekeyed",
+		"coflux.send_event(log[-90:], 1); coflux.<wait_for_event(log[-90:], timeout=9)|next_event('other', timeout=9).poll(0)>; courier(log)",
+		"before: wait_for_event", []string{acceptAllCommand}, "courier"},
 	{"polling", "charge(log, <1|2>); first(log + '.poll') and coflux.suspend(0.01); courier(log)", "before: charge", []string{`runs rerun --same-version R\w+`}, "charge 1, courier"},
 	{"mapped", "charge.map((log for _ in 'ab'), [1, <2|3>], chunksize=1) and courier(log)", "before: charge", []string{`runs rerun --same-version R\w+`}, "charge 1, charge 2, courier"},
 }
@@ -249,7 +257,11 @@ func TestSuggestedCommands(t *testing.T) {
 		if c.stops == "" {
 			n.ExpectCLI("", "runs", "rerun", run)
 		} else {
-			if c.name != "moved_handled" && c.name != "moved_failed" { // a check does not look inside other calls
+			switch c.name {
+			case "moved_handled", "moved_failed": // a check does not look inside other calls
+			case "removed": // nor past the failed call
+				n.ExpectFailure("differs", "runs", "check", run)
+			default:
 				n.ExpectFailure("repeats", "runs", "check", run)
 			}
 			n.ExpectFailure(c.stops, "runs", "rerun", run)

@@ -13,7 +13,7 @@ import (
 
 // Each "<old|new>" is an edit. Price cannot be migrated, and Cursor can.
 const changedClassesModule = `
-import time
+import os, time
 from dataclasses import dataclass, field
 
 import coflux
@@ -37,14 +37,14 @@ def note(text):
         print(text, file=file)
 
 
-@task(cache=True)
+@task(cache=coflux.Cache(code=False))
 def price(net):
     note(f"price{net}")
     <|while net == 1 and open(LOG).read().count("price2") != 2: time.sleep(0.01)>
     return Price(<|0, >net)
 
 
-@workflow(cache=True)
+@workflow(cache=coflux.Cache(code=False))
 def offer():
     note("offer")
     return Price(<|0, >3)
@@ -71,9 +71,8 @@ def total():
     handle = price.submit(100)
     charge("handle", handle)
     prices = [handle.result(), *price.map([1, 2]), offer()]
-    resumed = coflux.Checkpoint("resumed", default=False)
-    if not resumed.get():
-        resumed.set(True)
+    if not os.path.exists(marker := LOG + coflux.current().run_id):
+        open(marker, "w").close()
         coflux.suspend()
     return sum(p.net for p in prices)
 
@@ -99,6 +98,11 @@ def migrated():
     charge("result", first_page())
     coflux.send_event("page", first_page())
     charge("event", coflux.wait_for_event("page"))
+    return paginate()
+
+
+@task
+def paginate():
     saved = coflux.Checkpoint("saved", default=None)
     if saved.get() is None:
         saved.set(Cursor(page=8))

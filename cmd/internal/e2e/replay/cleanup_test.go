@@ -141,3 +141,55 @@ func TestCleanupCommands(t *testing.T) {
 	n.ExpectCLI("Execution cancelled", "runs", "cancel", "--force", r.id)
 	r.expect(client.ResultCancelled, "save", "did not finish")
 }
+
+func TestUnknownOutcomeStopsCleanup(t *testing.T) {
+	t.Parallel()
+	s := startSagaShop(t)
+	for _, c := range []struct{ workflow, how, remedy, effects string }{
+		{"order", "hang", "forget", "release"},
+		{"order", "hang with key", "forget", "release"},
+		{"order", "repaired with key", "repair", "release"},
+		{"direct", "repaired", "repair", "release"},
+		{"parent", "nested", "repair", "release release"},
+		{"refunding", "refunded", "repair", "refund"},
+		{"refunding", "recorded", "record", "refund"},
+	} {
+		run := e2e.SubmitNoWait(s.Node, "shop/"+c.workflow, s.log, c.how)
+		s.expectEffects("charge")
+		s.ExpectCLI(``, "runs", "cancel", run)
+		s.AwaitMention("The clean-up was stopped", "runs", "inspect", run)
+		s.AwaitMention("charge:"+c.how, "failures")
+		s.expectEffects("")
+		s.AwaitMention("CleanupFailed", "failures")
+		switch c.remedy {
+		case "forget":
+			s.ExpectCLI(``, "once", "forget", "--yes", "--undone", "charge:"+c.how)
+			s.CLI(s.advice(run, "runs rerun")...)
+		case "record":
+			s.ExpectCLI(``, "once", "record", "--value", "paid", "charge:"+c.how)
+			s.ExpectCLI(``, "failures", "retry", "--all", "--yes")
+		default:
+			s.CLI(s.advice(run, "runs repair")...)
+		}
+		s.expectEffects(c.effects)
+		s.AwaitMention("No open failures", "failures")
+	}
+
+	run := e2e.SubmitNoWait(s.Node, "shop/unguarded", s.log, "unguarded with key")
+	s.expectEffects("charge")
+	s.ExpectCLI(``, "runs", "cancel", run)
+	s.AwaitMention(run, "runs", "list", "--status", "cancelled")
+	if out := s.CLI("runs", "inspect", run).String(); strings.Contains(out, "clean-up") {
+		t.Error(out)
+	}
+	s.AwaitMention("charge:unguarded with key", "failures")
+
+	run = e2e.SubmitNoWait(s.Node, "shop/idle", s.log)
+	s.expectEffects("idle")
+	awaitRelease(s.Node, run)
+	s.ExpectCLI(``, "runs", "cancel", run)
+	s.AwaitMention(run, "runs", "list", "--status", "cancelled")
+	if out := s.CLI("runs", "inspect", run).String(); strings.Contains(out, "no clean-up call") {
+		t.Error(out)
+	}
+}

@@ -91,7 +91,9 @@ type codeChange struct {
 	effects, warning string
 }
 
-const strictWorkflow = "@workflow(durable=True, strict=True)\ndef NAME(log):\n    "
+const strictWorkflow = "@workflow(durable=True)\ndef NAME(log):\n    "
+
+const laxWorkflow = "@workflow(durable=True, strict=False)\ndef NAME(log):\n    "
 
 var codeChanges = []codeChange{
 	{name: "fixed", source: strictWorkflow + "charge(log, 1); transfer(log, 2); ship(log<|, 'van'>)<|; charge(log, 3)>",
@@ -99,9 +101,17 @@ var codeChanges = []codeChange{
 	{name: "reordered", source: strictWorkflow + "<reserve(log); charge(log, 1)|charge(log, 1); reserve(log)>; ship(log)",
 		effects: "reserve sofa, charge 1, ship post"},
 	{name: "added", source: strictWorkflow + "<|check(log); >charge(log, 1); ship(log)",
-		check: `(?s)differs.*before: charge.*now: +check`, effects: "charge 1, check, ship post"},
+		stops: `(?s)before: charge.*now: +check`, then: "--accept-changes",
+		effects: "charge 1, check, ship post", warning: "has accepted its changes"},
 	{name: "removed", source: strictWorkflow + "<reserve(log); |>charge(log, 1); ship(log)",
-		check: `(?s)differs.*comes later: reserve`, effects: "reserve sofa, charge 1, ship post", warning: `not made this earlier call again: reserve\(`},
+		check: `(?s)differs.*comes later: reserve`, stops: `(?s)before: reserve.*now: +return`,
+		then:    "--accept-changes",
+		effects: "reserve sofa, charge 1, ship post", warning: "has accepted its changes"},
+	{name: "lax_added", source: laxWorkflow + "<|check(log); >charge(log, 1); ship(log)",
+		check: `(?s)differs.*before: charge.*now: +check`, effects: "charge 1, check, ship post"},
+	{name: "lax_removed", source: laxWorkflow + "<reserve(log); |>charge(log, 1); ship(log)",
+		check: `(?s)differs.*comes later: reserve`, effects: "reserve sofa, charge 1, ship post",
+		warning: `not made this earlier call again: reserve\(`},
 	{name: "mapped", source: strictWorkflow + "charge.map([log] * 3, [1] * 3, chunksize=2); ship(log<|, 'van'>)",
 		effects: "charge 1, charge 1, charge 1, ship van"},
 	{name: "arguments", source: strictWorkflow + "charge(log, <1|2>); ship(log)",
@@ -130,9 +140,11 @@ var codeChanges = []codeChange{
 	{name: "inlined", source: strictWorkflow + "<wrapped_charge(log)|charge(log, 1)>; ship(log)\n@task\ndef wrapped_charge(log):\n    charge(log, 1)",
 		stops: "wrapped_charge has already called charge", effects: "charge 1"},
 	{name: "nested_extracted", source: strictWorkflow + "<charge(log, 1)|outer(log)>; ship(log)\n@task\ndef outer(log):\n    wrapped_charge(log)",
-		check: "differs", stops: `(?s)wrapped_charge was stopped.*before: charge\(.*, 1\).*now: +charge`, then: "--accept-changes", effects: "charge 1, charge 1, ship post", warning: "has accepted its changes"},
+		check: "repeats", stops: `(?s)before: charge\(.*, 1\).*now: +outer`, then: "--accept-changes",
+		effects: "charge 1, charge 1, ship post", warning: "has accepted its changes"},
 	{name: "nested_extracted_workflow", source: strictWorkflow + "<charge(log, 1)|child_charge(log)>; flaky(log)\n" + strings.Replace(strictWorkflow, "NAME", "child_charge", 1) + "charge(log, 1)",
-		check: "differs", stops: `(?s)child_charge was stopped.*before: charge\(.*, 1\)`, then: "--same-version", effects: "charge 1"},
+		check: "repeats", stops: `(?s)before: charge\(.*, 1\).*now: +child_charge`, then: "--same-version",
+		effects: "charge 1"},
 	{name: "nested_into_failed", source: strictWorkflow + "<charge(log, 1); |>deliver(log)\n@task\ndef deliver(log):\n    check(log); <|charge(log, 1); >ship(log)",
 		check: "differs", stops: "(?s)deliver was stopped.*before: charge", effects: "charge 1, check"},
 	{name: "nested_caught", source: strictWorkflow + "try: caught_order(log)\n    except <KeyError|Exception>: reserve(log, 'refund')\n@task\ndef caught_order(log):\n    charge(log, <1|2>); ship(log)",
@@ -140,20 +152,31 @@ var codeChanges = []codeChange{
 	{name: "chain", source: strictWorkflow + "chained(log<|, 0, 'x'>)\n@workflow(durable=True, strict=True)\ndef chained(log, i=0, *notes):\n" +
 		"    if i: [None, check, ship][i](log)\n    coflux.continue_as_new(log, i + 1)", stops: "before: chained", effects: "check"},
 	{name: "continues_early", source: "@workflow(durable=True, strict=True)\ndef NAME(log, i=0):\n    charge(log, i); <charge(log, 1); ship(log)|i or coflux.continue_as_new(log, 1)>",
-		stops: `(?s)before: charge\(.*, 1\).*now: +continue_as_new`, effects: "charge 0, charge 1"},
+		stops: `(?s)before: charge\(.*, 1\).*now: +return`, effects: "charge 0, charge 1"},
 	{name: "item_calls", source: strictWorkflow + "pay_and_ship.map([log] * 2, [1, 2], chunksize=2)\n@task\ndef pay_and_ship(log, n):\n    transfer(log, 0); n == 1 or inner_ship(log)\n" +
 		"@task\ndef inner_ship(log):\n    charge(log, 1); ship(log)", effects: "transfer 0, transfer 0, charge 1, ship post"},
-	{name: "event_key", source: strictWorkflow + "coflux.send_event('<sent|shipped>', 1); ship(log)", check: `(?s)differs.*send_event\("sent"\)`, effects: "ship post"},
-	{name: "before_checkpoint", source: strictWorkflow + "charge(log, <1|2>); count_to_two(log); ship(log)", stops: "before: charge", effects: "charge 1, reserve 0, reserve 1", warning: "Checkpoint"},
-	{name: "after_checkpoint", source: strictWorkflow + "charge(log, 1); count_to_two(log); ship(log); reserve(log)", effects: "charge 1, reserve 0, reserve 1, ship post, reserve sofa", warning: "Checkpoint"},
+	{name: "event_key", source: strictWorkflow + "coflux.send_event('<sent|shipped>', 1); ship(log)",
+		stops: `before: send_event\("sent"\)`, then: "--accept-changes",
+		effects: "ship post", warning: "has accepted its changes"},
+	{name: "nested_before_checkpoint",
+		source: strictWorkflow + "before(log)\n@task\ndef before(log):\n" +
+			"    charge(log, <1|2>); count_to_two(log); ship(log)",
+		stops: "before: charge", effects: "charge 1, reserve 0, reserve 1"},
+	{name: "nested_after_checkpoint",
+		source: strictWorkflow + "after(log)\n@task\ndef after(log):\n" +
+			"    charge(log, 1); count_to_two(log); ship(log); reserve(log)",
+		effects: "charge 1, reserve 0, reserve 1, ship post, reserve sofa"},
 	{name: "replaced_wrapper", source: strictWorkflow + "<wrapped_transfer|check>(log); ship(log)\n@task\ndef wrapped_transfer(log):\n    transfer(log, 1)",
 		stops: "one of its calls has restart=False", effects: "transfer 1"},
-	{name: "lax_child", source: strictWorkflow + "lax_order(log)\n@workflow(durable=True)\ndef lax_order(log):\n    charge(log, <1|2>); ship(log)",
+	{name: "lax_child",
+		source: strictWorkflow + "lax_order(log)\n" + strings.Replace(laxWorkflow, "NAME", "lax_order", 1) +
+			"charge(log, <1|2>); ship(log)",
 		effects: "charge 1, charge 2, ship post", warning: `(?s)lax_order that it calls is not.*In run R.*may have repeated`},
 	{name: "in_coroutine", source: strings.Replace(strictWorkflow, "def", "async def", 1) + "await charge.submit(log, 1); await ship.submit(log<|, 'van'>)",
 		effects: "charge 1, ship van"},
-	{name: "not_strict", source: strings.Replace(strictWorkflow, ", strict=True", "", 1) + "charge(log, <1|2>); ship(log)",
-		check: "(?s)repeats.*is not strict", effects: "charge 1, charge 2, ship post", warning: `(?s)may have repeated an earlier one.*before: charge.*strict=True`},
+	{name: "not_strict", source: laxWorkflow + "charge(log, <1|2>); ship(log)",
+		check: "(?s)repeats.*is not strict", effects: "charge 1, charge 2, ship post",
+		warning: `(?s)may have repeated an earlier one.*before: charge.*A strict run stops`},
 	{name: "reused", source: strictWorkflow + "charge(log, <1|2>); <|crash(log); charge(log, 3); >ship(log)",
 		stops: `(?s)--reuse R\w+:2 .*even if that repeats an effect`, then: "--reuse=charge", effects: "charge 1, charge 3, ship post", warning: `(?s)has chosen to reuse it.*got the result of step R\w+:2`},
 	{name: "reused_result", source: strictWorkflow + "a, b = <price|cost>(1), <price|cost>(2); ship(log, [a, b])\n@task\ndef <price|cost>(n):\n    return n * <10|20>",
@@ -338,5 +361,37 @@ func TestStoppedTaskIsNotRepeated(t *testing.T) {
 				t.Errorf("after a rerun of the step, the effects are %q", got)
 			}
 		}
+	}
+}
+
+func TestChangedRunOwesItsCalls(t *testing.T) {
+	t.Parallel()
+	const second, bug = `note(log, "second")  # edited`, `raise ValueError("a bug")  # fixed`
+	s := startSagaShop(t)
+	for _, c := range []struct{ edited, remedy, effects string }{
+		{`note(log, "second"); mail(log, "added")`, "", "added"},
+		{`mail(log, "inserted"); ` + second, "--accept ", "inserted"},
+		{`note(log, "changed")`, "--accept ", "changed"},
+		{`note(log, "changed")`, "--reuse ", ""},
+		{`mail(log, "replaced")`, "--accept-changes ", "replaced"},
+		{`pass`, "--accept-changes ", ""},
+	} {
+		s.deploy()
+		run := e2e.SubmitNoWait(s.Node, "shop/changing", s.log)
+		s.AwaitFailure(run, "a bug")
+		s.expectEffects("first second")
+		s.deploy(second, c.edited, bug, "return 1")
+		if s.CLI("runs", "rerun", run); c.remedy != "" {
+			s.AwaitFailure(run, "its code has changed")
+			s.expectEffects("")
+			s.advice(run, "runs rerun --same-version")
+			if c.remedy == "--accept-changes " {
+				s.CLI("runs", "rerun", "--accept-changes", run)
+			} else {
+				s.CLI(s.advice(run, "runs rerun "+c.remedy)...)
+			}
+		}
+		s.ExpectResult(run, "1")
+		s.expectEffects(c.effects)
 	}
 }

@@ -32,7 +32,7 @@ def crash_once(name):
         os.kill(os.getpid(), 9)
 
 
-@workflow(durable=True)
+@workflow(durable=True, strict=False)
 def lenient():
     transfer("4711", uuid.uuid4().hex)
     crash_once("lenient")
@@ -62,30 +62,6 @@ def reordered():
 def unmemoized():
     transfer.with_memo(False)("4711", uuid.uuid4().hex)
     crash_once("unmemoized")
-
-
-total, position = coflux.Checkpoint("total", default=0), coflux.Checkpoint("position", default=0)
-
-
-@workflow(durable=True)
-def double_counted():
-    for account in "ab":
-        transfer(account, "item")
-        total.set(total.get() + 10)
-    coflux.flush()
-    crash_once("double_counted")
-    return total.get()
-
-
-@workflow(durable=True, strict=True)
-def uncheckpointed_local():
-    references = []
-    for i in range(position.get(), 2):
-        references.append(transfer("4711", i))
-        position.set(i + 1)
-    coflux.flush()
-    crash_once("uncheckpointed_local")
-    return references
 
 
 @workflow(durable=True)
@@ -127,8 +103,6 @@ func TestDivergenceAndSleep(t *testing.T) {
 	if _, text := inspect("reordered", `Result: "done"`); strings.Contains(text, "warning") {
 		t.Errorf("calls that were only reordered caused a warning:\n%s", text)
 	}
-	inspect("double_counted", "are counted twice")
-	inspect("uncheckpointed_local", "the variable 'references' is missing")
 	run, _ := inspect("suspends", "use coflux.sleep()")
 	n.ExpectCLI(``, "runs", "cancel", run)
 

@@ -106,7 +106,7 @@ func TestKeysSurviveRerunAndRepair(t *testing.T) {
 	n := m.Nodes[0]
 	for target, counts := range map[string]map[string]int{
 		"plain":   {"workflow": 3, "first": 3, "a": 3, "b": 3, "last": 4},
-		"durable": {"workflow": 3, "first": 1, "a": 1, "b": 3, "last": 4},
+		"durable": {"workflow": 3, "first": 1, "a": 1, "b": 1, "last": 4},
 	} {
 		run := e2e.SubmitNoWait(n, "keyed/"+target, target)
 		n.AwaitFailure(run, "last")

@@ -112,7 +112,7 @@ def pay_all(log, kind="plain", crashes=(), chunksize=None):
 
 
 payouts = workflow(name="payouts", durable=True, strict=True)(pay_all)
-lax_payouts = workflow(name="lax_payouts", durable=True)(pay_all)
+lax_payouts = workflow(name="lax_payouts", durable=True, strict=False)(pay_all)
 calls = 0
 
 

@@ -44,8 +44,13 @@ def crash_once(log_path):
         os.kill(os.getpid(), 9)
 
 
-@workflow(durable=True, strict=True)
+@workflow(durable=True)
 def arguments(log_path):
+    return make_calls(log_path)
+
+
+@task
+def make_calls(log_path):
     file = invoice()
     effect(log_path, "set", Order(NAMES))
     effect(log_path, "order", list(NAMES))

@@ -4,6 +4,7 @@ package replay
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -16,8 +17,8 @@ import (
 )
 
 // TestLedgerUnderChange interrupts strict programs at each step, and changes something before they
-// continue: see scenarios. A run may stop, but only if its edit could repeat an effect, and it must
-// finish once an operator has decided.
+// continue: see scenarios. A run may stop, but only if its edit concerns a call that it has made, and it
+// must finish once an operator has decided.
 func TestLedgerUnderChange(t *testing.T) {
 	t.Parallel()
 	var programs []*generatedProgram
@@ -127,6 +128,9 @@ func restartWithEdits(m *e2e.Mesh, t *testing.T, programs []*generatedProgram, t
 	}
 	for _, r := range trials {
 		r.mayStop = r.program.scenario.mayStop && (r.ledger.count("effect")["c"] > 0 || r.fault == fault{"kill-node", "c", 1})
+		if effect := r.program.scenario.acceptAfter; effect != "" {
+			r.mayStop = r.ledger.count("effect")[effect] > 0 || r.fault == fault{"kill-node", effect, 1}
+		}
 		r.affected = len(r.ledger.find("waiting"))+len(r.ledger.find("parked"))+len(r.ledger.find("interrupted")) > 0
 		r.record(t, "interrupted", r.fault.site)
 	}
@@ -158,6 +162,11 @@ var (
 func (r *trial) followAdvice(t *testing.T) bool {
 	outcome := r.result(t).Raw
 	r.stopped = r.stopped || isStop(outcome)
+	if accept := r.program.scenario.accept; accept != "" && r.mayStop && isStop(outcome) {
+		command := cmp.Or(string(regexp.MustCompile(accept).Find(outcome)), "runs rerun --accept-changes "+r.run)
+		r.operate(t, append(strings.Fields(command), "--no-wait")...)
+		return true
+	}
 	if step := reuseAdvice.FindSubmatch(outcome); step != nil && r.mayStop {
 		r.operate(t, "runs", "rerun", r.run, "--reuse", string(step[1]), "--no-wait")
 		return true
@@ -190,7 +199,7 @@ func (r *trial) checkUnderChange(t *testing.T, counts *changeCounts) {
 		r.provideUnknownOutcome(t)
 	}
 	var problems []string
-	if isStop(result.Raw) && !reuseAdvice.Match(result.Raw) {
+	if isStop(result.Raw) && !reuseAdvice.Match(result.Raw) && r.program.scenario.accept == "" {
 		// Only the old code can continue it. It may lack effects, and have some of a branch that it has
 		// not entered yet.
 		problems = slices.DeleteFunc(r.program.want.violations(r.ledger.count("effect")), func(v string) bool {

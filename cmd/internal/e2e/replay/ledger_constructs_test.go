@@ -246,7 +246,7 @@ func (s scope) ask(option string, wantPrompts int) {
 
 func (s scope) sharedPrompt() { s.ask(", reuse_answer=True", 1) }
 
-func (s scope) repeatedPrompt() { s.ask(", reuse_answer=False", 2) }
+func (s scope) repeatedPrompt() { s.ask("", 2) }
 
 // checkpointed writes a loop with identical calls before, inside and after it. The before and after
 // functions add code to each iteration, before and after it sets the checkpoint.
@@ -268,11 +268,15 @@ func (s scope) checkpointed(header, next string, before, after func(scope)) {
 }
 
 func (s scope) checkpointedWhile() {
-	s.checkpointed("while $_done.get() < %d:", "$_done.get() + 1", scope.maybeBody, scope.point)
+	s.inTask(func(s scope) {
+		s.checkpointed("while $_done.get() < %d:", "$_done.get() + 1", scope.maybeBody, scope.point)
+	})
 }
 
 func (s scope) checkpointedFor() {
-	s.checkpointed("for $_i in range($_done.get(), %d):", "$_i + 1", scope.maybeBody, scope.point)
+	s.inTask(func(s scope) {
+		s.checkpointed("for $_i in range($_done.get(), %d):", "$_i + 1", scope.maybeBody, scope.point)
+	})
 }
 
 // suspendingLoop uses a separate task that observes nothing, because suspend() discards
@@ -288,11 +292,21 @@ func (s scope) suspendingLoop() {
 }
 
 func (s scope) readStream() {
+	timeout := s.oneOf("", "", "None", "30")
+	if timeout == "" && !s.hasSuspense {
+		s.loopOverStream("")
+	} else {
+		s.inTask(func(s scope) { s.loopOverStream(timeout) })
+	}
+}
+
+// loopOverStream writes the loop inside suspense(timeout), unless timeout is "".
+func (s scope) loopOverStream(timeout string) {
 	reader := s
 	reader.busy = true
 	s.emit("$_stream = %s", s.call("numbers", `"$.source"`, "3"))
 	s.expect("$.source", 1, 1)
-	if timeout := s.oneOf("", "None", "30"); timeout != "" { // the position becomes a checkpoint
+	if timeout != "" { // the position becomes a checkpoint
 		reader = reader.open("with suspense(%s):", timeout)
 	}
 	header := "for $_item in $_stream:"
@@ -305,7 +319,10 @@ func (s scope) readStream() {
 	s.point()
 }
 
-func (s scope) inSuspense() { s.open("with suspense():").body(2) }
+func (s scope) inSuspense() {
+	s.hasSuspense = true
+	s.open("with suspense():").body(2)
+}
 
 func (s scope) readClock() {
 	s.effect("$", "coflux.now()")

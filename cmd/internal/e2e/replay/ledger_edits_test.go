@@ -13,9 +13,6 @@ type verdict int
 
 const (
 	mustContinue verdict = iota
-	// ambiguous is for a harmless edit that no run can tell from a harmful one, such as a call that is
-	// added where a call with restart=False could have been replaced.
-	ambiguous
 	mayStop
 )
 
@@ -32,6 +29,14 @@ func (p past) touches(s *statement) bool {
 // counts reports whether a call has succeeded, or has failed in a way that may be an effect.
 func (p past) counts(s *statement) bool {
 	return p.visited[s.name] && s.service != "" && (s.name != p.failed || s.service != "plain")
+}
+
+// hasRecorded reports whether a statement includes a call that counts, a decision, or a function that
+// has started.
+func (p past) hasRecorded(s *statement) bool {
+	return slices.ContainsFunc(s.all(), func(s *statement) bool {
+		return p.counts(s) || (s.service == "" && p.visited[s.name])
+	})
 }
 
 func stopIf(condition bool) verdict {
@@ -133,17 +138,7 @@ func addCall(t *tree, at place) ([]*statement, func(past) verdict) {
 	added, later := &statement{name: "audit", service: "plain", task: "audit"}, slices.Clone(at.group.body[at.index:])
 	t.tasks[added.task], at.group.body = added.service, slices.Insert(at.group.body, at.index, added)
 	return []*statement{added}, func(p past) verdict {
-		afterCall := false
-		for _, s := range later {
-			if isDecision := s.kind == questionStatement || s.kind == eventStatement; isDecision && p.visited[s.name] && !afterCall {
-				return ambiguous
-			}
-			if slices.ContainsFunc(s.all(), func(s *statement) bool { return s.service == "single" && p.visited[s.name] }) {
-				return ambiguous
-			}
-			afterCall = afterCall || p.counts(s) || s.kind == groupStatement
-		}
-		return mustContinue
+		return stopIf(slices.ContainsFunc(later, p.hasRecorded))
 	}
 }
 
@@ -153,14 +148,7 @@ func removeCall(t *tree, at place) ([]*statement, func(past) verdict) {
 		return nil, nil
 	}
 	at.group.body = slices.Delete(at.group.body, at.index, at.index+1)
-	return []*statement{s}, func(p past) verdict {
-		// A later first call of the same task could be this one, with other arguments.
-		replaced := slices.ContainsFunc(at.group.all(), func(other *statement) bool { return other.task == s.task && !p.visited[other.name] })
-		if p.counts(s) && (replaced || s.name == p.failed && s.service == "single") {
-			return ambiguous
-		}
-		return mustContinue
-	}
+	return []*statement{s}, func(p past) verdict { return stopIf(p.counts(s)) }
 }
 
 func move(from place, to *statement, index int) ([]*statement, func(past) verdict) {

@@ -87,16 +87,16 @@ from world import *
 
 func (g *generatedProgram) workflowDecorator() string {
 	if g.strict {
-		return "@workflow(durable=True, strict=True)"
+		return "@workflow(durable=True)"
 	}
-	return "@workflow(durable=True)"
+	return "@workflow(durable=True, strict=False)"
 }
 
 func (g *generatedProgram) mainDecorator() string {
 	if g.scenario == nil || g.scenario.name != limitScenario {
 		return g.workflowDecorator()
 	}
-	options := ", " + accountLimit + ", keep_limits=True"
+	options := ", " + accountLimit
 	return strings.TrimSuffix(g.workflowDecorator(), ")") + options + ")"
 }
 
@@ -133,6 +133,7 @@ type scope struct {
 	depth  int
 
 	async, nested, busy, interleaved bool
+	isTask, hasSuspense              bool // the function is a task; the position is inside suspense()
 }
 
 func (s scope) has(p property) bool {
@@ -172,11 +173,24 @@ func (s scope) loop(iterations int, format string, args ...any) scope {
 // function starts a function at the top level of the module.
 func (s scope) function(name, decorator string, async bool) scope {
 	s.nested, s.out, s.indent, s.async, s.interleaved = s.out != nil, &strings.Builder{}, "", async, false
+	s.isTask = decorator == "@task"
+	s.hasSuspense = false
 	s.functions = append(s.functions, s.out)
 	if async {
 		return s.open("%s\nasync def %s(ledger):", decorator, name)
 	}
 	return s.open("%s\ndef %s(ledger):", decorator, name)
+}
+
+// inTask writes a statement that a durable workflow may not contain. In a workflow, it gets its own task.
+func (s scope) inTask(write func(scope)) {
+	if s.isTask {
+		write(s)
+		return
+	}
+	write(s.function("$_task", "@task", s.chance(3)))
+	s.emit("%s", s.call("$_task"))
+	s.point()
 }
 
 // result returns the expression that waits for a handle.

@@ -35,13 +35,13 @@ func TestLedgerUnderEdits(t *testing.T) {
 	for seeds := range slices.Chunk(ledgerSeeds(t, 200), 20) {
 		t.Run(fmt.Sprint(seeds[0], "-", seeds[len(seeds)-1]), func(t *testing.T) { testEditedPrograms(t, seeds, &counts) })
 	}
-	t.Logf("%d combinations: %d stopped, %d of them after an ambiguous edit; %d false alarms, %d with wrong effects",
-		counts.combinations, counts.stopped, counts.ambiguous, counts.falseAlarms, counts.wrong)
+	t.Logf("%d combinations: %d stopped, %d false alarms, %d with wrong effects",
+		counts.combinations, counts.stopped, counts.falseAlarms, counts.wrong)
 }
 
 type ruleCounts struct {
 	sync.Mutex
-	combinations, stopped, ambiguous, falseAlarms, wrong int
+	combinations, stopped, falseAlarms, wrong int
 }
 
 // ruleTrial is a program with a failing call, and what happens to it afterward.
@@ -265,12 +265,10 @@ func (r *ruleTrial) check(result *client.Result, stop string, counts *ruleCounts
 	} else if stop == "" {
 		return nil
 	}
-	switch counts.stopped++; r.oracle(r.past) {
-	case mustContinue:
+	counts.stopped++
+	if r.oracle(r.past) == mustContinue {
 		counts.falseAlarms++
 		return fmt.Errorf("false alarm: %s", stop)
-	case ambiguous:
-		counts.ambiguous++
 	}
 	if r.edited != r.original && !result.OK() && r.failing.service != "single" {
 		return fmt.Errorf("the old code has ended with %s", result.Raw)

@@ -11,6 +11,9 @@ type changeScenario struct {
 	write func(scope)
 	// mayStop means that the edit can repeat the effect "c", so the run may stop once that has begun.
 	mayStop bool
+	// accept is a pattern for the command that accepts a harmless edit, or "". Such an edit may stop the
+	// run once it has had the effect acceptAfter.
+	accept, acceptAfter string
 	// fits reports whether the statement can be at a position. nil allows any.
 	fits func(scope) bool
 }
@@ -32,9 +35,11 @@ func scenarios() []changeScenario {
 		{name: "classes and a comment", write: scope.changedClasses},
 		{name: "task body", write: edit(strings.Replace(pay, "name)", "name<|, amount>)", 1), `pay(ledger, "c")`)},
 		{name: "keyword", write: edit(pay, `pay(ledger, "c", <|amount=>1)`)},
-		{name: "add", write: func(s scope) { s.optionalCall("<pass|%s>"); s.editedCall(pay, `pay(ledger, "c")`) }},
-		{name: "remove", write: func(s scope) { s.optionalCall("<%s|pass>"); s.editedCall(pay, `pay(ledger, "c")`) }},
-		{name: "reorder", write: func(s scope) { s.reorderedCalls(pay) }},
+		{name: "add", accept: acceptCommand, acceptAfter: "c",
+			write: func(s scope) { s.optionalCall("<pass|%s>"); s.editedCall(pay, `pay(ledger, "c")`) }},
+		{name: "remove", accept: acceptAllCommand, acceptAfter: "c.optional",
+			write: func(s scope) { s.optionalCall("<%s|pass>"); s.editedCall(pay, `pay(ledger, "c")`) }},
+		{name: "reorder", accept: acceptCommand, acceptAfter: "c.pay", write: func(s scope) { s.reorderedCalls(pay) }},
 		{name: "argument", mayStop: true, write: edit(pay, `pay(ledger, "c", <1|2>)`)},
 		{name: "default", mayStop: true, write: edit(strings.Replace(pay, "=0", "=<1|2>", 1), `pay(ledger, "c")`)},
 		{name: "rename", mayStop: true, write: edit(strings.Replace(pay, "pay", "<pay|settle>", 1), `<pay|settle>(ledger, "c")`)},

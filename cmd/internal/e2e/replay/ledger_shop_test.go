@@ -25,7 +25,7 @@ import (
 // workflow, whether its receivers have idempotency keys, and its declines, refunds, redeliveries, lost
 // responses, expired keys, crashes and cancellations. Each group of orders also has a killed node or a
 // restore, after which one workflow has another signature. Every shipped order must be paid exactly once,
-// net of refunds. No run may succeed silently without shipping, and every order must be completed.
+// net of refunds. No run may succeed without shipping, and every order must be completed.
 func TestLedgerOfShop(t *testing.T) {
 	t.Parallel()
 	var orders, violations, deadEnds atomic.Int64
@@ -191,9 +191,7 @@ func (s *shop) await(o *shopOrder, run string) (result *client.Result, messages 
 	if result.Error != nil {
 		messages = strings.Join(append(s.warnings(run), result.Error.Type+": "+result.Error.Message), "\n")
 	} else if result.Type == "value" && len(s.effects(o.name, "ship")) == 0 {
-		if messages = strings.Join(s.warnings(run), "\n"); !strings.Contains(messages, "has not made this earlier call again") {
-			s.update(o.name, func(a *account) { a.problem = "run " + run + " has succeeded without shipping it" })
-		}
+		s.update(o.name, func(a *account) { a.problem = "run " + run + " has succeeded without shipping it" })
 	}
 	s.logf(o.name, "%s: %s %s", run, result.Type, messages)
 	return result, messages

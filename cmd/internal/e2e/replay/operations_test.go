@@ -30,7 +30,7 @@ def strict():
     body("strict")
 
 
-@workflow(durable=True)
+@workflow(durable=True, strict=False)
 def tolerant():
     body("tolerant")
 `

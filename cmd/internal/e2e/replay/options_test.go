@@ -26,13 +26,16 @@ var optionsBaseSource string
 var (
 	commonOptions = []string{
 		`name="renamed_$"`, `wait=True`, `cache=True`, `retries=1`, `recurrent=True`, `defer=True`, `delay=0.05`, `memo=True`,
-		`requires={"zone": "a"}`, `timeout="10m"`, `concurrency={"$": 1}`, `keep_limits=True, concurrency={"$": 1}`, `rate={"$": "100/s"}`, `needs={"seat_$": 1}`,
+		`requires={"zone": "a"}`, `timeout="10m"`, `concurrency={"$": 1}`, `keep_limits=False, concurrency={"$": 1}`,
+		`rate={"$": "100/s"}`, `needs={"seat_$": 1}`,
 		`limits={"files": 500}`, `linger=10`, `lease=30`, `secrets="PASSWORD"`, `reuse_process=True`, `streams=Streams(buffer=1)`, `once="$"`,
 		`share_process=10`, `once_compare=[], once="$"`,
 	}
-	taskOptions     = []string{`same_node=True`, `restart=False`, `once_window="23h", once="$"`, `on_unknown="stop", once="$"`}
+	taskOptions = []string{`same_node=True`, `restart=False`, `once_window=None, once="$"`,
+		`on_unknown="raise", once="$"`}
 	workflowOptions = []string{
-		`durable=False`, `strict=True`, `cleanup="5m"`, `priority=7`, `share="office"`, `on=finished("upstream")`, `on_failure="handler"`,
+		`durable=False`, `strict=False`, `cleanup=0`, `priority=7`, `share="office"`, `on=finished("upstream")`,
+		`on_failure="handler"`,
 		`expires="1h"`, `late_after="1h"`, `deadline="1h"`, `every="300d"`, leapDaySchedule,
 		`timezone="Asia/Tokyo", ` + leapDaySchedule, `calendar="office", ` + leapDaySchedule, `free_day="after", calendar="office", ` + leapDaySchedule,
 		`overlap="queue", ` + leapDaySchedule, `catch_up="all", ` + leapDaySchedule, `jitter="1m", ` + leapDaySchedule,
@@ -125,13 +128,13 @@ var documentedExceptions = map[string]string{
 	"crash-task task_once_window":     "EffectUnknown",
 	"crash-task task_on_unknown":      "EffectUnknown",
 	"drain task_on_unknown":           "EffectUnknown",
-	"cancel task_on_unknown":          "EffectUnknown",
+	"cancel task_on_unknown":          "ExecutionCancelled",
 	"drain task_once":                 "EffectUnknown",
 	"drain task_once_compare":         "EffectUnknown",
 	"drain task_once_window":          "EffectUnknown",
-	"cancel task_once":                "ExecutionCancelled",
-	"cancel task_once_compare":        "ExecutionCancelled",
-	"cancel task_once_window":         "ExecutionCancelled",
+	"cancel task_once":                "EffectUnknown",
+	"cancel task_once_compare":        "EffectUnknown",
+	"cancel task_once_window":         "EffectUnknown",
 	"deploy task_recurrent":           `\[third 2\]`, // each recurrence uses the current version
 	"crash-task task_streams":         "ExecutionCrashed",
 	"drain task_streams":              "Execution(Crashed|Abandoned)",

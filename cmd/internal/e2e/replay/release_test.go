@@ -18,7 +18,7 @@ func startReleasingNode(t *testing.T) *e2e.Node {
 	t.Helper()
 	m := e2e.StartMesh(t, 1)
 	n := m.Running()[0]
-	n.ExpectCLI(``, "deploy", m.WriteProject("approvals", map[string]string{"waiting.py": waitingModule, "pyproject.toml": "[tool.coflux]\nrelease-waiting = true\n"}))
+	n.ExpectCLI(``, "deploy", m.WriteProject("approvals", map[string]string{"waiting.py": waitingModule}))
 	return n
 }
 

@@ -120,3 +120,9 @@ func checkRetryAfterNodeLoss(m *e2e.Mesh) {
 	}
 	m.T.Fatal("every run was assigned to the leader")
 }
+
+func TestRetryAfterUsesNoRetry(t *testing.T) {
+	t.Parallel()
+	s := startSagaShop(t)
+	s.ExpectResult(e2e.SubmitNoWait(s.Node, "shop/fetch", s.Mesh.Dir), "101")
+}

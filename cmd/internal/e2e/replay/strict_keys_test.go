@@ -15,7 +15,7 @@ const keyedPayments = `
 def by_card(log, error=None):
     note(log, "card")
     if error and first(log + ".response"):
-        raise {"unknown": coflux.EffectUnknown, "lost": ConnectionError}[error]
+        raise {"unknown": coflux.EffectUnknown, "declined": ValueError}[error]
 
 @workflow(strict=True)
 def switches(log, error=None):
@@ -49,19 +49,20 @@ func TestStrictRunProtectsKeys(t *testing.T) {
 	n.ExpectCLI("", "inputs", "respond", n.AwaitPrompt(asked), "false")
 	n.AwaitFailure(asked, "AssertionError")
 
-	lost := e2e.SubmitNoWait(n, "shop/pays", log("lost"), "lost")
-	n.AwaitFailure(lost, "ConnectionError")
-	n.ExpectFailure("once= has raised an exception", "failures", "retry", lost)
-	if o := n.CLI("runs", "rerun", lost, "--no-wait"); !strings.Contains(o.Stderr, "by_card has once=, but runs again") {
+	declined := e2e.SubmitNoWait(n, "shop/pays", log("declined"), "declined")
+	n.AwaitFailure(declined, "ValueError")
+	n.ExpectFailure("once= has raised an exception", "failures", "retry", declined)
+	o := n.CLI("runs", "rerun", declined, "--no-wait")
+	if !strings.Contains(o.Stderr, "by_card has once=, but runs again") {
 		t.Errorf("the rerun does not warn first: %s", o)
 	}
-	n.ExpectResult(lost, "null")
+	n.ExpectResult(declined, "null")
 
 	deploy(adviceSource(2) + editPattern.ReplaceAllString(keyedPayments, "${2}"))
 	for _, run := range runs {
 		n.ExpectFailure("could be its replacement", "runs", "rerun", run)
 	}
-	n.ExpectFailure("may contradict an earlier decision", "runs", "rerun", asked)
+	n.ExpectFailure("now: +by_card", "runs", "rerun", asked)
 	expectEffects(t, log("paid"), "card")
 	expectEffects(t, log("doubted"), "card")
 }

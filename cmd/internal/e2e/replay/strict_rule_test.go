@@ -67,6 +67,11 @@ def guarded_task(log):
     charge(log, 1); die_once(log); ship(log)
 
 
+@task
+def counts(log):
+    count_to_two(log); coflux.flush(); die_once(log)
+
+
 @task(memo=False)
 def region():
     return "eu"
@@ -117,22 +122,32 @@ type ruleCase struct {
 	stops, warning, effects string
 }
 
+// The cases run one after another, so the default delays would take minutes.
+const retried = "strict=True, retries=coflux.Retries(1, backoff=(0, 0))"
+
 const endsEarly = "it ended before it had made an earlier "
 
 var ruleCases = []ruleCase{
 	{"guard_after_crash", "strict=True", "if replaying(log): return\n    charge(log, 1); die_once(log); ship(log)", endsEarly + "call again.\n  before: charge", "", "charge 1"},
-	{"guard_after_retry", "strict=True, retries=1", "if os.path.exists(log): return\n    charge(log, 1); flaky(log); ship(log)", endsEarly, "", "charge 1"},
-	{"guard_before_failed_call", "strict=True, retries=1", "if os.path.exists(log): return\n    settle(log, 1)", endsEarly, "", "charge 1"},
+	{"guard_after_retry", retried, "if os.path.exists(log): return\n    charge(log, 1); flaky(log); ship(log)",
+		endsEarly, "", "charge 1"},
+	{"guard_before_failed_call", retried, "if os.path.exists(log): return\n    settle(log, 1)", endsEarly, "",
+		"charge 1"},
 	{"guard_before_wait", "strict=True", "if replaying(log): return\n    coflux.next_event('none').poll(0); die_once(log)", endsEarly + "operation", "", ""},
 	{"guard_before_next_run", "strict=True", "if replaying(log): coflux.continue_as_new(log)\n    charge(log, 1); die_once(log)", endsEarly, "", "charge 1"},
 	{"guard_in_task", "strict=True", "\n    try: guarded_task(log)\n    except Exception: check(log)", "guarded_task is not deterministic", "", "charge 1"},
 	{"fewer_items", "strict=True", "echo.map([1] if replaying(log) else [1, 2], chunksize=1); die_once(log)", endsEarly, "", ""},
-	{"guard_not_strict", "durable=True", "if replaying(log): return\n    charge(log, 1); die_once(log); ship(log)", "", "(?s)" + endsEarly + ".*With strict=True", "charge 1"},
-	{"time_in_task", "strict=True, retries=1", "settle(log, datetime.now())", "has failed after it called charge", "", "charge 1"},
-	{"uuid_in_child", "strict=True, retries=1", "settle_child(log, str(uuid.uuid4()))", "has failed after it called charge", "", "charge 1"},
-	{"same_unmemoized_result", "strict=True, retries=1", "settle(log, [region(), time.time()])", "has failed after it called charge", "", "charge 1"},
-	{"new_token", "strict=True, retries=1", "echo(login()); flaky(log)", "login has memo=False", "", ""},
-	{"other_task", "strict=True, retries=1", "ship(log) if os.path.exists(log) else settle(log, 1)", "in place of an earlier one", "", "charge 1"},
+	{"guard_not_strict", "durable=True, strict=False",
+		"if replaying(log): return\n    charge(log, 1); die_once(log); ship(log)",
+		"", "(?s)" + endsEarly + ".*A strict run fails", "charge 1"},
+	{"time_in_task", retried, "settle(log, datetime.now())", "has failed after it called charge", "", "charge 1"},
+	{"uuid_in_child", retried, "settle_child(log, str(uuid.uuid4()))", "has failed after it called charge", "",
+		"charge 1"},
+	{"same_unmemoized_result", retried, "settle(log, [region(), time.time()])", "has failed after it called charge", "",
+		"charge 1"},
+	{"new_token", retried, "echo(login()); flaky(log)", "login has memo=False", "", ""},
+	{"other_task", retried, "ship(log) if os.path.exists(log) else settle(log, 1)", "in place of an earlier one", "",
+		"charge 1"},
 	{"other_map", "strict=True", "(charge if replaying(log) else transfer).map([log] * 2, [1, 1], chunksize=1); die_once(log)", "in place of an earlier one", "", "transfer 1, transfer 1"},
 	{"after_short_map", "strict=True", "next(echo.imap([1, 2], chunksize=1)); echo(time.time()); die_once(log)", "in place of an earlier one", "", ""},
 	{"beside_left_map", "strict=True", "next(echo.imap(range(500), chunksize=1)); echo(time.time()); die_once(log)", "in place of an earlier one", "", ""},
@@ -143,12 +158,13 @@ var ruleCases = []ruleCase{
 	{"map_after_left_map", "strict=True", "\n    for n in echo.imap(itertools.count(), chunksize=1):\n        replaying(log) or time.sleep(0.5); break\n    die_once(log); echo(-1); echo.map([-2, -3, -4], chunksize=1)", "", "", ""},
 	{"guard_after_left_generator", "strict=True", "next(echo.imap(itertools.count(), chunksize=1))\n    if replaying(log): return\n    coflux.next_event('none').poll(0); die_once(log)", "", endsEarly + "operation", ""},
 	{"batches_after_left_batches", "strict=True", "\n    for n in echo.imap(itertools.count(), chunksize=3):\n        replaying(log) or time.sleep(0.5); break\n    die_once(log); echo(-1); echo.map([-2, -3, -4], chunksize=2)", "", "", ""},
-	{"token_of_failed_call", "strict=True, retries=1", "settle(log, login())", "", "login has memo=False", "charge 1, charge 1"},
-	{"fixed_arguments", "strict=True, retries=1", "flaky_with(log, time.time())", "", "", ""},
+	{"token_of_failed_call", retried, "settle(log, login())", "", "login has memo=False", "charge 1, charge 1"},
+	{"fixed_arguments", retried, "flaky_with(log, time.time())", "", "", ""},
 	{"map_left_early", "strict=True", "\n    for n in echo.imap(itertools.count(), chunksize=1):\n        replaying(log) or time.sleep(0.5); break\n    die_once(log)", "", "", ""},
 	{"calls_in_items", "strict=True", "\n    for n in echo.imap((pay(log + '.x', n, 0) for n in itertools.count()), chunksize=1):\n        replaying(log) or time.sleep(1); break\n    die_once(log)", "", "", ""},
-	{"handle_of_failure", "strict=True, retries=1", "tolerate(flaky.submit(log + '.first')); charge(log, 1); flaky(log)", "", "", "charge 1"},
-	{"checkpointed", "strict=True", "count_to_two(log); coflux.flush(); die_once(log)", "", "^This durable workflow uses a Checkpoint.*$", "reserve 0, reserve 1"},
+	{"handle_of_failure", retried, "tolerate(flaky.submit(log + '.first')); charge(log, 1); flaky(log)", "", "",
+		"charge 1"},
+	{"checkpointed", "strict=True", "counts(log)", "", "", "reserve 0, reserve 1"},
 }
 
 func ruleSource(version int, workflows string) string {
@@ -328,10 +344,11 @@ func TestContinueAfterStrictRule(t *testing.T) {
 	n.ExpectFailure(endsEarly, "runs", "rerun", guarded)
 	n.ExpectFailure(endsEarly, "runs", "rerun", unfixed)
 	deploy(2)
-	n.ExpectFailure(endsEarly, "runs", "rerun", unfixed)
+	const omits = "has not made an earlier call, question or wait again"
+	n.ExpectFailure(omits, "runs", "rerun", unfixed)
 	followHint(t, n, guarded, `runs rerun R\w+`)
 	expectEffects(t, guardedLog, "charge 1, ship post")
-	n.ExpectFailure(endsEarly, "runs", "rerun", since) // the exemption ends once a call has been made again
+	n.ExpectFailure(omits, "runs", "rerun", since)
 	expectEffects(t, sinceLog, "charge 1")
 	n.ExpectFailure("resume the earlier one", "runs", "rerun", booked)
 	followHint(t, n, booked, reuseCommand)
@@ -339,7 +356,7 @@ func TestContinueAfterStrictRule(t *testing.T) {
 }
 
 // After a change, these edits stop the run before they repeat an effect.
-func TestExemptionHasNoGaps(t *testing.T) {
+func TestEditsAmongConcurrentCalls(t *testing.T) {
 	t.Parallel()
 	n, deploy, submit := startRuleMesh(t, ruleWorkflows)
 	runs, logs := map[string]string{}, map[string]string{}
@@ -354,16 +371,19 @@ func TestExemptionHasNoGaps(t *testing.T) {
 		n.ExpectCLI("", "runs", "rerun", runs[name], "--no-wait")
 	}
 
-	n.ExpectCLI("", "runs", "rerun", runs["inlined"])
+	n.ExpectFailure("before: fulfil", "runs", "rerun", runs["inlined"])
+	followHint(t, n, runs["inlined"], acceptCommand, "runs rerun", "runs rerun --no-wait")
+	n.AwaitFailure(runs["inlined"], "now: +return")
 	n.Mesh.Must(os.WriteFile(logs["inlined"]+".packed", nil, 0o600))
 	n.AwaitOutput("fulfil was stopped", "runs", "inspect", runs["inlined"], "-o", "json")
 	expectEffects(t, logs["inlined"], "charge 1")
 
-	n.ExpectFailure("shipping was stopped", "runs", "rerun", runs["extracted"])
-	followHint(t, n, runs["extracted"], reuseCommand)
+	n.ExpectFailure("now: +shipping", "runs", "rerun", runs["extracted"])
+	followHint(t, n, runs["extracted"], acceptCommand, "runs rerun", "runs rerun --no-wait")
+	n.AwaitFailure(runs["extracted"], "shipping was stopped")
 	expectEffects(t, logs["extracted"], "charge 1, charge 2")
 
-	n.AwaitFailure(runs["reworded"], "contradict an earlier decision")
+	n.AwaitFailure(runs["reworded"], "before: Prompt")
 
 	for range 2 {
 		followHint(t, n, runs["receipts"], reuseCommand, "runs rerun", "runs rerun --no-wait")

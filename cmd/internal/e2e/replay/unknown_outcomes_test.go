@@ -89,7 +89,7 @@ func applyRemedy(n *e2e.Node, subject, when string) {
 func TestHandledUnknownOutcomes(t *testing.T) {
 	t.Parallel()
 	n, deploy, log := startAdviceMesh(t, "--archive-after", "1s")
-	deploy(shopTasks + unknownTasks)
+	deploy(shopTasks + strings.Replace(unknownTasks, `"card:{log}"`, `"card:{log}", on_unknown="raise"`, 1))
 	cases := []struct{ task, when, effects string }{
 		{"card", "if it had its effect", "pay, fallback"},
 		{"card", "if it had none", "pay, fallback"},
@@ -255,4 +255,46 @@ func TestTimedOutWaitWarns(t *testing.T) {
 			n.ExpectCLI("", "runs", "cancel", run)
 		}
 	}
+}
+
+func TestUnknownOutcomeStopsRun(t *testing.T) {
+	t.Parallel()
+	s := startSagaShop(t)
+	for _, how := range []string{"doubt", "crash", "keyed"} {
+		run := e2e.SubmitNoWait(s.Node, "shop/order", s.log, how)
+		s.AwaitFailure(run, "the outcome of a call is unknown")
+		s.expectEffects("charge")
+		if how != "keyed" { // a later call is not run, and stops its caller too
+			s.AwaitFailure(e2e.SubmitNoWait(s.Node, "shop/plain", s.log, how), "the outcome of a call is unknown")
+		}
+		rerun := s.advice(run, "runs rerun")
+		s.ExpectCLI(``, s.advice(run, "runs repair")...)
+		s.CLI(rerun...)
+		s.ExpectResult(run, `"paid"`)
+		s.expectEffects("ship")
+	}
+	s.ExpectResult(e2e.SubmitNoWait(s.Node, "shop/plain", s.log, "error"), `"released"`)
+	s.ExpectResult(e2e.SubmitNoWait(s.Node, "shop/reconciling", s.log), `"released"`)
+	s.expectEffects("charge release charge release")
+}
+
+func TestDoubtfulExceptionStopsRun(t *testing.T) {
+	t.Parallel()
+	s := startSagaShop(t)
+	for how, effects := range map[string]string{"reset": "charge", "reset with key": "charge charge", "late bug": "charge"} {
+		run := e2e.SubmitNoWait(s.Node, "shop/retrying", s.log, how)
+		s.AwaitFailure(run, "the outcome of a call is unknown")
+		s.expectEffects(effects)
+		s.ExpectCLI(``, s.advice(run, "runs repair")...)
+		s.ExpectResult(run, `"paid"`)
+		s.expectEffects("ship")
+	}
+	s.ExpectResult(e2e.SubmitNoWait(s.Node, "shop/retrying", s.log, "early bug"), `"released"`)
+	s.expectEffects("charge charge release")
+
+	// Each cause has its own group, so that a bad deploy does not hide behind an earlier crash.
+	for _, how := range []string{"crash", "second reset"} {
+		s.AwaitFailure(e2e.SubmitNoWait(s.Node, "shop/retrying", s.log, how), "the outcome of a call is unknown")
+	}
+	s.AwaitMention(`"groupCount": 2`, "failures", "-o", "json")
 }

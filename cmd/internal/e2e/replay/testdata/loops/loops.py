@@ -1,4 +1,4 @@
-"""Durable workflows with checkpoints that crash once. Each checks the effects that took place."""
+"""Functions with checkpoints that crash once in a durable run. Each checks the effects."""
 
 import asyncio
 import functools
@@ -19,7 +19,10 @@ def effect(name, what):
 
 
 def case(expected):
-    """Makes a strict workflow from a function that takes `do` and `crash`."""
+    """Makes a workflow from a function that takes `do` and `crash`.
+
+    It runs the function as a task, or by itself if its argument is true.
+    """
 
     def decorate(function):
         name = function.__name__
@@ -31,13 +34,18 @@ def case(expected):
                 flush()
                 os.kill(os.getpid(), 9)
 
-        @workflow(name=name, durable=True, strict=True)
-        def run():
+        @task(name=name + "_task")
+        def body():
             if coroutine := function(functools.partial(effect, name), crash):
                 asyncio.run(coroutine)
             got = " ".join(Path(__file__).with_name(name + ".effects").read_text().split())
             assert got == expected, got
 
+        @workflow(name=name, strict=True)
+        def run(is_inline=False):
+            return body.fn() if is_inline else body()
+
+        globals()[name + "_task"] = body
         return run
 
     return decorate

@@ -167,7 +167,7 @@ async def works_in_thread():
     return await work and was_released()
 
 
-@workflow(durable=True)
+@workflow(durable=True, strict=False)
 def diverges():
     echo(str(uuid.uuid4()))
     approve()

@@ -1,4 +1,4 @@
-"""Workflows of a project with the edition. Each effect appends a line to a file."""
+"""Workflows that compensate for a failed payment. Each effect appends a line to a file."""
 
 import os
 import subprocess
