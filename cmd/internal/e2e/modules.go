@@ -155,8 +155,7 @@ def prompts_for_date(token):
     prompt = Prompt("Ship **{item}** when?", datetime.date, title="When?", requires={"team": "eu"})
     answer = prompt.submit(item=[token])
     child = await_answer.submit(token + ".1", answer)
-    same = prompt.submit(item=[token]) == answer
-    got = [str(answer.result()), child.result(), same]
+    got = [str(answer.result()), child.result()]
     flows.effect("end", token)
     return got
 

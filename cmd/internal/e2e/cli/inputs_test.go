@@ -51,7 +51,7 @@ func TestInputs(t *testing.T) {
 	nodeB.ExpectRefusal("already_responded", "inputs", "respond", input, `"2026-12-01"`)
 	nodeA.ExpectRefusal("already_responded", "inputs", "dismiss", input)
 	for _, n := range m.Running() {
-		if got := e2e.Compact(m.Value(n, run)); got != `["2026-11-30","2026-11-30",true]` {
+		if got := e2e.Compact(m.Value(n, run)); got != `["2026-11-30","2026-11-30"]` {
 			t.Errorf("%s: the run returned %s", n.Name, got)
 		}
 		n.ExpectCLI(`(?s)Status: value\n.*Value: "2026-11-30"\n$`, "inputs", "inspect", input)

@@ -111,6 +111,7 @@ func TestRollbackEndsOutage(t *testing.T) {
 	for _, workflow := range []string{"receipt", "newsletter", "different", "billing", "export"} {
 		e2e.SubmitNoWait(o.n, "jobs/"+workflow)
 	}
+	o.awaitRetries(8) // the deploy would move queued runs
 	o.deploy("True", "unrelated")
 	e2e.SubmitNoWait(o.n, "jobs/dunning", `"dunning"`)
 	for _, g := range o.awaitRetries(9) {

@@ -81,22 +81,26 @@ func TestCallsDuringImport(t *testing.T) {
 	source := "from coflux import task, workflow\n@task\ndef send(to): open('" + sent + "', 'a').write(to)\n@workflow\ndef newsletter(): send('ann')\n"
 	for _, call := range []string{"newsletter()", "newsletter.submit()", "send.map(['ann'])", "[send(to) for to in 'a']",
 		"import concurrent.futures as f; f.ThreadPoolExecutor().submit(send, 'a').result()"} {
-		dir := m.WriteProject("mail", map[string]string{"mailing.py": source + call, "pyproject.toml": "[tool.coflux]\nimport-calls = 'error'"})
+		dir := m.WriteProject("mail", map[string]string{"mailing.py": source + call})
 		n.ExpectOutput(2, `mailing.py, line 6 calls \w+ during the import.*__main__`, "deploy", dir)
 	}
 	n.ExpectOutput(2, `line 6 calls send during the import`, "run", filepath.Join(m.WriteProject("mail", nil), "mailing.py"))
 	if _, err := os.Stat(sent); err == nil {
 		t.Error("a body has run")
 	}
-	const warning = `mailing.py, line 6 calls newsletter during the import.*__main__`
-	dir := m.WriteProject("mail", map[string]string{"mailing.py": source + "newsletter()", "pyproject.toml": ""})
-	for range 2 {
-		n.ExpectOutput(0, warning, "run", filepath.Join(dir, "mailing.py"))
+	const allowed = "[tool.coflux]\nimport-calls = 'allow'"
+	dir := m.WriteProject("mail", map[string]string{"mailing.py": source + "newsletter()", "pyproject.toml": allowed})
+	n.ExpectCLI(`^R\w+`, "run", filepath.Join(dir, "mailing.py"))
+	n.ExpectOutput(0, `serving mailing/newsletter`, "deploy", "--replace", dir)
+	if _, err := os.Stat(sent); err != nil {
+		t.Errorf("the allowed call has not run: %v", err)
 	}
-	n.ExpectOutput(0, warning, "deploy", "--replace", dir)
+
+	const caught = "try: newsletter()\nexcept Exception: pass"
+	const warning = `mailing.py, line 6 calls newsletter during the import, which was refused`
+	m.WriteProject("mail", map[string]string{"mailing.py": source + caught, "pyproject.toml": ""})
+	n.ExpectOutput(0, warning, "deploy", dir)
 	n.ExpectOutput(0, "note: deployment mail: "+warning, "doctor", "--skip", "disks,backups,quorum")
-	m.WriteProject("mail", map[string]string{"pyproject.toml": "[tool.coflux]\nimport-calls = 'allow'"})
-	n.ExpectOutput(0, `^serving`, "deploy", dir)
 }
 
 func TestSlipsGetWarnings(t *testing.T) {

@@ -92,7 +92,7 @@ def main(case):
         CASES[case]()
 
 
-@workflow(strict=True)
+@workflow(durable=True)
 def strict():
     send.submit(1)
 

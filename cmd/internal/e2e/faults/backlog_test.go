@@ -33,9 +33,10 @@ func TestFixReachesTheBacklog(t *testing.T) {
 		n.ExpectCLI(``, "workspaces", "resume")
 		n.ExpectResult(run, want)
 	}
+	const keep = "queued-runs = 'keep'"
 	n.ExpectCLI(``, "env", "set", "MODE=1")
-	n.ExpectCLI(``, "deploy", project("good", "to, text", ""))
-	n.ExpectCLI(``, "deploy", project("bad", "text, to", ""))
+	n.ExpectCLI(``, "deploy", project("good", "to, text", keep))
+	n.ExpectCLI(``, "deploy", project("bad", "text, to", keep))
 
 	run, swapped := queue(), e2e.SubmitNoWait(n, "shop/mail", "1", "2")
 	n.ExpectOutput(0, `2 queued runs will get this change`, "rollback", "shop")
@@ -54,11 +55,11 @@ func TestFixReachesTheBacklog(t *testing.T) {
 	n.ExpectResult(moved, `"bad2"`)
 
 	run = queue()
-	n.ExpectOutput(0, `1 run, queued`, "deploy", project("next", "to", ""))
+	n.ExpectOutput(0, `1 run, queued`, "deploy", project("next", "to", keep))
 	n.ExpectCLI(`1 run moved`, "runs", "move", "--queued", "--yes", "--search", "version:shop@4")
 	n.ExpectCLI(`No runs found`, "runs", "move", "--queued")
 	n.ExpectFailure(`invalid queued-runs`, "deploy", project("fixed", "to", "queued-runs = true"))
-	n.ExpectOutput(0, `1 queued run will get this change`, "deploy", project("fixed", "to", "queued-runs = 'latest'"))
+	n.ExpectOutput(0, `1 queued run will get this change`, "deploy", project("fixed", "to", ""))
 	n.ExpectOutput(0, `1 queued run will get this change`, "env", "set", "MODE=3")
 	finish(run, `"fixed3"`)
 }

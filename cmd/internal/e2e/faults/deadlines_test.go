@@ -23,7 +23,7 @@ from pathlib import Path
 import coflux
 from coflux import Prompt, next_event, select, task, workflow
 
-approve = Prompt("Pay?", bool, reuse_answer=False)
+approve = Prompt("Pay?", bool)
 
 
 def file(name):

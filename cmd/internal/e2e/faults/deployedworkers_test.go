@@ -63,6 +63,19 @@ func (m deployedMesh) awaitStarts(gate string, n int) (pid int) {
 	return pid
 }
 
+// startRun submits a workflow, and waits for its first call. A deploy then leaves the run on its version.
+func (m deployedMesh) startRun(args ...string) (run string) {
+	m.T.Helper()
+	run = e2e.SubmitNoWait(m.first, args...)
+	e2e.Await(m.T, e2e.WaitTimeout, func() string {
+		if len(m.Document(m.first, run).Steps) < 2 {
+			return "run " + run + " has made no call"
+		}
+		return ""
+	})
+	return run
+}
+
 func expectExit(t *testing.T, p *e2e.Proc, want int) {
 	t.Helper()
 	if status := p.Wait(t, 2*e2e.WaitTimeout); status != want {
@@ -75,7 +88,7 @@ func TestWorkerRunsDeployedCode(t *testing.T) {
 	m := startDeployedMesh(t, 1)
 	n := m.first
 	// The first version is needed only by a run from before the worker starts.
-	old := e2e.SubmitNoWait(n, "shop/versions", "a")
+	old := m.startRun("shop/versions_from_node", "a")
 	m.deploy(2)
 	w := m.startWorker("w1", n.Host(), "--log-json")
 	m.awaitStarts("a", 1)

@@ -41,26 +41,16 @@ def wait_without_process(account):
 
 ACCOUNT = {"account:{account}": 1}
 
-@workflow(durable=True, strict=True, concurrency=ACCOUNT)
+@workflow(durable=True, concurrency=ACCOUNT)
 def withdraw(account):
     return check_and_pay(account, lambda: wait_at_gate(account))
 
-@workflow(durable=True, strict=True, concurrency=ACCOUNT)
-def releasing(account):
-    return check_and_pay(account, lambda: wait_without_process(account))
-`
-
-// keepingModule is separate, because older versions cannot import it.
-const keepingModule = `
-from coflux import workflow
-from withdrawals import ACCOUNT, check_and_pay, wait_without_process
-
-@workflow(durable=True, strict=True, concurrency=ACCOUNT, keep_limits=True)
+@workflow(durable=True, concurrency=ACCOUNT)
 def locking(account):
     return check_and_pay(account, lambda: wait_without_process(account))
 
-@workflow(durable=True, concurrency=ACCOUNT, keep_limits=False)
-def throttled(account):
+@workflow(concurrency=ACCOUNT)
+def releasing(account):
     return check_and_pay(account, lambda: wait_without_process(account))
 `
 
@@ -75,16 +65,16 @@ func TestLimitsSurviveNodeLoss(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("withdrawals.py", withdrawalsModule)
-	m.Write("keeping.py", keepingModule)
 	for range 3 {
-		m.Add("--repo", "flows", "--repo", "withdrawals", "--repo", "keeping")
+		m.Add("--repo", "flows", "--repo", "withdrawals")
 	}
 	m.Ready()
 	n := m.Nodes[0]
-	running, waiting := submitWithdrawal(n, "withdrawals/withdraw", "a"), submitWithdrawal(n, "keeping/locking", "b")
+	running := submitWithdrawal(n, "withdrawals/withdraw", "a")
+	waiting := submitWithdrawal(n, "withdrawals/locking", "b")
 	victim := m.NodeOfEffect(m.AwaitStart("a"))
 	n.AwaitMention("Meanwhile, it keeps the concurrency limit 'account:b'", "why", waiting)
-	late := []string{submitWithdrawal(n, "withdrawals/withdraw", "a"), submitWithdrawal(n, "keeping/locking", "b")}
+	late := []string{submitWithdrawal(n, "withdrawals/withdraw", "a"), submitWithdrawal(n, "withdrawals/locking", "b")}
 	n.AwaitMention(waiting+":1 has no process, but keeps the limit", "why", late[1])
 
 	victim.HardKill()

@@ -27,12 +27,10 @@ func startVersionsMesh(t *testing.T, versions int) versionsMesh {
 	for version := 1; version <= versions; version++ {
 		m.deployVersion(version)
 		m.runs[version] = e2e.SubmitNoWait(m.first, "shop/trial")
+		m.awaitAttempts(version, 2) // the next deploy would move a queued run
 		if version%50 == 10 {
 			t.Logf("%d versions: %+v", version, countResources(m.first))
 		}
-	}
-	for version := range m.runs {
-		m.awaitAttempts(version, 2)
 	}
 	m.deployVersion(versions + 1)
 	return m

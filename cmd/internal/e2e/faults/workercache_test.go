@@ -131,7 +131,7 @@ def charge(order): return order
 @cf.workflow(durable=True)
 def pay(): return charge(%d)
 `, i))
-		runs = append(runs, e2e.SubmitNoWait(n, "lab/pay"))
+		runs = append(runs, m.startRun("lab/pay"))
 	}
 	m.deployLab("@cf.workflow()\ndef pay(): pass\n")
 	m.OpenGate("import")

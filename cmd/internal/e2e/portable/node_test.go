@@ -23,7 +23,6 @@ func flows(t *testing.T) string {
 func startNode(t *testing.T, args ...string) *e2e.Node {
 	m := e2e.NewMesh(t)
 	m.Write("flows.py", flows(t))
-	m.Write("pyproject.toml", "[tool.coflux]\nrelease-waiting = true\n")
 	n := m.Add(append([]string{"--repo", "flows"}, args...)...)
 	m.Ready()
 	return n

@@ -56,6 +56,11 @@ def versions(name):
     return [gated(name)[0], gated(name)[0]]
 
 
+@cf.workflow
+def versions_from_node(name):
+    return versions.fn(name)
+
+
 @cf.task(requires=ON_WORKER, retries=1)
 def restartable(name):
     pass_gate(name)

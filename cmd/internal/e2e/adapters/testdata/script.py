@@ -2,6 +2,7 @@
 
 import datetime
 import decimal
+import inspect
 import json
 import os
 import sys
@@ -212,11 +213,14 @@ def await_answer(question):
 
 
 def asked():
+    # The published packages lack this option, and always share an answer.
+    has_option = "reuse_answer" in inspect.signature(cf.Prompt.__init__).parameters
     prompt = cf.Prompt(
         "Which {what}?",
         schema={"type": "object", "required": ["n"]},
         title="answer",
         actions=("Go", "Stop"),
+        **({"reuse_answer": True} if has_option else {}),
     )
     question = prompt.submit(what="number")
     again = prompt.submit(what="number")
