@@ -86,7 +86,7 @@ func (x *execution) takeImportEnv(c *codebase) error {
 	for _, name := range secrets {
 		value, ok := x.job.Secrets[name]
 		if !ok {
-			return fmt.Errorf("the project lists the secret %s, but the leader has not sent it: try again, and upgrade any nodes that run an older version", name)
+			return fmt.Errorf("the project lists the secret %s, but the leader has not sent it: try again", name)
 		}
 		x.env.Secrets[name] = value
 	}

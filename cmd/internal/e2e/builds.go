@@ -69,7 +69,7 @@ func BuildPreviousNode(t *testing.T) (program string) {
 }
 
 // BuildNextNode builds the node of the working tree with two more rows in the table of formats, as if
-// pausing a workspace and dismissing failures were new in version 9.0.0.
+// pausing a workspace and dismissing failures were new in a later release.
 func BuildNextNode(t *testing.T) (program string) {
 	t.Helper()
 	file := Source("consensus", "state", "schema.go")

@@ -67,7 +67,7 @@ class HistoryTest(EngineTest):
         self.assertEqual(a.poll(), 7)
 
     def test_now_and_sleep_raise_without_a_history(self):
-        self.context.no_history_reason = "n2 is too old"
+        self.context.no_history_reason = "it shares a process"
         for use in (cf.now, lambda: cf.sleep(1)):
-            with self.assertRaisesRegex(RuntimeError, "cannot be replayed: n2 is too old"):
+            with self.assertRaisesRegex(RuntimeError, "cannot be replayed: it shares a process"):
                 use()

@@ -84,7 +84,7 @@ func InspectOnceKey(ctx context.Context, a *cli.App, c *client.Client, workspace
 		status += ", and unknown from " + human.FormatTime(k.WindowEndsAt) + " (once_window=)"
 	}
 	generation := ""
-	if k.Generation > 0 { // older nodes have none
+	if k.Generation > 0 {
 		generation = fmt.Sprintf("%d, with the idempotency key %s", k.Generation, k.IdempotencyKey)
 	}
 	for _, field := range [][2]string{{"Key", k.Key}, {"Status", status}, {"Generation", generation}, {"Target", k.Target}, {"Step", k.StepID}, {"Result", k.Result},

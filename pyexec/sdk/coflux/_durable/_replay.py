@@ -32,11 +32,6 @@ _watcher: Watcher | None = None
 
 def begin(context: Context, target: Target[..., Any], data: dict[str, Any]) -> None:
     """Attaches a History to the context. The dict is a pyexec.History."""
-    if reason := data.get("unavailable"):
-        context.no_history_reason = reason
-        if target.strict:
-            raise RuntimeError(f"strict=True cannot be enforced: {reason}")
-        return
     context.history = history = History(
         context, data, getattr(unwrapped(target.fn), "__code__", None)
     )
