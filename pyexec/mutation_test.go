@@ -72,4 +72,8 @@ var mutations = []mutation.Bug{
 	{"an execution inherits a lease", "LateMessagesForReusedProcesses", "pyexec/reuse.go", "if e.execution != x || e.history.leased", "if e.history.leased"},
 	{"a call's subprocesses survive into the next call", "ReusedProcessesLeaveNoOrphans", "pyexec/sdk/coflux/_runtime/_reuse.py", "return reaped != self._reaped_counter", "return False"},
 	{"unchanged code is treated as new", "ReloadReplacesForkServers", "pyexec/discover.go", "case served && f.digest != \"\" && f.digest == last.digest:", "case false:"},
+	{"an old bundle gets the current defaults", "DefaultsOfDeployedCode", "pyexec/codebase.go",
+		"\tpy.keepDeployedDefaults()\n", ""},
+	{"a default Prompt shares its answer", "DefaultsOfDeployedCode", "pyexec/sdk/coflux/_prompt.py",
+		"reuse_answer = _shared_answers_are_default()", "reuse_answer = True"},
 }

@@ -65,3 +65,22 @@ func TestOldDefaults(t *testing.T) {
 		}
 	}
 }
+
+// Each version has the defaults with which it was deployed, although all run in one pool.
+func TestDefaultsOfDeployedCode(t *testing.T) {
+	const shop = `
+import coflux
+@coflux.workflow(durable=True)
+def order(): pass
+@coflux.task
+def defaults(): return [order.strict, coflux.Prompt("Refund?")._reuse_answer]
+`
+	e := newEngine(t, func(c *Config) { c.Warm = 0 })
+	for annotations, want := range map[string]string{"1": "[false,true]", "2": "[true,false]"} {
+		dir := source(t, map[string]string{"shop.py": shop, project.LayoutFile: `{"annotations":` + annotations + "}"})
+		if _, err := e.load("v"+annotations, dir, "shop"); err != nil {
+			t.Fatal(err)
+		}
+		e.expect(Job{Code: "v" + annotations, Module: "shop", Target: "defaults"}, want)
+	}
+}

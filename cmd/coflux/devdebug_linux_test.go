@@ -66,10 +66,8 @@ func TestBreakpointUnderDevRun(t *testing.T) {
 				term.send(t, tt.dialog[i+1])
 			}
 			if tt.status < 0 {
-				for !term.hasEnded() {
-					term.send(t, "yes\n")
-					time.Sleep(200 * time.Millisecond)
-				}
+				term.repeatUntil(t, "yes\n", "replays the workflow")
+				term.repeatUntil(t, "continue\n", "Result: ") // the replay stops at the breakpoint too
 				term.expect(t, "Result: [8, true]")
 			}
 			if <-term.ended; cmd.ProcessState.ExitCode() != max(tt.status, 0) {
@@ -143,6 +141,21 @@ func (p *pseudoTerminal) expect(t *testing.T, text string) {
 		if ended || time.Now().After(deadline) {
 			t.Fatalf("%q is missing from:\n%s", text, p.output.String())
 		}
+	}
+}
+
+// repeatUntil types a line until the command has printed text, because a read may discard earlier input.
+func (p *pseudoTerminal) repeatUntil(t *testing.T, line, text string) {
+	t.Helper()
+	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
+		ended := p.hasEnded()
+		if strings.Contains(p.output.String(), text) {
+			return
+		}
+		if ended || time.Now().After(deadline) {
+			t.Fatalf("%q is missing from:\n%s", text, p.output.String())
+		}
+		p.send(t, line)
 	}
 }
 
