@@ -384,9 +384,9 @@ class _DrivenFuture(_Future[T]):
 
     def add_done_callback(self, fn: object) -> NoReturn:
         raise RuntimeError(
-            "the futures of an Executor cannot have callbacks in a workflow with durable=True or"
+            "the futures of an Executor cannot have callbacks in a durable run, or in a workflow with"
             " cleanup=, and asyncio and Dask need them. Use result(), wait() or as_completed(), or"
-            " move this code into a task"
+            " move this code into a child workflow without those options"
         )
 
 
@@ -416,7 +416,7 @@ class _DrivingEvent(threading.Event):
 
 def _refuse_timeout() -> NoReturn:
     raise RuntimeError(
-        "a wait for the futures of an Executor cannot have a timeout in a workflow with"
-        " durable=True or cleanup=. Limit the calls with Executor(timeout=...), or move this code"
-        " into a task"
+        "a wait for the futures of an Executor cannot have a timeout in a durable run, or in a"
+        " workflow with cleanup=. Limit the calls with Executor(timeout=...), or move this code into"
+        " a child workflow without those options"
     )

@@ -159,9 +159,19 @@ def item(x):
     return doubled
 
 
-@coflux.workflow(durable=True)
+@coflux.workflow
 def batches():
     return item.map(range(4), chunksize=2)
+
+
+@coflux.workflow(durable=True)
+def dask_in_child():
+    return batches()
+
+
+@coflux.workflow(durable=True)
+def dask_in_task():
+    return item(1)
 
 
 def fail_once(path):
@@ -226,7 +236,12 @@ def test_suspension_and_rerun(small_mesh, tmp_path):
 
 
 def test_dask_in_batches_and_reused_processes(small_mesh):
-    assert submit(small_mesh, "batches").result(TIMEOUT) == [0, 2, 4, 6]
+    assert submit(small_mesh, "dask_in_child").result(TIMEOUT) == [0, 2, 4, 6]
+
+
+def test_dask_is_refused_in_a_task_of_a_durable_run(small_mesh):
+    with pytest.raises(RuntimeError, match="cannot have callbacks"):
+        submit(small_mesh, "dask_in_task").result(TIMEOUT)
 
 
 def test_replay_after_a_crash(small_mesh, tmp_path):

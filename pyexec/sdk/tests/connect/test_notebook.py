@@ -564,11 +564,10 @@ def test_cached_results_of_the_previous_release(mesh: Mesh, project: Project) ->
     with start_kernel(mesh, project) as kernel:
         kernel.run(f"import sys; sys.path.insert(0, {str(old)!r}); import coflux")
         assert str(old) in kernel.run("coflux.__file__").data()[0]
-        version = kernel.run("print(coflux.__version__)").stream()
         old_tokens = kernel.run(source).stream().split()
     with start_kernel(mesh, project) as kernel:
         tokens = kernel.run(source).stream().split()
-    has_same_keys = not version.startswith("0.6.")  # its keys cover other defaults
+    has_same_keys = not commit.startswith("fb76a374")  # the keys of 0.6.0 cover other defaults
     assert [token in old_tokens for token in tokens] == [has_same_keys] * 3
 
 
