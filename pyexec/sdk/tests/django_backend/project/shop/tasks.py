@@ -33,7 +33,7 @@ def echo(a: int, b=UNSET, /, c=3, *rest, d=4, **more):
 
 
 @task(takes_context=True)
-@options(retries=2)
+@options(retries=coflux.Retries(2, backoff=(0, 0)))
 def flaky(context, failures):
     if context.attempt <= failures:
         raise ValueError(f"attempt {context.attempt}")
