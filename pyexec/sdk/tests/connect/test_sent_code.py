@@ -516,10 +516,14 @@ def test_features_in_sent_workflows(run):
         async def make(n):
             return Row(n)
 
-        @workflow(durable=True)
-        async def use_all_features(file: coflux.File):
+        @task
+        def remember():
             checkpoint = coflux.Checkpoint("row")
             checkpoint.set(Row(5))
+            return checkpoint.get()
+
+        @workflow(durable=True)
+        async def use_all_features(file: coflux.File):
             total = coflux.State("total", default=Row(0))
             total.set(Row(total.get().n + 1))
             coflux.sleep(0.01)
@@ -527,7 +531,7 @@ def test_features_in_sent_workflows(run):
             return [
                 list(rows(2)), shout(file).read_text(), [entry.path for entry in bundle().entries],
                 unwrap(make.submit(2)), await make(3), winner.result(), total.get(),
-                checkpoint.get(), coflux.wait_for_event("go"),
+                remember(), coflux.wait_for_event("go"),
             ]
 
         (PROJECT / "in.txt").write_text("quiet")
@@ -594,12 +598,10 @@ def test_durable_workflow_resumes(run):
 
             first = record(Order("first")), record(Local()).id
             crash_once("before")
-            position = coflux.Checkpoint("position", default=0)
-            for i in range(position.get(), 4):
+            for i in range(4):
                 record(Order(i))
                 if i == 2:
                     crash_once("within")
-                position.set(i + 1)
             return first
 
         assert coflux.Client().submit(process).result() == (Order("first"), "local")
