@@ -22,7 +22,7 @@ def release():
     pass
 
 
-@workflow(durable=True)
+@workflow(durable=True, strict=False)
 def order():
     try:
         charge()
@@ -31,7 +31,8 @@ def order():
         raise
 `
 
-// TestWebUIConfirmsRetryOfCaughtFailure retries a workflow that has compensated for a failure.
+// TestWebUIConfirmsRetryOfCaughtFailure retries a workflow that is not strict, and has compensated for
+// a failure.
 func TestWebUIConfirmsRetryOfCaughtFailure(t *testing.T) {
 	t.Parallel()
 	chromium(t)

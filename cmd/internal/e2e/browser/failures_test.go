@@ -52,6 +52,7 @@ func TestBadDeployInWebUI(t *testing.T) {
 	m.Ready()
 	for _, broken := range []string{"False", "True"} {
 		shopProject(m, fmt.Sprintf(mailCode, broken, sent))
+		m.Write("pyproject.toml", m.Read("pyproject.toml")+"queued-runs = 'keep'\n") // to move them by hand
 		n.ExpectCLI("", "deploy", m.Code)
 	}
 	page := openTab(t, "http://"+n.Host()+"/#/workflows/shop/mail")

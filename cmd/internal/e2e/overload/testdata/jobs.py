@@ -8,12 +8,13 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from coflux import task, workflow
+from coflux import Retries, task, workflow
 
 MIB = 2**20
 WORK = os.environ["OVERLOAD_WORK"]
 DISK = os.environ["OVERLOAD_DISK"]
 DEADLINE = 300  # seconds
+QUICK_RETRIES = Retries(3, backoff=(1, 1))  # the default delays add up to 70 seconds
 
 
 def until_stopped():
@@ -78,14 +79,14 @@ def idle():
     stand_by("idle")
 
 
-@task(retries=3)
+@task(retries=QUICK_RETRIES)
 def export():
     record_start("export")
     with open(own_file("export.csv"), "wb") as out:
         fill(out)
 
 
-@task(retries=3)
+@task(retries=QUICK_RETRIES)
 def export_parts():
     """Each attempt keeps the files of the earlier ones, and has none open for long."""
     directory = tempfile.mkdtemp(dir=own_file(""))
@@ -95,7 +96,7 @@ def export_parts():
         time.sleep(0.02)
 
 
-@task(retries=3)
+@task(retries=QUICK_RETRIES)
 def export_unnoticed():
     """Its open database hides from the node where its writes go."""
     record_start("export_unnoticed")
