@@ -43,7 +43,9 @@ func TestInputs(t *testing.T) {
 	if listed := nodeB.AwaitPrompt(run); listed != input {
 		t.Errorf("after the leader died, %s is listed, want %s", listed, input)
 	}
-	nodeB.ExpectCLI(`(?s)^Input: R\w+/i1\nTitle: When\?\nKey: \w{16}\n.*Requires: team:eu\nPrompt: Ship \*\*\["t\d+"\]\*\* when\?\n.*Status: pending\n$`, "inputs", "inspect", input)
+	const details = `(?s)^Input: R\w+/i1\nTitle: When\?\nKey: \w{16} \(step 1, recurrence 0, ask 1\)\n` +
+		`.*Requires: team:eu\nPrompt: Ship \*\*\["t\d+"\]\*\* when\?\n.*Status: pending\n$`
+	nodeB.ExpectCLI(details, "inputs", "inspect", input)
 	nodeB.ExpectRefusal("validation_failed", "inputs", "respond", input, `"tomorrow"`)
 	nodeB.ExpectRefusal("validation_failed", "inputs", "respond", input, `5`)
 	nodeB.ExpectRefusal("not_found", "inputs", "respond", input+"0", `5`)
