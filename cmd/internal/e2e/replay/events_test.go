@@ -163,14 +163,21 @@ func TestFirstEventWins(t *testing.T) {
 	run, cancelledRun := n.SubmitOrder("first", "k"), n.SubmitOrder("paid", "paid:7")
 	awaitRootResult(n, run, "1", "suspended")
 	awaitRootResult(n, cancelledRun, "1", "suspended")
+	cleaningRun := n.SubmitOrder("paid", "paid:8")
+	awaitRootResult(n, cleaningRun, "1", "suspended")
 	n.ExpectCLI(``, "workspaces", "pause")
-	for _, key := range []string{"k.cancel", "k.paid", "paid:7"} {
+	for _, key := range []string{"k.cancel", "k.paid", "paid:7", "paid:8"} {
 		n.ExpectCLI(`^Sent`, "events", "send", key, "1")
 	}
-	n.ExpectCLI(`cancelled`, "runs", "cancel", cancelledRun)
+	n.ExpectCLI(`cancelled`, "runs", "cancel", "--force", cancelledRun)
+	n.ExpectCLI(``, "runs", "cancel", cleaningRun)
 	n.ExpectCLI(``, "workspaces", "resume")
 	n.ExpectResult(run, `["k.cancel",[1]]`)
 	n.ExpectResult(n.SubmitOrder("plain", "paid:7"), "1")
+	awaitRootResult(n, cleaningRun, "2", "cancelled")
+	if events := n.ExpectCLI(``, "events", "list"); strings.Contains(events, "paid:8") {
+		t.Errorf("the replay before the clean-up has not consumed its event:\n%s", events)
+	}
 }
 
 // TestEventWebhook sends events with signed requests.

@@ -134,7 +134,7 @@ func TestOnceWindowEndsWithoutCall(t *testing.T) {
 	s.AwaitFailure(failed, "no response")
 	s.AwaitOutput("(?s)charge:cancelled.*debit:failed", "once", "list", "--status", "unknown")
 
-	s.AwaitFailure(s.pay("charge", "cancelled"), windowError)
+	s.AwaitFailure(s.pay("charge", "cancelled"), "may or may not have had its effect")
 	s.CLI("failures", "retry", "--all", "--yes")
 	s.ExpectFailure(windowError, "runs", "rerun", failed, "--yes")
 	s.expectSent("cancelled", "sent 1")

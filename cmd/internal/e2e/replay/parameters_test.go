@@ -92,7 +92,7 @@ def retried(ref, NEWcents=0):
     return f"{locals()['discount']}/{cents}"
 
 
-@task(cache=True)
+@task(cache=coflux.Cache(code=False))
 def cached(ref, NEWcents=0):
     return cents
 
@@ -170,8 +170,11 @@ func TestArgumentsKeepTheirNames(t *testing.T) {
 		n.ExpectCLI("", "runs", "rerun", runs[name])
 	}
 	n.ExpectCLI("", "runs", "repair", runs["repair"], "--arg", "discount=5")
-	n.ExpectCLI("", "runs", "repair", runs["calling"], "--arg", "ref=other")
-	n.ExpectCLI("", "runs", "repair", runs["parent"], "--arg", "1=other")
+	for name, argument := range map[string]string{"calling": "ref=other", "parent": "1=other"} {
+		// The call of the new code has one more argument than the one that was repaired.
+		n.ExpectFailure("may repeat an earlier one", "runs", "repair", runs[name], "--arg", argument)
+		followHint(t, n, runs[name], reuseCommand)
+	}
 	n.ExpectCLI("", "events", "send", "move", "true")
 	n.ExpectCLI("", "events", "send", "subscription", "true")
 	runs["new webhook"] = callWebhook()

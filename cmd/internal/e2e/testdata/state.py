@@ -164,7 +164,7 @@ def report():
     return [cursor.get().page, current.since.year, size]
 
 
-@workflow(durable=True, concurrency={"counters": 1})
+@workflow(durable=True, concurrency={"counters": 1}, keep_limits=False)
 def limited(gate=""):
     count.set(count.get() + 1)
     with coflux.suspense(0):

@@ -106,7 +106,7 @@ def times_out():
         print(echo("undone"))
 
 
-@workflow(strict=True)
+@workflow(strict=True, cleanup=0)
 def in_block():
     try:
         approve()
@@ -114,7 +114,7 @@ def in_block():
         print("undone")
 
 
-@workflow(strict=True)
+@workflow(strict=True, cleanup=0)
 async def async_in_block():
     async def branch():
         try:
