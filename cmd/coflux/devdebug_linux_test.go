@@ -66,8 +66,8 @@ func TestBreakpointUnderDevRun(t *testing.T) {
 				term.send(t, tt.dialog[i+1])
 			}
 			if tt.status < 0 {
-				term.repeatUntil(t, "yes\n", "replays the workflow")
-				term.repeatUntil(t, "continue\n", "Result: ") // the replay stops at the breakpoint too
+				term.repeatUntil(t, "yes\n", "(Pdb) ") // the final replay stops at the breakpoint too
+				term.repeatUntil(t, "continue\n", "Result: ")
 				term.expect(t, "Result: [8, true]")
 			}
 			if <-term.ended; cmd.ProcessState.ExitCode() != max(tt.status, 0) {
@@ -149,7 +149,7 @@ func (p *pseudoTerminal) repeatUntil(t *testing.T, line, text string) {
 	t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
 		ended := p.hasEnded()
-		if strings.Contains(p.output.String(), text) {
+		if strings.Contains(p.output.String()[p.seen:], text) {
 			return
 		}
 		if ended || time.Now().After(deadline) {
