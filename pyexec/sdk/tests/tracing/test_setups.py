@@ -243,12 +243,11 @@ def test_pytest_fixture(mesh, project, receiver):
         os.environ["PATH"] = {os.environ["COFLUX_TEST_PROGRAMS"]!r} + ":" + os.environ["PATH"]
         assert pytest.main(["-p", "coflux.pytest_plugin", "test_it.py"]) == 0
     """
+    until_sleep = "", " before", " before leaf", " around", " around leaf"
+    replay = "", " around", " around after"  # the fixture replays the workflow when it returns
     receiver.expect(
         run_in_span(project, mesh, body),
         "request",
-        *(
-            f"request waits:stopped{p}"
-            for p in ("", " before", " before leaf", " around", " around leaf")
-        ),
-        *(f"request waits{p}" for p in ("", " around", " around after", " around after leaf")),
+        *(f"request waits:stopped{p}" for p in (*until_sleep, *replay, " around after leaf")),
+        *(f"request waits{p}" for p in replay),
     )

@@ -188,6 +188,7 @@ def reused():
 
 
 @task
+@options(reuse_process=False)  # it reports the state of a new process
 def process():
     loaded = "twisted.internet.reactor" in sys.modules
     from daphne.server import Server
