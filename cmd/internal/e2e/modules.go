@@ -234,9 +234,9 @@ def invalid_prompts():
         lambda: Prompt("t", schema={"$ref": "http://127.0.0.1:1/"}),
         lambda: Prompt("t").with_initial(1),
         lambda: Prompt("t", int).with_initial("x"),
-        lambda: Prompt("other").with_key("k"),
+        lambda: Prompt("other", reuse_answer=True).with_key("k"),
     ):
-        Prompt("t").with_key("k").submit()
+        Prompt("t", reuse_answer=True).with_key("k").submit()
         try:
             make().submit()
         except RuntimeError as exc:
