@@ -49,7 +49,7 @@ def withdraw(account):
 def locking(account):
     return check_and_pay(account, lambda: wait_without_process(account))
 
-@workflow(concurrency=ACCOUNT)
+@workflow(durable=True, concurrency={"account:{account}": 2})  # not a lock
 def releasing(account):
     return check_and_pay(account, lambda: wait_without_process(account))
 `
