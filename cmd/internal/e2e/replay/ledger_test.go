@@ -221,6 +221,10 @@ func startLedgerMesh(t *testing.T, nodes int, programs ...*generatedProgram) *e2
 		m.Write(g.module()+".py", g.version(1))
 		args = append(args, "--repo", g.module())
 		hasPrompts = hasPrompts || strings.Contains(g.source(), "Prompt(")
+		if g.scenario != nil && (g.scenario.name == "rename" || g.scenario.name == "move") {
+			// A workflow without a process is not replayed while it waits for a task that no node has.
+			m.Write("pyproject.toml", "[tool.coflux]\nrelease-waiting = false\n")
+		}
 	}
 	for range nodes {
 		m.Add(args...)
