@@ -14,7 +14,7 @@ import (
 // The row of a gate for a frame or a new value has neither Table nor Request.
 
 // FeatureSafeDefaults gives code without an edition the defaults of version 0.7.0.
-var FeatureSafeDefaults = Introduced.Gate("a project's new defaults")
+var FeatureSafeDefaults = Introduced.Gate("code with the new defaults")
 
 // Gate returns the version gate of a feature in the table.
 func (f Formats) Gate(feature string) Format {

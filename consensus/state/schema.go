@@ -17,7 +17,7 @@ var Introduced = Formats{
 	// A request: {Schema: 8, Release: "0.7.0", Feature: "muting a workflow's alerts", Request: "mute_alerts"},
 	// A field of a row, which has Table, or of a request:
 	// {Schema: 8, Release: "0.7.0", Feature: "the priority of a run", Request: "submit_run", Field: "Priority"},
-	{Schema: 8, Release: "0.7.0", Feature: "a project's new defaults", Request: "deploy", Field: "NeedsDefaults"},
+	{Schema: 8, Release: "0.7.0", Feature: "code with the new defaults", Request: "deploy", Field: "NeedsDefaults"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that the previous

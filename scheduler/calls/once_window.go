@@ -45,18 +45,6 @@ func onlyTryTime(d *core.Decision, k *state.OnceKey) int64 {
 	return owner.AssignedAt
 }
 
-// firstClaimTime returns the log time at which the first attempt of e's step that has claimed a key
-// was started.
-func firstClaimTime(d *core.Decision, e *state.Execution) int64 {
-	at := e.AssignedAt
-	for earlier := range core.EarlierAttempts(&d.View, e) {
-		if core.FactsOf(earlier).Claimed {
-			at = earlier.AssignedAt
-		}
-	}
-	return at
-}
-
 // inheritTries adds the tries from before a function had this once= key to a new record, which
 // continues with their idempotency key.
 func inheritTries(d *core.Decision, e *state.Execution, k *state.OnceKey) {
