@@ -62,7 +62,7 @@ func (r *OpenConnection) Decide(d *core.Decision) (core.Response, error) {
 	}
 	run := &state.Run{ID: d.NewRunID(), Workspace: r.Workspace, Module: connectionModule, Target: r.Name, CreatedAt: d.Now, Steps: 1,
 		RequestID: r.RequestID, Requires: r.Requires, CreatedBy: d.Creator(), Labels: r.Labels.With(nil), Durable: true}
-	d.MarkDefaults(run)
+	d.MarkDefaults(run, "")
 	if r.Priority != nil {
 		run.Priority = *r.Priority - state.NormalPriority
 	}

@@ -113,7 +113,11 @@ func (r *SubmitRun) Start(d *Decision, schedule *state.Schedule) (string, error)
 	if r.IdempotencyKey != "" {
 		run.KeyHash = xxhash.Sum64String(r.IdempotencyKey)
 	}
-	d.MarkDefaults(run)
+	if r.Sent == nil {
+		d.MarkDefaults(run, d.CodeForModule(r.Workspace, r.Module))
+	} else {
+		d.MarkDefaults(run, "")
+	}
 	if schedule != nil {
 		run.Schedule, run.Zone = schedule.Name, schedule.Plan.Zone
 	}

@@ -75,7 +75,11 @@ func (d *Decision) createCalledRun(caller *state.Run, e *state.Execution, call *
 		OriginCreatedBy: cmp.Or(caller.CreatedBy, caller.OriginCreatedBy), Refresh: caller.Refresh,
 		InOnceGap: d.OnceGap(e.Workspace).Includes(caller), Tenant: caller.Tenant,
 	}
-	d.MarkDefaults(run)
+	if call.Sent == nil {
+		d.MarkDefaults(run, e.Code)
+	} else {
+		d.MarkDefaults(run, "")
+	}
 	if run.OriginCreatedBy == "" {
 		run.OriginSchedule = cmp.Or(caller.Schedule, caller.OriginSchedule)
 	}

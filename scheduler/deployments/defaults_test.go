@@ -60,6 +60,11 @@ func TestVersionKeepsItsDefaults(t *testing.T) {
 		if got := view.HasOldDefaults(view.Deployment(w, "shop")); got != wantsOld {
 			t.Errorf("after version %d, HasOldDefaults is %v", q.Expects+1, got)
 		}
+		// A run on an old version must stay an old run, or it would lose its answers on new code.
+		root, _ := state.ParseExecutionID(r.OK(rig.SubmitRun(w, r.Now)).ExecutionID)
+		if got := r.Store.View().Run(root.Run).SafeDefaults; got == wantsOld {
+			t.Errorf("after version %d, the mark of a new run is %v", q.Expects+1, got)
+		}
 	}
 	deploy(rig.Deployment(w, "old", 0), true)
 

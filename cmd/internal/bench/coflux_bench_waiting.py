@@ -1,4 +1,4 @@
-"""The workflows of w13. Their project has release-waiting = true."""
+"""The workflows of w13."""
 
 import asyncio
 

@@ -18,8 +18,8 @@ import (
 )
 
 const EnvSetHelp = `Sets environment variables in the workspace. They are present when modules are imported, and apply
-to new runs without a deploy. Other runs keep their variables, except for queued Celery tasks and
-projects with queued-runs = "latest". Workspaces based on this one inherit them.
+to new and queued runs without a deploy. Runs that have started keep their variables, and so do queued
+ones with queued-runs = "keep", except Celery tasks. Workspaces based on this one inherit them.
 
   coflux env set DB_NAME shop
   coflux env set DB_HOST=10.0.0.5 DB_USER=web     # no run sees one without the other
