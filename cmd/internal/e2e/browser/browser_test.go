@@ -241,10 +241,11 @@ func (b *tab) checkAssetList(n *e2e.Node) {
 		return ""
 	})
 	b.awaitText("d1/f1.txt", "all/d2/f2.txt", "11 bytes")
-	b.eval(`fetch(document.querySelector("[data-asset] li a").href).then((r) => r.text()).then((text) => { document.title = text; })`)
+	b.eval(`fetch(document.querySelector("[data-asset] li a").href)
+		.then((r) => r.text()).then((text) => { window.fetched = text; })`)
 	e2e.Await(b.t, e2e.WaitTimeout, func() string {
-		if title := b.eval("document.title"); !strings.Contains(title, "<i>n</i> 0") {
-			return "the link points to " + title
+		if text := b.eval(`window.fetched ?? ""`); !strings.Contains(text, "<i>n</i> 0") {
+			return "the link points to " + text
 		}
 		return ""
 	})
