@@ -168,7 +168,7 @@ func openFormat(t *testing.T, number int, archive string) *format {
 		t.Fatal(err)
 	}
 	f.effectsDir = filepath.Join(f.Dir, "notes")
-	f.Env = []string{"PROMISE=" + f.effectsDir, "PYTHONPATH=" + filepath.Join(formatsDir, "keep_caches")}
+	f.Env = []string{"PROMISE=" + f.effectsDir, "PYTHONPATH=" + filepath.Join(formatsDir, "opt_outs")}
 	f.flags = []string{"--path", filepath.Join(formatsDir, "code"), "--provides", "printer:yes", "--python", formatPython(), "--repo", "promise"}
 	if number >= 2 {
 		f.flags = append(f.flags, "--repo", "later")
