@@ -37,8 +37,10 @@ func describeDefaults(view *state.View, now time.Time) (c ChangedDefaults) {
 	label := func(name, workspace string) string {
 		return fmt.Sprintf("%s (workspace %s)", name, view.Workspace(workspace).Name)
 	}
+	// The rows of a deleted workspace remain until they are swept.
+	exists := func(workspace string) bool { return view.Workspace(workspace) != nil }
 	for d := range view.AllDeployments() {
-		if !d.Script && view.HasOldDefaults(d) {
+		if exists(d.Workspace) && !d.Script && view.HasOldDefaults(d) {
 			version := fmt.Sprintf("%s version %d", d.Name, d.Current().Number)
 			c.Versions = append(c.Versions, label(version, d.Workspace))
 		}
@@ -47,7 +49,7 @@ func describeDefaults(view *state.View, now time.Time) (c ChangedDefaults) {
 		return c
 	}
 	isChanged := func(w *state.Workflow) bool {
-		return w != nil && !w.HasEdition() && view.CodeForModule(w.Workspace, w.Module) == ""
+		return w != nil && exists(w.Workspace) && !w.HasEdition() && view.CodeForModule(w.Workspace, w.Module) == ""
 	}
 	for w := range view.AllWorkflows() {
 		if isChanged(w) {
