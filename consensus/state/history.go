@@ -66,6 +66,9 @@ const (
 	ObservedLoser ObservationKind = "loser"
 	// ObservedCall: Call, which has a memo option, resolved to the execution Key.
 	ObservedCall ObservationKind = "call"
+	// ObservedGenerator: the generator of a map has made the question, send or wait with this request
+	// number. It is not replayed.
+	ObservedGenerator ObservationKind = "generator"
 	// ObservedCheckpoint: the step set a checkpoint, so later attempts may skip earlier calls,
 	// except those before the request number Value.
 	ObservedCheckpoint ObservationKind = "checkpoint"

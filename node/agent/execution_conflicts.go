@@ -102,9 +102,6 @@ func (e *execution) describeWarning(c *replay.Conflict) string {
 	case replay.RepeatsWaitingCall:
 		return e.describeChange() + "a new call may have repeated one from before suspend(), unless that was part of the wait.\n" +
 			strings.TrimSpace(e.compareCalls(e.readEarlier(c).Recorded, callOf(c.Call.SubmitStep)))
-	case replay.RenewsCall:
-		return fmt.Sprintf("%s has memo=False and a new result, so a new call may replace step %s, which has failed, and repeat what it has done.\n%s",
-			c.Renewed, e.stepName(c.Earlier.Step), strings.TrimSpace(e.compareCalls(e.readEarlier(c).Recorded, callOf(c.Call.SubmitStep))))
 	case replay.OmitsCall:
 		return e.describeOmittedCall(c)
 	case replay.OmitsEffect:

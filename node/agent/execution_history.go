@@ -219,7 +219,7 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 		switch o.Kind {
 		case state.ObservedSkip:
 			h.size--
-		case state.ObservedCheckpoint, state.ObservedIteration:
+		case state.ObservedCheckpoint, state.ObservedIteration, state.ObservedGenerator:
 		default:
 			h.size++
 		}

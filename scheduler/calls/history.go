@@ -184,6 +184,7 @@ type replay struct {
 	suspensions       int
 	returnedEarly     bool
 	operations        operations
+	byGenerator       map[position]bool // the operations with an ObservedGenerator
 	decisions         decisions
 	polledAt          []position // of the calls with memo=False since the last suspend()
 	checkpointAt      position   // of the latest ObservedCheckpoint
@@ -195,6 +196,7 @@ type replay struct {
 // replayFor returns the replay state at the start of an attempt.
 func replayFor(v *state.View, e *state.Execution) *replay {
 	r := &replay{v: v, strict: v.Run(e.Run).Strict, isRoot: e.Step == 1, skipped: map[int64]bool{}, skippedBy: map[int64]string{}, onceCalls: map[string]state.ExecutionID{}, asOf: math.MaxInt64}
+	r.byGenerator = map[position]bool{}
 	attempts := []*state.Execution{e}
 	for earlier := range v.AttemptsBefore(e.ID()) {
 		if earlier.RecurrenceStart != e.RecurrenceStart {
@@ -290,6 +292,8 @@ func (r *replay) observe(o positionedObservation) {
 			r.observe(record)
 		}
 		r.undone = nil
+	case state.ObservedGenerator:
+		r.byGenerator[o.at] = true
 	case state.ObservedCheckpoint:
 		r.calls = r.calls[countBefore(r.calls, o.at):]
 		r.changed.dropSkipped(o.Value, o.at)

@@ -27,9 +27,8 @@ type ChangedCall struct {
 	Skipped bool `codec:"y,omitempty"`
 	// Passed means that a strict run does not owe it. Only migrate.History sets it.
 	Passed bool `codec:"-"`
-	// Renewable means that it has failed since then, and that none of its effects is declared. It stops
-	// counting once a call with memo=False, which may have provided its arguments, has another result.
-	Renewable bool `codec:"w,omitempty"`
+	// renewable means that it has failed since then, and that none of its effects is declared.
+	renewable bool
 	// Items is as in state.Step.
 	Items int `codec:"i,omitempty"`
 	// Nested lists the targets of the calls with an effect that it has made, directly or not.
@@ -258,8 +257,9 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 		changed := ChangedCall{RecordedCall: recordedCall(r.v, call.Step), Owed: isOwed, Items: call.Items, Exclusive: gone[t], Gone: gone[t], Handled: handled[call.Number]}
 		changed.Skipped = r.returnedEarly && !isOwed
 		hasEffect := changed.addEffects(v, call.Run, steps, isOld)
-		isReleased := changed.Renewable && c.madeIn[call.Number] < c.renewedIn
-		if hasEffect && !isReleased {
+		// Version 0.6.0 let a new call replace a failed one once a call with memo=False had another result.
+		wasReplaced := changed.renewable && c.madeIn[call.Number] < c.renewedIn && !v.Run(e.Run).SafeDefaults
+		if hasEffect && !wasReplaced {
 			h.ChangedCalls = append(h.ChangedCalls, changed)
 		}
 	}
@@ -283,7 +283,7 @@ func (c *ChangedCall) addEffects(v *state.View, run string, steps []int, isOld b
 	outcome := core.Outcome(v, latest.ID())
 	c.Failed = outcome != nil && outcome.Type != state.ResultValue
 	c.Unrunnable = c.Gone && outcome == nil && latest.Session == "" && latest.Code == ""
-	c.Renewable = c.Failed && !c.Handled && !isOld
+	c.renewable = c.Failed && !c.Handled && !isOld
 	found := c.Handled
 	if c.Handled && isOld {
 		targets := failedTargetsOf(v, v.Step(latest.ID().StepID()))
@@ -297,7 +297,7 @@ func (c *ChangedCall) addEffects(v *state.View, run string, steps []int, isOld b
 				continue
 			}
 			found, c.Exclusive = true, c.Exclusive || isOld && e.Exclusive
-			c.Renewable = c.Renewable && !e.KeyRead && !e.Exclusive
+			c.renewable = c.renewable && !e.KeyRead && !e.Exclusive
 			if e.Target == c.Target || slices.Contains(c.Nested, e.Target) && !e.Declared {
 				continue
 			}

@@ -85,6 +85,7 @@ func (r *replay) decidedOperations(calls []ChangedCall) (list []Operation) {
 			continue
 		}
 		if o, repeats := inputOperation(use.Input); repeats {
+			o.ByGenerator = r.byGenerator[use.at]
 			o.Decision = &Decision{Input: use.Number, TimedOut: !core.IsDecided(use.Input)}
 			if i := sort.Search(len(calls), func(i int) bool { return calls[i].Step > use.follows }); i > 0 {
 				o.Decision.Follows = calls[i-1].Step

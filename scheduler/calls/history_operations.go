@@ -29,6 +29,8 @@ type Operation struct {
 	// the code has just changed. The other fields are set only in these cases.
 	Expected bool `codec:"e,omitempty"`
 	Changed  bool `codec:"c,omitempty"`
+	// ByGenerator reports that the generator of a map has made it, so a replay may not get that far.
+	ByGenerator bool `codec:"g,omitempty"`
 	// Subject is the key of the event, or the start of the question's template.
 	Subject string `codec:"s,omitempty"`
 	// Values are the question's small placeholders.
@@ -197,6 +199,7 @@ func (r *replay) journal(e *state.Execution, calls []ChangedCall) *Journal {
 	}
 	slices.SortStableFunc(r.operations, func(a, b positionedOperation) int { return a.at.compare(b.at) })
 	for _, o := range r.operations {
+		o.ByGenerator = r.byGenerator[o.at]
 		j.Operations = append(j.Operations, o.Operation)
 	}
 	return j

@@ -26,6 +26,9 @@ type Attempt struct {
 	// them too, and calledByThreads.
 	ahead, calledByThreads []string
 	sized                  bool
+	// mapped has the targets of the maps that the attempt has started, and threaded those that it has called
+	// beside a map's generator. LeaveMaps clears both.
+	mapped, threaded map[string]bool
 	// interrupted reports that the function is cleaning up after a cancellation or a timeout.
 	interrupted bool
 	// mayHaveDiverged reports that a new call was made while recorded ones were unmatched.
@@ -42,6 +45,7 @@ func New(run, target string, h *calls.History) *Attempt {
 		Strict: h.Strict, run: run, target: target,
 		operations: newOperations(h.Journal, h.Strict), owed: newOwedCalls(h), changed: newChangedCalls(h),
 		reusable: slices.Clone(h.Reusable), accepted: parseAccepted(h.Accepted), undecided: map[string]int{},
+		mapped: map[string]bool{}, threaded: map[string]bool{},
 	}
 }
 

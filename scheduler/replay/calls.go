@@ -46,6 +46,7 @@ type Call struct {
 func (a *Attempt) Call(c *Call) (d Decision) {
 	a.blockedOn = nil
 	a.owed.startMap(c)
+	a.noteMap(c)
 	c.mapsBefore = len(a.owed.startedTargets)
 	a.send(&d, c)
 	if c.undecided = c.Replay.OnlyRecorded && !c.ContinuesMap; c.undecided {
@@ -76,7 +77,7 @@ func (a *Attempt) CallReply(c *Call, p core.Reply) (d Decision) {
 	a.inflight--
 	if d.Held = p.Err != nil && p.Err.Code == calls.CodeNewCall; d.Held {
 		a.held = append(a.held, c)
-		d.Warning = a.noteRenewal(c, p.Err.Details["renewed"])
+		c.renewed = p.Err.Details["renewed"]
 	} else if id, ok := state.ParseExecutionID(p.Response.ExecutionID); ok {
 		a.match(id.Step)
 		a.match(p.Response.Replaces)
@@ -99,18 +100,6 @@ func (a *Attempt) noteNewCall(c *Call) (warning *Conflict) {
 	a.operations.noteNewCall(c)
 	if step := a.changed.takeWaiting(c); step != 0 {
 		return &Conflict{Kind: RepeatsWaitingCall, Call: c, Earlier: earlierCall(step, c.Target)}
-	}
-	return nil
-}
-
-// noteRenewal stops expecting the failed calls that may have taken the former result of a task with
-// memo=False. task is "" if none has a new result.
-func (a *Attempt) noteRenewal(c *Call, task string) (warning *Conflict) {
-	if c.renewed = task; task == "" {
-		return nil
-	}
-	if earlier := a.owed.removeRenewable(); earlier.Step != 0 {
-		return &Conflict{Kind: RenewsCall, Call: c, Earlier: earlier, Renewed: task}
 	}
 	return nil
 }

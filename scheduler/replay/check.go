@@ -34,8 +34,11 @@ type Comparison struct {
 // Compare compares the held calls, and the new calls that the leader has started, with the history.
 func (a *Attempt) Compare(started []*calls.SubmitStep) Comparison {
 	ops := &a.operations
-	result := Comparison{Step: cmp.Or(a.owed.unmatched.oldest(a.isOutsideMaps).Step, a.omittedChangedCall().Step),
-		Omitted: cmp.Or(ops.firstMissing(""), ops.oldest(ops.changed, ""), a.contradicted(true))}
+	firstOwed := ops.firstOwed(hasGenerator(a.ahead, a.sized) || len(a.mapped) > 0)
+	result := Comparison{
+		Step:    cmp.Or(a.owed.unmatched.oldest(a.isReached).Step, a.changed.unmatched.oldest(a.isReached).Step),
+		Omitted: cmp.Or(firstOwed, ops.oldest(ops.changed, ""), a.contradicted(true)),
+	}
 	newCalls := slices.Clone(a.held)
 	for _, r := range started {
 		newCalls = append(newCalls, &Call{SubmitStep: r, CallHints: CallHints{Ahead: a.ahead, Sized: a.sized}, mapsBefore: len(a.owed.startedTargets)})

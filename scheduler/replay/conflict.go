@@ -37,8 +37,6 @@ const (
 	ReusesCall
 	// RepeatsWaitingCall means that Call may have repeated Earlier, from just before a suspend().
 	RepeatsWaitingCall
-	// RenewsCall means that Call may repeat the calls of Earlier, which has failed, because of Renewed.
-	RenewsCall
 	// OmitsCall means that an unchanged function has not made Earlier or EarlierOperation again.
 	OmitsCall
 	// OmitsEffect is like OmitsCall for a call from before a change.

@@ -76,7 +76,7 @@ func (a *Attempt) precedesChange(call calls.ChangedCall) bool {
 }
 
 func (a *Attempt) conflictOfHeld(c *Call) *Conflict {
-	if len(a.owed.unmatched) == 0 && a.operations.precede(c) {
+	if a.operations.precede(c) && a.owedBefore(c).Step == 0 {
 		if found := a.replacementBy(&Operation{call: c}); found != nil {
 			return found
 		}

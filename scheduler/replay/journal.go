@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/scheduler/calls"
@@ -14,6 +15,8 @@ type operations struct {
 	changed map[int]bool      // like missing, for the operations of different code if those are not owed
 	decided []calls.Operation // the rest of calls.Journal.Decided
 	waiting []*Operation      // new operations that a strict run holds back
+	// byGenerator has those in missing with calls.Operation.ByGenerator.
+	byGenerator map[int]bool
 	// replacement is the first new operation that was made while something recorded was unmatched.
 	replacement *Operation
 }
@@ -23,6 +26,7 @@ func newOperations(j *calls.Journal, owesChanged bool) operations {
 		return operations{}
 	}
 	ops := operations{journal: j, byName: map[string][]int{}, missing: map[int]bool{}, changed: map[int]bool{}, decided: slices.Clone(j.Decided)}
+	ops.byGenerator = map[int]bool{}
 	for i, o := range j.Operations {
 		for _, name := range o.Names {
 			indexes := ops.byName[name]
@@ -32,6 +36,9 @@ func newOperations(j *calls.Journal, owesChanged bool) operations {
 				indexes, ops.changed[i] = append(indexes, i), true
 			}
 			ops.byName[name] = indexes
+		}
+		if o.ByGenerator && ops.missing[i] {
+			ops.byGenerator[i] = true
 		}
 	}
 	return ops
@@ -51,6 +58,7 @@ func (ops *operations) match(o *Operation) (known bool) {
 		indexes, ok := ops.byName[name]
 		for _, i := range indexes {
 			delete(ops.missing, i)
+			delete(ops.byGenerator, i)
 			delete(ops.changed, i)
 		}
 		if ok {
@@ -78,10 +86,28 @@ func (ops *operations) oldest(indexes map[int]bool, kind calls.OperationKind) *c
 	return &ops.journal.Operations[first]
 }
 
-// precede reports whether an unmatched operation should have preceded the new call c. How many
-// operations the iterable of a map has made depends on timing.
+// owes reports whether firstOwed would find an operation. It is cheap.
+func (ops *operations) owes(isGenerating bool) bool {
+	if isGenerating {
+		return len(ops.missing) > len(ops.byGenerator)
+	}
+	return len(ops.missing) > 0
+}
+
+// firstOwed returns the oldest unmatched operation, or nil. While a map may be reading a generator, it
+// skips the operations of generators, because their number depends on timing.
+func (ops *operations) firstOwed(isGenerating bool) *calls.Operation {
+	if !ops.owes(isGenerating) {
+		return nil
+	}
+	owed := maps.Clone(ops.missing)
+	maps.DeleteFunc(owed, func(i int, _ bool) bool { return isGenerating && ops.byGenerator[i] })
+	return ops.oldest(owed, "")
+}
+
+// precede reports whether an unmatched operation should have preceded the new call c.
 func (ops *operations) precede(c *Call) bool {
-	return len(ops.missing) > 0 && !hasGenerator(c.Ahead, c.Sized) && !c.ContinuesMap
+	return !c.ContinuesMap && ops.owes(hasGenerator(c.Ahead, c.Sized))
 }
 
 func (ops *operations) noteNewCall(c *Call) {

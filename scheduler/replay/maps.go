@@ -27,6 +27,24 @@ func (c *Call) mustFollow(target string) bool {
 // CallHints. calledByThreads lists the targets that their generators may have called.
 func (a *Attempt) LeaveMaps(ahead []string, sized bool, calledByThreads []string) {
 	a.ahead, a.sized, a.calledByThreads = ahead, sized, calledByThreads
+	clear(a.mapped)
+	clear(a.threaded)
+}
+
+// noteMap records what a call shows about the attempt's maps.
+func (a *Attempt) noteMap(c *Call) {
+	if c.Map != "" {
+		a.mapped[c.Target] = true
+	} else if c.Threaded && hasGenerator(c.Ahead, c.Sized) {
+		a.threaded[c.Target] = true
+	}
+}
+
+// isReached is like isOutsideMaps for a function that may not have ended. Any of its maps may then have
+// items left.
+func (a *Attempt) isReached(call calls.ChangedCall) bool {
+	isLaterItem := call.Map != state.NoMap && a.mapped[call.Target]
+	return a.isOutsideMaps(call) && !isLaterItem && !a.threaded[call.Target]
 }
 
 // isOutsideMaps reports whether a recorded call is independent of the maps that have items left.

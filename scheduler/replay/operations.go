@@ -127,7 +127,7 @@ func (a *Attempt) replacedBy(o *Operation) (*calls.Operation, int) {
 	if recorded := a.operations.firstMissing(o.Kind); recorded != nil || o.Concurrent || o.ContinuesMap || o.call != nil {
 		return recorded, 0
 	}
-	if recorded := a.operations.firstMissing(""); recorded != nil && !hasGenerator(o.Ahead, o.Sized) {
+	if recorded := a.operations.firstOwed(hasGenerator(o.Ahead, o.Sized)); recorded != nil {
 		return recorded, 0
 	}
 	ahead := a.owed.aheadNow(o.Ahead, o.mapsBefore)

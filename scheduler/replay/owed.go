@@ -29,7 +29,6 @@ type owedCalls struct {
 	inStartedMaps  map[string]int
 	startedTargets []string        // of those maps, in order
 	renewed        map[string]bool // the targets of calls.History.RenewedCalls
-	renewable      []int           // the steps with calls.ChangedCall.Renewable
 }
 
 func newOwedCalls(h *calls.History) owedCalls {
@@ -53,9 +52,6 @@ func newOwedCalls(h *calls.History) owedCalls {
 }
 
 func (o *owedCalls) add(call calls.ChangedCall) {
-	if call.Renewable {
-		o.renewable = append(o.renewable, call.Step)
-	}
 	o.unmatched[call.Step] = call
 	o.count(call, 1)
 }
@@ -84,17 +80,4 @@ func (o *owedCalls) remove(step int) {
 // isRenewedBy reports whether a new call may be an earlier one with a new handle or stream.
 func (o *owedCalls) isRenewedBy(c *Call) bool {
 	return o.renewed[c.Target] && calls.RefersToCalls(&state.Step{Arguments: c.Arguments})
-}
-
-// removeRenewable removes the calls with calls.ChangedCall.Renewable, and returns the oldest of them. Its
-// Step is 0 if there is none.
-func (o *owedCalls) removeRenewable() (first calls.ChangedCall) {
-	for _, step := range o.renewable {
-		if first.Step == 0 {
-			first = o.unmatched[step]
-		}
-		o.remove(step)
-	}
-	o.renewable = nil
-	return first
 }

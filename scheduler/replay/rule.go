@@ -73,11 +73,14 @@ func (a *Attempt) omission() *Conflict {
 	if call := a.owed.unmatched.oldest(a.isOutsideMaps); call.Step != 0 {
 		return &Conflict{Kind: OmitsCall, Earlier: call}
 	}
-	o := a.operations.firstMissing("")
-	if decided := a.contradicted(true); o == nil && decided != nil && a.Strict && !a.operations.journal.Passed {
-		o = decided
+	isGenerating := hasGenerator(a.ahead, a.sized)
+	o := a.operations.firstOwed(isGenerating)
+	isOwed := func(decided calls.Operation) bool { return !isGenerating || !decided.ByGenerator }
+	i := slices.IndexFunc(a.operations.decided, isOwed)
+	if o == nil && i >= 0 && a.Strict && !a.operations.journal.Passed {
+		o = new(a.operations.decided[i])
 	}
-	if o != nil && !hasGenerator(a.ahead, a.sized) {
+	if o != nil {
 		return &Conflict{Kind: OmitsCall, EarlierOperation: o}
 	}
 	return nil

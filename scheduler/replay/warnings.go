@@ -50,9 +50,6 @@ func (a *Attempt) replacedOperation(bool) *Conflict {
 
 func (a *Attempt) omittedCall(returned bool) *Conflict {
 	found := a.omission()
-	if o := a.operations.firstMissing(""); found == nil && o != nil && returned { // the generator of a map may have made it
-		found = &Conflict{Kind: OmitsCall, EarlierOperation: o}
-	}
 	if found == nil {
 		return nil
 	}

@@ -98,3 +98,48 @@ func TestCheckAndMoveRuns(t *testing.T) {
 	}
 	n.ExpectFailure("has finished", "runs", "move", runs["sleeping"])
 }
+
+const crawling = `
+from coflux import Retries, task, workflow
+
+
+@task(retries=Retries(1, backoff=("1h", "1h")))
+def fetch(item):
+    assert item % 7 != 6
+
+
+@task
+def locate(item):
+    return item
+
+
+@workflow(durable=True)
+def listed():
+    fetch.map(range(300))
+
+
+@workflow(durable=True)
+def generated():
+    fetch.map(locate(item) for item in range(300))
+`
+
+// A map that waits for a retry submits fewer items in a check than it has in the run.
+func TestCheckIgnoresItemsThatAMapHasNotReached(t *testing.T) {
+	t.Parallel()
+	m := e2e.NewMesh(t)
+	m.Write("crawl.py", crawling)
+	n := m.Add("--repo", "crawl")
+	m.Ready()
+	for _, name := range []string{"listed", "generated"} {
+		run := e2e.SubmitNoWait(n, "crawl/"+name)
+		e2e.Await(t, e2e.WaitTimeout, func() string {
+			if len(m.Document(n, run).Steps) < 60 {
+				return "the map has not got far enough"
+			}
+			return ""
+		})
+		for range 2 {
+			n.ExpectCLI("1 of 1 run", "runs", "check", run)
+		}
+	}
+}

@@ -35,6 +35,13 @@ def replaying(log):
     return os.path.exists(log + ".killed")
 
 
+def announced(log):
+    for n in itertools.count():
+        time.sleep(0.2 if replaying(log) and n else 0)
+        coflux.send_event(f"item {n}", n)
+        yield n
+
+
 @task
 def flaky(log):
     assert not first(log + ".flaky")
@@ -155,10 +162,52 @@ var ruleCases = []ruleCase{
 	{"beside_left_generator", "strict=True", "next(echo.imap(itertools.count(), chunksize=1)); echo(time.time()); die_once(log)", "in place of an earlier one", "", ""},
 	{"guard_after_left_map", "strict=True", "next(echo.imap(range(500), chunksize=1))\n    if replaying(log): return\n    coflux.next_event('none').poll(0); die_once(log)", endsEarly + "operation", "", ""},
 
+	{
+		name:    "guard_after_left_generator",
+		options: "strict=True",
+		body: `next(echo.imap(itertools.count(), chunksize=1))
+    if replaying(log): return
+    coflux.next_event('none').poll(0); die_once(log)`,
+		stops: endsEarly + "operation",
+	},
+	{
+		name:    "call_after_left_generator",
+		options: "strict=True",
+		body: `next(echo.imap(itertools.count(), chunksize=1))
+    replaying(log) or coflux.next_event('none').poll(0)
+    die_once(log); charge(log, 1)`,
+		stops: "a new operation in place of an earlier one",
+	},
+	{
+		name:    "token_of_failed_call",
+		options: retried,
+		body:    "settle(log, login())",
+		stops:   "(?s)has failed after it called charge.*login has memo=False.*--reuse",
+		effects: "charge 1",
+	},
+
+	{
+		name:    "sends_in_items",
+		options: "strict=True",
+		body: `
+    for n in echo.imap(announced(log), chunksize=1):
+        replaying(log) or time.sleep(1); break
+    die_once(log); charge(log, 1)`,
+		effects: "charge 1",
+	},
+	{
+		name:    "waits_in_threads",
+		options: "strict=True",
+		body: `
+    def poll(key, delay):
+        time.sleep(delay); coflux.next_event(key).poll(0)
+    with ThreadPoolExecutor() as pool:
+        pool.submit(poll, 'recorded', 0.5 * replaying(log))
+        replaying(log) and pool.submit(poll, 'new', 0)
+    die_once(log)`,
+	},
 	{"map_after_left_map", "strict=True", "\n    for n in echo.imap(itertools.count(), chunksize=1):\n        replaying(log) or time.sleep(0.5); break\n    die_once(log); echo(-1); echo.map([-2, -3, -4], chunksize=1)", "", "", ""},
-	{"guard_after_left_generator", "strict=True", "next(echo.imap(itertools.count(), chunksize=1))\n    if replaying(log): return\n    coflux.next_event('none').poll(0); die_once(log)", "", endsEarly + "operation", ""},
 	{"batches_after_left_batches", "strict=True", "\n    for n in echo.imap(itertools.count(), chunksize=3):\n        replaying(log) or time.sleep(0.5); break\n    die_once(log); echo(-1); echo.map([-2, -3, -4], chunksize=2)", "", "", ""},
-	{"token_of_failed_call", retried, "settle(log, login())", "", "login has memo=False", "charge 1, charge 1"},
 	{"fixed_arguments", retried, "flaky_with(log, time.time())", "", "", ""},
 	{"map_left_early", "strict=True", "\n    for n in echo.imap(itertools.count(), chunksize=1):\n        replaying(log) or time.sleep(0.5); break\n    die_once(log)", "", "", ""},
 	{"calls_in_items", "strict=True", "\n    for n in echo.imap((pay(log + '.x', n, 0) for n in itertools.count()), chunksize=1):\n        replaying(log) or time.sleep(1); break\n    die_once(log)", "", "", ""},
@@ -187,6 +236,24 @@ func startRuleMesh(t *testing.T, workflows string) (n *e2e.Node, deploy func(ver
 		log := filepath.Join(m.Dir, name)
 		return e2e.SubmitNoWait(n, "shop/"+name, log), log
 	}
+}
+
+// A wait for another event stops beside other threads too. It would otherwise take an event, or never end.
+func TestChangedWaitInThread(t *testing.T) {
+	t.Parallel()
+	n, deploy, submit := startRuleMesh(t, `
+@workflow(strict=True)
+def approved(log):
+    with ThreadPoolExecutor() as pool:
+        pool.submit(lambda: coflux.next_event("<old|new>").poll(0)).result()
+    flaky(log)
+`)
+	run, _ := submit("approved")
+	_, err := n.Mesh.Result(n, run, e2e.WaitTimeout)
+	n.Mesh.Must(err)
+	deploy(2)
+	stop := `(?s)before: wait_for_event\("old"\).*now: +wait_for_event\("new"\).*The new one was not started`
+	n.ExpectFailure(stop, "runs", "rerun", run)
 }
 
 func TestStrictRule(t *testing.T) {

@@ -35,7 +35,8 @@ if TYPE_CHECKING:
     Observation: TypeAlias = dict[str, Any]
 
 # The requests that a later attempt matches against this attempt's requests.
-_CALLS = frozenset(("submit_execution", "submit_input", "await_event", "send_event"))
+_OPERATIONS = frozenset(("submit_input", "await_event", "send_event"))
+_CALLS = _OPERATIONS | {"submit_execution"}
 
 # The requests that act on what was observed.
 EFFECTS = _CALLS | {"cancel", "label", "start_run", "suspend"}
@@ -58,6 +59,9 @@ _DOUBLE_COUNT_WARNING = (
 
 # Whether the current call is for later items of a parallel map, whose timing is not replayed.
 continues_map = ContextVar("coflux_continues_map", default=False)
+
+# Whether this thread reads the generator of a parallel map.
+reads_generator = ContextVar("coflux_reads_generator", default=False)
 
 # Whether this process has a checkpoint. Call sites are tracked only if it does.
 uses_checkpoints = False
@@ -409,6 +413,9 @@ class History:
         """Sends a request after the observations that it may depend on."""
         with self._lock:
             self._undo_last_iteration()
+            if method in _OPERATIONS and reads_generator.get():
+                number = self._context.channel.next_request
+                self._unsent.append({"kind": "generator", "request": number})
             if method in EFFECTS:
                 self.flush()
             elif (
@@ -428,7 +435,7 @@ class History:
             if self._expects_calls and method == "submit_execution":
                 self._note_thread(params)
             elif self._expects_calls:
-                params.update(self._operation_hints(method))
+                params.update(self._operation_hints())
             if self._expects_calls and self.maps:
                 params.update(self._map_hints(), continues_map=continues_map.get())
             if (iterations := self.iterations) is not None:
@@ -448,13 +455,11 @@ class History:
         if self._context.thread_count() > self._threads + reader:
             params["threaded"] = True
 
-    def _operation_hints(self, method: str) -> dict[str, bool]:
+    def _operation_hints(self) -> dict[str, bool]:
         """Returns the pyexec.OperationHints of a question or an event."""
         asyncio = sys.modules.get("asyncio")
         if asyncio is None or not in_event_loop():
-            alone = self._context.thread_count() <= self._threads
-            # A wait for an event blocks those of other threads.
-            return {"blocks": alone, "unordered": not alone and method == "await_event"}
+            return {"blocks": self._context.thread_count() <= self._threads}
         from coflux._durable import _event_order
 
         order = _event_order.get_order(asyncio.get_running_loop())

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from _thread import RLock
 from bisect import bisect
+from weakref import WeakValueDictionary
 
 from coflux import _context, _errors, _handles, _time
 from coflux._events import _types
@@ -33,8 +34,10 @@ _MAX_HANDLES = 1000
 # Higher than the number of any input.
 _NO_INPUT = 2**31 - 1
 
-# Serializes await_event requests, because the reply to one determines the ordinal of the next.
-_open_lock = RLock()
+# Serializes the await_event requests of each key, because the reply to one determines the ordinal
+# of the next. Other keys must not wait, because a strict replay may hold a request.
+_key_locks: WeakValueDictionary[str, RLock] = WeakValueDictionary()
+_key_locks_lock = RLock()
 
 
 class EventHandle(_handles.Handle[T_co]):
@@ -171,7 +174,9 @@ class EventHandle(_handles.Handle[T_co]):
                 if skip and self._void:
                     params["skip_before"] = _next_recorded_input(context, self._previous_input)
                 params = {**identity(context, self.key), **params}
-                with _open_lock:
+                with _key_locks_lock:
+                    key_lock = _key_locks.setdefault(self.key, RLock())
+                with key_lock:
                     reply = context.request("await_event", params)
                 self._void, self._consumed = reply.get("void", False), reply.get("consumed", False)
                 self._order = reply.get("order", [])

@@ -192,6 +192,7 @@ class ParallelMap:
     # Submission. It runs in its own thread if the items come from a generator or a stream.
 
     def _submit_in_thread(self) -> None:
+        _history.reads_generator.set(True)
         self._submit(True)
         if self._blocking is not None:
             self._blocking.leave()
