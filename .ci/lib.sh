@@ -101,7 +101,7 @@ density_tools() {
 libraries_env() {
   python_env libraries "$ruff_requirement" mypy pytest pytest-xdist uv attrs celery chardet cloudpickle dask django django-tasks \
     flask ipykernel ipywidgets joblib matplotlib msgspec nbclient openpyxl opentelemetry-sdk optuna pandas polars 'psycopg[binary]' pyarrow pydantic \
-    python-dotenv scikit-learn sqlalchemy tqdm fastapi httpx typer
+    python-dotenv scikit-learn sqlalchemy tqdm fastapi httpx typer boto3 requests stripe
 }
 
 # build_programs DIRECTORY puts coflux and coflux-node there. Like the end-to-end tests, it links them

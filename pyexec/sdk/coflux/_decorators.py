@@ -243,9 +243,8 @@ def task(
         Choose less than the time for which the receiver remembers that key. After that, the
         outcome is unknown. None means no limit.
     on_unknown: what happens to the callers of a task with once= whose outcome is unknown. By
-        default ("stop") they fail at once, so that no handler or clean-up acts on a guess. A lost
-        response, or a bug after a request, counts as an unknown outcome too. With "raise", it does
-        not, and the callers get an exception, which they must reconcile.
+        default ("stop") they fail at once, so that no handler or clean-up acts on a guess. With
+        "raise", they get an exception, which they must reconcile.
     lease: how long the task may continue while its node is disconnected, before it is killed and
         abandoned. 0 means ten seconds if another attempt would follow, otherwise an hour, and the
         task is only paused at first. In its first five seconds, a task always has ten seconds.

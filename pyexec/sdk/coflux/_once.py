@@ -8,7 +8,7 @@ import sys
 from enum import Enum
 from string import Formatter
 
-from coflux import _context, _errors, _identity, _options
+from coflux import _context, _errors, _failures, _identity, _options
 from coflux._channel import RequestFailed
 from coflux._parameters import is_generator_function
 
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from coflux._context import Context
     from coflux._messages import Error
     from coflux._target import Target
+    from coflux._traffic import Traffic
 
 # Besides str and int, the types whose text identifies a value, by module.
 _KEY_TYPES = {"datetime": "date", "decimal": "Decimal", "uuid": "UUID"}
@@ -49,33 +50,38 @@ class Claim:
         self.target, self.key = target, key
         self.generation = generation
         self.repeats = repeats  # an earlier attempt may have had the effect
-        self._earlier_requests = 0
-        if target.stops_callers:
-            from coflux import _doubt
+        self.traffic: Traffic | None = None
+        if target.stops_callers or (target.kind == "task" and not target.has_old_defaults):
+            from coflux import _traffic
 
-            self._earlier_requests = _doubt.count_requests()
+            self.traffic = _traffic.Traffic()
 
     def describe_error(
         self, context: Context, exc: BaseException, describe: Callable[..., Error]
     ) -> Error:
         """Describes the function's exception. A refusal counts only if it covers every attempt."""
-        doubt = self._explain_doubt(exc)
+        doubt = self._explain_doubt(context, exc)
         if isinstance(exc, _errors.EffectRefused) and self.repeats:
             exc = self._unknown_outcome(context, exc)
         elif doubt and context.reports_key_use:  # it has not read its idempotency key
-            exc = _caused_by(exc, _errors.EffectUnknown(f"{self.target.name} {doubt}"))
+            cause = f"{type(exc).__name__}: {_failures.text(exc)}"
+            exc = _caused_by(exc, _errors.EffectUnknown(f"{self.target.name} {doubt} ({cause})"))
         error = describe(exc, self.target, context.has_had_effect)
-        if doubt and error["kind"] != "unknown":
+        if doubt and error["kind"] not in ("unknown", "refused"):
             error["kind"] = "doubt"
         return error
 
-    def _explain_doubt(self, exc: BaseException) -> str:
-        states_outcome = isinstance(exc, (_errors.EffectRefused, _errors.EffectUnknown))
-        if states_outcome or not self.target.stops_callers:
+    def _explain_doubt(self, context: Context, exc: BaseException) -> str:
+        traffic = self.traffic
+        if traffic is None or context.has_had_effect or isinstance(exc, _errors.EffectUnknown):
             return ""
-        from coflux import _doubt
+        try:
+            from coflux import _doubt
 
-        return _doubt.explain(exc, _doubt.count_requests() > self._earlier_requests)
+            module = self.target.fn.__module__ or ""
+            return _doubt.Attempt(exc, traffic, module, context.owns_process).explain()
+        except Exception as problem:  # for example, it is out of memory or descriptors
+            return f"failed, and its requests could not be checked because of {problem!r}"
 
     def _unknown_outcome(self, context: Context, refusal: Exception) -> Exception:
         from shlex import quote

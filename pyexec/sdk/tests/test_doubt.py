@@ -1,121 +1,256 @@
-"""Tests which exceptions, also of real clients, leave the outcome of a task open."""
+"""Tests which failed attempts are known to have had no effect. See also web/test_once_clients.py."""
 
 import asyncio
-import importlib.util
-import json
-import smtplib
+import contextlib
+import http.client
+import http.server
+import os
+import platform
 import socket
+import sqlite3
+import subprocess
+import tempfile
 import threading
 import unittest
+import urllib.error
 import urllib.request
+from unittest import mock
 
-from coflux import _doubt
-
-TIMEOUT = 0.2
-
-
-def with_urllib(url, timeout):
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    opener.open(url, timeout=timeout).read()
+import coflux as cf
+from coflux import _doubt, _drivers, _protocols, _traffic
 
 
-def with_requests(url, timeout):
-    import requests
+class Handler(http.server.BaseHTTPRequestHandler):
+    """Responds with the status in the path. 0 loses the response."""
 
-    with requests.Session() as session:
-        session.trust_env = False
-        session.post(url, timeout=timeout)
+    protocol_version = "HTTP/1.1"
 
+    def do_GET(self):
+        self.rfile.read(int(self.headers["Content-Length"] or 0))
+        if status := int(self.path[1:]):
+            self.send_response(status)
+            self.send_header("Content-Length", "0")
+            self.end_headers()
+        else:
+            self.close_connection = True
 
-def with_httpx(url, timeout):
-    import httpx
+    do_POST = do_GET
 
-    httpx.post(url, timeout=timeout, trust_env=False)
-
-
-def with_aiohttp(url, timeout):
-    import aiohttp
-
-    async def post():
-        async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(timeout)) as session:
-            async with session.post(url) as response:
-                await response.read()
-
-    asyncio.run(post())
+    def log_message(self, *args):
+        pass
 
 
-CLIENTS = {
-    "urllib": with_urllib,
-    "requests": with_requests,
-    "httpx": with_httpx,
-    "aiohttp": with_aiohttp,
-}
+def decline():
+    raise ValueError("declined")
+
+
+def bug():
+    return {}["id"]
+
+
+def refuse():
+    raise cf.EffectRefused("declined")
+
+
+def retry_after():
+    raise cf.RetryAfter(1)
 
 
 class DoubtTest(unittest.TestCase):
-    def serve(self, behavior):
-        """Returns the port of a server that treats one request badly."""
-        server = self.enter(socket.socket())
-        server.bind(("127.0.0.1", 0))
-        if behavior != "refuses":
-            server.listen()
+    @classmethod
+    def setUpClass(cls):
+        cls.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        threading.Thread(target=cls.server.serve_forever, args=(0.01,)).start()
+        cls.addClassCleanup(cls.server.server_close)
+        cls.addClassCleanup(cls.server.shutdown)
+        cls.down = socket.socket()
+        cls.down.bind(("127.0.0.1", 0))
+        cls.addClassCleanup(cls.down.close)
 
-        def respond():
-            with server.accept()[0] as connection:
-                connection.recv(65536)
-                if behavior == "truncates":
-                    connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nx")
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.path = os.path.join(directory.name, "file")
 
-        if behavior in ("closes", "truncates"):
-            threading.Thread(target=respond, daemon=True).start()
-        return server.getsockname()[1]
-
-    def enter(self, resource):
-        self.addCleanup(resource.close)
-        return resource
-
-    def is_lost(self, function, *args, **kwargs):
+    def request(self, text, body=b"x"):
+        """Makes a request such as "POST 503" or "GET down"."""
+        method, status = text.split()
+        port = self.down.getsockname()[1] if status == "down" else self.server.server_port
+        url = f"http://127.0.0.1:{port}/{status}"
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         try:
-            function(*args, **kwargs)
-        except Exception as exc:
-            return bool(_doubt.explain(exc, has_sent=False))
-        self.fail("the call has succeeded")
+            opener.open(url, body if method == "POST" else None).close()
+        except urllib.error.HTTPError as error:
+            error.close()
+            raise
 
-    def test_http_clients(self):
-        installed = {name: post for name, post in CLIENTS.items() if importlib.util.find_spec(name)}
-        for name, post in installed.items():
-            for behavior in "refuses", "hangs", "closes", "truncates":
-                with self.subTest(client=name, server=behavior):
-                    url = f"http://127.0.0.1:{self.serve(behavior)}/"
-                    is_lost = self.is_lost(post, url, TIMEOUT if behavior == "hangs" else 60)
-                    self.assertEqual(is_lost, behavior != "refuses")
+    def explain(self, *steps, drivers=(), owns_process=False):
+        """Runs functions and requests as one attempt, which handles all errors but the last."""
+        traffic = _traffic.Traffic()
+        thread = threading.current_thread()
+        current = mock.patch.object(
+            _traffic, "_current", lambda: traffic if threading.current_thread() is thread else None
+        )
+        failure = None
+        with current, mock.patch.object(_drivers, "find_loaded", lambda: list(drivers)):
+            for step in steps:
+                try:
+                    failure = None
+                    self.request(step) if isinstance(step, str) else step()
+                except Exception as exc:
+                    failure = exc
+            self.assertIsNotNone(failure)
+            return _doubt.Attempt(failure, traffic, __name__, owns_process).explain()
 
-    def test_mail_server_that_does_not_greet(self):
-        port = self.serve("hangs")
-        self.assertFalse(self.is_lost(smtplib.SMTP, "127.0.0.1", port, "local", timeout=TIMEOUT))
+    def test_attempts_without_an_effect(self):
+        def token():
+            self.request("POST 200", b"grant_type=client_credentials")
 
-    def test_causes(self):
-        def fail(keeps_cause):
+        for steps in [
+            [decline],
+            [bug, decline],
+            [platform.processor, decline],
+            ["POST down"],
+            ["POST 402", "POST 503", "POST down"],
+            ["POST 404", bug],
+            ["GET 200", "POST 503"],
+            ["GET 200", "POST down"],
+            [token, "POST 429"],
+            ["POST 200", retry_after],
+            ["GET 200", "POST 429", retry_after],
+            ["POST 500", retry_after],
+            ["POST 200", refuse],
+            ["POST 0", "GET 404", refuse],
+        ]:
+            with self.subTest(steps):
+                self.assertEqual(self.explain(*steps), "")
+
+    def test_attempts_that_may_have_had_an_effect(self):
+        def write():
+            open(self.path, "w").close()
+
+        for *steps, reason in [
+            [bug, "unexpected exception"],
+            ["POST 0", "no response to its POST request to 127.0.0.1"],
+            ["GET 0", "no response to its GET"],
+            ["POST 0", "POST down", "no response"],
+            ["POST 0", decline, "no response"],
+            ["POST 500", "status 500"],
+            ["POST 504", "POST 503", "status 504"],
+            ["POST 200", "POST 400", "status 200"],
+            ["POST 200", decline, "status 200"],
+            ["GET 200", bug, "status 200"],
+            ["GET 200", "GET 404", "status 200"],
+            ["GET 200", "GET down", "status 200"],
+            ["POST 503", "GET 200", decline, "status 200"],
+            ["POST 0", "POST 429", retry_after, "no response"],
+            ["POST 504", retry_after, "status 504"],
+            ["POST 200", "POST 429", retry_after, "status 200"],
+            ["POST 0", "POST 409", refuse, "no response"],
+            [lambda: subprocess.call(["true"]), decline, "started a program"],
+            [lambda: os.system("true"), "POST down", "started a program"],
+            ["POST 503", write, bug, "written a file"],
+        ]:
+            with self.subTest(steps):
+                self.assertIn(reason, self.explain(*steps))
+
+    def test_inherited_connection(self):
+        def post(status):
+            connection.request("POST", f"/{status}")
+            connection.getresponse().read()
+
+        connection = http.client.HTTPConnection(*self.server.server_address)
+        self.addCleanup(connection.close)
+        post(200)
+        self.assertEqual(self.explain(lambda: post(503), decline), "")
+        self.assertIn("status 200", self.explain(lambda: post(200), decline))
+
+    def test_connection_that_python_does_not_write_to(self):
+        def post():
+            with socket.create_connection(self.server.server_address) as sock:
+                os.write(sock.fileno(), b"POST /0 HTTP/1.1\r\n\r\n")
+
+        self.assertIn("opened a connection", self.explain(post, decline))
+
+    def test_asyncio(self):
+        async def post(status):
+            reader, writer = await asyncio.open_connection(*self.server.server_address)
+            writer.writelines([b"POST /%d HTTP/1.1\r\n" % status, b"\r\n"])
+            await reader.readline()
+            writer.close()
+            await asyncio.to_thread(int)
+
+        self.assertEqual(self.explain(lambda: asyncio.run(post(503)), bug), "")
+        self.assertIn("no response", self.explain(lambda: asyncio.run(post(0)), decline))
+
+    def test_sqlite(self):
+        def connect_and_run(statement):
+            with contextlib.closing(sqlite3.connect(self.path, isolation_level=None)) as db:
+                db.execute(statement)
+
+        self.assertIn(
+            "SQLite", self.explain(lambda: connect_and_run("create table t (x)"), decline)
+        )
+        self.assertEqual(self.explain(lambda: connect_and_run("select * from t"), decline), "")
+        with contextlib.closing(sqlite3.connect(self.path, isolation_level=None)) as inherited:
+            steps = lambda: inherited.execute("create table u (x)"), "POST down"
+            self.assertIn("SQLite", self.explain(*steps))
+
+    def test_native_drivers(self):
+        self.assertIn("may have used email", self.explain(decline, drivers=["email"]))
+        self.assertIn("may have used sqlite3", self.explain("POST down", drivers=["sqlite3"]))
+        with mock.patch.object(_drivers, "_open_connections", set):
+            self.assertEqual(self.explain("POST down", drivers=["email"]), "")
+        self.assertIn("may have used email", self.explain("POST down", drivers=["email"]))
+
+    def test_standard_library_has_no_driver(self):
+        self.assertEqual(_drivers.find_loaded(), [])
+
+    def test_thread_that_is_still_running(self):
+        done = threading.Event()
+        thread = threading.Thread(target=lambda: done.wait(), daemon=True)
+        self.addCleanup(thread.join)
+        self.addCleanup(done.set)
+        self.assertIn("still running", self.explain(thread.start, decline, owns_process=True))
+
+    def test_error_of_a_call(self):
+        def call():
             try:
-                raise TimeoutError
-            except TimeoutError as exc:
-                raise ValueError from (exc if keeps_cause else None)
+                raise cf.ExecutionCrashed("lost")
+            except cf.ExecutionCrashed:
+                raise ValueError from None
 
-        self.assertTrue(self.is_lost(fail, True))
-        self.assertFalse(self.is_lost(fail, False))
+        self.assertIn("error of a call", self.explain(call))
 
-    def test_mistakes_after_a_request(self):
-        def decline():
-            raise ValueError("declined")
 
-        for function, is_open in (
-            (lambda: {}["id"], True),
-            (lambda: json.loads("<html>"), True),
-            (decline, False),
-            (lambda: open("/missing/file"), False),
-        ):
-            try:
-                function()
-            except Exception as exc:
-                self.assertEqual(bool(_doubt.explain(exc, has_sent=True)), is_open, exc)
-                self.assertEqual(_doubt.explain(exc, has_sent=False), "")
+class ProtocolTest(unittest.TestCase):
+    def outcomes(self, *messages):
+        """Messages that start with < are received."""
+        requests = []
+        connection = _protocols.Connection(requests)
+        for message in messages:
+            if message.startswith(b"<"):
+                connection.received(message[1:])
+            else:
+                connection.sent(message)
+        return [request.outcome.value for request in requests if not request.is_setup]
+
+    def test_conversations(self):
+        post = b"POST / HTTP/1.1\r\n\r\n"
+        tunnel = b"CONNECT a:1 HTTP/1.0\r\n\r\n", b"<HTTP/1.0 200 OK\r\n\r\n"
+        mail = b"ehlo a\r\n", b"mail FROM:<a>\r\n", b"data\r\n"
+        for *messages, want in [
+            [post, b"<HTTP/1.1 100 Continue\r\n\r\n", b"body", ["lost"]],
+            [post, b"<HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 4", b"<03 No\r\n", ["refused"]],
+            [post, b"<HTTP/1.1 413 Large\r\n", b"body", ["refused"]],
+            [post, b"<HTTP/1.1 200 OK\r\n\r\n", b"<HTTP/1.1 400 in the body", ["accepted"]],
+            [post, post, b"<HTTP/1.1 400 No\r\n", ["lost", "refused"]],
+            [post, b"<HTTP/1.1 101 Switching\r\n", b"frame", ["unclear", "lost"]],
+            [*tunnel, []],
+            [*tunnel, post, ["lost"]],
+            [b"PRI * HTTP/2.0\r\n", b"<HTTP/1.1 400 No\r\n", ["unclear"]],
+            [*mail, b"<554 no\r\n", b"rset\r\n", []],
+            [*mail, b"<354 yes\r\n", b"quit it\r\n.\r\n", ["lost"]],
+        ]:
+            with self.subTest(messages):
+                self.assertEqual(self.outcomes(*messages), want)

@@ -116,7 +116,7 @@ def wire():
 @task(once="parts")
 def parts():
     wire()
-    step("parts", "mail")
+    raise ConnectionError("down")
 
 
 @workflow
