@@ -12,6 +12,8 @@ type StateRequest struct {
 	// peek being replayed, or 0.
 	Peek     bool  `json:"peek"`
 	ReplayOf int64 `json:"replays"`
+	// Prepare checks whether the writes can be committed, once the function has returned.
+	Prepare bool `json:"prepare"`
 }
 
 // StateReply is the reply to a StateRequest.
@@ -28,6 +30,11 @@ type StateReply struct {
 	FromClient bool `json:"from_client,omitempty"`
 	// ReadID identifies the read for a replay.
 	ReadID int64 `json:"read,omitempty"`
+	// Pending has calls to wait for before the process repeats a Prepare request. If there are none,
+	// Unread is a call whose failure prevents the commit, or "".
+	Pending      []string `json:"pending,omitempty"`
+	Unread       string   `json:"unread,omitempty"`
+	UnreadTarget string   `json:"unread_target,omitempty"`
 }
 
 func onState(x *execution, id int64, params json.RawMessage) error {

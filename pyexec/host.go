@@ -157,6 +157,8 @@ type SelectRequest struct {
 	Pinned bool `json:"pinned"`
 	// Interruptible makes the wait fail once there is an Interruption.
 	Interruptible bool `json:"interruptible"`
+	// OmitValue replaces a result's value with null, which saves its transfer.
+	OmitValue bool `json:"omit_value"`
 }
 
 // CancelRequest cancels executions (cancel).
@@ -229,6 +231,8 @@ type CheckpointUpdate struct {
 	KeyRead bool `json:"key_read"`
 	// TimedOut is as in calls.Observed.
 	TimedOut []string `json:"timed_out"`
+	// Waived is as in calls.AddDependency.
+	Waived []string `json:"waived"`
 	// BlockedOn has the numbers of submissions if the function can do nothing until one gets its reply.
 	BlockedOn []int64 `json:"blocked_on"`
 	// Ahead is not nil at the end of a replay. These are the arguments of replay.Attempt.LeaveMaps.

@@ -20,7 +20,10 @@ import (
 
 // ignorableFields lists the unreleased fields, as "request Field", that older leaders may ignore,
 // and the consequence when they do.
-var ignorableFields = map[string]string{}
+var ignorableFields = map[string]string{
+	"add_dependency Waived": "nothing, because such a leader checks no commit",
+	"read_variable Prepare": "the state is committed without a wait for tasks, as in that version",
+}
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later
 // field needs a row with a higher number in state.Introduced, unless it is listed in

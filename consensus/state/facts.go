@@ -19,6 +19,11 @@ type Facts struct {
 	// Unrequested reports that it, or the workflow that it has started, has failed permanently
 	// without being Requested.
 	Unrequested bool `codec:"u,omitempty"`
+	// Waived reports that a step has read the error of its call or cancelled it, or that the call has lost
+	// a select. Only the first of successive attempts has it.
+	Waived bool `codec:"v,omitempty"`
+	// Returned reports that its function has returned, and that it waits for tasks to commit a variable.
+	Returned bool `codec:"t,omitempty"`
 	// Once is the generation that it has claimed, or whose outcome it shares. It may be nil if an
 	// earlier version has stored the execution.
 	Once *OnceGeneration `codec:"g,omitempty"`

@@ -83,6 +83,8 @@ type Hold struct {
 	// ExpectedMemory is its expected memory use in bytes, if its target declares no requirement.
 	// While the execution waits, it is the measured use, and at least 1.
 	ExpectedMemory int64 `codec:"x,omitempty"`
+	// Lent reports that tasks may use its permits, because the execution has Facts.Returned.
+	Lent bool `codec:"l,omitempty"`
 }
 
 // Memory returns how many bytes the execution needs or is expected to use.

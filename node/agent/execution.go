@@ -35,9 +35,7 @@ type execution struct {
 	receivedSlot int
 	// effects keeps the process's requests in order while values are moved to and from blobs.
 	effects serial
-	// wroteState reports that the function has set a variable. It is accessed only from the effects
-	// queue. seenFailures holds the failed handles that it has waited for, and is guarded by a.mu.
-	wroteState   bool
+	// seenFailures holds the failed handles that it has waited for, and is guarded by a.mu.
 	seenFailures map[string]bool
 	// diverged reports that a strict run has stopped it.
 	diverged atomic.Bool
@@ -427,7 +425,6 @@ func (e *execution) Result(r pyexec.Result) {
 		if !result.Lost() { // otherwise the next attempt may still make the recorded calls
 			e.warnIfDiverged(result.Type == state.ResultValue && e.hasMadeAllCalls(r))
 		}
-		e.reportSeenFailures()
 		e.awaitLines()
 		e.reportOrContinue(result, next)
 	})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
+	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -89,6 +90,9 @@ func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func())
 		}
 		if len(update.TimedOut) > 0 {
 			e.sendRequest(&calls.SaveCheckpoints{Execution: e.id, Observed: &calls.Observed{TimedOut: update.TimedOut}}, nil)
+		}
+		for chunk := range slices.Chunk(update.Waived, wire.HandlesPerRequest) {
+			e.sendRequest(&calls.AddDependency{Execution: e.id, Waived: chunk}, nil)
 		}
 		for _, warning := range update.Warnings {
 			e.warn(warning)

@@ -158,6 +158,9 @@ func (q *pendingSelect) respond(winner int, o *wire.Outcome, reply func(*pyexec.
 		out, err = q.e.outcome(winner, &state.Result{Type: state.ResultValue, Value: r.Value})
 	} else if o.Response != nil {
 		out, err = q.e.a.Values.responseToPython(q.e.ctx, winner, o.Response)
+	} else if q.request.OmitValue && o.Result.Type == state.ResultValue {
+		null := &state.Value{Data: []byte("null")}
+		out, err = q.e.outcome(winner, &state.Result{Type: state.ResultValue, Value: null})
 	} else {
 		out, err = q.e.outcome(winner, o.Result)
 	}

@@ -2,12 +2,8 @@ package agent
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 
-	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
@@ -19,7 +15,14 @@ func (e *execution) State(req pyexec.StateRequest, reply func(pyexec.StateReply,
 			reply(pyexec.StateReply{}, fmt.Errorf("a state name must not contain a secret"))
 			return
 		}
-		var r core.Request = &core.ReadVariable{Execution: e.id, Number: req.Number, Name: req.Name, Peek: req.Peek, Replays: req.ReplayOf}
+		var r core.Request = &core.ReadVariable{
+			Execution: e.id,
+			Number:    req.Number,
+			Name:      req.Name,
+			Peek:      req.Peek,
+			Replays:   req.ReplayOf,
+			Prepare:   req.Prepare,
+		}
 		if req.Value != nil {
 			value, err := e.storeValue(e.ctx, req.Value)
 			if err != nil {
@@ -27,26 +30,11 @@ func (e *execution) State(req pyexec.StateRequest, reply func(pyexec.StateReply,
 				return
 			}
 			r = &core.WriteVariable{Execution: e.id, Number: req.Number, Name: req.Name, Value: value}
-			e.wroteState = true
 		}
 		e.sendRequest(r, func(p core.Reply) {
 			go func() { reply(e.stateReply(req.Name, p)) }() // it may have to fetch blobs
 		})
 	})
-}
-
-// reportSeenFailures records a workflow's waits for failed calls before it commits a variable,
-// because the scheduler warns about all other failures. A wait that did not block has no record
-// yet. It is called only from the effects queue.
-func (e *execution) reportSeenFailures() {
-	if !e.wroteState {
-		return
-	}
-	e.a.mu.Lock()
-	defer e.a.mu.Unlock()
-	for chunk := range slices.Chunk(slices.Sorted(maps.Keys(e.seenFailures)), wire.HandlesPerRequest) {
-		e.sendRequestLocked(&calls.AddDependency{Execution: e.id, On: chunk}, nil)
-	}
 }
 
 // recordSeenFailureLocked records that the function has observed the failure of a handle. The
@@ -68,6 +56,9 @@ func (e *execution) stateReply(name string, p core.Reply) (pyexec.StateReply, er
 	}
 	variable := p.Response.Variable
 	out := pyexec.StateReply{Wait: variable.Wait, Suspend: variable.Suspend, FromClient: variable.FromClient, ReadID: variable.Read}
+	out.Pending = variable.Pending
+	out.Unread = variable.Unread
+	out.UnreadTarget = variable.UnreadTarget
 	if variable.Value != nil {
 		value, err := e.loadValue(e.ctx, variable.Value)
 		if err != nil {

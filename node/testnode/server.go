@@ -118,6 +118,8 @@ func (s *server) handle(message []byte) (any, error) {
 		return withParams(c, s.setEnvironment)
 	case "settle":
 		return withParams(c, s.settle)
+	case "failures":
+		return withParams(c, s.failures)
 	case "skip":
 		return withParams(c, s.skip)
 	case "pause":

@@ -260,17 +260,20 @@ func (w *alertEvaluator) cannotRecover(condition string) bool {
 // scanEndedRuns scans the runs that have ended since the last evaluation. Runs that ended in the
 // current millisecond are left for the next evaluation, because more may follow.
 func (w *alertEvaluator) scanEndedRuns() {
+	children := w.failedChildren()
 	for e := range w.endedRoots() {
 		w.scannedRuns++
+		children = w.addFailedChildren(children, e.CompletedAt)
 		if e.Result.Retry > 0 || !w.appliesTo(e.Workspace, e.Module, e.Target) {
 			continue
 		}
 		submitted := core.SubmittedRoot(&w.View, e)
-		if run := w.Run(submitted.Run); run == nil || run.Parent != "" || run.ForAlert || core.HasContinued(&w.View, e.Run) {
+		run := w.Run(submitted.Run)
+		if run == nil || w.servesAlert(run) || core.HasContinued(&w.View, e.Run) {
 			continue
 		}
 		result := core.Outcome(&w.View, e.ID())
-		if result == nil || result.Type == state.ResultCancelled {
+		if result == nil || result.Type == state.ResultCancelled || (run.Parent != "" && result.Type.Failed()) {
 			continue
 		}
 		event := w.event(AlertFailed, e)
@@ -284,6 +287,7 @@ func (w *alertEvaluator) scanEndedRuns() {
 			w.addSuccess(condition, event, w.clearCondition(condition))
 		}
 	}
+	w.addFailedChildren(children, w.Now)
 }
 
 // sends reports whether the rule has selected an event, and was not muted at its time.

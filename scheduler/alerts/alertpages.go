@@ -70,6 +70,9 @@ func (w *alertEvaluator) selectPage(isLimited bool) {
 		return
 	}
 	events := append(w.possibleRunEvents(), w.possibleTaskEvents()...)
+	for _, child := range w.failedChildren() {
+		events = append(events, possibleEvent{child.AlertPosition, child.event.Workflow + child.event.Text})
+	}
 	slices.SortFunc(events, func(a, b possibleEvent) int { return comparePositions(a.AlertPosition, b.AlertPosition) })
 	size := w.NotificationBytes
 	for i, e := range events {

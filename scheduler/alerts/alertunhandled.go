@@ -31,6 +31,9 @@ func (w *alertEvaluator) scanUnhandledFailures() {
 func (w *alertEvaluator) groupNewFailures(finder *why.FailureFinder, run *state.Run) (groups []why.UnhandledFailures) {
 	indexes := map[string]int{}
 	for e := range w.UnrequestedFailures(run.ID) {
+		if w.reportsAsRun(e) {
+			continue
+		}
 		found, key := finder.InCall(run, e), ""
 		if found.Count == 0 || found.At < w.MutedUntil || !w.inPage(found.At, run.ID) {
 			continue
@@ -52,10 +55,8 @@ func eventText(u why.UnhandledFailures) string {
 
 func (w *alertEvaluator) addTaskFailed(found why.UnhandledFailures) {
 	e, run := found.Latest, w.Run(found.Latest.Run)
-	for caller := run; caller != nil; caller = w.Run(state.ExtractRunID(caller.Parent)) {
-		if caller.ForAlert {
-			return
-		}
+	if w.servesAlert(run) {
+		return
 	}
 	event := w.event(AlertTaskFailed, e)
 	event.At, event.Workflow, event.Text = found.At, run.Module+"/"+run.Target, eventText(found)

@@ -319,6 +319,8 @@ type AddDependency struct {
 	On                 []string
 	// Requested lists calls whose failures it has received, as in state.Facts.
 	Requested []string `codec:",omitempty"`
+	// Waived lists calls whose errors its function has read, or that have lost a select.
+	Waived []string `codec:",omitempty"`
 }
 
 func (r *AddDependency) SessionField() *string { return &r.Session }
@@ -330,6 +332,9 @@ func (r *AddDependency) Decide(d *core.Decision) (core.Response, error) {
 	}
 	for _, handle := range r.Requested {
 		d.MarkRequested(e.Workspace, handle)
+	}
+	for _, handle := range r.Waived {
+		d.Waive(e.Workspace, handle)
 	}
 	for _, dependency := range r.On {
 		if id, ok := state.ParseStreamID(dependency); ok {

@@ -58,6 +58,9 @@ func (r *CancelHandles) Decide(d *Decision) (Response, error) {
 	}
 	for _, h := range r.Handles {
 		d.MarkRequested(caller.Workspace, h) // it may have failed already
+		if id, _ := state.ParseExecutionID(h); hasFailed(&d.View, id) {
+			d.Waive(caller.Workspace, h)
+		}
 		if err := d.RequireUnpacked(caller.Workspace, state.ExtractRunID(h)); err != nil {
 			return Response{}, err
 		}

@@ -19,6 +19,11 @@ type VariableResponse struct {
 	FromClient bool         `codec:"c,omitempty"`
 	// Read is the number of the run's state.VariableRead, or 0 for an uncommitted value.
 	Read int64 `codec:"r,omitempty"`
+	// Pending has some of the unfinished calls that a commit waits for. If there are none, Unread is
+	// a call whose failure prevents the commit, or "".
+	Pending      []string `codec:"p,omitempty"`
+	Unread       string   `codec:"u,omitempty"`
+	UnreadTarget string   `codec:"t,omitempty"`
 }
 
 // ReadVariable reads a variable on behalf of a running execution. It acquires the lock, and returns
@@ -32,6 +37,8 @@ type ReadVariable struct {
 	Peek bool
 	// Replays is the VariableResponse.Read of the peek that this one replays, or 0.
 	Replays int64
+	// Prepare reads nothing, and checks whether the execution's writes can be committed.
+	Prepare bool `codec:",omitempty"`
 }
 
 func (r *ReadVariable) SessionField() *string { return &r.Session }
@@ -40,6 +47,9 @@ func (r *ReadVariable) Decide(d *Decision) (Response, error) {
 	e, err := d.checkVariableAccess(r.Session, r.Execution, r.Name)
 	if err != nil {
 		return Response{}, err
+	}
+	if r.Prepare {
+		return Response{Variable: d.prepareCommit(e)}, nil
 	}
 	if r.Peek {
 		read := d.VariableRead(e.Run, r.Name, r.Replays)

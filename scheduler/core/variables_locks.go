@@ -1,7 +1,6 @@
 package core
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -102,7 +101,7 @@ func (d *Decision) checkDeadlock(e *state.Execution, name string) error {
 		waiting, _ := TransitiveWaiters(&d.View, next.root)
 		var runs []string
 		for id := range waiting {
-			if !seen[id.Run] {
+			if !seen[id.Run] && !d.hasStoppedWaiting(id) {
 				seen[id.Run], runs = true, append(runs, id.Run)
 			}
 		}
@@ -125,6 +124,17 @@ func (d *Decision) checkDeadlock(e *state.Execution, name string) error {
 		}
 	}
 	return nil
+}
+
+// hasStoppedWaiting reports whether a caller cannot delay the end of its run for the sake of a child
+// workflow. Once the function of a run has returned, only its unfinished tasks can.
+func (d *Decision) hasStoppedWaiting(id state.ExecutionID) bool {
+	root := d.LatestAttempt(state.StepID{Run: id.Run, Number: 1})
+	if root == nil || !FactsOf(root).Returned {
+		return false
+	}
+	e := d.Execution(id)
+	return id.Step == 1 || e == nil || e.Result != nil
 }
 
 // deadlockError returns the error for a request that would be queued behind the given lock, whose
@@ -209,20 +219,19 @@ func lockRoot(v *state.View, lock *state.VariableLock) *state.Execution {
 }
 
 // settleVariables releases the locks of the run or recurrence that ends with e's result. If e
-// succeeded, its writes are committed. It may add a warning to e.
+// succeeded, its writes are committed.
 func (d *Decision) settleVariables(e *state.Execution) {
 	succeeded := e.Result.Type == state.ResultValue || e.Result.Type == state.ResultRecurred
 	if e.Step != 1 || e.Result.Retry > 0 && !succeeded {
 		return
 	}
-	committed := ""
 	for _, lock := range d.runLocks(e) {
 		wasHolder := !LockPending(&d.View, lock.Handle)
 		released := *lock
 		released.Ticket, released.Handle, released.Write = 0, "", nil
 		if w := lock.Write; succeeded && w != nil && w.Attempt == e.Attempt {
 			d.addVersion(&state.Variable{Workspace: e.Workspace, Name: lock.Name, Value: &w.Value, Run: e.Run, Workflow: e.Module + "/" + e.Target})
-			released.Committed, committed = true, lock.Name
+			released.Committed = true
 		}
 		d.Put(&released)
 		for _, w := range slices.Collect(d.Waiters(state.KindLock, lock.Handle)) {
@@ -234,44 +243,6 @@ func (d *Decision) settleVariables(e *state.Execution) {
 				d.resolveWait(w)
 			}
 		}
-	}
-	if committed != "" {
-		d.warnUnfinishedCalls(e, committed)
-	}
-}
-
-// warnUnfinishedCalls adds a warning to a workflow that commits a variable while one of its calls
-// may still fail, or has failed unnoticed.
-func (d *Decision) warnUnfinishedCalls(e *state.Execution, name string) {
-	var calls []state.StepID
-	for s := range d.Children(e.ID()) {
-		calls = append(calls, s.ID())
-	}
-	for h := range d.Hits(e.ID()) { // calls reused from earlier attempts
-		if id, ok := state.ParseExecutionID(h.Execution); ok {
-			calls = append(calls, id.StepID())
-		}
-	}
-	awaited := map[state.StepID]bool{}
-	for dependency := range d.Dependencies(e.ID()) {
-		if id, ok := state.ParseExecutionID(dependency.On); ok {
-			awaited[id.StepID()] = true
-		}
-	}
-	for _, id := range calls {
-		call, problem := d.LatestAttempt(id), ""
-		if call == nil {
-			continue
-		}
-		if outcome := Outcome(&d.View, call.ID()); outcome == nil {
-			problem = "while " + call.Target + " was still in progress. If that call fails, the state keeps its new value"
-		} else if outcome.Type != state.ResultValue && outcome.Type != state.ResultCancelled && !awaited[id] {
-			problem = "although " + call.Target + " had failed. The failure went unnoticed"
-		} else {
-			continue
-		}
-		e.Warnings = append(slices.Clone(e.Warnings), fmt.Sprintf("%s returned and committed state %s %s: wait for its result() before returning.", e.Target, name, problem))
-		return
 	}
 }
 

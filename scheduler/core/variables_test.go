@@ -414,27 +414,56 @@ func (r *variableRig) apply(scratch *state.Scratch) {
 	}
 }
 
-func TestCommitWarnsAboutUnfinishedCalls(t *testing.T) {
+func (r *variableRig) prepare(e string) *core.VariableResponse {
+	r.Helper()
+	request := r.read(e, "a")
+	request.Prepare = true
+	return r.OK(request).Variable
+}
+
+func TestCommitChecksCalls(t *testing.T) {
 	t.Parallel()
 	r := newVariableRig(t)
-	for outcome, want := range map[string]string{"running": "still in progress", "value": "", "error": "had failed", "handled": "", "cancelled": ""} {
+	for outcome, want := range map[string]string{
+		"running": "pending", "value": "", "error": "unread", "read": "", "cancelled": "", "loser": "",
+	} {
 		e := r.start(state.Options{})
-		switch task := r.OK(rig.Call("S1", e, 1)).ExecutionID; outcome {
+		task := r.OK(rig.Call("S1", e, 1)).ExecutionID
+		switch outcome {
 		case "value":
 			r.OK(rig.ReportValue("S1", task, "0"))
 		case "cancelled":
 			r.OK(&core.Cancel{Workspace: r.w, Execution: task})
-		case "handled":
-			r.OK(&calls.AddDependency{Session: "S1", Execution: e, On: []string{task}})
-			fallthrough
-		case "error":
+		case "error", "read":
 			r.FailAll(task)
 		}
-		r.OK(r.write(e, "a", "1"))
-		r.OK(rig.ReportValue("S1", e, "0"))
-		if got := strings.Join(r.Execution(e).Warnings, " "); (got == "") != (want == "") || !strings.Contains(got, want) {
-			t.Errorf("%s: warnings = %q, want %q", outcome, got, want)
+		if outcome == "read" || outcome == "loser" {
+			r.OK(&calls.AddDependency{Session: "S1", Execution: e, Waived: []string{task}})
 		}
+		for range 2 { // as after a crash
+			got := ""
+			if response := r.prepare(e); slices.Equal(response.Pending, []string{task}) {
+				got = "pending"
+			} else if response.Unread == task {
+				got = "unread"
+			}
+			if got != want {
+				t.Errorf("%s: the call is %q, want %q", outcome, got, want)
+			}
+		}
+	}
+}
+
+func TestCommitWaitsForManyCallsInFewChecks(t *testing.T) {
+	t.Parallel()
+	r := newVariableRig(t)
+	e := r.start(state.Options{})
+	var last string
+	for n := range int64(250) {
+		last = r.OK(rig.Call("S1", e, n+1)).ExecutionID
+	}
+	if pending := r.prepare(e).Pending; len(pending) > 100 || !slices.Contains(pending, last) {
+		t.Errorf("pending = %q, want at most 100 calls, including %s", pending, last)
 	}
 }
 

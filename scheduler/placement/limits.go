@@ -16,6 +16,7 @@ type Limits struct {
 	// reserved holds the reservations, which Full counts as usage.
 	reserved reservations
 	running  map[core.LimitKey]int
+	lent     map[core.LimitKey]int                 // the part of running that tasks may use; nil if there is none
 	Starts   map[core.LimitKey]*state.RecentStarts // cache; includes the starts of this batch
 	// reopensAt is the earliest log time at which a rate limit that was found exhausted allows
 	// another start, or 0 if there is none.
@@ -32,8 +33,28 @@ func NewLimits(v *state.View, now int64) *Limits {
 		running: map[core.LimitKey]int{}, Starts: map[core.LimitKey]*state.RecentStarts{}, fingerprints: map[state.Class]int64{}}
 	for h := range v.Holds() {
 		l.Acquire(h.Workspace, h.Limits())
+		if h.Lent {
+			l.lend(h)
+		}
 	}
 	return l
+}
+
+func (l *Limits) lend(h *state.Hold) {
+	if l.lent == nil {
+		l.lent = map[core.LimitKey]int{}
+	}
+	for _, name := range h.Limits() {
+		l.lent[core.LimitKey{Workspace: h.Workspace, Name: name}]++
+	}
+}
+
+// usedFor is like Used, without the permits that workflows have lent if t is a task.
+func (l *Limits) usedFor(t state.TargetType, key core.LimitKey) int {
+	if t == state.TypeTask {
+		return l.Used(key) - l.lent[key]
+	}
+	return l.Used(key)
 }
 
 // startedBeforeLimit counts the running tasks of a Celery queue that do not hold its limit.
@@ -63,10 +84,10 @@ func (l *Limits) Acquire(workspace string, names []string) {
 	}
 }
 
-// Full reports whether the named limit prevents another execution from starting now.
-func (l *Limits) Full(workspace, name string) bool {
+// Full reports whether the named limit prevents another execution of a type from starting now.
+func (l *Limits) Full(t state.TargetType, workspace, name string) bool {
 	key, bound := core.LimitKey{Workspace: workspace, Name: name}, l.Bound(workspace, name)
-	return l.Used(key)+l.reserved.permits[key] >= bound.MaxConcurrency || l.rateExhausted(workspace, name)
+	return l.usedFor(t, key)+l.reserved.permits[key] >= bound.MaxConcurrency || l.rateExhausted(workspace, name)
 }
 
 // rateExhausted reports whether the rate of the named limit prevents another start now.
@@ -92,7 +113,7 @@ func (l *Limits) Closed(c state.Class) bool {
 		return false
 	}
 	for _, d := range l.Targets()[c.Untagged()] {
-		if len(d.Params) == 0 && l.Full(c.Workspace, d.Name) {
+		if len(d.Params) == 0 && l.Full(c.Type, c.Workspace, d.Name) {
 			return true
 		}
 	}
@@ -102,7 +123,11 @@ func (l *Limits) Closed(c state.Class) bool {
 // gateClosed reports whether a class waits behind a limit that still applies to it and is full.
 func (l *Limits) gateClosed(c state.Class) bool {
 	applies := func(d state.DeclaredLimit) bool { return core.Covers(d.Name, c.BlockedBy) }
-	return c.BlockedBy != "" && (core.IsQueueLimit(c.BlockedBy) || slices.ContainsFunc(l.Targets()[c.Untagged()], applies)) && l.Full(c.Workspace, c.BlockedBy)
+	if c.BlockedBy == "" {
+		return false
+	}
+	isLimited := core.IsQueueLimit(c.BlockedBy) || slices.ContainsFunc(l.Targets()[c.Untagged()], applies)
+	return isLimited && l.Full(c.Type, c.Workspace, c.BlockedBy)
 }
 
 // ReleaseHolds deletes the holds of executions that have no live process (../RULES.md 8).

@@ -66,21 +66,12 @@ func (f *FailureFinder) InRun(run *state.Run) (found UnhandledFailures) {
 
 // InCall returns the failure of a marked call if it is unhandled, and otherwise a count of 0.
 func (f *FailureFinder) InCall(run *state.Run, call *state.Execution) (none UnhandledFailures) {
-	if call.Step == 1 || call.Workspace != run.Workspace || !f.IsCurrent(call) {
+	if !f.IsCurrent(call) {
 		return none
 	}
-	failed := call
-	if root := core.SpawnedRoot(f.view, call); root != nil { // a user may have rerun it
-		for e := range f.view.Attempts(root.ID().StepID()) {
-			if e.Workspace == call.Workspace {
-				root = e
-			}
-		}
-		if failed = core.Last(f.view, root.ID()); failed == nil {
-			failed = call
-		} else if failed.Result == nil || !failed.Result.Type.Failed() {
-			return none
-		}
+	failed := f.failedAttempt(run, call)
+	if failed == nil {
+		return none
 	}
 	at := f.releasedAt(call)
 	if at == unfinished {
@@ -91,6 +82,45 @@ func (f *FailureFinder) InCall(run *state.Run, call *state.Execution) (none Unha
 		return none
 	}
 	return UnhandledFailures{Count: 1, Latest: call, At: max(at, failed.CompletedAt, r.coveredUntil), Failed: failed}
+}
+
+// ChildGracePeriod is how long, in milliseconds, a caller that is still running has to receive the
+// failure of a workflow that it has submitted.
+const ChildGracePeriod = 10 * 60_000
+
+// InChild is like InCall for a call that has started a workflow. The failure of that run counts
+// whatever happens to its caller, but its time may be in the future.
+func (f *FailureFinder) InChild(run *state.Run, call *state.Execution) (none UnhandledFailures) {
+	failed := f.failedAttempt(run, call)
+	if failed == nil {
+		return none
+	}
+	at := max(failed.CompletedAt, min(f.releasedAt(call), failed.CompletedAt+ChildGracePeriod))
+	return UnhandledFailures{Count: 1, Latest: call, At: at, Failed: failed}
+}
+
+// failedAttempt returns UnhandledFailures.Failed for a marked call, or nil if it does not count.
+func (f *FailureFinder) failedAttempt(run *state.Run, call *state.Execution) *state.Execution {
+	if call.Step == 1 || call.Workspace != run.Workspace {
+		return nil
+	}
+	root := core.SpawnedRoot(f.view, call)
+	if root == nil {
+		return call
+	}
+	for e := range f.view.Attempts(root.ID().StepID()) { // a user may have rerun it
+		if e.Workspace == call.Workspace {
+			root = e
+		}
+	}
+	failed := core.Last(f.view, root.ID())
+	if failed == nil {
+		return call
+	}
+	if failed.Result == nil || !failed.Result.Type.Failed() {
+		return nil
+	}
+	return failed
 }
 
 func (f *FailureFinder) failuresOf(run *state.Run) runFailures {

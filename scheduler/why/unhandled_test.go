@@ -140,7 +140,7 @@ func TestTaskFailedRemindersInARecurrentRun(t *testing.T) {
 	r.WantNotifications(got, "1 task-failed 0", "4 task-failed 3", "7 task-failed 0")
 }
 
-func TestTaskFailedReportsASubmittedWorkflow(t *testing.T) {
+func TestSubmittedWorkflowAlertsLikeARun(t *testing.T) {
 	t.Parallel()
 	r, w := rig.NewAlertRig(t, alerts.PutAlert{On: []string{alerts.AlertFailed, alerts.AlertTaskFailed}, Workflow: "m/flow"})
 	root := r.OK(rig.SubmitRun(w, r.Now)).ExecutionID
@@ -156,10 +156,33 @@ func TestTaskFailedReportsASubmittedWorkflow(t *testing.T) {
 		}
 	}
 	r.OK(rig.ReportValue("S1", root, "1"))
-	r.WantNotifications(r.Notifications(rig.Minute), "1 task-failed m/flow flow: ValueError: unrequested")
+	r.WantNotifications(r.Notifications(rig.Minute), "1 failed m/flow ValueError: unrequested")
 	wantUnhandled(r, root, 1)
 	r.OK(r.Rerun(r.Execution(child).ID().StepID().String()))
 	wantUnhandled(r, root, 0)
+}
+
+func TestSubmittedWorkflowAlertsWhateverItsCallerDoes(t *testing.T) {
+	t.Parallel()
+	kinds := []string{alerts.AlertFailed, alerts.AlertRecovered}
+	r, w := rig.NewAlertRig(t, alerts.PutAlert{On: kinds, Workflow: "m/flow"})
+	root := r.OK(rig.SubmitRun(w, r.Now)).ExecutionID
+	submit := func(number int64) string {
+		c := rig.Call("S1", root, number)
+		c.Target = "flow"
+		c.Type = state.TypeWorkflow
+		return r.Execution(r.OK(c).ExecutionID).Result.Link
+	}
+	r.OK(rig.Failure(submit(1), "early"))
+	r.WantNotifications(r.Notifications(rig.Minute))
+	r.WantNotifications(r.Notifications(why.ChildGracePeriod), "1 failed m/flow ValueError: early")
+	r.OK(rig.ReportValue("S1", submit(2), "1"))
+	r.WantNotifications(r.Notifications(rig.Minute), "1 recovered m/flow")
+	late := submit(3)
+	r.OK(rig.Failure(root, "caller"))
+	r.WantNotifications(r.Notifications(rig.Minute), "1 failed m/flow ValueError: caller")
+	r.OK(rig.Failure(late, "late"))
+	r.WantNotifications(r.Notifications(rig.Minute), "1 failed m/flow ValueError: late")
 }
 
 func TestRepeatedTaskFailureHidesNoOther(t *testing.T) {

@@ -14,17 +14,27 @@ def passes_to_asyncio(frame: FrameType) -> bool:
     """Reports whether the current call's result is passed to asyncio, as in asyncio.run(main())."""
     if not {"run", "run_until_complete"} & {*frame.f_code.co_names, *frame.f_code.co_varnames}:
         return False
+    loads = receiver_loads(instructions(frame.f_code), frame.f_lasti)
+    receiver = evaluate({**frame.f_globals, **frame.f_locals}, loads)
+    return (getattr(receiver, "__module__", None) or "").partition(".")[0] in ("asyncio", "uvloop")
+
+
+def instructions(code: CodeType) -> list[Instruction]:
     import dis
 
-    code = [
-        instruction
-        for instruction in dis.get_instructions(frame.f_code)
-        if instruction.opname != "CACHE"
+    return [
+        instruction for instruction in dis.get_instructions(code) if instruction.opname != "CACHE"
     ]
-    call = next(
-        (index for index, instruction in enumerate(code) if instruction.offset == frame.f_lasti),
-        len(code),
-    )
+
+
+def receiver_loads(code: list[Instruction], offset: int) -> list[Instruction]:
+    """Returns the code up to the load of the function that gets the result of the call at offset.
+
+    It is empty if the result is not passed to a function.
+    """
+    import dis
+
+    call = sum(instruction.offset <= offset for instruction in code) - 1
     # Skip the instructions that load the outer call's other arguments.
     following_ops = (
         instruction.opname
@@ -32,17 +42,16 @@ def passes_to_asyncio(frame: FrameType) -> bool:
         if not instruction.opname.startswith(("LOAD_", "KW_NAMES", "PRECALL"))
     )
     if not next(following_ops, "").startswith("CALL"):
-        return False
+        return []
     pushed = 0
     # Walk back to where the outer call's function was loaded.
     while pushed != 1 and call >= 0:
         pushed += dis.stack_effect(code[call].opcode, code[call].arg, jump=False)
         call -= 1
-    module = getattr(_evaluate_load(frame, code[: call + 1]), "__module__", None) or ""
-    return module.partition(".")[0] in ("asyncio", "uvloop")
+    return code[: call + 1]
 
 
-def _evaluate_load(frame: FrameType, code: list[Instruction]) -> Any:
+def evaluate(names: dict[str, Any], code: list[Instruction]) -> Any:
     """Evaluates the name or attribute that the last instructions pushed onto the stack."""
     attributes: list[str] = []
     while code:
@@ -50,11 +59,7 @@ def _evaluate_load(frame: FrameType, code: list[Instruction]) -> Any:
         if last.opname in ("LOAD_ATTR", "LOAD_METHOD"):
             attributes.append(last.argval)
         elif last.opname != "PUSH_NULL":
-            value = (
-                {**frame.f_globals, **frame.f_locals}.get(last.argval)
-                if isinstance(last.argval, str)
-                else None
-            )
+            value = names.get(last.argval) if isinstance(last.argval, str) else None
             while attributes:
                 value = getattr(value, attributes.pop(), None)
             return value

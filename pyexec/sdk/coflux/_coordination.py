@@ -127,6 +127,8 @@ def select(handles: Sequence[H], *, cancel_remaining: bool = False) -> tuple[H, 
         winner = None if selected is None else selected[0]
     if winner is None:
         raise TimeoutError("the wait ended without an outcome")
+    if _context.active() and not cancel_remaining:
+        _context.execution().note_select(keys, winner)
     return handles[winner], handles[:winner] + handles[winner + 1 :]
 
 

@@ -71,12 +71,14 @@ class Handle(Generic[T_co]):
                 )
         except CancelledError:
             self._note_timeout()
+            _note_abort()
             raise
         if outcome is None:
             raise TimeoutError("the wait ended without an outcome")
         try:
             return self._value(outcome)
         except Exception as exc:
+            _note_abort()
             hide_frames(exc)
             raise
 
@@ -133,6 +135,8 @@ class Handle(Generic[T_co]):
             )
         if (history := _context.current().history) is not None:
             history.failed(self.id)
+        if self._kind == "execution" and outcome["status"] != "cancelled" and _context.active():
+            _context.execution().waive([self.id])
         raise _exception(outcome)
 
     def _decode(self, value: Value | None) -> T_co:
@@ -191,6 +195,12 @@ class Handle(Generic[T_co]):
                 f"{self!r} is a handle, not the value itself: call its result() and read {name!r}"
                 " from that"
             )
+
+
+def _note_abort() -> None:
+    """Records that an await has raised, which may keep other calls from being awaited."""
+    if _context.active() and (calls := _context.execution().async_calls) is not None:
+        calls.aborts += 1
 
 
 def _not_a_value(self: Handle[Any], *_: object) -> NoReturn:

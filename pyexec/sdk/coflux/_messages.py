@@ -74,6 +74,7 @@ class Select(TypedDict):
     timeout_ms: NotRequired[int]
     cancel_remaining: NotRequired[bool]
     interruptible: NotRequired[bool]
+    omit_value: NotRequired[bool]
 
 
 class Suspend(TypedDict, total=False):

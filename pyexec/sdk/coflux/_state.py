@@ -23,7 +23,9 @@ class State(Generic[T]):
 
     The first get() or set() of a run takes a lock, which the run holds until it ends. Other runs
     queue for it without holding a slot. A new value is committed when the workflow function
-    returns, so a failed run changes nothing. Only the workflow function can call get() and set().
+    has returned and its tasks have finished, so a failed run changes nothing. If one of them has
+    failed and nothing has read its error, the run fails with that error. Only the workflow function
+    can call get() and set().
 
     JSON from the command line or the web UI is converted to the type of the default, or to the type
     argument, as in `State[datetime | None]("since")`.

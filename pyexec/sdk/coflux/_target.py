@@ -370,7 +370,7 @@ class Target(Generic[P, T, C]):
             if awaited:
                 # A bad call raises immediately, as in plain Python.
                 self.parameters.pack(self.name, args, kwargs)
-                value = self._call_async(args, kwargs)
+                value = self._create_coroutine(args, kwargs, sys._getframe(1))
             else:
                 if (history := _context.current().history) is not None and history.would_block():
                     handle = self._submit(args, kwargs, blocks=True)
@@ -669,13 +669,27 @@ class Target(Generic[P, T, C]):
                 _local.add_retries_note(exc, self.name)
             raise
 
-    async def _call_async(self, args: Any, kwargs: Any) -> T:
+    def _create_coroutine(self, args: Any, kwargs: Any, caller: FrameType) -> Any:
+        """Returns the coroutine of a call. The execution fails if it never starts."""
+        if not _context.active():
+            return self._call_async(args, kwargs, None)
+        from coflux import _unawaited
+
+        context = _context.execution()
+        calls = context.async_calls = context.async_calls or _unawaited.Calls()
+        call = calls.add(self.name, caller)
+        call.coroutine = self._call_async(args, kwargs, lambda: calls.start(call))
+        return call.coroutine
+
+    async def _call_async(self, args: Any, kwargs: Any, on_start: Callable[[], None] | None) -> T:
         """Calls an async target.
 
         Like a coroutine, it starts when awaited and is cancelled with its task.
         """
         import asyncio
 
+        if on_start is not None:
+            on_start()
         handle = self.submit(*args, **kwargs)
         try:
             return await handle

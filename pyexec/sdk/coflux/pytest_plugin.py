@@ -17,6 +17,7 @@ _NEEDS_WSL = (
     "the coflux_mesh fixture starts a node, and nodes do not run on Windows. Run these tests in WSL"
     " (https://learn.microsoft.com/windows/wsl/install) or in a Linux container"
 )
+_MAX_LISTED = 10  # unread failures in a message
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -54,6 +55,8 @@ def coflux_mesh(request: pytest.FixtureRequest) -> Iterator[Mesh]:
     * A secret comes from the test's environment, unless you call `set_secret`.
     * A failed `assert` in test code, or `pytest.fail`, ends the test immediately, even inside a
       task with retries.
+    * A test fails if a call or a run has failed and nothing has read its error. See
+      `unread_failures`.
     * `capsys` captures what tasks print, and `caplog` what they pass to `log_info`.
     * Tracebacks omit the frames of `coflux`, with or without the fixture. `pytest --full-trace`
       shows them.
@@ -88,6 +91,20 @@ def coflux_mesh(request: pytest.FixtureRequest) -> Iterator[Mesh]:
         _mesh = None
         _report_isolation(request, mesh)
         mesh._close()
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_call() -> None:
+    """Fails a test that has otherwise passed, if it leaves a failure unread."""
+    if _mesh is not None and (unread := _mesh._finish_test()):
+        lines = [f"  {text}" for text in unread[:_MAX_LISTED]]
+        if len(unread) > _MAX_LISTED:
+            lines.append(f"  and {len(unread) - _MAX_LISTED} more")
+        advice = (
+            "Call result() on the handle or the run, and catch the exception. If the call is allowed"
+            " to fail, check coflux_mesh.unread_failures() in the test."
+        )
+        pytest.fail("\n".join(["nothing has read these failures:", *lines, advice]), pytrace=False)
 
 
 def _report_isolation(request: pytest.FixtureRequest, mesh: Mesh) -> None:

@@ -317,6 +317,7 @@ class ExecuteTest(unittest.TestCase):
         self.send(
             {"id": request["id"], "result": {"winner": 0, "status": "error", "error": failure}}
         )
+        self.assertEqual(self.read()["params"]["waived"], ["R:9:1"])
         error = self.final_message()
         self.assertEqual((error["type"], error["message"]), ("subject.Model.Error", "m"))
 

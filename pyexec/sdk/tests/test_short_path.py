@@ -35,10 +35,10 @@ os.write(1, str([*counts[2:], sum(name.startswith("coflux") for name in sys.modu
 # The bytecode instructions of the two calls, by Python version. Raise one only with a reason: compare
 # the builds with 'coflux bench --cost-against'.
 BUDGETS = {
-    (3, 10): (1735, 3555),
-    (3, 11): (1790, 3655),
-    (3, 12): (1600, 3315),
-    (3, 13): (1700, 3470),
+    (3, 10): (1745, 3575),
+    (3, 11): (1800, 3675),
+    (3, 12): (1610, 3335),
+    (3, 13): (1710, 3490),
 }
 MAX_MODULES = 109  # in the fork server
 

@@ -59,20 +59,6 @@ func TestStateWithConcurrencyLimit(t *testing.T) {
 	n.ExpectOutcome(waiter, "^2$")
 }
 
-// A workflow that commits state gets a warning about a failed call, unless it has observed the
-// failure.
-func TestStateWarnsAboutUnobservedFailure(t *testing.T) {
-	t.Parallel()
-	n := e2e.StartStateMesh(t, 1).Nodes[0]
-	for observed, want := range map[string]bool{"true": false, "false": true} {
-		run := n.StartCounter("commits_after_failure", observed)
-		n.ExpectOutcome(run, "^1$")
-		if text := n.Mesh.RunDocumentJSON(n, run); strings.Contains(text, "although broken had failed") != want {
-			t.Errorf("observed = %s: want a warning: %t\n%s", observed, want, text)
-		}
-	}
-}
-
 // An increment is applied exactly once, even if its run is interrupted or rerun.
 func TestStateUpdatesExactlyOnce(t *testing.T) {
 	t.Parallel()

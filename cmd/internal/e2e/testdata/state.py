@@ -178,26 +178,3 @@ def add_after_event(key):
     count.set(value + STEP)
     coflux.wait_for_event(key)
     return count.get()
-
-
-@task()
-def broken():
-    raise ValueError("the load failed")
-
-
-@task()
-def wait_for_any(handles):
-    coflux.select(handles)
-
-
-@workflow()
-def commits_after_failure(noticed):
-    call = broken.submit()
-    wait_for_any([call])
-    if noticed:
-        try:
-            call.poll()
-        except ValueError:
-            pass
-    count.set(1)
-    return 1

@@ -149,6 +149,8 @@ class Releaser:
             return "it holds resources (needs=)"
         if any("rate" in limit for _, limit in self._target.shared):
             return "each replay would count toward its rate limit"
+        if context.has_returned and self._target.shared:
+            return "its tasks may need its concurrency limits"
         if len(keys) > _MAX_HANDLES:
             return f"it waits for more than {_MAX_HANDLES} handles at once"
         if self._replayed_calls() + self._history.call_count > context.max_replayed_calls:

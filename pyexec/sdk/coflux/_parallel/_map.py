@@ -15,6 +15,7 @@ deterministically from the items and results.
 
 from __future__ import annotations
 
+import contextlib
 import contextvars
 import sys
 import time
@@ -639,9 +640,20 @@ class ParallelMap:
     def _raise_or_return(self, exc: BaseException) -> BaseException:
         if not self._return_exceptions:
             self._report_remaining_failures()
+            self._waive_remaining()
             raise exc
         hide_frames(exc)
         return exc
+
+    def _waive_remaining(self) -> None:
+        """Lets the error that the map raises stand for the failures of its other steps."""
+        names = []
+        for part in list(self._open):
+            with contextlib.suppress(RuntimeError):  # the mesh has refused the call
+                if part.handle is not None:
+                    names.append(part.handle.id)
+        if _context.active():
+            _context.execution().waive(names)
 
     def _outcome(self, part: _Part) -> Any:
         assert part.handle is not None

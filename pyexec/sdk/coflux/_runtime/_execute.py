@@ -133,6 +133,10 @@ def run_job(context: Context, find: Callable[[str, str], Target]) -> bool:
         if context.tested_handles:
             _handles.warn_if_only_tested(context)
         context.settle()
+        if context.written_state and not job.old_run:
+            from coflux import _unread
+
+            _unread.wait_for_tasks(context)
         if job.history is not None:
             _replay.end(context, target, value, result)
         if context.timed_out_waits:

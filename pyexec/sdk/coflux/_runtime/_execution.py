@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from coflux._serialization._blobs import BlobFile, BlobFiles, Chunks
     from coflux._serialization._reader import Graphs
     from coflux._target import Target
+    from coflux._unawaited import Calls as AsyncCalls
 
     class Clock(Protocol):
         """The time module, or the clock of a test."""
@@ -49,6 +50,7 @@ if TYPE_CHECKING:
 
 DEPLOYED = os.environ.get("COFLUX_DEPLOYED")  # the directory of deployed code
 OTEL_SDK = "opentelemetry.sdk.trace"
+_MAX_WAIVED = 500  # IDs in one message
 
 # A wire value with only these fields, and JSON of these types, needs no decoding.
 _SHORT_FIELDS = frozenset(("type", "format", "value", "references"))
@@ -149,6 +151,9 @@ class Context:
     workflow: Target[..., Any] | None = None  # the target, if it is a workflow
     next_arguments: list[Value] | None = None  # set by continue_as_new()
     written_state = ""  # the name of a state that this attempt has set
+    has_returned = False  # the function has returned, and its waits need no values
+    losers: set[str] | None = None  # the calls that have lost a select, and not won a later one
+    async_calls: AsyncCalls | None = None  # set once the function has called an async target
     files: BlobFiles | None = None
     tested_handles: dict[str, Any] | None = None  # managed by _handles
     timed_out_waits: dict[int, Any] | None = None  # managed by _timed_out
@@ -256,17 +261,38 @@ class Context:
             return self.finish(number)
 
     def settle(self) -> None:
-        """Waits for all unread submission replies, and raises if one was rejected."""
+        """Waits for all unread submission replies. Raises if a call was rejected or never awaited."""
+        if self.async_calls is not None and not self.open_stream_count:
+            if self.job.old_run or self.is_interrupted():
+                self.async_calls.close()
+            self.async_calls.check()
         if self.futures is not None:
             self.futures.settle()
         while self._submissions:
             for submission in list(self._submissions.values()):
                 submission.execution_id()
+        if self.losers:
+            self.waive(sorted(self.losers))
+            self.losers = None
+
+    def waive(self, names: list[str]) -> None:
+        """Reports calls whose failures do not keep their run from committing a state."""
+        if self.is_connected():
+            for start in range(0, len(names), _MAX_WAIVED):
+                self.notify("checkpoint_update", {"waived": names[start : start + _MAX_WAIVED]})
+
+    def note_select(self, keys: list[Key], winner: int) -> None:
+        """Records the losers of a select."""
+        losers = self.losers = self.losers or set()
+        losers.update(name for kind, name in keys if kind == "execution")
+        losers.discard(keys[winner][1])
 
     def abandon(self) -> None:
         """Discards the pending submissions, because the call that made them has failed."""
         if self.futures is not None:
             self.futures.abandon()
+        if self.async_calls is not None:
+            self.async_calls.close()
         self._submissions.clear()
 
     def cached_outcome(self, key: Key) -> Outcome | None:
@@ -380,6 +406,8 @@ class Context:
             params["cancel_remaining"] = True
         if interruptible:
             params["interruptible"] = True
+        if self.has_returned and get_ident() == self.main_thread:
+            params["omit_value"] = True
         return self.start("select", params)
 
     def suspend_until(self, keys: list[Key]) -> None:

@@ -132,7 +132,7 @@ def describe(
     )
     if kind == "unknown" and is_guarded or type(exc) is _errors.OnceError or _is_refusal(exc):
         retryable = False
-    if kind == "refused":
+    if kind == "refused" or (type(exc) is RuntimeError and "_coflux_final" in vars(exc)):
         retryable = False
     if retry_after is not None:
         exc = vars(exc).get("_coflux_reason", exc)  # the error that a Celery task retries

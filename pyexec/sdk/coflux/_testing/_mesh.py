@@ -49,6 +49,7 @@ class MeshRun(Generic[T]):
         Time skips ahead whenever the mesh is idle. Raises StuckError if the run cannot finish.
         """
         client = self._mesh._client
+        self._mesh._read.add(self.id)
         if self._outcome is None:
             self._mesh._wait_for(self)
             self._outcome = self._run._fetch_status()
@@ -90,6 +91,7 @@ class Mesh:
     def __init__(self, node: Node, fatal: tuple[type[BaseException], ...]) -> None:
         self._node = node
         self._runs: list[MeshRun[Any]] = []
+        self._read: set[str] = set()  # the runs and steps whose failures the test has seen
         with ExitStack() as stack:
             workspace = node.call("begin")
             stack.callback(node.call, "end")
@@ -104,6 +106,7 @@ class Mesh:
             stack.enter_context(
                 _redirection.refusing_direct_calls(self._session.targets.replacements)
             )
+            stack.enter_context(_redirection.recording_reads(self._read.add))
             stack.callback(self._session.close)
             self._cleanup = stack.pop_all()
 
@@ -301,6 +304,30 @@ class Mesh:
         token = os.environ["COFLUX_TOKEN"] = self._node.tokens[role]
         self._client._mesh._headers["Authorization"] = f"Bearer {token}"
         self._client._mesh.refuses_pickles = False
+
+    def unread_failures(self) -> list[str]:
+        """Returns the failures that nothing has read, and so keeps them from failing the test.
+
+        These are the failed calls whose errors no step has received, and the failed runs whose
+        result or status the test has not requested. Each is a line such as "send: ValueError: no
+        address", and is returned once. It first waits until the mesh is idle.
+        """
+        self.wait_until_idle()
+        return self._take_unread()
+
+    def _take_unread(self) -> list[str]:
+        failures = self._node.call("failures", self._client._find_workspace())
+        unread = [failure for failure in failures if failure["step"] not in self._read]
+        self._read.update(failure["step"] for failure in unread)
+        return [failure["text"] for failure in unread]
+
+    def _finish_test(self) -> list[str]:
+        """Returns the unread failures, after a grace period for the calls that are still running."""
+        deadline = real_time() + GRACE_PERIOD
+        for state in self._session.watch([]):
+            if state.is_idle or real_time() > deadline:
+                break
+        return self._take_unread()
 
     def now(self) -> datetime:
         """Returns the time that coflux.now() would return in a run."""

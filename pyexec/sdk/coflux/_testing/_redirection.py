@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import os
+import re
 from collections.abc import Callable, Container, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Any
@@ -11,7 +12,7 @@ from unittest import mock
 
 from coflux import _context, _jobs, _registry
 from coflux._client._client import Client
-from coflux._client._runs import RunPoller
+from coflux._client._runs import Run, RunPoller
 from coflux._target import Target
 
 
@@ -88,6 +89,34 @@ def redirecting_clients(
         stack.enter_context(mock.patch.object(_jobs, "submit", serve_and_submit_job))
         for name, value in connection.items():
             stack.enter_context(mock.patch.object(Client, name, override(name, value), create=True))
+        yield
+
+
+@contextmanager
+def recording_reads(record: Callable[[str], None]) -> Iterator[None]:
+    """Calls record with the ID of each run whose outcome a client requests."""
+    request = Client._request
+
+    def recording(method: Callable[..., Any]) -> Callable[..., Any]:
+        def record_and_call(run: Run[Any], /, *args: Any, **kwargs: Any) -> Any:
+            record(run.id)
+            return method(run, *args, **kwargs)
+
+        return record_and_call
+
+    def record_and_request(
+        client: Client, method: str, path: str, *args: Any, **kwargs: Any
+    ) -> Any:
+        if match := re.search(r"/runs/(\w+)", path):  # as for the result of a Django task
+            record(match[1])
+        return request(client, method, path, *args, **kwargs)
+
+    with ExitStack() as stack:
+        for name in ("result", "exception", "follow"):
+            stack.enter_context(mock.patch.object(Run, name, recording(getattr(Run, name))))
+        status = property(recording(vars(Run)["status"].fget))
+        stack.enter_context(mock.patch.object(Run, "status", status))
+        stack.enter_context(mock.patch.object(Client, "_request", record_and_request))
         yield
 
 

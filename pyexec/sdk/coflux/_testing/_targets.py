@@ -179,7 +179,7 @@ def _mock_task(patched: mock.Mock, name: str) -> Target[..., Any]:
         return mocks[result.index] if isinstance(result, _MockResult) else result
 
     async def await_step(args: Any, kwargs: Any) -> object:
-        return restore(await step._call_async(args, kwargs))
+        return restore(await step._call_async(args, kwargs, None))
 
     def dispatch(_: mock.Mock, /, *args: Any, **kwargs: Any) -> Any:
         if not _context.active() or _context.execution().history is None:

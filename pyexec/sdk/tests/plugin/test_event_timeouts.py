@@ -106,6 +106,7 @@ def pay_late(mesh, *arguments):
     mesh.advance("61m")
     mesh.send_event("paid", 1)
     mesh.advance("4h")
+    assert all("TimeoutError" in failure for failure in mesh.unread_failures())
     return mesh.calls(refund), mesh.calls(ship)
 
 

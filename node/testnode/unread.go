@@ -1,0 +1,41 @@
+package testnode
+
+import (
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/why"
+)
+
+// failure is a final failure that no step has received.
+type failure struct {
+	// Step is the ID of the failed call, or of the run if that has no caller.
+	Step string `json:"step"`
+	Text string `json:"text"`
+}
+
+// failures returns the failed runs of a workspace, and the failed calls that nothing has read.
+func (s *server) failures(workspace string) (any, error) {
+	view := s.Store.View()
+	found := []failure{}
+	finder := why.NewFailureFinder(view)
+	for call := range view.AllUnrequestedFailures() {
+		run := view.Run(call.Run)
+		if run == nil || run.Workspace != workspace || core.IsWaived(view, call) {
+			continue
+		}
+		if unread := finder.InCall(run, call); unread.Count > 0 {
+			text := call.Target + ": " + unread.Reason()
+			found = append(found, failure{Step: call.ID().StepID().String(), Text: text})
+		}
+	}
+	for e := range view.EndedRootsSince(state.AlertPosition{}) {
+		run := view.Run(e.Run)
+		if run == nil || e.Workspace != workspace || run.Parent != "" || view.LatestAttempt(e.ID().StepID()) != e {
+			continue
+		}
+		if outcome := core.Outcome(view, e.ID()); outcome != nil && outcome.Type.Failed() {
+			found = append(found, failure{Step: e.Run, Text: e.Target + ": " + core.FailureReason(outcome)})
+		}
+	}
+	return found, nil
+}
