@@ -83,21 +83,23 @@ func (s Signature) With(p Parameter) Signature {
 }
 
 // Positions returns, for each parameter of s, the position of the parameter of other that receives
-// its argument, or -1 if there is none. That is the parameter of the same name, or else one that
-// has only been renamed. pyexec/sdk/coflux/_signatures/_binding.py applies the same rule, and
-// testdata/signatures.json has the cases that both must pass.
+// its argument, or -1 if there is none. That is the parameter of the same name. The entries of *args
+// and **kwargs do not depend on those names, and a stub may have other names than its function.
+// pyexec/sdk/coflux/_signatures/_binding.py applies the same rule, and testdata/signatures.json has
+// the cases that both must pass.
 func (s Signature) Positions(other Signature) []int {
 	from, to, oldNames, newNames := s.Parameters(), other.Parameters(), s.Names(), other.Names()
 	positions := make([]int, len(from))
 	for i, p := range from {
 		positions[i] = slices.Index(newNames, p.Name)
-		if positions[i] >= 0 || i >= len(to) || slices.Contains(oldNames, to[i].Name) {
+		if positions[i] >= 0 {
 			continue
 		}
-		// If the number of parameters has changed, this one may have been inserted instead.
-		isRenamed := p.Stars == to[i].Stars && len(from) == len(to)
-		if isRenamed || s.IsStub() {
+		takesPlace := func(q Parameter) bool { return q.Stars == p.Stars && !slices.Contains(oldNames, q.Name) }
+		if s.IsStub() && i < len(to) && !slices.Contains(oldNames, to[i].Name) {
 			positions[i] = i
+		} else if p.Stars != "" {
+			positions[i] = slices.IndexFunc(to, takesPlace)
 		}
 	}
 	return positions

@@ -38,5 +38,5 @@ func (m *Mover) movesWhenDue(e *state.Execution) bool {
 	if !startsNewWork(m.view, e) {
 		return m.followsLatest(e)
 	}
-	return e.Attempt > 1 || e.Code == "" || m.misfit(e, true) == nil
+	return e.Attempt > 1 || e.Code == "" || m.misfit(e) == nil
 }

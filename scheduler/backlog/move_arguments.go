@@ -69,9 +69,8 @@ func RecordParameters(v *state.View, workspace string, modules []string) (hashes
 	return slices.Clone(slices.Compact(hashes))
 }
 
-// misfit returns why the current code cannot run the root e, or nil. A parameter with a new name may
-// have a new meaning. allowRenames assumes that it does not.
-func (m *Mover) misfit(e *state.Execution, allowRenames bool) *core.Error {
+// misfit returns why the current code cannot run the root e, or nil.
+func (m *Mover) misfit(e *state.Execution) *core.Error {
 	if state.IsSent(e.Code) || e.Code == core.CurrentCode(m.view, e) {
 		return nil
 	}
@@ -80,7 +79,7 @@ func (m *Mover) misfit(e *state.Execution, allowRenames bool) *core.Error {
 	if w == nil {
 		return &core.Error{Code: CodeWorkflowMissing, Message: "the current code lacks its workflow " + e.Module + "/" + e.Target, Hint: hint}
 	}
-	problem := m.checkArguments(e, w, allowRenames)
+	problem := m.checkArguments(e, w)
 	if problem == "" {
 		return nil
 	}
@@ -88,7 +87,7 @@ func (m *Mover) misfit(e *state.Execution, allowRenames bool) *core.Error {
 }
 
 // checkArguments returns a clause about the workflow, such as "requires the argument x", or "".
-func (m *Mover) checkArguments(e *state.Execution, w *state.Workflow, allowRenames bool) string {
+func (m *Mover) checkArguments(e *state.Execution, w *state.Workflow) string {
 	step, current := m.view.Step(e.ID().StepID()), m.definition(w)
 	byName := step.Signature.HasNames() && current.TaskSignature == nil
 	if len(step.Arguments) > len(current.Parameters) && !byName {
@@ -100,9 +99,9 @@ func (m *Mover) checkArguments(e *state.Execution, w *state.Workflow, allowRenam
 	_, version := m.view.DeploymentByCode(e.Workspace, e.Code)
 	arguments, problem := step.Arguments, ""
 	if byName {
-		arguments, problem = m.bindByName(step, w, allowRenames)
+		arguments, problem = m.bindByName(step, w)
 	} else {
-		problem = m.checkPositions(step, w, version, allowRenames)
+		problem = m.checkPositions(step, w, version)
 	}
 	if problem != "" {
 		return problem
@@ -123,13 +122,10 @@ func (m *Mover) checkArguments(e *state.Execution, w *state.Workflow, allowRenam
 }
 
 // bindByName returns the arguments of a step in the order of the workflow's current parameters.
-func (m *Mover) bindByName(step *state.Step, w *state.Workflow, allowRenames bool) (arguments []state.Value, problem string) {
+func (m *Mover) bindByName(step *state.Step, w *state.Workflow) (arguments []state.Value, problem string) {
 	current := m.definition(w).signature
 	if step.Signature == current {
 		return step.Arguments, ""
-	}
-	if _, name := core.RenamedParameter(step.Arguments, step.Signature, current); name != "" && !allowRenames {
-		return nil, "has the parameter " + name + " in place of another"
 	}
 	if arguments, problem = core.Rearrange(step.Arguments, step.Signature, current); problem != "" {
 		return nil, problem
@@ -139,12 +135,12 @@ func (m *Mover) bindByName(step *state.Step, w *state.Workflow, allowRenames boo
 
 // checkPositions compares the parameters of a step's version with the current ones, for a step that
 // has no signature.
-func (m *Mover) checkPositions(step *state.Step, w *state.Workflow, version *state.DeployedVersion, allowRenames bool) (problem string) {
+func (m *Mover) checkPositions(step *state.Step, w *state.Workflow, version *state.DeployedVersion) (problem string) {
 	names := m.definition(w).signature.Names()
 	if name := core.MovedParameter(version, w, names, len(step.Arguments)); name != "" {
 		return "has the parameter " + name + " in another position"
 	}
-	if allowRenames || !core.HadParameter(version, w, 0, "", nil) {
+	if !core.HadParameter(version, w, 0, "", nil) {
 		return ""
 	}
 	for i, name := range names {

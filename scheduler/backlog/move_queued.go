@@ -125,7 +125,7 @@ func (m *Mover) obstacle(e *state.Execution) *core.Error {
 	case m.isBoundToCaller(e):
 		return &core.Error{Code: CodeCallerVersion, Message: "it keeps the version and variables of the run that called it", Hint: "rerun or cancel its caller"}
 	}
-	return m.misfit(e, false)
+	return m.misfit(e)
 }
 
 // isBoundToCaller reports whether the run of e was called, as opposed to submitted or continued.

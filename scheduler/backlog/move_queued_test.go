@@ -225,7 +225,7 @@ func TestArgumentsMustFitTheCurrentCode(t *testing.T) {
 		{parameters(b, a), "1 2", ""},
 		{parameters(a, optional, b), "1 2", ""},
 		{parameters(`{"name":"b","schema":{"type":"string"}}`, a), `"x" 2`, "another type"},
-		{parameters(a, optional), "1 2", "in place of another"},
+		{parameters(a, optional), "1 2", "no longer has the parameter b"},
 		{typed(`{"type":"integer"}`), "1 2", ""},
 		{typed(`{"type":"integer"}`), "1 2.5", "another type"},
 		{typed(`{"type":"string"}`), `1 {"type":"ref","index":0}`, ""},
@@ -262,7 +262,7 @@ func TestArgumentsMustFitTheCurrentCode(t *testing.T) {
 		if moved != (tt.problem == "") || moved != (err == nil) || err != nil && !strings.Contains(err.Message, tt.problem) {
 			t.Errorf("%+v: moved %v, %v", tt, moved, err)
 		}
-		if (r.Bundle(delayed) == "good") != (moved || tt.problem == "in place of another") {
+		if (r.Bundle(delayed) == "good") != moved {
 			t.Errorf("%+v: the delayed run has the bundle %s", tt, r.Bundle(delayed))
 		}
 	}

@@ -125,16 +125,13 @@ func hasOwnCheckpoint(v *state.View, e *state.Execution) bool {
 func (m *Mover) changedParameters(e *state.Execution, to string, change state.FunctionChange) *core.Error {
 	step, name := m.view.Step(e.ID().StepID()), e.Module+"/"+e.Target
 	if e.Step == 1 && to == core.CurrentCode(m.view, e) {
-		return m.misfit(e, false)
+		return m.misfit(e)
 	}
 	unchecked := core.Refuse(CodeArgumentsUnchecked, "%s has other parameters or types there, and its arguments cannot be checked", name)
 	if e.Step == 1 || step.Items > 0 || !step.Signature.HasNames() || !change.Signature.HasNames() {
 		return unchecked
 	}
 	problem := core.Callee{Signatures: []state.Signature{change.Signature}}.Misfit(step)
-	if _, renamed := core.RenamedParameter(step.Arguments, step.Signature, change.Signature); renamed != "" {
-		problem = "has the parameter " + renamed + " in place of another"
-	}
 	if problem != "" {
 		return core.Refuse(CodeArgumentsMismatch, "its arguments do not fit the other version of %s, which %s", name, problem)
 	}

@@ -34,7 +34,7 @@ func TestCommandsCheckStoredArguments(t *testing.T) {
 		parameters, problem string
 	}{
 		{"", "ref discount? cents?", ""},
-		{"", "order amount?", ""},
+		{"", "order amount?", "no longer has the parameter ref"},
 		{"", "ref", "no longer has the parameter cents"},
 		{"", "ref discount? amount?", "no longer has the parameter cents"},
 		{"", "ref currency cents?", "requires the argument currency"},
@@ -71,7 +71,7 @@ func TestRepairSelectsArgumentsOfTheStep(t *testing.T) {
 		{"ref discount? cents?", state.Argument{Index: 2}, "argument 3 is ambiguous"},
 		{"ref discount? cents?", state.Argument{Index: -1, Name: "fee"}, "unknown parameter fee"},
 		{"ref cents? note?", state.Argument{Index: 2}, "(ref,cents=,note=) 1 900 7"},
-		{"ref amount?", state.Argument{Index: -1, Name: "amount"}, "(ref,cents=) 1 7"},
+		{"ref amount?", state.Argument{Index: -1, Name: "amount"}, "no longer has the parameter cents"},
 		{"currency ref cents?", state.Argument{Index: -1, Name: "currency"}, "(ref,cents=,currency) 1 900 7"},
 		{"ref discount? amount?", state.Argument{Index: -1, Name: "amount"}, "no longer has the parameter cents"},
 	} {

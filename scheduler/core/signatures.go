@@ -81,27 +81,6 @@ func MissingArgument(arguments []state.Value, signature state.Signature) string 
 	return ""
 }
 
-// RenamedParameter returns the old and the new name of the first parameter that has an argument and
-// has been renamed, or "" for both.
-func RenamedParameter(arguments []state.Value, from, to state.Signature) (oldName, newName string) {
-	oldNames, newNames := from.Names(), to.Names()
-	for i, position := range from.Positions(to) {
-		if IsGiven(arguments, i) && position >= 0 && oldNames[i] != newNames[position] {
-			return oldNames[i], newNames[position]
-		}
-	}
-	return "", ""
-}
-
-// DescribeRename returns a warning if an argument goes to a parameter of another name, or "".
-func DescribeRename(target string, arguments []state.Value, from, to state.Signature) string {
-	oldName, newName := RenamedParameter(arguments, from, to)
-	if oldName == "" {
-		return ""
-	}
-	return target + " has received the argument " + oldName + " as " + newName + ", which has taken its position. Check the result unless the parameter was only renamed"
-}
-
 // Callee describes the function that the executions of a class run.
 type Callee struct {
 	// Signatures has several elements if the local files of nodes differ, and none if it is unknown.

@@ -24,7 +24,6 @@ func (r *RepairStep) resolveArguments(d *core.Decision, latest *state.Execution)
 	if signatures := core.CalleeOf(&d.View, class).Signatures; len(signatures) > 0 && signatures[0].HasNames() {
 		current = signatures[0]
 	}
-	// Another parameter must not make an ambiguous change look like a rename.
 	named := step.Arguments[:min(len(step.Arguments), len(step.Signature.Names()))]
 	if _, problem := core.Rearrange(named, step.Signature, current); problem != "" {
 		return nil, "", core.Refuse(core.CodeArgumentsMismatch, "the arguments of step %s do not fit the current %s, which %s: rerun it with --same-version, change its parameters back, or start a new run", r.Step, step.Target, problem)

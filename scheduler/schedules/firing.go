@@ -246,13 +246,10 @@ func (f *firing) newRun(at int64) *core.SubmitRun {
 
 // run starts a run and tracks it.
 func (f *firing) run(r *core.SubmitRun) (run string, err error) {
-	warning := describeRename(&f.View, &f.Schedule, r.Arguments)
 	if r.Arguments, err = NewScheduleExplainer(&f.View).bind(&f.Schedule, r.Arguments); err != nil {
 		return "", err
 	}
-	if run, err = r.Start(f.Decision, &f.Schedule); err == nil && warning != "" {
-		f.Warn(f.LatestAttempt(state.StepID{Run: run, Number: 1}), warning)
-	}
+	run, err = r.Start(f.Decision, &f.Schedule)
 	if f.Runs = append(f.Runs, run); len(f.Runs) > maxTrackedRuns {
 		f.Runs = f.Runs[1:]
 	}

@@ -63,9 +63,6 @@ func (ex *ScheduleExplainer) bind(s *state.Schedule, arguments []state.Value) ([
 		stored = partialSignature(p.Parameters)
 	}
 	arranged, problem := core.Rearrange(arguments, stored, current)
-	if name, _ := core.RenamedParameter(arguments, stored, current); name != "" && p.BindsByName() {
-		problem = "no longer has the parameter " + name // the new name may belong to a parameter that had no argument
-	}
 	if problem != "" {
 		return arguments, core.Refuse(core.CodeBadRequest, "%s %s: restore it, or set the schedule again", p.Target, problem)
 	}
@@ -73,14 +70,6 @@ func (ex *ScheduleExplainer) bind(s *state.Schedule, arguments []state.Value) ([
 		return arguments, core.Refuse(core.CodeBadRequest, "%s now requires the argument %s: give it a default, or set the schedule again", p.Target, name)
 	}
 	return arranged, nil
-}
-
-// describeRename returns a warning if an argument of a schedule goes to a parameter of another name, or "".
-func describeRename(v *state.View, s *state.Schedule, arguments []state.Value) string {
-	if s.Plan.Signature == "" || s.Plan.BindsByName() {
-		return ""
-	}
-	return core.DescribeRename(s.Plan.Target, arguments, s.Plan.Signature, core.RegisteredSignature(v, s.Workspace, s.Plan.Module, s.Plan.Target))
 }
 
 // partialSignature returns a signature for Plan.Parameters, which omits those after the last argument.

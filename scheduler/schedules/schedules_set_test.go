@@ -99,9 +99,9 @@ func TestSetScheduleFollowsParameterNames(t *testing.T) {
 	}
 }
 
-func TestCreatedScheduleWarnsAboutRename(t *testing.T) {
+func TestCreatedScheduleStopsAtReplacedParameter(t *testing.T) {
 	t.Parallel()
-	for signature, want := range map[string]string{"note? payee": "", "recipient": "flow has received the argument payee as recipient"} {
+	for signature, want := range map[string]int{"note? payee": 1, "recipient": 0} {
 		plan := state.Plan{Module: "m", Target: "flow", Cron: "@yearly"}
 		r, w := rig.NewScheduleRig(t, plan)
 		registerParameters(r, w, "payee")
@@ -109,9 +109,8 @@ func TestCreatedScheduleWarnsAboutRename(t *testing.T) {
 		r.OK(&schedules.PutSchedule{Workspace: w, Name: "created", Plan: plan, Create: true})
 		registerParameters(r, w, signature)
 		r.AdvanceTo("12:10:00")
-		root := r.Store.View().LatestAttempt(state.StepID{Run: r.Store.View().Schedule(w, "created").Runs[0], Number: 1})
-		if got, _, _ := strings.Cut(strings.Join(root.Warnings, ""), ","); got != want {
-			t.Errorf("with the parameters %s, the warning is %q, want %q", signature, got, want)
+		if got := len(r.Store.View().Schedule(w, "created").Runs); got != want {
+			t.Errorf("with the parameters %s, it has started %d runs, want %d", signature, got, want)
 		}
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // BindSubmission returns the validated arguments in the order of the workflow's parameters. The
@@ -41,19 +40,10 @@ func BindSubmission(ctx context.Context, s *base.Service, sub *Submission) ([]bi
 		}
 		bound, err := bind.Arguments(sub.Target, parameters, positional, named)
 		if registered && err == nil || !stale {
-			sub.renameWarning = describeRename(sub)
 			return bound, err
 		}
 	}
 	return nil, nil
-}
-
-// describeRename returns a warning if an argument of a submission goes to a parameter of another name, or "".
-func describeRename(sub *Submission) string {
-	if sub.givenFor == "" || sub.givenFor == sub.Signature || sub.givenFor.IsStub() {
-		return ""
-	}
-	return core.DescribeRename(sub.Target, make([]state.Value, len(sub.Positional)), sub.givenFor, sub.Signature)
 }
 
 // signatureOf returns the signature of a workflow with the given parameters.

@@ -1,7 +1,6 @@
 package workflows
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -30,7 +29,6 @@ type Submission struct {
 	OmitsDefaults   bool            // skipped parameters get the default of the code that runs
 	ApplyLimits     bool            // see bind.ApplyLimits
 	staleWarning    string          // see ReloadChanges
-	renameWarning   string          // see describeRename
 }
 
 // SubmitWorkflow starts a run.
@@ -54,7 +52,7 @@ func SubmitWorkflow(s *base.Service, w http.ResponseWriter, r *http.Request, b *
 func (sub *Submission) warning(reply core.Response) string {
 	// The reply has no target if the run's record was removed.
 	if sub.IdempotencyKey == "" || reply.Target == "" || reply.Module == sub.Module && reply.Target == sub.Target {
-		return cmp.Or(sub.renameWarning, sub.staleWarning)
+		return sub.staleWarning
 	}
 	return fmt.Sprintf("%s/%s was not started, because its run key belongs to a run of %s/%s, which is returned instead. "+
 		"All workflows of a workspace share their keys: include the workflow's name in the key", sub.Module, sub.Target, reply.Module, reply.Target)

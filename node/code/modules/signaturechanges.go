@@ -6,11 +6,10 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// describeSignatureChanges returns a warning for each function whose parameters have moved or have been
-// renamed, while something still passes arguments to it by position.
+// describeSignatureChanges returns a warning for each function whose parameters have moved, while
+// something still passes arguments to it by position.
 func describeSignatureChanges(v *state.View, workspace string, before, now []pyexec.Target) (warnings []string) {
 	type function struct{ module, name string }
 	previous := map[function]pyexec.Target{}
@@ -20,9 +19,6 @@ func describeSignatureChanges(v *state.View, workspace string, before, now []pye
 	for _, t := range now {
 		old := previous[function{t.Module, t.Name}]
 		from, to := state.Signature(old.Signature), state.Signature(t.Signature)
-		if from != to {
-			warnings = append(warnings, describeRenames(v, workspace, t)...)
-		}
 		position := firstMovedParameter(from, to)
 		if position < 0 {
 			continue
@@ -48,10 +44,14 @@ func sharesCache(a, b *pyexec.Cache) bool {
 }
 
 // firstMovedParameter returns the first position at which an argument would reach another parameter
-// than its own, or -1.
+// than its own, or -1. An argument without a name is not affected if only the name at its position changes.
 func firstMovedParameter(from, to state.Signature) int {
+	oldNames, newNames := from.Names(), to.Names()
 	for i, position := range from.Positions(to) {
-		if position != i && i < len(to.Names()) {
+		if position == i || i >= len(newNames) {
+			continue
+		}
+		if position >= 0 || len(oldNames) != len(newNames) || slices.Contains(oldNames, newNames[i]) {
 			return i
 		}
 	}
@@ -76,17 +76,6 @@ func positionalSources(v *state.View, workspace string, t pyexec.Target) (source
 		}
 	}
 	return sources
-}
-
-// describeRenames returns a warning for each schedule that passes an argument to a parameter of another name.
-func describeRenames(v *state.View, workspace string, t pyexec.Target) (warnings []string) {
-	for _, s := range createdSchedules(v, workspace, t) {
-		if oldName, newName := core.RenamedParameter(s.Plan.Arguments, s.Plan.Signature, state.Signature(t.Signature)); oldName != "" {
-			warnings = append(warnings, fmt.Sprintf("the schedule or backfill %s now passes its argument %s to %s/%s as %s: set it again, unless the parameter was only renamed",
-				s.Name, oldName, t.Module, t.Name, newName))
-		}
-	}
-	return warnings
 }
 
 // createdSchedules returns the schedules and backfills of a function whose arguments need no exact names.

@@ -67,7 +67,8 @@ class BindingTest(unittest.TestCase):
     def test_arguments_keep_their_names(self):
         self.assertEqual(call(charge, "(ref,cents=)", "a", 900), ("a", 0, 900))
         self.assertEqual(call(charge, "(cents,ref)", 900, "a"), ("a", 0, 900))
-        self.assertEqual(call(charge, "(order,rebate=,amount=)", "a", 1, 900), ("a", 1, 900))
+        with self.assertRaisesRegex(TypeError, "no longer has the parameter euros"):
+            call(charge, "(ref,discount=,euros=)", "a", 1, 9)
         self.assertEqual(call(charge, "(ref,fee=,cents=,discount=)", "a", DEFAULT, 9), ("a", 0, 9))
 
     def test_arguments_without_names_keep_their_positions(self):

@@ -219,15 +219,13 @@ class Migration(Case, AnyFormat):
                 self.define(kind, "net: int; vat: int")
                 self.assert_refused(stored, "'vat' in place of the stored 'tax'")
 
-    def test_renamed_field_with_default(self):
-        stored = self.stored_price("named tuple")
-        self.define("named tuple", "net: int; vat: int = 0")
-        self.assert_refused(stored, "'vat' in place of the stored 'tax'")
-        stored = self.stored_price("dataclass")
-        self.define("dataclass", "net: int; vat: int = 0")
-        with contextlib.redirect_stderr(io.StringIO()) as output:
-            self.assertEqual(vars(_codec.deserialize(stored)), {"net": 100, "vat": 0, "tax": 19})
-        self.assertIn("'vat' gets its default", output.getvalue())
+    def test_replaced_field_with_default(self):
+        for kind in KINDS:
+            for body in ("net: int; vat: int = 0", "a: int = 0; net: int = 0; vat: int = 0"):
+                with self.subTest(kind=kind, body=body):
+                    stored = self.stored_price(kind)
+                    self.define(kind, body)
+                    self.assert_refused(stored, "'vat' in place of the stored 'tax'")
 
     def test_renamed_class(self):
         stored = self.stored_price("named tuple")
@@ -553,7 +551,7 @@ class WithoutHeader(Case, AnyFormat):
             self.define("frozen slots", body)
             self.assertEqual(_codec.deserialize(stored).tax, 19)
         self.define("frozen slots", "net: int; vat: int")
-        self.assertEqual(self.assert_warns(stored, r"stored values of \(net, tax\)").vat, 19)
+        self.assert_refused(stored, "'vat' in place of the stored 'tax'")
         self.define("frozen slots", "net: int; discount: int = 0; unit: str = ''")
         self.assert_refused(stored, "'discount' in place of the stored 'tax'")
 

@@ -225,14 +225,15 @@ func TestArgumentsThatDoNotFit(t *testing.T) {
 	n.AwaitFailure(subscription, problem)
 	n.ExpectOutput(0, "Step 2 succeeded", "runs", "rerun", task+":2", "--same-version")
 
-	deploy("yearly now passes its argument cents to billing/failing as amount", "cents", "amount")
-	n.ExpectCLI("", "runs", "rerun", failed)
-	n.ExpectCLI("", "runs", "move", waiting)
+	deploy(problem, "cents", "amount") // a rename is no different
+	for _, args := range [][]string{{"runs", "rerun", failed}, {"runs", "move", waiting}} {
+		n.ExpectFailure(problem, args...)
+	}
+	n.ExpectCLI("", "runs", "rerun", failed, "--same-version")
 	n.ExpectCLI("", "events", "send", "c", "true")
-	for _, run := range []string{failed, waiting, e2e.Document[struct{ RunID string }](n, "schedules", "run", "yearly").RunID} {
+	for _, run := range []string{failed, waiting} {
 		n.ExpectResult(run, `"0/900"`)
 	}
-	n.AwaitOutput("failing has received the argument cents as amount", "logs", failed)
 }
 
 // On a node with --repo, a retry and a batch run the edited file, while their caller has the old one.
@@ -273,7 +274,7 @@ func TestClientWithOldParameters(t *testing.T) {
 	for _, c := range []struct{ parameters, want string }{
 		{"discount=0, cents: int = 0", "0/900 0/902 0/900 0/900"},
 		{"discount=0, *, cents: int = 0, note=''", "0/900 0/902 0/900 0/900"},
-		{"discount=0", "failing has received the argument cents as discount"},
+		{"discount=0", `failing has no parameter "cents"`},
 		{"discount=0, amount=0", `failing has no parameter "cents"`},
 	} {
 		m.Write("billing.py", strings.Replace(m.Read("billing.py"), "failing(ref, cents: int = 0", "failing(ref, "+c.parameters, 1))

@@ -700,7 +700,7 @@ def _module_and_name(workflow: object) -> tuple[str, str]:
 
 
 def _positional_schemas(schemas: dict[str, Any], names: list[str]) -> list[dict[str, Any]]:
-    """Returns the schema of each of the caller's parameters. A renamed one keeps its position."""
+    """Returns the schema of each of the caller's parameters. A stub may have other names."""
     by_position = dict(zip(names, schemas.values()))
     return [schemas.get(name, by_position.get(name, {})) for name in names]
 

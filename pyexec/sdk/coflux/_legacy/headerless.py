@@ -126,13 +126,6 @@ def stored_fields(
     return candidates.pop() if len(candidates) == 1 else same_length
 
 
-def is_renaming(stored: tuple[str, ...], fields: tuple[str, ...]) -> bool:
-    """Reports whether some fields have new names, and all others have kept their positions."""
-    changed = [(old, new) for old, new in zip(stored, fields) if old != new]
-    has_moved = any(old in fields or new in stored for old, new in changed)
-    return len(stored) == len(fields) and bool(changed) and not has_moved
-
-
 def _matching_keys(shown: object, values: Sequence[Any]) -> Iterator[tuple[str, ...]]:
     """Yields the keys of the dicts in a value's JSON that could show an object with these values."""
     pending: list[Any] = [shown]

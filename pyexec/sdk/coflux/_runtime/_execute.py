@@ -255,14 +255,10 @@ def read_arguments(context: Context, target: Target) -> list[Any]:
     if target.on is not None and arguments and type(arguments[0]).__module__ == "coflux._skipped":
         raise RuntimeError(arguments[0].reason)
     exact = [is_exact(value) for value in wire_arguments] if job.outside else []
-    if job.signature not in target.parameters.equivalent_signatures:
+    if job.signature not in target.parameters.equivalent_signatures and not job.items:
         from coflux._signatures import _binding
 
-        count = len(target.parameters.kinds if job.items else arguments)
-        if warning := _binding.describe_rename(target, job.signature, count):
-            context.warn_once(warning)
-        if not job.items:
-            arguments, exact = _binding.bind(target, job.signature, arguments, exact)
+        arguments, exact = _binding.bind(target, job.signature, arguments, exact)
     arguments = _handles.retype(target.fn, arguments)
     if arguments and job.outside:  # submitted by an external client
         from coflux._signatures import _conversion

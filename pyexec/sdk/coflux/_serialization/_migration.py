@@ -178,7 +178,7 @@ class _Change:
             and _computed_fields.is_assigned(kind, name)
         }
         if recorded:
-            self._check_renames(*recorded)
+            self._check_replaced_fields(*recorded)
 
     def _is_computed(self, name: str) -> bool:
         if self._recorded is None:
@@ -205,16 +205,22 @@ class _Change:
             and (_field_defaults.is_initialized(kind, name) or self._is_computed(name))
         )
 
-    def _check_renames(self, style: str, stored: Sequence[str]) -> None:
-        """Reports a field that has taken the place of another. Its default could hide a loss."""
-        for old, new in zip(stored, self._fields):
-            if old in self._fields or new in stored:
+    def _check_replaced_fields(self, style: str, stored: Sequence[str]) -> None:
+        """Refuses a field that has the position or the predecessor of a removed one.
+
+        Its default would hide the loss of the stored value.
+        """
+        fields = self._fields
+        successors = dict(zip(fields, fields[1:]))
+        after_same_field = [(old, successors.get(before)) for before, old in zip(stored, stored[1:])]
+        for old, new in [*zip(stored, fields), *after_same_field]:
+            if new is None or old in fields or new in stored:
                 continue
-            problem = f"the class {self._name} has the field {new!r} in place of the stored {old!r}"
-            if style in (TUPLE, LIST, STRUCT) or self._factories.get(new, True) is None:
-                raise ClassChanged(problem, f"Keep {old!r}, and give {new!r} a default")
-            if new in self._factories:
-                _warn(f"{problem}, so {new!r} gets its default")
+            if style in (TUPLE, LIST, STRUCT) or new in self._factories:
+                raise ClassChanged(
+                    f"the class {self._name} has the field {new!r} in place of the stored {old!r}",
+                    f"Keep {old!r} and give {new!r} a default, or set {new!r} in __setstate__",
+                )
 
     def create_tuple(self, arguments: tuple[Any, ...]) -> Any:
         if self._recorded and self._recorded[0] != self.style:
@@ -323,14 +329,7 @@ class _Change:
                     f" older version of coflux stored {len(state)} without their names",
                     "Restore the former fields",
                 )
-            if headerless.is_renaming(self._stored_fields, self._fields):
-                _warn(
-                    f"the class {self._name} has the fields ({', '.join(self._fields)}), which get"
-                    f" the stored values of ({', '.join(self._stored_fields)}). If they were not"
-                    " just renamed, replace the stored value, or change the version of its cache"
-                )
-                self._stored_fields = self._fields
-            self._check_renames(style, self._stored_fields)
+            self._check_replaced_fields(style, self._stored_fields)
         return _object_state.values(style, self._stored_fields or (), state)
 
     def _default(self, name: str, obj: Any) -> Any:

@@ -39,11 +39,11 @@ def positions(stored: str, current: str) -> list[int]:
     def position(index: int, name: str) -> int:
         if name in new_names:
             return new_names.index(name)
-        if index >= len(new) or new_names[index] in old_names:
-            return -1
-        # If the number of parameters has changed, this one may have been inserted instead.
-        is_renamed = old[index].stars == new[index].stars and len(old) == len(new)
-        return index if is_renamed or stored.startswith(STUB_PREFIX) else -1
+        others = [i for i, other in enumerate(new_names) if other not in old_names]
+        if stored.startswith(STUB_PREFIX) and index in others:
+            return index  # a stub may have other names than its function
+        stars = old[index].stars  # the entries of *args and **kwargs do not depend on those names
+        return next((i for i in others if stars and new[i].stars == stars), -1)
 
     return [position(index, name) for index, name in enumerate(old_names)]
 
@@ -111,21 +111,6 @@ def bind(
         [values[name] if name in values else defaults[name] for name in names[:count]],
         [is_exact.get(name, True) for name in names[:count]],
     )
-
-
-def describe_rename(target: Target[..., Any], stored: str, count: int) -> str:
-    """Returns a warning if one of the first count stored arguments goes to another name, or ""."""
-    current = declared_signature(target)
-    if stored.startswith(STUB_PREFIX) or OPAQUE_SIGNATURE in (stored, current):
-        return ""
-    names = [*target.parameters.kinds]
-    for old, position in zip(_parse(stored)[:count], positions(stored, current)):
-        if position >= 0 and names[position] != old.name:
-            return (
-                f"{target.name} has received the argument {old.name} as {names[position]}, which has"
-                " taken its position. Check the result unless the parameter was only renamed."
-            )
-    return ""
 
 
 def _sources(target: Target[..., Any], stored: str, arguments: Sequence[Any]) -> dict[int, int]:
