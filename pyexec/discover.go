@@ -163,14 +163,21 @@ func (p *Pool) adoptCode(c *codebase, results []discoveredModule, importing []st
 
 // importModule runs discover for one module.
 func (p *Pool) importModule(ctx context.Context, c *codebase, name string) discoveredModule {
+	importEnv := p.currentEnv(ctx, c, name)
+	p.useEnv(c, name, importEnv)
+	return p.importWithEnv(ctx, c, name, importEnv)
+}
+
+func (p *Pool) importWithEnv(
+	ctx context.Context, c *codebase, name string, importEnv moduleEnv, extraEnv ...string,
+) discoveredModule {
 	f := discoveredModule{name: name, startedAt: time.Now()}
 	py := c.pythonOf(name)
-	importEnv := p.currentEnv(ctx, c, name)
-	if p.useEnv(c, name, importEnv); importEnv.err != "" {
+	if importEnv.err != "" {
 		f.reason = importEnv.err
 		return f
 	}
-	env := slices.Concat(importEnv.list(), py.env)
+	env := slices.Concat(importEnv.list(), py.env, extraEnv)
 	if !py.thirdParty {
 		p.mu.Lock()
 		p.seq++

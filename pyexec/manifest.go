@@ -96,6 +96,9 @@ type Target struct {
 	CeleryQueue   string          `json:"celery_queue,omitempty"`
 	CeleryQueues  map[string]*int `json:"celery_queues,omitempty"` // concurrency limits
 
+	// CodeHash covers the function and all that it refers to. Only Pool.HashTargets sets it.
+	CodeHash string `json:"code_hash,omitempty"`
+
 	ProjectSecrets []string `json:"-"` // the secrets that its project lists
 	KeepQueuedRuns bool     `json:"-"` // its project has queued-runs = "keep"
 	HasEdition     bool     `json:"-"` // its project sets edition, which nodes of version 0.6.0 look for

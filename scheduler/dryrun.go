@@ -20,6 +20,8 @@ type RunCheck struct {
 	Rerun *core.RerunStep
 	// OnlyChanged asks the leader to skip the replay unless History.FollowsChange.
 	OnlyChanged bool
+	// ReuseBadResults compares the calls beyond the results of bad versions, at which a replay would stop.
+	ReuseBadResults bool
 }
 
 // DryRun is an attempt of a workflow that exists only in a scratch that is never committed. Its
@@ -62,6 +64,9 @@ func (c RunCheck) createAttempt(d *core.Decision) error {
 	}
 	if err := backlog.RequireDurable(d, e); err != nil {
 		return err
+	}
+	if c.ReuseBadResults {
+		d.ReuseAllBadResults(c.Workspace, c.Run)
 	}
 	if c.Rerun != nil || e.Result != nil || e.Workspace != c.Workspace {
 		_, err := rerun.Decide(d)

@@ -21,8 +21,10 @@ import (
 // ignorableFields lists the unreleased fields, as "request Field", that older leaders may ignore,
 // and the consequence when they do.
 var ignorableFields = map[string]string{
-	"add_dependency Waived": "nothing, because such a leader checks no commit",
-	"read_variable Prepare": "the state is committed without a wait for tasks, as in that version",
+	"add_dependency Waived":  "nothing, because such a leader checks no commit",
+	"deploy Digests":         "nothing, because such a leader records no bad version, of which the rollback warns",
+	"rerun_step RepeatSteps": "nothing, because such a leader refuses the ID of a rollback",
+	"read_variable Prepare":  "the state is committed without a wait for tasks, as in that version",
 }
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later

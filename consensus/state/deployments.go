@@ -26,6 +26,10 @@ type Deployment struct {
 	EnvRevision int64 `codec:"~e,omitempty"`
 	// FailedAt holds, by code ID, about when a durable run has last failed with that code, in log time.
 	FailedAt map[string]int64 `codec:"~~~f,omitempty"`
+	// BadVersions lists the versions that rollbacks have passed, in the order of the rollbacks. Digests is for
+	// comparing them with the current version, and may be nil or outdated.
+	BadVersions []BadVersion `codec:"bv,omitempty"`
+	Digests     *CodeDigests `codec:"dg,omitempty"`
 }
 
 // Active reports whether new runs may need the current version. They do not once other deployments

@@ -16,6 +16,10 @@ import (
 // FeatureSafeDefaults gives code without an edition the defaults of version 0.7.0.
 var FeatureSafeDefaults = Introduced.Gate("code with the new defaults")
 
+// FeatureBadVersions makes replays stop at the results of a version that was rolled back. An urgent rollback
+// must not wait for an upgrade, so it is never required.
+var FeatureBadVersions = Introduced.Gate("stopping at the results of a bad version")
+
 // Gate returns the version gate of a feature in the table.
 func (f Formats) Gate(feature string) Format {
 	for _, format := range f {

@@ -14,7 +14,10 @@ import (
 
 // preservedFields lists unreleased fields, as "table Field", on which no decision of an older
 // version depends. Older versions preserve unknown fields.
-var preservedFields = []string{"runs SafeDefaults", "holds Lent"}
+var preservedFields = []string{
+	"deployments BadVersions", "deployments Digests", "runs RollbackDecisions",
+	"runs SafeDefaults", "holds Lent",
+}
 
 // testdata/fields.baseline lists the fields of all rows as of the released schema. A later field or
 // table needs a row with a higher number in Introduced, unless it is listed in preservedFields.

@@ -78,6 +78,8 @@ type Run struct {
 	// SafeDefaults reports that it was created when every node and worker supported FeatureSafeDefaults. In
 	// any other run, code that is not deployed keeps the defaults of version 0.6.0.
 	SafeDefaults bool `codec:"sd,omitempty"`
+	// RollbackDecisions also apply to the runs that it calls.
+	RollbackDecisions []RollbackDecision `codec:"rd,omitempty"`
 }
 
 // Successor is a run that has succeeded after another has failed. The field names are part of the wire

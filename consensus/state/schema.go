@@ -18,6 +18,7 @@ var Introduced = Formats{
 	// A field of a row, which has Table, or of a request:
 	// {Schema: 8, Release: "0.7.0", Feature: "the priority of a run", Request: "submit_run", Field: "Priority"},
 	{Schema: 8, Release: "0.7.0", Feature: "code with the new defaults", Request: "deploy", Field: "NeedsDefaults"},
+	{Schema: 8, Release: "0.7.0", Feature: "stopping at the results of a bad version"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that the previous

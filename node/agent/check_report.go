@@ -14,6 +14,9 @@ import (
 
 // report compares a replay that has ended with the earlier attempts.
 func (c *check) report(ctx context.Context, e *execution, end *state.Result) wire.CheckReport {
+	if core.StopOf(end).IsAtBadResult() {
+		return wire.CheckReport{Status: wire.CheckFails, Message: end.Error.Message}
+	}
 	c.agent.mu.Lock()
 	found, strict, deadlineLost := e.history.attempt.Compare(c.newCalls), e.history.attempt.Strict, e.history.deadlineLost
 	c.agent.mu.Unlock()

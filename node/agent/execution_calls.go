@@ -59,6 +59,10 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 				reply(pyexec.SubmitReply{}, &pyexec.RequestError{Code: "submit_error", Message: p.Err.Message})
 				return
 			}
+			if p.Response.Stop != "" {
+				e.do(func() { e.failChanged(p.Response.Stop) })
+				return
+			}
 			if r.SameNode {
 				e.markSameNode(p.Response.ExecutionID)
 			}

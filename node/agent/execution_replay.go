@@ -112,7 +112,7 @@ func (e *execution) stopWithCallee(r *state.Result) bool {
 		return false
 	}
 	e.a.mu.Lock()
-	stops := e.history.attempt.StopsWith(r)
+	stops := e.history.attempt.StopsWith(r) || core.StopOf(r).IsAtBadResult()
 	e.a.mu.Unlock()
 	if stops {
 		e.do(func() { e.failChanged(e.describeCalleeStop(r.Error.Message)) })

@@ -16,9 +16,10 @@ type ChangeRunsRequest struct {
 	// RepeatSteps also retries the runs that are otherwise skipped with the code repeats_steps.
 	RepeatSteps bool `json:"repeatSteps,omitempty"`
 	// Accept is the ID of a difference in several strict runs, from their errors. Only those runs are
-	// retried, and each makes the call at which it has stopped.
+	// retried, and each makes the call at which it has stopped. With the ID of a rollback, each recomputes
+	// the results of its bad versions, which needs repeatSteps.
 	Accept string `json:"accept,omitempty"`
-	// Reuse is like Accept, but gives that call the result of the earlier one.
+	// Reuse is like Accept, but gives that call the result of the earlier one, or keeps the bad results.
 	Reuse string `json:"reuse,omitempty"`
 	// Moved is as in POST /api/rerun_step.
 	Moved []string `json:"moved,omitempty"`

@@ -1,6 +1,10 @@
 package apitype
 
-import "encoding/json"
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+)
 
 // Deployed is the version that is now current.
 type Deployed struct {
@@ -26,6 +30,9 @@ type Deployed struct {
 	Withdrawn int `json:"withdrawn,omitempty"`
 	// Started is set only in the response to a rollback that leaves runs on the versions that it passes.
 	Started *StartedRuns `json:"started,omitempty"`
+	// MovedStarted is set only in the response to a rollback that has moved the started runs. If that has failed,
+	// a warning says why, and POST /api/move_started continues it.
+	MovedStarted *MovedStarted `json:"movedStarted,omitempty"`
 }
 
 // StartedRuns counts the runs with unfinished steps on the versions that a rollback has passed, other
@@ -69,6 +76,20 @@ type MovedStarted struct {
 	Started *StartedRuns `json:"started,omitempty"`
 }
 
+// Add makes m include the next batch.
+func (m *MovedStarted) Add(batch MovedStarted) {
+	m.Replayed += batch.Replayed
+	m.Before = cmp.Or(m.Before, batch.Before)
+	m.Started = batch.Started
+	for _, s := range batch.Skipped {
+		if i := slices.IndexFunc(m.Skipped, func(known SkippedRuns) bool { return known.Code == s.Code }); i >= 0 {
+			m.Skipped[i].Count += s.Count
+		} else {
+			m.Skipped = append(m.Skipped, s)
+		}
+	}
+}
+
 // QueuedRuns describes what a change of code or variables means for the runs that have not started,
 // and for runs of one step between retries.
 type QueuedRuns struct {
@@ -80,7 +101,8 @@ type QueuedRuns struct {
 // StayingRuns counts the runs that cannot move for one kind of reason.
 type StayingRuns struct {
 	// Code is workflow_missing, arguments_mismatch, caller_version or same_version. For
-	// started runs, it may also be function_missing, arguments_unchecked, once_changed, checkpoint or has_calls.
+	// started runs, it may also be function_missing, arguments_unchecked, once_changed, checkpoint, has_calls
+	// or bad_input.
 	Code   string `json:"code"`
 	Reason string `json:"reason"` // the explanation for runId
 	Count  int    `json:"count"`
@@ -185,11 +207,14 @@ type RenameOptions struct {
 
 // RollbackRequest is the body of POST /api/rollback.
 type RollbackRequest struct {
-	WorkspaceID   string `json:"workspaceId" check:"text"`
-	Name          string `json:"name" check:"deployment"`
-	Version       int    `json:"version,omitempty"`    // version to roll back to; defaults to the newest one whose code differs from the current version
-	Expects       int    `json:"expects,omitempty"`    // optional; the version that you expect to be current
-	KeepQueued    bool   `json:"keepQueued,omitempty"` // leave the runs that have not started on their version
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	Name        string `json:"name" check:"deployment"`
+	Version     int    `json:"version,omitempty"`    // version to roll back to; defaults to the newest one whose code differs from the current version
+	Expects     int    `json:"expects,omitempty"`    // optional; the version that you expect to be current
+	KeepQueued  bool   `json:"keepQueued,omitempty"` // leave the runs that have not started on their version
+	// MoveStarted gives the restored code to the runs that have started, as POST /api/move_started does. It
+	// defaults to true, unless keepQueued is set.
+	MoveStarted   *bool `json:"moveStarted,omitempty"`
 	RenameOptions `check:"deferred"`
 	Idempotent
 }

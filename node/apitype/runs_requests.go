@@ -33,11 +33,13 @@ type RerunStepRequest struct {
 	// if they repeat a call that has succeeded.
 	AcceptChanges bool `json:"acceptChanges,omitempty"`
 	// Reuse lists the IDs of successful steps. Each gives its result to the next new call at which a
-	// strict run would stop.
+	// strict run would stop. The ID of a rollback, from a run's error, keeps the results of its bad versions.
 	Reuse []string `json:"reuse,omitempty"`
 	// Accept lists the IDs of differences, from the errors of a strict run. The run no longer stops at
-	// those calls.
+	// those calls. The ID of a rollback recomputes the results of its bad versions, and needs repeatSteps.
 	Accept []string `json:"accept,omitempty"`
+	// RepeatSteps allows the steps that have computed those results to run again.
+	RepeatSteps bool `json:"repeatSteps,omitempty"`
 	// Moved lists pairs of modules, as OLD=NEW. The calls of tasks that have moved between them match
 	// their earlier calls.
 	Moved []string `json:"moved,omitempty"`

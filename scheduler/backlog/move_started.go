@@ -161,8 +161,13 @@ func (m *Mover) startedObstacle(e *state.Execution) *core.Error {
 	if state.IsSent(e.Code) {
 		return core.Refuse(CodeSameVersion, "its code is from a notebook or script, and keeps the packages that it started with")
 	}
-	if move := m.moveOf(e); move != nil {
-		return m.stepObstacle(e, move)
+	move := m.moveOf(e)
+	if move == nil {
+		return errNeedsReplay
 	}
-	return errNeedsReplay
+	obstacle := m.stepObstacle(e, move)
+	if obstacle == errBadInput && m.view.Run(e.Run).Durable {
+		return nil // the replay of its caller stops, and cancels it
+	}
+	return obstacle
 }

@@ -16,10 +16,17 @@ const (
 	CodeOnceChanged        = "once_changed"
 	CodeCheckpoint         = "checkpoint"
 	CodeHasCalls           = "has_calls"
+	CodeBadInput           = "bad_input"
 )
 
 // errNeedsReplay is the obstacle of a workflow that only MoveRun can move, after a check.
 var errNeedsReplay = &core.Error{Code: CodeHasCalls, Message: "its workflow is durable and has made calls"}
+
+// errBadInput is the obstacle of a retry that the restored code would let succeed with wrong arguments.
+var errBadInput = &core.Error{
+	Code:    CodeBadInput,
+	Message: "its arguments may come from an earlier result of that version, whose code has changed",
+}
 
 // FollowMove gives a new attempt the code to which its step moves, if any. The caller writes it.
 func FollowMove(d *core.Decision, e *state.Execution) {
@@ -78,7 +85,22 @@ func (m *Mover) stepObstacle(e *state.Execution, move *state.CodeMove) *core.Err
 			return refusal
 		}
 	}
-	return m.earlierCalls(e, move)
+	if obstacle := m.earlierCalls(e, move); obstacle != nil || !m.hasBadInput(e) {
+		return obstacle
+	}
+	return errBadInput
+}
+
+// hasBadInput reports whether e retries a changed function of a bad version, and follows a bad result.
+func (m *Mover) hasBadInput(e *state.Execution) bool {
+	deployment, version := m.view.BadVersionOf(e)
+	if version == nil || !e.FollowsFailure() || !deployment.HasChangedSince(version, e.Module, e.Target) {
+		return false
+	}
+	if m.badInputs == nil {
+		m.badInputs = core.NewBadInputs(m.view)
+	}
+	return m.badInputs.Precede(e)
 }
 
 // earlierCalls returns why the calls that the step of e has made keep it on its code, or nil.

@@ -100,6 +100,10 @@ func (r *SubmitStep) Submit(d *core.Decision, parent *state.Execution, parentErr
 	if existing == nil {
 		return startCall(d, c)
 	}
+	existing, stop, err := replaceBadResult(d, c, existing)
+	if existing == nil {
+		return core.Response{Stop: stop}, err
+	}
 	resp := recordHit(d, parent, c.SubmitStep, existing)
 	if c.key != "" {
 		recordCall(d, parent, c.SubmitStep, resp)

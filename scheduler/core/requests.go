@@ -36,7 +36,8 @@ type Response struct {
 	// Interruption is that of a workflow, or nil. Ready reports that its clean-up can begin.
 	Interruption *state.Interruption `codec:"ir,omitempty"`
 	Ready        bool                `codec:"iy,omitempty"`
-	// Stop is why that clean-up must not make calls, as in CallerStop, or "".
+	// Stop is why that clean-up must not make calls, as in CallerStop, or "". For a call, it is the error
+	// with which StopAtBadResult has ended the caller.
 	Stop string `codec:"iz,omitempty"`
 	// Version is the version of a deployment.
 	Version int `codec:"v,omitempty"`

@@ -29,6 +29,9 @@ type RerunStep struct {
 	Reuse []string `codec:",omitempty"`
 	// Accept lists the IDs of differences at which a strict run must no longer stop.
 	Accept []string `codec:",omitempty"`
+	// RepeatSteps allows the ID of a rollback in Accept, which recomputes its bad results. In Reuse, such an
+	// ID keeps them.
+	RepeatSteps bool `codec:",omitempty"`
 	// Moved lists pairs of modules, as OLD=NEW. The calls of tasks that have moved between them match
 	// their earlier calls.
 	Moved []string `codec:",omitempty"`
@@ -65,6 +68,7 @@ func (r *RerunStep) Check(d *Decision, id state.StepID) error {
 	if err := cmp.Or(d.CheckRepeatable(id), d.CheckNotContinued(id)); err != nil {
 		return err
 	}
+	r, decisions := r.splitRollbacks(&d.View)
 	if r.AcceptChanges && len(r.Reuse) > 0 {
 		return Refuse(CodeBadRequest, "a rerun cannot both reuse a step and accept all changes: reuse first, and accept the remaining changes if it stops again")
 	}
@@ -79,6 +83,9 @@ func (r *RerunStep) Check(d *Decision, id state.StepID) error {
 		return Refuse(CodeNotFound, "step %s does not exist in this workspace", id)
 	}
 	if err := d.CheckNotReplaced(r.Workspace, id); err != nil {
+		return err
+	}
+	if err := r.checkRecomputation(d, id, decisions); err != nil {
 		return err
 	}
 	if _, err := d.mapMovedTasks(r.Workspace, id.Run, r.Moved); err != nil {
@@ -116,6 +123,7 @@ func (r *RerunStep) previous(d *Decision, latest *state.Execution) *state.Execut
 
 // Start creates and queues the attempt.
 func (r *RerunStep) Start(d *Decision, id state.StepID) (*state.Execution, error) {
+	r, decisions := r.splitRollbacks(&d.View)
 	if err := d.acceptDifferences(*d.Run(id.Run), r.Accept); err != nil {
 		return nil, err
 	}
@@ -132,6 +140,7 @@ func (r *RerunStep) Start(d *Decision, id state.StepID) (*state.Execution, error
 	e := d.NewAttempt(step, r.Workspace, latest.Attempt+1, latest.Tier)
 	e.RecurrenceStart, e.CreatedBy, e.ExpectedMemory = latest.RecurrenceStart, d.Creator(), d.ExpectedMemoryAfter(latest)
 	r.recordDecisions(d, e)
+	d.recordRollbackDecisions(e, decisions)
 	if previous != nil && !r.forgetsFailures() && d.HasFailedCleanup(previous) {
 		d.resumeCleanup(previous, e)
 	} else if previous != nil && len(d.cleanupCalls(previous)) > 0 {

@@ -75,6 +75,7 @@ func (r *ReportResult) Decide(d *Decision) (Response, error) {
 		result.Error = &annotatedErr
 	}
 	d.finishWithDelay(e, &result, r.RetryAfter, r.Progressed)
+	d.stopReplaysAwaiting(d.Execution(e.ID()))
 	d.reportEndedGenerator(e.ID())
 	if result.Type == state.ResultTimeout || result.Type == state.ResultCancelled {
 		d.CancelDescendants(d.ResumedFrom(e).ID(), e.Attempt, false) // other results do not affect the children

@@ -25,6 +25,7 @@ type Stop struct {
 // The patterns end at the end of a line, where no argument of a call can be.
 var (
 	sharedAdvice   = regexp.MustCompile(`(?m)'coflux failures retry --accept (D[0-9a-f]{10})'\.$`)
+	rollbackAdvice = regexp.MustCompile(`(?m)'coflux failures retry --accept (D[0-9a-f]{10}) --repeat-steps'\.$`)
 	acceptAdvice   = regexp.MustCompile(`(?m)'coflux runs rerun --accept (\S+) R\w+'\.$`)
 	reuseAdvice    = regexp.MustCompile(`(?m)'coflux runs rerun --reuse (\S+) R\w+'\.$`)
 	endEarlyAdvice = regexp.MustCompile(`(?m)^To let it end early, run '`)
@@ -41,6 +42,9 @@ func IsSharedDifferenceID(id string) bool { return sharedID.MatchString(id) }
 
 // StopOf returns the choices in a result. They are empty unless a strict run has stopped with it.
 func StopOf(r *state.Result) Stop {
+	if id := lastAdvice(r, rollbackAdvice); id != "" {
+		return Stop{Shared: id, Accept: id, Reuse: id}
+	}
 	stop := Stop{Shared: lastAdvice(r, sharedAdvice), Accept: lastAdvice(r, acceptAdvice), Reuse: OfferedReuse(r)}
 	if stop.Shared == "" || stop.Accept == "" {
 		return Stop{}
@@ -67,6 +71,10 @@ func lastAdvice(r *state.Result, pattern *regexp.Regexp) (found string) {
 func HasReturnedEarly(r *state.Result) bool {
 	return r != nil && r.Error != nil && r.Error.Type == ErrorNondeterminism && endEarlyAdvice.MatchString(r.Error.Message)
 }
+
+// IsAtBadResult reports whether the run has stopped at a result of a bad version. All choices are then the
+// ID of the rollback.
+func (s Stop) IsAtBadResult() bool { return s.Shared != "" && s.Accept == s.Shared }
 
 // BoundReuse returns an entry of Execution.Reuse that applies only to the call that the error shows.
 func (s Stop) BoundReuse() string {

@@ -68,6 +68,8 @@ type Deploy struct {
 	Edition string `codec:",omitempty"`
 	// NeedsDefaults reports that the project has no edition, so version 0.6.0 would give it other defaults.
 	NeedsDefaults bool `codec:",omitempty"`
+	// Digests covers this version and those that it makes bad, as far as the node could import them.
+	Digests []state.CodeDigests `codec:",omitempty"`
 }
 
 // HasSchedules reports whether the version would activate any schedule or trigger.
@@ -108,6 +110,7 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 	for _, m := range r.Modules {
 		version.Modules = append(version.Modules, m.Module)
 	}
+	r.updateBadVersions(d, &next, version.Code)
 	if old != nil && old.Script == next.Script && old.Current().Code == version.Code && !slices.ContainsFunc(version.Modules, func(m string) bool { return !slices.Contains(old.ServedModules, m) }) {
 		if current := cmp.Or(old.Current().Git, &state.GitCommit{}); r.Git != nil && !r.Git.Dirty && r.Git.Time >= max(current.Time, 1) {
 			next.Versions = slices.Clone(next.Versions) // a later commit has the same files, as after a revert
@@ -115,6 +118,7 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 			PutDeployment(d, &next)
 		}
 		if r.From != 0 { // a deploy may have restored the code, without moving anything
+			PutDeployment(d, &next)
 			backlog.MoveBacklog(d, old, slices.Sorted(maps.Keys(backlog.PassedVersions(&d.View, old, r.From))), r.KeepQueued)
 		}
 		d.StoreResponse(r.RequestID, strconv.Itoa(r.Expects))

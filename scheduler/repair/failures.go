@@ -15,7 +15,7 @@ import (
 // The reasons why RetryRun is refused, in Details["skipped"].
 const (
 	// SkippedRepeats is the only reason that RetryRun.RepeatSteps overrides.
-	SkippedRepeats = "repeats_steps"
+	SkippedRepeats = core.SkippedRepeats
 	SkippedUnknown = "unknown_outcome"
 	SkippedCalled  = "called"
 	// SkippedCallerRuns needs no action by the user.
@@ -123,7 +123,9 @@ func (r *RetryRun) Decide(d *core.Decision) (core.Response, error) {
 	if HasUnknownOutcome(&d.View, r.Workspace, r.Run) {
 		return core.Response{}, skip(SkippedUnknown, "a call that must not repeat may or may not have had its effect: check that, and then repair or rerun its step, or resolve its key as 'coflux failures' shows")
 	}
-	rerun, step, stop := &core.RerunStep{Workspace: r.Workspace, Moved: r.Moved}, root.ID().StepID(), core.StopOf(last.Result)
+	rerun := &core.RerunStep{Workspace: r.Workspace, Moved: r.Moved, RepeatSteps: r.RepeatSteps}
+	step := root.ID().StepID()
+	stop := core.StopOf(last.Result)
 	switch difference := cmp.Or(r.Accept, r.Reuse); {
 	case difference == "":
 	case difference != stop.Shared:
@@ -141,7 +143,7 @@ func (r *RetryRun) Decide(d *core.Decision) (core.Response, error) {
 	if risk := repetitionRisk(&d.View, root); risk != "" && !r.RepeatSteps {
 		return core.Response{}, skip(SkippedRepeats, risk)
 	}
-	if rerun.Reuse != nil { // the code may have changed again since it stopped
+	if rerun.Reuse != nil && !stop.IsAtBadResult() { // the code may have changed again since it stopped
 		rerun.Reuse = []string{stop.BoundReuse()}
 	}
 	_, err = rerun.Start(d, step)

@@ -87,6 +87,10 @@ type fakeModules struct {
 
 func (m *fakeModules) CompareCode(_, _ string) []state.FunctionChange { return nil }
 
+func (m *fakeModules) CodeDigests(context.Context, apitype.DeploymentCode) (state.CodeDigests, error) {
+	return state.CodeDigests{}, nil
+}
+
 // TryCode finds one workflow per module, regardless of the bundle. The module "broken" fails to
 // import.
 func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.DeploymentCode) (modules []core.ModuleManifest, size int64, release func(), err error) {

@@ -45,6 +45,8 @@ type Modules interface {
 	// CompareCode returns the functions that are declared differently in the code to. TryCode must
 	// hold both.
 	CompareCode(from, to string) []state.FunctionChange
+	// CodeDigests imports code, and hashes its functions. The result has the code ID even with an error.
+	CodeDigests(ctx context.Context, code apitype.DeploymentCode) (state.CodeDigests, error)
 	// CodeHosts returns the live nodes that serve a workspace's deployments, each with the error,
 	// if any, that prevents it from serving the given code.
 	CodeHosts(workspace *state.Workspace, code string) []apitype.DeploymentHost

@@ -74,7 +74,7 @@ func importCall(path string) call {
 }
 
 // Rollback reverts to an older version, or to the previous one if version is 0. The version gets a
-// new number.
+// new number, and the runs that have started move to it.
 func (c *Client) Rollback(ctx context.Context, workspace, name string, version, expects int) (out Deployed, err error) {
 	return c.RollbackWithOptions(ctx, workspace, name, RollbackOptions{Version: version, Expects: expects})
 }
@@ -83,13 +83,18 @@ func (c *Client) Rollback(ctx context.Context, workspace, name string, version, 
 type RollbackOptions struct {
 	Version, Expects int
 	Renames          Renames
-	// KeepQueued leaves the runs that have not started on their version.
+	// KeepQueued leaves all runs on their version, even those that have not started.
 	KeepQueued bool
+	// KeepStarted leaves the runs that have started on their version.
+	KeepStarted bool
 }
 
 // RollbackWithOptions is like Rollback, with all options.
 func (c *Client) RollbackWithOptions(ctx context.Context, workspace, name string, o RollbackOptions) (out Deployed, err error) {
 	req := apitype.RollbackRequest{WorkspaceID: workspace, Name: name, Version: o.Version, Expects: o.Expects, KeepQueued: o.KeepQueued, RenameOptions: o.Renames.options()}
+	if o.KeepStarted && !o.KeepQueued {
+		req.MoveStarted = new(false)
+	}
 	err = c.changeWith(ctx, importCall("/api/rollback"), req, &out)
 	return out, err
 }

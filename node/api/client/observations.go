@@ -21,6 +21,8 @@ type RerunOptions struct {
 	// AcceptChanges lets a strict run make calls that differ from those of its earlier attempts, even
 	// if they repeat a call that has succeeded.
 	AcceptChanges bool
+	// RepeatSteps allows accepting the ID of a rollback, which recomputes the results of its bad versions.
+	RepeatSteps bool
 }
 
 // RerunWith is like RerunStep, with options.
@@ -44,5 +46,6 @@ func (c *Client) RerunAccepting(ctx context.Context, workspace, step string, o R
 // have moved between them match their earlier calls.
 func (c *Client) RerunMoved(ctx context.Context, workspace, step string, o RerunOptions, reuse, accept, moved []string) (out Rerun, err error) {
 	req := apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step, SameVersion: o.SameVersion, KeepFailures: o.KeepFailures, AcceptChanges: o.AcceptChanges, Reuse: reuse, Accept: accept, Moved: moved}
+	req.RepeatSteps = o.RepeatSteps
 	return out, c.change(ctx, "/api/rerun_step", req, &out)
 }

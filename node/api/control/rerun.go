@@ -17,6 +17,7 @@ import (
 func RerunStep(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.RerunStepRequest) (*apitype.Rerun, error) {
 	q := &core.RerunStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.StepID,
 		SameVersion: req.SameVersion, KeepFailures: req.KeepFailures, AcceptChanges: req.AcceptChanges, Reuse: req.Reuse, Accept: req.Accept, Moved: req.Moved}
+	q.RepeatSteps = req.RepeatSteps
 	return DecideAttempt(s, w, r, q.Workspace, q.Step, q, &q.RequestID)
 }
 

@@ -141,6 +141,10 @@ func Deploy(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.O
 func Rollback(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RollbackRequest) (*apitype.Deployed, error) {
 	q := &deployments.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		By: base.PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, From: req.Version, KeepQueued: req.KeepQueued}
+	movesStarted := *cmp.Or(req.MoveStarted, new(!req.KeepQueued))
+	if movesStarted && req.KeepQueued {
+		b.Invalid("moveStarted", "false with keepQueued, because it also moves the queued runs")
+	}
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
@@ -170,7 +174,21 @@ func Rollback(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields
 		return nil, b.Err()
 	}
 	q.ConfirmRenames, q.CarryOver = req.ConfirmRenames, req.CarryOver
-	return deployVersion(s, w, r, q)
+	deployed, err := deployVersion(s, w, r, q)
+	if err != nil {
+		return nil, err
+	}
+	if err := state.FeatureBadVersions.Require(snap.View); err != nil {
+		addWarning(deployed, err.Error())
+	}
+	if movesStarted {
+		moveAfterRollback(s, w, r, q, deployed)
+	}
+	return deployed, nil
+}
+
+func addWarning(deployed *apitype.Deployed, warning string) {
+	deployed.Warnings = new(append(*cmp.Or(deployed.Warnings, &[]string{}), warning))
 }
 
 func RemoveDeployment(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.RemoveDeploymentRequest) error {
@@ -194,6 +212,9 @@ func deployVersion(s *base.Service, w http.ResponseWriter, r *http.Request, q *d
 	}
 	defer done()
 	modules, size, release, err := s.Modules.TryCode(ctx, snap.View.Workspace(q.Workspace), apitype.DeploymentCode{Deployment: q.Name, Bundle: q.BlobKey, Imports: q.Imports, Environment: q.Environment})
+	if err == nil {
+		q.Digests = codeDigests(ctx, s, snap.View, q)
+	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(base.DecideTimeout + base.ReplyTimeout)) // also needed to send an error
 	if err != nil {
 		return nil, err

@@ -19,6 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -77,6 +78,34 @@ func MoveStarted(s *base.Service, w http.ResponseWriter, r *http.Request, req *a
 	return doc, nil
 }
 
+// moveAfterRollback makes all the requests of MoveStarted, and adds their result to that of a rollback. The
+// version is already current, so a failure is only a warning.
+func moveAfterRollback(
+	s *base.Service, w http.ResponseWriter, r *http.Request, q *deployments.Deploy, deployed *apitype.Deployed,
+) {
+	total := &apitype.MovedStarted{Skipped: []apitype.SkippedRuns{}}
+	restored := min(q.From, cmp.Or(deployed.From, q.From))
+	req := &apitype.MoveStartedRequest{WorkspaceID: q.Workspace, Name: q.Name, Version: restored}
+	for {
+		batch, err := MoveStarted(s, w, r, req)
+		if base.IsBehind(err) { // only the leader can check a replay
+			batch = &apitype.MovedStarted{}
+			err = s.PostToLeader(r, "/api/move_started", req, batch, err)
+		}
+		if err != nil {
+			addWarning(deployed, "the started runs have not all been moved: "+base.AsError(err).Message)
+			return
+		}
+		total.Add(*batch)
+		if batch.Cursor == nil {
+			break
+		}
+		req.Cursor = *batch.Cursor
+	}
+	deployed.MovedStarted = total
+	deployed.Started = total.Started
+}
+
 // isRestored reports whether a version has the current code of a deployment.
 func isRestored(v *state.View, d *state.Deployment, number int) bool {
 	version := runs.OlderVersion(v, d, number)
@@ -108,8 +137,7 @@ func withdraw(s *base.Service, w http.ResponseWriter, r *http.Request, v *state.
 // compareCode imports a version and the current one, and compares their functions.
 func compareCode(ctx context.Context, s *base.Service, v *state.View, d *state.Deployment, from *state.DeployedVersion) (c backlog.Comparison, err error) {
 	for _, version := range []*state.DeployedVersion{from, d.Current()} {
-		code := apitype.DeploymentCode{Deployment: d.Name, Bundle: version.BlobKey, Imports: version.Imports, Environment: version.Environment}
-		_, _, release, err := s.Modules.TryCode(ctx, v.Workspace(d.Workspace), code)
+		_, _, release, err := s.Modules.TryCode(ctx, v.Workspace(d.Workspace), codeOf(d, version))
 		if err != nil {
 			refusal := *base.AsError(err)
 			refusal.Message = "version " + base.Decimal(version.Number) + " of " + d.Name + " cannot be compared: " + refusal.Message
@@ -189,7 +217,9 @@ func replayBatch(s *base.Service, w http.ResponseWriter, r *http.Request, worksp
 // replayAndMove moves a durable run if its replay matches, and otherwise returns why not. err concerns
 // all runs.
 func replayAndMove(ctx context.Context, s *base.Service, r *http.Request, workspace, run string) (refusal *core.Error, err error) {
-	check, err := s.CheckRun(ctx, scheduler.RunCheck{By: base.PrincipalFromContext(ctx), Workspace: workspace, Run: run})
+	// A run with bad results must move too, and stops at them afterward.
+	q := scheduler.RunCheck{By: base.PrincipalFromContext(ctx), Workspace: workspace, Run: run, ReuseBadResults: true}
+	check, err := s.CheckRun(ctx, q)
 	if err == nil && check.Status != string(wire.CheckMatches) {
 		return &core.Error{Code: check.Status, Message: "its replay with the restored code does not match: " + check.Message}, nil
 	}

@@ -36,8 +36,7 @@ func PreviewRollback(s *base.Service, w http.ResponseWriter, r *http.Request, re
 		return nil, err
 	}
 	defer done()
-	code := apitype.DeploymentCode{Deployment: d.Name, Bundle: version.BlobKey, Imports: version.Imports, Environment: version.Environment}
-	modules, _, release, err := s.Modules.TryCode(ctx, snap.View.Workspace(d.Workspace), code)
+	modules, _, release, err := s.Modules.TryCode(ctx, snap.View.Workspace(d.Workspace), codeOf(d, version))
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(base.ReplyTimeout))
 	if err != nil {
 		return nil, err

@@ -2,16 +2,38 @@ package modules
 
 import (
 	"bytes"
+	"context"
+	"crypto/sha256"
+	"fmt"
 	"reflect"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
 // CompareCode implements base.Modules.
 func (mods *Modules) CompareCode(from, to string) []state.FunctionChange {
 	return compareTargets(mods.importedTargets(from), mods.importedTargets(to))
+}
+
+// CodeDigests implements base.Modules.
+func (mods *Modules) CodeDigests(ctx context.Context, code apitype.DeploymentCode) (state.CodeDigests, error) {
+	digests := state.CodeDigests{Code: state.CodeID(code.Deployment, code.Bundle, code.Imports, code.Environment)}
+	_, release, err := mods.deployments.acquire(ctx, code)
+	if err != nil {
+		return digests, err
+	}
+	defer release()
+	targets, err := mods.Pool.HashTargets(ctx, digests.Code)
+	packages := fmt.Sprintf("%x", sha256.Sum256(code.Environment)) // any function may depend on them
+	for _, t := range targets {
+		digests.Functions = append(digests.Functions, state.FunctionDigest(t.Module, t.Name, t.CodeHash+packages))
+	}
+	slices.Sort(digests.Functions)
+	digests.Functions = slices.Compact(digests.Functions)
+	return digests, err
 }
 
 func compareTargets(from, to []pyexec.Target) (changes []state.FunctionChange) {

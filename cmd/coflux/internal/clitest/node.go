@@ -259,7 +259,7 @@ func NewFakeNode() *FakeNode {
 		"nodes":{"alpha":"","beta":"it is importing the modules"}}}`))
 	mux.HandleFunc("POST /api/rollback", func(w http.ResponseWriter, r *http.Request) {
 		n.recordChange(httptest.NewRecorder(), r)
-		_, _ = io.WriteString(w, `{"name":"shop","version":4}`)
+		_, _ = io.WriteString(w, `{"name":"shop","version":4,"movedStarted":{}}`)
 	})
 	for _, path := range []string{"update_workspace", "pause_workspace", "resume_workspace", "archive_workspace", "rerun_step",
 		"register_manifests", "archive_module", "remove_deployment", "set_secret", "delete_secret", "revoke_token", "set_concurrency", "clear_concurrency", "forget_memory",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,6 +34,9 @@ result of the earlier one, and --accept makes the new call that the error has sh
 maps all tasks that have moved to another module. 'coflux failures retry' takes the last three for
 many runs. On a terminal, a rerun after a change is checked first, as by 'coflux runs check'.
 
+After a rollback, a run stops before it reuses a result of the bad version. With the ID in its error,
+--reuse keeps those results, and --accept with --repeat-steps recomputes them.
+
 If the clean-up of a cancelled durable workflow has failed, a rerun only finishes the clean-up.
 
 With flags instead of an ID, the command lists the matching runs, asks for confirmation, and reruns
@@ -46,10 +50,13 @@ again. A run with an unknown outcome is not rerun, and the exit status is then 1
 
 const MovedUsage = "match the calls of tasks that have moved to another module, `OLD=NEW`, with their earlier calls. Repeat it for several modules"
 
+var rollbackID = regexp.MustCompile(`^D[0-9a-f]{10}$`)
+
 // RunsRerunOptions implements 'coflux runs rerun', which reruns a step or several workflows.
 type RunsRerunOptions struct {
 	BulkOptions
 	noWait, sameVersion, keepFailures, acceptChanges bool
+	repeatSteps                                      bool
 	reuse, accept, moved                             []string
 	flags                                            *pflag.FlagSet
 }
@@ -62,6 +69,7 @@ func (o *RunsRerunOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.acceptChanges, "accept-changes", false, "let a strict run make all calls that differ from its earlier ones, even if that repeats an effect")
 	f.StringSliceVar(&o.accept, "accept", nil, "let a strict run make the one call at which it has stopped. Its error shows the `ID` of that difference")
 	f.StringSliceVar(&o.reuse, "reuse", nil, "give the result of this `STEP`, or its idempotency key if it has failed, to the call at which a strict run would stop. Repeat it for several calls, in their order")
+	f.BoolVar(&o.repeatSteps, "repeat-steps", false, "let --accept recompute the results of a bad version")
 	f.StringSliceVar(&o.moved, "moved", nil, MovedUsage)
 	o.flags = f
 }
@@ -116,6 +124,9 @@ func (o *RunsRerunOptions) Run(ctx context.Context, a *cli.App, args []string) e
 		}
 	}
 	for i, step := range o.reuse {
+		if rollbackID.MatchString(step) {
+			continue
+		}
 		if !strings.Contains(step, ":") { // a number or the name of a task
 			step = e.Run + ":" + step
 		}
@@ -173,7 +184,7 @@ func (o *RunsRerunOptions) rerun(ctx context.Context, c *client.Client, workspac
 }
 
 func (o *RunsRerunOptions) rerunOptions() client.RerunOptions {
-	opts := client.RerunOptions{SameVersion: o.sameVersion, AcceptChanges: o.acceptChanges}
+	opts := client.RerunOptions{SameVersion: o.sameVersion, AcceptChanges: o.acceptChanges, RepeatSteps: o.repeatSteps}
 	if o.flags.Changed("keep-failures") {
 		opts.KeepFailures = &o.keepFailures
 	}

@@ -22,24 +22,27 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const RollbackHelp = `Makes new runs use an older version of a deployment: the previous version, unless --to specifies
-another. That version gets a new number, and becomes current once a node has imported it. Runs that
-have not started leave all later versions. The command counts them and the started runs, which keep
-their versions, and lists the schedules and triggers that it adds, changes, removes and resumes.
+const RollbackHelp = `Makes runs use an older version of a deployment: the previous version, unless --to specifies
+another. That version gets a new number, and becomes current once a node has imported it. The command
+lists the schedules and triggers that it adds, changes, removes and resumes.
 
   coflux rollback shop
-  coflux rollback shop --to 4 --move-started
+  coflux rollback shop --to 4
 
-With --move-started, all further attempts and calls of the started runs use the restored code. Attempts
-in progress finish on their version, except that durable workflows are replayed. You can also add the
-flag later: if the current version is a rollback, and --to is not given, it only moves the runs.
-If you have deployed a fix instead, pass the current version as --to: nothing is rolled back, and the
+The versions after the restored one are bad. Their queued runs move to the restored code, and so do
+all further attempts and calls of their started runs. Attempts in progress finish on their version,
+except that durable workflows are replayed. A replay stops before it reuses a result that a bad version
+has computed with code that has changed since: 'coflux failures' shows how to continue those runs.
+
+With --move-started=false, the started runs keep their version. To move them later, pass
+--move-started: if the current version is a rollback, and --to is not given, it only moves the runs.
+If you have deployed a fix instead, pass the current version as --to: no version becomes bad, and the
 runs of all other versions move to it.
 
 A step stays if the restored code lacks its function or has another once= key for it, if its arguments
 do not fit or cannot be checked, or if it has a checkpoint. So does one whose earlier calls could repeat,
-such as a durable workflow whose replay does not match. The command explains these, and exits with
-status 1.`
+such as a durable workflow whose replay does not match, and a retry whose arguments may come from a bad
+result. The command explains these, and exits with status 1.`
 
 const UndeployHelp = `Removes a deployment from the workspace. Its workflows can no longer be submitted, the schedules and
 triggers declared in its code are removed, and the nodes delete its code. Removal is refused while
@@ -147,20 +150,23 @@ func versionRow(name string, d client.Deployment, v client.DeploymentVersion) []
 type RollbackOptions struct {
 	to                      int
 	keepQueued, moveStarted bool
+	flags                   *pflag.FlagSet
 	renameOptions
 }
 
 func (o *RollbackOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.to, "to", 0, "roll back to this `VERSION`; defaults to the newest version whose code differs from the current one")
-	f.BoolVar(&o.keepQueued, "keep-queued", false, "leave the runs that have not started on their version")
-	f.BoolVar(&o.moveStarted, "move-started", false, "also give the restored code to the next attempts and calls of the runs that have started")
+	f.BoolVar(&o.keepQueued, "keep-queued", false, "leave all runs on their version, even the queued ones")
+	f.BoolVar(&o.moveStarted, "move-started", true, "give the restored code to started runs; =false opts out")
+	o.flags = f
 	o.renameOptions.AddFlags(f)
 }
 
 func (o *RollbackOptions) Run(ctx context.Context, a *cli.App, c *client.Client, id string, args []string) error {
-	if o.keepQueued && o.moveStarted {
+	if o.keepQueued && o.asksToMove() {
 		return errors.New("--move-started also moves the queued runs: omit it or --keep-queued")
 	}
+	o.moveStarted = o.moveStarted && !o.keepQueued
 	doc, err := c.Deployments(ctx, id)
 	if err != nil {
 		return err
@@ -185,13 +191,13 @@ func (o *RollbackOptions) Run(ctx context.Context, a *cli.App, c *client.Client,
 	}
 	var incomplete error
 	if o.moveStarted {
-		if result.Moved, err = moveStarted(ctx, a, c, req); err != nil {
-			return err
+		if result.MovedStarted == nil { // the node has not moved them all, or is of version 0.6.0
+			if result.MovedStarted, err = moveStarted(ctx, a, c, req); err != nil {
+				return err
+			}
 		}
-		incomplete = reportMoved(a, result.Moved)
-	} else {
-		for _, line := range describeStarted(args[0], req.Version, result.Started) {
-			a.Logf("warning: %s", line)
+		if result.MovedStarted.Before != nil || onlyMoves {
+			incomplete = reportMoved(a, result.MovedStarted)
 		}
 	}
 	restored := ""
@@ -203,19 +209,23 @@ func (o *RollbackOptions) Run(ctx context.Context, a *cli.App, c *client.Client,
 	return cmp.Or(a.Report(result, "New runs use version %d of %s%s.\n", result.Version, result.Name, restored), incomplete)
 }
 
+// asksToMove reports whether --move-started is given, and not just the default.
+func (o *RollbackOptions) asksToMove() bool { return o.moveStarted && o.flags.Changed("move-started") }
+
 // onlyMoves reports whether the command needs no new version. It refuses the command that an
 // earlier rollback has printed if that would now undo a later deploy.
 func (o *RollbackOptions) onlyMoves(name string, d client.Deployment) (bool, error) {
 	switch earlier := newestRollback(d); {
 	case o.moveStarted && o.to == d.Version:
 		return true, nil
-	case !o.moveStarted || earlier == nil:
+	case !o.asksToMove() || earlier == nil:
 		return false, nil
 	case earlier.Version == d.Version && (o.to == 0 || o.to == *earlier.From):
 		return true, nil
 	case o.to == *earlier.From:
 		return false, clierr.WithHint(fmt.Errorf("version %d of %s was deployed after the rollback to version %d", d.Version, name, o.to),
-			fmt.Sprintf("to keep it, and move the runs to it, use --to %d. To roll it back too, first run the command without --move-started", d.Version))
+			fmt.Sprintf("to keep it, and move the runs to it, use --to %d. "+
+				"To roll it back too, omit --move-started", d.Version))
 	}
 	return false, nil
 }
@@ -233,14 +243,19 @@ func newestRollback(d client.Deployment) *client.DeploymentVersion {
 type rolledBack struct {
 	client.Deployed
 	deploy.Changes
-	Moved *client.MovedStarted `json:"movedStarted,omitempty"`
 }
 
 // rollBack makes an older version of the deployment d current, and prints the warnings.
 func (o *RollbackOptions) rollBack(ctx context.Context, a *cli.App, c *client.Client, id, name string, d client.Deployment) (rolledBack, error) {
 	var deployed client.Deployed
 	changes, err := o.activate(ctx, a, c, id, func(renames client.Renames) (_ client.Deployed, err error) {
-		deployed, err = c.RollbackWithOptions(ctx, id, name, client.RollbackOptions{Version: o.to, Expects: d.Version, Renames: renames, KeepQueued: o.keepQueued})
+		deployed, err = c.RollbackWithOptions(ctx, id, name, client.RollbackOptions{
+			Version:     o.to,
+			Expects:     d.Version,
+			Renames:     renames,
+			KeepQueued:  o.keepQueued,
+			KeepStarted: !o.moveStarted,
+		})
 		return deployed, err
 	})
 	if errors.Is(err, cli.ErrDowngradeKept) && !o.keepQueued {
@@ -260,16 +275,17 @@ func (o *RollbackOptions) rollBack(ctx context.Context, a *cli.App, c *client.Cl
 		}
 	}
 	automation.WarnAboutSchedules(ctx, a, c, id)
-	if queued := deployed.Queued; queued != nil && deployed.Started != nil && deployed.Started.Movable >= queued.Movable {
+	started := deployed.Started
+	if deployed.MovedStarted != nil {
+		started = deployed.MovedStarted.Before
+	}
+	if queued := deployed.Queued; queued != nil && started != nil && started.Movable >= queued.Movable {
 		reportQueued(a, &client.QueuedRuns{Moved: queued.Moved, Staying: queued.Staying}) // --move-started covers the others
 	} else {
 		reportQueued(a, queued)
 	}
 	if previous := deploy.FindVersion(d, d.Version); o.to == 0 && previous.From != nil && deployed.Version != d.Version {
 		a.Logf("warning: version %d was itself a rollback, which this has undone. If that was a mistake, run 'coflux rollback %s --to %[1]d'", d.Version, deployed.Name)
-	}
-	if deployed.Version != d.Version {
-		a.Logf("note: results of version %d stay, also in runs that are retried. If they may be wrong, see 'coflux runs list version:%s@%[1]d'", d.Version, deployed.Name)
 	}
 	return rolledBack{Deployed: deployed, Changes: changes}, nil
 }

@@ -1,10 +1,8 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -60,14 +58,7 @@ func moveStarted(ctx context.Context, a *cli.App, c *client.Client, req client.M
 			return nil, clierr.WithHint(fmt.Errorf("new runs use the current version, but moving the started runs has failed: %s", clierr.Message(err)),
 				fmt.Sprintf("to continue, run 'coflux rollback %s --to %d --move-started'", req.Name, req.Version))
 		}
-		total.Replayed, total.Before, total.Started = total.Replayed+batch.Replayed, cmp.Or(total.Before, batch.Before), batch.Started
-		for _, s := range batch.Skipped {
-			if i := slices.IndexFunc(total.Skipped, func(known client.SkippedRuns) bool { return known.Code == s.Code }); i >= 0 {
-				total.Skipped[i].Count += s.Count
-			} else {
-				total.Skipped = append(total.Skipped, s)
-			}
-		}
+		total.Add(batch)
 		if batch.Cursor == nil {
 			return total, nil
 		}

@@ -102,6 +102,9 @@ and --reuse select those runs, and decide only about the call at which each has 
 
   coflux failures retry --reuse D7c41e09b52
   coflux failures retry --workflow order --moved shop=shop.billing
+
+The runs that have stopped at the results of a bad version share the ID of the rollback. --reuse keeps
+those results. --accept lists the steps that would recompute them, and runs them with --repeat-steps.
 `
 
 // ChangeFailuresOptions implements 'coflux failures retry' and 'coflux failures dismiss'.

@@ -87,7 +87,8 @@ func adviseOnGroups(a *cli.App, failures client.Failures, groups []errorGroup) {
 	}
 	for _, g := range groups {
 		if g.Count > 0 && strings.HasSuffix(g.ErrorType, "NondeterminismError") {
-			a.Logf("The strict runs in %s may stop again on a retry. 'coflux runs result %s' shows how to continue them.", g.ID, g.Run.RunID)
+			a.Logf("The runs in %s may stop again on a retry. 'coflux runs result %s' shows how to continue them.",
+				g.ID, g.Run.RunID)
 		}
 	}
 }

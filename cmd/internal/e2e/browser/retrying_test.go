@@ -64,6 +64,7 @@ func TestRetryingOutageInWebUI(t *testing.T) {
 
 	page.clickText("button", "Roll back to version 1")
 	page.awaitText("No schedule or trigger changes")
+	page.eval(`document.querySelector("dialog input[name=moveStarted]").click()`)
 	page.clickText("dialog button", "Roll back")
 	page.awaitText("8 started runs keep versions 2 and 3")
 	page.awaitEval("Move 8 runs to the restored code", primary)

@@ -22,9 +22,10 @@ HOURLY = Retries(5, backoff=(3600, 3600))
 offset = Checkpoint("offset", default=0)
 
 def deliver(what):
-    text = {"receipt": what}["receipts" if BROKEN else "receipt"]
+    if BROKEN:
+        raise KeyError("receipts")
     with open(%[1]q, "a") as log:
-        print(text, file=log)
+        print(what, file=log)
 
 @workflow(retries=HOURLY)
 def receipt():
@@ -124,7 +125,7 @@ func TestRollbackEndsOutage(t *testing.T) {
 	o.n.ExpectCLI("No runs found", "failures", "retry", "--all", "--yes")
 
 	o.n.ExpectFailure("omit it or --keep-queued", "rollback", "shop", "--move-started", "--keep-queued")
-	started := e2e.Document[client.Deployed](o.n, "rollback", "shop", "--to=1").Started
+	started := e2e.Document[client.Deployed](o.n, "rollback", "shop", "--to=1", "--move-started=false").Started
 	if started == nil || started.Movable != 6 || !slices.Equal(started.Versions, []int{2, 3}) {
 		t.Fatalf("%+v", started)
 	}

@@ -6,7 +6,7 @@ import { showDialog } from "../dialog.js";
 import { html, useEffect, useState } from "../view.js";
 import { prepareReport } from "./automation-report.js";
 import { queuedReport } from "./queued-report.js";
-import { startedReport } from "./started-runs.js";
+import { movedReport, startedReport } from "./started-runs.js";
 
 /** How long a node may take to import a version, in ms. */
 const IMPORT_TIMEOUT = 10 * 60_000;
@@ -17,10 +17,11 @@ export async function rollBack({ workspace, name, version, expects }, showProgre
     action: "Roll back",
     question: `Roll ${name} back to version ${version}?`,
     details:
-      "New runs will use its code. Runs that have started keep their version, until you move them.",
+      "Runs will use its code. A run stops before it reuses a result that a later version has computed with other code.",
     fields: html`
       <${Comparison} workspace=${workspace} name=${name} version=${version} />
-      ${checkbox("moveQueued", "Also move the runs that have not started")}
+      ${checkbox("moveQueued", "Move the runs that have not started")}
+      ${checkbox("moveStarted", "With them, move the runs that have started")}
     `,
   });
   if (!answer) return null;
@@ -32,6 +33,7 @@ export async function rollBack({ workspace, name, version, expects }, showProgre
     version,
     expects,
     ...(!answer.has("moveQueued") && { keepQueued: true }),
+    ...(answer.has("moveQueued") && !answer.has("moveStarted") && { moveStarted: false }),
   };
   const send = (options) =>
     postIdempotent("/api/rollback", { ...request, ...options }, IMPORT_TIMEOUT);
@@ -52,11 +54,13 @@ export async function rollBack({ workspace, name, version, expects }, showProgre
   }
   const lines = await report(deployed.resumed);
   // Runs between retries are in both counts, and the button for started runs moves them too.
-  const queued = deployed.started?.movable ? { ...deployed.queued, movable: 0 } : deployed.queued;
+  const moved = deployed.movedStarted;
+  const started = moved?.before ?? deployed.started;
+  const queued = started?.movable ? { ...deployed.queued, movable: 0 } : deployed.queued;
   return [
     `New runs use version ${deployed.version} of ${name}, which restores the code of version ${version}.`,
     ...queuedReport(workspace, queued),
-    ...startedReport(deployed.started),
+    ...(moved?.before ? movedReport(moved, "restored") : startedReport(deployed.started)),
     ...(deployed.warnings ?? []).map(warning),
     ...(lines.length > 0 ? lines : ["No schedule or trigger was added or removed."]),
   ];

@@ -35,9 +35,18 @@ export async function moveStarted({ workspace, name, version = undefined }, show
     replayed += batch.replayed;
     skipped = mergeSkipped(skipped, batch.skipped);
   }
-  const left = leftBehind(batch.started);
+  return movedReport({ ...batch, skipped }, version ? "current" : "restored");
+}
+
+/**
+ * Returns lines for the Report of a move.
+ * @param {API["MovedStarted"]} moved
+ * @param {string} code describes the code to which the runs have moved
+ */
+export function movedReport({ started, skipped }, code) {
+  const left = leftBehind(started);
   return [
-    `The next attempts and calls of the started runs use the ${version ? "current" : "restored"} code${left ? `, except in ${count(left, "run")}` : ""}.`,
+    `The next attempts and calls of the started runs use the ${code} code${left ? `, except in ${count(left, "run")}` : ""}.`,
     "Retries still wait for their backoff. To start them earlier, use Retry now under Failures.",
     ...skipped.map(({ count: runs, runId, reason }) =>
       warning(

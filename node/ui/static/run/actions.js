@@ -15,6 +15,9 @@ import {
   acceptChanges,
   acceptDifference,
   canResume,
+  hasBadResults,
+  keepBadResults,
+  recomputeBadResults,
   rerunStep,
   rerunSteps,
   rerunWithOldCode,
@@ -93,7 +96,20 @@ export function Actions({ workspace, run, path, model, selected }) {
       denied,
       onClick: perform(() => rerunSteps(workspace, run, similar)),
     };
-  const stopped = retry && wasStopped(model);
+  const atBadResults = retry && wasStopped(model) && hasBadResults(model);
+  const recompute = atBadResults && {
+    label: "Recompute the results…",
+    hint: "Runs those steps again with the current code",
+    denied,
+    onClick: perform(() => recomputeBadResults(workspace, run)),
+  };
+  const keep = atBadResults && {
+    label: "Keep the results…",
+    hint: "Continues with the results of the version that was rolled back",
+    denied,
+    onClick: perform(() => keepBadResults(workspace, run)),
+  };
+  const stopped = retry && wasStopped(model) && !atBadResults;
   const oldCode = stopped && {
     label: "Retry with the old code",
     hint: "Uses the deployed version that made the earlier calls",
@@ -145,9 +161,8 @@ export function Actions({ workspace, run, path, model, selected }) {
       onClick: () => setRepair({ step, mode: "result" }),
     },
   ];
-  const runActions = [oldCode, reuse, acceptOne, accept, rerunFailed, retry && newRun].filter(
-    Boolean,
-  );
+  const decisions = [recompute, keep, oldCode, reuse, acceptOne, accept];
+  const runActions = [...decisions, rerunFailed, retry && newRun].filter(Boolean);
   /** @type {Props<{ actions: object[] }>[]} */
   const sections = [{ title: "This run", actions: runActions }];
   if (canRerun && selected && !selected.replacedBy && !selected.client) {

@@ -47,6 +47,31 @@ async function stopMessage(workspace, run) {
   return outcome(last.result).error.message;
 }
 
+/** Returns the ID of the rollback at whose bad results a run has stopped, if any. */
+const rollbackOf = (message) => /--accept (D\w+) --repeat-steps/.exec(message)?.[1];
+
+/** Returns whether a stopped run would have reused a result of a version that was rolled back. */
+export const hasBadResults = (model) =>
+  / was stopped before it reused a result /.test(model.root.last.error?.message ?? "");
+
+/** Resumes such a run with those results. */
+export async function keepBadResults(workspace, run) {
+  const id = rollbackOf(await stopMessage(workspace, run));
+  const details = "The run continues with the results of the version that was rolled back.";
+  if (await confirmAction("Keep the results", "Keep the results?", details)) {
+    await postRerun(workspace, `${run}:1`, { reuse: [id] });
+  }
+}
+
+/** Resumes such a run, and runs the steps with those results again. */
+export async function recomputeBadResults(workspace, run) {
+  const message = await stopMessage(workspace, run);
+  const details = message.match(/^(Recomputing runs|It keeps) .*/gm).join("\n\n");
+  if (await confirmAction("Recompute", "Recompute the results?", details)) {
+    await postRerun(workspace, `${run}:1`, { accept: [rollbackOf(message)], repeatSteps: true });
+  }
+}
+
 /** Resumes a stopped run, and gives the call that differs the result that its error offers. */
 export async function reuseResult(workspace, run) {
   const message = await stopMessage(workspace, run);

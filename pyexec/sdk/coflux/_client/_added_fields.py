@@ -7,4 +7,10 @@ ADDED: dict[str, list[str]] = {
     "POST /api/deploy": [
         "needsDefaults",
     ],
+    "POST /api/rerun_step": [
+        "repeatSteps",
+    ],
+    "POST /api/rollback": [
+        "moveStarted",
+    ],
 }

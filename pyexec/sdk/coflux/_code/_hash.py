@@ -73,24 +73,31 @@ _digests: dict[tuple[Any, bool], str] = {}
 def digest(fn: Any, with_files: bool = False) -> str:
     """with_files includes the deployed files whose names appear in the code."""
     if (key := (fn, with_files)) not in _digests:
-        import hashlib
-
-        hasher = _Hasher(with_files)
-        hasher.visit(fn)
-        hasher.placeholders(fn)
-        _digests[key] = hashlib.sha256(
-            "\n".join(hasher.lines).encode("utf-8", "surrogatepass")
-        ).hexdigest()[:16]
+        _digests[key] = _Hasher(with_files).digest(fn)
     return _digests[key]
 
 
+def complete_digest(fn: Any) -> str:
+    """Is like digest with files, and includes collections of any size."""
+    return _Hasher(with_files=True, max_items=sys.maxsize).digest(fn)
+
+
 class _Hasher:
-    def __init__(self, with_files: bool = False) -> None:
+    def __init__(self, with_files: bool = False, max_items: int = _MAX_ITEMS) -> None:
+        self._max_items = max_items
         self.lines: list[str] = []
         self._with_files = with_files and "COFLUX_DEPLOYED" in os.environ
         # Keyed by id or name. Holds references to the objects, so that no id is reused.
         self._seen: dict[Any, Any] = {}
         self._root = os.environ.get("COFLUX_DEPLOYED") or "\0"  # differs between nodes and versions
+
+    def digest(self, fn: Any) -> str:
+        import hashlib
+
+        self.visit(fn)
+        self.placeholders(fn)
+        text = "\n".join(self.lines)
+        return hashlib.sha256(text.encode("utf-8", "surrogatepass")).hexdigest()[:16]
 
     def visit(self, value: Any) -> None:
         if f"{type(value).__module__}.{type(value).__name__}" in _VALUE_TYPES:
@@ -133,7 +140,7 @@ class _Hasher:
                 self.visit((value.func, getattr(value, "dispatcher", None)))
         elif type(value).__module__ == "numpy" and hasattr(value, "tolist"):
             self.lines.append(f"array {value.dtype} {value.shape}")  # or a scalar
-            if value.size <= _MAX_ITEMS:
+            if value.size <= self._max_items:
                 self.visit(value.tolist())
         else:
             self.visit(type(value))
@@ -175,7 +182,7 @@ class _Hasher:
 
     def _collection(self, value: Any) -> None:
         self.lines.append(f"{type(value).__name__} {len(value)}")
-        if len(value) > _MAX_ITEMS:
+        if len(value) > self._max_items:
             return
         if isinstance(value, dict) and getattr(type(value), "default_factory", None):
             self._member(getattr(value, "default_factory"))

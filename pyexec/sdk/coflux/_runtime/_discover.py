@@ -97,6 +97,8 @@ def main(names: list[str]) -> int:
         files = {entry[0] for entry in recorder.modules.values()}
         files.update(error["file"] for error in errors if error.get("file"))
         manifest["files"] = sorted(files)
+    if os.environ.get("COFLUX_HASH_CODE"):
+        _add_code_hashes(manifest["targets"], [target for target in targets if not target.refusal])
     warnings += _django_checks()
     if warnings := warnings + _django_storage.warnings():  # last, because it may import more
         manifest["warnings"] = list(dict.fromkeys(warnings))
@@ -107,6 +109,18 @@ def main(names: list[str]) -> int:
     out.write(json.dumps(manifest) + "\n")
     out.flush()
     os._exit(0)  # do not wait for threads that a module has started
+
+
+def _add_code_hashes(descriptions: list[dict[str, Any]], targets: list[Any]) -> None:
+    from coflux._code import _hash
+
+    for description, target in zip(descriptions, targets):
+        fn = target.wrapped_task[1] if target.wrapped_task else target.fn
+        try:
+            if not target.stub:
+                description["code_hash"] = _hash.complete_digest(fn)
+        except Exception:  # without a hash, the function counts as changed
+            pass
 
 
 def _django_checks() -> list[str]:

@@ -1,0 +1,181 @@
+//go:build e2e
+
+package cli
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+// billingModule takes the directory of effects, and whether it is the bad version. That has other code
+// for price, slow_price, bill and charge.
+const billingModule = `
+import os, time
+import coflux
+from coflux import Retries, task, workflow
+
+BAD = %[2]s
+PRICES = {n: 50 for n in range(2000)} | {7: 5000 if BAD else 50}
+
+def record(text):
+    with open(%[1]q + "/effects", "a") as log:
+        print(text, file=log)
+
+@task
+def price(order):
+    return PRICES[7]
+
+@task
+def slow_price():
+    record("started")
+    while not os.path.exists(%[1]q + "/finish"):
+        time.sleep(0.05)
+    return PRICES[7]
+
+@task
+def bill(order, amount):
+    if BAD:
+        raise KeyError("currency")
+    record(f"bill {order} {amount}")
+
+@task
+def mail(order):
+    record(f"mail {order}")
+
+@task(once="charge:{order}")
+def charge(order):
+    record(f"charge {order} {BAD}")
+
+@task
+def quote(order):
+    mail(order)
+    return price(order)
+
+@workflow(durable=True)
+def estimate(order):
+    return quote(order)
+
+@workflow(durable=True)
+def checkout(order):
+    bill(order, price(order))
+
+@workflow(durable=True)
+def unchanged():
+    mail("unchanged")
+    bill("unchanged", 1)
+
+@workflow(durable=True)
+def nested():
+    charge("nested")
+    bill("nested", estimate("nested"))
+
+@workflow(durable=True)
+def child():
+    checkout("child")
+
+@workflow(durable=True)
+def mapped():
+    bill("mapped", sum(price.map(range(4), chunksize=2)))
+
+@workflow
+def memoized():
+    bill("memoized", price.with_memo(True)("memoized"))
+
+@workflow(durable=True)
+def retrying(order):
+    bill.with_retries(Retries(5, backoff=(3600, 3600)))(order, price(order))
+
+@workflow
+def plain():
+    bill.with_retries(Retries(5, backoff=(3600, 3600)))("plain", price("plain"))
+
+@workflow(durable=True)
+def slow():
+    bill("slow", slow_price())
+`
+
+type billing struct{ outage }
+
+// newBilling deploys the good and then the bad version.
+func newBilling(t *testing.T, nodes int) billing {
+	b := billing{newOutage(t, nodes)}
+	b.deploy("False")
+	b.deploy("True")
+	return b
+}
+
+func (b billing) deploy(isBad string) {
+	files := map[string]string{"billing.py": fmt.Sprintf(billingModule, b.m.Code, isBad)}
+	b.n.ExpectCLI("", "deploy", "--yes", b.m.WriteProject("shop", files))
+}
+
+// awaitStops waits until a number of runs have stopped at a bad result, and returns the ID of the rollback.
+func (b billing) awaitStops(want int) (rollback string) {
+	e2e.Await(b.T, e2e.WaitTimeout, func() string {
+		failures := e2e.Document[client.Failures](b.n, "failures")
+		groups := slices.DeleteFunc(slices.Clone(failures.Groups), func(g client.FailureGroup) bool {
+			return g.ErrorType != "NondeterminismError"
+		})
+		stopped := 0
+		for _, g := range groups {
+			stopped += g.Count
+		}
+		if stopped != want {
+			return fmt.Sprintf("%d runs have stopped, not %d: %+v", stopped, want, failures.Groups)
+		}
+		result := b.n.CLI("runs", "result", groups[0].Run.RunID)
+		rollback = regexp.MustCompile(`D[0-9a-f]{10}`).FindString(result.Stdout + result.Stderr)
+		return ""
+	})
+	return rollback
+}
+
+func TestRollbackRecomputesBadResults(t *testing.T) {
+	t.Parallel()
+	b := newBilling(t, 1)
+	for _, workflow := range []string{"unchanged", "nested", "child", "mapped", "memoized"} {
+		b.n.ExpectFailure("currency", "submit", "billing/"+workflow)
+	}
+	kept := e2e.SubmitNoWait(b.n, "billing/checkout", `"kept"`)
+	b.n.ExpectFailure("currency", "runs", "result", kept)
+	if result := b.n.CLI("rollback", "shop"); strings.Contains(result.Stderr, "warning") {
+		t.Error(result.Stderr)
+	}
+	b.n.ExpectFailure(`price \(step \S+\) has changed`, "runs", "check", kept)
+	b.n.ExpectFailure("version 2 of shop, which was rolled back", "runs", "rerun", kept)
+	rollback := b.awaitStops(1)
+	b.n.ExpectFailure("would run these steps again: price", "runs", "rerun", "--accept", rollback, kept)
+	b.n.ExpectCLI("", "runs", "rerun", "--reuse", rollback, kept)
+
+	b.n.CLI("failures", "retry", "--all", "--yes", "--repeat-steps")
+	b.awaitStops(5) // with the run that child has called
+	b.awaitEffects("bill kept 5000", "bill unchanged 1", "charge nested True", "mail nested", "mail unchanged")
+	b.n.ExpectFailure("again: estimate, price, quote:", "failures", "retry", "--accept", rollback, "--yes")
+	b.n.CLI("failures", "retry", "--accept", rollback, "--yes", "--repeat-steps")
+	b.awaitEffects("bill child 50", "bill kept 5000", "bill mapped 200", "bill memoized 50", "bill nested 50",
+		"bill unchanged 1", "charge nested True", "mail nested", "mail unchanged")
+}
+
+// TestRollbackStopsRunsInProgress uses a node that has to ask the leader for the replays.
+func TestRollbackStopsRunsInProgress(t *testing.T) {
+	t.Parallel()
+	b := newBilling(t, 3)
+	e2e.SubmitNoWait(b.n, "billing/retrying", `"a"`)
+	e2e.SubmitNoWait(b.n, "billing/plain")
+	e2e.SubmitNoWait(b.n, "billing/slow")
+	b.awaitRetries(2)
+	b.awaitEffects("started")
+	b.n.ExpectFailure("(?s)arguments may come from an earlier result.*1 run could not be moved", "rollback", "shop")
+	b.awaitStops(1)
+	b.m.Write("finish", "")
+	rollback := b.awaitStops(2)
+	b.awaitRetries(1)
+	b.n.ExpectCLI("^2 runs retried", "failures", "retry", "--accept", rollback, "--yes", "--repeat-steps")
+	b.awaitEffects("bill a 50", "bill slow 50", "started", "started")
+}

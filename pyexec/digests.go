@@ -1,0 +1,31 @@
+package pyexec
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/pyexec/confine"
+)
+
+// HashTargets imports deployed code again in temporary processes, and returns its targets with their
+// CodeHash. Ordinary imports omit it, because hashing reads everything that a function refers to.
+func (p *Pool) HashTargets(ctx context.Context, code string) (targets []Target, err error) {
+	p.mu.Lock()
+	c, err := p.codebaseOf(Job{Code: code})
+	p.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	for _, module := range c.modules {
+		imported := p.importWithEnv(ctx, c, module, p.currentEnv(ctx, c, module), "COFLUX_HASH_CODE=1")
+		if imported.snapshot != "" {
+			confine.RemoveTree(imported.snapshot)
+		}
+		if imported.reason != "" {
+			return nil, errors.New(imported.reason)
+		}
+		targets = append(targets, imported.manifest.Targets...)
+	}
+	return slices.DeleteFunc(targets, func(t Target) bool { return t.CodeHash == "" }), nil
+}

@@ -1,0 +1,251 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// This file stops a replay at a bad result, and records how a user continues it. The ID of the rollback
+// takes the place of the ID of a difference.
+
+// SkippedRepeats is the Details["skipped"] of a refusal that RepeatSteps overrides.
+const SkippedRepeats = "repeats_steps"
+
+// maxCancelledAtStop limits cancelCallsWithBadInputs, whose changes must fit in one entry.
+const maxCancelledAtStop = 200
+
+// runAndCallers yields a run and those that have led to it.
+func runAndCallers(v *state.View, id string) iter.Seq[*state.Run] {
+	return func(yield func(*state.Run) bool) {
+		for run := v.Run(id); run != nil && yield(run) && run.Parent != ""; {
+			run = v.Run(state.ExtractRunID(run.Parent))
+		}
+	}
+}
+
+// decisionAbout returns what a user has decided about the results of a rollback, for a run or its callers.
+func decisionAbout(v *state.View, id, rollback string) (reuses, recomputes bool) {
+	for run := range runAndCallers(v, id) {
+		for _, decision := range run.RollbackDecisions {
+			if decision.Rollback == rollback {
+				return !decision.Recompute, decision.Recompute
+			}
+		}
+	}
+	return false, false
+}
+
+func hasRecomputations(v *state.View, id string) bool {
+	for run := range runAndCallers(v, id) {
+		if slices.ContainsFunc(run.RollbackDecisions, func(d state.RollbackDecision) bool { return d.Recompute }) {
+			return true
+		}
+	}
+	return false
+}
+
+func (d *Decision) putRollbackDecision(id string, decision state.RollbackDecision) {
+	run := *d.Run(id)
+	isReplaced := func(earlier state.RollbackDecision) bool { return earlier.Rollback == decision.Rollback }
+	run.RollbackDecisions = append(slices.DeleteFunc(slices.Clone(run.RollbackDecisions), isReplaced), decision)
+	d.Put(&run)
+}
+
+// ReuseAllBadResults lets a run reuse the results of all rollbacks in a workspace.
+func (d *Decision) ReuseAllBadResults(workspace, run string) {
+	for deployment := range d.Deployments(workspace) {
+		for _, bad := range deployment.BadVersions {
+			d.putRollbackDecision(run, state.RollbackDecision{Rollback: bad.Rollback})
+		}
+	}
+}
+
+func isRollbackID(v *state.View, workspace, id string) bool {
+	for deployment := range v.Deployments(workspace) {
+		if slices.ContainsFunc(deployment.BadVersions, func(bad state.BadVersion) bool { return bad.Rollback == id }) {
+			return true
+		}
+	}
+	return false
+}
+
+// splitRollbacks returns a copy of r whose Reuse and Accept have no IDs of rollbacks, and the decisions
+// that those stand for.
+func (r *RerunStep) splitRollbacks(v *state.View) (rest *RerunStep, decisions []state.RollbackDecision) {
+	split := func(ids []string, recompute bool) (others []string) {
+		for _, id := range ids {
+			if isRollbackID(v, r.Workspace, id) {
+				decisions = append(decisions, state.RollbackDecision{Rollback: id, Recompute: recompute})
+			} else {
+				others = append(others, id)
+			}
+		}
+		return others
+	}
+	rest = new(*r)
+	rest.Reuse = split(r.Reuse, false)
+	rest.Accept = split(r.Accept, true)
+	return rest, decisions
+}
+
+// checkRecomputation refuses to repeat steps without the user's consent.
+func (r *RerunStep) checkRecomputation(d *Decision, id state.StepID, decisions []state.RollbackDecision) error {
+	for i, decision := range decisions {
+		isSame := func(other state.RollbackDecision) bool { return other.Rollback == decision.Rollback }
+		if slices.ContainsFunc(decisions[:i], isSame) {
+			return Refuse(CodeBadRequest, "%s is listed twice: either reuse or recompute", decision.Rollback)
+		}
+		if !decision.Recompute || r.RepeatSteps {
+			continue
+		}
+		repeated, _ := describeRecomputation(&d.View, d.LatestAttempt(id), decision.Rollback, false)
+		return &Error{
+			Code:    CodeBadRequest,
+			Details: map[string]string{"skipped": SkippedRepeats},
+			Message: "recomputing would run these steps again: " + repeated,
+			Hint:    "if that is safe, add --repeat-steps",
+		}
+	}
+	return nil
+}
+
+// recordRollbackDecisions stores the decisions of the rerun e, and says who has made them.
+func (d *Decision) recordRollbackDecisions(e *state.Execution, decisions []state.RollbackDecision) {
+	for _, decision := range decisions {
+		d.putRollbackDecision(e.Run, decision)
+		verb := "reuses"
+		if decision.Recompute {
+			verb = "recomputes"
+			d.cancelCallsWithBadInputs(e)
+		}
+		const format = "%s %s the results of a version that was rolled back, because %s has chosen that."
+		e.Warnings = append(e.Warnings, fmt.Sprintf(format, e.Target, verb, cmp.Or(d.Author(), "a user")))
+	}
+}
+
+// describeRecomputation lists the functions that a replay of e's step would run again to recompute the
+// results of a rollback, and those whose results it would keep. Without counts, similar runs have the
+// same texts.
+func describeRecomputation(
+	v *state.View, e *state.Execution, rollback string, withCounts bool,
+) (repeated, kept string) {
+	f := newBadResultFinder(v, e)
+	f.visitReplay(e.ID().StepID(), map[state.StepID]bool{})
+	steps := map[state.StepID]bool{} // whether each is kept
+	for _, result := range f.found {
+		if result.Version.Rollback != rollback {
+			continue
+		}
+		steps[result.ID().StepID()] = result.Kept
+		if !result.Kept && !v.Run(result.Run).Durable {
+			for _, effect := range EffectsOf(v, v.Step(result.ID().StepID())) {
+				steps[effect.ID()] = false
+			}
+		}
+	}
+	counts := map[bool]map[string]int{false: {}, true: {}}
+	for id, isKept := range steps {
+		s := v.Step(id)
+		counts[isKept][s.Target] += max(s.Items, 1)
+		if !withCounts {
+			counts[isKept][s.Target] = 1
+		}
+	}
+	repeated = cmp.Or(FormatCounts(counts[false]), "none")
+	if !v.Run(e.Run).Strict {
+		repeated += ", and any later call whose arguments change"
+	}
+	return repeated, FormatCounts(counts[true])
+}
+
+// describeBadResult returns the error of a replay that has stopped. StopOf reads the commands.
+func describeBadResult(v *state.View, e *state.Execution, result BadResult) string {
+	outermost := e
+	for {
+		caller := ParentOf(v, outermost.ID().StepID())
+		if caller == nil || v.Run(caller.Run) == nil {
+			break
+		}
+		outermost = caller
+	}
+	id := result.Version.Rollback
+	repeated, kept := describeRecomputation(v, outermost, id, true)
+	lines := []string{
+		fmt.Sprintf("%s was stopped before it reused a result of version %d of %s, which was rolled back. "+
+			"The code of %s (step %s) has changed since.",
+			e.Target, result.Version.Number, result.Deployment, result.Target, result.ID().StepID()),
+		"Recomputing runs these steps again: " + repeated + ".",
+	}
+	if kept != "" {
+		lines = append(lines, "It keeps these results, to protect calls with once= or restart=False: "+kept+".")
+	}
+	return strings.Join(append(lines,
+		fmt.Sprintf("To keep the results, run 'coflux runs rerun --reuse %s %s'.", id, e.Run),
+		fmt.Sprintf("To recompute them, run 'coflux runs rerun --accept %s --repeat-steps %s'.", id, e.Run),
+		fmt.Sprintf("To decide for all runs that have stopped at this rollback, run "+
+			"'coflux failures retry --reuse %s' or 'coflux failures retry --accept %[1]s --repeat-steps'.", id),
+	), "\n")
+}
+
+// StopAtBadResult fails an assigned execution with an error that its code cannot catch, and returns the
+// message. obstacle is why the result cannot be recomputed, or nil.
+func (d *Decision) StopAtBadResult(e *state.Execution, result BadResult, obstacle error) string {
+	message := describeBadResult(&d.View, e, result)
+	if obstacle != nil {
+		message = strings.Replace(message, "\n", "\nIt cannot be recomputed now: "+AsError(obstacle).Message+".\n", 1)
+	}
+	d.Finish(e, &state.Result{
+		Type:   state.ResultError,
+		Reason: state.ReasonChangedCode.Text(),
+		Error:  &state.Error{Type: ErrorNondeterminism, Message: message, Retryable: new(false)},
+	})
+	d.Emit(EventAbort, e.Session, e.ID())
+	d.cancelCallsWithBadInputs(e)
+	return message
+}
+
+// stopReplaysAwaiting stops the replays that have reused a call before its execution e has returned a bad
+// result.
+func (d *Decision) stopReplaysAwaiting(e *state.Execution) {
+	if e.Code == "" || e.Result.Type != state.ResultValue || !MayHaveBadResults(&d.View, e) {
+		return
+	}
+	for _, call := range slices.Collect(Chain(&d.View, e.ID())) {
+		for _, hit := range slices.Collect(d.HitsByExecution(call.ID())) {
+			id, _ := state.ParseExecutionID(hit.Parent)
+			reader := d.Execution(id)
+			if reader == nil || reader.Result != nil || !ChecksBadResults(&d.View, reader) {
+				continue
+			}
+			results := BadResultsIn(&d.View, call, reader)
+			if i := slices.IndexFunc(results, func(r BadResult) bool { return !r.Recomputes || !r.Kept }); i >= 0 {
+				d.StopAtBadResult(reader, results[i], nil)
+			}
+		}
+	}
+}
+
+// cancelCallsWithBadInputs cancels the tasks that e's step has called after a bad result, and that are
+// queued or between attempts. A replay calls them again if it still needs them.
+func (d *Decision) cancelCallsWithBadInputs(e *state.Execution) {
+	var waiting []*state.Execution
+	inputs := NewBadInputs(&d.View)
+	for attempt := range d.Attempts(e.ID().StepID()) {
+		for s := range d.Children(attempt.ID()) {
+			call := d.LatestAttempt(s.ID())
+			isWaiting := call.Result == nil && call.Session == "" && (call.Due || call.FollowsFailure())
+			canRestart := s.Type == state.TypeTask && !s.Cleanup && !HasCalled(&d.View, call)
+			if isWaiting && canRestart && len(waiting) < maxCancelledAtStop && inputs.Precede(call) {
+				waiting = append(waiting, call)
+			}
+		}
+	}
+	for _, call := range waiting {
+		d.cancelCall(call, "its arguments may come from a version that was rolled back", false)
+	}
+}
