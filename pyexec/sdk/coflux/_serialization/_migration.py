@@ -212,7 +212,9 @@ class _Change:
         """
         fields = self._fields
         successors = dict(zip(fields, fields[1:]))
-        after_same_field = [(old, successors.get(before)) for before, old in zip(stored, stored[1:])]
+        after_same_field = [
+            (old, successors.get(before)) for before, old in zip(stored, stored[1:])
+        ]
         for old, new in [*zip(stored, fields), *after_same_field]:
             if new is None or old in fields or new in stored:
                 continue
