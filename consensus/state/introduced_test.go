@@ -16,7 +16,7 @@ import (
 // version depends. Older versions preserve unknown fields.
 var preservedFields = []string{
 	"deployments BadVersions", "deployments Digests", "runs RollbackDecisions",
-	"runs SafeDefaults", "holds Lent",
+	"runs SafeDefaults", "holds Lent", "once_keys Module", "requests Workflow",
 }
 
 // testdata/fields.baseline lists the fields of all rows as of the released schema. A later field or

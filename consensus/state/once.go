@@ -50,7 +50,12 @@ type OnceKey struct {
 	SentEarlier bool `codec:"~s,omitempty"`
 	// Window is how long after FirstTryAt the key may be sent again, in milliseconds, or 0 for no limit.
 	Window int64 `codec:"~x,omitempty"`
+	// Module is that of Target. It is "" if a version before 0.7.0 has decided the claim.
+	Module string `codec:"~~m,omitempty"`
 }
+
+// ErrorWithoutEffect is the exception of an attempt with once= that is known to have had no effect.
+const ErrorWithoutEffect ErrorKind = "no_effect"
 
 // OnceStatus is what is known about the effect of a key. The values are persisted, and shown to clients.
 type OnceStatus string
@@ -81,6 +86,7 @@ func (k *OnceKey) key() string { return join(k.Workspace, k.Key) }
 func (k *OnceKey) intern(internString func(*string)) {
 	internString(&k.Workspace)
 	internString(&k.Target)
+	internString(&k.Module)
 	internString((*string)(&k.Status))
 }
 

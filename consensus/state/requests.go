@@ -8,7 +8,7 @@ type RequestKind string
 const (
 	// RequestULID is the ID of an external request.
 	RequestULID RequestKind = "u"
-	// RequestIdempotency is an idempotency key, scoped to a workspace.
+	// RequestIdempotency is a run key. See core.SubmitRun.KeyRecord.
 	RequestIdempotency RequestKind = "k"
 	// RequestDelivery is a webhook's ID followed by the ID that the sender assigned to a delivery.
 	RequestDelivery RequestKind = "d"
@@ -40,6 +40,9 @@ type Request struct {
 	// Caller is the only execution that can repeat the request, or "". The row is extended if that
 	// execution is still running at ExpiresAt.
 	Caller string `codec:"c,omitempty"`
+	// Workflow is the "module/target" to which a run key belongs. It is "" if a version before 0.7.0
+	// has stored the key.
+	Workflow string `codec:"~f,omitempty"`
 }
 
 func (*Request) table() Table { return TableRequests }
@@ -47,6 +50,7 @@ func (*Request) table() Table { return TableRequests }
 func (r *Request) intern(internString func(*string)) {
 	internString((*string)(&r.Kind))
 	internString(&r.Workspace)
+	internString(&r.Workflow)
 }
 func (r *Request) key() string { return join(string(r.Kind), r.Workspace, r.ID) }
 

@@ -70,7 +70,7 @@ type SubmitCallsRequest struct {
 type SubmitCodeRequest struct {
 	WorkspaceID    string            `json:"workspaceId" check:"text"`
 	Call           Call              `json:"call"`                                      // a call of a workflow, with its code; its number is ignored
-	IdempotencyKey string            `json:"idempotencyKey,omitempty" check:"text,200"` // submissions with the same key within 24 hours share one run
+	IdempotencyKey string            `json:"idempotencyKey,omitempty" check:"text,200"` // a workflow's submissions with the same key within 24 hours share one run
 	Priority       *int              `json:"priority,omitempty"`                        // 0 to 9; default 5
 	Labels         map[string]string `json:"labels,omitempty"`
 	Tenant         string            `json:"tenant,omitempty"` // the customer for which it runs; the tenants of a token take turns within its share

@@ -11,7 +11,7 @@ type SubmitWorkflowRequest struct {
 	Arguments      []Argument          `json:"arguments"`                                 // by position; may be empty
 	NamedArguments map[string]Argument `json:"namedArguments,omitzero"`                   // by name; requires the workflow to be registered
 	Signature      string              `json:"signature,omitempty"`                       // the parameters for which arguments were given, such as (ref,cents); each then goes to the parameter of that name
-	IdempotencyKey string              `json:"idempotencyKey,omitempty" check:"text,200"` // submissions with the same key within 24 hours share one run
+	IdempotencyKey string              `json:"idempotencyKey,omitempty" check:"text,200"` // a workflow's submissions with the same key within 24 hours share one run
 	WaitFor        []int               `json:"waitFor,omitempty"`                         // indexes of arguments whose executions must finish before the run starts
 	Delay          int64               `json:"delay,omitempty"`                           // start after this many ms
 	At             int64               `json:"at,omitempty" check:"millis"`               // start at this time, ms since 1970

@@ -97,13 +97,15 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, 
 		}
 		return permitCall(k), nil
 	}
+	if err := checkOnceOwner(&d.View, e, k); err != nil {
+		return core.Response{}, err
+	}
 	isOwner := k.Owner().StepID() == e.ID().StepID()
 	if k.Arguments != "" && k.Arguments != arguments && !(isOwner && k.Status == state.OnceFailed && d.Step(e.ID().StepID()).Edited) {
 		if err := r.compareArguments(d, e, k); err != nil {
 			return core.Response{}, err
 		}
 	}
-	warnIfShared(d, e, k)
 	switch {
 	case k.IsOpen():
 		return claimOnce(d, e, k, arguments, r.Window)
@@ -128,7 +130,6 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, 
 	case k.Partial:
 		return core.Response{}, refuseOnce(d, k, CodeOnceUnknown, "was used by a call that failed after it had called other tasks, which this one would repeat")
 	}
-	warnIfRaisedInOtherRun(d, e, k)
 	return claimOnce(d, e, k, arguments, r.Window)
 }
 
@@ -238,7 +239,8 @@ func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, argumen
 	}
 	k := *old
 	k.Arguments, k.Execution, k.Target, k.Resumes = arguments, e.ID().String(), e.Target, e.Step == 1 && step.Durable && !step.Recurrent
-	k.Repeats = !k.Resumes && (old.Repeats || old.Status == state.OnceFailed || old.Status == state.OnceRunning)
+	k.Module = e.Module
+	k.Repeats = !k.Resumes && mayHaveHadEffect(&d.View, old)
 	k.Status, k.UsedAt, k.Partial, k.RaisedWithoutKey, k.UndoneBy = state.OnceRunning, d.Now, false, false, ""
 	d.Put(&k)
 	d.Put(d.WithGeneration(e, &k).WithFacts(func(f *state.Facts) { f.Claimed = true }))
@@ -247,6 +249,15 @@ func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, argumen
 		d.Put(&step)
 	}
 	return permitCall(&k), nil
+}
+
+// mayHaveHadEffect reports whether any attempt so far may have had the effect of a key's generation.
+func mayHaveHadEffect(v *state.View, k *state.OnceKey) bool {
+	if k.Repeats || k.Status != state.OnceFailed {
+		return k.Repeats || k.Status == state.OnceRunning
+	}
+	last := v.Execution(k.Owner())
+	return last == nil || core.FactsOf(last).Raised != state.ErrorWithoutEffect || core.HasCalled(v, last)
 }
 
 // checkOwnGeneration refuses a step that would replay the calls that it made in a generation that has

@@ -112,6 +112,28 @@ func TestRefusalAfterPossibleEffect(t *testing.T) {
 	r.expect(state.OnceUnknown, 1)
 }
 
+func TestRefusalAfterFailureWithoutEffect(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	fail := func(kind state.ErrorKind) {
+		execution, _ := r.start("1")
+		q := rig.Failed("S1", execution, state.ResultError)
+		q.Raised = kind
+		r.OK(q)
+	}
+	refuse := func() {
+		execution, _ := r.start("1")
+		r.refuse(execution)
+	}
+	fail(state.ErrorWithoutEffect)
+	refuse()
+	r.expect(state.OnceRefused, 2)
+	fail(state.ErrorInDoubt)
+	fail(state.ErrorWithoutEffect)
+	refuse()
+	r.expect(state.OnceUnknown, 2)
+}
+
 func TestRefusalAfterNestedEffect(t *testing.T) {
 	t.Parallel()
 	r := newKeyRig(t)

@@ -2,7 +2,6 @@ package calls
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -30,43 +29,6 @@ func warnAboutSimilarKeys(d *core.Decision, e *state.Execution, r *ClaimOnce) {
 			return
 		}
 	}
-}
-
-// warnIfRaisedInOtherRun warns that a task runs again after an exception, although its receiver cannot
-// recognize a repetition. See warnIfRepeated for the same run.
-func warnIfRaisedInOtherRun(d *core.Decision, e *state.Execution, k *state.OnceKey) {
-	if k.Owner().Run != e.Run && k.RaisedWithoutKey {
-		d.WarnRun(e, fmt.Sprintf("%s runs again with the key %q, because step %s has raised an exception. "+
-			"If that can happen after its effect, as with a lost response, raise coflux.EffectUnknown instead. For a definite refusal, raise coflux.EffectRefused.", e.Target, k.Key, k.Owner().StepID()))
-	}
-}
-
-// warnIfShared warns that another function has used a key. If that one no longer exists, it was
-// probably renamed.
-func warnIfShared(d *core.Decision, e *state.Execution, k *state.OnceKey) {
-	module := "" // unknown once its run is archived
-	if owner := d.Execution(k.Owner()); owner != nil {
-		module = owner.Module
-	}
-	if k.Target == "" || k.Target == e.Target && (module == "" || module == e.Module) {
-		return
-	}
-	for s := range d.SessionsByWorkspace(e.Workspace) {
-		if slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool {
-			return t.Name == k.Target && (module == "" || t.Module == module) && (t.Code == e.Code || isOtherCurrentCode(&d.View, e, t.Code))
-		}) {
-			d.WarnRun(e, fmt.Sprintf("%s shares the key %q with %s (step %s), so only one of the two functions has its effect. "+
-				"If they are different effects, give each its own prefix in once=.", e.Target, k.Key, k.Target, k.Owner().StepID()))
-			return
-		}
-	}
-}
-
-// isOtherCurrentCode reports whether code is the current version of another deployment than that of e.
-func isOtherCurrentCode(v *state.View, e *state.Execution, code string) bool {
-	deployment, _ := v.DeploymentByCode(e.Workspace, code)
-	own, _ := v.DeploymentByCode(e.Workspace, e.Code)
-	return deployment != nil && deployment.Current().Code == code && (own == nil || own.Name != deployment.Name)
 }
 
 // warnAboutResumption warns if e has resumed a workflow that was cancelled, or that will fail again.

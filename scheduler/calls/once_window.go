@@ -84,6 +84,7 @@ func hasWindowEnded(k *state.OnceKey, now int64) bool {
 func refuseLateClaim(d *core.Decision, e *state.Execution, k *state.OnceKey) core.Response {
 	if k.Execution == "" {
 		k.Execution, k.Target = e.ID().String(), e.Target
+		k.Module = e.Module
 	}
 	endWindow(d, k)
 	return core.Response{Once: &core.OnceResponse{Refusal: refuseUnknown(d, d.OnceKey(k.Workspace, k.Key))}}

@@ -51,8 +51,13 @@ func (r *StartRun) Decide(d *core.Decision) (core.Response, error) {
 	if r.Requires != nil {
 		submit.Requires, submit.Given = *r.Requires, []string{"Requires"}
 	}
-	if run := submit.RunWithKey(d); run != "" && !(r.KeySinceRun && keyPrecedesRun(d, r.IdempotencyKey, caller)) {
-		return core.Response{RunID: run}, nil
+	key, err := submit.KeyRecord(d)
+	if err != nil {
+		return core.Response{}, err
+	}
+	isIgnored := r.KeySinceRun && key.ExpiresAt-core.IdempotencyWindow < d.Run(caller.Run).CreatedAt
+	if key.Result != "" && !isIgnored {
+		return core.Response{RunID: key.Result}, nil
 	}
 	if d.Workflow(caller.Workspace, r.Module, r.Target) == nil {
 		return core.Response{}, core.Refuse(core.CodeNotFound, "workflow %s/%s is not registered in this workspace", r.Module, r.Target)
@@ -69,16 +74,9 @@ func (r *StartRun) Decide(d *core.Decision) (core.Response, error) {
 		started.InOnceGap = true
 		d.Put(&started)
 	}
+	repeater := ""
 	if r.Transient {
-		d.Put(&state.Request{Kind: state.RequestIdempotency, Workspace: caller.Workspace, ID: r.IdempotencyKey, Result: run,
-			ExpiresAt: d.Now + core.RequestWindow, Caller: r.Execution})
-	} else {
-		submit.RecordKey(d, run)
+		repeater = r.Execution
 	}
-	return core.Response{RunID: run}, nil
-}
-
-// keyPrecedesRun reports whether a recorded idempotency key is older than the run of e.
-func keyPrecedesRun(d *core.Decision, key string, e *state.Execution) bool {
-	return d.Request(state.RequestIdempotency, e.Workspace, key).ExpiresAt-core.IdempotencyWindow < d.Run(e.Run).CreatedAt
+	return core.Response{RunID: run}, submit.RecordKey(d, run, repeater)
 }

@@ -24,7 +24,11 @@ func TestStartRun(t *testing.T) {
 			Priority: new(8), Requires: &state.Tags{}}
 	}
 	r.Refused(core.CodeNotFound, start("k"))
-	if got := r.OK(start("from a client")).RunID; got != caller.RunID {
+	r.Refused(core.CodeNotFound, start("from a client"))
+	same := start("from a client")
+	same.Module = submission.Module
+	same.Target = submission.Target
+	if got := r.OK(same).RunID; got != caller.RunID {
 		t.Errorf("a client's key started run %s, want %s", got, caller.RunID)
 	}
 	r.OK(&deployments.RegisterManifests{Workspace: w, Modules: []core.ModuleManifest{{Module: "jobs", Workflows: []core.WorkflowDefinition{
@@ -35,6 +39,8 @@ func TestStartRun(t *testing.T) {
 		t.Errorf("the run is %+v, want only its own options", run)
 	}
 	again := rig.SubmitRun(w, r.Now)
+	again.Module = "jobs"
+	again.Target = "send"
 	again.IdempotencyKey = "k"
 	if a, b := r.OK(start("k")).RunID, r.OK(again).RunID; a != id || b != id {
 		t.Errorf("the same key started runs %s and %s, want %s", a, b, id)

@@ -63,6 +63,9 @@ func repetitionWarning(v *state.View, id state.StepID) string {
 		if e == nil || step.Type != state.TypeTask || !core.FactsOf(e).Claimed || core.HasReadKey(v, e.ID().StepID()) {
 			return ""
 		}
+		if core.FactsOf(e).Raised == state.ErrorWithoutEffect {
+			return ""
+		}
 	}
 	if !core.HasKnownOutcome(e.Result) || e.Result.Error == nil || e.Result.Error.Type == core.ErrorNondeterminism || e.Result.ReasonCode() == state.ReasonEffectRefused {
 		return ""

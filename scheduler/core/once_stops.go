@@ -3,6 +3,7 @@ package core
 import (
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -77,7 +78,8 @@ func wasInterrupted(r *state.Result) bool {
 func describeKeyInDoubt(v *state.View, k *state.OnceKey, canResend bool) string {
 	step, cause := k.Owner().StepID(), ""
 	if last := v.LatestAttempt(step); last.Result != nil && describeFailure(last.Result) != "" {
-		cause = " (" + describeFailure(last.Result) + ")"
+		failure, _, _ := strings.Cut(describeFailure(last.Result), "\nFind out what has happened.")
+		cause = " (" + failure + ")"
 	}
 	text := fmt.Sprintf("%s, step %s, with the key %s, may or may not have had its effect%s.\n", k.Target, step, strconv.Quote(k.Key), cause)
 	if canResend {

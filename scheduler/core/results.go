@@ -54,7 +54,7 @@ func (r *ReportResult) Decide(d *Decision) (Response, error) {
 		updated := *e
 		updated.FailedItems, e = r.FailedItems, &updated
 	}
-	if r.Raised != "" && d.Run(e.Run).Durable {
+	if r.Raised == state.ErrorWithoutEffect || (r.Raised != "" && d.Run(e.Run).Durable) {
 		e = e.WithFacts(func(f *state.Facts) { f.Raised = r.Raised })
 	}
 	result := r.Result

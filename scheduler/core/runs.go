@@ -60,8 +60,8 @@ func (r *SubmitRun) Decide(d *Decision) (Response, error) {
 	if err != nil {
 		return Response{}, err
 	}
-	r.recordRun(d, run)
-	return RootResponse(run, r.Module, r.Target), nil
+	d.RecordResponse(r.RequestID, run)
+	return RootResponse(run, r.Module, r.Target), r.RecordKey(d, run, "")
 }
 
 // Check validates the start time, the priority, the labels, the tenant and the refresh.
@@ -152,27 +152,8 @@ func (r *SubmitRun) ExistingRun(d *Decision) (run string, err error) {
 	if run, err = d.RecordedResponse(r.RequestID); run != "" || err != nil || r.IdempotencyKey == "" {
 		return run, err
 	}
-	return r.RunWithKey(d), nil
-}
-
-// RunWithKey returns the run that the idempotency key has created, or "".
-func (r *SubmitRun) RunWithKey(d *Decision) string {
-	if k := d.Request(state.RequestIdempotency, r.Workspace, r.IdempotencyKey); k != nil && (k.ExpiresAt > d.Now || k.Caller != "") {
-		return k.Result
-	}
-	return ""
-}
-
-func (r *SubmitRun) recordRun(d *Decision, run string) {
-	d.RecordResponse(r.RequestID, run)
-	r.RecordKey(d, run)
-}
-
-func (r *SubmitRun) RecordKey(d *Decision, run string) {
-	if r.IdempotencyKey != "" {
-		d.Put(&state.Request{Kind: state.RequestIdempotency, Workspace: r.Workspace, ID: r.IdempotencyKey, Result: run,
-			ExpiresAt: d.Now + IdempotencyWindow})
-	}
+	k, err := r.KeyRecord(d)
+	return k.Result, err
 }
 
 // RecordedResponse returns the stored response to an external request, or "" if the request is new.

@@ -52,7 +52,7 @@ func TestSubmitRunDeduplication(t *testing.T) {
 		"same id a day later":            {elapsed: 24 * rig.Hour, sameID: true, code: core.CodeExpired},
 		"different id":                   {},
 		"same key":                       {key: "k", secondKey: "k", wantSameRun: true},
-		"same key, different target":     {key: "k", secondKey: "k", target: "other", wantSameRun: true},
+		"same key, different target":     {key: "k", secondKey: "k", target: "other"},
 		"same key just inside 24 h":      {elapsed: 24*rig.Hour - 1, key: "k", secondKey: "k", wantSameRun: true},
 		"same key after 24 h":            {elapsed: 24 * rig.Hour, key: "k", secondKey: "k"},
 		"different key":                  {key: "k", secondKey: "l"},
@@ -108,6 +108,66 @@ func TestIdempotencyKeyIsScopedToWorkspace(t *testing.T) {
 	if r.OK(a).RunID == r.OK(b).RunID {
 		t.Error("two workspaces share a key")
 	}
+}
+
+func TestRunKeyIsScopedToWorkflow(t *testing.T) {
+	t.Parallel()
+	r := rig.New(t)
+	w := r.Workspace()
+	submit := func(target string) string {
+		q := rig.SubmitRun(w, r.Now)
+		q.Target = target
+		q.IdempotencyKey = "k"
+		return r.OK(q).RunID
+	}
+	ship := submit("ship")
+	if k := r.Store.View().Request(state.RequestIdempotency, w, "k"); k == nil || k.Result != ship {
+		t.Errorf("the previous release would find %+v", k)
+	}
+	r.Now += core.IdempotencyWindow / 2
+	invoice := submit("invoice")
+	if invoice == ship || submit("ship") != ship || submit("invoice") != invoice {
+		t.Error("each workflow must have one run")
+	}
+	r.Now += core.IdempotencyWindow / 2
+	if submit("invoice") != invoice || submit("ship") == ship || submit("invoice") != invoice {
+		t.Error("each workflow's key must expire by itself")
+	}
+}
+
+func TestStoredRunKeyWithoutWorkflow(t *testing.T) {
+	t.Parallel()
+	r := rig.New(t)
+	w := r.Workspace()
+	store := func(key, run string) {
+		r.Write(&state.Request{
+			Kind:      state.RequestIdempotency,
+			Workspace: w,
+			ID:        key,
+			Result:    run,
+			ExpiresAt: r.Now + core.IdempotencyWindow,
+		})
+	}
+	request := func(key, target string) *core.SubmitRun {
+		q := rig.SubmitRun(w, r.Now)
+		q.Target = target
+		q.IdempotencyKey = key
+		return q
+	}
+	root := r.StartRoot()
+	run := r.Execution(root).Run
+	store("k", run)
+	if r.OK(request("k", "other")).RunID == run || r.OK(request("k", "flow")).RunID != run {
+		t.Error("the key must belong to the workflow of its run")
+	}
+	store("removed", "Rgone")
+	if got := r.OK(request("removed", "flow")).RunID; got != "Rgone" {
+		t.Errorf("the key of a removed run has started %s", got)
+	}
+	r.OK(rig.ReportValue("S1", root, "1"))
+	r.Now++
+	r.OK(r.PackRequest("P1", run))
+	r.Refused(core.CodePacked, request("k", "flow")) // the leader restores the run, and decides again
 }
 
 func TestSubmitRunRefusals(t *testing.T) {

@@ -2,7 +2,6 @@ package workflows
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -44,18 +43,13 @@ func SubmitWorkflow(s *base.Service, w http.ResponseWriter, r *http.Request, b *
 	if err != nil {
 		return nil, err
 	}
-	return &apitype.SubmitWorkflowResponse{RunID: reply.RunID, StepID: reply.StepID, ExecutionID: reply.ExecutionID, WorkspaceID: sub.Workspace, Warning: sub.warning(reply)}, nil
-}
-
-// warning says why a submission's run is not what its sender may expect, or returns "".
-// It names neither the key nor the run, so that clients can merge the warnings of a batch.
-func (sub *Submission) warning(reply core.Response) string {
-	// The reply has no target if the run's record was removed.
-	if sub.IdempotencyKey == "" || reply.Target == "" || reply.Module == sub.Module && reply.Target == sub.Target {
-		return sub.staleWarning
-	}
-	return fmt.Sprintf("%s/%s was not started, because its run key belongs to a run of %s/%s, which is returned instead. "+
-		"All workflows of a workspace share their keys: include the workflow's name in the key", sub.Module, sub.Target, reply.Module, reply.Target)
+	return &apitype.SubmitWorkflowResponse{
+		RunID:       reply.RunID,
+		StepID:      reply.StepID,
+		ExecutionID: reply.ExecutionID,
+		WorkspaceID: sub.Workspace,
+		Warning:     sub.staleWarning,
+	}, nil
 }
 
 // reloadWarnings has the results of ReloadChanges within one request, by workspace and module.

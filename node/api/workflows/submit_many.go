@@ -183,7 +183,7 @@ func (item *bulkItem) refusal(failure error) *apitype.Error {
 
 func (item *bulkItem) result(r *http.Request) apitype.SubmissionResult {
 	if item.err == nil {
-		return apitype.SubmissionResult{Status: http.StatusOK, RunID: item.response.RunID, Warning: item.warning(item.response)}
+		return apitype.SubmissionResult{Status: http.StatusOK, RunID: item.response.RunID, Warning: item.staleWarning}
 	}
 	record := &base.WriteRecord{MayBeApplied: item.mayBeApplied}
 	if item.Submission != nil {

@@ -104,16 +104,18 @@ func TestSubmitWorkflowsFailsHalfway(t *testing.T) {
 	}
 }
 
-func TestRunKeyOfAnotherWorkflowWarns(t *testing.T) {
+func TestRunKeyIsScopedToWorkflow(t *testing.T) {
 	t.Parallel()
 	s, workspace := apitest.NewMemoryNode(t).Server(nil)
-	const key, want = `,"idempotencyKey":"k"`, "m/other was not started, because its run key belongs to a run of m/t"
-	results := submissionResults(t, apitest.DoRequest(s, "POST", "/api/submit_workflows", submissionsBody(workspace, key, key, key+`,"target":"other"`)))
-	if results[0].Warning != "" || results[1] != results[0] || results[2].RunID != results[0].RunID || !strings.Contains(results[2].Warning, want) {
+	const key = `,"idempotencyKey":"k"`
+	batch := submissionsBody(workspace, key, key, key+`,"target":"other"`)
+	results := submissionResults(t, apitest.DoRequest(s, "POST", "/api/submit_workflows", batch))
+	if results[1] != results[0] || results[2].RunID == results[0].RunID || results[2].Warning != "" {
 		t.Errorf("got %+v", results)
 	}
 	body := `{"workspaceId":"` + workspace + `","module":"m","target":"other","arguments":[]` + key + `}`
-	if got := apitest.DoRequest(s, "POST", "/api/submit_workflow", body).Body.String(); !strings.Contains(got, want) || !strings.Contains(got, results[0].RunID) {
+	got := apitest.DoRequest(s, "POST", "/api/submit_workflow", body).Body.String()
+	if !strings.Contains(got, results[2].RunID) {
 		t.Errorf("got %s", got)
 	}
 }

@@ -237,7 +237,7 @@ def task(
         the loss.
     once: the key of an effect that must never repeat, such as `"charge:{order_id}"`, where order_id
         is a parameter. It is unique in the workspace. A later call with the same key waits for the
-        first one or gets its result, and fails if its arguments differ.
+        first one or gets its result, and fails if its function or its arguments differ.
     once_compare: the parameters whose arguments must be equal in that later call; by default, all.
     once_window: how long after its first try a task with once= may send its idempotency key again.
         Choose less than the time for which the receiver remembers that key. After that, the

@@ -39,6 +39,16 @@ class Attempt:
             return self._explain_retry_after()
         return self._explain_requests() or self._explain_unobserved() or self._explain_exception()
 
+    def is_observed(self) -> bool:
+        """Reports whether a safe attempt is known to be so without relying on the task's word."""
+        has_only_written = self._traffic.has_written_file and not self._has_made_requests()
+        return not (has_only_written or self._explain_requests() or self._explain_unobserved())
+
+    def _has_made_requests(self) -> bool:
+        return (
+            bool(self._requests or self._traffic.has_tried_to_connect) or self._failed_in_psycopg()
+        )
+
     def _explain_refusal(self) -> str:
         """The refusal of a repeated request says nothing about the one that was lost."""
         writes = [request for request in self._requests if not request.is_read]
@@ -108,13 +118,15 @@ class Attempt:
     def _explain_exception(self) -> str:
         """Judges an attempt of which no request may have had an effect."""
         is_deliberate = all(map(self._is_deliberate, _leaves([self._exc])))
-        if self._requests or self._traffic.has_tried_to_connect or self._failed_in_psycopg():
+        if self._has_made_requests():
             is_from_client = all(map(_is_from_client, _leaves([self._exc])))
             if self._traffic.has_written_file and not (is_deliberate or is_from_client):
                 return "failed after it had written a file"
             return ""
         if not is_deliberate:
             return "failed with an unexpected exception, possibly after its effect"
+        if isinstance(self._exc, (TimeoutError, ConnectionResetError, ConnectionAbortedError)):
+            return "reported a lost response"
         drivers = _drivers.find_loaded()
         return _describe_driver(drivers[0]) if drivers else ""
 

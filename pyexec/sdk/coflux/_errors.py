@@ -194,7 +194,8 @@ class EffectRefused(CofluxError):
 class OnceError(CofluxError, RuntimeError):
     """A call with once= was not run, and cannot have the result of the first call with its key.
 
-    For example, its arguments differ, or that result was deleted. It is never retried.
+    For example, its function or its arguments differ, or that result was deleted. It is never
+    retried.
     """
 
 

@@ -60,42 +60,47 @@ class Claim:
         self, context: Context, exc: BaseException, describe: Callable[..., Error]
     ) -> Error:
         """Describes the function's exception. A refusal counts only if it covers every attempt."""
-        doubt = self._explain_doubt(context, exc)
+        doubt, is_observed = self._judge(context, exc)
         if isinstance(exc, _errors.EffectRefused) and self.repeats:
-            exc = self._unknown_outcome(context, exc)
+            earlier = f'an earlier attempt with the key "{self.key}" may have had its effect'
+            exc = self._unknown_outcome(context, exc, f"was refused ({exc}), but {earlier}")
         elif doubt and context.reports_key_use:  # it has not read its idempotency key
             cause = f"{type(exc).__name__}: {_failures.text(exc)}"
-            exc = _caused_by(exc, _errors.EffectUnknown(f"{self.target.name} {doubt} ({cause})"))
+            exc = self._unknown_outcome(context, exc, f"{doubt} ({cause})")
         error = describe(exc, self.target, context.has_had_effect)
         if doubt and error["kind"] not in ("unknown", "refused"):
             error["kind"] = "doubt"
+        elif is_observed and error["kind"] == "other":
+            error["kind"] = "no_effect"
         return error
 
-    def _explain_doubt(self, context: Context, exc: BaseException) -> str:
-        traffic = self.traffic
-        if traffic is None or context.has_had_effect or isinstance(exc, _errors.EffectUnknown):
-            return ""
+    def _judge(self, context: Context, exc: BaseException) -> tuple[str, bool]:
+        """Returns why the outcome is unknown or "", and whether it was seen to have no effect."""
+        if self.traffic is None or context.has_had_effect or isinstance(exc, _errors.EffectUnknown):
+            return "", False
         try:
             from coflux import _doubt
 
             module = self.target.fn.__module__ or ""
-            return _doubt.Attempt(exc, traffic, module, context.owns_process).explain()
+            attempt = _doubt.Attempt(exc, self.traffic, module, context.owns_process)
+            doubt = attempt.explain()
+            return doubt, not doubt and attempt.is_observed()
         except Exception as problem:  # for example, it is out of memory or descriptors
-            return f"failed, and its requests could not be checked because of {problem!r}"
+            return f"failed, and its requests could not be checked because of {problem!r}", False
 
-    def _unknown_outcome(self, context: Context, refusal: Exception) -> Exception:
+    def _unknown_outcome(self, context: Context, cause: BaseException, reason: str) -> Exception:
+        """Returns an EffectUnknown with advice, which core.describeKeyInDoubt replaces."""
         from shlex import quote
 
         step = context.execution_id.rpartition(":")[0]
         key = "-- " * self.key.startswith("-") + quote(self.key)
         generation = f"--generation {self.generation} " if self.generation else ""
         unknown = _errors.EffectUnknown(
-            f"{self.target.name} was refused ({refusal}), but an earlier attempt with the key"
-            f' "{self.key}" may have had its effect.\nFind out what has happened. If it has had its'
+            f"{self.target.name} {reason}.\nFind out what has happened. If it has had its"
             f" effect, provide its result with 'coflux runs repair {step} --value VALUE'. If it has"
             f" had none, run: coflux once forget --undone {generation}{key}"
         )
-        return _caused_by(refusal, unknown)
+        return _caused_by(cause, unknown)
 
 
 def _caused_by(cause: BaseException, exc: Exception) -> Exception:

@@ -48,6 +48,10 @@ def bug():
     return {}["id"]
 
 
+def time_out():
+    raise TimeoutError
+
+
 def refuse():
     raise cf.EffectRefused("declined")
 
@@ -131,6 +135,7 @@ class DoubtTest(unittest.TestCase):
 
         for *steps, reason in [
             [bug, "unexpected exception"],
+            [write, time_out, "reported a lost response"],
             ["POST 0", "no response to its POST request to 127.0.0.1"],
             ["GET 0", "no response to its GET"],
             ["POST 0", "POST down", "no response"],

@@ -69,7 +69,8 @@ func (o *SubmitOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringArrayVarP(&o.Named, "arg", "a", nil, "pass an argument by name, as `NAME=VALUE` (repeatable)")
 	f.BoolVar(&o.noWait, "no-wait", false, "return right after submitting, and print 'Workflow submitted (run: ID).', or the equivalent JSON with -o json")
 	f.BoolVar(&o.result, "result", false, "print the workflow's result as JSON, and nothing else, on stdout")
-	f.StringVar(&o.idempotencyKey, "idempotency-key", "", "return the run that was submitted with this `KEY` within the last 24 hours, if there is one")
+	f.StringVar(&o.idempotencyKey, "idempotency-key", "",
+		"return the workflow's run that was submitted with this `KEY` within the last 24 hours, if there is one")
 	f.Var((*human.SecondsFlag)(&o.delay), "delay", "start after this many `SECONDS`, or a duration such as 5m, instead of the workflow's own delay")
 	f.StringVar(&o.at, "at", "", "start at `TIME`, and return immediately: 18:30, 2h (from now), 'tomorrow 8:00', '2026-12-24 18:30' in local time, or with a time zone, 2026-12-24T18:30:00Z")
 	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the run and everything it calls, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")

@@ -130,13 +130,9 @@ func TestOnceWarnings(t *testing.T) {
 		}
 	}
 
-	warns("", "once/pay", "shared")
-	warns(`renamed shares the key "charge:shared" with charge`, "once/pay_renamed", "shared")
 	warns("", "once/pay_amount", "19.90")
 	n.ExpectCLI("", "submit", "once/pay_amount", "19.90")
 	warns("trailing zeros", "once/pay_amount", "19.9")
-	warns("", "once/pay", "declined")
-	warns("has raised an exception", "once/pay", "declined")
 	warns("", "once/saga", "s")
 	warns("once forget --undone --generation 1 'saga:s'", "once/saga", "s")
 	n.ExpectCLI("generation 2", "once", "forget", "--undone", "saga:s")

@@ -60,8 +60,8 @@ def charge(order, cents, currency="EUR"):
 
 
 @task(once="charge:{id}", cache=True, reuse_process=True)
-def renamed(id, amount):
-    note(id, "renamed")
+def other(id, amount):
+    note(id, "other")
     return Receipt(amount)
 
 
@@ -77,8 +77,8 @@ def pay_strictly(order):
 
 
 @workflow
-def pay_renamed(order):
-    return renamed(order, 5).cents
+def pay_other(order):
+    return other(order, 5).cents
 
 
 @coflux.stub("once", name="charge")
@@ -215,7 +215,8 @@ func TestOnceTasks(t *testing.T) {
 	first := submit("pay", "a")
 	n.ExpectResult(first, "5")
 	n.ExpectResult(submit("pay_strictly", "a"), "5")
-	n.ExpectResult(submit("pay_renamed", "a", "--refresh"), "5")
+	n.ExpectResult(submit("pay", "a", "--refresh"), "5")
+	n.AwaitFailure(submit("pay_other", "a"), `OnceError.*charge:a.* belongs to charge`)
 	n.ExpectCLI("", "runs", "rerun", first+":2")
 	different := submit("pay", "a", "6")
 	n.AwaitFailure(different, "OnceError.*different arguments: cents ")

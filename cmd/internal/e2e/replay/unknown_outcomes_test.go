@@ -281,7 +281,13 @@ func TestUnknownOutcomeStopsRun(t *testing.T) {
 func TestDoubtfulExceptionStopsRun(t *testing.T) {
 	t.Parallel()
 	s := startSagaShop(t)
-	for how, effects := range map[string]string{"reset": "charge", "reset with key": "charge charge", "late bug": "charge"} {
+	cases := map[string]string{
+		"reset":          "charge",
+		"reset with key": "charge charge",
+		"late bug":       "charge",
+		"early bug":      "charge",
+	}
+	for how, effects := range cases {
 		run := e2e.SubmitNoWait(s.Node, "shop/retrying", s.log, how)
 		s.AwaitFailure(run, "the outcome of a call is unknown")
 		s.expectEffects(effects)
@@ -289,7 +295,7 @@ func TestDoubtfulExceptionStopsRun(t *testing.T) {
 		s.ExpectResult(run, `"paid"`)
 		s.expectEffects("ship")
 	}
-	s.ExpectResult(e2e.SubmitNoWait(s.Node, "shop/retrying", s.log, "early bug"), `"released"`)
+	s.ExpectResult(e2e.SubmitNoWait(s.Node, "shop/retrying", s.log, "error"), `"released"`)
 	s.expectEffects("charge charge release")
 
 	// Each cause has its own group, so that a bad deploy does not hide behind an earlier crash.

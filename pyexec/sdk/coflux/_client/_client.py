@@ -428,7 +428,7 @@ class Client(ScheduleMethods):
     def with_key(self, key: str) -> Client:
         """Returns a client with a run key.
 
-        All submissions with that key within 24 hours share one run, even across processes.
+        A workflow's submissions with that key within 24 hours share one run, even across processes.
 
         key: any string, for example the date of a report.
         """

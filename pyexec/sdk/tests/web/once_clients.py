@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from coflux import Retries, task, workflow
+from coflux import EffectRefused, Retries, task, workflow
 
 TIMEOUT = 60
 AUTHORITY = str(Path(__file__).with_name("authority.txt"))
@@ -27,6 +27,11 @@ def by_requests(url, **options):
     import requests
 
     requests.post(url, "x", timeout=TIMEOUT, verify=AUTHORITY, **options).raise_for_status()
+
+
+def by_expired_card(url):
+    by_requests(url)
+    raise EffectRefused("the card has expired")
 
 
 def by_proxy(url):

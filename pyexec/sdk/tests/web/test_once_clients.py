@@ -221,6 +221,11 @@ def test_tls(pay, client, fault):
     assert "got no response to its POST" in error if fault == "crashes" else not error
 
 
+def test_decline_after_an_outage(pay):
+    with pytest.raises(coflux.EffectRefused):
+        pay("by_expired_card", "down")
+
+
 def test_proxy_that_cannot_open_a_tunnel(pay):
     def refuse(provider, connection, lines, fault):
         attempts.append(fault)
