@@ -44,6 +44,11 @@ class Attempt:
         has_only_written = self._traffic.has_written_file and not self._has_made_requests()
         return not (has_only_written or self._explain_requests() or self._explain_unobserved())
 
+    def has_replaced_error(self) -> bool:
+        """Reports whether the task has raised its own exception "from None"."""
+        exc = self._exc
+        return exc.__suppress_context__ and exc.__cause__ is None and self._is_deliberate(exc)
+
     def _has_made_requests(self) -> bool:
         return (
             bool(self._requests or self._traffic.has_tried_to_connect) or self._failed_in_psycopg()
@@ -127,6 +132,8 @@ class Attempt:
             return "failed with an unexpected exception, possibly after its effect"
         if isinstance(self._exc, (TimeoutError, ConnectionResetError, ConnectionAbortedError)):
             return "reported a lost response"
+        if self._owns_process and self._traffic.drivers.may_have_used_inherited():
+            return "failed, and may have used a connection that was already open"
         drivers = _drivers.find_loaded()
         return _describe_driver(drivers[0]) if drivers else ""
 

@@ -50,10 +50,15 @@ class Drivers:
     def has_changed_database(self) -> bool:
         return any(_database_version(path) != old for path, old in self._databases.items())
 
+    def may_have_used_inherited(self) -> bool:
+        """Reports whether anything may have been sent on a connection that was already open."""
+        now = _open_connections()
+        return any(sent is None or now.get(key) != sent for key, sent in self._sockets.items())
+
     def find_used(self, observed_sockets: set[int]) -> str:
         """Returns a loaded driver if there is a sign that the attempt has used it, or ""."""
         drivers = find_loaded()
-        if drivers and (self._sockets | _open_connections()) - observed_sockets:
+        if drivers and {*self._sockets, *_open_connections()} - observed_sockets:
             return drivers[0]
         used = {name.partition(".")[0] for name in sys.modules.keys() - self._modules}
         if drivers:
@@ -91,24 +96,35 @@ def _descriptors(kind: int) -> list[int]:
     return found
 
 
-def _open_connections() -> set[int]:
-    """Returns the inodes of the sockets that lead to other programs."""
+def _open_connections() -> dict[int, bytes | None]:
+    """Maps the inode of each socket that leads to another program to its _segments_sent."""
     import _socket
 
-    found = set()
-    for fd in _descriptors(stat.S_IFSOCK):
-        # Otherwise, a default timeout would make the descriptor non-blocking.
-        if _socket.getdefaulttimeout() is not None:
-            found.add(inode(fd))
-            continue
-        try:
-            sock = _socket.socket(fileno=fd)
-        except OSError:  # another thread has closed it
-            continue
-        if not is_socket_pair(sock):
-            found.add(inode(fd))
-        sock.detach()
+    found = {}
+    timeout = _socket.getdefaulttimeout()
+    _socket.setdefaulttimeout(None)  # it would make the descriptors non-blocking
+    try:
+        for fd in _descriptors(stat.S_IFSOCK):
+            try:
+                sock = _socket.socket(fileno=fd)
+            except OSError:  # another thread has closed it
+                continue
+            if sock.type == _socket.SOCK_STREAM and not is_socket_pair(sock):
+                found[inode(fd)] = _segments_sent(sock)
+            sock.detach()
+    finally:
+        _socket.setdefaulttimeout(timeout)
     return found
+
+
+def _segments_sent(sock: Any) -> bytes | None:
+    """Returns tcpi_data_segs_out, or None if the socket has no such counter."""
+    import _socket
+
+    try:
+        return sock.getsockopt(_socket.IPPROTO_TCP, getattr(_socket, "TCP_INFO"), 160)[156:] or None
+    except (OSError, AttributeError):
+        return None
 
 
 def _open_databases() -> list[str]:

@@ -84,6 +84,11 @@ class Claim:
             module = self.target.fn.__module__ or ""
             attempt = _doubt.Attempt(exc, self.traffic, module, context.owns_process)
             doubt = attempt.explain()
+            if doubt and not context.reports_key_use and attempt.has_replaced_error():
+                return (
+                    "",
+                    False,
+                )  # a repetition is safe, and the task has chosen what its callers get
             return doubt, not doubt and attempt.is_observed()
         except Exception as problem:  # for example, it is out of memory or descriptors
             return f"failed, and its requests could not be checked because of {problem!r}", False

@@ -5,13 +5,14 @@ from __future__ import annotations
 import re
 from enum import Enum
 
-_REQUEST_LINE = re.compile(rb"([A-Z]+) \S+ HTTP/1\.[01]\r\n")
+_REQUEST_LINE = re.compile(rb"([A-Z]+) (\S+ HTTP/1\.[01]\r\n|\S{8192})")
 _HOST = re.compile(rb"\r\nhost: *([\w.:\[\]-]+)\r\n", re.IGNORECASE)
 _INTERIM_RESPONSES = re.compile(rb"(HTTP/1\.[01] 10[023].*?\r\n\r\n)*", re.DOTALL)
 _STATUS_LINE = re.compile(rb"HTTP/1\.[01] ([2-5]\d\d|101)")
 # OAuth, AWS STS and the instance roles of EC2.
 _TOKEN_REQUEST = re.compile(
-    rb'(^|[&\n])(grant_type=|Action=AssumeRole|(?i:x-aws-ec2-metadata-token-ttl))|"grant_type":'
+    rb'((^|[&\n])grant_type=|"grant_type": ?")(client_credentials|refresh_token|password|urn)'
+    rb"|(^|[&\n])(Action=AssumeRole|(?i:x-aws-ec2-metadata-token-ttl))"
 )
 _SMTP_GREETING = re.compile(rb"(ehlo|helo) \S+\r\n", re.IGNORECASE)
 _SMTP_COMMAND = re.compile(rb"(ehlo|helo|mail|rcpt|data|rset|noop|quit)\b", re.IGNORECASE)

@@ -170,6 +170,16 @@ class DoubtTest(unittest.TestCase):
         self.assertEqual(self.explain(lambda: post(503), decline), "")
         self.assertIn("status 200", self.explain(lambda: post(200), decline))
 
+    @unittest.skipUnless(hasattr(socket, "TCP_INFO"), "needs the counters of Linux")
+    def test_inherited_connection_that_python_does_not_write_to(self):
+        def post():
+            os.write(sock.fileno(), b"POST /")
+
+        with socket.create_server(("127.0.0.1", 0)) as server:
+            with socket.create_connection(server.getsockname()) as sock:
+                self.assertEqual(self.explain(decline, owns_process=True), "")
+                self.assertIn("already open", self.explain(post, decline, owns_process=True))
+
     def test_connection_that_python_does_not_write_to(self):
         def post():
             with socket.create_connection(self.server.server_address) as sock:
@@ -204,7 +214,7 @@ class DoubtTest(unittest.TestCase):
     def test_native_drivers(self):
         self.assertIn("may have used email", self.explain(decline, drivers=["email"]))
         self.assertIn("may have used sqlite3", self.explain("POST down", drivers=["sqlite3"]))
-        with mock.patch.object(_drivers, "_open_connections", set):
+        with mock.patch.object(_drivers, "_open_connections", dict):
             self.assertEqual(self.explain("POST down", drivers=["email"]), "")
         self.assertIn("may have used email", self.explain("POST down", drivers=["email"]))
 
@@ -251,6 +261,8 @@ class ProtocolTest(unittest.TestCase):
             [post, b"<HTTP/1.1 200 OK\r\n\r\n", b"<HTTP/1.1 400 in the body", ["accepted"]],
             [post, post, b"<HTTP/1.1 400 No\r\n", ["lost", "refused"]],
             [post, b"<HTTP/1.1 101 Switching\r\n", b"frame", ["unclear", "lost"]],
+            [post, b"<HTTP/1.1 401 No\r\n", b"POST /" + b"x" * 9000, ["refused", "lost"]],
+            [post, b'{"grant_type": "stock"}', ["lost"]],
             [*tunnel, []],
             [*tunnel, post, ["lost"]],
             [b"PRI * HTTP/2.0\r\n", b"<HTTP/1.1 400 No\r\n", ["unclear"]],
