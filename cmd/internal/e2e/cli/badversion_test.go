@@ -13,8 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// billingModule takes the directory of effects, and whether it is the bad version. That has other code
-// for price, slow_price, bill and charge.
+// billingModule takes the directory of effects, and whether it is the bad version.
 const billingModule = `
 import os, time
 import coflux
@@ -98,6 +97,50 @@ def plain():
 @workflow(durable=True)
 def slow():
     bill("slow", slow_price())
+
+@task
+def discount():
+    if BAD:
+        raise KeyError("discount")
+    return 10
+
+@task
+def label(amount):
+    record(f"label {amount} {BAD}")
+
+@workflow(durable=True)
+def handled():
+    try:
+        off = discount()
+    except KeyError:
+        off = 0
+    bill("handled", 100 - off)
+
+@workflow(durable=True)
+def labeled():
+    amount = price("labeled")
+    label(amount)
+    mail(amount)
+    bill("labeled", amount)
+
+@workflow(durable=True)
+def continued(again=True):
+    if again:
+        coflux.continue_as_new(False)
+    bill("continued", price("continued"))
+
+@workflow(durable=True, strict=False)
+def lenient():
+    try:
+        continued()
+    except KeyError:
+        raise
+    except Exception:
+        record("compensated")
+
+@workflow(durable=True)
+def archived():
+    bill("archived", estimate("archived"))
 `
 
 type billing struct{ outage }
@@ -178,4 +221,38 @@ func TestRollbackStopsRunsInProgress(t *testing.T) {
 	b.awaitRetries(1)
 	b.n.ExpectCLI("^2 runs retried", "failures", "retry", "--accept", rollback, "--yes", "--repeat-steps")
 	b.awaitEffects("bill a 50", "bill slow 50", "started", "started")
+}
+
+func TestRecomputingChangesLaterCalls(t *testing.T) {
+	t.Parallel()
+	b := billing{outage{T: t, m: e2e.StartMesh(t, 1, "--archive-after", "1s")}}
+	b.n = b.m.Leader()
+	b.m.Write("effects", "")
+	b.deploy("False")
+	b.deploy("True")
+	runs := map[string]string{}
+	for _, workflow := range []string{"handled", "labeled", "lenient", "archived"} {
+		runs[workflow] = e2e.SubmitNoWait(b.n, "billing/"+workflow)
+		b.n.ExpectFailure("currency", "runs", "result", runs[workflow])
+	}
+	e2e.Await(t, e2e.WaitTimeout, func() string {
+		if packed := b.m.PackedRuns(b.n); packed < 7 {
+			return fmt.Sprintf("%d runs are archived", packed)
+		}
+		return ""
+	})
+	b.n.ExpectCLI("", "rollback", "shop")
+	b.n.ExpectFailure("again: discount", "runs", "rerun", runs["handled"])
+	rollback := b.awaitStops(1)
+	b.n.ExpectFailure("again: label, price", "runs", "rerun", runs["labeled"])
+	b.n.ExpectFailure("again: price, and any later call", "runs", "rerun", runs["lenient"])
+	b.n.ExpectFailure("again: estimate.*, price, quote", "runs", "rerun", runs["archived"])
+	for _, workflow := range []string{"handled", "lenient", "archived"} {
+		b.n.ExpectCLI("", "runs", "rerun", "--accept", rollback, "--repeat-steps", runs[workflow])
+	}
+	// The list had label, but not mail, whose code is unchanged.
+	b.n.ExpectFailure(`now: +mail\(50\)`, "runs", "rerun", "--accept", rollback, "--repeat-steps", runs["labeled"])
+	b.n.ExpectCLI("", "runs", "rerun", "--reuse", "mail", runs["labeled"])
+	b.awaitEffects("bill archived 50", "bill continued 50", "bill handled 90", "bill labeled 50",
+		"label 50 False", "label 5000 True", "mail 5000", "mail archived")
 }
