@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
@@ -212,5 +213,67 @@ func TestReplayOnBadVersionStopsUnlessItWasLeftThere(t *testing.T) {
 		if got := r.OK(rig.Call("S1", rig.Next(root, 1), 1)); (got.Stop != "") != isWithdrawn {
 			t.Errorf("withdrawn %v: %+v", isWithdrawn, got)
 		}
+	}
+}
+
+func TestCheckpointDoesNotHideBadResult(t *testing.T) {
+	t.Parallel()
+	for _, makesCall := range []bool{false, true} {
+		r := newBacklogRig(t, "{}")
+		root := r.started(durable)
+		r.OK(rig.ReportValue("S1", r.task(root), "5000"))
+		total := core.CheckpointWrite{Name: "total", Value: &state.Value{Data: []byte("5000")}}
+		r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: root, Writes: []core.CheckpointWrite{total}})
+		r.fail(root)
+		r.deployWithHashes("good", 1, "right")
+		replay := func(reuse string) *state.Result {
+			run := state.ExtractRunID(root)
+			r.OK(&repair.RetryRun{Workspace: r.w, Run: run, EndedBy: r.Now, Reuse: reuse, RepeatSteps: true})
+			root = rig.Next(root, 1)
+			if makesCall {
+				r.DurableCall(root, 1, "5000", 0)
+			}
+			r.OK(rig.ReportValue("S1", root, "5000"))
+			return r.Execution(root).Result
+		}
+		stop := core.StopOf(replay(""))
+		if !stop.IsAtBadResult() || replay(stop.Shared).Type != state.ResultValue {
+			t.Errorf("with a call: %v: it has not stopped exactly once", makesCall)
+		}
+	}
+}
+
+func TestRecomputeManyResults(t *testing.T) {
+	heavy.Skip(t)
+	t.Parallel()
+	const count = 10_000
+	r := newBacklogRig(t, "{}")
+	r.ServeBundles("S1", r.w, "bad")
+	root := r.submit(durable)
+	callAll := func() (last string) {
+		for i := range count {
+			last = r.DurableCall(root, int64(i+1), strconv.Itoa(i), 0)
+			r.OK(rig.ReportValue("S1", last, "1"))
+		}
+		return last
+	}
+	last := callAll()
+	r.fail(root)
+	r.deployWithHashes("good", 1, "right")
+	retry := &repair.RetryRun{Workspace: r.w, Run: state.ExtractRunID(root), EndedBy: r.Now, RepeatSteps: true}
+	r.OK(retry)
+	r.DurableCall(rig.Next(root, 1), 1, "0", 0)
+	stop := r.Execution(rig.Next(root, 1)).Result
+	if !strings.Contains(stop.Error.Message, "task (10000 times)") {
+		t.Error(stop.Error.Message)
+	}
+	retry.Accept = core.StopOf(stop).Shared
+	r.OK(retry)
+	root = rig.Next(root, 2)
+	if h := calls.HistoryOf(r.Store.View(), r.Execution(root)); len(h.ChangedCalls) > 0 {
+		t.Errorf("the replay owes %d calls", len(h.ChangedCalls))
+	}
+	if got := callAll(); got != rig.Next(last, 1) {
+		t.Errorf("the last call has got %s", got)
 	}
 }

@@ -77,7 +77,7 @@ func (m *Mover) stepObstacle(e *state.Execution, move *state.CodeMove) *core.Err
 		return core.Refuse(CodeFunctionMissing, "the other version lacks %s", name)
 	case change.Once:
 		return core.Refuse(CodeOnceChanged, "%s has another once= key there, so its effect could repeat", name)
-	case hasOwnCheckpoint(m.view, e):
+	case core.HasOwnCheckpoint(m.view, e):
 		return core.Refuse(CodeCheckpoint, "%s has a checkpoint, which the other version may read differently", name)
 	}
 	if change.Parameters {
@@ -137,10 +137,6 @@ func (m *Mover) callWithOtherKey(run *state.Run, move *state.CodeMove) string {
 		}
 	}
 	return ""
-}
-
-func hasOwnCheckpoint(v *state.View, e *state.Execution) bool {
-	return slices.ContainsFunc(core.Checkpoints(v, e), func(c core.CheckpointWrite) bool { return core.IsProgressCheckpoint(c.Name) })
 }
 
 // changedParameters returns why the arguments of e may not fit a function with other parameters, or nil.

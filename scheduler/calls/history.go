@@ -22,6 +22,9 @@ type History struct {
 	// ChangedCalls are the other earlier calls that may have had an effect. A strict attempt owes
 	// them too. Any other may omit those that it has not made since a change.
 	ChangedCalls []ChangedCall `codec:"d,omitempty"`
+	// Recomputed has the targets of the earlier calls that a user has allowed to repeat, because their results
+	// are bad. They are not among ChangedCalls.
+	Recomputed []string `codec:"b,omitempty"`
 	// RenewedCalls take a stream or a handle that a replay gets anew, so they match no later call.
 	RenewedCalls []RecordedCall `codec:"e,omitempty"`
 	// Change is what has changed since the earlier calls, such as ChangeOfCode.

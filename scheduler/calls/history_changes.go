@@ -259,8 +259,12 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 		hasEffect := changed.addEffects(v, call.Run, steps, isOld)
 		// Version 0.6.0 let a new call replace a failed one once a call with memo=False had another result.
 		wasReplaced := changed.renewable && c.madeIn[call.Number] < c.renewedIn && !v.Run(e.Run).SafeDefaults
-		if hasEffect && !wasReplaced && !core.IsReplacedByRecomputation(v, call.Step, e) {
+		switch {
+		case !hasEffect || wasReplaced:
+		case !core.IsReplacedByRecomputation(v, call.Step, e):
 			h.ChangedCalls = append(h.ChangedCalls, changed)
+		case !slices.Contains(h.Recomputed, call.Target):
+			h.Recomputed = append(h.Recomputed, call.Target)
 		}
 	}
 }

@@ -96,6 +96,9 @@ func (r *SubmitStep) Submit(d *core.Decision, parent *state.Execution, parentErr
 	if err != nil {
 		return core.Response{}, err
 	}
+	if stop := d.StopAtCheckpoint(parent); stop != "" {
+		return core.Response{Stop: stop}, nil
+	}
 	existing := match(d, c)
 	if existing == nil {
 		return startCall(d, c)

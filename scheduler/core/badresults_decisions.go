@@ -184,6 +184,10 @@ func describeBadResult(v *state.View, e *state.Execution, result BadResult) stri
 	if kept != "" {
 		lines = append(lines, "It keeps these results, to protect calls with once= or restart=False: "+kept+".")
 	}
+	if HasOwnCheckpoint(v, e) {
+		lines = append(lines, "It does not change the checkpoints of "+e.Target+", "+
+			"or repeat the calls that they skip. If those matter, submit a new run instead.")
+	}
 	return strings.Join(append(lines,
 		fmt.Sprintf("To keep the results, run 'coflux runs rerun --reuse %s %s'.", id, e.Run),
 		fmt.Sprintf("To recompute them, run 'coflux runs rerun --accept %s --repeat-steps %s'.", id, e.Run),
@@ -207,6 +211,35 @@ func (d *Decision) StopAtBadResult(e *state.Execution, result BadResult, obstacl
 	d.Emit(EventAbort, e.Session, e.ID())
 	d.cancelCallsWithBadInputs(e)
 	return message
+}
+
+// StopAtCheckpoint is like StopAtBadResult for a replay that is about to make its first call or to return. Its
+// checkpoints may have been computed from bad results whose calls it skips. It returns "" if e may continue.
+func (d *Decision) StopAtCheckpoint(e *state.Execution) string {
+	if e.Attempt == 1 || !ChecksBadResults(&d.View, e) || hasMadeCall(&d.View, e) || !HasOwnCheckpoint(&d.View, e) {
+		return ""
+	}
+	f := newBadResultFinder(&d.View, e)
+	f.visitReplay(e.ID().StepID(), map[state.StepID]bool{})
+	if i := slices.IndexFunc(f.found, func(r BadResult) bool { return !r.Recomputes }); i >= 0 {
+		return d.StopAtBadResult(e, f.found[i], nil)
+	}
+	return ""
+}
+
+func hasMadeCall(v *state.View, e *state.Execution) bool {
+	for range v.Children(e.ID()) {
+		return true
+	}
+	for range v.Hits(e.ID()) {
+		return true
+	}
+	return false
+}
+
+// HasOwnCheckpoint reports whether the function of e has written a checkpoint.
+func HasOwnCheckpoint(v *state.View, e *state.Execution) bool {
+	return slices.ContainsFunc(Checkpoints(v, e), func(c CheckpointWrite) bool { return IsProgressCheckpoint(c.Name) })
 }
 
 // stopReplaysAwaiting stops the replays that have reused a call before its execution e has returned a bad

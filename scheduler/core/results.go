@@ -43,6 +43,9 @@ func (r *ReportResult) Decide(d *Decision) (Response, error) {
 		d.Finish(e, &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"})
 		return Response{}, nil
 	}
+	if (r.Continue != nil || r.Result.Type == state.ResultValue) && d.StopAtCheckpoint(e) != "" {
+		return Response{}, nil
+	}
 	if r.Continue != nil && e.Interruption != nil {
 		d.Finish(e, &state.Result{Type: state.ResultValue})
 		return Response{}, nil

@@ -37,6 +37,12 @@ func (a *Attempt) acceptsCall(c *Call) bool {
 	return len(shown) > 0
 }
 
+// replacesBadResult reports whether a user has allowed all unmatched calls of c's target to repeat, so that c
+// may take the place of one with other arguments.
+func (a *Attempt) replacesBadResult(c *Call) bool {
+	return slices.Contains(a.recomputed, c.Target) && a.owed.byTarget[c.Target]+a.changed.byTarget[c.Target] == 0
+}
+
 // acceptsOperation is like acceptsCall for a question or an event.
 func (a *Attempt) acceptsOperation(o *Operation) bool {
 	if len(a.accepted) == 0 {

@@ -20,6 +20,8 @@ type Attempt struct {
 	reusable    []calls.ChangedCall // the rest of calls.History.Reusable
 	// accepted has what was recorded in each accepted difference, by the hash of the new call.
 	accepted map[string][]string
+	// recomputed is as in calls.History.
+	recomputed []string
 	// blockedOn is the latest argument of Blocked, until the process makes another request.
 	blockedOn []int64
 	// ahead and sized are the CallHints of the latest call that does not continue a map. LeaveMaps sets
@@ -45,7 +47,7 @@ func New(run, target string, h *calls.History) *Attempt {
 		Strict: h.Strict, run: run, target: target,
 		operations: newOperations(h.Journal, h.Strict), owed: newOwedCalls(h), changed: newChangedCalls(h),
 		reusable: slices.Clone(h.Reusable), accepted: parseAccepted(h.Accepted), undecided: map[string]int{},
-		mapped: map[string]bool{}, threaded: map[string]bool{},
+		mapped: map[string]bool{}, threaded: map[string]bool{}, recomputed: h.Recomputed,
 	}
 }
 

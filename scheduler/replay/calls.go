@@ -56,7 +56,7 @@ func (a *Attempt) Call(c *Call) (d Decision) {
 }
 
 func (a *Attempt) send(d *Decision, c *Call) {
-	c.Replay.Accepted = c.Replay.Accepted || a.acceptsCall(c)
+	c.Replay.Accepted = c.Replay.Accepted || a.acceptsCall(c) || a.replacesBadResult(c)
 	if c.Replay.OnlyRecorded = a.holds(c); !c.ContinuesMap {
 		a.ahead, a.sized = c.Ahead, c.Sized
 	}

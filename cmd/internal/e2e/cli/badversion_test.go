@@ -186,7 +186,7 @@ func TestRollbackRecomputesBadResults(t *testing.T) {
 		b.n.ExpectFailure("currency", "submit", "billing/"+workflow)
 	}
 	kept := e2e.SubmitNoWait(b.n, "billing/checkout", `"kept"`)
-	b.n.ExpectFailure("currency", "runs", "result", kept)
+	b.n.ExpectFailure("currency", "runs", "inspect", "--wait", kept)
 	if result := b.n.CLI("rollback", "shop"); strings.Contains(result.Stderr, "warning") {
 		t.Error(result.Stderr)
 	}
@@ -233,7 +233,7 @@ func TestRecomputingChangesLaterCalls(t *testing.T) {
 	runs := map[string]string{}
 	for _, workflow := range []string{"handled", "labeled", "lenient", "archived"} {
 		runs[workflow] = e2e.SubmitNoWait(b.n, "billing/"+workflow)
-		b.n.ExpectFailure("currency", "runs", "result", runs[workflow])
+		b.n.ExpectFailure("currency", "runs", "inspect", "--wait", runs[workflow])
 	}
 	e2e.Await(t, e2e.WaitTimeout, func() string {
 		if packed := b.m.PackedRuns(b.n); packed < 7 {

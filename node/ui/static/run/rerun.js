@@ -66,7 +66,7 @@ export async function keepBadResults(workspace, run) {
 /** Resumes such a run, and runs the steps with those results again. */
 export async function recomputeBadResults(workspace, run) {
   const message = await stopMessage(workspace, run);
-  const details = message.match(/^(Recomputing runs|It keeps) .*/gm).join("\n\n");
+  const details = message.match(/^(Recomputing runs|It keeps|It does not) .*/gm).join("\n\n");
   if (await confirmAction("Recompute", "Recompute the results?", details)) {
     await postRerun(workspace, `${run}:1`, { accept: [rollbackOf(message)], repeatSteps: true });
   }
