@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +20,8 @@ import (
 type gateway struct {
 	// cancel cancels a run.
 	cancel func(run string)
+	// awaitEnd waits until an execution has ended.
+	awaitEnd func(execution string)
 
 	mu       sync.Mutex
 	accounts map[string]*account // by order
@@ -31,7 +34,13 @@ type gateway struct {
 const keyLifetime = time.Second
 
 // gatewayRequest is the body of a request.
-type gatewayRequest struct{ Order, Card, Address, Payment, Run string }
+type gatewayRequest struct {
+	Order, Card, Address, Payment, Run string
+	Cents                              int
+}
+
+// orderCents is the right amount of every order.
+const orderCents = 2500
 
 type answeredRequest struct {
 	gatewayRequest
@@ -48,7 +57,11 @@ type account struct {
 	refusesRefund bool       // the next one
 	records       []gatewayRecord
 	confirmations []gatewayRecord // one for each call
+	provider      *provider
 	guardRemoved  bool
+	isBooked      bool
+	failsBooking  bool     // the next one
+	isAtCustoms   bool     // a run has begun to wait for its clearance
 	problem       string   // a violation that the records do not show
 	log           []string // for the report of a failure
 }
@@ -71,14 +84,27 @@ func (r gatewayRecord) onceKey() string {
 	return r.action + ":" + r.Order
 }
 
-var gatewayFaults = []string{"lose-before", "lose-after", "lose-after", "stuck-after", "crash-before", "crash-after", "cancel-before", "cancel-after"}
+// gatewayFaults strike before or after the effect of a request.
+var gatewayFaults = []string{
+	"lose-before", "lose-after", "lose-after", // the connection is closed
+	"down-before", "down-after", "down-after", // and new ones are refused until the attempt has ended
+	"busy-before", "timeout-after", "stuck-after", // the response is 503, 504 or 500
+	"crash-before", "crash-after", "cancel-before", "cancel-after",
+}
+
+var actionPattern = regexp.MustCompile(`charge|ship|refund|status|guard|confirm|book|customs`)
+
+func runOf(header http.Header) string {
+	run, _, _ := strings.Cut(header.Get("Execution"), ":")
+	return run
+}
 
 func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var req gatewayRequest
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 		return // its sender was killed
 	}
-	action := strings.TrimPrefix(r.URL.Path, "/")
+	action := actionPattern.FindString(r.URL.Path)
 	if action == "status" {
 		order, _, _ := strings.Cut(req.Payment, "_")
 		fmt.Fprintf(w, `{"shipped": %t}`, slices.ContainsFunc(g.effects(order, "ship"), func(r gatewayRecord) bool { return r.Payment == req.Payment }))
@@ -88,19 +114,47 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, `{"charged": %t}`, g.answerWithoutFaults(action, req, r.Header.Get("Reference")))
 		return
 	}
+	if action == "customs" {
+		g.update(req.Order, func(a *account) { a.isAtCustoms = true })
+		fmt.Fprint(w, "{}")
+		return
+	}
+	if action == "book" {
+		g.book(w, req.Order)
+		return
+	}
 	answer, fault := g.answer(action, req, r.Header)
 	switch kind, _, _ := strings.Cut(fault, "-"); kind {
 	case "lose":
 		panic(http.ErrAbortHandler)
 	case "crash":
 		w.Header().Set("Crash", "yes")
+		fmt.Fprint(w, "{}")
+	case "down":
+		execution := r.Header.Get("Execution")
+		g.account(req.Order).provider.crash(func() { g.awaitEnd(execution) })
+	case "busy", "timeout":
+		w.WriteHeader(map[string]int{"busy": http.StatusServiceUnavailable, "timeout": http.StatusGatewayTimeout}[kind])
+		fmt.Fprint(w, `{"error": {"message": "try again"}}`)
 	case "cancel":
-		g.cancel(r.Header.Get("Run"))
+		g.cancel(runOf(r.Header))
 		<-r.Context().Done()
 	default:
 		w.WriteHeader(answer.status)
-		fmt.Fprintf(w, `{"id": %q, "error": "refused"}`, answer.id)
+		fmt.Fprintf(w, `{"id": %q, "error": {"message": "refused"}}`, answer.id)
 	}
+}
+
+// book records that an order was booked, unless that fails.
+func (g *gateway) book(w http.ResponseWriter, order string) {
+	g.update(order, func(a *account) {
+		if a.failsBooking {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+		a.isBooked = a.isBooked || !a.failsBooking
+		a.failsBooking = false
+	})
+	fmt.Fprint(w, "{}")
 }
 
 // answerWithoutFaults records a confirmation, or reports whether the guard of a run lets it return.
@@ -145,6 +199,14 @@ func (g *gateway) answer(action string, req gatewayRequest, header http.Header) 
 		fault = gatewayFaults[a.random.IntN(len(gatewayFaults))]
 		a.faults--
 	}
+	// boto3 would repeat the effect by itself, which no engine can prevent.
+	isRepeatable := slices.Contains([]string{"lose-after", "timeout-after", "stuck-after"}, fault)
+	if isRepeatable && strings.HasPrefix(req.Order, "boto3") {
+		fault = "down-after"
+	}
+	if action == "charge" && req.Cents != orderCents {
+		a.problem = fmt.Sprintf("it was charged %d cents", req.Cents)
+	}
 	if action == "refund" && a.faults > 0 && a.random.IntN(3) == 0 {
 		a.refusesRefund = true
 		a.faults--
@@ -152,7 +214,9 @@ func (g *gateway) answer(action string, req gatewayRequest, header http.Header) 
 	if req.Card != "" && !slices.Contains([]string{"visa", "amex", "expired", "backup"}, req.Card) || action == "ship" && req.Address == "" {
 		a.problem = fmt.Sprintf("%v has its values in the wrong fields", req)
 	}
-	g.forgetIfExpiredLocked(key, header.Get("Run"))
+	if key == header.Get("Reference") { // a library's own key is never used for long
+		g.forgetIfExpiredLocked(key, runOf(header))
+	}
 	switch first, isRepeated := g.answered[key]; {
 	case strings.HasSuffix(fault, "-before"):
 	case isRepeated && first.gatewayRequest != req:
@@ -160,7 +224,7 @@ func (g *gateway) answer(action string, req gatewayRequest, header http.Header) 
 	case isRepeated:
 		answer = first
 	default:
-		answer = g.performLocked(action, req, header.Get("Reference"), header.Get("Run"))
+		answer = g.performLocked(action, req, header.Get("Reference"), runOf(header))
 		if fault == "stuck-after" { // the error is saved, like any other response
 			answer.status = http.StatusInternalServerError
 		}
@@ -168,7 +232,8 @@ func (g *gateway) answer(action string, req gatewayRequest, header http.Header) 
 			g.answered[key] = answer
 		}
 	}
-	a.log = append(a.log, fmt.Sprintf("gateway: %s %v from %s with %.6s: %d %s %s", action, req, header.Get("Run"), header.Get("Reference"), answer.status, answer.id, fault))
+	a.log = append(a.log, fmt.Sprintf("gateway: %s %v from %s with %.6s: %d %s %s",
+		action, req, header.Get("Execution"), header.Get("Reference"), answer.status, answer.id, fault))
 	return answer, fault
 }
 
@@ -197,6 +262,12 @@ func (g *gateway) update(order string, change func(*account)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	change(g.accounts[order])
+}
+
+// account returns a copy of the account of an order.
+func (g *gateway) account(order string) (result account) {
+	g.update(order, func(a *account) { result = *a })
+	return result
 }
 
 // noteStart records a time before which no task of a run has started.

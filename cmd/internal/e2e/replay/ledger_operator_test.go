@@ -19,10 +19,12 @@ var (
 	unknownOutcomeAdvice = regexp.MustCompile(`provide its result with 'coflux (runs repair \S+ --value) VALUE'. If it has had none, run: coflux (once forget --undone --generation \d+) '?([^'\s]+)`)
 	failedUndoAdvice     = regexp.MustCompile(`coflux once record --value VALUE '([^']+)'\nIf it is gone, run: coflux once forget --undone (--generation \d+)`)
 	finishAdvice         = regexp.MustCompile(`To finish it, use 'coflux runs rerun (\w+)'`)
-	startOverAdvice      = regexp.MustCompile(`run this and submit again: coflux (once forget --undone --generation \d+) '([^']+)`)
-	undoneRunAdvice      = regexp.MustCompile(`coflux runs cancel (R\w+)`)
-	sameCallAdvice       = regexp.MustCompile(`If both calls mean the same, [^\n]*'coflux (runs rerun --reuse \S+ R\w+)'`)
-	earlyReturnAdvice    = regexp.MustCompile(`remove that condition, and run 'coflux runs rerun`)
+	startOverAdvice      = regexp.MustCompile(
+		`(?:run this and submit again|remains of its work, run): coflux (once forget --undone --generation \d+) '([^']+)`,
+	)
+	undoneRunAdvice   = regexp.MustCompile(`coflux runs cancel (R\w+)`)
+	sameCallAdvice    = regexp.MustCompile(`If both calls mean the same, [^\n]*'coflux (runs rerun --reuse \S+ R\w+)'`)
+	earlyReturnAdvice = regexp.MustCompile(`remove that condition, and run 'coflux runs rerun`)
 	// After these, the run needs nothing, and the customer submits the order again if necessary.
 	finalAdvice = regexp.MustCompile(`(?i)submit a new run|Only if its effect has been undone|still running|EffectRefused`)
 )
@@ -56,7 +58,14 @@ func (s *shop) attend(o *shopOrder, run string) {
 		if result.Type == "value" || result.Type == "cancelled" {
 			return
 		}
-		if advice := sameCallAdvice.FindStringSubmatch(messages); advice != nil { // only a time or a UUID differs
+		isInDoubt := unknownOutcomeAdvice.MatchString(messages) || failedUndoAdvice.MatchString(messages)
+		o.wasInDoubt = o.wasInDoubt || isInDoubt
+		o.wasAttended = o.wasAttended || isInDoubt || !finalAdvice.MatchString(messages)
+		if advice := recomputeAdvice.FindStringSubmatch(messages); advice != nil {
+			if s.command(o.name, append(strings.Fields(advice[1]), "--no-wait")...).Status == 0 {
+				continue
+			}
+		} else if advice := sameCallAdvice.FindStringSubmatch(messages); advice != nil { // only a time or a UUID differs
 			if s.command(o.name, append(strings.Fields(advice[1]), "--no-wait")...).Status == 0 {
 				continue
 			}
@@ -100,6 +109,7 @@ func (s *shop) rerun(o *shopOrder, run string) bool {
 func (s *shop) startOver(o *shopOrder, message string) bool {
 	advice := startOverAdvice.FindStringSubmatch(message)
 	if advice != nil {
+		o.wasAttended = true
 		s.command(o.name, append(strings.Fields(advice[1]), advice[2])...)
 	}
 	return advice != nil

@@ -21,29 +21,44 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 )
 
-// TestLedgerOfShop runs examples/card-payments and variants of it. Each seed is an order: its
-// workflow, whether its receivers have idempotency keys, and its declines, refunds, redeliveries, lost
-// responses, expired keys, crashes and cancellations. Each group of orders also has a killed node or a
-// restore, after which one workflow has another signature. Every shipped order must be paid exactly once,
-// net of refunds. No run may succeed without shipping, and every order must be completed.
+// TestLedgerOfShop runs examples/card-payments and variants of it. Each seed is an order: its workflow,
+// how it sends requests, and its declines, refunds, redeliveries, lost responses, outages, expired keys,
+// unread failures, crashes and cancellations. Each group of orders also has a bad version that is rolled
+// back, or else a killed node or a restore, after which one workflow has another signature. Every shipped
+// order must be paid exactly once, net of refunds, and with the right amount. No run may succeed without
+// its work, and every order must be completed.
 func TestLedgerOfShop(t *testing.T) {
 	t.Parallel()
-	var orders, violations, deadEnds atomic.Int64
+	if e2e.LibrariesPython() == "" {
+		t.Skip("set COFLUX_TEST_PYTHON to an interpreter with boto3, httpx, requests and stripe")
+	}
+	var orders, violations, deadEnds, attended, inDoubt atomic.Int64
 	t.Cleanup(func() {
-		t.Logf("%d combinations, %d violations, %d dead ends", orders.Load(), violations.Load(), deadEnds.Load())
+		t.Logf("%d combinations, %d violations, %d dead ends; %d needed an operator, %d for an unknown outcome",
+			orders.Load(), violations.Load(), deadEnds.Load(), attended.Load(), inDoubt.Load())
 	})
-	for seeds := range slices.Chunk(ledgerSeeds(t, 3*ordersPerMesh), ordersPerMesh) {
+	for seeds := range slices.Chunk(ledgerSeeds(t, 4*ordersPerMesh), ordersPerMesh) {
 		t.Run(fmt.Sprintf("%d-%d", seeds[0], seeds[len(seeds)-1]), func(t *testing.T) {
 			t.Parallel()
-			s := startShop(t, seeds)
-			if disaster := seeds[0] / ordersPerMesh % 3; disaster == 2 {
+			group := seeds[0] / ordersPerMesh
+			s := startShop(t, seeds, group%4 == 3)
+			switch group % 4 {
+			case 0, 1:
+				s.tradeAndRestore(group%4 == 1)
+			case 2:
 				s.trade(s.killNode)
-			} else {
-				s.tradeAndRestore(disaster == 1)
+			case 3:
+				s.tradeAndRollBack(group%8 == 3)
 			}
 			s.forEachOrder(s.complete)
 			for _, o := range s.orders {
 				orders.Add(1)
+				if o.wasAttended {
+					attended.Add(1)
+				}
+				if o.wasInDoubt {
+					inDoubt.Add(1)
+				}
 				problem := s.violation(o.name)
 				if problem != "" {
 					violations.Add(1)
@@ -65,21 +80,32 @@ type shop struct {
 	*gateway
 	t      *testing.T
 	url    string
+	port   int // of the providers
 	orders []*shopOrder
 	// running is held for writing while the node is down.
 	running sync.RWMutex
 	node    *e2e.Node
 	// hasCoupons reports that shop_signature/place has its new parameter.
 	hasCoupons bool
+	isDeployed bool // instead of served with --repo
 }
 
 var shopWorkflows = []string{"shop/place", "shop/place", "shop_variants/place_with_fallback", "shop_variants/checkout",
-	"shop_variants/place_unless_charged", "shop_variants/place_with_time", "shop_variants/place_with_uuid", "shop_signature/place"}
+	"shop_variants/place_unless_charged", "shop_variants/place_with_time", "shop_variants/place_with_uuid", "shop_signature/place",
+	"shop_variants/place_and_book"}
+
+// shopSenders start the names of orders. "keyed" and "plain" use the example's client, with and without
+// idempotency keys. The others are the libraries of shop_clients.py.
+var shopSenders = []string{"keyed", "keyed", "keyed", "plain", "plain", "urllib", "requests", "httpx", "stripe", "boto3"}
 
 type shopOrder struct {
 	name, workflow string
 	random         *rand.Rand
 	last           []string // the card and the address of its last submission
+	badRun         string   // on the version that is rolled back
+	// wasAttended reports that the operator had to continue one of its runs, and wasInDoubt that they had
+	// to find out whether a call had its effect.
+	wasAttended, wasInDoubt bool
 
 	mu        sync.Mutex
 	cancelled []string // runs
@@ -100,8 +126,11 @@ func (o *shopOrder) giveUp(reason string) {
 	o.deadEnd = reason
 }
 
-func startShop(t *testing.T, seeds []int) *shop {
+func startShop(t *testing.T, seeds []int, isDeployed bool) *shop {
 	s := &shop{t: t, gateway: &gateway{accounts: map[string]*account{}, answered: map[string]answeredRequest{}, started: map[string]time.Time{}}}
+	s.isDeployed = isDeployed
+	s.port = e2e.FreePorts(t)
+	s.awaitEnd = s.awaitExecution
 	s.cancel = func(run string) {
 		s.running.RLock()
 		defer s.running.RUnlock()
@@ -109,13 +138,19 @@ func startShop(t *testing.T, seeds []int) *shop {
 	}
 	for _, seed := range seeds {
 		random := rand.New(rand.NewPCG(uint64(seed), 0))
-		o := &shopOrder{name: fmt.Sprint("keyed", seed), random: random, last: []string{"visa", "home"},
+		sender := shopSenders[random.IntN(len(shopSenders))]
+		o := &shopOrder{name: fmt.Sprint(sender, "-", seed), random: random, last: []string{"visa", "home"},
 			workflow: shopWorkflows[random.IntN(len(shopWorkflows))]}
-		if random.IntN(2) == 0 {
-			o.name, o.workflow = fmt.Sprint("plain", seed), strings.Replace(o.workflow, "shop/", "shop_variants/", 1)
+		if sender != "keyed" {
+			o.workflow = strings.Replace(o.workflow, "shop/", "shop_variants/", 1)
 		}
 		s.orders = append(s.orders, o)
-		s.accounts[o.name] = &account{random: rand.New(rand.NewPCG(uint64(seed), 1)), faults: random.IntN(4)}
+		s.accounts[o.name] = &account{
+			random:       rand.New(rand.NewPCG(uint64(seed), 1)),
+			faults:       random.IntN(4),
+			failsBooking: random.IntN(2) == 0,
+			provider:     startProvider(t, seed, s.port, s.gateway),
+		}
 	}
 	server := httptest.NewServer(s.gateway)
 	t.Cleanup(server.Close)
@@ -126,7 +161,7 @@ func startShop(t *testing.T, seeds []int) *shop {
 }
 
 func (s *shop) startNode(m *e2e.Mesh) {
-	for _, name := range []string{"shop_variants.py", "shop_signature.py"} {
+	for _, name := range []string{"shop_clients.py", "shop_variants.py", "shop_signature.py"} {
 		source, err := os.ReadFile(filepath.Join("testdata", "ledger", name))
 		m.Must(err)
 		m.Write(name, string(source))
@@ -138,9 +173,34 @@ func (s *shop) startNode(m *e2e.Mesh) {
 	copyExample(m, "card-payments/shop.py", "\nimport shop_variants\n")
 	window := "@task(once_window=" + strconv.Quote(keyLifetime.String()) + ", "
 	m.Write("shop.py", strings.NewReplacer("backoff=(1, 60)", "backoff=(0.01, 0.3)", "@task(", window).Replace(m.Read("shop.py")))
-	m.Env = append(m.Env, "SERVICES_URL="+s.url)
-	s.node = m.Add("--repo", "shop", "--repo", "shop_variants", "--repo", "shop_signature", "--concurrency", "200")
+	m.Env = append(m.Env, "SERVICES_URL="+s.url, fmt.Sprint("PROVIDER_PORT=", s.port))
+	flags := []string{"--python", e2e.LibrariesPython(), "--concurrency", "200"}
+	if !s.isDeployed {
+		s.node = m.Add(append(flags, "--repo", "shop", "--repo", "shop_variants", "--repo", "shop_signature")...)
+		m.Ready()
+		return
+	}
+	m.Write("pyproject.toml", "[tool.coflux]\nname = 'shop'\nmodules = ['shop', 'shop_variants', 'shop_signature']\n")
+	m.Env = append(m.Env, "HAS_PRICES=1")
+	s.node = m.Add(append(flags, "--path", s.t.TempDir())...)
 	m.Ready()
+	s.node.ExpectCLI("", "deploy", m.Code)
+}
+
+// awaitExecution waits until an execution has ended, or the mesh no longer knows it.
+func (s *shop) awaitExecution(execution string) {
+	run, _, _ := strings.Cut(execution, ":")
+	i := strings.LastIndex(execution, ":")
+	isRunning := func() bool {
+		s.running.RLock()
+		defer s.running.RUnlock()
+		doc, err := s.node.Client.Run(s.t.Context(), s.node.Mesh.Workspace, run)
+		attempt, ok := doc.Value.Steps[execution[:i]].Executions[execution[i+1:]]
+		return err == nil && ok && attempt.Result == nil
+	}
+	for isRunning() {
+		time.Sleep(200 * time.Millisecond)
+	}
 }
 
 // addCoupons inserts a parameter before the card, while the node is down.
@@ -167,7 +227,7 @@ func (s *shop) submit(o *shopOrder) string {
 	s.running.RLock()
 	defer s.running.RUnlock()
 	module, target, _ := strings.Cut(o.workflow, "/")
-	arguments, now := []any{o.name, 2500, o.last[0], o.last[1]}, time.Now()
+	arguments, now := []any{o.name, orderCents, o.last[0], o.last[1]}, time.Now()
 	if s.hasCoupons && module == "shop_signature" {
 		arguments = slices.Insert(arguments, 2, any("none"))
 	}
@@ -192,6 +252,8 @@ func (s *shop) await(o *shopOrder, run string) (result *client.Result, messages 
 		messages = strings.Join(append(s.warnings(run), result.Error.Type+": "+result.Error.Message), "\n")
 	} else if result.Type == "value" && len(s.effects(o.name, "ship")) == 0 {
 		s.update(o.name, func(a *account) { a.problem = "run " + run + " has succeeded without shipping it" })
+	} else if result.Type == "value" && strings.HasSuffix(o.workflow, "_and_book") && !s.account(o.name).isBooked {
+		s.update(o.name, func(a *account) { a.problem = "run " + run + " has succeeded without booking it" })
 	}
 	s.logf(o.name, "%s: %s %s", run, result.Type, messages)
 	return result, messages
@@ -213,6 +275,9 @@ func (s *shop) trade(interrupt func()) {
 		}
 		for range 1 + o.random.IntN(3) {
 			o.last = []string{[]string{"visa", "amex", "expired"}[o.random.IntN(3)], []string{"home", "nowhere"}[o.random.IntN(2)]}
+			if o.random.IntN(8) == 0 {
+				s.account(o.name).provider.crash(func() { time.Sleep(keyLifetime / 2) })
+			}
 			runs := []string{s.submit(o)}
 			if o.random.IntN(4) == 0 { // a redelivery
 				runs = append(runs, s.submit(o))
@@ -293,7 +358,9 @@ func (s *shop) tradeAndRestore(resumesEarly bool) {
 	}
 	restored := e2e.NewMesh(s.t)
 	s.node.ExpectCLI("^Restored", "backup", "restore", backup, "--data-dir", filepath.Join(restored.Dir, "n1"))
+	s.running.Lock()
 	s.startNode(restored)
+	s.running.Unlock()
 	s.awaitCoupons()
 	if resumesEarly {
 		s.node.ExpectCLI("", "resume", "--hold-new-keys")

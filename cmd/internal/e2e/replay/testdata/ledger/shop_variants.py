@@ -1,23 +1,38 @@
 """Extends examples/card-payments for TestLedgerOfShop."""
 
+import json
 import os
-import signal
 import uuid
 from datetime import datetime
 from urllib.request import urlopen
 
 import services
 import shop
+import shop_clients
 
-from coflux import EffectRefused, EffectUnknown, current, task, workflow
+from coflux import (
+    EffectRefused,
+    EffectUnknown,
+    Retries,
+    State,
+    current,
+    task,
+    wait_for_event,
+    workflow,
+)
+
+# The version that is rolled back sets this.
+IS_BAD = False
 
 
 def traced_urlopen(request, timeout):
-    request.add_header("Run", current().run_id)
-    request.add_header("Reference", current()._key)  # which does not count as reading the key
+    for name, value in shop_clients.trace_headers().items():
+        request.add_header(name, value)
+    if request.selector in ("/charge", "/ship", "/refund"):
+        order = json.loads(request.data)["order"]
+        request.full_url = shop_clients.provider_url(order) + request.selector
     response = urlopen(request, timeout=600)
-    if response.headers["Crash"]:
-        os.kill(os.getpid(), signal.SIGKILL)
+    shop_clients.crash_if_asked(response.headers)
     return response
 
 
@@ -33,6 +48,8 @@ def post_without_key(action, **fields):
 
 @task(once="charge:{order}", once_compare=["cents"])
 def charge_without_key(order, cents, card):
+    if IS_BAD:
+        print("charging")  # a change that must not repeat the charge
     return post_without_key("charge", order=order, cents=cents, card=card)
 
 
@@ -48,10 +65,49 @@ def refund_without_key(order, payment):
         post_without_key("refund", order=order, payment=payment)
 
 
+# These leave it to the node to tell which errors may be retried.
+RETRIES = Retries(30, backoff=(0.05, 0.5))
+
+
+@task(once="charge:{order}", once_compare=["cents"], retries=RETRIES)
+def charge_with_library(order, cents, card):
+    return shop_clients.post("charge", order=order, cents=cents, card=card)
+
+
+@task(once="ship:{order}", retries=RETRIES)
+def ship_with_library(order, payment, address):
+    return shop_clients.post("ship", order=order, payment=payment, address=address)
+
+
+@task(once="refund:{payment}", retries=RETRIES)
+def refund_with_library(order, payment):
+    if not services.is_shipped(payment):
+        shop.forget_undone(f"charge:{order}")
+        shop_clients.post("refund", order=order, payment=payment)
+
+
+def is_mispriced(order):
+    return IS_BAD and int(order.rpartition("-")[2]) % 3 > 0
+
+
+@task
+def price(order, cents):
+    return cents * 100 if is_mispriced(order) else cents
+
+
 def sell(order, cents, cards, address):
-    charge, ship, refund = shop.charge, shop.ship, shop.refund
-    if order.startswith("plain"):
+    charge, ship, refund = charge_with_library, ship_with_library, refund_with_library
+    if order.startswith("keyed"):
+        charge, ship, refund = shop.charge, shop.ship, shop.refund
+    elif order.startswith("plain"):
         charge, ship, refund = charge_without_key, ship_without_key, refund_without_key
+    if os.environ.get("HAS_PRICES"):  # elsewhere, all calls of checkout() have once=
+        cents = price(order, cents)
+    if address == "abroad":
+        services._request("customs", {"order": order}, {})
+        wait_for_event(f"cleared {order}", timeout=None)
+    else:
+        assert not is_mispriced(order)
     for card in cards:
         try:
             payment = charge(order, cents, card)
@@ -59,6 +115,7 @@ def sell(order, cents, cards, address):
         except EffectRefused:
             if card == cards[-1]:
                 raise
+    assert not IS_BAD or is_mispriced(order)  # the others fail after a right charge
     try:
         return ship(order, payment, address)
     except EffectRefused:
@@ -79,6 +136,20 @@ def place_with_fallback(order, cents, card, address):
 @workflow(once="checkout:{order}")
 def checkout(order, cents, card, address):
     return sell(order, cents, [card], address)
+
+
+@task
+def book(order):
+    services._request("book", {"order": order}, {})
+
+
+@workflow(strict=True, concurrency={"order:{order}": 1}, keep_limits=True)
+def place_and_book(order, cents, card, address):
+    """Must not succeed, and mark the order as booked, if the call that it never reads fails."""
+    parcel = sell(order, cents, [card], address)
+    book.submit(order)
+    State(f"booked:{order}").set(True)
+    return parcel
 
 
 # The remaining workflows are not deterministic.
