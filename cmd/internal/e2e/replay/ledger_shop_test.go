@@ -90,13 +90,17 @@ type shop struct {
 	isDeployed bool // instead of served with --repo
 }
 
-var shopWorkflows = []string{"shop/place", "shop/place", "shop_variants/place_with_fallback", "shop_variants/checkout",
-	"shop_variants/place_unless_charged", "shop_variants/place_with_time", "shop_variants/place_with_uuid", "shop_signature/place",
-	"shop_variants/place_and_book"}
+var shopWorkflows = []string{
+	"shop/place", "shop/place", "shop_variants/place_with_fallback", "shop_variants/checkout",
+	"shop_variants/place_unless_charged", "shop_variants/place_with_time", "shop_variants/place_with_uuid",
+	"shop_variants/place_and_book", "shop_signature/place",
+}
 
 // shopSenders start the names of orders. "keyed" and "plain" use the example's client, with and without
 // idempotency keys. The others are the libraries of shop_clients.py.
-var shopSenders = []string{"keyed", "keyed", "keyed", "plain", "plain", "urllib", "requests", "httpx", "stripe", "boto3"}
+var shopSenders = []string{
+	"keyed", "keyed", "keyed", "plain", "plain", "urllib", "requests", "httpx", "stripe", "boto3",
+}
 
 type shopOrder struct {
 	name, workflow string
@@ -227,7 +231,8 @@ func (s *shop) submit(o *shopOrder) string {
 	s.running.RLock()
 	defer s.running.RUnlock()
 	module, target, _ := strings.Cut(o.workflow, "/")
-	arguments, now := []any{o.name, orderCents, o.last[0], o.last[1]}, time.Now()
+	arguments := []any{o.name, orderCents, o.last[0], o.last[1]}
+	now := time.Now()
 	if s.hasCoupons && module == "shop_signature" {
 		arguments = slices.Insert(arguments, 2, any("none"))
 	}

@@ -95,12 +95,16 @@ def price(order, cents):
     return cents * 100 if is_mispriced(order) else cents
 
 
-def sell(order, cents, cards, address):
-    charge, ship, refund = charge_with_library, ship_with_library, refund_with_library
+def tasks_for(order):
     if order.startswith("keyed"):
-        charge, ship, refund = shop.charge, shop.ship, shop.refund
-    elif order.startswith("plain"):
-        charge, ship, refund = charge_without_key, ship_without_key, refund_without_key
+        return shop.charge, shop.ship, shop.refund
+    if order.startswith("plain"):
+        return charge_without_key, ship_without_key, refund_without_key
+    return charge_with_library, ship_with_library, refund_with_library
+
+
+def sell(order, cents, cards, address):
+    charge, ship, refund = tasks_for(order)
     if os.environ.get("HAS_PRICES"):  # elsewhere, all calls of checkout() have once=
         cents = price(order, cents)
     if address == "abroad":
