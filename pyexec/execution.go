@@ -19,7 +19,7 @@ type execution struct {
 	job  Job
 	host Caller
 	pool *Pool
-	exec *executor // set once, before the job is written
+	exec *executor // set before the job is written
 
 	limits   confine.Limits // the node's and the target's limits combined
 	codebase *codebase      // contains its module
@@ -68,6 +68,10 @@ type execution struct {
 	files         map[string]bool // working directory files not to log; see leftover_files.go
 	createdAssets bool            // it has created assets from files
 	workDirClean  bool            // its working directory is unchanged
+
+	// mu also guards these. earlierUsage is that of a batch's dead processes, and part of usage.
+	batch               batchState
+	usage, earlierUsage Usage
 
 	streams openStreams
 
@@ -187,6 +191,7 @@ func (x *execution) end(r Result) {
 	}
 	if x.exec != nil {
 		x.host.ReleaseFiles(x.exec.hold(nil))
+		x.releaseBatchFiles()
 	}
 	x.ended = true
 	lost := !x.done && x.fenced.Load()

@@ -444,12 +444,16 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 		x.mu.Lock()
 		x.stopTimer()
 		x.mu.Unlock()
-		e.pool.requeue(x)
+		e.pool.requeue(x, Result{})
 	} else if x != nil {
 		x.logLeftRunning(s.Leftovers)
 		x.logIfNotUnwound(s)
 		x.recordExitUsage(s)
-		x.end(x.outcome(s))
+		if r := x.outcome(s); x.restartBatch(r) {
+			e.pool.requeue(x, r)
+		} else {
+			x.end(r)
+		}
 	}
 	e.removeFiles(func() { e.releaseDirs(s) })
 	close(e.exited)

@@ -56,6 +56,7 @@ var handlers = map[string]messageHandler{
 	"continue_as_new":  {handle: onContinue},
 	"execution_error":  {handle: onError},
 	"end_attempt":      {handle: onEndAttempt},
+	"batch_started":    {handle: onBatchStarted},
 	"item_timeout":     {handle: onItemTimeout},
 	"set_timeout":      {handle: onSetTimeout},
 	"log":              {handle: onLog},

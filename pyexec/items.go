@@ -24,5 +24,6 @@ type ItemFailure struct {
 func (f *ItemFailure) Result() Result {
 	failure := f.Error.toError()
 	failure.Location = f.Error.Location
+	failure.Crashed = f.Status == StatusCrashed
 	return Result{Error: failure, Timeout: f.Status == StatusTimeout}
 }

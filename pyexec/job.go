@@ -105,6 +105,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		Streams     json.RawMessage  `json:"streams,omitempty"`
 		History     *History         `json:"history,omitempty"`
 		Program     *Value           `json:"program,omitempty"`
+		Recovery    *batchRecovery   `json:"recovery,omitempty"`
 
 		Secrets     map[string]string `json:"secrets,omitempty"`
 		Environment map[string]string `json:"environment,omitempty"`
@@ -153,6 +154,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		p.CPUs, p.Poll, p.History, p.SharedCalls = x.cpus, job.Poll, job.History, x.kind.concurrent
 		p.KeepsProcess = x.keepsProcess
 		p.OldRun = job.OldRun
+		p.Recovery = x.batch.recovery
 		p.Isolation, p.Index = x.checksIsolation, e.index
 		p.Reuse, p.Offset, p.Grace = x.kind.maxCalls > 0, job.ZoneOffset, e.pool.cfg.KillGrace.Milliseconds()
 	}

@@ -129,7 +129,7 @@ func (p *Pool) match() {
 			defer p.wg.Done()
 			stack.Grow()
 			if !e.assign(x) {
-				p.requeue(x)
+				p.requeue(x, Result{})
 			}
 		}()
 		return true
@@ -149,8 +149,9 @@ func (p *Pool) warnIfUnforkable(x *execution) {
 	}
 }
 
-// requeue returns an execution to the queue after its executor died before reading the job.
-func (p *Pool) requeue(x *execution) {
+// requeue returns an execution to the queue after its executor died before reading the job, or
+// during a batch. If the pool has stopped, the execution ends with r.
+func (p *Pool) requeue(x *execution, r Result) {
 	p.mu.Lock()
 	delete(p.running, x)
 	ok := p.state == stateRunning && !x.killed.Load()
@@ -162,7 +163,7 @@ func (p *Pool) requeue(x *execution) {
 	}
 	p.mu.Unlock()
 	if !ok {
-		x.end(Result{})
+		x.end(r)
 	}
 }
 

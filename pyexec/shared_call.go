@@ -68,7 +68,7 @@ func (c *sharedCall) withdraw() {
 	x.mu.Lock()
 	x.stopTimer()
 	x.mu.Unlock()
-	x.pool.requeue(x)
+	x.pool.requeue(x, Result{})
 	c.executor.removeFiles(func() {})
 }
 

@@ -98,7 +98,21 @@ func (x *execution) recordUsage(measured supervisor.Usage) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.host.ReportUsage(u)
+	x.usage = u.after(x.earlierUsage)
+	x.host.ReportUsage(x.usage)
+}
+
+// after returns the usage of two processes that have run one after the other.
+func (u Usage) after(earlier Usage) Usage {
+	u.CPU += earlier.CPU
+	u.Read += earlier.Read
+	u.Written += earlier.Written
+	u.OOMKilled = u.OOMKilled || earlier.OOMKilled
+	if earlier.Memory > u.Memory {
+		u.Memory = earlier.Memory
+		u.Exact = earlier.Exact
+	}
+	return u
 }
 
 // recordExitUsage records the usage reported when the process has exited.

@@ -4,6 +4,7 @@ package replay
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -113,6 +114,7 @@ def pay_all(log, kind="plain", crashes=(), chunksize=None):
 
 payouts = workflow(name="payouts", durable=True, strict=True)(pay_all)
 lax_payouts = workflow(name="lax_payouts", durable=True, strict=False)(pay_all)
+plain_payouts = workflow(name="plain_payouts")(pay_all)
 calls = 0
 
 
@@ -128,6 +130,76 @@ def hang(log, number):
 def hangs(log):
     results = hang.map([log] * COUNT, range(COUNT), return_exceptions=True)
     return [type(result).__name__ for result in results if result]
+
+
+plain_hangs = workflow(name="plain_hangs")(hangs.fn)
+
+
+class Bomb:
+    """Kills the process that pickles it for the second time, when its batch has ended."""
+
+    def __init__(self, is_armed=False):
+        self.is_armed = is_armed
+
+    def __reduce__(self):
+        if self.is_armed and first_time("bomb"):
+            os._exit(1)
+        return Bomb, (True,)
+
+
+def product(number):
+    large = "x" * (2_000_000 if number == 246 else 9_000)
+    values = [[large.encode()], None, 1.5, large, {"a": (number, b"b")}, Receipt(number)]
+    return values[number % 6]
+
+
+@task(secrets=["TOKEN"])
+def produce(death, number):
+    note(death, number)
+    if number == 250 and death == "segfault":
+        ctypes.string_at(0)
+    elif number == 250 and death == "exit":
+        os._exit(0)
+    elif number == 250 and death != "serialization":
+        os.kill(os.getpid(), 15 if death == "terminate" else 9)
+    elif number == 247:
+        Path("file").write_text("content")
+        return coflux.File("file")
+    elif number == 248:
+        return mail.submit(death + ".mail")
+    elif number == 249:
+        return os.environ["TOKEN"]
+    return Bomb() if number == 299 and death == "serialization" else product(number)
+
+
+@workflow
+def produce_all(death):
+    _map.BATCH_SECONDS = 1000
+    results = produce.map([death] * COUNT, range(COUNT), return_exceptions=True)
+    assert results[247].read_text() == "content" and results[248].result() is None
+    assert results[249] == "a-long-secret"
+    return [n for n in [*range(247), *range(250, 299)] if results[n] != product(n)]
+
+
+def explode(number):
+    if first_time("exploded"):
+        os._exit(1)
+    return number
+
+
+class Argument(int):
+    def __reduce__(self):
+        return explode, (int(self),)
+
+
+@task
+def echo(number):
+    return number
+
+
+@workflow
+def unstarted():
+    return echo.map([Argument(1), Argument(2)], chunksize=2)
 `
 
 // repeatedItems returns the items that a log has more than once, each once per repetition.
@@ -216,17 +288,73 @@ func TestCrashInStrictMapRepeatsOneItem(t *testing.T) {
 	}
 }
 
-// Only the batches that a strict run forms by itself pay for a commit per item.
-func TestOtherBatchesRecordNoProgress(t *testing.T) {
+func TestCrashInOtherMapsAffectsOneItem(t *testing.T) {
+	t.Parallel()
+	m := startPayouts(t, 1)
+	n := m.Nodes[0]
+	const crashed = "250:ExecutionCrashed"
+	for _, tt := range []struct {
+		workflow, log, kind, crashes, result string
+		repeated                             []int
+	}{
+		{"plain", "crash", "plain", "[250, 251, 299]", crashed + " 251:ExecutionCrashed 299:ExecutionCrashed", nil},
+		{"plain", "retried", "retries", "[220, 221, 250, 299]", "paid", []int{220, 221, 250, 299}},
+		{"plain", "poison", "retries", "[-250]", crashed, []int{250}},
+		{"plain", "declined", "async", "[250]", "240:ValueError " + crashed, nil},
+		{"plain", "stream", "stream", "[250]", "240:Stream " + crashed, nil},
+		{"plain", "plain_once", "once", "[250]", crashed, nil},
+		{"lax", "lax", "plain", "[220, 250, 299]", "paid", []int{220, 250, 299}},
+		{"lax", "calls", "calls", "[240, 250]", "paid", []int{240, 250}},
+		{"lax", "lax_once", "once", "[250]", crashed, nil},
+	} {
+		if tt.workflow == "plain" {
+			m.Write(tt.log+".replayed", "")
+		}
+		run := e2e.SubmitNoWait(n, "payouts/"+tt.workflow+"_payouts", tt.log, tt.kind, tt.crashes)
+		n.ExpectOutcome(run, `^"`+tt.result+`"$`)
+		if tt.log == "lax_once" { // its outcome is unknown, so it is not called again
+			n.ExpectOutput(0, "did not call once again", "runs", "rerun", run)
+		}
+		expectRepeatedItems(m, tt.log, tt.repeated...)
+		if calls := len(strings.Fields(m.Read(tt.log))); calls != 300+len(tt.repeated) {
+			t.Errorf("%s has made %d calls", tt.log, calls)
+		}
+	}
+	if mails := strings.Count(m.Read("calls.mail"), "mail"); mails != 3 {
+		t.Errorf("three items have made %d calls", mails)
+	}
+}
+
+func TestDeadBatchKeepsItsResults(t *testing.T) {
+	t.Parallel()
+	m := startPayouts(t, 1)
+	n := m.Nodes[0]
+	m.Write("token", "a-long-secret")
+	n.ExpectCLI("", "secrets", "set", "TOKEN", "--file", filepath.Join(m.Code, "token"))
+	hung := e2e.SubmitNoWait(n, "payouts/plain_hangs", "hung")
+	for _, death := range []string{"segfault", "exit", "terminate", "kill", "serialization"} {
+		run := e2e.SubmitNoWait(n, "payouts/produce_all", death)
+		want := `^\[250\]$`
+		if death == "serialization" { // no item is in progress
+			want = `^\[\]$`
+		}
+		n.ExpectOutcome(run, want)
+		expectRepeatedItems(m, death)
+		if strings.Contains(m.RunDocumentJSON(n, run), "a-long-secret") {
+			t.Errorf("%s: the run shows the secret", death)
+		}
+	}
+	n.ExpectOutcome(hung, `^\["ExecutionTimeout"\]$`)
+	expectRepeatedItems(m, "hung")
+	n.ExpectOutcome(e2e.SubmitNoWait(n, "payouts/unstarted"), `^\[1,2\]$`)
+}
+
+func TestChunksRecordNoProgress(t *testing.T) {
 	t.Parallel()
 	m := startPayouts(t, 1)
 	n := m.Nodes[0]
 	n.ExpectOutcome(e2e.SubmitNoWait(n, "payouts/payouts", "chunks", "plain", "[202]", "100"), "paid")
 	expectRepeatedItems(m, "chunks", 200, 201, 202)
-	n.ExpectOutcome(e2e.SubmitNoWait(n, "payouts/lax_payouts", "lax", "plain", "[250]"), "paid")
-	if repeated := repeatedItems(m, "lax"); !slices.Contains(repeated, 249) {
-		t.Errorf("the repeated items are %v", repeated)
-	}
 	// With restart=False, retries do not apply to a lost batch.
 	n.ExpectOutcome(e2e.SubmitNoWait(n, "payouts/lax_payouts", "once", "once", "[202]", "100"), "200:ExecutionCrashed 201:")
 	expectRepeatedItems(m, "once")

@@ -3,7 +3,8 @@
 The results are the same as if each call were a step. Each call has its own timeout, working
 directory, random state and context variables. Calls share no objects, because a function may mutate
 an object that it has returned. A call that needs its own step, for a retry, a checkpoint or a
-suspension, is rerun as a separate step. In a strict run, _batch_progress.py records each call.
+suspension, is rerun as a separate step. Unless the user has chosen the size, each call is recorded: by
+_batch_progress.py in a strict run, and otherwise by _batch_journal.py.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from _thread import allocate_lock, start_new_thread
 
 from coflux import _context, _errors, _invoke, _target
 from coflux._parallel._batching import MAX_REFERENCES, is_reference
-from coflux._runtime import _loader, _log_files, _missing_paths, _shutdown, _sigterm
+from coflux._runtime import _batch_journal, _loader, _log_files, _missing_paths, _shutdown, _sigterm
 from coflux._runtime._execution import NeedsOwnStep
 from coflux._serialization import _codec, _encoder
 from coflux._serialization._copies import Copier
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
     from typing import Any
 
     from coflux._context import Context
-    from coflux._messages import BatchResult, Outcome, Value
+    from coflux._messages import BatchResult, Error, Outcome, Value
     from coflux._runtime._batch_progress import Progress
 
 # A batch stops once its results take this much memory.
@@ -75,11 +76,21 @@ def _run_calls(
     context.in_batch = True
     calls = _BatchRunner(context, target, settings.get("first", 0), settings.get("timeout"))
     seconds, single = settings.get("seconds"), settings.get("single")
+    if context.job.recovery is not None:
+        return calls.recover(context.job.recovery, len(items))
     unbatched = settings.get("alone", ())
     records = seconds is not None and _records_progress(context)  # chunksize= sets no seconds
+    journal = calls.start(seconds is not None and not records)
     checked_at = time.monotonic()
     for position in range(calls.resume(len(items)) if records else 0, len(items)):
-        calls.run_call([items[position]] if single else items[position], position in unbatched)
+        record = calls.run_call(
+            [items[position]] if single else items[position], position in unbatched
+        )
+        if journal is not None:
+            try:
+                journal.add(record, position + 1)
+            except (OSError, ValueError):  # the disk is full
+                break
         now = time.monotonic()
         if records or now - checked_at > _SIGTERM_INTERVAL:
             if _sigterm.has_arrived(context, None):  # a handler's flag would end the rest early too
@@ -99,6 +110,8 @@ def _run_calls(
             break
         if _log_files.inodes and _log_files.were_rotated():
             break  # the rest needs the handlers of a new import
+    if journal is not None:
+        journal.close()
     return calls.finish()
 
 
@@ -136,6 +149,43 @@ class _BatchRunner:
         self._call_started_at: float | None = None  # None between calls
         if timeout:
             start_new_thread(self._enforce_timeout, ())
+
+    def start(self, needs_journal: bool) -> _batch_journal.Journal | None:
+        """Reports to the node that the first call begins, and returns the journal, if any."""
+        context = self._context
+        journal = None
+        # A node of version 0.6.0 would take the crash of an item for a known outcome.
+        may_repeat = context.job.old_run and not self._target.options.restart
+        if needs_journal and context.owns_process and not may_repeat:
+            try:
+                journal = _batch_journal.Journal(context.directory)
+            except OSError as exc:
+                context.warn_once(f"A crash would lose the finished items of this batch: {exc}")
+        if context.owns_process:
+            context.notify("batch_started", {"journal": "" if journal is None else journal.path})
+        return journal
+
+    def recover(self, recovery: dict[str, Any], count: int) -> Value:
+        """Returns the result of a batch of count items whose process has died."""
+        crash = recovery["crash"]
+        lost = self._crash_failure(crash) if crash or not self._timeout else self._timeout_failure()
+        self._results, self._failures, has_ended = _batch_journal.read(recovery["journal"], lost)
+        self.started_at -= recovery["seconds"]
+        if not has_ended and len(self._results) < count:
+            location = f"item {self._first + len(self._results)}"
+            self._context.log(5, f"{location}: {lost['error']['message']}", {})
+            failure: Outcome = {**lost, "error": {**lost["error"], "where": location}}
+            if crash and self._context.durable_run and self._target.options.restart:
+                failure = {"status": "alone"}  # a durable step resumes without using a retry
+            self._failures[len(self._results)] = failure
+            self._results.append(None)
+        return self.finish()
+
+    def _crash_failure(self, message: str) -> Outcome:
+        error: Error = {"type": "internal", "message": message}
+        if not self._target.options.restart:
+            error["retryable"] = False
+        return {"status": "crashed", "error": error}
 
     def resume(self, count: int) -> int:
         """Restores the recorded calls of a batch of count items, and returns the next position."""
@@ -179,8 +229,11 @@ class _BatchRunner:
             self._failures[position] = {"status": "alone"}
             self._results.append(None)
 
-    def run_call(self, packed: Sequence[Any], needs_own_step: bool) -> None:
-        """Runs one call, after resetting the process state that earlier calls may have changed."""
+    def run_call(self, packed: Sequence[Any], needs_own_step: bool) -> object:
+        """Runs one call, and returns its record for the journal.
+
+        It first resets the process state that earlier calls may have changed.
+        """
         if self._timeout:
             self._call_started_at = self._now()
         self._reset()
@@ -238,6 +291,11 @@ class _BatchRunner:
             self._results.append(value)
             self._call_started_at = None
         self.size += size
+        if failure is not None:
+            return _batch_journal.FAILURE, failure
+        if type(value) in _IMMUTABLE:
+            return value
+        return _batch_journal.COPY, self._result_copier.last
 
     def _is_interruption(self, exc: BaseException) -> bool:
         """Reports whether exc follows the job's SIGTERM. Asking does not use up the timeout."""
@@ -378,6 +436,8 @@ def _run_with_hooks(*call: Any) -> Any:
 
 def _isolate_arguments(copier: Copier, arguments: Sequence[Any]) -> list[Any]:
     """Returns copies of a call's arguments, which share the objects that they would in a step."""
+    if _IMMUTABLE.issuperset(map(type, arguments)):
+        return [*arguments]
     if len(arguments) < 2 or len(linked := _linked_positions(copier, arguments)) < 2:
         return [_isolate(copier, argument)[0] for argument in arguments]
     copies = dict(zip(linked, _isolate(copier, [arguments[i] for i in linked])[0]))
@@ -429,10 +489,16 @@ def _isolate(copier: Copier, value: Any) -> tuple[Any, int]:
 
 def _isolate_result(copier: Copier, value: Any) -> tuple[Any, int]:
     """Like _isolate, but also uploads Files, whose paths may name other files after later calls."""
+    if type(value) in _IMMUTABLE:
+        return value, sys.getsizeof(value)
     files = sys.modules.get("coflux._files")
-    if files is None or type(value) in _IMMUTABLE:
+    if is_reference(value) and (files is None or not isinstance(value, files.File)):
+        try:
+            copier.copy(value)  # for the journal
+        except Exception:
+            pass
         return _isolate(copier, value)
-    if is_reference(value) and not isinstance(value, files.File):
+    if files is None:
         return _isolate(copier, value)
     try:
         with files.pinning() as pinned:

@@ -29,6 +29,7 @@ class Job:
     key = ""
     keys_by_index = False
     item_progress = ""
+    recovery: dict[str, Any] | None = None  # a pyexec.batchRecovery
     url = ""
     layouts = False
     has_secrets = False

@@ -11,7 +11,10 @@ from coflux._serialization._writer import MAX_BUFFERS, Fragment, Writer
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from typing import Any
+    from typing import Any, TypeAlias
+
+    # The path of a blob; or a format, the content and the parts.
+    Stored: TypeAlias = "str | tuple[str, Any, list[Stored]]"
 
 
 class Copier(Writer):
@@ -21,6 +24,7 @@ class Copier(Writer):
     """
 
     separates_frames = True
+    last: Stored | None = None  # the content of the latest copy; None if that has failed
 
     def __init__(self, storage: _blobs.Storage | None, constant: bool = False) -> None:
         super().__init__(storage)
@@ -40,28 +44,44 @@ class Copier(Writer):
 
     def copy(self, value: object) -> tuple[Any, int]:
         """Returns a copy, and its size in bytes."""
+        self.last = None
         try:
-            return self._copy(value)
+            fragment = self._dump_copy(value)
+            copy = load(stored := _flatten(fragment))
         except OSError:  # such as a full disk
-            return Copier(None)._copy(value)
+            fragment = Copier(None)._dump_copy(value)
+            copy = load(stored := _flatten(fragment))
+        self.last = stored
+        return copy, fragment.total_size
 
-    def _copy(self, value: object) -> tuple[Any, int]:
+    def _dump_copy(self, value: object) -> Fragment:
         if create := _failures.by_value_default:
             from coflux._serialization import _classes
 
             with _failures.sending_by_value(lambda: _classes.by_id_or(create())):
-                fragment = self.dump(value, False, MAX_BUFFERS).fragment
-        else:
-            fragment = self.dump(value, False, MAX_BUFFERS).fragment
-        return _load(fragment), fragment.total_size
+                return self.dump(value, False, MAX_BUFFERS).fragment
+        return self.dump(value, False, MAX_BUFFERS).fragment
 
 
-def _load(fragment: Fragment) -> Any:
+def _flatten(fragment: Fragment) -> Stored:
     if isinstance(fragment.blob, _blobs.BlobFile):
-        return _blobs.map_file(fragment.blob.path)
+        return fragment.blob.path
     if fragment.format == "bytes":
-        return fragment.chunks[0]
-    parts = [_load(part) for part in fragment.parts]
-    if fragment.layout.get("polars"):
-        return _buffers.load_polars(parts[0])
-    return _unpickler.load(io.BytesIO(b"".join(fragment.chunks)), buffers=parts)
+        return "bytes" if type(fragment.chunks[0]) is bytes else "buffer", fragment.chunks[0], []
+    kind = "polars" if fragment.layout.get("polars") else fragment.format
+    return kind, b"".join(fragment.chunks), [*map(_flatten, fragment.parts)]
+
+
+def load(stored: Stored) -> Any:
+    """Returns a copy from its content."""
+    if isinstance(stored, str):
+        return _blobs.map_file(stored)
+    kind, content, parts = stored
+    if kind == "bytes":
+        return content
+    if kind == "buffer":  # it is read-only if it comes from a file
+        return bytearray(content) if type(content) is bytes else content
+    buffers = [*map(load, parts)]
+    if kind == "polars":
+        return _buffers.load_polars(buffers[0])
+    return _unpickler.load(io.BytesIO(content), buffers=buffers)
