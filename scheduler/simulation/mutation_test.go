@@ -59,7 +59,7 @@ var mutations = []mutation.Bug{
 	{"executions being cancelled are placed", "", "scheduler/placement/placement.go", "if d.IsBeingCancelled(e) {", "if false {"},
 	{"a duplicate call creates a new step", "", "scheduler/calls/steps.go", "StepByCause(parent.ID(), r.Number); s != nil", "StepByCause(parent.ID(), r.Number); s != nil && false"},
 	{"a duplicate submission creates a new run", "", "scheduler/core/runs.go", `"", requestID); k != nil`, `"", requestID); k != nil && false`},
-	{"an idempotency key is not looked up", "", "scheduler/core/runs.go", `k != nil && (k.ExpiresAt > d.Now || k.Caller != "")`, "k != nil && false"},
+	{"an idempotency key is not looked up", "", "scheduler/core/runkeys.go", "if first == nil {", "if true {"},
 	{"an expired request is executed", "", "scheduler/core/runs.go", "at <= d.Now-RequestWindow || ", ""},
 	{"a lost session's work is never swept", "", "scheduler/core/sessions.go", `d.Put(&state.Sweep{ID: "session " + s.ID, Kind: state.SweepSession, Subject: s.ID, Reason: reason})`, ""},
 	{"a node has two live sessions", "", "scheduler/core/sessions.go", `d.LoseSession(s, "node "+s.NodeName+" was restarted")`, "_ = s"},
