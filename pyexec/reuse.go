@@ -204,6 +204,7 @@ func (e *executor) reuse(x *execution, report leftovers) bool {
 	}
 	e.removeShared()
 	x.mu.Lock()
+	x.releaseBatchFiles()
 	x.killed.Store(true) // only the final host call may follow
 	x.mu.Unlock()
 	e.pool.putIdle(e, x)

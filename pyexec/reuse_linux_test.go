@@ -81,3 +81,45 @@ func TestBatchesShareAnImport(t *testing.T) {
 		}
 	}
 }
+
+// A process that is reused must not keep its journals, nor the files of the one that it has replaced.
+func TestBatchesLeaveNoJournals(t *testing.T) {
+	t.Parallel()
+	const module = `
+import os
+from coflux import task
+
+@task(reuse_process=True)
+def item(action):
+    if action == "exit":
+        os._exit(1)
+    return action
+`
+	dir := source(t, map[string]string{"items.py": module})
+	e := newEngine(t, func(c *Config) {
+		c.Executor = "fork"
+		c.Path = []string{dir}
+		c.Modules = []string{"items"}
+	}).mustDiscover()
+	pattern := filepath.Join(e.pool.area.dir, "*", "*.items")
+	for _, last := range []string{"return", "return", "exit"} {
+		job := Job{Module: "items", Target: "item", Details: call.Details{Items: 2}, Run: "R1"}
+		settings := map[string]any{"type": "dict", "items": []any{"single", true, "seconds", 1000}}
+		job.Arguments = values(t, []any{"first", last}, settings)
+		if h := e.start(job).wait(t); !strings.Contains(string(h.value), "first") {
+			t.Fatalf("%s: the batch has returned %s", last, h.value)
+		}
+		if journals, _ := filepath.Glob(pattern); last == "return" && len(journals) > 0 {
+			t.Fatalf("these journals remain: %q", journals)
+		}
+	}
+	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+		journals, _ := filepath.Glob(pattern)
+		if len(journals) == 0 {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("these journals remain: %q", journals)
+		}
+	}
+}
