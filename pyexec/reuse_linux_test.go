@@ -100,6 +100,7 @@ def item(action):
 		c.Executor = "fork"
 		c.Path = []string{dir}
 		c.Modules = []string{"items"}
+		c.MaxIdle = 2
 	}).mustDiscover()
 	pattern := filepath.Join(e.pool.area.dir, "*", "*.items")
 	for _, last := range []string{"return", "return", "exit"} {

@@ -11,6 +11,9 @@ type failure struct {
 	// Step is the ID of the failed call, or of the run if that has no caller.
 	Step string `json:"step"`
 	Text string `json:"text"`
+	// Pending is set for a call that waits for its retry. It is the ID of the run that the test has
+	// submitted, if that is unfinished.
+	Pending string `json:"pending"`
 }
 
 // failures returns the failed runs of a workspace, and the failed calls that nothing has read.
@@ -37,5 +40,28 @@ func (s *server) failures(workspace string) (any, error) {
 			found = append(found, failure{Step: e.Run, Text: e.Target + ": " + core.FailureReason(outcome)})
 		}
 	}
-	return found, nil
+	return append(found, awaitingRetry(view, workspace)...), nil
+}
+
+// awaitingRetry returns the failures of the calls whose next attempt has not started.
+func awaitingRetry(view *state.View, workspace string) (found []failure) {
+	for e := range view.AllUnfinished() {
+		if e.Workspace != workspace || e.Session != "" || core.IsWaived(view, e) {
+			continue
+		}
+		failed := core.PredecessorOf(view, e)
+		if failed == nil || !failed.Result.Type.Failed() {
+			continue
+		}
+		f := failure{Step: failed.ID().String(), Text: e.Target + ": " + core.FailureReason(failed.Result)}
+		run := view.Run(e.Run)
+		for run.Parent != "" && view.Run(state.ExtractRunID(run.Parent)) != nil {
+			run = view.Run(state.ExtractRunID(run.Parent))
+		}
+		if core.Outcome(view, state.ExecutionID{Run: run.ID, Step: 1, Attempt: 1}) == nil {
+			f.Pending = run.ID
+		}
+		found = append(found, f)
+	}
+	return found
 }

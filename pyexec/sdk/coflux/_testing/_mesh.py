@@ -62,6 +62,7 @@ class MeshRun(Generic[T]):
 
     def done(self) -> bool:
         """Returns whether the run has finished, once the mesh is idle. Does not skip time."""
+        self._mesh._polled.add(self.id)
         self._mesh.wait_until_idle()
         return self._run._fetch_status()["result"] is not None
 
@@ -92,6 +93,7 @@ class Mesh:
         self._node = node
         self._runs: list[MeshRun[Any]] = []
         self._read: set[str] = set()  # the runs and steps whose failures the test has seen
+        self._polled: set[str] = set()  # the runs whose done() the test has called
         with ExitStack() as stack:
             workspace = node.call("begin")
             stack.callback(node.call, "end")
@@ -317,7 +319,12 @@ class Mesh:
 
     def _take_unread(self) -> list[str]:
         failures = self._node.call("failures", self._client._find_workspace())
-        unread = [failure for failure in failures if failure["step"] not in self._read]
+        watched = self._read | self._polled
+        unread = [
+            failure
+            for failure in failures
+            if failure["step"] not in self._read and failure["pending"] not in watched
+        ]
         self._read.update(failure["step"] for failure in unread)
         return [failure["text"] for failure in unread]
 

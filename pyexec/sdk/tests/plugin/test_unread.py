@@ -211,6 +211,13 @@ def test_unread_failures(coflux_mesh):
     assert coflux_mesh.unread_failures() == []
 
 
+def test_failure_that_waits_for_a_retry(coflux_mesh):
+    assert not coflux_mesh.submit(load_slowly, -1).done()
+    assert coflux_mesh.unread_failures() == []
+    coflux.Client().submit(broken.with_retries(3))
+    assert coflux_mesh.unread_failures() == ["broken: ValueError: no"]
+
+
 FAILING_TESTS = """
 from test_unread import best_effort, broken
 
