@@ -79,6 +79,10 @@ class Handle(Generic[T_co]):
             return self._value(outcome)
         except Exception as exc:
             _note_abort()
+            if _context.active() and _context.execution().is_workflow:
+                from coflux import _unread
+
+                _unread.note_awaited(_context.execution(), self.id, exc)
             hide_frames(exc)
             raise
 
@@ -128,14 +132,16 @@ class Handle(Generic[T_co]):
         self._is_used = True
         cancel([self._key])
 
-    def _value(self, outcome: Outcome) -> T_co:
+    def _value(self, outcome: Outcome, is_read: bool = True) -> T_co:
+        """Returns the result or raises the error. is_read: whether the user's code gets that."""
         if outcome["status"] == "ok":
             return (
                 outcome["decoded"] if "decoded" in outcome else self._decode(outcome.get("value"))
             )
         if (history := _context.current().history) is not None:
             history.failed(self.id)
-        if self._kind == "execution" and outcome["status"] != "cancelled" and _context.active():
+        is_failed_call = self._kind == "execution" and outcome["status"] != "cancelled"
+        if is_read and is_failed_call and _context.active():
             _context.execution().waive([self.id])
         raise _exception(outcome)
 

@@ -16,6 +16,14 @@ if TYPE_CHECKING:
 _ERROR = 5
 
 
+def note_awaited(context: Context, call: str, error: BaseException) -> None:
+    """Records the current asyncio task, which may store the error where nothing reads it."""
+    import asyncio
+
+    context.awaited_errors = context.awaited_errors or {}
+    context.awaited_errors[asyncio.current_task()] = call, error
+
+
 def wait_for_tasks(context: Context) -> None:
     """Waits for the tasks of a workflow that has set a state, and raises an unread error."""
     context.has_returned = True
@@ -26,6 +34,7 @@ def wait_for_tasks(context: Context) -> None:
             if "unread" in reply:
                 _raise(context, reply["unread"], reply["unread_target"])
             if "pending" not in reply:
+                _raise_unretrieved(context)
                 return
             for name in reply["pending"]:
                 context.select([("execution", name)], None, True)
@@ -38,11 +47,24 @@ def _raise(context: Context, name: str, target: str) -> None:
     """Raises the error of a call. That does not count as reading it, because nothing can catch it."""
     selected = context.select([("execution", name)], None, True)
     assert selected is not None
+    _log(context, name, target, "call result() on its handle or future")
+    raise _handles._exception(selected[1])
+
+
+def _raise_unretrieved(context: Context) -> None:
+    """Raises an error with which an asyncio task has ended, if nothing has retrieved it."""
+    for task, (call, error) in (context.awaited_errors or {}).items():
+        # asyncio sets this flag until result() or exception() is called.
+        if getattr(task, "_log_traceback", False) and task.exception() is error:
+            _log(context, call, "A call", "await its asyncio task")
+            raise error
+
+
+def _log(context: Context, name: str, subject: str, remedy: str) -> None:
     context.log(
         _ERROR,
-        f"{target} (step {name.rpartition(':')[0]}) has failed and nothing has read its error, so"
-        f" state {context.written_state} keeps its value. If the failure is acceptable, call"
-        " result() on its handle, and catch the exception.",
+        f"{subject} (step {name.rpartition(':')[0]}) has failed and nothing has read its error, so"
+        f" state {context.written_state} keeps its value. If the failure is acceptable, {remedy},"
+        " and catch the exception.",
         {},
     )
-    raise _handles._exception(selected[1])

@@ -299,6 +299,8 @@ class _Future(_futures.Future[T]):
         self.send: Callable[[], Execution[T]] | None = None  # set while it waits for a place
         self.handle: Execution[T] | None = None  # set while it is on the mesh
         self.is_claimed = False  # its outcome is decided
+        self._unread_call = ""  # its call, from its failure until the user's code has seen that
+        self._is_dismissed = False  # the user's code has tried to cancel it
 
     def __hash__(self) -> int:
         return self._number  # wait() and as_completed() iterate over sets
@@ -313,11 +315,44 @@ class _Future(_futures.Future[T]):
         try:
             outcome = get_outcome()
             is_cancelled = outcome["status"] == "cancelled"
-            value = None if is_cancelled else self.handle._value(outcome)
+            value = None if is_cancelled else self.handle._value(outcome, is_read=False)
         except errors as exc:
+            self._note_failure(self.handle)
             self.finish(None, exc.with_traceback(None))
         else:
             self.finish(value, None, is_cancelled)
+
+    def _note_failure(self, handle: Execution[T]) -> None:
+        try:
+            call = handle.id
+        except RuntimeError:  # the mesh has refused the call
+            return
+        if losers := self.pool.calls.context.losers:
+            losers.discard(call)  # it has lost only a select() of this module
+        self._unread_call = call
+        if self._is_dismissed:
+            self._waive()
+
+    def _waive(self) -> None:
+        """Lets the run commit a state although the call has failed."""
+        call = self._unread_call
+        self._unread_call = ""
+        if call:
+            self.pool.calls.context.waive([call])
+
+    def result(self, timeout: float | None = None) -> T:
+        try:
+            return super().result(timeout)
+        except Exception as exc:
+            if super().done():
+                self._waive()
+            _handles.hide_frames(exc)
+            raise
+
+    def exception(self, timeout: float | None = None) -> BaseException | None:
+        error = super().exception(timeout)
+        self._waive()
+        return error
 
     def finish(self, value: Any, error: BaseException | None, is_cancelled: bool = False) -> None:
         with self.pool.calls.lock:
@@ -336,6 +371,8 @@ class _Future(_futures.Future[T]):
                 self.pool.release()
 
     def cancel(self) -> bool:
+        self._is_dismissed = True
+        self._waive()
         with self.pool.calls.lock:
             if self.is_claimed or self.handle is not None:
                 return self.cancelled()

@@ -153,6 +153,7 @@ class Context:
     written_state = ""  # the name of a state that this attempt has set
     has_returned = False  # the function has returned, and its waits need no values
     losers: set[str] | None = None  # the calls that have lost a select, and not won a later one
+    awaited_errors: dict[Any, tuple[str, BaseException]] | None = None  # managed by _unread
     async_calls: AsyncCalls | None = None  # set once the function has called an async target
     files: BlobFiles | None = None
     tested_handles: dict[str, Any] | None = None  # managed by _handles
@@ -271,6 +272,8 @@ class Context:
         while self._submissions:
             for submission in list(self._submissions.values()):
                 submission.execution_id()
+        if self.awaited_errors and not self.written_state:
+            self.awaited_errors = None  # asyncio logs an unretrieved error once its task is freed
         if self.losers:
             self.waive(sorted(self.losers))
             self.losers = None

@@ -91,13 +91,58 @@ def cancel_after_failure():
     handle.cancel()
 
 
+@task
+async def load_async(row):
+    load.fn(row)
+
+
+def wait_without_reading(read=False):
+    async def main():
+        tasks = [asyncio.create_task(load_async(row)) for row in (1, -1)]
+        await asyncio.wait(tasks)
+        return read and tasks[1].exception()
+
+    asyncio.run(main())
+
+
+def catch_in_asyncio_task():
+    async def tolerate():
+        with contextlib.suppress(ConnectionError):
+            await load_async(-1)
+
+    async def main():
+        await asyncio.wait([asyncio.create_task(tolerate())])
+        await asyncio.gather(load_async(-2), load_async(-3), return_exceptions=True)
+
+    asyncio.run(main())
+
+
+def submit_futures(use=lambda future: None):
+    with coflux.Executor() as pool:
+        futures = [pool.submit(load, row) for row in (1, -1, 2)]
+    with contextlib.suppress(ConnectionError):
+        use(futures[1])
+
+
+def catch_executor_map():
+    with coflux.Executor() as pool, contextlib.suppress(ConnectionError):
+        list(pool.map(load, range(-3, 3)))
+
+
 UNREAD = {
+    "future": submit_futures,
+    "asyncio task": wait_without_reading,
     "task": lambda: load.submit(-1),
     "retries": lambda: load_slowly.submit(-1),
     "nested": lambda: load_all([1, -1, 2]),
     "winner": wait_for_all,
 }
 IGNORED = {
+    "result of a future": lambda: submit_futures(lambda future: future.result()),
+    "exception of a future": lambda: submit_futures(lambda future: future.exception()),
+    "caught map of an executor": catch_executor_map,
+    "exception of an asyncio task": lambda: wait_without_reading(read=True),
+    "caught in an asyncio task": catch_in_asyncio_task,
     "success": lambda: load_all.submit(range(150)),
     "read by a task": lambda: catch.submit(load.submit(-1)),
     "caught map": catch_map,
@@ -142,6 +187,25 @@ def test_calls_that_do_not_keep_the_state(coflux_mesh, flow, case):
     assert (coflux_mesh.now() - start).total_seconds() < 60
     if case in ("caught map", "caught caller"):
         coflux_mesh.unread_failures()
+
+
+@pytest.mark.parametrize("case", ["future", "asyncio task"])
+def test_retry_repairs_an_error_that_was_only_stored(coflux_mesh, case):
+    failures = [ConnectionError("down")]
+
+    def fail_once(row):
+        if row < 0 and failures:
+            raise failures.pop()
+
+    mock = coflux_mesh.replace(load if case == "future" else load_async, side_effect=fail_once)
+    coflux_mesh.run(retried_sync, case)
+    assert coflux_mesh.get_state(cursor) == 1
+    assert [call.args for call in mock.call_args_list].count((1,)) == 1
+
+
+@workflow(durable=True, retries=1)
+def retried_sync(case):
+    sync.fn(case)
 
 
 @workflow(durable=True, retries=1)
