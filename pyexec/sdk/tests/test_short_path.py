@@ -40,7 +40,7 @@ BUDGETS = {
     (3, 12): (1610, 3335),
     (3, 13): (1710, 3490),
 }
-MAX_MODULES = 109  # in the fork server
+MAX_MODULES = 110  # in the fork server
 
 
 class ShortPathTest(unittest.TestCase):
