@@ -41,6 +41,8 @@ class Request:
 
     def describe(self) -> str:
         """Returns what has happened, as a predicate of the task."""
+        if self.status and self.outcome is Outcome.ACCEPTED:
+            return f"failed after {self.name} had succeeded with the status {self.status}"
         if self.status:
             return f"got the status {self.status} for {self.name}"
         if self.outcome is Outcome.LOST:
