@@ -63,6 +63,10 @@ func SweepMove(d *core.Decision, s *state.Sweep, limit int) (used int, done bool
 			d.Put(&rest)
 			return used, false
 		}
+		if d.Withdrawal(e.Workspace, e.Code) != nil && d.StopAtBadArguments(e, m.inputs()) {
+			moved++
+			continue
+		}
 		if scanned++; !m.isSwept(s, e) {
 			if m.moveStep(d, e) {
 				moved++

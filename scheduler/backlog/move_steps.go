@@ -97,10 +97,14 @@ func (m *Mover) hasBadInput(e *state.Execution) bool {
 	if version == nil || !e.FollowsFailure() || !deployment.HasChangedSince(version, e.Module, e.Target) {
 		return false
 	}
+	return m.inputs().Precede(e)
+}
+
+func (m *Mover) inputs() *core.BadInputs {
 	if m.badInputs == nil {
 		m.badInputs = core.NewBadInputs(m.view)
 	}
-	return m.badInputs.Precede(e)
+	return m.badInputs
 }
 
 // earlierCalls returns why the calls that the step of e has made keep it on its code, or nil.

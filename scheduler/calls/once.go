@@ -101,7 +101,8 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, 
 		return core.Response{}, err
 	}
 	isOwner := k.Owner().StepID() == e.ID().StepID()
-	if k.Arguments != "" && k.Arguments != arguments && !(isOwner && k.Status == state.OnceFailed && d.Step(e.ID().StepID()).Edited) {
+	isRepaired := isOwner && k.Status == state.OnceFailed && d.Step(e.ID().StepID()).Edited
+	if k.Arguments != "" && k.Arguments != arguments && !isRepaired && !isUnused(&d.View, k) {
 		if err := r.compareArguments(d, e, k); err != nil {
 			return core.Response{}, err
 		}
@@ -258,6 +259,13 @@ func mayHaveHadEffect(v *state.View, k *state.OnceKey) bool {
 	}
 	last := v.Execution(k.Owner())
 	return last == nil || core.FactsOf(last).Raised != state.ErrorWithoutEffect || core.HasCalled(v, last)
+}
+
+// isUnused reports whether a task has ended without the effect of its key, and without reading its
+// idempotency key. Nothing then depends on its arguments.
+func isUnused(v *state.View, k *state.OnceKey) bool {
+	hasFailed := k.Status == state.OnceFailed && !k.Resumes && !mayHaveHadEffect(v, k)
+	return hasFailed && k.RaisedWithoutKey && !k.SentEarlier && core.Outcome(v, k.Owner()) != nil
 }
 
 // checkOwnGeneration refuses a step that would replay the calls that it made in a generation that has

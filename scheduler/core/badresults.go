@@ -18,6 +18,8 @@ type BadResult struct {
 	Kept bool
 	// Recomputes reports that a user has decided to recompute the results of its rollback.
 	Recomputes bool
+	// reader is the run that gets it.
+	reader string
 }
 
 // badResultFinder collects bad results, each before its callers. It omits those that a user has decided
@@ -99,6 +101,7 @@ func (f *badResultFinder) add(e *state.Execution, cause *BadResult) *BadResult {
 	}
 	result := *cause
 	result.Execution = e
+	result.reader = f.reader.Run
 	f.found = append(f.found, result)
 	return &result
 }
@@ -222,17 +225,24 @@ func NewBadInputs(v *state.View) *BadInputs {
 	return &BadInputs{v: v, byCaller: map[state.ExecutionID][]BadResult{}}
 }
 
-// Precede reports whether a caller of e had a bad result of another function when it made its call.
-func (b *BadInputs) Precede(e *state.Execution) bool {
-	for s := b.v.Step(e.ID().StepID()); s.Number > 1; {
+// Precede reports whether FirstBefore finds a result.
+func (b *BadInputs) Precede(e *state.Execution) bool { return b.FirstBefore(e) != nil }
+
+// FirstBefore returns a bad result of another function that a caller of e had when it made its call, or nil.
+// The callers include those in other runs.
+func (b *BadInputs) FirstBefore(e *state.Execution) *BadResult {
+	for s := b.v.Step(e.ID().StepID()); ; {
 		caller := ParentOf(b.v, s.ID())
+		if caller == nil {
+			return nil
+		}
+		results := b.resultsOf(caller)
 		precedes := func(result BadResult) bool { return result.Target != s.Target && result.CompletedAt <= s.CreatedAt }
-		if slices.ContainsFunc(b.resultsOf(caller), precedes) {
-			return true
+		if i := slices.IndexFunc(results, precedes); i >= 0 {
+			return &results[i]
 		}
 		s = b.v.Step(caller.ID().StepID())
 	}
-	return false
 }
 
 func (b *BadInputs) resultsOf(caller *state.Execution) []BadResult {

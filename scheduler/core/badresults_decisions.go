@@ -16,6 +16,9 @@ import (
 // SkippedRepeats is the Details["skipped"] of a refusal that RepeatSteps overrides.
 const SkippedRepeats = "repeats_steps"
 
+// SkippedCalled is the Details["skipped"] of a refusal to retry a run instead of its caller.
+const SkippedCalled = "called"
+
 // maxCancelledAtStop limits cancelCallsWithBadInputs, whose changes must fit in one entry.
 const maxCancelledAtStop = 200
 
@@ -191,9 +194,13 @@ func describeBadResult(v *state.View, e *state.Execution, result BadResult) stri
 	return strings.Join(append(lines,
 		fmt.Sprintf("To keep the results, run 'coflux runs rerun --reuse %s %s'.", id, e.Run),
 		fmt.Sprintf("To recompute them, run 'coflux runs rerun --accept %s --repeat-steps %s'.", id, e.Run),
-		fmt.Sprintf("To decide for all runs that have stopped at this rollback, run "+
-			"'coflux failures retry --reuse %s' or 'coflux failures retry --accept %[1]s --repeat-steps'.", id),
+		describeBulkDecision(id),
 	), "\n")
+}
+
+func describeBulkDecision(rollback string) string {
+	return fmt.Sprintf("To decide for all runs that have stopped at this rollback, run "+
+		"'coflux failures retry --reuse %s' or 'coflux failures retry --accept %[1]s --repeat-steps'.", rollback)
 }
 
 // StopAtBadResult fails an assigned execution with an error that its code cannot catch, and returns the

@@ -32,6 +32,7 @@ func effectOf(v *state.View, s *state.Step) (e Effect, ok bool) {
 		return e, true
 	case WasRefused(v, s.ID()) && !isInDoubt(v, Last(v, latest.ID())):
 		e.Declared, e.KeyRead = false, false
+	case !keyRead && hasFailedWithoutEffect(v, s.ID()):
 	case s.Once || keyed && s.Type == state.TypeTask: // a workflow has its effects in its calls
 		e.Exclusive = InterruptedAttempt(v, latest) != nil || keyed && isInDoubt(v, Last(v, latest.ID()))
 		e.Declared = e.Declared || e.Exclusive || latest.Node != ""
@@ -93,6 +94,17 @@ func WasRefused(v *state.View, id state.StepID) (refused bool) {
 		}
 	}
 	return refused
+}
+
+// hasFailedWithoutEffect reports whether a step has run, and each attempt is known to have had no effect.
+func hasFailedWithoutEffect(v *state.View, id state.StepID) (hasRun bool) {
+	for e := range v.Attempts(id) {
+		if e.Node != "" && FactsOf(e).Raised != state.ErrorWithoutEffect {
+			return false
+		}
+		hasRun = hasRun || e.Node != ""
+	}
+	return hasRun
 }
 
 // wasSwallowed reports whether the attempt that made a failed call has succeeded.

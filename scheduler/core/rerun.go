@@ -85,6 +85,9 @@ func (r *RerunStep) Check(d *Decision, id state.StepID) error {
 	if err := d.CheckNotReplaced(r.Workspace, id); err != nil {
 		return err
 	}
+	if err := checkBadArguments(&d.View, latest, decisions); err != nil {
+		return err
+	}
 	if err := r.checkRecomputation(d, id, decisions); err != nil {
 		return err
 	}

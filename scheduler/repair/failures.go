@@ -17,7 +17,7 @@ const (
 	// SkippedRepeats is the only reason that RetryRun.RepeatSteps overrides.
 	SkippedRepeats = core.SkippedRepeats
 	SkippedUnknown = "unknown_outcome"
-	SkippedCalled  = "called"
+	SkippedCalled  = core.SkippedCalled
 	// SkippedCallerRuns needs no action by the user.
 	SkippedCallerRuns = "caller_running"
 	SkippedShared     = "shared_outcome"

@@ -41,8 +41,8 @@ runs of all other versions move to it.
 
 A step stays if the restored code lacks its function or has another once= key for it, if its arguments
 do not fit or cannot be checked, or if it has a checkpoint. So does one whose earlier calls could repeat,
-such as a durable workflow whose replay does not match, and a retry whose arguments may come from a bad
-result. The command explains these, and exits with status 1.`
+such as a durable workflow whose replay does not match. The command explains these, and exits with
+status 1.`
 
 const UndeployHelp = `Removes a deployment from the workspace. Its workflows can no longer be submitted, the schedules and
 triggers declared in its code are removed, and the nodes delete its code. Removal is refused while

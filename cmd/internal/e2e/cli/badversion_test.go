@@ -94,6 +94,29 @@ def retrying(order):
 def plain():
     bill.with_retries(Retries(5, backoff=(3600, 3600)))("plain", price("plain"))
 
+@task(once="pay:{order}", retries=Retries(5, backoff=(3600, 3600)))
+def pay(order, amount):
+    if not os.path.exists(%[1]q + "/finish"):
+        raise ConnectionError("the bank is closed")
+    record(f"pay {order} {amount}")
+
+@workflow(durable=True)
+def approved(order, amount):
+    coflux.wait_for_event(order, timeout=None)
+    pay(order, amount)
+
+@workflow(durable=True)
+def calls_child():
+    approved("called", price("called"))
+
+@workflow(durable=True)
+def submits_child(order):
+    approved.submit(order, price(order))
+
+@workflow(durable=True)
+def submits_task():
+    pay.submit("task", price("task"))
+
 @workflow(durable=True)
 def slow():
     bill("slow", slow_price())
@@ -214,13 +237,45 @@ func TestRollbackStopsRunsInProgress(t *testing.T) {
 	e2e.SubmitNoWait(b.n, "billing/slow")
 	b.awaitRetries(2)
 	b.awaitEffects("started")
-	b.n.ExpectFailure("(?s)arguments may come from an earlier result.*1 run could not be moved", "rollback", "shop")
-	b.awaitStops(1)
+	b.n.ExpectCLI("", "rollback", "shop")
+	b.awaitStops(2)
 	b.m.Write("finish", "")
-	rollback := b.awaitStops(2)
-	b.awaitRetries(1)
-	b.n.ExpectCLI("^2 runs retried", "failures", "retry", "--accept", rollback, "--yes", "--repeat-steps")
-	b.awaitEffects("bill a 50", "bill slow 50", "started", "started")
+	rollback := b.awaitStops(3)
+	b.n.ExpectCLI("^3 runs retried", "failures", "retry", "--accept", rollback, "--yes", "--repeat-steps")
+	b.awaitEffects("bill a 50", "bill plain 50", "bill slow 50", "started", "started")
+}
+
+// A child workflow or a retry has the wrong amount as an argument, and replays nothing.
+func TestRollbackStopsStepsWithBadArguments(t *testing.T) {
+	t.Parallel()
+	b := newBilling(t, 1)
+	e2e.SubmitNoWait(b.n, "billing/calls_child")
+	ofChild := e2e.SubmitNoWait(b.n, "billing/submits_child", `"submitted"`)
+	e2e.SubmitNoWait(b.n, "billing/submits_child", `"kept"`)
+	ofTask := e2e.SubmitNoWait(b.n, "billing/submits_task")
+	events := []string{"called", "submitted", "kept"}
+	for _, key := range events {
+		b.n.AwaitOutput(`R\w+:1`, "events", "list", key)
+	}
+	b.n.AwaitOutput("the bank is closed", "runs", "inspect", ofTask)
+	b.n.ExpectCLI("", "rollback", "shop")
+	rollback := b.awaitStops(4)
+	b.m.Write("finish", "")
+	for _, key := range events {
+		b.n.ExpectCLI("", "events", "send", key, "true")
+	}
+
+	b.n.CLI("failures", "retry", "--all", "--yes")
+	b.awaitStops(4)
+	b.n.ExpectFailure("only its caller can recompute", "runs", "rerun", ofTask+":3")
+	b.n.CLI("failures", "retry", "--accept", rollback, "--yes", "--repeat-steps")
+	b.awaitEffects("pay called 50")
+	for _, run := range []string{ofChild, ofTask} {
+		b.n.ExpectCLI("", "runs", "rerun", "--accept", rollback, "--repeat-steps", run)
+	}
+	b.awaitEffects("pay called 50", "pay submitted 50", "pay task 50")
+	b.n.CLI("failures", "retry", "--reuse", rollback, "--yes")
+	b.awaitEffects("pay called 50", "pay kept 5000", "pay submitted 50", "pay task 50")
 }
 
 func TestRecomputingChangesLaterCalls(t *testing.T) {
