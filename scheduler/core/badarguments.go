@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// A child workflow or a retry gets a bad result as an argument, so no replay of its own would notice it.
+// A child workflow or a waiting task gets a bad result as an argument, so no replay of its own would notice it.
 // This file stops such steps when their version is rolled back (../RULES.md 24).
 
 // StopAtBadArguments fails an unfinished execution whose arguments may come from a bad result, unless a
@@ -21,10 +21,11 @@ func (d *Decision) StopAtBadArguments(e *state.Execution, inputs *BadInputs) boo
 	if result == nil {
 		return false
 	}
+	message := describeBadArguments(e, result)
 	d.Finish(e, &state.Result{
 		Type:   state.ResultError,
 		Reason: state.ReasonChangedCode.Text(),
-		Error:  &state.Error{Type: ErrorNondeterminism, Message: describeBadArguments(e, result), Retryable: new(false)},
+		Error:  &state.Error{Type: ErrorNondeterminism, Message: message, Retryable: new(false)},
 	})
 	if e.Session != "" {
 		d.Emit(EventAbort, e.Session, e.ID())
@@ -41,8 +42,11 @@ func canStopAtArguments(v *state.View, e *state.Execution) bool {
 	if e.Step == 1 {
 		return run.Parent != "" && (e.Session == "" || step.Durable)
 	}
-	isReplayed := run.Durable && v.LatestAttempt(state.StepID{Run: e.Run, Number: 1}).Result == nil
-	return e.Session == "" && e.FollowsFailure() && !isReplayed
+	isRunning := v.LatestAttempt(state.StepID{Run: e.Run, Number: 1}).Result == nil
+	if e.Session != "" || (isRunning && run.Durable) {
+		return false
+	}
+	return !isRunning || e.FollowsFailure() || step.Delay > 0
 }
 
 // badArgumentsMark is part of the error of a step. Its callers may fail with the same text.
@@ -66,20 +70,29 @@ func describeBadArguments(e *state.Execution, result *BadResult) string {
 }
 
 // checkBadArguments refuses another attempt of a step that has stopped at its arguments, until a user has
-// decided to keep them. After a recomputation, a caller resumes it only if they are still the same.
-func checkBadArguments(v *state.View, latest *state.Execution, decisions []state.RollbackDecision) error {
-	r := latest.Result
-	if r == nil || r.Error == nil || !strings.Contains(r.Error.Message, badArgumentsMark(latest.ID().StepID())) {
+// decided to keep them. After a recomputation, only a caller may resume it, because its arguments are the same.
+func (r *RerunStep) checkBadArguments(v *state.View, latest *state.Execution, choices []state.RollbackDecision) error {
+	stop := latest.Result
+	if stop == nil || stop.Error == nil {
 		return nil
 	}
-	id := StopOf(r).Shared
-	reuses, _ := decisionAbout(v, latest.Run, id)
-	_, callerRecomputes := decisionAbout(v, state.ExtractRunID(v.Run(latest.Run).Parent), id)
-	isKept := reuses || slices.Contains(decisions, state.RollbackDecision{Rollback: id})
-	if isKept || (latest.Step == 1 && callerRecomputes) {
+	if !strings.Contains(stop.Error.Message, badArgumentsMark(latest.ID().StepID())) {
 		return nil
 	}
-	lines := strings.Split(r.Error.Message, "\n")
+	id := StopOf(stop).Shared
+	reuses, recomputes := decisionAbout(v, latest.Run, id)
+	if recomputes && !r.isByCaller {
+		return &Error{
+			Code:    CodeBadRequest,
+			Details: map[string]string{"skipped": SkippedCalled},
+			Message: "its caller recomputes its arguments, so it could repeat the work of the new call",
+			Hint:    "rerun the caller if that has not finished, and dismiss this failure",
+		}
+	}
+	if reuses || recomputes || slices.Contains(choices, state.RollbackDecision{Rollback: id}) {
+		return nil
+	}
+	lines := strings.Split(stop.Error.Message, "\n")
 	return &Error{
 		Code:    CodeBadRequest,
 		Details: map[string]string{"skipped": SkippedCalled},

@@ -271,14 +271,14 @@ func (d *Decision) stopReplaysAwaiting(e *state.Execution) {
 }
 
 // cancelCallsWithBadInputs cancels the tasks that e's step has called after a bad result, and that are
-// queued or between attempts. A replay calls them again if it still needs them.
+// queued, delayed or between attempts. A replay calls them again if it still needs them.
 func (d *Decision) cancelCallsWithBadInputs(e *state.Execution) {
 	var waiting []*state.Execution
 	inputs := NewBadInputs(&d.View)
 	for attempt := range d.Attempts(e.ID().StepID()) {
 		for s := range d.Children(attempt.ID()) {
 			call := d.LatestAttempt(s.ID())
-			isWaiting := call.Result == nil && call.Session == "" && (call.Due || call.FollowsFailure())
+			isWaiting := call.Result == nil && call.Session == "" && (call.Due || call.FollowsFailure() || s.Delay > 0)
 			canRestart := s.Type == state.TypeTask && !s.Cleanup && !HasCalled(&d.View, call)
 			if isWaiting && canRestart && len(waiting) < maxCancelledAtStop && inputs.Precede(call) {
 				waiting = append(waiting, call)

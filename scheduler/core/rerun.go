@@ -35,6 +35,8 @@ type RerunStep struct {
 	// Moved lists pairs of modules, as OLD=NEW. The calls of tasks that have moved between them match
 	// their earlier calls.
 	Moved []string `codec:",omitempty"`
+
+	isByCaller bool // a call resumes the run, instead of a user
 }
 
 func (r *RerunStep) Decide(d *Decision) (Response, error) {
@@ -85,7 +87,7 @@ func (r *RerunStep) Check(d *Decision, id state.StepID) error {
 	if err := d.CheckNotReplaced(r.Workspace, id); err != nil {
 		return err
 	}
-	if err := checkBadArguments(&d.View, latest, decisions); err != nil {
+	if err := r.checkBadArguments(&d.View, latest, decisions); err != nil {
 		return err
 	}
 	if err := r.checkRecomputation(d, id, decisions); err != nil {
@@ -221,6 +223,7 @@ func (r *RerunStep) selectCode(d *Decision, e, latest *state.Execution) error {
 // ResumeRun reruns a durable run that has ended without a value, and returns the new attempt. refusal
 // is why the run cannot be resumed. Nothing has changed in that case.
 func (d *Decision) ResumeRun(r *RerunStep, run string) (e *state.Execution, refusal, err error) {
+	r.isByCaller = true
 	root := state.StepID{Run: run, Number: 1}
 	if HasContinued(&d.View, run) {
 		root.Run = d.Run(run).Continuation.Next

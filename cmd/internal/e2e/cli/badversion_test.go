@@ -118,6 +118,11 @@ def submits_task():
     pay.submit("task", price("task"))
 
 @workflow(durable=True)
+def delays(is_awaited):
+    handle = pay.with_delay("1h").submit("delayed", price("delayed"))
+    return is_awaited and handle.result()
+
+@workflow(durable=True)
 def slow():
     bill("slow", slow_price())
 
@@ -274,8 +279,26 @@ func TestRollbackStopsStepsWithBadArguments(t *testing.T) {
 		b.n.ExpectCLI("", "runs", "rerun", "--accept", rollback, "--repeat-steps", run)
 	}
 	b.awaitEffects("pay called 50", "pay submitted 50", "pay task 50")
+	b.n.ExpectFailure("", "runs", "rerun", "--reuse", rollback, ofTask+":3")
 	b.n.CLI("failures", "retry", "--reuse", rollback, "--yes")
 	b.awaitEffects("pay called 50", "pay kept 5000", "pay submitted 50", "pay task 50")
+	for id, run := range b.m.Runs(b.n) {
+		if run.Target == "approved" && run.Status == "failed" {
+			b.n.ExpectFailure("its caller recomputes", "runs", "rerun", id)
+		}
+	}
+}
+
+func TestRollbackEndsDelayedCallsWithBadArguments(t *testing.T) {
+	t.Parallel()
+	b := newBilling(t, 1)
+	submitted := e2e.SubmitNoWait(b.n, "billing/delays", "false")
+	awaited := e2e.SubmitNoWait(b.n, "billing/delays", "true")
+	b.m.AwaitValue(b.n, submitted)
+	b.n.AwaitOutput("Due in", "runs", "inspect", awaited)
+	b.n.ExpectCLI("", "rollback", "shop")
+	b.n.AwaitOutput(`pay\(.*its arguments may come from`, "runs", "inspect", submitted)
+	b.n.AwaitOutput(`pay\(.*[Cc]ancelled`, "runs", "inspect", awaited)
 }
 
 func TestRecomputingChangesLaterCalls(t *testing.T) {

@@ -26,7 +26,9 @@ var (
 	sameCallAdvice    = regexp.MustCompile(`If both calls mean the same, [^\n]*'coflux (runs rerun --reuse \S+ R\w+)'`)
 	earlyReturnAdvice = regexp.MustCompile(`remove that condition, and run 'coflux runs rerun`)
 	// After these, the run needs nothing, and the customer submits the order again if necessary.
-	finalAdvice = regexp.MustCompile(`(?i)(submit|start) a new run|Only if its effect has been undone|still running|EffectRefused`)
+	finalAdvice = regexp.MustCompile(
+		`(?i)(submit|start) a new run|Only if its effect has been undone|still running|EffectRefused`,
+	)
 )
 
 // command runs the CLI for an order.
