@@ -6,13 +6,13 @@ It lists the safe cases, so that an omission needs a person instead of repeating
 from __future__ import annotations
 
 import dis
-import sys
 import threading
 import traceback
 from collections.abc import Iterator
 from types import FrameType
 
 from coflux import _drivers, _errors, _failures, _platform, _retry_after
+from coflux._durable._stack import current_frames
 from coflux._package import ROOT, is_user_code
 from coflux._protocols import Outcome, Request
 from coflux._traffic import Traffic, is_telemetry
@@ -111,7 +111,7 @@ class Attempt:
 
     def _has_busy_thread(self) -> bool:
         daemons = {thread.ident for thread in threading.enumerate() if thread.daemon}
-        for thread, frame in sys._current_frames().items():
+        for thread, frame in current_frames().items():
             if thread in self._traffic.earlier_threads or is_telemetry(thread):
                 continue
             files = (f.f_code.co_filename for f, _ in traceback.walk_stack(frame))

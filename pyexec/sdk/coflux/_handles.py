@@ -79,10 +79,7 @@ class Handle(Generic[T_co]):
             return self._value(outcome)
         except Exception as exc:
             _note_abort()
-            if _context.active() and _context.execution().is_workflow:
-                from coflux import _unread
-
-                _unread.note_awaited(_context.execution(), self.id, exc)
+            _note_awaited(self.id, exc)
             hide_frames(exc)
             raise
 
@@ -207,6 +204,15 @@ def _note_abort() -> None:
     """Records that an await has raised, which may keep other calls from being awaited."""
     if _context.active() and (calls := _context.execution().async_calls) is not None:
         calls.aborts += 1
+
+
+def _note_awaited(call: str, error: BaseException) -> None:
+    """Records a workflow's current asyncio task, which may store an error where nothing reads it."""
+    from asyncio import current_task
+
+    if _context.active() and (context := _context.execution()).is_workflow:
+        context.awaited_errors = context.awaited_errors or {}
+        context.awaited_errors[current_task()] = call, error
 
 
 def _not_a_value(self: Handle[Any], *_: object) -> NoReturn:

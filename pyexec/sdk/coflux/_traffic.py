@@ -18,6 +18,7 @@ from weakref import WeakKeyDictionary
 
 from coflux import _context, _drivers
 from coflux._code import _import_hooks
+from coflux._durable._stack import current_frames
 from coflux._protocols import HEAD_BYTES, Connection, Outcome, Request
 
 _PROGRAM_EVENTS = {
@@ -43,7 +44,7 @@ class Traffic:
         self.connected: set[int] = set()
         self.observed: set[int] = set()
         self.drivers = _drivers.Drivers()
-        self.earlier_threads = set(sys._current_frames())
+        self.earlier_threads = set(current_frames())
         self._connections: WeakKeyDictionary[object, Connection | None] = WeakKeyDictionary()
 
     def connection(self, stream: Any) -> Connection | None:

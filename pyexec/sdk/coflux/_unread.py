@@ -16,14 +16,6 @@ if TYPE_CHECKING:
 _ERROR = 5
 
 
-def note_awaited(context: Context, call: str, error: BaseException) -> None:
-    """Records the current asyncio task, which may store the error where nothing reads it."""
-    import asyncio
-
-    context.awaited_errors = context.awaited_errors or {}
-    context.awaited_errors[asyncio.current_task()] = call, error
-
-
 def wait_for_tasks(context: Context) -> None:
     """Waits for the tasks of a workflow that has set a state, and raises an unread error."""
     context.has_returned = True

@@ -153,7 +153,7 @@ class Context:
     written_state = ""  # the name of a state that this attempt has set
     has_returned = False  # the function has returned, and its waits need no values
     losers: set[str] | None = None  # the calls that have lost a select, and not won a later one
-    awaited_errors: dict[Any, tuple[str, BaseException]] | None = None  # managed by _unread
+    awaited_errors: dict[Any, tuple[str, BaseException]] | None = None  # by asyncio task
     async_calls: AsyncCalls | None = None  # set once the function has called an async target
     files: BlobFiles | None = None
     tested_handles: dict[str, Any] | None = None  # managed by _handles
