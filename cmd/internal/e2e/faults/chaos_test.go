@@ -270,11 +270,12 @@ func (c *chaos) submit(name, token string, r *rand.Rand) {
 	nodes := append(append([]*e2e.Node{}, c.m.Nodes[first:]...), c.m.Nodes[:first]...)
 	var run string
 	var err error
-	key := "" // some keys are used by several clients
+	kind := r.IntN(10)
+	key := "" // some keys are used by several clients, for the same workflow
 	if r.IntN(4) == 0 {
-		key = "key" + strconv.Itoa(r.IntN(60))
+		key = "key" + strconv.Itoa(10*r.IntN(6)+kind)
 	}
-	switch r.IntN(10) {
+	switch kind {
 	case 8:
 		run, err = c.m.SubmitWithKey(ctx, nodes, key, "timed_steps", token+".t")
 	case 9:
