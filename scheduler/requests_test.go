@@ -228,7 +228,7 @@ func TestEveryRequestKindRoundTrips(t *testing.T) {
 	seen := map[string]bool{}
 	for _, r := range samples() {
 		for i := range reflect.ValueOf(r).Elem().NumField() {
-			neverSent := scheduler.Name(r) == "raise_schema" && reflect.TypeOf(r).Elem().Field(i).Name == "now"
+			neverSent := !reflect.TypeOf(r).Elem().Field(i).IsExported()
 			if !neverSent && reflect.ValueOf(r).Elem().Field(i).IsZero() {
 				t.Errorf("the sample of %s leaves field %d empty", scheduler.Name(r), i)
 			}
