@@ -34,9 +34,6 @@ type Content string
 // Name returns the method and path, such as "GET /healthz".
 func (r Route) Name() string { return r.Method + " " + r.Path }
 
-// IsBulk reports whether the route refuses unknown fields; see [base.Bulk].
-func (r Route) IsBulk() bool { return r.traits&base.Bulk != 0 }
-
 func (r Route) withTraits(t base.Traits) Route { r.traits = t; return r }
 func (r Route) withNotes(notes string) Route   { r.Notes = notes; return r }
 func (r Route) withQuery(query any) Route      { r.Query = query; return r }
@@ -126,12 +123,32 @@ func post[Req any](path string, required base.Permission, h func(*base.Service, 
 		}
 		var req Req
 		b.Decode(&req)
-		if base.HasTrait(r, base.Bulk) {
-			b.RejectUnknown(&req, ownParams(r))
-		}
+		b.RejectUnknown(&req)
+		b.RejectParameters(ownParams(r))
 		base.RequestWriteRecord(r).RequestID = base.SuppliedRequestID(&req)
 		return h(s, w, r, b, &req)
 	}, summary).withBody(zero[Req]())
+}
+
+// postEmpty returns a POST route that takes no fields, so its body may be empty. The handler writes
+// the reply.
+func postEmpty(path string, required base.Permission, h handler, summary string) Route {
+	checked := func(s *base.Service, w http.ResponseWriter, r *http.Request) error {
+		b := fields.New()
+		if r.ContentLength != 0 {
+			var err error
+			if b, err = base.ReadBody(w, r); err != nil {
+				return err
+			}
+		}
+		b.RejectUnknown(&struct{}{})
+		b.RejectParameters(ownParams(r))
+		if err := b.Err(); err != nil {
+			return err
+		}
+		return h(s, w, r)
+	}
+	return raw(http.MethodPost, path, required, checked, summary)
 }
 
 // ownParams returns the names of a request's query parameters, except those that all routes accept.

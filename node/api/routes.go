@@ -54,7 +54,6 @@ var Sections = []section{
 			"completions, failures, backlog and waiting time over 15 minutes, an hour, a day or a week"),
 		callUnchecked("/api/change_runs", base.PermSubmit, control.ChangeRuns,
 			"retry, dismiss, cancel or move all runs that match a filter").
-			withTraits(base.Bulk).
 			withNotes("A request without a cursor only counts the runs. Repeat it with the cursor of each reply until that is null. Any cursor can be used again, on any node, and no run is retried twice."),
 		action("/api/dismiss_outcome", base.PermSubmit, control.DismissOutcome,
 			"stop listing the unknown outcome of a step with restart=False"),
@@ -110,7 +109,6 @@ var Sections = []section{
 			"cancel an execution and everything that it called"),
 		call("/api/revoke_tasks", base.PermSubmit, workflows.RevokeTasks,
 			"revoke Celery tasks by their IDs").
-			withTraits(base.Bulk).
 			withNotes("Tasks that are waiting are cancelled, and so are tasks and retries with these IDs that would start in the next three hours."),
 		call("/api/inspect_celery", base.PermRead, workflows.InspectCelery,
 			"the workers, queues or unfinished tasks of a Celery application").
@@ -118,7 +116,6 @@ var Sections = []section{
 			withNotes("Repeat the request with next as its cursor, and add up the pages."),
 		call("/api/purge_celery_queue", base.PermSubmit, workflows.PurgeCeleryQueue,
 			"cancel the Celery tasks that wait in a queue").
-			withTraits(base.Bulk).
 			withNotes("Repeat the request with next as its cursor. Tasks that are assigned or not yet due are kept."),
 		call("/api/rerun_step", base.PermSubmit, control.RerunStep,
 			"rerun a step"),
@@ -213,7 +210,7 @@ var Sections = []section{
 			withNotes("The version gets a new number. The node that receives the request imports it first."),
 		call("/api/move_started", base.PermWorker, deploy.MoveStarted,
 			"make the started runs on the versions that a rollback has passed use the restored code").
-			withTraits(base.Bulk | base.ImportsCode).
+			withTraits(base.ImportsCode).
 			withNotes("Repeat it with the cursor of each reply, until that is null. Any request can be repeated."),
 		call("/api/preview_rollback", base.PermWorker, deploy.PreviewRollback,
 			"what a rollback would do to schedules and triggers").
@@ -242,8 +239,7 @@ var Sections = []section{
 			"wait until one of several calls has finished").
 			withTraits(base.Unaudited),
 		callUnchecked("/api/cancel_calls", base.PermWorker, workflows.CancelCalls,
-			"cancel calls, and list those that are now cancelled").
-			withTraits(base.Bulk),
+			"cancel calls, and list those that are now cancelled"),
 		action("/api/close_connection", base.PermWorker, workflows.CloseConnection,
 			"end the run of a connection").
 			withNotes("Unfinished calls are cancelled."),
@@ -293,7 +289,6 @@ var Sections = []section{
 			withNotes("For a backfill, it starts new runs for the values that have failed."),
 		call("/api/backfill_schedule", base.PermSubmit, automation.BackfillSchedule,
 			"run a schedule for its due times in a past range").
-			withTraits(base.Bulk).
 			withNotes("It creates a backfill with the schedule's current arguments, timing and calendar. Times whose run is queued or in progress are left out. The range can have up to 1000 due times."),
 		getQuery("/api/schedule_runs", base.PermRead, automation.ScheduleRuns,
 			"the runs of a schedule and its missing times, or the values of a backfill"),
@@ -333,7 +328,6 @@ var Sections = []section{
 			"remove an unconsumed event"),
 		call("/api/delete_events", base.PermSubmit, runs.DeleteEvents,
 			"remove all unconsumed events with a key or a key prefix").
-			withTraits(base.Bulk).
 			withNotes("Events that are sent in the meantime are kept. If the request is interrupted, a retry with the same requestId removes the rest."),
 	}},
 	{"Logs and metrics", []Route{
@@ -412,11 +406,10 @@ var Sections = []section{
 			withQuery(apitype.ReadQuery{}),
 		callUnchecked("/api/set_history", base.PermAdmin, state.SetHistory,
 			"change when finished runs are archived, and how long they are kept").
-			withTraits(base.Bulk).
 			withNotes("At least one setting is required."),
 		callUnchecked("/api/preview_history", base.PermAdmin, state.PreviewHistory,
 			"what keepDisk and keepValuesMs would remove, without changing them").
-			withTraits(base.Bulk | base.Unaudited),
+			withTraits(base.Unaudited),
 		get("/api/disk_usage", base.PermRead, state.DiskUsage,
 			"the disk space of finished runs by workspace, workflow and kind, and the largest runs").
 			withQuery(apitype.ReadQuery{}),
@@ -424,7 +417,6 @@ var Sections = []section{
 			"remove the uploaded files that no run uses, instead of keeping them for a day"),
 		call("/api/delete_runs", base.PermAdmin, state.DeleteRuns,
 			"delete finished runs with their values and logs").
-			withTraits(base.Bulk).
 			withNotes("The request is safe to repeat. Runs that cannot be deleted are listed in the response, and do not affect the others."),
 		get("/topics/workspaces/{workspace}/concurrency", base.PermRead, state.Concurrency,
 			"the concurrency limits, by name").
@@ -458,28 +450,23 @@ var Sections = []section{
 		call("/api/undo_once", base.PermOperate, state.UndoOnce,
 			"start a new generation of a once= key whose call has had no effect, or has been undone"),
 		call("/api/record_once", base.PermOperate, state.RecordOnce,
-			"set once= keys as succeeded or closed, unless their calls are running or have succeeded").
-			withTraits(base.Bulk),
+			"set once= keys as succeeded or closed, unless their calls are running or have succeeded"),
 		getQuery("/api/once_summary", base.PermRead, state.OnceSummary,
 			"the number of once= keys with a prefix and an age, and their lifetime"),
 		call("/api/forget_once_keys", base.PermOperate, state.ForgetOnceKeys,
 			"forget once= keys by prefix and age, except running and unknown ones").
-			withTraits(base.Bulk).
 			withNotes("Take `before` from /api/once_summary. Keys that have changed since then are kept, so the request is safe to repeat."),
 		action("/api/set_once_lifetime", base.PermAdmin, state.SetOnceLifetime,
-			"set how long a workspace keeps its once= keys").
-			withTraits(base.Bulk),
+			"set how long a workspace keeps its once= keys"),
 		getQuery("/api/once_gaps", base.PermRead, state.OnceGaps,
 			"the workspaces that may lack once= keys after a restore or recovery"),
 		call("/api/release_once_keys", base.PermOperate, state.ReleaseOnceKeys,
-			"let the once= calls run that are held after a restore or recovery").
-			withTraits(base.Bulk),
+			"let the once= calls run that are held after a restore or recovery"),
 		get("/topics/workspaces/{workspace}/env", base.PermRead, deploy.Env,
 			"the environment variables of a workspace by name, including inherited ones").
 			withQuery(apitype.ReadQuery{}),
 		call("/api/change_env", base.PermWorker, deploy.ChangeEnv,
 			"set and delete environment variables of a workspace").
-			withTraits(base.Bulk).
 			withNotes("The change applies to new runs. A variable can select the code that runs, so this requires the worker role."),
 		get("/topics/workspaces/{workspace}/secrets", base.PermRead, state.Secrets,
 			"the secrets of a workspace by name, without their values").
@@ -532,7 +519,7 @@ var Sections = []section{
 		call("/api/login", base.PermOpen, access.Login,
 			"log a browser in with a token").
 			withNotes("Sets a cookie with the token, which the browser sends with later requests and no web page can read."),
-		raw("POST", "/api/logout", base.PermOpen, access.Logout,
+		postEmpty("/api/logout", base.PermOpen, access.Logout,
 			"log a browser out"),
 		get("/topics/issuers", base.PermAdminMesh, access.Issuers,
 			"the OpenID providers whose tokens are accepted").
@@ -564,7 +551,7 @@ var Sections = []section{
 			withNotes("The status is 200 even if a check fails. For a load balancer, use /readyz."),
 		get("/api/support", base.PermAdminMesh, machines.Support,
 			"the settings and recent log of each node"),
-		raw("POST", "/api/rotate_secret", base.PermAdminMesh, machines.RotateSecret,
+		postEmpty("/api/rotate_secret", base.PermAdminMesh, machines.RotateSecret,
 			"rotate the mesh secret, so that the old one no longer grants access").
 			withReply(apitype.Rotated{}),
 		callUnchecked("/api/create_join_token", base.PermAdminMesh, machines.CreateJoinToken,
@@ -578,15 +565,14 @@ var Sections = []section{
 		action("/api/set_lease", base.PermAdminMesh, machines.SetLease,
 			"set the lease: how long an execution may be out of contact before it is abandoned"),
 		action("/api/resume", base.PermOperateMesh, machines.Resume,
-			"resume work in a mesh that was recovered or restored").
-			withTraits(base.Bulk),
+			"resume work in a mesh that was recovered or restored"),
 		raw("GET", "/api/backup", base.PermAdminMesh, machines.Backup,
 			"a backup of the whole mesh, as one file").
 			withTraits(base.AuditedRead).
 			withQuery(apitype.BackupQuery{}).withReply(Content("application/zstd")),
-		raw("POST", "/api/rotate_epoch", base.PermSuper, machines.Rotate,
+		postEmpty("/api/rotate_epoch", base.PermSuper, machines.Rotate,
 			"does nothing; exists for scripts written for Coflux 0.11"),
-		raw("POST", "/api/rotate_logs", base.PermSuper, machines.Rotate,
+		postEmpty("/api/rotate_logs", base.PermSuper, machines.Rotate,
 			"does nothing; exists for scripts written for Coflux 0.11"),
 	}},
 	{"Health", []Route{

@@ -7,8 +7,8 @@ type ChangeRunsRequest struct {
 	// failures), cancel (for unfinished runs) or move (for queued runs, to the current code). With the
 	// status retrying, retry starts the next attempts now.
 	Action string       `json:"action" check:"text"`
-	Filter RunSelection `json:"filter,omitzero" check:"deferred"`
-	RunIDs []string     `json:"runIds,omitzero"` // only these runs; an empty list selects none
+	Filter RunSelection `json:"filter,omitzero" check:"deferred" filter:"true"`
+	RunIDs []string     `json:"runIds,omitzero" filter:"true"` // only these runs; an empty list selects none
 	// Cursor is from an earlier reply to the same request. Without it, nothing is changed.
 	Cursor string `json:"cursor,omitempty"`
 	// DryRun only counts the remaining runs, even with a cursor.
@@ -27,12 +27,12 @@ type ChangeRunsRequest struct {
 
 // RunSelection has the filters of GET /api/runs.
 type RunSelection struct {
-	Status   string `json:"status,omitempty"`
-	Workflow string `json:"workflow,omitempty"`
-	Search   string `json:"search,omitempty"`
-	Since    int64  `json:"since,omitempty"`
-	Until    int64  `json:"until,omitempty"`
-	Failure  string `json:"failure,omitempty"`
+	Status   string `json:"status,omitempty" filter:"true"`
+	Workflow string `json:"workflow,omitempty" filter:"true"`
+	Search   string `json:"search,omitempty" filter:"true"`
+	Since    int64  `json:"since,omitempty" filter:"true"`
+	Until    int64  `json:"until,omitempty" filter:"true"`
+	Failure  string `json:"failure,omitempty" filter:"true"`
 }
 
 // ChangedRuns is the result for one batch of runs.

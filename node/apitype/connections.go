@@ -29,6 +29,7 @@ type OpenConnectionRequest struct {
 	Priority    *int                `json:"priority,omitempty"`  // 0 to 9; default 5
 	Requires    map[string][]string `json:"requires,omitempty"`  // tags that the nodes must provide
 	Labels      map[string]string   `json:"labels,omitempty"`
+	Deployment  string              `json:"deployment,omitempty"` // ignored: each batch of calls names its deployment
 	Idempotent
 }
 

@@ -42,12 +42,12 @@ type WorkflowKeep struct {
 
 // SetHistoryRequest is the body of POST /api/set_history.
 type SetHistoryRequest struct {
-	WorkspaceID    string `json:"workspaceId,omitempty" check:"text"`  // if omitted, the change applies to all workspaces without their own setting
-	Workflow       string `json:"workflow,omitempty" check:"text,200"` // MODULE/TARGET: only keepMs, keepRuns and keepValuesMs, and only for this workflow of the workspace
-	ArchiveAfterMs *int64 `json:"archiveAfterMs,omitempty"`            // archive finished runs after this many ms; always applies to the whole mesh
-	KeepMs         *int64 `json:"keepMs,omitempty"`                    // remove runs this many ms after they end
-	KeepRuns       *int64 `json:"keepRuns,omitempty"`                  // keep this many of the newest runs
-	KeepBytes      *int64 `json:"keepBytes,omitempty"`                 // keep the newest runs, up to this many bytes of archive files, without larger values, files and logs
-	KeepDisk       *int64 `json:"keepDisk,omitempty"`                  // limit the bytes of everything that finished runs keep, or 0 for no limit; always applies to the whole mesh
-	KeepValuesMs   *int64 `json:"keepValuesMs,omitempty"`              // remove large values this many ms after their runs end, or 0 to keep them
+	WorkspaceID    string `json:"workspaceId,omitempty" check:"text" filter:"true"`  // if omitted, the change applies to all workspaces without their own setting
+	Workflow       string `json:"workflow,omitempty" check:"text,200" filter:"true"` // MODULE/TARGET: only keepMs, keepRuns and keepValuesMs, and only for this workflow of the workspace
+	ArchiveAfterMs *int64 `json:"archiveAfterMs,omitempty"`                          // archive finished runs after this many ms; always applies to the whole mesh
+	KeepMs         *int64 `json:"keepMs,omitempty"`                                  // remove runs this many ms after they end
+	KeepRuns       *int64 `json:"keepRuns,omitempty"`                                // keep this many of the newest runs
+	KeepBytes      *int64 `json:"keepBytes,omitempty"`                               // keep the newest runs, up to this many bytes of archive files, without larger values, files and logs
+	KeepDisk       *int64 `json:"keepDisk,omitempty"`                                // limit the bytes of everything that finished runs keep, or 0 for no limit; always applies to the whole mesh
+	KeepValuesMs   *int64 `json:"keepValuesMs,omitempty"`                            // remove large values this many ms after their runs end, or 0 to keep them
 }

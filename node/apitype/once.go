@@ -107,9 +107,9 @@ type OnceSummary struct {
 // ForgetOnceKeysRequest is the body of POST /api/forget_once_keys.
 type ForgetOnceKeysRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
-	Prefix      string `json:"prefix,omitempty"` // only keys that begin with it
-	Before      int64  `json:"before"`           // only keys whose calls have ended earlier, ms
-	After       string `json:"after,omitempty"`  // only later keys: the cursor of the previous response
+	Prefix      string `json:"prefix,omitempty" filter:"true"` // only keys that begin with it
+	Before      int64  `json:"before"`                         // only keys whose calls have ended earlier, ms
+	After       string `json:"after,omitempty"`                // only later keys: the cursor of the previous response
 }
 
 // ForgottenOnceKeys is the response of POST /api/forget_once_keys.

@@ -82,8 +82,8 @@ type SubmitWorkflowResponse struct {
 
 // SubmitWorkflowsRequest is the body of POST /api/submit_workflows.
 type SubmitWorkflowsRequest struct {
-	WorkspaceID string       `json:"workspaceId" check:"text"`     // a submission need not repeat it
-	Submissions []Submission `json:"submissions" check:"deferred"` // at most 1000; give each its own requestId to make retries safe
+	WorkspaceID string       `json:"workspaceId" check:"text"`                      // a submission need not repeat it
+	Submissions []Submission `json:"submissions" check:"deferred" items:"separate"` // at most 1000; give each its own requestId to make retries safe
 }
 
 // Submission is the body of POST /api/submit_workflow, with its trace context.

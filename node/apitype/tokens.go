@@ -15,10 +15,10 @@ type Token struct {
 
 // CreateTokenRequest is the body of POST /api/create_token.
 type CreateTokenRequest struct {
-	Name       string   `json:"name,omitempty" check:"text"`           // who or what the token is for
-	Role       string   `json:"role,omitempty"`                        // read, submit, worker, operate or admin; default submit
-	Workspaces []string `json:"workspaces,omitempty" check:"deferred"` // workspace name patterns; defaults to the caller's workspaces
-	ExpiresAt  int64    `json:"expiresAt,omitempty"`                   // seconds since 1970; 0 means never
+	Name       string   `json:"name,omitempty" check:"text"`                         // who or what the token is for
+	Role       string   `json:"role,omitempty"`                                      // read, submit, worker, operate or admin; default submit
+	Workspaces []string `json:"workspaces,omitempty" check:"deferred" filter:"true"` // workspace name patterns; defaults to the caller's workspaces
+	ExpiresAt  int64    `json:"expiresAt,omitempty"`                                 // seconds since 1970; 0 means never
 }
 
 // CreateTokenResponse is the response of POST /api/create_token.

@@ -61,9 +61,6 @@ var wildcard = regexp.MustCompile(`\{(\w+)(\.\.\.)?\}`)
 
 func (s *schemas) operation(r api.Route, tag string) Object {
 	op := Object{"operationId": operationID(r), "tags": []string{tag}, "summary": sentence(r.Summary), "x-role": r.Required.Role}
-	if r.IsBulk() {
-		r.Notes = strings.TrimSpace(r.Notes + " Unknown fields and query parameters are refused.")
-	}
 	if r.Notes != "" {
 		op["description"] = r.Notes
 	}

@@ -23,10 +23,6 @@ const (
 	// OwnBodyLimit leaves it to the handler to limit the body.
 	OwnBodyLimit
 
-	// Bulk is for a POST route that changes or deletes many things. It refuses unknown fields and
-	// query parameters, because ignoring a filter or dryRun would change more than was meant.
-	Bulk
-
 	// ImportsCode is for a route that makes a node import user code. The import may crash that
 	// node, so a client must not retry on another if a forwarded request gets no response.
 	ImportsCode

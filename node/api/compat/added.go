@@ -4,7 +4,14 @@ package compat
 // TestOpenAPIAddedFields fails until a new field has a row, and writes the copy for the Python
 // client. Empty it after each release.
 var Added = Table{
-	"POST /api/deploy":     {{Name: "needsDefaults", Flag: "the defaults of version 0.7.0"}},
-	"POST /api/rerun_step": {{Name: "repeatSteps", Flag: "--repeat-steps"}},
-	"POST /api/rollback":   {{Name: "moveStarted", Flag: "--move-started=false"}},
+	"POST /api/deploy": {
+		{Name: "changeKeys", Ignorable: true},
+		{Name: "needsDefaults", Flag: "the defaults of version 0.7.0"},
+	},
+	"POST /api/open_connection": {{Name: "deployment", Ignorable: true}},
+	"POST /api/rerun_step":      {{Name: "repeatSteps", Flag: "--repeat-steps"}},
+	"POST /api/rollback": {
+		{Name: "changeKeys", Ignorable: true},
+		{Name: "moveStarted", Flag: "--move-started=false"},
+	},
 }

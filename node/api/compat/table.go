@@ -20,7 +20,8 @@ type Field struct {
 	Name string
 	// Flag is the command-line flag that sets the field, if any. It appears in errors.
 	Flag string
-	// Ignorable means that no harm is done if a node ignores the field.
+	// Ignorable means that no harm is done if a node ignores the field. From 0.7.0 on, nodes ignore
+	// only the unknown parameters of reads.
 	Ignorable bool
 }
 

@@ -200,7 +200,11 @@ func TestChangeRunsSelectsNothingByMistake(t *testing.T) {
 	withJobQueue(t, func(t *testing.T, q *jobQueue) {
 		q.start("mail", 1)
 		for fields, want := range map[string]string{
-			`"filter":{"worklfow":"x"}`: "in filter, which takes", `"filter":{"since":"x"}`: "filter is not valid", `"filter":{"failure":"F1"}`: "not the ID of a group", `"cursor":"1"`: "cursor did not come", `"runIds":[]`: `"total":0`,
+			`"filter":{"worklfow":"x"}`: "did you mean workflow?",
+			`"filter":{"since":"x"}`:    "filter is not valid",
+			`"filter":{"failure":"F1"}`: "not the ID of a group",
+			`"cursor":"1"`:              "cursor did not come",
+			`"runIds":[]`:               `"total":0`,
 		} {
 			if got := apitest.DoRequest(q.s, "POST", "/api/change_runs", `{"action":"cancel","workspaceId":"`+q.w+`",`+fields+`}`).Body.String(); !strings.Contains(got, want) {
 				t.Errorf("%s: %s", fields, got)

@@ -121,7 +121,9 @@ func prepareItem(s *base.Service, r *http.Request, workspace string, body json.R
 		return base.Invalid("submissions", "invalid", "a submission must be a JSON object")
 	}
 	var req apitype.Submission
-	if b.Decode(&req); req.Workspace == "" {
+	b.Decode(&req)
+	b.RejectUnknown(&req)
+	if req.Workspace == "" {
 		req.WorkspaceID = cmp.Or(req.WorkspaceID, workspace)
 	}
 	if item.Submission, err = parseSubmission(b, &req.SubmitWorkflowRequest); err != nil {
