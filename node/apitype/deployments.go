@@ -185,7 +185,7 @@ type DeployRequest struct {
 	Environment  json.RawMessage `json:"environment,omitempty"`   // how to build the Python environment; if omitted, each node uses its own
 	Replace      bool            `json:"replace,omitempty"`       // for new runs, take over modules that another deployment serves, or that a node serves outside any deployment
 	Script       bool            `json:"script,omitempty"`        // a single file uploaded only to be run: its schedules do not start, and it is removed when the workspace has 100 deployments
-	Repair       bool            `json:"repair,omitempty"`        // the code is a repair that the project may lack; 'coflux deploy' warns before undoing it
+	Repair       bool            `json:"repair,omitempty"`        // the code is a repair that the project may lack; 'coflux deploy' asks before undoing it
 	HasSetup     bool            `json:"hasSetup,omitempty"`      // ignored
 	Git          *GitCommit      `json:"git,omitempty"`           // the commit that the code is from
 	QueuedLatest bool            `json:"queuedLatest,omitempty"`  // ignored
@@ -196,6 +196,9 @@ type DeployRequest struct {
 	// NeedsDefaults declares that the project has no edition. It is then refused while any node or worker
 	// runs version 0.6.0.
 	NeedsDefaults bool `json:"needsDefaults,omitempty"`
+	// ChangeKeys names the functions, as MODULE/NAME, whose once= option may change, although their
+	// recorded effects can then repeat. Other such changes are refused with keys_changed.
+	ChangeKeys []string `json:"changeKeys,omitempty"`
 	RenameOptions
 	Idempotent
 }
@@ -215,7 +218,10 @@ type RollbackRequest struct {
 	KeepQueued  bool   `json:"keepQueued,omitempty"` // leave the runs that have not started on their version
 	// MoveStarted gives the restored code to the runs that have started, as POST /api/move_started does. It
 	// defaults to true, unless keepQueued is set.
-	MoveStarted   *bool `json:"moveStarted,omitempty"`
+	MoveStarted *bool `json:"moveStarted,omitempty"`
+	// ChangeKeys names the functions, as MODULE/NAME, whose once= option may change, although their
+	// recorded effects can then repeat. Other such changes are refused with keys_changed.
+	ChangeKeys    []string `json:"changeKeys,omitempty"`
 	RenameOptions `check:"deferred"`
 	Idempotent
 }

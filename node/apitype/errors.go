@@ -40,6 +40,9 @@ const (
 	// CodeImportFailed means that this node cannot import the modules to be deployed. The details
 	// may include a traceback.
 	CodeImportFailed = "import_failed"
+	// CodeKeysChanged means that a version would give other once= keys than those that are recorded.
+	// The details map each function to its change.
+	CodeKeysChanged = "keys_changed"
 	// CodeRunFailed means that the run that a webhook waited for has no result. The details include
 	// its id.
 	CodeRunFailed = "run_failed"

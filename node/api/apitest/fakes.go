@@ -109,7 +109,9 @@ func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.D
 
 func (m *fakeModules) ImportWarnings(string) []string { return nil }
 
-func (m *fakeModules) KeyWarnings(*state.View, string, string, string) []string { return nil }
+func (m *fakeModules) CompareKeys(*state.View, string, string, string) (map[string]string, []string) {
+	return nil, nil
+}
 
 func (m *fakeModules) CodeHosts(*state.Workspace, string) []apitype.DeploymentHost {
 	return []apitype.DeploymentHost{{ID: "n1", Name: "alpha", Python: "3.12", Slots: 4}, {ID: "n2", Name: "beta", Python: "3.12", ImportError: "no numpy"}}

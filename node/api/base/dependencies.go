@@ -40,8 +40,10 @@ type Modules interface {
 	TryCode(ctx context.Context, workspace *state.Workspace, code apitype.DeploymentCode) (modules []core.ModuleManifest, size int64, release func(), err error)
 	// ImportWarnings returns the warnings from this node's import of the given code.
 	ImportWarnings(code string) []string
-	// KeyWarnings describes how imported code for a deployment changes the once= keys of the current code.
-	KeyWarnings(v *state.View, workspace, deployment, code string) []string
+	// CompareKeys compares imported code for a deployment with the current code. changes describes, by
+	// function, the once= options whose recorded keys would no longer apply. warnings describes the new
+	// once= options and the moved parameters.
+	CompareKeys(v *state.View, workspace, deployment, code string) (changes map[string]string, warnings []string)
 	// CompareCode returns the functions that are declared differently in the code to. TryCode must
 	// hold both.
 	CompareCode(from, to string) []state.FunctionChange

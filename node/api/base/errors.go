@@ -72,6 +72,7 @@ var Statuses = map[string]int{
 	core.CodeWouldEndDowngrade:  http.StatusConflict,
 	core.CodeConcurrentDeploy:   http.StatusConflict,
 	triggers.CodeTriggerRenamed: http.StatusConflict,
+	apitype.CodeKeysChanged:     http.StatusConflict,
 	core.CodeModuleServed:       http.StatusConflict,
 	core.CodeNotQueued:          http.StatusConflict,
 }

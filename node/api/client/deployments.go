@@ -34,6 +34,9 @@ type Deploy struct {
 	Git *GitCommit `json:"git,omitempty"`
 	// Renames controls what happens if a trigger appears to have been renamed.
 	Renames Renames `json:"-"`
+	// ChangeKeys names the functions, as MODULE/NAME, whose once= option may change, although their
+	// recorded effects can then repeat. Other such changes are refused with CodeKeysChanged.
+	ChangeKeys []string `json:"changeKeys,omitempty"`
 }
 
 // Renames controls what happens if a trigger in a new version appears to be an existing trigger
@@ -54,6 +57,7 @@ const (
 	CodeDeployedMeanwhile = "deployed_meanwhile" // conflict: the current version is not the expected one
 	CodeModuleServed      = "module_served"      // a module is already served by something else
 	CodeImportFailed      = "import_failed"      // the node that received the request cannot import the modules
+	CodeKeysChanged       = "keys_changed"       // see Deploy.ChangeKeys
 	CodeTriggerRenamed    = "trigger_renamed"    // see Renames
 )
 
@@ -63,6 +67,7 @@ func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out De
 	req := apitype.DeployRequest{WorkspaceID: workspace, Name: d.Name, Bundle: d.Bundle, Modules: d.Modules, Expects: d.Expects,
 		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair,
 		Edition: d.Edition, NeedsDefaults: d.NeedsDefaults, Git: d.Git, RenameOptions: d.Renames.options()}
+	req.ChangeKeys = d.ChangeKeys
 	err = c.changeWith(ctx, importCall("/api/deploy"), req, &out)
 	return out, err
 }
@@ -87,11 +92,14 @@ type RollbackOptions struct {
 	KeepQueued bool
 	// KeepStarted leaves the runs that have started on their version.
 	KeepStarted bool
+	// ChangeKeys names the functions, as MODULE/NAME, whose once= option may change.
+	ChangeKeys []string
 }
 
 // RollbackWithOptions is like Rollback, with all options.
 func (c *Client) RollbackWithOptions(ctx context.Context, workspace, name string, o RollbackOptions) (out Deployed, err error) {
 	req := apitype.RollbackRequest{WorkspaceID: workspace, Name: name, Version: o.Version, Expects: o.Expects, KeepQueued: o.KeepQueued, RenameOptions: o.Renames.options()}
+	req.ChangeKeys = o.ChangeKeys
 	if o.KeepStarted && !o.KeepQueued {
 		req.MoveStarted = new(false)
 	}

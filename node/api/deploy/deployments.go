@@ -138,7 +138,7 @@ func Deploy(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.O
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	return deployVersion(s, w, r, q)
+	return deployVersion(s, w, r, q, req.ChangeKeys)
 }
 
 func Rollback(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RollbackRequest) (*apitype.Deployed, error) {
@@ -177,7 +177,7 @@ func Rollback(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields
 		return nil, b.Err()
 	}
 	q.ConfirmRenames, q.CarryOver = req.ConfirmRenames, req.CarryOver
-	deployed, err := deployVersion(s, w, r, q)
+	deployed, err := deployVersion(s, w, r, q, req.ChangeKeys)
 	if err != nil {
 		return nil, err
 	}
@@ -200,8 +200,10 @@ func RemoveDeployment(s *base.Service, w http.ResponseWriter, r *http.Request, r
 }
 
 // deployVersion imports the code of a version on this node and, if that succeeds, makes the version
-// current.
-func deployVersion(s *base.Service, w http.ResponseWriter, r *http.Request, q *deployments.Deploy) (*apitype.Deployed, error) {
+// current. changeKeys names the functions whose once= option may change.
+func deployVersion(
+	s *base.Service, w http.ResponseWriter, r *http.Request, q *deployments.Deploy, changeKeys []string,
+) (*apitype.Deployed, error) {
 	snap, err := s.ReadWorkspace(w, r, q.Workspace)
 	if err != nil {
 		return nil, err
@@ -230,7 +232,10 @@ func deployVersion(s *base.Service, w http.ResponseWriter, r *http.Request, q *d
 		return nil, err
 	}
 	code := state.CodeID(q.Name, q.BlobKey, q.Imports, q.Environment)
-	keyWarnings := s.Modules.KeyWarnings(before.View, q.Workspace, q.Name, code) // while the node still has the current version
+	keyChanges, keyWarnings := s.Modules.CompareKeys(before.View, q.Workspace, q.Name, code)
+	if err := checkKeyChanges(keyChanges, changeKeys); err != nil {
+		return nil, err
+	}
 	reply, err := s.DecideOnce(w, r, q, &q.RequestID)
 	if err != nil {
 		return nil, err
@@ -257,6 +262,21 @@ func deployVersion(s *base.Service, w http.ResponseWriter, r *http.Request, q *d
 		deployed.Warnings = &warnings
 	}
 	return deployed, nil
+}
+
+// checkKeyChanges refuses the changes of once= options that a request does not name.
+func checkKeyChanges(changes map[string]string, accepted []string) error {
+	maps.DeleteFunc(changes, func(function, _ string) bool { return slices.Contains(accepted, function) })
+	if len(changes) == 0 {
+		return nil
+	}
+	reasons := strings.Join(slices.Sorted(maps.Values(changes)), ", and ")
+	return &apitype.Error{
+		Code:    apitype.CodeKeysChanged,
+		Message: "recorded effects could run again, because " + reasons,
+		Hint:    "restore the once= option, or name the function in changeKeys, or with --change-key",
+		Details: changes,
+	}
 }
 
 // resumedBetween returns the schedules and triggers that are removed in before but not in after, or

@@ -5,30 +5,42 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// maxKeyWarnings limits the result of KeyWarnings.
+// maxKeyWarnings limits the warnings of CompareKeys.
 const maxKeyWarnings = 20
 
-// KeyWarnings implements base.Modules. This node has imported both versions, so nothing is stored. It
-// skips a current version that it could not import.
-func (mods *Modules) KeyWarnings(v *state.View, workspace, deployment, code string) []string {
+// CompareKeys implements base.Modules.
+func (mods *Modules) CompareKeys(v *state.View, workspace, deployment, code string) (map[string]string, []string) {
 	now := mods.importedTargets(code)
 	before := mods.replacedTargets(v, workspace, deployment, now)
-	warnings := append(describeKeyChanges(before, now), describeSignatureChanges(v, workspace, before, now)...)
-	if total := len(warnings); total > maxKeyWarnings {
-		return append(warnings[:maxKeyWarnings], fmt.Sprintf("showing %d of %d changes of once= or of parameters: compare the two versions for the others", maxKeyWarnings, total))
+	hasKeys := func(prefix string) bool {
+		for range v.OnceKeys(workspace, prefix, "") {
+			return true
+		}
+		return false
 	}
-	return warnings
+	changes, warnings := describeKeyChanges(before, now, hasKeys)
+	warnings = append(warnings, describeSignatureChanges(v, workspace, before, now)...)
+	if total := len(warnings); total > maxKeyWarnings {
+		const format = "showing %d of %d changes of once= or of parameters: compare the two versions for the others"
+		warnings = append(warnings[:maxKeyWarnings], fmt.Sprintf(format, maxKeyWarnings, total))
+	}
+	return changes, warnings
 }
 
 // replacedTargets returns the current targets that a new version of a deployment would replace.
 func (mods *Modules) replacedTargets(v *state.View, workspace, deployment string, now []pyexec.Target) (before []pyexec.Target) {
 	for d := range v.Deployments(workspace) {
-		for _, t := range mods.importedTargets(d.Current().Code) {
+		current := mods.importedTargets(d.Current().Code)
+		if current == nil {
+			current = targetsOfSessions(v, workspace, d.Current().Code)
+		}
+		for _, t := range current {
 			isReplaced := d.Name == deployment || slices.ContainsFunc(now, func(n pyexec.Target) bool { return n.Module == t.Module })
 			if isReplaced && slices.Contains(d.ServedModules, t.Module) {
 				before = append(before, t)
@@ -36,6 +48,19 @@ func (mods *Modules) replacedTargets(v *state.View, workspace, deployment string
 		}
 	}
 	return before
+}
+
+// targetsOfSessions returns the keys and parameters of code that only other nodes have imported.
+func targetsOfSessions(v *state.View, workspace, code string) (targets []pyexec.Target) {
+	for s := range v.SessionsByWorkspace(workspace) {
+		for _, t := range s.Targets {
+			if t.Code == code {
+				target := pyexec.Target{Module: t.Module, Name: t.Name, Once: t.Once, Signature: string(t.Signature)}
+				targets = append(targets, target)
+			}
+		}
+	}
+	return targets
 }
 
 // importedTargets returns the tasks and workflows of some code, or nil if it has not been imported.
@@ -51,8 +76,12 @@ func (mods *Modules) importedTargets(code string) (targets []pyexec.Target) {
 	return slices.DeleteFunc(targets, func(t pyexec.Target) bool { return t.IsStub })
 }
 
-// describeKeyChanges returns a warning for each function whose once= option gives other keys than before.
-func describeKeyChanges(before, now []pyexec.Target) (warnings []string) {
+// describeKeyChanges describes, by function, the once= options that would no longer find their recorded
+// keys, and returns a warning for each new option. hasKeys reports whether any recorded key has a prefix.
+func describeKeyChanges(
+	before, now []pyexec.Target, hasKeys func(prefix string) bool,
+) (changes map[string]string, warnings []string) {
+	changes = map[string]string{}
 	type function struct{ module, name string }
 	previous, exists, removed := map[function]*pyexec.Target{}, map[function]bool{}, map[string]*pyexec.Target{}
 	for _, t := range now {
@@ -69,14 +98,23 @@ func describeKeyChanges(before, now []pyexec.Target) (warnings []string) {
 		case old == nil || old.Once == t.Once || positionalTemplate(*old) == positionalTemplate(t):
 		case old.Once == "":
 			warnings = append(warnings, fmt.Sprintf("%s now has once=%q. Its earlier effects have no keys, so each can run again", name, t.Once))
+		case !hasKeys(literalPrefix(old.Once)):
 		case t.Once == "":
-			warnings = append(warnings, fmt.Sprintf("%s no longer has once=%q, so the effects recorded under those keys can run again", name, old.Once))
+			changes[name] = fmt.Sprintf("%s no longer has once=%q", name, old.Once)
 		default:
-			warnings = append(warnings, fmt.Sprintf("the once= key of %s has changed from %q to %q, so the effects recorded under the old keys can run again", name, old.Once, t.Once))
+			changes[name] = fmt.Sprintf("the once= key of %s has changed from %q to %q", name, old.Once, t.Once)
 		}
 	}
 	slices.Sort(warnings)
-	return slices.Compact(warnings) // several modules may import a function
+	return changes, slices.Compact(warnings) // several modules may import a function
+}
+
+// literalPrefix returns text with which every key of a once= option begins.
+func literalPrefix(template string) string {
+	if i := strings.IndexAny(template, "{}"); i >= 0 {
+		return template[:i]
+	}
+	return template
 }
 
 var templateField = regexp.MustCompile(`\{+[\pL\pN_]+`)
@@ -84,7 +122,7 @@ var templateField = regexp.MustCompile(`\{+[\pL\pN_]+`)
 // positionalTemplate returns the once= option with positions for parameters, which a rename preserves.
 func positionalTemplate(t pyexec.Target) string {
 	return templateField.ReplaceAllStringFunc(t.Once, func(field string) string {
-		if i := slices.IndexFunc(t.Parameters, func(p pyexec.Parameter) bool { return "{"+p.Name == field }); i >= 0 {
+		if i := slices.Index(state.Signature(t.Signature).Names(), field[1:]); i >= 0 {
 			return fmt.Sprint("{", i)
 		}
 		return field

@@ -1,6 +1,8 @@
 package modules
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -9,7 +11,7 @@ import (
 
 func TestKeyChanges(t *testing.T) {
 	pay := func(module, parameter, once string) []pyexec.Target {
-		return []pyexec.Target{{Module: module, Name: "pay", Once: once, Parameters: []pyexec.Parameter{{Name: parameter}, {Name: "user"}}}}
+		return []pyexec.Target{{Module: module, Name: "pay", Once: once, Signature: "(" + parameter + ",user)"}}
 	}
 	keyed := pay("shop", "id", "pay:{id}")
 	for name, c := range map[string]struct {
@@ -26,9 +28,17 @@ func TestKeyChanges(t *testing.T) {
 		"deleted":             {keyed, nil, ""},
 		"moved":               {keyed, pay("billing", "id", "pay:{id}"), ""},
 		"moved and changed":   {keyed, pay("billing", "id", "{id}"), "billing/pay has changed"},
+		"no recorded keys":    {pay("shop", "id", "unused:{id}"), keyed, ""},
+		"no prefix":           {pay("shop", "id", "{id}"), keyed, "has changed"},
 		"namesake":            {keyed, append(pay("billing", "id", "{id}"), keyed...), ""},
 	} {
-		if got := strings.Join(describeKeyChanges(c.before, c.now), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		hasKeys := func(prefix string) bool { return strings.HasPrefix("pay:1", prefix) }
+		changes, warnings := describeKeyChanges(c.before, c.now, hasKeys)
+		if (len(warnings) > 0) != (name == "added") {
+			t.Errorf("%s: only a new option is accepted with a warning, got %q", name, warnings)
+		}
+		got := strings.Join(slices.AppendSeq(warnings, maps.Values(changes)), "\n")
+		if !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}

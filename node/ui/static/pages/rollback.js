@@ -35,23 +35,8 @@ export async function rollBack({ workspace, name, version, expects }, showProgre
     ...(!answer.has("moveQueued") && { keepQueued: true }),
     ...(answer.has("moveQueued") && !answer.has("moveStarted") && { moveStarted: false }),
   };
-  const send = (options) =>
-    postIdempotent("/api/rollback", { ...request, ...options }, IMPORT_TIMEOUT);
-  let deployed;
-  try {
-    deployed = await send({ confirmRenames: true });
-  } catch (error) {
-    if (error.code !== "trigger_renamed") throw error;
-    const triggers = await get(topic("workspaces", workspace, "triggers")).catch(() => ({}));
-    const choice = await showDialog({
-      action: "Roll back",
-      question: "Roll back with renamed triggers?",
-      details: renameEffects(error.details, triggers),
-      fields: checkbox("carryOver", "Carry over the state and paused status"),
-    });
-    if (!choice) return null;
-    deployed = await send(choice.has("carryOver") ? { carryOver: true } : {});
-  }
+  const deployed = await sendRollback(request, { confirmRenames: true });
+  if (!deployed) return null;
   const lines = await report(deployed.resumed);
   // Runs between retries are in both counts, and the button for started runs moves them too.
   const moved = deployed.movedStarted;
@@ -64,6 +49,33 @@ export async function rollBack({ workspace, name, version, expects }, showProgre
     ...(deployed.warnings ?? []).map(warning),
     ...(lines.length > 0 ? lines : ["No schedule or trigger was added or removed."]),
   ];
+}
+
+/** Sends a rollback, and asks for each decision that the node needs. Resolves to null if one is declined. */
+async function sendRollback(request, renames) {
+  try {
+    return await postIdempotent("/api/rollback", { ...request, ...renames }, IMPORT_TIMEOUT);
+  } catch (error) {
+    if (error.code === "keys_changed") {
+      const confirmed = await showDialog({
+        action: "Change the keys",
+        question: "Roll back with other once= keys?",
+        details: `Recorded effects can run again, because ${Object.values(error.details).join(", and ")}.`,
+      });
+      const changeKeys = [...(request.changeKeys ?? []), ...Object.keys(error.details)];
+      return confirmed ? sendRollback({ ...request, changeKeys }, renames) : null;
+    }
+    if (error.code !== "trigger_renamed") throw error;
+    const path = topic("workspaces", request.workspaceId, "triggers");
+    const choice = await showDialog({
+      action: "Roll back",
+      question: "Roll back with renamed triggers?",
+      details: renameEffects(error.details, await get(path).catch(() => ({}))),
+      fields: checkbox("carryOver", "Carry over the state and paused status"),
+    });
+    if (!choice) return null;
+    return sendRollback(request, choice.has("carryOver") ? { carryOver: true } : {});
+  }
 }
 
 const checkbox = (name, label) =>
