@@ -115,7 +115,8 @@ func TestRepairOnARealNode(t *testing.T) {
 	}
 	write("fix-"+id+"/code/shop.py", fixed)
 	expectOutput(0, "total returned 45.0", "fix", "--dir", filepath.Join(dir, "fix-"+id, "code"))
-	expectOutput(0, "will revert it: shop.py", "fix", id, "--dir", dir, "--done")
+	expectOutput(2, "add --use-local-result", "fix", id, "--dir", dir, "--done")
+	expectOutput(0, "will revert it: shop.py", "fix", id, "--dir", dir, "--done", "--yes")
 	expectOutput(0, "45", "runs", "result", id)
 	expectOutput(0, "repaired", "runs", "inspect", id)
 	expectOutput(0, "report returned 45.0", "fix", stale+":1", "--current", "--dir", dir)

@@ -131,11 +131,13 @@ func TestRepairBatchItems(t *testing.T) {
 	expectOutput(0, "has the result from this machine", "", "fix", id, "--dir", dir, "--done")
 	expectOutput(0, "3", "", "runs", "result", id)
 	expectOutput(0, "charge returned", "1", "fix", otherID, "--dir", dir, "--current")
-	expectOutput(0, "will run again in the mesh", "1", "fix", otherID, "--dir", dir, "--done")
+	expectOutput(2, "or --yes to run it again", "", "fix", otherID, "--dir", dir, "--done")
+	expectOutput(0, "side effects happen twice", "1", "fix", otherID, "--dir", dir, "--done", "--yes")
 
 	answer = "n\n"
 	expectOutput(1, "undoes a repair", "", "deploy", shop)
-	expectOutput(0, "missing from your shop.py", "", "deploy", shop)
+	expectOutput(2, "add --yes", "", "deploy", shop)
+	expectOutput(0, "missing from your shop.py", "", "deploy", shop, "--yes")
 	cancel()
 	if code := <-exitCode; code != 0 {
 		t.Errorf("status %d: %s", code, errs.String())

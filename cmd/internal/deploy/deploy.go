@@ -139,7 +139,7 @@ type Deployer struct {
 	Replace         bool // take over modules that are already served
 	Script          bool // the project is a single file, sent by 'coflux run'
 	Repair          bool // the version is a repair by 'coflux fix --done'
-	RefuseOlder     bool // fail instead of replacing a newer commit
+	RefuseOlder     bool // require a commit, and fail instead of calling ConfirmOlder
 	ExpectedVersion int  // if not 0, the version that must still be the current one
 
 	Now func() time.Time
@@ -149,9 +149,15 @@ type Deployer struct {
 	LoadSeen func() SeenVersions
 	// CheckRepairs is called before the current version is replaced. An error stops the deployment.
 	CheckRepairs func(current client.Deployment) error
+	// ConfirmOlder is called if the current version may be from a newer commit. An error stops the deployment.
+	ConfirmOlder func(reason string) error
 	// Activate calls send to activate the new version, and returns its effect on schedules and triggers.
-	Activate func(send func(client.Renames) (client.Deployed, error)) (Changes, error)
+	Activate func(send SendFunc) (Changes, error)
 }
+
+// SendFunc asks a node to make a version current, with the user's decisions about renamed triggers
+// and changed once= options.
+type SendFunc func(renames client.Renames, changeKeys []string) (client.Deployed, error)
 
 // Deploy makes the project the current version, unless it already is, and waits for the nodes.
 func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, error) {
@@ -195,15 +201,21 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	seen := deployer.LoadSeen()
 	// Otherwise, a commit between the recorded one and this one would pass for newer.
 	version := FindVersion(current, current.Version)
-	recordsCommit := deployer.RefuseOlder && git != nil && !git.Dirty && (version.Git == nil || *version.Git != *git) && p.describeNewerCommit(ctx, git, version) == ""
+	isOtherCommit := git != nil && !git.Dirty && (version.Git == nil || *version.Git != *git)
+	recordsCommit := isOtherCommit && !deployer.Script && p.describeNewerCommit(ctx, git, version) == ""
 	if !p.isCurrent(current, spec) || current.Script && !deployer.Script || recordsCommit {
 		if err := seen.checkSuperseded(workspace, p.Name, current, deployer.Now()); err != nil {
 			return nil, err
 		}
-		if err := deployer.checkCommit(ctx, p, git, gitErr, version, result); err != nil {
-			return nil, err
-		}
 		progress("")
+		if gitErr != nil {
+			result.Warnings = append(result.Warnings, gitFailureWarning(gitErr))
+		}
+		if !deployer.Script || !current.Script { // 'coflux run' means to run its file as it is
+			if err := deployer.checkCommit(ctx, p, git, gitErr, version); err != nil {
+				return nil, err
+			}
+		}
 		if err := deployer.CheckRepairs(current); err != nil {
 			return nil, err
 		}
@@ -211,21 +223,22 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		if err := StoreBlob(ctx, c, p.Bundle.Key, p.Bundle.Content); err != nil {
 			return nil, err
 		}
-		result.Changes, err = deployer.Activate(func(renames client.Renames) (_ client.Deployed, err error) {
+		send := func(renames client.Renames, changeKeys []string) (_ client.Deployed, err error) {
 			defer progress("")
 			for {
 				progress("a node is importing " + cmp.Or(strings.Join(p.Modules, ", "), "the packages") + " (times out after 10 minutes)")
 				result.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
 					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script,
 					Repair: deployer.Repair, Edition: p.edition, NeedsDefaults: p.edition == "",
-					Git: git, Renames: renames})
+					Git: git, Renames: renames, ChangeKeys: changeKeys})
 				warning := p.skipFailedModules(err, current)
 				if warning == "" {
 					return result.Deployed, err
 				}
 				result.Warnings = append(result.Warnings, warning)
 			}
-		})
+		}
+		result.Changes, err = deployer.Activate(send)
 		result.Changed, result.Modules = result.Version != current.Version, p.Modules
 		if conflicting := conflictingDeployment(ctx, c, workspace, p.Name, err); p.isCurrent(conflicting, spec) {
 			result.Deployed, result.Changed, err = client.Deployed{Name: p.Name, Version: conflicting.Version}, false, nil
@@ -270,20 +283,23 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	return result, err
 }
 
-// checkCommit warns, or with RefuseOlder fails, if the current version may be from a newer commit than
-// head. gitErr is why Git has not provided head.
-func (deployer *Deployer) checkCommit(ctx context.Context, p *Project, head *client.GitCommit, gitErr error, version client.DeploymentVersion, result *Result) error {
-	if gitErr != nil {
-		result.Warnings = append(result.Warnings, gitFailureWarning(gitErr))
-	}
+// checkCommit stops a deploy over a version that may be from a newer commit than head, unless the user
+// confirms it. gitErr is why Git has not provided head.
+func (deployer *Deployer) checkCommit(
+	ctx context.Context, p *Project, head *client.GitCommit, gitErr error, version client.DeploymentVersion,
+) error {
 	newer := p.describeNewerCommit(ctx, head, version)
 	switch {
 	case deployer.RefuseOlder && head == nil:
 		return clierr.WithHint(fmt.Errorf("--refuse-older needs the project's Git commit: %w. Nothing was changed", cmp.Or(gitErr, errors.New("there is none"))), "deploy from a checkout in which 'git status' works")
 	case deployer.RefuseOlder && newer != "":
-		return clierr.WithHint(clierr.Failed(errors.New(newer+". Nothing was changed")), "to go back on purpose, use 'coflux rollback', or omit --refuse-older")
+		hint := "to go back on purpose, use 'coflux rollback', or pass --allow-older instead of --refuse-older"
+		return clierr.WithHint(clierr.Failed(errors.New(newer+". Nothing was changed")), hint)
 	case newer != "":
-		result.Warnings = append(result.Warnings, newer+". It has been replaced: 'coflux rollback "+p.Name+"' restores it. In CI, pass --refuse-older")
+		return deployer.ConfirmOlder(newer)
+	case gitErr != nil && version.Git != nil:
+		const format = "version %d of %s is from commit %.7s, which may be newer than your files: Git failed: %v"
+		return deployer.ConfirmOlder(fmt.Sprintf(format, version.Version, p.Name, version.Git.Commit, gitErr))
 	}
 	return nil
 }

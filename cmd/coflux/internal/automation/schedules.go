@@ -338,12 +338,11 @@ func (o *SchedulesPutOptions) Run(ctx context.Context, a *cli.App, args []string
 		if r.Arguments, err = values.PositionalArguments(rest, parameters); err != nil {
 			return err
 		}
-		values.WarnIfMeantByName(a, rest, parameters)
 		if r.Named, err = values.NamedArguments(o.named, parameters); err != nil {
 			return err
 		}
 	}
-	return workflows.WithArgumentHint(o.put(ctx, a, c, r), rest, o.named, parameters)
+	return workflows.WithArgumentHint(o.put(ctx, a, c, r), o.named, parameters)
 }
 
 // send makes the request, and returns "created", "updated" or "unchanged".

@@ -25,7 +25,7 @@ type downgradePrompt struct {
 // must not ask: it has --yes or -o json, or nobody may see the question.
 func (a *App) NewDowngradePrompt(flags *pflag.FlagSet) *downgradePrompt {
 	yes, _ := flags.GetBool("yes") // false if the command has no such flag
-	if yes || a.JSON() || !a.StderrTTY || a.TerminalInput() == nil {
+	if yes || a.JSON() || !a.StderrTTY || a.terminalInput() == nil {
 		return nil
 	}
 	return &downgradePrompt{}

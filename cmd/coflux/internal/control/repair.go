@@ -116,7 +116,9 @@ func (o *RunsRepairOptions) Run(ctx context.Context, a *cli.App, args []string) 
 	if len(r.Arguments) > 0 && step.StepNumber > 1 {
 		history, _ := c.StepObservations(ctx, workspace, step.Run, strconv.Itoa(step.StepNumber)) // only for warnings
 		if history.Value.RepeatedCall != "" {
-			a.Logf("warning: %s", history.Value.RepeatedCall)
+			if err := confirmRepeatedCall(a, history.Value.RepeatedCall, o.Yes); err != nil {
+				return err
+			}
 		}
 	}
 	if err := o.ConfirmReruns(ctx, a, c, workspace, &r); err != nil {

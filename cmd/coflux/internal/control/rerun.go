@@ -24,15 +24,16 @@ that step, and the exit status reflects the step's outcome. A failed workflow do
 the step succeeds: rerun the workflow afterward.
 
 A durable workflow reruns its failed steps. If it made calls after a failure, for example to undo
-earlier steps, the success branch may then run as well. The command warns about this and, on a
-terminal, asks for confirmation. --keep-failures replays such failures instead.
+earlier steps, the success branch may then run as well. The command asks for confirmation
+first. --keep-failures replays such failures instead.
 
 A strict run stops before a call that may repeat an earlier effect or contradict an earlier decision,
 for example because new code passes other arguments. Its error lists the ways to continue:
 --same-version resumes it with the code that made the earlier call, --reuse gives the new call the
 result of the earlier one, and --accept makes the new call that the error has shown. --moved
 maps all tasks that have moved to another module. 'coflux failures retry' takes the last three for
-many runs. On a terminal, a rerun after a change is checked first, as by 'coflux runs check'.
+many runs. After a change, a run that is not strict is checked first, as by 'coflux runs check', and
+the command asks before it repeats a call.
 
 After a rollback, a run stops before it reuses a result of the bad version. With the ID in its error,
 --reuse keeps those results, and --accept with --repeat-steps recomputes them.
@@ -114,9 +115,11 @@ func (o *RunsRerunOptions) Run(ctx context.Context, a *cli.App, args []string) e
 		return err
 	}
 	repeats := inspectBeforeRerun(ctx, a, c, workspace, e)
-	history, _ := c.StepObservations(ctx, workspace, e.Run, strconv.Itoa(e.Step)) // only for warnings
+	history, _ := c.StepObservations(ctx, workspace, e.Run, strconv.Itoa(e.Step)) // the rerun itself reports errors
 	if history.Value.RepeatedCall != "" {
-		a.Logf("warning: %s", history.Value.RepeatedCall)
+		if err := confirmRepeatedCall(a, history.Value.RepeatedCall, o.yes); err != nil {
+			return err
+		}
 	}
 	if !o.keepFailures || history.Value.FailureReplaced {
 		if err := runs.ConfirmDiscardFailure(a, history.Value, e.Run, o.yes, !o.flags.Changed("keep-failures"), " Use --keep-failures to keep that step's failure."); err != nil {
@@ -136,7 +139,9 @@ func (o *RunsRerunOptions) Run(ctx context.Context, a *cli.App, args []string) e
 		}
 		o.reuse[i] = reused.StepID()
 	}
-	if decided := o.yes || o.sameVersion || o.acceptChanges || len(o.reuse)+len(o.accept)+len(o.moved) > 0; e.Step == 1 && !decided && a.TerminalInput() != nil {
+	isDecided := o.yes || o.sameVersion || o.acceptChanges || len(o.reuse)+len(o.accept)+len(o.moved) > 0
+	isWorthChecking := !history.Value.Strict || a.StderrTTY // a strict run stops by itself, so that is only a preview
+	if e.Step == 1 && !isDecided && isWorthChecking {
 		if err := showDifferences(ctx, a, c, workspace, e.Run, o.rerunOptions().KeepFailures); err != nil {
 			return err
 		}
@@ -221,8 +226,16 @@ func inspectBeforeRerun(ctx context.Context, a *cli.App, c *client.Client, works
 	return false
 }
 
-// confirmBatch warns before rerunning a batch in which only some items have failed. On a terminal
-// it prompts, and returns an error if the user declines.
+// confirmRepeatedCall asks before a call runs again whose effect may have happened.
+func confirmRepeatedCall(a *cli.App, description string, yes bool) error {
+	a.Logf("warning: %s", description)
+	if yes {
+		return nil
+	}
+	return a.ConfirmAction("run it again")
+}
+
+// confirmBatch asks before rerunning a batch in which only some items have failed.
 func confirmBatch(ctx context.Context, a *cli.App, c *client.Client, workspace string, e runs.Execution, yes bool) error {
 	if e.Step == 1 {
 		return nil
@@ -236,7 +249,7 @@ func confirmBatch(ctx context.Context, a *cli.App, c *client.Client, workspace s
 		return nil
 	}
 	a.Logf("warning: step %s is a batch, so its successful items are also rerun. 'coflux runs rerun %s' reruns only the failed items of a durable workflow.", e.StepID(), e.Run)
-	if yes || a.TerminalInput() == nil {
+	if yes {
 		return nil
 	}
 	return a.ConfirmAction("rerun the whole batch")

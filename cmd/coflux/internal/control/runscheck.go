@@ -280,7 +280,7 @@ func (o *RunsMoveOptions) Run(ctx context.Context, a *cli.App, args []string) er
 	return nil
 }
 
-// showDifferences checks a rerun before it starts on a terminal, and prints how it would differ. It
+// showDifferences checks a rerun before it starts, and prints how it would differ. It
 // asks for confirmation if a run that is not strict would repeat a call. A check that is not possible
 // does not prevent the rerun.
 func showDifferences(ctx context.Context, a *cli.App, c *client.Client, workspace, run string, keepFailures *bool) error {

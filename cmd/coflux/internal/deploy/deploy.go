@@ -59,16 +59,17 @@ One node imports the modules before the new version becomes current. If the impo
 command shows the error and nothing changes. New runs use the new version. Runs that have already
 started keep their version.
 
-The command lists the workflows that the version serves. It warns about workflows and settings files
-that it leaves out, and if it replaces a newer Git commit.
+The command lists the workflows that the version serves, and the schedules and triggers that it adds,
+changes, removes and resumes. A renamed trigger keeps its state and its paused status. It warns about
+workflows and settings files that it leaves out.
 
-If the current version is a repair made by 'coflux fix --done' that is missing from your files, the
-command warns you and, on a terminal, asks for confirmation.
+It asks first if the version may repeat or lose work. Without a terminal, it then changes nothing,
+exits with 2, and names the flag that confirms it:
 
-The command lists the schedules and triggers that it adds, changes, removes and resumes. If a trigger
-appears to have been renamed, the command asks on a terminal whether to carry over its state and its
-paused status. Without a terminal it prints a warning, and the trigger starts from scratch unless you
-pass --carry-over.
+  --allow-older    the current version is from a newer Git commit, or may be
+  --change-key     a once= option has changed, and keys are recorded under the old one
+  --carry-over     a new trigger may or may not be an old one under a new name
+  --yes            your files lack a repair made by 'coflux fix --done'
 `
 
 // DeployOptions implements 'coflux deploy', which sends a project to all nodes.
@@ -76,24 +77,34 @@ type DeployOptions struct {
 	name, maxSize string
 	replace       bool
 	refuseOlder   bool
+	allowOlder    bool
 	watch         bool
 	script        bool // set by 'coflux run'
 	repair        bool // set by 'coflux fix --done'
-	renameOptions
+	activationOptions
 	lastVersion int // the version that --watch last deployed
 }
 
 func (o *DeployOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.name, "name", "", "name the deployment `NAME`, instead of using the project name")
 	f.BoolVar(&o.replace, "replace", false, "take over modules that are served by another deployment or directly by a node; new runs use this deployment")
-	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before undoing a repair made by 'coflux fix', or about renamed triggers")
-	f.BoolVar(&o.refuseOlder, "refuse-older", false, "fail if the current version is from a newer Git commit, or may be; for CI")
-	o.renameOptions.AddFlags(f)
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt, and undo a repair made by 'coflux fix' if your files lack it")
+	f.BoolVar(&o.allowOlder, "allow-older", false, "deploy even if the current version is from a newer Git commit")
+	f.BoolVar(
+		&o.refuseOlder,
+		"refuse-older",
+		false,
+		"require a Git commit, and exit with 1 instead of asking if it is older",
+	)
+	o.activationOptions.AddFlags(f)
 	f.BoolVar(&o.watch, "watch", false, "redeploy whenever a file changes, until Ctrl-C")
 	f.StringVar(&o.maxSize, "max-size", "100MB", "allow files up to a total of `SIZE` bytes")
 }
 
 func (o *DeployOptions) Run(ctx context.Context, a *cli.App, args []string) error {
+	if o.allowOlder && o.refuseOlder {
+		return errors.New("--allow-older and --refuse-older are mutually exclusive: use only one of them")
+	}
 	dir := slices.Concat(args, []string{"."})[0]
 	if !o.watch {
 		return o.deployOnce(ctx, a, dir)
@@ -309,7 +320,8 @@ func (o *DeployOptions) deploy(ctx context.Context, a *cli.App, c *client.Client
 		Replace: o.replace, Script: o.script, Repair: o.repair, RefuseOlder: o.refuseOlder, ExpectedVersion: o.lastVersion,
 		Now: a.Now, Progress: progress(a), LoadSeen: func() deploy.SeenVersions { return seenVersions(a) },
 		CheckRepairs: func(current client.Deployment) error { return o.checkRepairs(ctx, a, c, p, current) },
-		Activate: func(send func(client.Renames) (client.Deployed, error)) (deploy.Changes, error) {
+		ConfirmOlder: func(reason string) error { return o.confirmOlder(a, reason) },
+		Activate: func(send deploy.SendFunc) (deploy.Changes, error) {
 			return o.activate(ctx, a, c, workspace, send)
 		},
 	}
@@ -341,8 +353,16 @@ func seenVersions(a *cli.App) deploy.SeenVersions {
 	return deploy.LoadSeen(file)
 }
 
-// checkRepairs warns if deploying a project would undo changes made by 'coflux fix --done'. On a
-// terminal it asks for confirmation, and returns an error if the user declines.
+// confirmOlder asks before a version replaces one that may be newer, for the given reason.
+func (o *DeployOptions) confirmOlder(a *cli.App, reason string) error {
+	if o.allowOlder {
+		return nil
+	}
+	a.Logf("warning: %s", reason)
+	return a.ConfirmWithFlag("deploy older code", "--allow-older", o.yes)
+}
+
+// checkRepairs asks before a deploy undoes changes made by 'coflux fix --done'.
 func (o *DeployOptions) checkRepairs(ctx context.Context, a *cli.App, c *client.Client, p *deploy.Project, d client.Deployment) error {
 	current := deploy.FindVersion(d, d.Version)
 	if o.repair || !current.Repair {
@@ -356,7 +376,7 @@ func (o *DeployOptions) checkRepairs(ctx context.Context, a *cli.App, c *client.
 	default:
 		a.Logf("warning: this deployment undoes a repair: version %d of %s has changes made by 'coflux fix' that are missing from your %s", d.Version, p.Name, strings.Join(files, ", "))
 	}
-	if o.yes || a.TerminalInput() == nil {
+	if o.yes {
 		return nil
 	}
 	return a.ConfirmAction("deploy anyway")

@@ -151,7 +151,7 @@ type RollbackOptions struct {
 	to                      int
 	keepQueued, moveStarted bool
 	flags                   *pflag.FlagSet
-	renameOptions
+	activationOptions
 }
 
 func (o *RollbackOptions) AddFlags(f *pflag.FlagSet) {
@@ -159,7 +159,7 @@ func (o *RollbackOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.keepQueued, "keep-queued", false, "leave all runs on their version, even the queued ones")
 	f.BoolVar(&o.moveStarted, "move-started", true, "give the restored code to started runs; =false opts out")
 	o.flags = f
-	o.renameOptions.AddFlags(f)
+	o.activationOptions.AddFlags(f)
 }
 
 func (o *RollbackOptions) Run(ctx context.Context, a *cli.App, c *client.Client, id string, args []string) error {
@@ -247,17 +247,29 @@ type rolledBack struct {
 
 // rollBack makes an older version of the deployment d current, and prints the warnings.
 func (o *RollbackOptions) rollBack(ctx context.Context, a *cli.App, c *client.Client, id, name string, d client.Deployment) (rolledBack, error) {
+	if deploy.FindVersion(d, d.Version).From != nil && o.to == 0 && a.Opts.RetryKey == "" {
+		a.Logf(
+			"warning: version %d of %s is itself a rollback. Another one restores the code that it withdrew",
+			d.Version,
+			name,
+		)
+		if err := a.ConfirmWithFlag("undo the rollback", "--to VERSION", false); err != nil {
+			return rolledBack{}, err
+		}
+	}
 	var deployed client.Deployed
-	changes, err := o.activate(ctx, a, c, id, func(renames client.Renames) (_ client.Deployed, err error) {
+	send := func(renames client.Renames, changeKeys []string) (_ client.Deployed, err error) {
 		deployed, err = c.RollbackWithOptions(ctx, id, name, client.RollbackOptions{
 			Version:     o.to,
 			Expects:     d.Version,
 			Renames:     renames,
 			KeepQueued:  o.keepQueued,
 			KeepStarted: !o.moveStarted,
+			ChangeKeys:  changeKeys,
 		})
 		return deployed, err
-	})
+	}
+	changes, err := o.activate(ctx, a, c, id, send)
 	if errors.Is(err, cli.ErrDowngradeKept) && !o.keepQueued {
 		return rolledBack{}, clierr.WithHint(err, "--keep-queued rolls back without moving the queued runs")
 	}
@@ -283,9 +295,6 @@ func (o *RollbackOptions) rollBack(ctx context.Context, a *cli.App, c *client.Cl
 		reportQueued(a, &client.QueuedRuns{Moved: queued.Moved, Staying: queued.Staying}) // --move-started covers the others
 	} else {
 		reportQueued(a, queued)
-	}
-	if previous := deploy.FindVersion(d, d.Version); o.to == 0 && previous.From != nil && deployed.Version != d.Version {
-		a.Logf("warning: version %d was itself a rollback, which this has undone. If that was a mistake, run 'coflux rollback %s --to %[1]d'", d.Version, deployed.Name)
 	}
 	return rolledBack{Deployed: deployed, Changes: changes}, nil
 }

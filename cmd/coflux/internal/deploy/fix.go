@@ -35,9 +35,8 @@ dry run: the step writes to your databases and sends your emails.
   coflux fix             # runs the step again; an editor's debugger can run debug.py instead
   coflux fix --done      # deploys the change and continues the run
 
-If the step has succeeded on this machine, --done would run it again in the mesh. The command warns
-about this and, on a terminal, asks for confirmation. With --use-local-result, the step is not
-rerun, and the run continues with the local result.
+If the step has succeeded on this machine, --done would run it again in the mesh. The command asks
+first, and --yes confirms that. With --use-local-result, the step is not rerun, and the run continues with the local result.
 
 With --done, a workflow that was already durable keeps its finished steps. For other workflows, the
 command lists the steps that would be rerun, and asks for confirmation.
@@ -67,9 +66,11 @@ type FixOptions struct {
 	done, noRun, current bool
 	useLocalResult       bool
 	python, dir          string
+	changeKeys           []string
 }
 
 func (o *FixOptions) AddFlags(f *pflag.FlagSet) {
+	addChangeKeyFlag(f, &o.changeKeys)
 	f.BoolVar(&o.noRun, "no-run", false, "only fetch the step")
 	f.BoolVar(&o.current, "current", false, "fetch the current version of the code, instead of the one that the step ran with")
 	f.StringVar(&o.python, "python", "", "use this Python `INTERPRETER`; defaults to one that matches the node's version, if available")
@@ -218,7 +219,7 @@ func (o *FixOptions) finish(ctx context.Context, a *cli.App, folder *fix.Folder)
 	}
 	if folder.Deployment == "" {
 		a.Logf("The nodes serve %s from their own files, so nothing is deployed: the run continues with their current files.", step.Module)
-	} else if err := deployFix(ctx, a, folder, c, workspace); err != nil {
+	} else if err := o.deployFix(ctx, a, folder, c, workspace); err != nil {
 		return err
 	}
 	return o.ContinueRun(ctx, a, c, workspace, r, message)
@@ -226,7 +227,9 @@ func (o *FixOptions) finish(ctx context.Context, a *cli.App, folder *fix.Folder)
 
 // deployFix deploys the folder's code if it has changed, unless that would undo a more recent
 // deployment.
-func deployFix(ctx context.Context, a *cli.App, folder *fix.Folder, c *client.Client, workspace string) error {
+func (o *FixOptions) deployFix(
+	ctx context.Context, a *cli.App, folder *fix.Folder, c *client.Client, workspace string,
+) error {
 	start := a.Now()
 	p, err := folder.Project()
 	if err != nil {
@@ -252,7 +255,9 @@ func deployFix(ctx context.Context, a *cli.App, folder *fix.Folder, c *client.Cl
 	}
 	seenVersions(a).Record(workspace, folder.Deployment, current.Version)
 	p.Edited = changed
-	d, err := (&DeployOptions{lastVersion: current.Version, script: folder.Script, repair: true}).deploy(ctx, a, c, workspace, p)
+	options := &DeployOptions{lastVersion: current.Version, script: folder.Script, repair: true}
+	options.changeKeys = o.changeKeys
+	d, err := options.deploy(ctx, a, c, workspace, p)
 	if err != nil {
 		return err
 	}
@@ -284,30 +289,26 @@ func (o *FixOptions) chooseLocalResult(a *cli.App, folder *fix.Folder, target st
 	case o.useLocalResult || local == nil:
 		return local, nil
 	}
-	readLine := a.TerminalInput()
-	interactive := readLine != nil && !o.Yes
-	warning := fmt.Sprintf("warning: %s has succeeded on this machine and will run again in the mesh, so its side effects will happen twice.", target)
-	switch {
-	case local.Problem != "":
-		a.Logf("%s Its local result cannot be used: %s", warning, local.Problem)
-		if interactive {
-			return nil, a.ConfirmAction("run it again")
-		}
-		return nil, nil
-	case !interactive:
-		a.Logf("%s Pass --use-local-result to avoid that.", warning)
+	a.Logf(
+		"warning: %s has succeeded on this machine. If it runs again in the mesh, its side effects happen twice.",
+		target,
+	)
+	if o.Yes {
 		return nil, nil
 	}
-	a.Logf("%s", warning)
-	fmt.Fprint(a.Stderr, "Do you want to [u]se the local result instead, [r]un it again, or [c]ancel? [u/r/C] ")
-	answer, err := readLine()
-	switch answer = strings.ToLower(strings.TrimSpace(answer)); {
-	case err == nil && (answer == "u" || answer == "use"):
-		return local, nil
-	case err == nil && (answer == "r" || answer == "run"):
-		return nil, nil
+	if local.Problem != "" {
+		a.Logf("Its local result cannot be used: %s", local.Problem)
+		return nil, a.ConfirmAction("run it again")
 	}
-	return nil, clierr.Failed(errors.New("nothing was changed"))
+	useLocal, err := a.Choose(
+		cli.Choice{Action: "use the local result instead", Flag: "--use-local-result"},
+		cli.Choice{Action: "run it again", Flag: "--yes"},
+		false,
+	)
+	if !useLocal {
+		return nil, err
+	}
+	return local, nil
 }
 
 // fetch creates the folder for the step named by stepArg.

@@ -32,13 +32,15 @@ Declare the script's dependencies in a comment at the top, as with other single-
 
 // RunScriptOptions implements 'coflux run', which runs a single file.
 type RunScriptOptions struct {
-	submit   workflows.SubmitOptions
-	workflow string
-	replace  bool
+	submit     workflows.SubmitOptions
+	workflow   string
+	replace    bool
+	changeKeys []string
 }
 
 func (o *RunScriptOptions) AddFlags(f *pflag.FlagSet) {
 	o.submit.AddFlags(f)
+	addChangeKeyFlag(f, &o.changeKeys)
 	f.StringVar(&o.workflow, "workflow", "", "run the workflow `NAME`, if the file has several")
 	f.BoolVar(&o.replace, "replace", false, "take over the module if a module with that name is already served, or a project is deployed under that name; new runs use this script")
 }
@@ -54,7 +56,9 @@ func (o *RunScriptOptions) Run(ctx context.Context, a *cli.App, args []string) e
 	if err != nil {
 		return err
 	}
-	d, err := (&DeployOptions{replace: o.replace, script: true}).deploy(ctx, a, c, workspace, p)
+	options := &DeployOptions{replace: o.replace, script: true}
+	options.changeKeys = o.changeKeys
+	d, err := options.deploy(ctx, a, c, workspace, p)
 	if err != nil {
 		return p.ExplainMissingModule(err)
 	}

@@ -92,8 +92,8 @@ func formatObservation(o client.Observation) string {
 	return o.Kind + " " + name
 }
 
-// ConfirmDiscardFailure warns if rerunning a step would discard a failure that it has handled, and
-// prompts on a terminal. If keptIfStrict is set and the run is strict, it only reports that the
+// ConfirmDiscardFailure asks for confirmation if rerunning a step would discard a failure that it
+// has handled. If keptIfStrict is set and the run is strict, it only reports that the
 // failure is kept.
 func ConfirmDiscardFailure(a *cli.App, history client.StepObservations, run string, yes, keptIfStrict bool, remedy string) error {
 	if history.HandledFailure == "" {
@@ -110,7 +110,7 @@ func ConfirmDiscardFailure(a *cli.App, history client.StepObservations, run stri
 		return nil
 	}
 	a.Logf("warning: %s. If that step succeeds now, the workflow may take a different branch. Any calls that it made because of the failure are not undone.%s", history.HandledFailure, remedy)
-	if yes || a.TerminalInput() == nil {
+	if yes {
 		return nil
 	}
 	return a.ConfirmAction("continue")

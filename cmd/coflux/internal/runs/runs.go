@@ -262,11 +262,8 @@ func (o *RunsResultOptions) Run(ctx context.Context, a *cli.App, args []string) 
 	}
 	values.WarnIfMasked(a, x.Result, args[0])
 	switch {
-	case a.JSON(): // the JSON includes the outcome, and scripts expect status 0
-		if runview.State(x) == "failed" {
-			a.Logf(`warning: %s did not succeed, but with -o json the exit status is 0. Check the "type" field, or omit -o json`, args[0])
-		}
-		return a.PrintJSON(x.Result.Raw)
+	case a.JSON():
+		err = a.PrintJSON(x.Result.Raw)
 	case resultStream(x.Result) != "":
 		err = printStream(ctx, a, c, workspace, resultStream(x.Result))
 	case e.Step <= 1 && e.Attempt == 0 && unfinishedStream(doc.Value.Steps[e.Run+":1"]) != "":

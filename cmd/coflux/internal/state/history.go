@@ -99,7 +99,13 @@ func (o *HistorySetOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.keepDisk, "keep-disk", "", "limit the values, files, assets, logs and records of finished runs to `SIZE` (50G), or off; this always applies to the whole mesh")
 	f.StringVar(&o.keepValues, "keep-values", "", "remove large values, files and assets `TIME` after their runs finish (12h, 7d), or off")
 	f.BoolVar(&o.dryRun, "dry-run", false, "show what --keep-disk and --keep-values would remove, and change nothing")
-	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt on a terminal if --keep-disk or --keep-values removes something")
+	f.BoolVarP(
+		&o.yes,
+		"yes",
+		"y",
+		false,
+		"do not prompt if the change removes runs or values now, or names an unknown workflow",
+	)
 	f.BoolVar(&o.mesh, "mesh", false, "apply to all workspaces that do not have their own setting, instead of to one workspace")
 	f.StringVar(&o.workflow, "workflow", "", "apply --keep, --keep-runs and --keep-values to the workflow `MODULE/TARGET` only")
 }
@@ -123,6 +129,11 @@ func (o *HistorySetOptions) Run(ctx context.Context, a *cli.App, _ []string) err
 		doc, err := c.Manifests(ctx, change.Workspace)
 		if _, exists := doc.Value[module][target]; err == nil && !exists {
 			a.Logf("warning: no current workflow is named %s: the setting applies only to runs with exactly this MODULE/TARGET", o.workflow)
+			if !o.yes && !o.dryRun {
+				if err := a.ConfirmAction("set it anyway"); err != nil {
+					return err
+				}
+			}
 		}
 	}
 	result := map[string]any{"changed": !o.dryRun}
@@ -134,6 +145,11 @@ func (o *HistorySetOptions) Run(ctx context.Context, a *cli.App, _ []string) err
 	if o.dryRun {
 		return a.Report(result, "Nothing was changed.\n")
 	}
+	if !o.yes {
+		if err := confirmLowerLimits(ctx, a, c, change); err != nil {
+			return err
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	if err := c.SetHistory(ctx, change); err != nil {
@@ -144,14 +160,14 @@ func (o *HistorySetOptions) Run(ctx context.Context, a *cli.App, _ []string) err
 
 func isLimit(setting *int64) bool { return setting != nil && *setting > 0 }
 
-// preview shows what a change removes, and asks for confirmation on a terminal.
+// preview shows what a change removes, and asks for confirmation.
 func (o *HistorySetOptions) preview(ctx context.Context, a *cli.App, c *client.Client, change client.HistoryChange) (client.RetentionPreview, error) {
 	p, err := c.PreviewHistory(ctx, change)
 	if err != nil {
 		return p, err
 	}
 	printRetentionPreview(a, p)
-	if p.ExpiredRuns+p.DeletedRuns == 0 || o.yes || o.dryRun || a.TerminalInput() == nil {
+	if p.ExpiredRuns+p.DeletedRuns == 0 || o.yes || o.dryRun {
 		return p, nil
 	}
 	return p, a.ConfirmAction("remove this permanently")

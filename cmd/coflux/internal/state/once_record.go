@@ -30,8 +30,8 @@ The file is CSV, with a key and optionally its value in each row, or with a head
 "key" and optionally a column "value". Titles above the header and a final total are skipped. Values
 use the same syntax as for submit, and are null by default.
 
-The command warns about keys that match no once= option of the workspace's code, because no call
-would use them. On a terminal, it asks before it records them.
+The command asks before it records keys that match no once= option of the workspace's code, because
+no call would use them.
 `
 
 // OnceRecordOptions implements 'coflux once record'.
@@ -76,7 +76,8 @@ func (o *OnceRecordOptions) Run(ctx context.Context, a *cli.App, args []string) 
 		return err
 	}
 	if warning := templates.describeMismatches(keys); warning != "" {
-		if a.Logf("warning: %s", warning); !o.yes && a.TerminalInput() != nil {
+		a.Logf("warning: %s", warning)
+		if !o.yes {
 			if err := a.ConfirmAction("record " + human.Count(len(keys), "key") + " anyway"); err != nil {
 				return err
 			}

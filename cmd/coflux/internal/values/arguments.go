@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 	"github.com/coflux-mesh/coflux/node/text/escape"
@@ -31,6 +31,9 @@ func ParseArgument(input string, p client.Parameter) (string, error) {
 
 // PositionalArguments converts command-line arguments to JSON, in parameter order.
 func PositionalArguments(args []string, parameters []client.Parameter) ([]string, error) {
+	if err := CheckPositional(args, parameters); err != nil {
+		return nil, err
+	}
 	values := make([]string, 0, len(args))
 	for i, arg := range args {
 		var parameter client.Parameter
@@ -46,14 +49,19 @@ func PositionalArguments(args []string, parameters []client.Parameter) ([]string
 	return values, nil
 }
 
-// WarnIfMeantByName warns about positional arguments of the form NAME=VALUE that are passed as text.
-func WarnIfMeantByName(a *cli.App, args []string, parameters []client.Parameter) {
+// CheckPositional refuses a positional argument of the form NAME=VALUE, where NAME is a parameter.
+func CheckPositional(args []string, parameters []client.Parameter) error {
 	for _, arg := range args {
 		name, _, hasValue := strings.Cut(arg, "=")
 		if hasValue && slices.ContainsFunc(parameters, func(p client.Parameter) bool { return p.Name == name }) {
-			a.Logf("warning: %q is passed as text, including %q. To pass an argument by name, use --arg %s", arg, name+"=", cli.Printable(escape.ShellQuote(arg)))
+			return clierr.WithHint(
+				fmt.Errorf("%q names the parameter %s, but is given by position", arg, name),
+				fmt.Sprintf("to pass an argument by name, use -a %s. To pass this text, quote it as JSON: %s",
+					escape.ShellQuote(arg), escape.ShellQuote(Quoted(arg))),
+			)
 		}
 	}
+	return nil
 }
 
 // NamedArguments converts NAME=VALUE arguments to JSON, keyed by name.

@@ -2,6 +2,7 @@ package workflows
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
@@ -56,18 +57,17 @@ func TestTypedArguments(t *testing.T) {
 	}
 }
 
-// If a positional argument has the form name=value, the refusal explains how to pass a named
-// argument.
 func TestNamedArgumentsNeedAFlag(t *testing.T) {
 	t.Parallel()
-	parameters := []client.Parameter{{Name: "shops"}}
-	for input, want := range map[string]string{"shops=3": "to pass an argument by name, use --arg shops=3", "x=3": "the signature is f(shops)", "3": "the signature is f(shops)"} {
-		refusal := &client.Error{Code: client.CodeBadRequest, Hint: "the signature is f(shops)"}
-		if got := cli.HintFor(WithArgumentHint(refusal, []string{input}, nil, parameters)); got != want {
-			t.Errorf("%s: got %q, want %q", input, got, want)
-		}
+	parameters := []client.Parameter{{Name: "query"}, {Name: "region"}}
+	_, err := values.PositionalArguments([]string{"region=eu"}, parameters)
+	if cli.ExitStatus(err) != cli.StatusUsage || !strings.Contains(cli.HintFor(err), "-a region=eu") {
+		t.Errorf("got %v, with the hint %q", err, cli.HintFor(err))
 	}
-	if err := WithArgumentHint(nil, []string{"shops=3"}, nil, parameters); err != nil {
-		t.Error(err)
+	for input, want := range map[string]string{`"region=eu"`: `"region=eu"`, "x=3": `"x=3"`, "YQ==": `"YQ=="`} {
+		got, err := values.PositionalArguments([]string{input}, parameters)
+		if err != nil || got[0] != want {
+			t.Errorf("%s: got %q, %v", input, got, err)
+		}
 	}
 }

@@ -23,8 +23,8 @@ import (
 const BackfillHelp = `
 The mesh starts the runs, so the backfill continues after this command exits. The command shows the
 progress; repeat it to resume watching. If all runs have finished and some failed, it reruns the
-failed runs. A durable run resumes, as with 'coflux runs rerun'. The command warns about values that
-have succeeded in another backfill and, on a terminal, asks before it runs them again.
+failed runs. A durable run resumes, as with 'coflux runs rerun'. The command leaves out the values that
+have succeeded or are in progress in another backfill with the same arguments. --yes runs them again.
 
   coflux backfill shop.flows/day --each day=2026-01-01..2026-01-31 --at-most 4
   coflux backfill shop.flows/report 2026 --each region=eu,us,asia
@@ -61,7 +61,7 @@ func (o *BackfillOptions) AddFlags(f *pflag.FlagSet) {
 	o.refresh.AddFlags(f)
 	cli.AddLabelFlag(f, &o.labels, "each run")
 	f.BoolVar(&o.noWait, "no-wait", false, "return immediately")
-	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before running values again that have succeeded in another backfill")
+	f.BoolVarP(&o.yes, "yes", "y", false, "also run the values that have succeeded in another backfill")
 }
 
 func (o *BackfillOptions) Run(ctx context.Context, a *cli.App, args []string) error {
@@ -110,7 +110,6 @@ func (o *BackfillOptions) Run(ctx context.Context, a *cli.App, args []string) er
 	if r.Arguments, err = values.PositionalArguments(args[1:], parameters); err != nil {
 		return err
 	}
-	values.WarnIfMeantByName(a, args[1:], parameters)
 	if r.Named, err = values.NamedArguments(o.named, parameters); err != nil {
 		return err
 	}
@@ -132,15 +131,17 @@ func (o *BackfillOptions) Run(ctx context.Context, a *cli.App, args []string) er
 			return err
 		}
 	}
-	if repeated := succeededElsewhere(ctx, c, r, parameters, argument, encoded); repeated != "" {
-		if a.Logf("warning: %s", repeated); !o.yes && a.TerminalInput() != nil {
-			if err := a.ConfirmAction("run them again"); err != nil {
-				return err
-			}
+	if !o.yes {
+		repeats, err := findRepeats(ctx, c, r, parameters, argument)
+		if err != nil {
+			return err
+		}
+		if each["values"], err = repeats.selectValues(a, encoded, refresh != nil); err != nil {
+			return err
 		}
 	}
 	if err := startBackfill(ctx, a, c, r); err != nil || o.noWait {
-		return WithArgumentHint(err, args[1:], append(o.named, argument+"="), parameters)
+		return WithArgumentHint(err, append(o.named, argument+"="), parameters)
 	}
 	return WatchBackfill(ctx, a, c, r)
 }

@@ -1,70 +1,142 @@
 package workflows
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// succeededElsewhere describes the values of a new backfill that have succeeded in other backfills of
-// the same workflow, or returns "". It leaves errors to the request that creates the backfill.
-func succeededElsewhere(ctx context.Context, c *client.Client, r client.ScheduleRequest, parameters []client.Parameter, argument string, values []json.RawMessage) string {
+// repeats maps the values that have succeeded or are in progress in other backfills to such a backfill.
+// Its keys are canonical JSON.
+type repeats map[string]string
+
+// findRepeats returns the values for which other backfills make the same calls as r. It returns none
+// if r exists already, because the command then continues that backfill.
+func findRepeats(
+	ctx context.Context, c *client.Client, r client.ScheduleRequest, parameters []client.Parameter, argument string,
+) (repeats, error) {
 	doc, err := c.Schedules(ctx, r.WorkspaceID)
-	if _, exists := doc.Value[r.Name]; err != nil || exists {
-		return ""
+	if err != nil {
+		return nil, fmt.Errorf("failed to get the other backfills: %w", err)
 	}
-	wanted := map[string]bool{}
-	for _, value := range values {
-		wanted[string(value)] = true
+	if _, exists := doc.Value[r.Name]; exists {
+		return nil, nil
 	}
-	var repeated, backfills []string
-	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
-		other := doc.Value[name]
-		if other.Each == nil || other.Each.Done == 0 || other.Each.Argument != argument || other.Module != r.Module || other.Target != r.Target || hasOtherArguments(r, parameters, other.Arguments) {
+	found := repeats{}
+	for name, other := range doc.Value {
+		isRelated := other.Each != nil && other.Each.Argument == argument &&
+			other.Module == r.Module && other.Target == r.Target
+		if !isRelated || !hasSameArguments(r, parameters, argument, other.Arguments) {
 			continue
 		}
-		runs, _ := c.ScheduleRuns(ctx, client.ScheduleRunsQuery{WorkspaceID: r.WorkspaceID, Name: name, Limit: 1000})
+		runs, err := c.ScheduleRuns(ctx, client.ScheduleRunsQuery{WorkspaceID: r.WorkspaceID, Name: name})
+		if err != nil {
+			return nil, fmt.Errorf("failed to get the runs of backfill %s: %w", name, err)
+		}
 		for _, entry := range runs.Value.Entries {
-			if value := string(entry.Value); entry.Status == "completed" && wanted[value] {
-				wanted[value], repeated, backfills = false, append(repeated, value), append(backfills, name)
+			willRun := entry.Status == "pending" && !other.Paused
+			if willRun || slices.Contains([]string{"completed", "queued", "running", "waiting"}, entry.Status) {
+				found[canonicalJSON(entry.Value)] = name
 			}
 		}
 	}
-	if len(repeated) == 0 {
-		return ""
-	}
-	const maxShown = 10
-	shown := strings.Join(repeated[:min(len(repeated), maxShown)], ", ")
-	if len(repeated) > maxShown {
-		shown += fmt.Sprintf(" (%d of %d: 'coflux schedules inspect' lists a backfill's values)", maxShown, len(repeated))
-	}
-	return fmt.Sprintf("%s already succeeded in backfill %s and will run again, which repeats side effects: %s",
-		human.Count(len(repeated), "value"), strings.Join(slices.Compact(backfills), ", "), shown)
+	return found, nil
 }
 
-// hasOtherArguments reports whether a request certainly passes other arguments than a backfill has. It
-// compares only strings, numbers and booleans, whose stored form is their JSON.
-func hasOtherArguments(r client.ScheduleRequest, parameters []client.Parameter, stored []client.Value) bool {
-	scalar := func(text string) (value any) {
-		if text != "" && text[0] != '{' && text[0] != '[' {
-			_ = json.Unmarshal([]byte(text), &value) // otherwise it stays unknown
+// maxRepeatsShown is the number of repeated values that a backfill lists.
+const maxRepeatsShown = 10
+
+// selectValues returns the values that a new backfill runs. It leaves out the repeated ones. That is
+// not what the user means if they are to be refreshed, or if no value is new, so then it asks.
+func (r repeats) selectValues(a *cli.App, values []json.RawMessage, refresh bool) ([]json.RawMessage, error) {
+	var fresh []json.RawMessage
+	var repeated, backfills []string
+	for _, value := range values {
+		if backfill := r[canonicalJSON(value)]; backfill == "" {
+			fresh = append(fresh, value)
+		} else {
+			repeated = append(repeated, string(value))
+			backfills = append(backfills, backfill)
 		}
-		return value
 	}
-	for i := range min(len(parameters), len(stored)) {
-		given := r.Named[parameters[i].Name]
+	if len(repeated) == 0 {
+		return values, nil
+	}
+	shown := strings.Join(repeated[:min(len(repeated), maxRepeatsShown)], ", ")
+	if len(repeated) > maxRepeatsShown {
+		shown += fmt.Sprintf(" (%d of %d: 'coflux schedules inspect' lists them)", maxRepeatsShown, len(repeated))
+	}
+	slices.Sort(backfills)
+	description := fmt.Sprintf("%s that backfill %s has run or is running: %s",
+		human.Count(len(repeated), "value"), strings.Join(slices.Compact(backfills), ", "), shown)
+	if refresh || len(fresh) == 0 {
+		a.Logf("warning: this repeats the side effects of %s", description)
+		return values, a.ConfirmAction("run them again")
+	}
+	a.Logf("Leaving out %s.", description)
+	return fresh, nil
+}
+
+// hasSameArguments reports whether a request passes the stored arguments of another backfill, apart
+// from the one that varies.
+func hasSameArguments(
+	r client.ScheduleRequest,
+	parameters []client.Parameter,
+	each string,
+	stored []client.Value,
+) bool {
+	for i, p := range parameters {
+		given := r.Named[p.Name]
 		if i < len(r.Arguments) {
 			given = r.Arguments[i]
 		}
-		if a, b := scalar(given), scalar(string(stored[i].Data)); a != nil && b != nil && a != b {
-			return true
+		other := client.Value{Data: json.RawMessage(defaultArgument)}
+		if i < len(stored) {
+			other = stored[i]
+		}
+		if p.Name != each && !isSameArgument(given, p, other) {
+			return false
 		}
 	}
-	return false
+	return true
+}
+
+// defaultArgument stands for an omitted argument, whose default Python fills in.
+const defaultArgument = `{"type":"default"}`
+
+// isSameArgument compares the JSON of an argument, or "" if it is omitted, with a stored value.
+func isSameArgument(given string, p client.Parameter, stored client.Value) bool {
+	if string(stored.Data) == defaultArgument {
+		return given == "" || (p.Default != nil && canonicalJSON([]byte(given)) == canonicalJSON([]byte(*p.Default)))
+	}
+	if given == "" && p.Default != nil {
+		given = *p.Default
+	}
+	bound, err := bind.FromJSON([]byte(given))
+	if err != nil {
+		return false
+	}
+	if stored.Key != "" {
+		return stored.Key == fmt.Sprintf("%x", sha256.Sum256(bound.Text))
+	}
+	return canonicalJSON(bound.Text) == canonicalJSON(stored.Data)
+}
+
+// canonicalJSON removes the differences in spacing and escaping from valid JSON. Numbers keep their text.
+func canonicalJSON(text []byte) string {
+	var value any
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	_ = decoder.Decode(&value)
+	canonical, _ := json.Marshal(value)
+	return string(canonical)
 }

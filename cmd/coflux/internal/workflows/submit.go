@@ -20,7 +20,6 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
 const SubmitHelp = `
@@ -171,32 +170,16 @@ func (o *SubmitOptions) submit(ctx context.Context, a *cli.App, c *client.Client
 	if err != nil {
 		return client.Submitted{}, err
 	}
-	if values.MayHaveWindowsPaths(slices.Concat(args, o.Named)) {
-		submitted, err := o.submitParsedHere(ctx, a, c, module, target, args)
-		if err == nil {
-			warnIfMeantByName(ctx, a, c, module, target, args)
-		}
-		return submitted, err
+	mayBeNamed := slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, "=") })
+	if mayBeNamed || values.MayHaveWindowsPaths(slices.Concat(args, o.Named)) {
+		return o.submitParsedHere(ctx, a, c, module, target, args)
 	}
 	submitted, err := o.send(ctx, c, client.SubmitRequest{Workspace: a.Opts.Workspace, Module: module, Target: target, Arguments: args, Named: named, Typed: true, Options: options})
-	if err == nil {
-		warnIfMeantByName(ctx, a, c, module, target, args)
-	}
 	var apiErr *client.Error
 	if !errors.As(err, &apiErr) || apiErr.Status < 400 || apiErr.Status > 499 || a.Operation.Status().Unknown {
 		return submitted, err
 	}
 	return o.submitParsedHere(ctx, a, c, module, target, args)
-}
-
-func warnIfMeantByName(ctx context.Context, a *cli.App, c *client.Client, module, target string, args []string) {
-	if !slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, "=") }) {
-		return
-	}
-	if workspace, err := a.WorkspaceID(ctx, c); err == nil {
-		parameters, _ := cli.RegisteredParameters(ctx, c, workspace, module, target) // the run has started in any case
-		values.WarnIfMeantByName(a, args, parameters)
-	}
 }
 
 // submitParsedHere calls SubmitStepwise for the selected workspace, which it creates if necessary.
@@ -260,6 +243,9 @@ func (o *SubmitOptions) SubmitStepwise(ctx context.Context, c *client.Client, wo
 	if err != nil {
 		return client.Submitted{}, err
 	}
+	if err := values.CheckPositional(args, parameters); err != nil { // before it is taken for a file
+		return client.Submitted{}, err
+	}
 	args, namedArgs, err := values.Uploader{C: c, Workspace: workspace}.Arguments(ctx, parameters, args, o.Named)
 	if err != nil {
 		return client.Submitted{}, err
@@ -276,12 +262,11 @@ func (o *SubmitOptions) SubmitStepwise(ctx context.Context, c *client.Client, wo
 	if o.refresh.all && len(args) > len(parameters) && client.IsCode(err, client.CodeBadRequest) {
 		return submitted, clierr.WithHint(err, "--refresh takes no value: to refresh one task, use --refresh-task TASK")
 	}
-	return submitted, WithArgumentHint(err, args, o.Named, parameters)
+	return submitted, WithArgumentHint(err, o.Named, parameters)
 }
 
-// WithArgumentHint adds a hint to a refusal: the closest parameter to an unknown argument name, or
-// how to pass a positional NAME=VALUE with --arg.
-func WithArgumentHint(refusal error, args, named []string, parameters []client.Parameter) error {
+// WithArgumentHint adds a hint to a refusal: the closest parameter to an unknown argument name.
+func WithArgumentHint(refusal error, named []string, parameters []client.Parameter) error {
 	if !client.IsCode(refusal, client.CodeBadRequest) {
 		return refusal
 	}
@@ -292,11 +277,6 @@ func WithArgumentHint(refusal error, args, named []string, parameters []client.P
 	for _, arg := range named {
 		if name, _, _ := strings.Cut(arg, "="); !slices.Contains(known, name) {
 			return cli.DidYouMean(refusal, name, known, cli.HintFor(refusal))
-		}
-	}
-	for _, arg := range args {
-		if name, _, named := strings.Cut(arg, "="); named && slices.Contains(known, name) {
-			return clierr.WithHint(refusal, "to pass an argument by name, use --arg "+escape.ShellQuote(arg))
 		}
 	}
 	return refusal

@@ -55,10 +55,11 @@ func TestScheduleBackfill(t *testing.T) {
 		return append([]string{"schedules", "backfill", "nightly/report", "--from", "2025-03-29", "--to", to}, flags...)
 	}
 	n.ExpectOutput(1, `(?s)starts 3 runs, 1 at a time.*2 of 3 done, 1 failed`, backfill("2025-03-31")...)
-	n.ExpectOutput(2, `(?s)2 scheduled times already succeeded.*--skip-succeeded`, backfill("2025-04-01")...)
+	n.ExpectOutput(2, `(?s)2 scheduled times already succeeded.*--yes`, backfill("2025-04-01", "--refresh")...)
 	m.Write("fixed", "")
 	n.ExpectOutput(0, `(?s)Rerunning 1 failed run.*3 of 3 done`, backfill("2025-03-31")...)
-	n.ExpectOutput(0, `(?s)starts 1 run.*leaves out 3 scheduled times.*1 of 1 done`, backfill("2025-04-01", "--skip-succeeded")...)
+	n.ExpectOutput(0, `(?s)starts 1 run.*leaves out 3 scheduled times.*1 of 1 done`, backfill("2025-04-01")...)
+	n.ExpectOutput(2, `(?s)2 scheduled times already succeeded.*--yes`, backfill("2025-03-30")...)
 	const want = "2025-03-29T02:30:00+01:00 2025-03-31T02:30:00+02:00 2025-03-30T03:00:00+02:00 2025-04-01T02:30:00+02:00"
 	if got := strings.Join(strings.Fields(m.Read("times")), " "); got != want {
 		t.Errorf("scheduled times: %s, want %s", got, want)

@@ -60,7 +60,7 @@ func TestWebUIShowsRetention(t *testing.T) {
 	page.emulate(1200, 900, "light")
 	page.fillAndClick(broken)
 	page.awaitText("Retry", "Download")
-	n.ExpectCLI("", "history", "set", "--keep-values", "1s", "--archive-after", "1s")
+	n.ExpectCLI("", "history", "set", "--keep-values", "1s", "--archive-after", "1s", "--yes")
 	e2e.Await(t, e2e.ReclaimTimeout, func() string {
 		if e2e.Document[struct{ ValuesExpiredAt int64 }](n, "runs", "inspect", report).ValuesExpiredAt == 0 {
 			return "the values have not expired"

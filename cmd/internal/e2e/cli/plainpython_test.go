@@ -68,9 +68,12 @@ func TestDeployOfOlderCommit(t *testing.T) {
 	n.ExpectOutput(0, `^serving`, "deploy", "--refuse-older", clones[2])
 	n.ExpectOutput(1, `version 2 of shop is from commit \w+, which is newer than your \w+\. Nothing was changed`, "deploy", "--refuse-older", clones[1])
 	n.ExpectCLI("2020-01-03", "submit", "--result", "days/day")
-	n.ExpectOutput(0, `warning: version 2 of shop .* is newer .* It has been replaced`, "deploy", clones[1])
-	n.ExpectOutput(0, `shop 3 is already deployed`, "deploy", "--refuse-older", clones[4])
-	n.ExpectOutput(1, `is newer than your`, "deploy", "--refuse-older", clones[3])
+	n.ExpectOutput(2, `(?s)version 2 of shop .* is newer .* add --allow-older`, "deploy", clones[1])
+	n.ExpectOutput(2, `(?s)--yes is not enough.* add --allow-older`, "deploy", "--yes", clones[1])
+	n.ExpectOutput(0, `shop 3 → `, "deploy", "--allow-older", clones[1])
+	n.ExpectOutput(0, `shop 4 → `, "deploy", clones[4]) // the same files, but it records the commit
+	n.ExpectOutput(0, `shop 4 is already deployed`, "deploy", clones[4])
+	n.ExpectOutput(2, `is newer than your`, "deploy", clones[3])
 }
 
 func TestCallsDuringImport(t *testing.T) {
@@ -129,8 +132,9 @@ def used():
 `)
 	n := m.Add("--repo", "slips")
 	m.Ready()
-	n.ExpectOutput(0, `warning: "name=Joe" is passed as text.*--arg name=Joe`, "submit", "slips/hello", "name=Joe")
-	n.ExpectOutput(0, `warning: "name=Joe" is passed as text`, "schedules", "create", "daily", "slips/hello", "name=Joe", "--every", "24h")
+	n.ExpectOutput(2, `use -a name=Joe`, "submit", "slips/hello", "name=Joe")
+	n.ExpectOutput(0, ``, "submit", "slips/hello", `"name=Joe"`)
+	n.ExpectOutput(2, `use -a name=Joe`, "schedules", "create", "daily", "slips/hello", "name=Joe", "--every", "24h")
 	n.ExpectFailure(`argument 2 of echo.map\(\) is a string`, "submit", "slips/mapped")
 	n.ExpectOutput(0, `slips.py, line 10 tests a handle`, "submit", "slips/tested")
 	n.ExpectOutput(0, `slips.py, line 12 tests a handle`, "submit", "slips/compared")

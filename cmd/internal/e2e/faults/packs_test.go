@@ -133,10 +133,11 @@ func TestPackedRuns(t *testing.T) {
 		}
 	}
 	n = m.Nodes[1]
-	n.ExpectCLI(`changed`, "history", "set", "--keep-runs", "2")
+	n.ExpectCLI(`changed`, "history", "set", "--keep-runs", "2", "--yes")
 	n.ExpectCLI(`changed`, "history", "set", "-w", "nowhere", "--archive-after", "2s") // a mesh-wide setting
 	for flag, value := range map[string]string{"--keep": "1h", "--archive-after": "0s"} {
-		if o := n.CLI("history", "set", flag, value); o.Status == 0 || !strings.Contains(o.Stderr, "("+flag+") must be from") {
+		o := n.CLI("history", "set", "--yes", flag, value)
+		if o.Status == 0 || !strings.Contains(o.Stderr, "("+flag+") must be from") {
 			t.Errorf("history set %s %s: %s", flag, value, o)
 		}
 	}

@@ -174,17 +174,16 @@ func TestDiskLimitFreesFullDisks(t *testing.T) {
 	n := m.Nodes[1]
 	deleted, expired, newest := runPayload(n, "a"), runPayload(n, "b"), runPayload(n, "c")
 	n.ExpectCLI(`(?s)use 3.0MiB of at most 1.0GiB.*kept/payload +3 +3.0MiB.*`+newest, "history")
-	for workflow, warns := range map[string]bool{"kept/payload": false, "kept/paylod": true} {
-		if o := n.CLI("history", "set", "--keep-values", "1d", "--workflow", workflow); o.Status != 0 || strings.Contains(o.Stderr, "no current workflow") != warns {
-			t.Error(o)
-		}
-	}
+	n.ExpectCLI("", "history", "set", "--keep-values", "1d", "--workflow", "kept/payload")
+	n.ExpectOutput(2, "no current workflow", "history", "set", "--keep-values", "1d", "--workflow", "kept/paylod")
 	n.ExpectCLI("keepValuesMs=86400000.*workflow=kept/payload", "audit")
 	for _, n := range m.Nodes {
 		fillDisk(n, 24<<20)
 	}
 	n.ExpectCLI("1 run deleted. 1.0MiB", "runs", "delete", "--yes", deleted)
-	n.ExpectCLI("remove 1.0MiB", "history", "set", "--keep-disk", "1500K", "--archive-after", "1s")
+	n.ExpectOutput(2, "(?s)remove 1.0MiB.*--yes", "history", "set", "--keep-disk", "1500K")
+	n.ExpectOutput(2, "(?s)beyond the new --keep-runs.*--yes", "history", "set", "--keep-runs", "1")
+	n.ExpectCLI("remove 1.0MiB", "history", "set", "--keep-disk", "1500K", "--archive-after", "1s", "--yes")
 	awaitReclaimed(m, "a")
 	awaitReclaimed(m, "b")
 	for _, n := range m.Nodes {

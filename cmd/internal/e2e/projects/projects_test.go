@@ -130,7 +130,7 @@ func (p project) lockFiles() map[string]string {
 func (p project) deploy(says []string) {
 	before := p.lockFiles()
 	for _, outcome := range []string{"ready in", "is already deployed"} {
-		o := p.node.CLI("deploy", p.dir)
+		o := p.node.CLI("deploy", "--yes", p.dir) // it may undo a repair
 		if o.Status != 0 || !strings.Contains(o.Stdout, outcome) {
 			p.t.Fatalf("want %q: %s", outcome, o)
 		}

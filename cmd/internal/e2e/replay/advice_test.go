@@ -304,9 +304,8 @@ func TestRerunAfterException(t *testing.T) {
 	n, _, log := startAdviceMesh(t)
 	raised, unknown := e2e.SubmitNoWait(n, "shop/wired", log("raised"), "other"), e2e.SubmitNoWait(n, "shop/wired", log("unknown"), "unknown")
 	n.AwaitFailure(raised, "AssertionError")
-	if o := n.CLI("runs", "rerun", raised, "--no-wait"); !strings.Contains(o.Stderr, "wire has restart=False, but runs again") {
-		t.Errorf("the rerun does not warn first: %s", o)
-	}
+	n.ExpectOutput(2, `(?s)wire has restart=False, but runs again.*--yes`, "runs", "rerun", raised)
+	n.ExpectCLI("", "runs", "rerun", raised, "--no-wait", "--yes")
 	n.ExpectResult(raised, "null")
 	expectEffects(t, log("raised"), "wire, wire")
 
@@ -364,9 +363,9 @@ func TestBackfillResumes(t *testing.T) {
 	expectEffects(t, log("billa"), "transfer 1, courier")
 	expectEffects(t, log("billb"), "transfer 1, courier")
 	expectEffects(t, log("billc"), "transfer 1, transfer 1, courier")
-	if o := n.CLI(backfill("b,d")...); !strings.Contains(o.Stderr, `1 value already succeeded`) {
-		t.Errorf("the backfill does not warn: %s", o)
-	}
+	n.ExpectOutput(2, `(?s)repeats the side effects of 1 value.*--yes`, backfill("b")...)
+	n.ExpectOutput(1, `(?s)Leaving out 1 value that backfill .*"b".*0 of 1 done, 1 failed`, backfill("b,d")...)
+	expectEffects(t, log("billb"), "transfer 1, courier")
 }
 
 // The import of the second version lasts until the test lets it finish.

@@ -71,7 +71,7 @@ func TestEventOutlivesItsSender(t *testing.T) {
 	sender := n.SubmitOrder("send_files", "files")
 	n.ExpectResult(sender, "null")
 	n.ExpectResult(n.SubmitOrder("asyncio_timeout", "newer"), `["later"]`)
-	n.ExpectCLI(`changed`, "history", "set", "--keep-runs", "1")
+	n.ExpectCLI(`changed`, "history", "set", "--keep-runs", "1", "--yes")
 	n.AwaitOutput("was removed", "runs", "inspect", sender, "--no-wait")
 	n.ExpectResult(n.SubmitOrder("read_files", "files"), `["a file","an asset"]`)
 }

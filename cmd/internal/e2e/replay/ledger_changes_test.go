@@ -148,7 +148,7 @@ func (r *trial) resume(t *testing.T) {
 	case r.affected && r.fault.kind == "outage":
 		n.ExpectCLI("", "events", "send", strings.Join(r.ledger.find("waiting")[0], " "), "true")
 	case r.affected && (r.fault.kind == "rerun" || r.program.scenario.name == noRestartScenario) && !r.result(t).OK():
-		r.operate(t, "runs", "rerun", r.run, "--no-wait")
+		r.operate(t, "runs", "rerun", r.run, "--no-wait", "--yes")
 	}
 }
 

@@ -100,7 +100,7 @@ func (s *shop) resolveCleanup(o *shopOrder, run string) {
 
 // rerun reports whether the run continues.
 func (s *shop) rerun(o *shopOrder, run string) bool {
-	out := s.command(o.name, "runs", "rerun", run, "--no-wait")
+	out := s.command(o.name, "runs", "rerun", run, "--no-wait", "--yes")
 	if out.Status != 0 && !s.startOver(o, out.Stderr) && !finalAdvice.MatchString(out.Stderr) {
 		o.giveUp("run " + run + " cannot be rerun")
 	}

@@ -205,11 +205,11 @@ func (r *ruleTrial) act(t *testing.T) error {
 	case "repair an argument":
 		return r.coflux(t, "runs", "repair", r.run+":1", "--arg", "data=b", "--yes", "--no-wait")
 	case "rerun the lookup":
-		if err := r.coflux(t, "runs", "rerun", r.run+":lookup"); err != nil {
+		if err := r.coflux(t, "runs", "rerun", r.run+":lookup", "--yes"); err != nil {
 			return err
 		}
 	}
-	return r.coflux(t, "runs", "rerun", r.run, "--no-wait")
+	return r.coflux(t, "runs", "rerun", r.run, "--no-wait", "--yes")
 }
 
 // provideResult repairs the failing call, after it has had its effect.

@@ -331,8 +331,8 @@ func (r *trial) recover(t *testing.T) {
 	t.Helper()
 	kind := strings.TrimSuffix(r.fault.kind, "-kill")
 	commands := map[string][][]string{
-		"rerun":         {{"runs", "rerun", r.run}},
-		"keep-failures": {{"runs", "rerun", r.run, "--keep-failures"}},
+		"rerun":         {{"runs", "rerun", r.run, "--yes"}},
+		"keep-failures": {{"runs", "rerun", r.run, "--keep-failures", "--yes"}},
 		"repair":        {{"runs", "repair", r.run, "--value", strconv.Quote(r.fault.site)}},
 		"fix":           {{"fix", r.run, "--no-run"}, {"fix", r.run, "--done"}},
 	}[kind]

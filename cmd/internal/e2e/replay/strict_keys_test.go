@@ -52,10 +52,8 @@ func TestStrictRunProtectsKeys(t *testing.T) {
 	declined := e2e.SubmitNoWait(n, "shop/pays", log("declined"), "declined")
 	n.AwaitFailure(declined, "ValueError")
 	n.ExpectFailure("once= has raised an exception", "failures", "retry", declined)
-	o := n.CLI("runs", "rerun", declined, "--no-wait")
-	if !strings.Contains(o.Stderr, "by_card has once=, but runs again") {
-		t.Errorf("the rerun does not warn first: %s", o)
-	}
+	n.ExpectOutput(2, `(?s)by_card has once=, but runs again.*--yes`, "runs", "rerun", declined)
+	n.ExpectCLI("", "runs", "rerun", declined, "--no-wait", "--yes")
 	n.ExpectResult(declined, "null")
 
 	deploy(adviceSource(2) + editPattern.ReplaceAllString(keyedPayments, "${2}"))

@@ -115,7 +115,7 @@ func TestHandledUnknownOutcomes(t *testing.T) {
 		})
 	}
 	awaitArchived(len(cases))
-	n.ExpectCLI("", "history", "set", "--keep-bytes", "1")
+	n.ExpectCLI("", "history", "set", "--keep-bytes", "1", "--yes")
 	awaitArchived(3) // a key does not need its run
 	n.ExpectCLI("", "history", "set", "--keep-bytes", "1G")
 	for i, c := range cases {

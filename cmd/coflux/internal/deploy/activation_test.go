@@ -17,11 +17,12 @@ func TestRenamedTriggerPrompt(t *testing.T) {
 		yes                bool
 		carryOver, wantErr bool
 	}{
-		{answers: nil},
-		{answers: []string{"\n"}, carryOver: true},
-		{answers: []string{"maybe\n", "No\n"}},
+		{answers: nil, wantErr: true},
+		{answers: []string{"k\n"}, carryOver: true},
+		{answers: []string{"Start\n"}},
+		{answers: []string{"\n"}, wantErr: true},
 		{answers: []string{}, wantErr: true},
-		{answers: []string{"y\n"}, yes: true},
+		{answers: []string{"k\n"}, yes: true, wantErr: true},
 	} {
 		var stderr bytes.Buffer
 		a, remaining := &cli.App{Stderr: &stderr}, c.answers
@@ -35,7 +36,8 @@ func TestRenamedTriggerPrompt(t *testing.T) {
 			}
 		}
 		oldTriggers := map[string]client.Trigger{"m/old": {Source: client.Source{Kind: "files", SkipExisting: true}}}
-		carryOver, err := (&renameOptions{yes: c.yes}).promptCarryOver(a, map[string]string{"m/new": "m/old"}, oldTriggers)
+		o := &activationOptions{yes: c.yes}
+		carryOver, err := o.chooseCarryOver(a, map[string]string{"m/new": "m/old"}, oldTriggers)
 		if carryOver != c.carryOver || (err != nil) != c.wantErr || !strings.Contains(stderr.String(), "unprocessed files will be skipped") {
 			t.Errorf("%+v: got %t, %v; stderr:\n%s", c, carryOver, err, &stderr)
 		}
