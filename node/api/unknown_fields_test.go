@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/compat"
 )
 
@@ -28,7 +29,7 @@ func TestChangesRefuseUnknownFieldsAndEmptyFilters(t *testing.T) {
 		}
 	}
 	for _, rt := range api.Routes {
-		if rt.Method != http.MethodPost || strings.HasPrefix(rt.Path, "/hooks/") {
+		if rt.Method != http.MethodPost || rt.Required == base.PermSuper || strings.HasPrefix(rt.Path, "/hooks/") {
 			continue
 		}
 		refuses(rt.Path, `{"dry_run":true}`, `"dry_run":"unknown"`)

@@ -169,14 +169,8 @@ func TestOtherProjectsAreNotFound(t *testing.T) {
 		apitest.CheckRefusal(t, apitest.DoRequest(s, tt.method, tt.path, tt.body, "X-Project", "acme"), 404, "not_found", nil)
 	}
 	for path, prefix := range map[string]string{"create_workspace": "{", "update_workspace": ownPrefix + ","} {
-		resp := apitest.DoRequest(
-			s,
-			"POST",
-			"/api/"+path,
-			prefix+`"name":"derived","baseId":"`+w+`"}`,
-			"X-Project",
-			"acme",
-		)
+		body := prefix + `"name":"derived","baseId":"` + w + `"}`
+		resp := apitest.DoRequest(s, "POST", "/api/"+path, body, "X-Project", "acme")
 		apitest.CheckRefusal(t, resp, 400, "bad_request", apitest.Details{"baseId": "invalid"})
 	}
 	if m.Store.Index() != indexBefore {
