@@ -1,7 +1,9 @@
 package agent
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -36,6 +38,10 @@ func (f Values) redact(m *mask.Masker, v pyexec.Value) (redacted pyexec.Value, f
 		redacted.References = redacted.References[:len(redacted.References)-1]
 	}
 	return redacted, true, nil
+}
+
+func containsSecret(m *mask.Masker, text []byte, pickled string) bool {
+	return m.ContainsSecret(string(text)) || pickleHasSecret(m, pickled)
 }
 
 // readJSON returns the JSON text of a value.
@@ -169,7 +175,13 @@ func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Valu
 	out.Holds = state.NewHolds(v.Holds)
 	vault := e.a.vault.Load()
 	inner, err := e.a.Values.StoreJSON(ctx, vault.Seal("", "value", string(data)))
-	if out.Sealed = &inner; found {
+	out.Sealed = &inner
+	if found && !containsSecret(m.Whole(), payload.Text, v.Pickled) {
+		// Recorded calls and cache entries with such a value have its ordinary keys.
+		out.Key = cmp.Or(v.Key, fmt.Sprintf("%x", sha256.Sum256(payload.Text)))
+		out.Canonical = v.Canonical
+		out.Local = v.Local
+	} else if found {
 		out.Key = vault.Digest(v.Key + string(payload.Text))
 		if v.Canonical != "" {
 			key, fields := state.SplitCanonical(v.Canonical)

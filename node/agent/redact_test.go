@@ -126,3 +126,19 @@ func TestErrorsWithSecrets(t *testing.T) {
 		t.Error("the original error was modified")
 	}
 }
+
+// A replay must recognize the calls that were recorded before the fields of secrets were masked.
+func TestMaskedFieldKeepsItsKey(t *testing.T) {
+	t.Parallel()
+	for _, key := range []string{"", "sorted"} {
+		v := pyexec.Value{Type: "inline", Value: json.RawMessage(`["canary-7391"]`), Key: key}
+		plain, plainErr := executionWithSecrets(t).storeValue(t.Context(), &v)
+		masked, err := executionWithSecrets(t, `{"password":"canary-7391"}`).storeValue(t.Context(), &v)
+		if plainErr != nil || err != nil {
+			t.Fatal(plainErr, err)
+		}
+		if string(masked.Data) != `["***"]` || masked.Sealed == nil || argumentKey(masked) != argumentKey(plain) {
+			t.Errorf("stored as %+v, and without the secret as %+v", masked, plain)
+		}
+	}
+}

@@ -11,14 +11,22 @@ import (
 	"unicode/utf8"
 )
 
-// secretForms returns the forms in which a secret may appear in a string.
-func secretForms(secret string) (forms []string) {
-	parts := append([]string{secret}, strings.Split(secret, "\n")...) // output is stored line by line
+// lines returns a secret and each of its lines, because output is stored line by line.
+func lines(secret string) []string { return append([]string{secret}, strings.Split(secret, "\n")...) }
+
+// wholeParts returns the lines of a secret, and its password if it is a well-formed URL.
+func wholeParts(secret string) []string {
+	parts := lines(secret)
 	if u, err := url.Parse(secret); err == nil && u.User != nil {
 		if password, ok := u.User.Password(); ok {
 			parts = append(parts, password) // drivers print the password on its own
 		}
 	}
+	return parts
+}
+
+// secretForms returns the forms in which the parts of a secret may appear in a string.
+func secretForms(parts []string) (forms []string) {
 	for _, part := range parts {
 		if part = strings.Trim(part, "\r"); utf8.RuneCountInString(part) < minSecretLen {
 			continue

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"unicode/utf8"
 )
 
@@ -26,16 +27,52 @@ type Masker struct {
 	secrets  []string
 	forms    []string // all forms of the secrets, longest first
 	replacer *strings.Replacer
+	// normalized holds the secrets as normalizeURL returns them.
+	normalized []string
+	whole      func() *Masker
 }
 
-// New returns a Masker for secrets, or nil if there are none.
+// New returns a Masker for secrets and for the Credentials in them, or nil if there are none.
 func New(secrets ...string) *Masker {
-	all := map[string]bool{}
+	var whole, fields []string
 	for _, s := range secrets {
-		for _, form := range secretForms(s) {
-			if utf8.RuneCountInString(form) >= minSecretLen {
-				all[form] = true
-			}
+		whole = append(whole, wholeParts(s)...)
+		for _, credential := range Credentials(s) {
+			fields = append(fields, lines(credential)...)
+		}
+	}
+	parts := slices.Compact(slices.Sorted(slices.Values(slices.Concat(whole, fields))))
+	forms := secretForms(parts)
+	var normalized []string
+	for _, part := range parts {
+		part = strings.Trim(part, "\r")
+		if utf8.RuneCountInString(normalizeURL(part)) >= minSecretLen {
+			normalized = append(normalized, normalizeURL(part), normalizeURL(escapeJSON(part)))
+			forms = append(forms, strings.ReplaceAll(part, " ", "+"))
+		}
+	}
+	m := fromForms(secrets, forms)
+	if m != nil {
+		m.normalized = slices.Compact(normalized)
+		m.whole = sync.OnceValue(func() *Masker { return fromForms(secrets, secretForms(whole)) })
+	}
+	return m
+}
+
+// Whole returns a Masker that recognizes neither the Credentials inside secrets nor arbitrary URL
+// encodings. It decides which keys a value is stored with, so what it finds must never change.
+func (m *Masker) Whole() *Masker {
+	if m == nil || m.whole == nil {
+		return m
+	}
+	return m.whole()
+}
+
+func fromForms(secrets, forms []string) *Masker {
+	all := map[string]bool{}
+	for _, form := range forms {
+		if utf8.RuneCountInString(form) >= minSecretLen {
+			all[form] = true
 		}
 	}
 	if len(all) == 0 {
@@ -77,7 +114,7 @@ func (m *Masker) Text(text string) string {
 	if m == nil {
 		return text
 	}
-	return m.replacer.Replace(text)
+	return m.replacer.Replace(m.maskURLEncoded(text))
 }
 
 // ContainsSecret reports whether text contains a secret.
@@ -96,6 +133,8 @@ func (m *Masker) Scan(r io.Reader) (found bool, err error) {
 		n, err := io.ReadFull(r, buffer[kept:])
 		switch {
 		case slices.ContainsFunc(m.forms, func(form string) bool { return bytes.Contains(buffer[:kept+n], []byte(form)) }):
+			return true, nil
+		case m.maskURLEncoded(string(buffer[:kept+n])) != string(buffer[:kept+n]):
 			return true, nil
 		case err == io.EOF || err == io.ErrUnexpectedEOF:
 			return false, nil
