@@ -136,8 +136,14 @@ func (r *RenewIssuerKeys) Decide(d *core.Decision) (core.Response, error) {
 func PrincipalFromClaims(i *state.Issuer, user, name string, claims func(string) (values []string, present bool)) (core.Principal, error) {
 	p := core.Principal{Issuer: i.ID, User: user, Name: name, Project: i.Project}
 	for _, g := range i.Grants {
-		if values, _ := claims(g.Claim); g.Claim != "" && !slices.Contains(values, g.Value) {
+		values, _ := claims(g.Claim)
+		if g.Claim != "" && !slices.Contains(values, g.Value) && !isWithheld(g.Claim, claims) {
 			continue
+		}
+		for _, claim := range grantClaims(g) { // a later grant may give more than this one would
+			if isWithheld(claim, claims) {
+				return core.Principal{}, withheldClaimError(p, i, claim)
+			}
 		}
 		matched := false
 		for _, pattern := range g.Workspaces {
@@ -159,6 +165,7 @@ func PrincipalFromClaims(i *state.Issuer, user, name string, claims func(string)
 		return p, nil
 	}
 	e := core.Refuse(core.CodeForbidden, "%s is authenticated by %s, but has no permissions here", p, i.URL)
+	e.Message += describeClaims(i, claims)
 	e.Hint = "a mesh administrator can grant permissions with 'coflux issuers add --grant'"
 	return core.Principal{}, e
 }

@@ -89,6 +89,7 @@ func prepareLogin(ctx context.Context, s *base.Service, r *http.Request, id, sec
 		return nil, login, &apitype.Error{Code: core.CodeNotFound, Message: "this login method is not available", Hint: "start again from this node's web UI"}
 	}
 	login = openid.Login{Issuer: i.URL, ClientID: i.ClientID, RedirectURL: "https://" + r.Host + strings.TrimSuffix(uiPath, "/") + LoginCallbackPath, Secret: secret}
+	login.NeedsGroups = auth.UsesGroups(i)
 	if len(i.ClientSecret) > 0 {
 		login.ClientSecret, err = s.Secrets.Open("", issuerSecret(i.URL), i.ClientSecret)
 	}
@@ -146,6 +147,13 @@ func verifyLoginCallback(ctx context.Context, s *base.Service, r *http.Request) 
 	params := r.URL.Query()
 	if secret == "" || subtle.ConstantTimeCompare([]byte(params.Get("state")), []byte(login.State())) != 1 {
 		return nil, principal, "", refuse("the response belongs to another login")
+	}
+	if params.Get("error") == "invalid_scope" && login.NeedsGroups {
+		return nil, principal, "", &apitype.Error{
+			Code:    core.CodeBadRequest,
+			Message: "the login failed: " + i.URL + " refused one of the scopes profile, email and groups",
+			Hint:    "an administrator of the provider must assign these scopes to the client " + i.ClientID,
+		}
 	}
 	if params.Get("code") == "" {
 		return nil, principal, "", refuse("%s reported %s", i.URL, fields.Quote(cmp.Or(params.Get("error_description"), params.Get("error"))))

@@ -223,6 +223,9 @@ type Login struct {
 	// Secret is shared only by the browser and the node. All values that the provider must echo are
 	// derived from it.
 	Secret string
+	// NeedsGroups requests the scope "groups" if the provider has it. Keycloak lists the scopes of all
+	// its clients, and refuses a login that requests one of another client.
+	NeedsGroups bool
 }
 
 // AuthURL returns the URL of the provider's login page.
@@ -283,7 +286,7 @@ func (p *Providers) config(ctx context.Context, l Login) (*oauth2.Config, *oidc.
 	var metadata struct {
 		Scopes []string `json:"scopes_supported"`
 	}
-	if err := d.provider.Claims(&metadata); err == nil && slices.Contains(metadata.Scopes, "groups") {
+	if err := d.provider.Claims(&metadata); err == nil && l.NeedsGroups && slices.Contains(metadata.Scopes, "groups") {
 		scopes = append(scopes, "groups")
 	}
 	return &oauth2.Config{ClientID: l.ClientID, ClientSecret: l.ClientSecret, Endpoint: d.provider.Endpoint(), RedirectURL: l.RedirectURL, Scopes: scopes}, d.provider, nil

@@ -2,12 +2,16 @@
 package openid
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"math/big"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -144,7 +148,7 @@ func (k Keys) Verify(ctx context.Context, issuer, token string) (Claims, error) 
 func (c Claims) dropUnverifiedEmail() {
 	for _, claim := range []string{"email_verified", "xms_edov"} {
 		switch c[claim] {
-		case false, "false", "0", 0.0:
+		case false, "false", "0", json.Number("0"):
 			delete(c, "email")
 		}
 	}
@@ -156,6 +160,10 @@ func (c Claims) Add(other Claims) {
 		return
 	}
 	other.dropUnverifiedEmail()
+	if withheld, ok := c["_claim_names"].(map[string]any); ok {
+		alsoWithheld, _ := other["_claim_names"].(map[string]any)
+		maps.Copy(withheld, alsoWithheld)
+	}
 	for name, value := range other {
 		if _, known := c[name]; !known {
 			c[name] = value
@@ -166,6 +174,23 @@ func (c Claims) Add(other Claims) {
 
 // Claims are the claims of a token.
 type Claims map[string]any
+
+// UnmarshalJSON keeps all digits of numbers: a float64 would make two large IDs equal.
+func (c *Claims) UnmarshalJSON(data []byte) error {
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	return decoder.Decode((*map[string]any)(c))
+}
+
+// formatNumber returns a number in decimal notation, without an exponent or trailing zeros.
+func formatNumber(n json.Number) string {
+	number, ok := new(big.Rat).SetString(n.String())
+	if !ok {
+		return n.String()
+	}
+	decimals, _ := number.FloatPrec() // exact for every decimal number
+	return number.FloatString(decimals)
+}
 
 // Values returns the values of a claim as strings: the value itself, or the elements of a list.
 // found reports whether the token has the claim. If no claim has the exact name, the name is
@@ -185,8 +210,10 @@ func (c Claims) Values(name string) (values []string, found bool) {
 		switch item := item.(type) {
 		case string:
 			values = append(values, item)
-		case bool, float64:
+		case bool:
 			values = append(values, fmt.Sprint(item))
+		case json.Number:
+			values = append(values, formatNumber(item))
 		}
 	}
 	return values, found
@@ -202,6 +229,6 @@ func (c Claims) Value(name string) string {
 
 // Expires returns the token's expiry time.
 func (c Claims) Expires() time.Time {
-	seconds, _ := c["exp"].(float64)
+	seconds, _ := strconv.ParseFloat(c.Value("exp"), 64) // Verify has checked it
 	return time.Unix(int64(seconds), 0)
 }

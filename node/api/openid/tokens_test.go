@@ -1,6 +1,7 @@
 package openid
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 )
@@ -41,7 +42,7 @@ func TestUnverifiedEmail(t *testing.T) {
 	}{
 		"verified":                        {Claims{}, Claims{"email": "a@b.c", "email_verified": true}, "a@b.c"},
 		"no verification claim":           {Claims{"email": "a@b.c"}, Claims{}, "a@b.c"},
-		"unverified by Entra ID":          {Claims{"email": "a@b.c", "xms_edov": 0.0}, Claims{}, ""},
+		"unverified by Entra ID":          {Claims{"email": "a@b.c", "xms_edov": json.Number("0")}, Claims{}, ""},
 		"verified by Entra ID":            {Claims{"email": "a@b.c", "xms_edov": true}, Claims{}, "a@b.c"},
 		"unverified, all in extra claims": {Claims{}, Claims{"email": "a@b.c", "email_verified": false}, ""},
 		"unverified by the token":         {Claims{"email_verified": false}, Claims{"email": "a@b.c"}, ""},

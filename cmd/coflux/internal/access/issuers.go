@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -27,7 +28,12 @@ using the redirect URL https://NODE:7777/login/done for each node that users con
 
 A grant is 'ROLE [in WORKSPACES] [if CLAIM=VALUE]', and the first matching grant applies. Users who
 match no grant have no access. 'coflux help tokens create' explains the roles. 'in {CLAIM}' takes
-the workspaces from a claim.
+the workspaces from a claim. A login is refused if a grant depends on a claim that the provider has
+withheld, as Entra ID does with more than 200 groups. The scope "groups" is requested only if a grant
+uses a claim with "group" in its name.
+
+At a provider such as gitlab.com, anyone can get a token for any audience. So with --audience, a
+grant without a condition needs a confirmation, or --yes.
 
 A claim can be nested, as in realm_access.roles. Keycloak sends its realm roles only to programs:
 for the web UI, open its "roles" client scope, then the "realm roles" mapper, and enable "Add to ID
@@ -43,6 +49,7 @@ all, pass --keys. Programs can then use its tokens, but users cannot log in to t
 type IssuersAddOptions struct {
 	audiences, grants            []string
 	clientID, secretFile, keyset string
+	yes                          bool
 }
 
 func (o *IssuersAddOptions) AddFlags(f *pflag.FlagSet) {
@@ -51,6 +58,7 @@ func (o *IssuersAddOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.secretFile, "client-secret-file", "", "read the client secret issued by the provider, if any, from `FILE`")
 	f.StringArrayVar(&o.audiences, "audience", nil, "accept tokens that the provider has issued for this `AUDIENCE` (repeatable); {host} is replaced by the host and port that the client calls")
 	f.StringVar(&o.keyset, "keys", "", "use the keys in `FILE` (JWKS) instead of fetching them from the provider, for nodes that cannot reach it")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before a grant without a condition applies to an --audience")
 }
 
 func (o *IssuersAddOptions) Run(ctx context.Context, a *cli.App, c *client.Client, args []string) error {
@@ -63,7 +71,7 @@ func (o *IssuersAddOptions) Run(ctx context.Context, a *cli.App, c *client.Clien
 		req.Grants = append(req.Grants, g)
 	}
 	if len(req.Grants) == 0 {
-		return clierr.WithHint(errors.New("specify what the provider's users may do"), "for example --grant 'admin if email=you@example.com', or --grant read for all of them")
+		return clierr.WithHint(errors.New("specify what the provider's users may do"), "for example --grant 'admin if email=you@example.com'")
 	}
 	if o.secretFile != "" {
 		text, err := decode.File(o.secretFile)
@@ -82,10 +90,24 @@ func (o *IssuersAddOptions) Run(ctx context.Context, a *cli.App, c *client.Clien
 		}
 		req.Keys = json.RawMessage(text)
 	}
+	if err := o.confirmGrants(a, req); err != nil {
+		return err
+	}
 	if err := c.AddIssuer(ctx, req); err != nil {
 		return err
 	}
 	return printIssuerChange(a, "Users of %s now have access.\n", args[0])
+}
+
+// confirmGrants asks before a grant without a condition applies to programs. An audience restricts
+// nothing at a provider such as GitLab, where every job chooses that of its token.
+func (o *IssuersAddOptions) confirmGrants(a *cli.App, req client.NewIssuer) error {
+	i := slices.IndexFunc(req.Grants, func(g client.Grant) bool { return g.Claim == "" })
+	if o.yes || len(req.Audiences) == 0 || i < 0 {
+		return nil
+	}
+	const action = "grant '%s' to everyone who can get a token from %s (the grant has no 'if CLAIM=VALUE')"
+	return a.ConfirmAction(cli.Printable(fmt.Sprintf(action, formatGrant(req.Grants[i]), req.URL)))
 }
 
 func printIssuerChange(a *cli.App, format, url string) error {
