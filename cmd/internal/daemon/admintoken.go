@@ -17,7 +17,7 @@ import (
 
 const adminTokenHelp = `%s [--data-dir DIRECTORY]
 
-Creates a token with full access, in case the other admin tokens are lost. Run the command on a
+Creates a token with full access, for a new mesh or if all admin tokens are lost. Run it on a
 machine with a node of the mesh, as a user who can read the node's data directory. It does not
 contact any node. The token expires automatically; use it to create a permanent one:
 

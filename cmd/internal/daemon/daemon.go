@@ -103,6 +103,7 @@ func Main(program string, args []string, environment func(string) (string, bool)
 		value, set := environment(name)
 		return decode.Value(value), set
 	}
+	onTerminal := isTerminal(stdout)
 	out := output.Stdout(stdout)
 	out.OnError = func(err error) { fmt.Fprintln(stderr, err) }
 	stdout = out
@@ -135,12 +136,7 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	s.cfg.JoinToken, _ = env(keys.JoinEnvVar)
 	os.Unsetenv(keys.SecretEnvVar) // task processes do not need them
 	os.Unsetenv(keys.JoinEnvVar)
-	if s.printTokens {
-		s.cfg.OnSecured = func(url, token string) {
-			fmt.Fprintf(stdout, "Clients of %s need a token.\n  The initial admin token:  %s\n", url, token)
-		}
-		s.cfg.OnCreated = func(i node.JoinInstructions) { printJoinInstructions(stdout, s.cfg, i) }
-	}
+	s.announceAccess(stdout, onTerminal)
 	if !s.cfg.LogJSON { // JSON output is read by a program
 		s.cfg.OnStarted = func(url string) {
 			fmt.Fprintf(stdout, "This node is running. The web UI is at %s/ and the documentation at %s/docs/\n", url, url)

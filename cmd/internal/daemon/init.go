@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
-	"github.com/coflux-mesh/coflux/node"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 )
 
@@ -125,27 +124,4 @@ func installSecret(o *initOptions, stdout, stderr io.Writer) int {
 	}
 	fmt.Fprintf(stdout, "The node in %s now has the secret from %s. Do the same on all machines of its mesh, then start them.\n", o.dir, o.secret)
 	return 0
-}
-
-// printJoinInstructions prints the next steps for the user who created a mesh.
-func printJoinInstructions(out io.Writer, cfg node.Config, i node.JoinInstructions) {
-	modules := ""
-	for _, r := range cfg.Repos {
-		modules += " --repo " + r
-	}
-	cwd, _ := filepath.Abs(".")
-	for _, p := range cfg.Path {
-		if dir, err := filepath.Abs(p); err == nil && dir != cwd {
-			modules += " --path " + p
-		}
-	}
-	admin := ""
-	if i.AdminToken != "" {
-		admin = "    admin token: " + i.AdminToken
-	}
-	fmt.Fprintf(out, `Created a new mesh. Traffic between the nodes is encrypted.
-  Add a machine:  COFLUX_JOIN_TOKEN=%s coflux-node --join %s%s
-                  (valid for %s and up to %d machines; 'coflux join-token' creates more)
-  Web UI:         %s%s
-`, i.JoinToken, i.JoinAddress, modules, strings.TrimSuffix(i.TTL.String(), "0m0s"), i.Uses, i.URL, admin)
 }
