@@ -99,6 +99,15 @@ func (p *Project) settingsMessages(readEnv func() Environment) (warnings, notes 
 		}
 	}
 	var others []string
+	if len(p.credentialFiles) > 0 {
+		text := "files with private keys or passwords are not deployed: " + listNames(p.credentialFiles) +
+			". If the code reads one, move its content to 'coflux secrets set', or add it to include in [tool.coflux]"
+		if slices.ContainsFunc(p.credentialFiles, func(file string) bool { return mentioned[path.Base(file)] }) {
+			warnings = append(warnings, text)
+		} else {
+			notes = append(notes, text)
+		}
+	}
 	slices.Sort(leftOut)
 	for _, file := range slices.Compact(leftOut) {
 		switch base := path.Base(file); {
@@ -112,6 +121,7 @@ func (p *Project) settingsMessages(readEnv func() Environment) (warnings, notes 
 			} else if text != "" {
 				notes = append(notes, text)
 			}
+		case slices.Contains(p.credentialFiles, file):
 		case toolDir.MatchString(file) && !strings.Contains(base, "secret"):
 		case mentioned[base] && databaseName.MatchString(base):
 			warnings = append(warnings, "the nodes do not get "+file+". A database that tasks change needs an absolute path that every node has, or a database server")

@@ -63,6 +63,10 @@ type Project struct {
 	importFailed                 bool              // a node has refused it for that reason
 	shortNames                   bool              // the modules cannot be imported under their long names
 	readWarnings, layoutWarnings []string
+
+	credentialFiles []string             // left out for their keys or passwords
+	credentials     []bundle.Credentials // those of the bundle whose key is searchedBundle
+	searchedBundle  string
 }
 
 // Settings holds a project's settings from pyproject.toml.
@@ -177,6 +181,9 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	p.NeedsDjangoSetup = s.Import.Setup == "" && isDjango(dir)
 	sources, _ := p.declared.Sources(p.Bundle.Files, p.Modules)
 	if err := p.pack(sources); err != nil {
+		return nil, err
+	}
+	if err := p.leaveOutCredentials(s.include()); err != nil {
 		return nil, err
 	}
 	return p, nil
