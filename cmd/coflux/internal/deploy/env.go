@@ -4,10 +4,11 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/automation"
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
@@ -25,13 +26,19 @@ ones with queued-runs = "keep", except Celery tasks. Workspaces based on this on
   coflux env set DB_HOST=10.0.0.5 DB_USER=web     # no run sees one without the other
 
 Everyone who can read the workspace can read the values, so use 'coflux secrets set' for passwords.
+A value that looks like one needs a confirmation, or --yes.
 Variables can change what code does, so this command requires the worker or admin role.`
 
-// looksSecret matches the variables, written as NAME=VALUE, that usually hold a credential.
-var looksSecret = regexp.MustCompile(`(?i)^(\w*_)?(PASSWORD|PASSWD|SECRET|SECRET_KEY|API_KEY|ACCESS_KEY|PRIVATE_KEY|TOKEN)=.|=\w[\w+]*://[^/@:]*:[^/@]+@`)
+// EnvSetOptions implements 'coflux env set'.
+type EnvSetOptions struct {
+	yes bool
+}
 
-// SetEnv implements 'coflux env set'.
-func SetEnv(ctx context.Context, a *cli.App, args []string) error {
+func (o *EnvSetOptions) AddFlags(f *pflag.FlagSet) {
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before storing a value that looks like a password")
+}
+
+func (o *EnvSetOptions) Run(ctx context.Context, a *cli.App, args []string) error {
 	vars, err := parseEnvArguments(args)
 	if err != nil {
 		return err
@@ -41,15 +48,16 @@ func SetEnv(ctx context.Context, a *cli.App, args []string) error {
 			return fmt.Errorf("the value of %s is not UTF-8: convert it, for example with 'iconv -f WINDOWS-1252 -t UTF-8'", cli.Printable(name))
 		}
 	}
-	if err := changeEnv(ctx, a, vars, nil); err != nil {
-		return err
-	}
-	for _, name := range slices.Sorted(maps.Keys(vars)) {
-		if looksSecret.MatchString(name + "=" + vars[name]) {
-			a.Logf("warning: everyone who can read the workspace can read %s. If it holds a credential, delete it, run 'coflux secrets set %[1]s', and list it in pyproject.toml: [tool.coflux] secrets = [%[1]q]", name)
+	credentials := slices.DeleteFunc(slices.Sorted(maps.Keys(vars)), func(name string) bool {
+		return !isLikelySecret(name, vars[name])
+	})
+	if len(credentials) > 0 && !o.yes {
+		const action = "let everyone who can read the workspace read %s ('coflux secrets set' hides a password)"
+		if err := a.ConfirmAction(fmt.Sprintf(action, cli.Printable(strings.Join(credentials, ", ")))); err != nil {
+			return err
 		}
 	}
-	return nil
+	return changeEnv(ctx, a, vars, nil)
 }
 
 // parseEnvArguments parses NAME VALUE, or any number of NAME=VALUE.

@@ -28,29 +28,34 @@ func TestParseEnvArguments(t *testing.T) {
 	}
 }
 
-func TestVariablesThatLookSecret(t *testing.T) {
-	for variable, want := range map[string]bool{
-		"DB_PASSWORD=x": true, "SECRET_KEY=x": true, "URL=postgresql+psycopg://joe:pw@db/shop": true,
-		"DB_PASSWORD=": false, "TOKEN_URL=https://id.example/token": false, "URL=postgresql://joe@db:5432/shop": false,
-	} {
-		if looksSecret.MatchString(variable) != want {
-			t.Errorf("%s: want %v", variable, want)
-		}
-	}
-}
-
-func TestDoubtfulClassifications(t *testing.T) {
+func TestClassifyVariables(t *testing.T) {
 	for want, variables := range map[string][]string{
-		"--variable": {"PRIMARY_KEY=customer_id", "S3_KEY_PREFIX=exports/live", "TOKEN_URL=https://id.example/token", "PROXY_BYPASS=localhost"},
-		"--secret":   {"API_KEYS=dummy-one,dummy-two", "GITHUB_PAT=dummy", "AUTH_HEADER=Bearer dummy-value", "STRIPE=a1b2c3d4e5f6a7b8c9", "CARD_PIN=4711", "SK=sk_test_dummyvalue"},
-		"": {"DB_PASSWORD=correct-horse", "DB_PASS=correct-horse", "MAPS_KEY=a1b2c3d4e5f6a7b8c9", "URL=postgresql://joe:pw@db/shop",
-			"REGION=eu-central-1", "USE_AUTH=true", "MAX_TOKENS=4096", "API_KEYS=", "DATA_PATH=/srv/exports2026/quarterlyreports2026"},
+		"likely": {
+			"DB_PASSWORD=x", "SECRET_KEY=x", "URL=postgresql+psycopg://joe:pw@db/shop", "DB_PASS=correct-horse",
+			"ODBC=Server=a;Uid=u;Pwd=hunter2", "AUTH_HEADER=Bearer dummy-value", "SK=sk_test_dummyvalue",
+			`ACCOUNT={"client_secret": "dummy"}`,
+		},
+		"possible": {
+			"PRIMARY_KEY=customer_id", "TOKEN_URL=https://id.example/token", "API_KEYS=dummy-one,dummy-two",
+			"GITHUB_PAT=dummy-value", "STRIPE=a1b2c3d4e5f6a7b8c9", "CARD_PIN=4711", "PLAN=Basic membership",
+			"SLACK=https://hooks.example/services/T0/B0/a1b2c3d4e5f6a7b8c9",
+		},
+		"harmless": {
+			"DB_PASSWORD=", "URL=postgresql://joe@db:5432/shop", "REGION=eu-central-1", "USE_AUTH=true", "USE_TOKEN=1",
+			"MAX_TOKENS=4096", "API_KEYS=", "DATA_PATH=/srv/exports2026/quarterlyreports2026", "SORT_KEY=id",
+			"MAIL=mailto:ann@example.com", "IMAGE=library/python@sha256",
+		},
 	} {
 		for _, variable := range variables {
 			name, value, _ := strings.Cut(variable, "=")
-			got := strings.Join(classificationWarnings(map[string]string{name: value}, false), "")
-			if want == "" && got != "" || want != "" && (!strings.HasSuffix(got, want+" "+name) || strings.Contains(got, value)) {
-				t.Errorf("%s: got %q, want %s", variable, got, want)
+			got := "harmless"
+			if isLikelySecret(name, value) {
+				got = "likely"
+			} else if mayBeSecret(name, value) {
+				got = "possible"
+			}
+			if got != want {
+				t.Errorf("%s is %s, want %s", variable, got, want)
 			}
 		}
 	}

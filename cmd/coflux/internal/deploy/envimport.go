@@ -20,7 +20,7 @@ import (
 const EnvImportHelp = `Reads a .env file as python-dotenv does, and sets its values in the workspace. Other variables and
 secrets stay as they are.
 
-A value becomes a secret if it looks like a password or a key, or if the workspace has a secret with
+A value becomes a secret if it could be a password or a key, or if the workspace has a secret with
 its name. The rest become variables, which everyone who can read the workspace can read. Check the
 choice with --dry-run, and change it with --secret and --variable.
 
@@ -30,8 +30,8 @@ choice with --dry-run, and change it with --secret and --variable.
 Code gets a secret only if it declares it, in @task(secrets=...) or in [tool.coflux] secrets.
 
 The file must be UTF-8, and may use quotes and ${NAME}. A password of fewer than 8 characters cannot
-be a secret, so you must decide about it with a flag. The command warns about doubtful cases, such
-as PRIMARY_KEY and GITHUB_PAT.`
+be a secret, so you must decide about it with a flag. So must you if a possible secret is already a
+variable of the workspace.`
 
 // minSecretLength is the length of the shortest secret that nodes accept.
 const minSecretLength = 8
@@ -66,15 +66,25 @@ func (o *EnvImportOptions) Run(ctx context.Context, a *cli.App, args []string) e
 	if err != nil {
 		return err
 	}
+	current, err := c.Env(ctx, workspace)
+	if err != nil {
+		return err
+	}
 	variables, secrets, warnings := map[string]string{}, []string{}, []string{}
-	var tooShort []string
-	guessed := map[string]string{}
+	var tooShort, undecided []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		_, isSecret := existing.Value[name]
-		if !isSecret && !slices.Contains(o.secrets, name) && !slices.Contains(o.variables, name) {
-			guessed[name] = values[name]
+		_, isVariable := current.Value[name]
+		switch {
+		case slices.Contains(o.secrets, name), slices.Contains(o.variables, name):
+			isSecret = slices.Contains(o.secrets, name)
+		case isSecret || !mayBeSecret(name, values[name]):
+		case isVariable: // as a secret, it would leave code that does not declare it with the old value
+			undecided = append(undecided, name)
+			continue
+		default:
+			isSecret = true
 		}
-		isSecret = slices.Contains(o.secrets, name) || (isSecret || mayBeSecret(name, values[name])) && !slices.Contains(o.variables, name)
 		switch {
 		case !isSecret:
 			variables[name] = values[name]
@@ -87,6 +97,12 @@ func (o *EnvImportOptions) Run(ctx context.Context, a *cli.App, args []string) e
 	if names := strings.Join(tooShort, ","); names != "" {
 		return clierr.WithHint(fmt.Errorf("%s cannot be imported as secrets: a value of fewer than %d characters is too short to mask it in logs. Nothing was imported", names, minSecretLength),
 			fmt.Sprintf("choose longer values, or leave them out with --skip %s. With --variable %[1]s, everyone who can read the workspace can read them", names))
+	}
+	if names := cli.Printable(strings.Join(undecided, ",")); names != "" {
+		const hint = "to keep them readable, add --variable %s. To hide them, declare them as secrets in the code, " +
+			"add --secret %[1]s, and then run 'coflux env delete' for each"
+		err := fmt.Errorf("these variables of the workspace could be credentials: %s. Nothing was imported", names)
+		return clierr.WithHint(err, fmt.Sprintf(hint, names))
 	}
 	if len(variables) > 0 && !o.dryRun {
 		changed, err := applyEnv(ctx, a, c, workspace, variables, nil)
@@ -102,8 +118,7 @@ func (o *EnvImportOptions) Run(ctx context.Context, a *cli.App, args []string) e
 			}
 		}
 	}
-	doubts := classificationWarnings(guessed, !o.dryRun)
-	current, _ := c.Env(ctx, workspace) // only for warnings
+	var doubts []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		_, wasSecret := existing.Value[name]
 		_, wasVariable := current.Value[name]
