@@ -100,6 +100,7 @@ func loadDeskRun(s *base.Service, w http.ResponseWriter, r *http.Request, id str
 // deskValue returns a value with the files that it refers to. It reveals nothing about references
 // that are not files.
 func deskValue(ctx context.Context, s *base.Service, v *state.View, in *state.Value) (doc apitype.DeskValue, err error) {
+	in = in.ForDisplay()
 	doc = apitype.DeskValue{Data: values.RawJSON(in.Data), Key: in.BlobKey, Size: in.Size, References: []apitype.DeskFiles{}}
 	references, _ := in.SplitExtras()
 	for _, ref := range references {

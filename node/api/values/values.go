@@ -50,11 +50,12 @@ func newReference(v *state.View, ref state.Reference) any {
 }
 
 func NewValueDoc(v *state.View, in *state.Value) *apitype.ValueDoc {
+	in = in.ForDisplay()
 	out := &apitype.ValueDoc{Type: "raw", Data: RawJSON(in.Data), References: []any{}}
 	if in.BlobKey != "" {
 		out = &apitype.ValueDoc{Type: "blob", Key: in.BlobKey, Size: in.Size, References: []any{}}
 	}
-	out.Masked = in.Sealed != nil
+	out.Masked = in.Sealed != nil || in.Display != nil
 	for _, ref := range in.References {
 		out.References = append(out.References, newReference(v, ref))
 	}

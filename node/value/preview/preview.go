@@ -149,6 +149,7 @@ func (w *writer) value(v *state.Value) {
 
 // decode parses a value, unless it is stored as a blob.
 func decode(v *state.Value) (data any, ok bool) {
+	v = v.ForDisplay()
 	if v.BlobKey != "" {
 		return nil, false
 	}

@@ -1,7 +1,7 @@
 """Parameters with pydantic's secret types."""
 
 import dataclasses
-import types
+import typing
 import unittest
 
 from coflux._signatures import _conversion, _schemas, _secret_types
@@ -10,6 +10,16 @@ try:
     import pydantic
 except ImportError:
     pydantic = None
+
+
+T = typing.TypeVar("T")
+Json = typing.Union[int, list["Json"]]
+
+
+@dataclasses.dataclass
+class Growing(typing.Generic[T]):
+    value: T
+    next: "Growing[list[T]] | None"
 
 
 def function(annotation):
@@ -43,25 +53,40 @@ class SecretTypesTest(unittest.TestCase):
         schemas = _schemas.schemas(function(pydantic.SecretStr))
         self.assertEqual(schemas, {"password": {"type": "string"}})
 
-    def test_warning(self):
+    def test_paths(self):
+        secret = pydantic.SecretStr
+
         class Tree(pydantic.BaseModel):
             children: list["Tree"]
 
         class Database(Tree):
-            password: pydantic.SecretStr | None
+            password: secret | None = pydantic.Field(alias="pwd")
+
+        class Chain(pydantic.BaseModel):
+            key: secret
+            next: typing.Optional["Chain"]
+
+        class Deep(pydantic.BaseModel):
+            key: secret = pydantic.Field(validation_alias=pydantic.AliasPath("a", 0))
 
         nested = dataclasses.make_dataclass("Settings", [("databases", dict[str, Database])])
-        for annotation in [
-            pydantic.SecretStr,
-            "pydantic.Secret[int]",
-            nested,
-            Tree,
-            str,
-            "Missing",
+        for annotation, expected in [
+            (secret, [[]]),
+            ("pydantic.Secret[int]", [[]]),
+            (typing.Annotated[secret | None, "text"], [[]]),
+            (list[tuple[str, secret]], [["*", "1"]]),
+            (dict[secret, str], [[]]),
+            (nested, [["databases", "*", "password"], ["databases", "*", "pwd"]]),
+            (typing.NamedTuple("Login", [("user", str), ("key", secret)]), [["key"], ["1"]]),
+            (pydantic.RootModel[list[secret]], [["*"]]),
+            (Chain, [["key"], ["next"]]),
+            (Deep, [[]]),
+            (Tree, None),
+            (Json, None),
+            (Growing[int], None),
+            (str, None),
+            ("Missing", None),
         ]:
             with self.subTest(annotation):
-                target = types.SimpleNamespace(name="login", fn=function(annotation))
-                text = "".join(_secret_types.warnings([target]))
-                self.assertEqual(
-                    "login(password):" in text, annotation not in (Tree, str, "Missing")
-                )
+                found = _secret_types.paths(function(annotation))
+                self.assertEqual(found.get("password"), expected)

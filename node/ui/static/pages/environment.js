@@ -10,7 +10,7 @@ import { queuedReport } from "./queued-report.js";
 import { whitespaceWarnings } from "./secrets.js";
 import { SettingsList, originText } from "./settings-list.js";
 
-/** Matches the variables, written as NAME=VALUE, that usually hold a credential, as in the CLI. */
+/** Matches the variables, written as NAME=VALUE, that usually hold a credential. */
 const LOOKS_SECRET =
   /^(\w*_)?(PASSWORD|PASSWD|SECRET|SECRET_KEY|API_KEY|ACCESS_KEY|PRIVATE_KEY|TOKEN)=.|=\w[\w+]*:\/\/[^/@:]*:[^/@]+@/i;
 

@@ -49,7 +49,7 @@ function Form({ workspace, module, target, parameters, help, scheduleCount, prev
   const [asJSON, setAsJSON] = useState({}); // by name, for objects
   const fields = parameters.map((p, i) => {
     const field = fieldForSchema(p.schema);
-    const value = previous[i] ? plainJSON(previous[i]) : undefined;
+    const value = previous[i] && !previous[i].masked ? plainJSON(previous[i]) : undefined;
     const initial = toInputValue(field, value);
     // Sent unchanged unless the field is edited.
     const original =
@@ -68,6 +68,7 @@ function Form({ workspace, module, target, parameters, help, scheduleCount, prev
         p.default ??
         (p.optional ? "the default" : undefined),
       expired: isExpired(previous[i]),
+      masked: previous[i]?.masked,
       unsupported: previous[i] && value === undefined && previous[i].data?.type !== "default",
     };
   });
@@ -186,7 +187,9 @@ function Form({ workspace, module, target, parameters, help, scheduleCount, prev
                   ${
                     f.expired
                       ? "The value from the earlier run has expired."
-                      : "In the earlier run, this was a file or a Python object, which cannot be entered as text."
+                      : f.masked
+                        ? "In the earlier run, this held a secret. Enter it again."
+                        : "In the earlier run, this was a file or a Python object, which cannot be entered as text."
                   }
                 </small>
               `

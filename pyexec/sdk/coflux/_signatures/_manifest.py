@@ -8,7 +8,7 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from coflux import _limits
-from coflux._signatures import _binding, _placeholders, _schemas
+from coflux._signatures import _binding, _placeholders, _schemas, _secret_types
 
 if TYPE_CHECKING:
     from coflux._target import Target
@@ -116,6 +116,10 @@ def _parameters(target: Target[..., Any]) -> list[dict[str, Any]]:
     for entry in description[:1]:  # a decorator may supply it, as @hydra.main does
         if entry["default"] is None and target.parameters.defaults.get(entry["name"], ...) is None:
             entry["optional"] = True
+    secret_paths = _secret_types.paths(target.fn) if target.kind == "workflow" else {}
+    for entry in description:
+        if entry["name"] in secret_paths:
+            entry["secretPaths"] = secret_paths[entry["name"]]
     schemas = _schemas.schemas(target.fn)
     return [
         {**entry, "schema": schemas[entry["name"]]} if entry["name"] in schemas else entry
