@@ -34,7 +34,8 @@ func (s *settings) announceAccess(out io.Writer, onTerminal bool) {
 			printAdminTokenCommand(out, s.cfg.DataDir)
 		}
 		s.cfg.OnCreated = func(i node.JoinInstructions) {
-			fmt.Fprintf(out, "Created a new mesh. Traffic between the nodes is encrypted.\n  Web UI:         %s\n", i.URL)
+			fmt.Fprintln(out, "Created a new mesh. Traffic between the nodes is encrypted.")
+			fmt.Fprintf(out, "  Web UI:         %s\n", i.URL)
 			if i.AdminToken != "" {
 				printAdminTokenCommand(out, s.cfg.DataDir)
 			}

@@ -102,7 +102,9 @@ func newSettings() *settings {
 	human.DurationVar(f, &c.DrainTimeout, "drain-timeout", c.DrainTimeout, "when the node stops, wait up to this `DURATION` for running work; 0s waits indefinitely")
 	f.StringVar(&c.LogLevel, "log-level", c.LogLevel, "`LEVEL` of the log on stderr: trace, debug, info, warn, error")
 	f.BoolVar(&c.LogJSON, "log-json", c.LogJSON, "log JSON lines")
-	f.BoolVar(&s.printTokens, "print-tokens", true, "print the first admin token and a join token when the mesh is created, if the output is a terminal. Set it explicitly to print them to any output, or to false to never print them")
+	f.BoolVar(&s.printTokens, "print-tokens", true, "print the first admin token and a join token when the mesh "+
+		"is created, if the output is a terminal. Set it explicitly to print them to any output, "+
+		"or to false to never print them")
 	f.BoolVar(&c.Profile, "pprof", c.Profile, "serve this node's Go profiles at /debug/pprof/ on the HTTP port")
 	f.StringVarP(&s.config, "config", "c", "", "read settings from this TOML `FILE`; its keys are the flag names without --")
 	f.BoolVarP(&s.help, "help", "h", false, "print this help")

@@ -90,6 +90,13 @@ func (p *Project) CredentialWarnings() (warnings []string) {
 		if len(file.Tokens) > 0 {
 			withTokens = append(withTokens, file.Path)
 		}
+		if p.singleFile && file.Suspicious { // the user has named the file, and nothing can run without it
+			content, _ := os.ReadFile(filepath.Join(p.Dir, file.Path)) // it has just been packed
+			if privateKey.Match(content) {
+				warnings = append(warnings, file.Path+" contains a private key, which everyone with the read role "+
+					"can read. Move it to 'coflux secrets set'")
+			}
+		}
 	}
 	const remedy = "Keep secrets in 'coflux secrets set', and their files in .gitignore"
 	if len(withTokens) > 0 {

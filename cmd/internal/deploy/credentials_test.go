@@ -46,7 +46,8 @@ func TestPrivateKeysAreLeftOut(t *testing.T) {
 		t.Errorf("got %v, want %v", p.Bundle.Files, want)
 	}
 	packed, err := bundle.FindCredentials(bytes.NewReader(p.Bundle.Content))
-	if err != nil || slices.ContainsFunc(packed, func(c bundle.Credentials) bool { return !slices.Contains(want, c.Path) }) {
+	isUnwanted := func(c bundle.Credentials) bool { return !slices.Contains(want, c.Path) }
+	if err != nil || slices.ContainsFunc(packed, isUnwanted) {
 		t.Errorf("the bundle has %v, %v", packed, err)
 	}
 	warnings, _ := p.settingsMessages(func() Environment { return Environment{} })
@@ -62,7 +63,12 @@ func TestPrivateKeyInCodeStopsTheDeploy(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	files["pyproject.toml"] = "[tool.coflux]\ninclude = ['flows.py']"
-	if _, err := readFiles(t, files); err != nil {
-		t.Error(err)
+	p, err := readFiles(t, files)
+	if err != nil || p.CredentialWarnings() != nil {
+		t.Fatalf("an included file: %v", err)
+	}
+	p.singleFile = true
+	if warnings := p.CredentialWarnings(); len(warnings) != 1 {
+		t.Errorf("a single file: %v", warnings)
 	}
 }

@@ -10,8 +10,8 @@ import (
 
 var (
 	// credentialField matches the name of a field that holds a credential, without its separators.
-	credentialField = regexp.MustCompile(`(?i)(password|passwd|passphrase|pwd|^pw|^pass|(db|smtp|user)pass|secret|token|` +
-		`signature|^sig|credential|^auth|authorization|cookie|webhook(url)?|` +
+	credentialField = regexp.MustCompile(`(?i)(password|passwd|passphrase|pwd|^pw|^pass|(db|smtp|user)pass|` +
+		`secret|token|signature|^sig|credential|^auth|authorization|cookie|webhook(url)?|` +
 		`(api|access|secret|private|account|license|signing|encryption|master|auth|app|client|consumer|subscription)key)` +
 		`s?(data|value|text|base64|b64|pem|\d+)?$`)
 	// ambiguousField matches the names that credentials share with settings, such as primary_key.
@@ -112,7 +112,8 @@ func isID(name string) bool { return strings.HasSuffix(strings.ToLower(name), "i
 // userCredentials returns the passwords that precede "@", and the tokens in place of a user name.
 func userCredentials(text string) (found []string) {
 	for _, match := range urlUser.FindAllStringSubmatch(text, -1) {
-		user, password := match[1], match[2]
+		user := match[1]
+		password := match[2]
 		if portAndPath.MatchString(password) {
 			continue
 		}
@@ -133,7 +134,8 @@ func userCredentials(text string) (found []string) {
 func settingCredentials(text string) (found []string) {
 	hasSemicolons := strings.Contains(text, ";")
 	for _, match := range settingName.FindAllStringSubmatchIndex(text, -1) {
-		name, value := text[match[2]:match[3]], text[match[1]:]
+		name := text[match[2]:match[3]]
+		value := text[match[1]:]
 		if !credentialField.MatchString(separators.Replace(name)) && !ambiguousField.MatchString(name) {
 			continue
 		}

@@ -36,7 +36,8 @@ func TestOnlyCredentialsInsideSecretsAreMasked(t *testing.T) {
 		{"reporting:hunter2hunter2@tcp(db)/warehouse", "hunter2hunter2", "reporting warehouse"},
 	} {
 		m := New(tt.secret)
-		if got, want := m.Text(tt.hidden+" "+tt.visible), Placeholder+" "+tt.visible; got != want {
+		want := Placeholder + " " + tt.visible
+		if got := m.Text(tt.hidden + " " + tt.visible); got != want {
 			t.Errorf("%s: got %s, want %s", tt.secret, got, want)
 		}
 	}
@@ -50,7 +51,10 @@ func TestAnyURLEncodingIsMasked(t *testing.T) {
 	for range 500 {
 		var encoded strings.Builder
 		for _, c := range []byte(secret) {
-			forms := []string{string([]byte{c}), fmt.Sprintf("%%%02X", c), fmt.Sprintf("%%%02x", c), fmt.Sprintf("%%25%02X", c)}
+			forms := []string{string([]byte{c})}
+			for _, format := range []string{"%%%02X", "%%%02x", "%%25%02X"} {
+				forms = append(forms, fmt.Sprintf(format, c))
+			}
 			if c == ' ' {
 				forms = append(forms, "+")
 			}

@@ -71,7 +71,8 @@ func (o *IssuersAddOptions) Run(ctx context.Context, a *cli.App, c *client.Clien
 		req.Grants = append(req.Grants, g)
 	}
 	if len(req.Grants) == 0 {
-		return clierr.WithHint(errors.New("specify what the provider's users may do"), "for example --grant 'admin if email=you@example.com'")
+		err := errors.New("specify what the provider's users may do")
+		return clierr.WithHint(err, "for example --grant 'admin if email=you@example.com'")
 	}
 	if o.secretFile != "" {
 		text, err := decode.File(o.secretFile)
