@@ -132,6 +132,9 @@ type Parameter struct {
 	// Schema is a JSON Schema for arguments from outside Python. If it is absent, any value is
 	// allowed.
 	Schema json.RawMessage `json:"schema,omitempty"`
+	// SecretPaths locates the parts of an argument that have a secret type, by their keys and indexes.
+	// "*" stands for all of them, and an empty path for the whole argument.
+	SecretPaths [][]string `json:"secretPaths,omitempty"`
 }
 
 // Cache is the wire form of caching options; Params is true or a list of indexes.

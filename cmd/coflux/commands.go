@@ -67,7 +67,10 @@ func startCommands() []cli.Command {
 		{Name: "rollback", Args: "DEPLOYMENT", Short: "Roll back to an older version of a deployment", Min: 1, Max: 1, Long: deploy.RollbackHelp, Make: func() cli.Options { return cli.WorkspaceCommand{WorkspaceOptions: &deploy.RollbackOptions{}} }},
 		{Name: "env list", Short: "List the environment variables of the workspace", Run: cli.InWorkspace(deploy.ListEnv)},
 		{Name: "env get", Args: "NAME", Short: "Print the value of an environment variable", Min: 1, Max: 1, Run: cli.InWorkspace(deploy.GetEnv)},
-		{Name: "env set", Args: "NAME VALUE", Short: "Set environment variables for new runs", Long: deploy.EnvSetHelp, Min: 1, Max: -1, Run: cli.RunFunc(deploy.SetEnv)},
+		{
+			Name: "env set", Args: "NAME VALUE", Short: "Set environment variables for new runs",
+			Long: deploy.EnvSetHelp, Min: 1, Max: -1, Make: func() cli.Options { return &deploy.EnvSetOptions{} },
+		},
 		{Name: "env import", Args: "FILE", Short: "Set variables and secrets from a .env file", Long: deploy.EnvImportHelp, Min: 1, Max: 1, Make: func() cli.Options { return &deploy.EnvImportOptions{} }},
 		{Name: "env delete", Args: "NAME...", Short: "Delete environment variables", Min: 1, Max: -1, Run: cli.RunFunc(deploy.DeleteEnv)},
 		{Name: "manifests discover", Args: "[MODULE...]", Short: "List the workflows of modules on this machine, without contacting a node", Max: -1,

@@ -30,6 +30,9 @@ type Value struct {
 	// Sealed is set if the value contains a secret. It holds the encrypted value that tasks
 	// receive, while the other fields hold the redacted value shown to users.
 	Sealed *Value `codec:"e,omitempty"`
+	// Display is the JSON that users see instead of Data or the blob, or nil if there is no difference.
+	// Tasks and keys never depend on it, so older versions may ignore or drop it.
+	Display []byte `codec:"v,omitempty"`
 	// Holds is nil if the value was stored without a report: by an earlier version, by another
 	// adapter, or because it is short, plain JSON.
 	Holds *Holds `codec:"n,omitempty"`

@@ -11,6 +11,9 @@ type Parameter struct {
 	Variadic   string  `json:"variadic,omitempty"` // "*" for *args and "**" for **kwargs, which take one list or object
 	// Schema is a JSON Schema for the valid arguments. Without it, any argument is accepted.
 	Schema json.RawMessage `json:"schema,omitempty"`
+	// SecretPaths locates the parts of an argument that have a secret type, by their keys and indexes.
+	// "*" stands for all of them, and an empty path for the whole argument.
+	SecretPaths [][]string `json:"secretPaths,omitempty"`
 }
 
 // Definition is a workflow as its module declares it, and as it is registered.

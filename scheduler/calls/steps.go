@@ -277,6 +277,7 @@ func createStep(d *core.Decision, c *stepCall) (*state.Step, error) {
 		Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow), Reuses: r.Replay.Reuse, Cleanup: r.Cleanup,
 	}
 	d.SetSignature(step, r.Signature)
+	d.MaskArguments(c.caller.Workspace, step)
 	step.Map = r.Replay.Map
 	step.Key, step.Unmatched = newStepKey(d, c), unmatchedFor(d, c)
 	step.Trace = cmp.Or(r.Trace.Sanitized(), d.Step(c.caller.ID().StepID()).Trace)

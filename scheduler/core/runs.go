@@ -133,6 +133,7 @@ func (r *SubmitRun) Start(d *Decision, schedule *state.Schedule) (string, error)
 	} else {
 		d.SetSignature(step, RegisteredSignature(&d.View, r.Workspace, r.Module, r.Target))
 	}
+	d.MaskArguments(r.Workspace, step)
 	if err := SetOptions(step, o); err != nil {
 		return "", err
 	}

@@ -205,3 +205,13 @@ func MovedParameter(version *state.DeployedVersion, w *state.Workflow, names []s
 	}
 	return ""
 }
+
+// MaskArguments hides the arguments that a workflow declares with a secret type from users.
+func (d *Decision) MaskArguments(workspace string, s *state.Step) {
+	if s.Type != state.TypeWorkflow {
+		return
+	}
+	if w := d.Workflow(workspace, s.Module, s.Target); w.HasSecretParameters() {
+		s.Arguments = w.MaskArguments(s.Signature.Names(), s.Arguments)
+	}
+}

@@ -88,6 +88,7 @@ func (d *Decision) createCalledRun(caller *state.Run, e *state.Execution, call *
 		CreatedAt: d.Now, Sent: call.Sent, Key: d.calledRunKey(caller, e), Trace: call.Trace, Signature: call.Signature,
 	}
 	inheritOptions(root, call)
+	d.MaskArguments(run.Workspace, root)
 	root.Edited = call.Edited && skipsArgument(call.Arguments) // Python fills in defaults only for edited and submitted steps
 	d.Put(run)
 	d.Put(root)

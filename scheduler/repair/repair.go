@@ -76,6 +76,7 @@ func (r *RepairStep) Decide(d *core.Decision) (core.Response, error) {
 		if i == 0 {
 			r.dropAddedArguments(d, &step, old)
 			repair = r.applyTo(&step, signature)
+			d.MaskArguments(r.Workspace, &step)
 			calls.ExcludeFromBatches(d, &step)
 		}
 		d.Put(&step)
@@ -311,7 +312,8 @@ func (r *RepairStep) applyTo(s *state.Step, signature state.Signature) *state.Re
 		}
 		oldArgument := state.Argument{Index: a.Index}
 		if a.Index < len(s.Arguments) {
-			oldArgument.Value, s.Arguments[a.Index] = s.Arguments[a.Index], a.Value
+			oldArgument.Value = s.Arguments[a.Index]
+			s.Arguments[a.Index] = a.Value.MaskLike(oldArgument.Value)
 		} else {
 			s.Arguments = append(s.Arguments, a.Value)
 		}

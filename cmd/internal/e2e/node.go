@@ -46,7 +46,8 @@ func (n *Node) Start() {
 		argv = append([]string{"/usr/bin/env", "ip", "netns", "exec", n.netns}, argv...)
 	}
 	n.Starts.Add(1)
-	n.Proc = Launch(n.Mesh.T, n.Log, n.Mesh.Dir, argv, append(n.Mesh.schemaEnv(), n.Env...)...)
+	env := append(n.Mesh.schemaEnv(), "COFLUX_NODE_PRINT_TOKENS=true") // tests read them from the log
+	n.Proc = Launch(n.Mesh.T, n.Log, n.Mesh.Dir, argv, append(env, n.Env...)...)
 }
 
 // HardKill kills the node's process with SIGKILL.

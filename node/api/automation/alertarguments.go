@@ -106,7 +106,7 @@ func failedRunArguments(ctx context.Context, s *base.Service, v *state.View, wor
 	}
 	arguments = []json.RawMessage{}
 	for _, value := range v.Step(root).Arguments {
-		plain, err := render(&value)
+		plain, err := render(value.ForDisplay())
 		if err != nil {
 			plain, _ = json.Marshal(map[string]string{"omitted": err.Error()}) // never fails
 		}

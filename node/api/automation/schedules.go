@@ -86,9 +86,11 @@ func NewScheduleDoc(v *state.View, s *state.Schedule, explainer *schedules.Sched
 			doc.ArgumentNames = names[:len(arguments)]
 		}
 	}
+	arguments = v.Workflow(s.Workspace, p.Module, p.Target).MaskArguments(doc.ArgumentNames, arguments)
 	for i := range arguments { // they have no references
 		a := values.NewValueDoc(v, &arguments[i])
 		doc.Arguments = append(doc.Arguments, apitype.Value{Type: a.Type, Data: a.Data, Key: a.Key, Size: a.Size, References: []apitype.Reference{}})
+		doc.Arguments[i].Masked = a.Masked
 	}
 	if _, reason := explainer.UnschedulableRun(s); reason != "" {
 		doc.Stranded = &apitype.StrandedRun{RunID: s.Runs[len(s.Runs)-1], Reason: reason}

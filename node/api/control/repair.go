@@ -115,6 +115,10 @@ func StepValues(s *base.Service, w http.ResponseWriter, r *http.Request) (*apity
 	}
 	collector := valueCollector{v: v, run: run, doc: apitype.StepValues{Module: step.Module, Target: step.Target, Outside: latest.Tier == state.TierRoot || step.Edited, Items: step.Items,
 		ScheduledAt: run.ScheduledAt, Zone: run.Zone, Calls: []apitype.FinishedCall{}, Batches: []apitype.FinishedCall{}, Results: map[string]apitype.ExactValue{}}}
+	principal := base.PrincipalFromContext(r.Context())
+	workspace := v.Workspace(latest.Workspace)
+	collector.unmasks = principal.Allows(core.RoleWorker) && workspace != nil &&
+		principal.CheckWorkspace(workspace) == nil
 	if s.HashSeed != nil {
 		collector.doc.HashSeed = int64(s.HashSeed())
 	}
@@ -179,6 +183,8 @@ type valueCollector struct {
 	v   *state.View
 	run runs.VisibleRun
 	doc apitype.StepValues
+	// unmasks is set if the caller may read the arguments of secret types, as the tasks do.
+	unmasks bool
 }
 
 func (c *valueCollector) hasRoom() bool {
@@ -195,6 +201,10 @@ func (c *valueCollector) values(all []state.Value) []apitype.ExactValue {
 }
 
 func (c *valueCollector) value(value *state.Value) apitype.ExactValue {
+	if c.unmasks {
+		value = new(*value)
+		value.Display = nil
+	}
 	for _, ref := range value.References {
 		id, ok := state.ParseExecutionID(ref.ID)
 		if _, seen := c.doc.Results[ref.ID]; seen || !ok || ref.Kind != state.KindExecution {

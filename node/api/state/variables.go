@@ -95,7 +95,8 @@ func NewExactValue(v *state.View, value *state.Value) *apitype.ExactValue {
 		return nil
 	}
 	text, _ := json.Marshal(values.NewValueDoc(v, value)) // never fails
-	return &apitype.ExactValue{Value: text, Exact: value.Pickle, Masked: value.Sealed != nil}
+	masked := value.Sealed != nil || value.Display != nil
+	return &apitype.ExactValue{Value: text, Exact: value.ForDisplay().Pickle, Masked: masked}
 }
 
 // NewStateReads returns the variables that e's run has read, by name: the value read under the

@@ -120,7 +120,15 @@ func newDefinition(t pyexec.Target) apitype.Definition {
 	}
 	maps.Copy(w.Requires, t.Requires)
 	for _, p := range t.Parameters {
-		w.Parameters = append(w.Parameters, apitype.Parameter{Name: p.Name, Default: p.Default, Annotation: p.Annotation, Optional: p.Optional, Variadic: p.Variadic, Schema: p.Schema})
+		w.Parameters = append(w.Parameters, apitype.Parameter{
+			Name:        p.Name,
+			Default:     p.Default,
+			Annotation:  p.Annotation,
+			Optional:    p.Optional,
+			Variadic:    p.Variadic,
+			Schema:      p.Schema,
+			SecretPaths: p.SecretPaths,
+		})
 	}
 	if c := t.Cache; c != nil {
 		w.Cache = &apitype.Cache{Params: c.Params, MaxAge: (*int64)(c.MaxAgeMS), Namespace: apitype.OrNil(c.Namespace), Version: apitype.OrNil(c.Version)}

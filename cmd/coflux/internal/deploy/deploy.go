@@ -31,7 +31,8 @@ that serves the workspace, including nodes that join later. Nodes need neither G
 access.
 
 The deployment contains the files that Git tracks or does not ignore. .venv, coflux-data,
-coflux.toml, .env*, *.pem and *.key are excluded, unless pyproject.toml lists them:
+coflux.toml, .env*, *.pem, *.key and other files with private keys or passwords are excluded, unless
+pyproject.toml lists them:
 
   [tool.coflux]
   name = "shop"                # default: the project's name

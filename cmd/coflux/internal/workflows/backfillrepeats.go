@@ -15,23 +15,25 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// repeats maps the values that have succeeded or are in progress in other backfills to such a backfill.
-// Its keys are canonical JSON.
-type repeats map[string]string
+// repeats holds the values that have succeeded or are in progress in other backfills.
+type repeats struct {
+	backfills map[string]string // by the canonical JSON of a value
+	isUnsure  bool              // one of those backfills has a masked argument, which may differ
+}
 
 // findRepeats returns the values for which other backfills make the same calls as r. It returns none
 // if r exists already, because the command then continues that backfill.
 func findRepeats(
 	ctx context.Context, c *client.Client, r client.ScheduleRequest, parameters []client.Parameter, argument string,
-) (repeats, error) {
+) (*repeats, error) {
 	doc, err := c.Schedules(ctx, r.WorkspaceID)
 	if err != nil {
 		return nil, fmt.Errorf("failed to get the other backfills: %w", err)
 	}
+	found := &repeats{backfills: map[string]string{}}
 	if _, exists := doc.Value[r.Name]; exists {
-		return nil, nil
+		return found, nil
 	}
-	found := repeats{}
 	for name, other := range doc.Value {
 		isRelated := other.Each != nil && other.Each.Argument == argument &&
 			other.Module == r.Module && other.Target == r.Target
@@ -42,10 +44,13 @@ func findRepeats(
 		if err != nil {
 			return nil, fmt.Errorf("failed to get the runs of backfill %s: %w", name, err)
 		}
+		if slices.ContainsFunc(other.Arguments, func(v client.Value) bool { return v.Masked }) {
+			found.isUnsure = true
+		}
 		for _, entry := range runs.Value.Entries {
 			willRun := entry.Status == "pending" && !other.Paused
 			if willRun || slices.Contains([]string{"completed", "queued", "running", "waiting"}, entry.Status) {
-				found[canonicalJSON(entry.Value)] = name
+				found.backfills[canonicalJSON(entry.Value)] = name
 			}
 		}
 	}
@@ -55,13 +60,13 @@ func findRepeats(
 // maxRepeatsShown is the number of repeated values that a backfill lists.
 const maxRepeatsShown = 10
 
-// selectValues returns the values that a new backfill runs. It leaves out the repeated ones. That is
-// not what the user means if they are to be refreshed, or if no value is new, so then it asks.
-func (r repeats) selectValues(a *cli.App, values []json.RawMessage, refresh bool) ([]json.RawMessage, error) {
+// selectValues returns the values that a new backfill runs. It leaves out the repeated ones. The user
+// may not mean that if they are to be refreshed, or if no value is new, so then it asks.
+func (r *repeats) selectValues(a *cli.App, values []json.RawMessage, refresh bool) ([]json.RawMessage, error) {
 	var fresh []json.RawMessage
 	var repeated, backfills []string
 	for _, value := range values {
-		if backfill := r[canonicalJSON(value)]; backfill == "" {
+		if backfill := r.backfills[canonicalJSON(value)]; backfill == "" {
 			fresh = append(fresh, value)
 		} else {
 			repeated = append(repeated, string(value))
@@ -78,8 +83,8 @@ func (r repeats) selectValues(a *cli.App, values []json.RawMessage, refresh bool
 	slices.Sort(backfills)
 	description := fmt.Sprintf("%s that backfill %s has run or is running: %s",
 		human.Count(len(repeated), "value"), strings.Join(slices.Compact(backfills), ", "), shown)
-	if refresh || len(fresh) == 0 {
-		a.Logf("warning: this repeats the side effects of %s", description)
+	if refresh || len(fresh) == 0 || r.isUnsure {
+		a.Logf("warning: this may repeat the side effects of %s", description)
 		return values, a.ConfirmAction("run them again")
 	}
 	a.Logf("Leaving out %s.", description)
@@ -103,7 +108,7 @@ func hasSameArguments(
 		if i < len(stored) {
 			other = stored[i]
 		}
-		if p.Name != each && !isSameArgument(given, p, other) {
+		if p.Name != each && !other.Masked && !isSameArgument(given, p, other) {
 			return false
 		}
 	}

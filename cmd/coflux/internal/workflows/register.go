@@ -110,7 +110,8 @@ type discoveredParameter struct {
 	Default    *string `json:"default,omitempty"`
 	Optional   bool    `json:"optional,omitempty"`
 
-	Schema json.RawMessage `json:"schema,omitempty"`
+	Schema      json.RawMessage `json:"schema,omitempty"`
+	SecretPaths [][]string      `json:"secretPaths,omitempty"`
 }
 
 func (o *ManifestsDiscoverOptions) Run(ctx context.Context, a *cli.App, args []string) error {
@@ -127,7 +128,8 @@ func (o *ManifestsDiscoverOptions) Run(ctx context.Context, a *cli.App, args []s
 			w := discoveredTarget{Target: t, Parameters: []discoveredParameter{}}
 			w.Signature = "" // it repeats the parameters
 			for _, p := range t.Parameters {
-				w.Parameters = append(w.Parameters, discoveredParameter{p.Name, p.Annotation, p.Default, p.Optional, p.Schema})
+				parameter := discoveredParameter{p.Name, p.Annotation, p.Default, p.Optional, p.Schema, p.SecretPaths}
+				w.Parameters = append(w.Parameters, parameter)
 			}
 			targets = append(targets, w)
 		}

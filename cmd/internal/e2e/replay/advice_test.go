@@ -363,7 +363,7 @@ func TestBackfillResumes(t *testing.T) {
 	expectEffects(t, log("billa"), "transfer 1, courier")
 	expectEffects(t, log("billb"), "transfer 1, courier")
 	expectEffects(t, log("billc"), "transfer 1, transfer 1, courier")
-	n.ExpectOutput(2, `(?s)repeats the side effects of 1 value.*--yes`, backfill("b")...)
+	n.ExpectOutput(2, `(?s)repeat the side effects of 1 value.*--yes`, backfill("b")...)
 	n.ExpectOutput(1, `(?s)Leaving out 1 value that backfill .*"b".*0 of 1 done, 1 failed`, backfill("b,d")...)
 	expectEffects(t, log("billb"), "transfer 1, courier")
 }

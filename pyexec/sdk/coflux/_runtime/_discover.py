@@ -26,7 +26,7 @@ from coflux._runtime import (
     _traceback,
     _write_guard,
 )
-from coflux._signatures import _placeholders, _secret_types
+from coflux._signatures import _placeholders
 from coflux._signatures._manifest import describe_target
 
 # The max number of undecorated functions in a manifest.
@@ -87,7 +87,6 @@ def main(names: list[str]) -> int:
                     " after a crash, or without a reader, its run fails. Move the yield to a task,"
                     " and read that with run.follow(task)"
                 )
-    warnings += _secret_types.warnings(target for target in targets if not target.refusal)
     refused = [target.problem() for target in targets if target.refusal]
     for target in targets:
         if target.once:
