@@ -12,27 +12,27 @@ import (
 	"strings"
 
 	"github.com/BurntSushi/toml"
+
+	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
 // Pyproject is the pyproject.toml of a directory. Its Table also has the settings of hatch.toml.
 type Pyproject struct {
 	Table
 	Dir  string
-	text []byte
+	text string
 }
 
 // Load reads the pyproject.toml in dir. A missing file is empty, and so is the result after an error.
 func Load(dir string) (Pyproject, error) {
 	p := Pyproject{Dir: dir}
-	var err error
-	if p.text, err = os.ReadFile(p.File()); errors.Is(err, fs.ErrNotExist) {
+	raw, err := os.ReadFile(p.File())
+	if errors.Is(err, fs.ErrNotExist) {
 		return p, nil
 	}
+	p.text = string(raw) // Contains also searches a file that cannot be decoded
 	if err == nil {
-		err = toml.Unmarshal(p.text, &p.Table)
-	}
-	if err != nil && slices.Contains(p.text[:min(len(p.text), 4)], 0) {
-		err = errors.New("it is encoded as UTF-16: save it as UTF-8")
+		err = p.parse(raw)
 	}
 	if err != nil {
 		p.Table = nil
@@ -50,15 +50,25 @@ func Load(dir string) (Pyproject, error) {
 	return p, nil
 }
 
+func (p *Pyproject) parse(raw []byte) error {
+	text, err := decode.Text(raw)
+	if err != nil {
+		return err
+	}
+	p.text = text
+	_, err = toml.Decode(text, &p.Table)
+	return err
+}
+
 // File returns the path of the file.
 func (p Pyproject) File() string { return filepath.Join(p.Dir, FileName) }
 
 // Contains reports whether the text of the file matches a pattern, even if it is not valid TOML.
-func (p Pyproject) Contains(pattern *regexp.Regexp) bool { return pattern.Match(p.text) }
+func (p Pyproject) Contains(pattern *regexp.Regexp) bool { return pattern.MatchString(p.text) }
 
 // Decode stores the settings that v has fields for in v. Unlike the methods of Table, it refuses a
 // value of another type.
-func (p Pyproject) Decode(v any) (toml.MetaData, error) { return toml.Decode(string(p.text), v) }
+func (p Pyproject) Decode(v any) (toml.MetaData, error) { return toml.Decode(p.text, v) }
 
 // Name returns the name in [project].
 func (p Pyproject) Name() string { return p.Text("project.name") }

@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 )
 
 // Job is a crontab line that runs a command.
@@ -52,10 +51,6 @@ func Parse(text string, system bool) File {
 	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
-			continue
-		}
-		if !utf8.ValidString(line) {
-			f.Problems[i+1] = errors.New("it is not valid UTF-8: try converting the file with 'iconv -f latin1'")
 			continue
 		}
 		if assignment := variable.FindStringSubmatch(line); assignment != nil {

@@ -25,7 +25,6 @@ RANDOM_DELAY=30
 */6 * * * * * /opt/seconds
 ? 6 * * * /opt/random
 0/5 * * * * /opt/some
-0 1 * * * echo Gr` + "\xfc\xdf" + `e
 `
 	env := func(pairs ...string) map[string]string {
 		out := map[string]string{"MAILTO": "ops@example.com", "PATH": "/usr/local/bin:/usr/bin"}
@@ -42,7 +41,7 @@ RANDOM_DELAY=30
 			Env: env("CRON_TZ", "Europe/Berlin", "NAME", "two words", "RANDOM_DELAY", "30")},
 	}}
 	got := Parse(text, false)
-	for line, part := range map[int]string{8: "boots", 9: "neither", 12: "seconds", 13: "?", 14: "0-59/5", 15: "UTF-8"} {
+	for line, part := range map[int]string{8: "boots", 9: "neither", 12: "seconds", 13: "?", 14: "0-59/5"} {
 		if err := got.Problems[line]; err == nil || !strings.Contains(err.Error(), part) {
 			t.Errorf("line %d: got %v, want an error containing %s", line, err, part)
 		}
@@ -70,6 +69,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(`* * * * * e\\%`, false) // must be unescaped only once
 	f.Add("\r0\r@daily x", false)
 	f.Fuzz(func(t *testing.T, text string, system bool) {
+		text = strings.ToValidUTF8(text, "?") // callers have decoded it
 		file := Parse(text, system)
 		lines := strings.Split(text, "\n")
 		if len(lines) == 1 {

@@ -99,7 +99,13 @@ func TestRead(t *testing.T) {
 func TestNames(t *testing.T) {
 	t.Parallel()
 	text := strings.Replace(calendarFile("DTSTART:20270514 SUMMARY;LANGUAGE=de:X"), ":X", ":Brücken\r\n tag\\, frei", 1)
-	for _, text := range []string{text, "\ufeff" + text, strings.ReplaceAll(text, "\r", ""), strings.ReplaceAll(text, "\r\n", "\r"), strings.ReplaceAll(text, "ü", "\xfc"), strings.ReplaceAll(text, "ü", "\xc3\r\n \xbc")} {
+	for _, text := range []string{
+		text,
+		"\ufeff" + text,
+		strings.ReplaceAll(text, "\r", ""),
+		strings.ReplaceAll(text, "\r\n", "\r"),
+		strings.ReplaceAll(text, "ü", "\xc3\r\n \xbc"),
+	} {
 		if result, err := read(text); err != nil || result.Days[0].Name != "Brückentag, frei" {
 			t.Errorf("%q: %+v, %v", text, result, err)
 		}
@@ -109,6 +115,9 @@ func TestNames(t *testing.T) {
 func TestReadErrors(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
+		"BEGIN:VCALENDAR\nX-WR-CALNAME:Br\xfccke\n": "line 2 is not UTF-8",
+		"PK\x03\x04\x14\x00":                        "extract it",
+
 		"Date,Name\n": "not an iCalendar file", calendarFile("DTSTART:20270514")[:60]: "it may be truncated", calendarFile("SUMMARY:Trip"): `"Trip" has no valid start`,
 		calendarFile("DTSTART:20270514 DTEND:20310101"): "within two years", calendarFile("DTSTART:20270514 DTEND:20270513"): "no valid end",
 		calendarFile("DTSTART:20270514 EXDATE:soon"): "invalid excluded date", calendarFile("DTSTART:20270514") + "BEGIN:VCALENDAR": "it may be truncated",

@@ -1,36 +1,42 @@
 package ics
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"regexp"
 	"strings"
-	"unicode/utf8"
 
 	ical "github.com/arran4/golang-ical"
-	"golang.org/x/text/encoding/charmap"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+
+	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
 var fold = regexp.MustCompile(`\r*\n[ \t]`)
 
+var errNotCalendar = errors.New("not an iCalendar file: it must start with BEGIN:VCALENDAR. " +
+	"Export the calendar as .ics, and extract it if it is a .zip")
+
 // parse returns the calendars in a file, which may contain several in sequence (RFC 5545, 3.4).
 func parse(data []byte) (calendars []*ical.Calendar, err error) {
-	data, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	if !bytes.Contains(data, []byte("\n")) { // the line endings of the classic Mac OS
-		data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
+	if strings.HasPrefix(string(data), "PK\x03\x04") { // Google Calendar exports a ZIP file
+		return nil, errNotCalendar
 	}
-	data = fold.ReplaceAll(data, nil) // unfold first, because a fold may split a character (3.1)
-	if err == nil && !utf8.Valid(data) {
-		data, err = charmap.Windows1252.NewDecoder().Bytes(data)
+	content, err := decode.Text(data)
+	if err != nil { // a fold may split a character (3.1)
+		var unfoldedErr error
+		if content, unfoldedErr = decode.Text(fold.ReplaceAll(data, nil)); unfoldedErr != nil {
+			return nil, err
+		}
 	}
-	if data = bytes.TrimSpace(data); err != nil || !bytes.HasPrefix(bytes.ToUpper(data), []byte("BEGIN:VCALENDAR")) {
-		return nil, errors.New("not an iCalendar file: it must start with BEGIN:VCALENDAR. Export the calendar as .ics, and extract it if it is a .zip")
+	if !strings.Contains(content, "\n") { // the line endings of the classic Mac OS
+		content = strings.ReplaceAll(content, "\r", "\n")
+	}
+	content = strings.TrimSpace(fold.ReplaceAllString(content, ""))
+	if !strings.HasPrefix(strings.ToUpper(content), "BEGIN:VCALENDAR") {
+		return nil, errNotCalendar
 	}
 	var text strings.Builder
-	for line := range strings.Lines(string(data)) {
+	for line := range strings.Lines(content) {
 		if line = normalize(line); line == "" {
 			continue
 		}

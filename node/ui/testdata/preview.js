@@ -26,7 +26,8 @@ assert.deepEqual(
 const read = (path, bytes, complete = true) => decodeText(path, new Uint8Array(bytes), complete);
 assert.equal(read("a", [0xc3, 0xbc]), "ü");
 assert.equal(read("a", [0x61, 0xc3], false), "a"); // truncated in the middle of a character
-assert.equal(read("a.csv", [0xfc]), "ü");
+assert.equal(read("a.csv", [0xfc]), "\ufffd"); // not a guess
+assert.equal(read("a.csv", [0xff, 0xfe, 0xfc, 0]), "ü");
 assert.equal(read("a.bin", [0xfc]), null);
 assert.equal(read("a.txt", [0x61, 0]), null);
 process.stdout.write("passed");

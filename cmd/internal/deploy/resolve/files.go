@@ -7,20 +7,24 @@ import (
 	"os"
 	"path/filepath"
 
-	"golang.org/x/text/encoding/unicode"
+	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
-// readText reads a file as UTF-8. Like pip and uv, it accepts UTF-16 with a byte order mark, which
-// is what 'pip freeze > requirements.txt' writes in Windows PowerShell.
+// readText reads a file as text. It keeps the byte order mark of UTF-8, which is part of Source.Lock.
 func readText(file string) ([]byte, error) {
-	text, err := os.ReadFile(file)
-	if bytes.HasPrefix(text, []byte("\xff\xfe")) || bytes.HasPrefix(text, []byte("\xfe\xff")) {
-		return unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder().Bytes(text)
+	raw, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
 	}
-	return text, err
+	text, err := decode.Text(raw)
+	if err != nil || bytes.HasPrefix(raw, []byte("\ufeff")) {
+		return raw, err
+	}
+	return []byte(text), nil
 }
 
-// readOptional is readText for a file that may be missing, or whose errors another tool reports.
+// readOptional is readText for a file that may be missing, or whose errors another tool reports. It
+// returns the bytes of a file that is not text, such as Python source that declares its encoding.
 func readOptional(file string) []byte {
 	text, _ := readText(file)
 	return text

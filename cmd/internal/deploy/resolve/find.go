@@ -182,7 +182,7 @@ func (s *Source) read() (text []byte, err error) {
 	}
 	if !isLockFile(s.file) {
 		if !slices.Contains([]string{"pyproject.toml", "setup.py", "setup.cfg"}, s.From) {
-			return s.readRequirements()
+			return s.readRequirements(), nil
 		}
 		return append(s.readDeclarations(), s.digestInputs(s.workspace.localPackages(s.projects))...), nil
 	}
@@ -293,10 +293,11 @@ var commentPrefix = regexp.MustCompile(`(?m)^# ?`)
 // FindInScript reads the dependencies from the comment in a single Python file. It returns nil if
 // there are none.
 func FindInScript(dir, name string) (*Source, error) {
-	text, err := decode.File(filepath.Join(dir, name))
+	source, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil {
 		return nil, err
 	}
+	text := decode.Value(decode.TextOrRaw(source))
 	match := scriptMetadataPattern.FindSubmatch([]byte(text))
 	if match == nil {
 		return nil, nil

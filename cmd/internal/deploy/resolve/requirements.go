@@ -27,8 +27,8 @@ func rebaseIncludes(text []byte, dir string) []byte {
 }
 
 // readRequirements returns the contents of a requirements file and of everything that it refers to,
-// directly or not. uv reports any files that are missing.
-func (s *Source) readRequirements() (text []byte, err error) {
+// directly or not. uv reports any files that are missing or are not text.
+func (s *Source) readRequirements() (text []byte) {
 	files := []string{path.Clean(s.From)}
 	for i := 0; i < len(files); i++ {
 		content := s.readInput(absPath(s.dir, files[i]))
@@ -42,6 +42,5 @@ func (s *Source) readRequirements() (text []byte, err error) {
 		}
 		text = append(text, content...)
 	}
-	clean, err := decode.Clean(text)
-	return append(text, s.digestInputs(localDirs(s.dir, []byte(clean)))...), err
+	return append(text, s.digestInputs(localDirs(s.dir, []byte(decode.Value(string(text)))))...)
 }

@@ -32,20 +32,19 @@ async function fetchHead(path, url) {
 }
 
 /**
- * Decodes bytes as text, or returns null if they are binary. Spreadsheets still export files that
- * are not UTF-8.
+ * Decodes bytes as text, or returns null if they are binary. A byte order mark decides the encoding,
+ * which is otherwise UTF-8. In a file named like text, other bytes become replacement characters.
  */
 export function decodeText(path, content, complete) {
-  const decode = (encoding) => {
-    try {
-      return new TextDecoder(encoding, { fatal: true }).decode(content, { stream: !complete });
-    } catch {
-      return null;
-    }
-  };
-  const text =
-    decode("utf-8") ?? (/\.([ct]sv|txt|log)$/i.test(path) ? decode("windows-1252") : null);
-  return text?.includes("\0") ? null : text;
+  const mark = new Uint8Array(content).slice(0, 2).join();
+  const encoding = { "255,254": "utf-16le", "254,255": "utf-16be" }[mark] ?? "utf-8";
+  const fatal = !/\.([ct]sv|txt|log)$/i.test(path);
+  try {
+    const text = new TextDecoder(encoding, { fatal }).decode(content, { stream: !complete });
+    return text.includes("\0") ? null : text;
+  } catch {
+    return null;
+  }
 }
 
 /** Returns a table's delimiter. In many locales, spreadsheets use semicolons. */
