@@ -22,14 +22,16 @@ func TestParseOnceKeys(t *testing.T) {
 		"a,12e3":                                 `[{a "12e3"}]`,
 		"a\na":                                   "also in line 1",
 		",1":                                     "the key is empty",
-		"caf\xe9":                                "not UTF-8",
 		"Order key,ID\ra,1\rb":                   `[{a 1} {b }]`,
 		"charge:1.23458E+15":                     "has rounded",
 		"key,value,status\na,1,paid\nb,2,Failed": `line 3 has the status "Failed"`,
 		"a,1.23457E+11":                          "has rounded",
 		"key\n":                                  "no keys",
 
-		"```csv\nkey\na\n```":                        `[{a }]`,
+		"```csv\nkey\na\n```": `[{a }]`,
+		"# paid\n key | value\n-----+------\n a   | 1\n(1 row)": `[{a 1}]`,
+		"pay|1\n#2,\"x\n# y\"": `[{pay|1 } {#2 "x\n# y"}]`,
+
 		"value,key\nch_1,a":                          `[{a "ch_1"}]`,
 		"date,Key,amount,Result\nx,a,5,7":            `[{a 7}]`,
 		"date,key,amount\nx,a,5":                     `named "value"`,

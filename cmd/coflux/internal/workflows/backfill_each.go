@@ -14,6 +14,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/values"
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/csvtable"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
@@ -24,7 +26,8 @@ type eachArgument struct {
 	isRange bool
 	// mayBeUnsplit is set for a single value that looks like a list, or like the name of a file.
 	mayBeUnsplit bool
-	identity     string // determines the default name of the backfill
+	identity     string   // determines the default name of the backfill
+	notes        []string // describe the lines and values that do not become runs
 }
 
 // parseEach parses NAME=VALUES. read returns the text of a file, or of stdin for "-".
@@ -38,11 +41,18 @@ func parseEach(text string, read func(path string) (string, error)) (each eachAr
 	if err != nil {
 		return each, err
 	}
-	if each.values, err = splitList(list); err != nil {
+	var skipped []csvtable.Row
+	if isFile {
+		each.values, skipped, err = eachFile{each.name}.parse(list)
+	} else {
+		each.values, err = splitList(list)
+	}
+	if err != nil {
 		return each, fmt.Errorf("--each %s: %w", each.name, err)
 	}
-	if hasHeader := isFile && len(each.values) > 1 && strings.EqualFold(strings.Trim(each.values[0], `"`), each.name); hasHeader {
-		each.values = each.values[1:]
+	for _, row := range skipped {
+		each.notes = append(each.notes, fmt.Sprintf("skipped line %d as a title, a header or a total: %.80q",
+			row.Line, strings.Join(row.Cells, " ")))
 	}
 	isRange := func(value string) bool { return strings.Contains(value, "..") && !json.Valid([]byte(value)) }
 	if !isFile && slices.ContainsFunc(each.values, isRange) {
@@ -52,7 +62,29 @@ func parseEach(text string, read func(path string) (string, error)) (each eachAr
 	}
 	each.mayBeUnsplit = len(each.values) == 1 && listLike.MatchString(each.values[0])
 	each.identity = each.name + "=" + strings.Join(each.values, ",")
+	each.removeDuplicates()
 	return each, nil
+}
+
+// removeDuplicates keeps the first occurrence of each value, with or without quotes.
+func (e *eachArgument) removeDuplicates() {
+	seen := map[string]bool{}
+	var duplicates []string
+	e.values = slices.DeleteFunc(e.values, func(value string) bool {
+		if strings.HasPrefix(value, `"`) {
+			_ = json.Unmarshal([]byte(value), &value) // other text stays as it is
+		}
+		isDuplicate := seen[value]
+		seen[value] = true
+		if isDuplicate {
+			duplicates = append(duplicates, value)
+		}
+		return isDuplicate
+	})
+	if len(duplicates) > 0 {
+		e.notes = append(e.notes, fmt.Sprintf("skipped %s, such as %.80q: each value runs once",
+			human.Count(len(duplicates), "duplicate"), duplicates[0]))
+	}
 }
 
 var listLike = regexp.MustCompile(`^\[.*,|^[^"{].*([;|]| .* |\.(txt|csv)$)`)

@@ -36,6 +36,7 @@ func TestParseEach(t *testing.T) {
 		"n= 1 .. 2":                   "n 1 2",
 		"n=1..3,7":                    "",
 		"r=eu, us,":                   "r eu us",
+		"r=eu,us,eu":                  "r eu us",
 		"r=eu\r\n\r\nus\r":            "r eu us",
 		"r=eu\r,us\r":                 "r eu us",
 		"r=a,b,\nc":                   "r a b c",
