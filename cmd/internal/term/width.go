@@ -2,43 +2,16 @@ package term
 
 import (
 	"strings"
-	"unicode"
 
-	"golang.org/x/text/width"
+	"github.com/clipperhouse/displaywidth"
 )
 
 // Width returns the number of terminal columns that a string occupies.
-func Width(text string) (n int) {
-	for _, r := range text {
-		n += runeWidth(r)
-	}
-	return n
-}
+func Width(text string) int { return displaywidth.String(text) }
 
-func runeWidth(r rune) int {
-	if r < 0x300 {
-		return 1
-	}
-	if unicode.In(r, unicode.Mn, unicode.Me) {
-		return 0
-	}
-	if kind := width.LookupRune(r).Kind(); kind == width.EastAsianWide || kind == width.EastAsianFullwidth {
-		return 2
-	}
-	return 1
-}
-
-// Truncate returns the longest prefix of a string that fits the width.
+// Truncate shortens a string to the width, and ends it with an ellipsis if it does not fit.
 func Truncate(text string, maxWidth int) string {
-	if Width(text) <= maxWidth {
-		return text
-	}
-	for i, r := range text {
-		if maxWidth -= runeWidth(r); maxWidth < 1 {
-			return text[:i] + "…"
-		}
-	}
-	return text
+	return displaywidth.TruncateString(text, maxWidth, "…")
 }
 
 // Pad appends spaces to text until it has the given width.
