@@ -1,6 +1,5 @@
 """A script's definitions are either usable in another process, or refused with accurate advice."""
 
-import importlib.metadata
 import importlib.util
 import subprocess
 import sys
@@ -23,10 +22,6 @@ except TypeError as exc:
 CALL = "import pickle, sys; print(pickle.load(sys.stdin.buffer)[0].fn())"
 
 
-def cloudpickle_version():
-    return tuple(map(int, importlib.metadata.version("cloudpickle").split(".")[:3]))
-
-
 @unittest.skipIf(importlib.util.find_spec("cloudpickle") is None, "cloudpickle is not installed")
 class ByValueTest(unittest.TestCase):
     def call(self, script):
@@ -44,8 +39,6 @@ class ByValueTest(unittest.TestCase):
         )
 
     def check(self, *cases):
-        if sys.version_info >= (3, 14) and cloudpickle_version() < (3, 1, 2):
-            self.skipTest("cloudpickle is outdated")
         for script, expected in cases:
             with self.subTest(script):
                 self.assertRegex(self.call(script), expected)
@@ -99,18 +92,20 @@ class ByValueTest(unittest.TestCase):
             ),
         )
 
-    def test_only_what_an_outdated_cloudpickle_cannot_send_is_refused(self):
-        plain_classes = (3, 1, 2) if sys.version_info >= (3, 15) else (3, 1, 1)
-        for script, needed in (
-            ("def f(): return 1", (3, 1, 1)),
-            ("class A:\n  x: int = 1\ndef f(): return A.x", plain_classes),
-            ("import abc\nclass A(abc.ABC):\n  x: int = 1\ndef f(): return A.x", (3, 1, 2)),
-            (
-                "import typing\nclass A(typing.TypedDict):\n  x: int\ndef f(): return A(x=1)['x']",
-                (3, 1, 2),
-            ),
+    def test_annotated_classes(self):
+        for script in (
+            "class A:\n  x: int = 1\ndef f(): return A.x",
+            "import abc\nclass A(abc.ABC):\n  x: int = 1\ndef f(): return A.x",
+            "import typing\nclass A(typing.TypedDict):\n  x: int\ndef f(): return A(x=1)['x']",
         ):
-            works = sys.version_info < (3, 14) or cloudpickle_version() >= needed
-            advice = r"^f cannot be sent .* needs cloudpickle 3\.1\.2 .* --upgrade cloudpickle"
             with self.subTest(script):
-                self.assertRegex(self.call(script), "^1$" if works else advice)
+                self.assertEqual(self.call(script), "1")
+
+    @unittest.skipIf(sys.version_info < (3, 14), "every cloudpickle 3 supports this Python")
+    def test_outdated_cloudpickle_is_refused(self):
+        script = "import cloudpickle\ncloudpickle.__version__ = {!r}\ndef f(): return 1"
+        for version in ("2.2.1", "3.0.0", "3.1.1"):
+            advice = rf"needs cloudpickle 3\.1\.2 or newer, but {version} .* --upgrade cloudpickle"
+            self.assertRegex(self.call(script.format(version)), advice)
+        for version in ("3.1.2", "3.1.10", "3.2.0.dev0", "10.0.0"):
+            self.assertEqual(self.call(script.format(version)), "1")

@@ -93,12 +93,7 @@ class Dependencies:
     def new_reducer(self) -> Callable[[Any], Any]:
         """Returns a reducer for one pickle, whose functions share their globals."""
         pickler = _cloudpickle.load().Pickler(io.BytesIO())
-        reduce = self._reduce_checked if _cloudpickle.is_outdated() else self._reduce
-        return functools.partial(reduce, pickler)
-
-    def _reduce_checked(self, pickler: Any, obj: Any) -> Any:
-        _cloudpickle.check_supported(obj)
-        return self._reduce(pickler, obj)
+        return functools.partial(self._reduce, pickler)
 
     def _reduce(self, pickler: Any, obj: Any) -> Any:
         kind = type(obj)
