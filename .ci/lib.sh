@@ -99,7 +99,7 @@ density_tools() {
 # libraries_env prints the path of the environment with the linters, and with the libraries and
 # clients that the Python package and the examples work with.
 libraries_env() {
-  python_env libraries "$ruff_requirement" mypy pytest pytest-xdist uv attrs celery chardet cloudpickle dask django django-tasks \
+  python_env libraries "$ruff_requirement" mypy pytest pytest-xdist uv attrs celery cloudpickle dask django django-tasks \
     flask ipykernel ipywidgets joblib matplotlib msgspec nbclient openpyxl opentelemetry-sdk optuna pandas polars 'psycopg[binary]' pyarrow pydantic \
     python-dotenv scikit-learn sqlalchemy tqdm fastapi httpx typer boto3 requests stripe
 }

@@ -15,7 +15,7 @@ import tempfile
 import types
 import typing
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, Literal, cast
 
 from coflux import _context
 from coflux._assets import Asset, asset
@@ -81,6 +81,7 @@ class File(_Path):
         hidden: bool | None = None,
         encoding: str | None = None,
         types: Mapping[str, Callable[..., Any]] | None = None,
+        totals: Literal["skip", "keep"] | None = None,
     ) -> list[dict[str, Any]]:
         """Reads a `.csv` or `.xlsx`, and returns a dict of the named columns per non-empty row.
 
@@ -99,13 +100,16 @@ class File(_Path):
         sheet: the name of the sheet to read, even if it is hidden. A CSV ignores it.
         hidden: False skips hidden and filtered rows. True reads them, and a hidden sheet if no
             visible one has the columns. None reads the rows with a warning.
-        encoding: the encoding of a CSV that is not Unicode, such as "cp1250".
+        encoding: the encoding of a CSV that has no byte order mark and is not UTF-8, such as
+            "cp1252". Without it, such a file raises a ValueError.
         types: for each column to convert, Decimal, float, int, date, datetime, time, bool, str, or
             a function of the cell. One number or date format must fit the whole column.
+        totals: whether to "skip" or "keep" a row that is labeled as a total and equals the sum of
+            the rows above it. Without it, such a row raises a ValueError.
         """
         from coflux._sheets import _rows
 
-        return _rows.rows(self, columns, sheet, hidden, encoding, types or {})
+        return _rows.rows(self, columns, sheet, hidden, encoding, types or {}, totals)
 
     def __reduce__(self) -> tuple[Any, ...]:
         if (pinned := _pinned.get()) is not None:

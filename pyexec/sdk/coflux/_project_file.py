@@ -5,8 +5,11 @@ Nodes pass these settings to their processes in variables. This is for all other
 
 from __future__ import annotations
 
+import functools
 import os
-import sys
+from typing import Any
+
+from coflux import _toml
 
 
 def setting(source: str, key: str) -> tuple[str, object]:
@@ -15,30 +18,17 @@ def setting(source: str, key: str) -> tuple[str, object]:
     while directory != (directory := os.path.dirname(directory)):
         file = os.path.join(directory, "pyproject.toml")
         try:
-            with open(file, encoding="utf-8-sig", errors="replace") as opened:
-                text = opened.read()
+            with open(file, "rb") as opened:
+                data = opened.read()
         except OSError:
             continue
-        if "tool.coflux" in text:  # otherwise it may be a member of a workspace
-            return (file, _parse(file, text, key)) if key in text else ("", None)
+        if (table := _table(file, data)) is not None:  # otherwise it may be a member of a workspace
+            return file, table.get(key)
     return "", None
 
 
-def _parse(file: str, text: str, key: str) -> object:
-    try:
-        toml = __import__("tomllib" if sys.version_info >= (3, 11) else "tomli")
-    except ImportError:
-        return _search(text, key)
-    try:
-        return toml.loads(text).get("tool", {}).get("coflux", {}).get(key)
-    except toml.TOMLDecodeError as error:
-        raise ValueError(f"cannot read {file}: {error}") from None
-
-
-def _search(text: str, key: str) -> str | None:
-    """Finds a simple value without a TOML parser, which Python 3.10 lacks."""
-    import re
-
-    table = re.search(r"(?ms)^\s*\[tool\.coflux\](.*?)(?:^\s*\[|\Z)", text)
-    found = table and re.search(rf"""(?m)^\s*{key}\s*=\s*["']?([\w-]*)""", table[1])
-    return found[1] if found else None
+@functools.lru_cache(16)
+def _table(file: str, data: bytes) -> Any:
+    if b"coflux" not in data.replace(b"\0", b""):  # an unrelated file need not be valid
+        return None
+    return _toml.parse(file, data).get("tool", {}).get("coflux")

@@ -18,6 +18,8 @@ import urllib.parse
 import warnings
 from unittest import mock
 
+from test_toml import needs_toml
+
 import coflux as cf
 from coflux._client import _credentials, _runs, _silence, _transport, _uploads, _values
 
@@ -725,24 +727,19 @@ class AddressTest(unittest.TestCase):
                     "Authorization" in cf.Client(address)._mesh._headers, has_token, address
                 )
 
+    @needs_toml
     def test_configuration_file(self):
         with tempfile.NamedTemporaryFile("w", suffix=".toml") as file:
             file.write('host = "mesh.example.com"\nsecure = true\nworkspace = "staging"\n')
             file.flush()
             with mock.patch.dict(os.environ, COFLUX_CONFIG=file.name, COFLUX_WORKSPACE="mine"):
-                if sys.version_info < (3, 11):
-                    with self.assertWarnsRegex(
-                        UserWarning, "is ignored because reading it requires Python 3.11"
-                    ):
-                        cf.Client()
-                    return
                 client = cf.Client()
         self.assertEqual(
             (str(client._mesh._nodes[0]), client._workspace),
             ("https://mesh.example.com:443", "mine"),
         )
 
-    @unittest.skipIf(sys.version_info < (3, 11), "the file is not read")
+    @needs_toml
     def test_configuration_file_with_bom_or_unknown_key(self):
         with (
             tempfile.NamedTemporaryFile("wb") as file,

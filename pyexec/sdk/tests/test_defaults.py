@@ -9,7 +9,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from coflux import Cache, Retries, _package, _project_file
+from coflux import Cache, Retries, _package
 
 BACKOFF = {"backoff_min_ms": 5000, "backoff_max_ms": 600_000, "exponential": True}
 LINEAR = {"backoff_min_ms": 1000, "backoff_max_ms": 60_000}
@@ -166,8 +166,3 @@ class DefaultsTest(unittest.TestCase):
         self.target("task", variables=OLD)
         for default, given in (Cache(), Cache(code=False)), (Retries(), Retries(exponential=False)):
             self.assertEqual(pickle.dumps(default), pickle.dumps(given))
-
-    def test_settings_without_a_toml_parser(self):
-        text = "[tool.other]\nkey = 1\n[tool.coflux]\nname = 'a'\n key='project' # new\n[x]\n"
-        self.assertEqual(_project_file._search(text, "key"), "project")
-        self.assertIsNone(_project_file._search("[tool.coflux]\n[x]\nkey = 1", "key"))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import importlib.util
 import io
 import sys
 import tempfile
@@ -53,7 +52,7 @@ class StructureTest(RowsTestCase):
     def test_separators_and_headings(self) -> None:
         for content in [
             'region,net_amount\nSüd,"2,50"\nnorth,\n'.encode(),
-            "Region;Net amount\r\nSüd;2,50\r\n;\r\nnorth\r\n".encode("cp1252"),
+            "Region;Net amount\r\nSüd;2,50\r\n;\r\nnorth\r\n".encode(),
             'sep=;\nSales, March\n\n"Net Amount";"x";"REGION"\n2,50;1; Süd ;\n;2;north;'.encode(
                 "utf-8-sig"
             ),
@@ -65,6 +64,15 @@ class StructureTest(RowsTestCase):
             self.values("Amount\n12,50\n", "amount", sheet="March", hidden=False), [("12,50",)]
         )
         self.assertEqual(self.values("Gro\u0308ße\n1\n", "größe"), [("1",)])
+
+    def test_decoration_is_not_a_row(self) -> None:
+        for content in [
+            "```csv\nname,amount\na,1\n```\n",
+            "| name | amount |\n|:---|---:|\n| a | 1 |\n",
+            " name | amount\n------+-------\n a    |      1\n(1 row)\n",
+        ]:
+            with self.subTest(content):
+                self.assertEqual(self.values(content), [("a", "1")])
 
     def test_error_names_the_cause(self) -> None:
         for content, pattern in [
@@ -122,6 +130,7 @@ class StructureTest(RowsTestCase):
     def test_invalid_arguments_are_not_reported_as_file_errors(self) -> None:
         for options in [
             {"sheet": 0},
+            {"totals": True},
             {"types": {"amont": int}},
             {"types": {"amount": "int"}},
             {"encoding": "klingon"},
@@ -143,96 +152,100 @@ def table(names: str, encoding: str) -> bytes:
     )
 
 
-POLISH = "Łukasz Żółć|Wałęsa|Gdańsk|Świętokrzyska|Białystok|Częstochowa|Elżbieta|Małgorzata|Poznań|Dąbrowski"
-RUSSIAN = "Иванов|Петрова|Москва|Смирнов|Кузнецова|Новосибирск|Александр|Екатерина|Сергей"
-WESTERN = (
-    "Müller|GRÖßE|äöüß ÄÖÜ|José Núñez|¿Qué?|François Lefèvre|cœur|Conceição|Camões|città|Ærø|Påskeøen|Åsa Öberg|Hyvää|Þórður|Škoda|Gökçe|"
-    "£5|£2m|12 €|5 °C|m³/h|½ kg|µm|Nº 5|Ø12×4|„Gruß“|“café” – l’été…|Nestlé®|§ 3|O´Brien|é"
-)
-
-
 class EncodingTest(RowsTestCase):
-    def setUp(self) -> None:
-        without_chardet = mock.patch("coflux._sheets._encodings._detect", return_value=None)
-        without_chardet.start()
-        self.addCleanup(without_chardet.stop)
-
     def names(self, content: bytes, **options: Any) -> str:
         return "|".join(name for name, _ in self.values(content, **options))
 
     def test_unicode_overrides_the_given_encoding(self) -> None:
-        for encoding in ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]:
+        for encoding in ["utf-8", "utf-8-sig", "utf-16", "utf-32"]:
             for options in [{}, {"encoding": "cp1250"}]:
                 with self.subTest(encoding, **options):
                     self.assertEqual(
                         self.names(table("Müller|山田", encoding), **options), "Müller|山田"
                     )
+        self.assertEqual(self.names(b"\xfe\xff" + table("山田", "utf-16-be")), "山田")
 
-    def test_western_text_is_read_without_a_warning(self) -> None:
-        for names in [WESTERN, *WESTERN.split("|")]:
-            with self.subTest(names):
-                self.assertEqual(self.names(table(names, "cp1252")), names)
+    def test_other_encodings_are_never_guessed(self) -> None:
+        for encoding, name in {
+            "cp1252": "Müller",
+            "cp1250": "Čech",
+            "cp1251": "Волков",
+            "cp1254": "Şahin",
+            "cp932": "山田",
+            "mac-roman": "Köln",
+        }.items():
+            content = table(f"Ann|{name}", encoding)
+            self.assert_rejected(content, '^Line 3 of sales.csv .*"Save As" .*"CSV UTF-8"')
+            self.assertEqual(self.names(content, encoding=encoding), f"Ann|{name}")
 
-    def test_garbled_text_is_rejected_unless_the_encoding_is_given(self) -> None:
-        for encoding, names in {
-            "cp1250": "Łukasz Żółć|Łódź|Částka|Dvořák|Gdańsk|Marković|Enikő|Kučera", "cp1251": "Иванов|Петров", "cp1253": "Αθήνα", "cp1254": "Ertaş",
-            "cp932": "山田|田中", "gbk": "张三", "mac-roman": "Müller|José|Köln", "cp850": "Müller|José",
-        }.items():  # fmt: skip
-            for name in names.split("|"):
-                self.assert_rejected(
-                    table(f"Ann|{name}", encoding),
-                    "Row 3 of sales.csv would be read as .*CSV UTF-8",
-                )
-                self.assertEqual(self.names(table(name, encoding), encoding=encoding), name)
+    def test_encodings_that_look_like_utf8(self) -> None:
+        for encoding in ["utf-16-le", "utf-16-be"]:
+            self.assert_rejected(table("Ann", encoding), "Line 1 .*CSV UTF-8")
+            self.assertEqual(self.names(table("Ann", encoding), encoding=encoding), "Ann")
+        self.assertEqual(self.names(table("山田", "iso2022-jp"), encoding="iso2022-jp"), "山田")
 
     def test_bad_byte(self) -> None:
-        content = table("Müller|José", "utf-8") + b"Ren\xe9;3\n"
-        self.assert_rejected(content, 'Row 4 .* not valid UTF-8, in "Ren\\?"')
-        self.assert_rejected(b"\xef\xbb\xbfname;amount\nRen\xe9;3\n", "Row 2 .* not valid UTF-8")
-        self.assert_rejected(
-            b"name;amount\n\x81;3\n", "Row 2 .* not valid CP1250", encoding="cp1250"
-        )
+        self.assert_rejected(table("Müller|José", "utf-8") + b"Ren\xe9;3\n", "Line 4 ")
+        self.assert_rejected(b"\xef\xbb\xbfname;amount\r\xe9;3\r", "Line 2 ", encoding="cp1252")
+        self.assert_rejected(table("a|b", "utf-16")[:-5], "Line 3 ")
+        self.assert_rejected(b"name;amount\n\x81;3\n", "Line 2 ", encoding="cp1250")
 
-    def test_only_requested_columns_are_checked(self) -> None:
-        self.assertEqual(self.values(table("Иванов", "cp1251"), "amount"), [("1",)])
-        self.assertEqual(
-            self.values(b"name;amount;note\nM\xc3\xbcller;1;\xe9\n"), [("Müller", "1")]
-        )
-        self.assertEqual(
-            self.values(b"name;amount;note\nM\xfcller;1;Jos\xc3\xa9\n"), [("Müller", "1")]
-        )
-
-    def test_single_suspicious_word_logs_a_warning(self) -> None:
-        names = f"{WESTERN}|Barsebäckværket"
-        self.assertEqual(self.names(table(names, "cp1252"), warns="Barsebäckværket"), names)
-
-    def test_encoding_is_inferred_from_the_heading(self) -> None:
-        self.assertEqual(
-            self.values("Částka CZK;name\n1;Dvořák Tomáš\n".encode("cp1250"), "name", "Částka CZK"),
-            [("Dvořák Tomáš", "1")],
-        )
-        self.assertEqual(
-            self.values("Сумма;name\n1;Иванов\n".encode("cp1251"), "name", "сумма"),
-            [("Иванов", "1")],
-        )
+    def test_only_the_cause_mentions_the_parameter(self) -> None:
+        with self.assertRaises(ValueError) as caught:
+            self.read(table("Müller", "cp1252"))
+        self.assertNotIn("encoding", str(caught.exception))
+        self.assertRegex(str(caught.exception.__cause__), "line 2 is not UTF-8 .* encoding=")
 
 
-@unittest.skipUnless(importlib.util.find_spec("chardet"), "needs chardet")
-class DetectionTest(RowsTestCase):
-    def test_encoding_of_long_text_is_guessed_with_a_warning(self) -> None:
-        if [*map(int, importlib.import_module("chardet").__version__.split(".")[:2])] < [7, 8]:
-            self.skipTest("needs chardet 7.8")
-        for names, encoding in [(POLISH, "cp1250"), (RUSSIAN, "cp1251")]:
-            self.assertEqual(
-                self.values(table(names, encoding), "name", warns=f"guessed \\({encoding}\\)"),
-                [(name,) for name in names.split("|")],
-            )
+class TotalsTest(RowsTestCase):
+    def names(self, rows: str, **options: Any) -> str:
+        content = "name;amount\n" + rows.replace("|", "\n")
+        return "|".join(str(name) for name, _ in self.values(content, **options))
 
-    def test_western_and_short_text_is_not_guessed(self) -> None:
-        self.assertEqual(
-            self.values(table(WESTERN, "cp1252"), "name"), [(name,) for name in WESTERN.split("|")]
-        )
-        self.assert_rejected(table("Łukasz Żółć", "cp1250"), "would be read as")
+    def test_total_needs_a_choice(self) -> None:
+        content = "name;amount\na;0,1\nb;0,2\nTotal;0,3\n"
+        for types in [{}, {"amount": float}]:
+            self.assert_rejected(content, 'row 4 is a total .* totals="skip"', types=types)
+            self.assertEqual(len(self.read(content, types=types, totals="skip")), 2)
+            self.assertEqual(len(self.read(content, types=types, totals="keep")), 3)
+
+    def test_skip(self) -> None:
+        for rows, kept in {
+            "a;5|TOTAL:;5": "a",
+            "a;1.200|b;3,45|Summe;1.203,45 €": "a|b",
+            "a;0.33|b;0.33|c;0.33|d;33.33|Total;34.33": "a|b|c|d",  # rounded by the export
+            "a;1|b;2|Sum 2026;3|Printed today;": "a|b|Printed today",
+            "a;1|A Total;1|b;2|c;4|B Total;6|Grand Total;7": "a|b|c",
+            "a;1|Subtotal;1|Total;1|b;2|Subtotal;2|c;4|Subtotal;4|Total;6|Gesamt;7": "a|b|c",
+            "a;100|Subtotal;100|VAT;20|Total;120": "a|VAT",
+            "a;1|Total Energies;1|b;3|Total;5": "a|Total Energies|b",
+        }.items():
+            with self.subTest(rows):
+                warns = "row 3" if "Energies" in rows else ""
+                self.assertEqual(self.names(rows, totals="skip", warns=warns), kept)
+
+    def test_label_in_any_column(self) -> None:
+        content = "due;amount\n2026-01-01;1\n2026-01-02;2\nTotal;3\n"
+        self.assert_rejected(content, "row 4 is a total", "amount")
+        rows = self.read(content, "due", "amount", types={"due": date}, totals="skip")
+        self.assertEqual([row["due"].day for row in rows], [1, 2])
+
+    def test_records_are_never_skipped(self) -> None:
+        for rows, warns in {
+            "a;1|b;2|c;3": "",
+            "a;1|b;2|Summer sale;3|Somerset;6|Total Energies;2": "",
+            "a;0|Total;0": "",
+            "a;5|Total Energies;5": "row 3",
+            "a;1|Total;9": "row 3",
+            "Total;3|a;1|b;2": "row 2",
+            "a;1|b;2|;3": "row 4",
+        }.items():
+            for totals in [None, "skip"]:
+                with self.subTest(rows, totals=totals):
+                    names = self.names(rows, types={"amount": int}, totals=totals, warns=warns)
+                    self.assertEqual(names.count("|"), rows.count("|"))
+        content = "name;kind;amount\na;partial;5\nb;total;5\n"
+        self.assertEqual(len(self.read(content, totals="skip")), 2)
 
 
 def column(cells: str) -> str:
@@ -291,29 +304,6 @@ class TypesTest(RowsTestCase):
             self.values(column("31.12.26"), types={"amount": date}, warns="row 2 is in 2026"),
             [("x", date(2026, 12, 31))],
         )
-
-    def test_total_is_kept_with_a_warning(self) -> None:
-        for label, warns in [("Total", "apparent total .*row 4"), ("", "row 4"), ("c", "")]:
-            self.assertEqual(
-                len(
-                    self.values(
-                        f"name;amount\na;0,1\nb;0,2\n{label};0,3\n",
-                        types={"amount": float},
-                        warns=warns,
-                    )
-                ),
-                3,
-            )
-        for rows, warns in [
-            ("a;1|b;2|Sum 2026;3|Printed today;", "row 4"),
-            ("a;1|b;2|Zwischensumme A;3|c;4|Zwischensumme B;4|Gesamt;7", "rows 4, 6 and 7"),
-            ("Total;3|a;1|b;2", "row 2"),
-            ("a;1|Total;9", "row 3"),  # the total includes hidden rows
-            ("a;1|Summer sale;5|Total Energies;2", ""),
-        ]:
-            self.values(
-                "name;amount\n" + rows.replace("|", "\n"), types={"amount": int}, warns=warns
-            )
 
     def test_invalid_cell_is_reported_with_its_row(self) -> None:
         for kind, cells, pattern in [

@@ -174,3 +174,4 @@ asyncio.run(bare_flow())
 
 def column_types(file: cf.File) -> None:
     file.rows("amount", "due", "name", types={"amount": Decimal, "due": date, "name": str.strip})
+    file.rows("amount", totals="skip")

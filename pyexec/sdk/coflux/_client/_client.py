@@ -9,11 +9,10 @@ import logging
 import os
 import time
 import urllib.parse
-import warnings
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, overload
 
-from coflux import _context, _costs, _django_tests, _state, _tenants
+from coflux import _context, _costs, _django_tests, _state, _tenants, _toml
 from coflux._client import (
     _as_data,
     _cost_report,
@@ -743,24 +742,14 @@ def _settings() -> dict[str, Any]:
     settings: dict[str, Any] = {}
     path = os.environ.get("COFLUX_CONFIG") or "coflux.toml"
     if os.path.exists(path):
-        try:
-            import tomllib  # type: ignore[import-not-found,unused-ignore]
-        except ImportError:
-            warnings.warn(
-                f"{path} is ignored because reading it requires Python 3.11. Use COFLUX_HOST and"
-                " the other environment variables",
-                stacklevel=3,
-            )
-        else:
-            with open(path, "rb") as file:
-                settings = tomllib.loads(file.read().decode("utf-8-sig"))
-            for name in settings:
-                if name.lower() not in _SETTINGS:
-                    raise ValueError(
-                        f"{path} has an unknown key {name!r}: valid keys are"
-                        f" {', '.join(_SETTINGS[:9])}"
-                    )
-            settings = {name.lower(): value for name, value in settings.items()}
+        with open(path, "rb") as file:
+            settings = _toml.parse(path, file.read())
+        for name in settings:
+            if name.lower() not in _SETTINGS:
+                raise ValueError(
+                    f"{path} has an unknown key {name!r}: valid keys are {', '.join(_SETTINGS[:9])}"
+                )
+        settings = {name.lower(): value for name, value in settings.items()}
     for name in ("host", "workspace", "project", "token", "secure"):
         if os.environ.get(f"COFLUX_{name.upper()}"):
             settings[name] = os.environ[f"COFLUX_{name.upper()}"].strip("\ufeff\r\n")

@@ -7,14 +7,13 @@ A column's format is the one that fits all its values. If several fit and disagr
 from __future__ import annotations
 
 import contextlib
-import math
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from typing import Any
 
-from coflux._sheets._table import Table, quote, row_numbers
+from coflux._sheets._table import Table, quote
 
 # A value's candidates, by format. A value that is the same in all formats has the key _ANY.
 Candidates = dict[str, Any]
@@ -40,11 +39,6 @@ _PLAIN_SIGNS = str.maketrans(
 )
 # 120,- is a whole amount, not a negative one.
 _NO_CENTS = re.compile(r"(?<=\d[.,])(?:--?|—)(?=\)?$)")
-_TOTAL = re.compile(
-    r"\b(?:sub|zwischen|end)?(?:tota+l|sum|som|gesamt|celkem|razem|итог|合計|合计|小計)",
-    re.IGNORECASE,
-)
-_TOTAL_LABEL = re.compile(r"(?:sub|grand )?total:?|(?:zwischen|gesamt)?summe:?", re.IGNORECASE)
 
 _MONTHS = (
     "january february march april may june july august september october november december".split()
@@ -96,42 +90,11 @@ def convert(table: Table, column: str, kind: Callable[[Any], Any]) -> None:
         table.rows[number][column] = value
 
 
-def warn_about_totals(table: Table, columns: Iterable[str]) -> None:
-    """Warns about rows that total a converted column, because a sum would count them twice."""
-    found = sorted({number for column in columns for number in _totals(table, column)})
-    if found:
-        table.warnings.append(
-            f"An apparent total in {table.source} was read as a regular row"
-            f" ({row_numbers(found)}): check that it is not counted twice."
-        )
-
-
-def _totals(table: Table, column: str) -> Iterator[int]:
-    """Yields the rows labeled as a total, and likely totals that equal the sum of rows above."""
-    amounts = {
-        number: float(row[column])
-        for number, row in table.rows.items()
-        if type(row[column]) in _NUMBER_TYPES
-    }
-    total = section = 0.0
-    last = max(amounts, default=0)
-    for count, (number, amount) in enumerate(amounts.items()):
-        cells = table.rows[number].values()
-        labels = [cell for cell in cells if isinstance(cell, str)]
-        looks_like_total = (
-            any(map(_TOTAL.search, labels)) or number == last and count > 1 and None in cells
-        )
-        adds_up = amount and (math.isclose(amount, total) or math.isclose(amount, section))
-        if (
-            looks_like_total
-            and adds_up
-            or len(amounts) > 1
-            and any(map(_TOTAL_LABEL.fullmatch, labels))
-        ):
-            section = 0.0
-            yield number
-        else:
-            total, section = total + amount, section + amount
+def amounts(cell: Any) -> tuple[float, float]:
+    """Returns a cell's number with a decimal point and with a decimal comma, or else zeros."""
+    candidates = _floats(cell)
+    default = candidates.get(_ANY, 0.0)
+    return candidates.get(".", default), candidates.get(",", default)
 
 
 def _parse_column(

@@ -11,12 +11,16 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
-from coflux._sheets import _encodings
+from coflux import _text
 from coflux._sheets._table import MAX_HEADING_ROW, Headings, Table, row_numbers
 
 _SEPARATORS = ";,\t|"  # a single column matches the first (;), and may have decimal commas
 _LINE_BREAK = re.compile(r"\r\n?|\n")
 _NUMERIC = re.compile(r"[-+]?\d[\d.,/:-]*")
+# The lines around a pasted table: a Markdown fence, a rule, and a query's count of rows.
+_DECORATION = re.compile(
+    r"(?:(?:```|~~~)\w*|[-=+|: ]*(?:---|===)[-=+|: ]*|\(\d+ rows?(?: affected)?\))[,;\s]*"
+)
 
 # Values that an unquoted comma has split into two cells: 1,234.50, 12,50 and Smith, John.
 _SPLIT_THOUSANDS = re.compile(r"(?:^|,)[^\w,]{0,2}[1-9]\d{0,2},\d{3}(?:\.\d+)?,")
@@ -31,7 +35,9 @@ _OTHER_FORMATS = {
         "a web page (HTML): open it in a spreadsheet program and save it as .xlsx or .csv"
     ),
     r"%PDF-": "a PDF, not a spreadsheet: send the table as .xlsx or .csv",
-    r".*[\x00-\x08]": "not a spreadsheet or a text file: send the table as .xlsx or .csv",
+    r".*(?:\0\0|[\x01-\x08])": (
+        'not a spreadsheet or a text file: send the table as .xlsx or as "CSV UTF-8"'
+    ),
 }
 
 
@@ -43,21 +49,33 @@ class _Record(NamedTuple):
 
 def read(path: Path, headings: Headings, encoding: str | None) -> Table:
     data = path.read_bytes()
-    table = _encodings.read(
-        path.name, data, encoding, headings.columns, lambda text: _parse(path.name, text, headings)
-    )
+    try:
+        text = _text.decode(data, encoding)
+    except _text.NotText as error:
+        _refuse_other_formats(path.name, data[:4096].decode("latin-1"))
+        # The desk shows only the ValueError. Its cause is for the workflow's author.
+        hint = UnicodeError(f'{error}. If you know the encoding, pass it, as in encoding="cp1252"')
+        raise ValueError(
+            f"Line {error.line} of {path.name} has a character that cannot be read reliably: open"
+            ' the file in your spreadsheet program, choose "Save As" with the type "CSV UTF-8" or'
+            " .xlsx, and send the new file."
+        ) from hint
+    table = _parse(path.name, text, headings)
     if table is not None:
         return table
-    start = _encodings.preview(data).strip()
-    if not start:
+    if not text.strip():
         raise ValueError(
             f"{path.name} is empty, so it has no column with the heading"
             f" {' or '.join(headings.columns)}."
         )
-    for pattern, cause in _OTHER_FORMATS.items():
-        if re.match(pattern, start, re.IGNORECASE | re.DOTALL):
-            raise ValueError(f"{path.name} is {cause}.")
+    _refuse_other_formats(path.name, text[:4096])
     raise headings.not_found(path.name)
+
+
+def _refuse_other_formats(name: str, start: str) -> None:
+    for pattern, cause in _OTHER_FORMATS.items():
+        if re.match(pattern, start.strip(), re.IGNORECASE | re.DOTALL):
+            raise ValueError(f"{name} is {cause}.") from None
 
 
 def _parse(name: str, text: str, headings: Headings) -> Table | None:
@@ -84,7 +102,7 @@ def _records(name: str, text: str, separator: str) -> Iterator[_Record]:
     def lines() -> Iterator[str]:
         for line in io.StringIO(text, newline=""):
             consumed.append(line)
-            yield line.replace("\0", _encodings.UNDECODABLE)  # Python 3.10 rejects NUL
+            yield line
 
     number = 0
     try:
@@ -115,6 +133,8 @@ def _table(
     lengths: Counter[int] = Counter()
     longer_rows, joined = [], []
     for record in records:
+        if _DECORATION.fullmatch(record.text):
+            continue
         if _has_stray_quote(record, field, separator, width):
             raise _stray_quote(name, record.number)
         if lines := _lines_as_rows(record, separator, width):
@@ -125,6 +145,7 @@ def _table(
         if any(cells[width:]):
             raise _too_many_values(name, record.number, separator)
         if any(cells):
+            table.record_label(record.number, cells)
             table.rows[record.number] = {
                 column: cells[position] if position < len(cells) else None
                 for column, position in positions.items()

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from coflux import _context
-from coflux._sheets import _column_types, _csv
+from coflux._sheets import _column_types, _csv, _totals
 from coflux._sheets._table import Headings
 
 _ZIP = b"PK\x03\x04"
@@ -27,8 +27,11 @@ def rows(
     hidden: bool | None,
     encoding: str | None,
     types: Mapping[str, Callable[..., Any]],
+    totals: str | None,
 ) -> list[dict[str, Any]]:
     _check_arguments(columns, sheet, encoding, types)
+    if totals not in (None, "skip", "keep"):
+        raise TypeError(f'totals= takes "skip" or "keep", not {totals!r}')
     with path.open("rb") as file:
         magic = file.read(4)
     if magic == _COMPOUND_FILE:
@@ -43,9 +46,9 @@ def rows(
         table = _workbook.read(path, Headings(columns), sheet, hidden)
     else:
         table = _csv.read(path, Headings(columns), encoding)
+    _totals.apply(table, totals, types)
     for column, kind in types.items():
         _column_types.convert(table, column, kind)
-    _column_types.warn_about_totals(table, types)
     for warning in table.warnings:
         # node/api/access/deskwarnings.go uses this value to find the warnings in the log.
         _context.logger().log(_WARNING, warning, {"shown_to": "sender"})

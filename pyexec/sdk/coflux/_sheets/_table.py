@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import unicodedata
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
@@ -9,6 +10,15 @@ from typing import Any
 
 # The headings must be within this many rows of the top.
 MAX_HEADING_ROW = 50
+
+_TOTAL_WORD = (
+    r"(?:sub-?|grand |zwischen|end|gesamt|sous-)?"
+    r"(?:totals?|totaal|totale|totalt|totaux|sum|summe|summa|suma|somme|som|gesamt|gesamtbetrag"
+    r"|gesamtergebnis|celkem|razem|итого?|всего|合計|合计|小計|小计|総計|总计)"
+)
+_HAS_TOTAL_WORD = re.compile(rf"\b{_TOTAL_WORD}\b")
+_ONLY_TOTAL_WORD = re.compile(rf"\W*{_TOTAL_WORD}\W*")
+_LETTER = re.compile(r"[^\W\d_]")
 
 
 @dataclass
@@ -18,6 +28,20 @@ class Table:
     source: str  # for messages: the name of the file, and of the sheet
     rows: dict[int, dict[str, Any]] = field(default_factory=dict)  # by row number
     warnings: list[str] = field(default_factory=list)
+    total_labels: dict[int, str] = field(default_factory=dict)  # by row number
+
+    def record_label(self, number: int, cells: Iterable[object]) -> None:
+        """Records a row's first text, in any column, if it has a word such as "Total"."""
+        for cell in cells:
+            if isinstance(cell, str) and _LETTER.search(cell):
+                if _HAS_TOTAL_WORD.search(cell.lower()):
+                    self.total_labels[number] = cell
+                return
+
+
+def is_only_total_label(label: str) -> bool:
+    """Reports whether a label is like "Grand total:", and not like "Total Energies"."""
+    return _ONLY_TOTAL_WORD.fullmatch(label.lower()) is not None
 
 
 class Headings:

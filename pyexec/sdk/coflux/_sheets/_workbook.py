@@ -188,6 +188,7 @@ def _fill(table: Table, cells: Cells, headings: Headings, hidden: bool | None) -
         )
         if is_empty or hidden is False and number in cells.hidden_rows:
             continue
+        table.record_label(number, row.values())
         values = table.rows[number] = {}
         for column, position in positions.items():
             value = row.get(position)
