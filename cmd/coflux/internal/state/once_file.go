@@ -86,7 +86,11 @@ func (f onceFile) checkStatuses(header csvtable.Row, rows []csvtable.Row) error 
 	isIgnored := column >= 0 && len(header.Cells) > 2 && !f.closed
 	for _, row := range rows {
 		if isIgnored && failedStatus.MatchString(row.Cell(column)) {
-			return fmt.Errorf("line %d has the status %q, but every key would be recorded as succeeded: remove such rows, or that column", row.Line, row.Cell(column))
+			return fmt.Errorf(
+				"line %d has the status %q, but every key would be recorded as succeeded: remove such rows, or that column",
+				row.Line,
+				row.Cell(column),
+			)
 		}
 	}
 	return nil
@@ -107,7 +111,11 @@ func keyColumn(row csvtable.Row) int {
 
 // columns returns the layout that a header describes.
 func (f onceFile) columns(header csvtable.Row) (onceColumns, error) {
-	c := onceColumns{key: keyColumn(header), value: slices.IndexFunc(header.Cells, valueColumnTitle.MatchString), count: max(len(header.Cells), 2)}
+	c := onceColumns{
+		key:   keyColumn(header),
+		value: slices.IndexFunc(header.Cells, valueColumnTitle.MatchString),
+		count: max(len(header.Cells), 2),
+	}
 	switch {
 	case c.value >= 0:
 	case c.count == 2:
@@ -130,7 +138,11 @@ func (f onceFile) parseRow(row csvtable.Row, columns onceColumns) (entry client.
 	entry = client.RecordedOnceKey{Key: key, Value: f.fallback}
 	switch {
 	case len(row.Cells) > columns.count:
-		err = fmt.Errorf(`there are %d columns instead of at most %d: remove the others, or add a header with "key" and "value"`, len(row.Cells), columns.count)
+		err = fmt.Errorf(
+			`there are %d columns instead of at most %d: remove the others, or add a header with "key" and "value"`,
+			len(row.Cells),
+			columns.count,
+		)
 	case key == "":
 		err = errors.New("the key is empty")
 	case roundingErr != nil:

@@ -23,7 +23,9 @@ var (
 	moreColumns = regexp.MustCompile(`[;\t│]|\S {2,}\S`)
 	// annotated matches a value with a bullet, a comment or a spreadsheet's markup, and placeholders
 	// for a missing value.
-	annotated = regexp.MustCompile("^([-*•] |\\d+[.)] |=\"|`.*`$|(NULL|#?N/A|#[A-Z/0]+[!?]|-+|\\.\\.\\.|…)$)|\\s(#|//|--)\\s")
+	annotated = regexp.MustCompile(
+		"^([-*•] |\\d+[.)] |=\"|`.*`$|(NULL|#?N/A|#[A-Z/0]+[!?]|-+|\\.\\.\\.|…)$)|\\s(#|//|--)\\s",
+	)
 )
 
 // eachFile parses the file of --each NAME=@FILE.
