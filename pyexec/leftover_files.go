@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
-	"github.com/dustin/go-humanize"
 )
 
 const (
@@ -79,7 +79,7 @@ func findLeftoverFiles(dir string, known map[string]bool) (leftover leftoverFile
 func (l leftoverFiles) String() string {
 	if l.count == 1 && !l.truncated {
 		return fmt.Sprintf("%s (%s) was written to this execution's working directory, which is deleted when the execution ends. To keep the file, return coflux.asset(%q) or write to an absolute path.",
-			l.names[0], humanize.Bytes(uint64(l.size)), l.names[0])
+			l.names[0], bytesize.Format(float64(l.size)), l.names[0])
 	}
 	names, count := strings.Join(l.names, ", "), fmt.Sprint(l.count)
 	if rest := l.count - len(l.names); rest > 0 {
@@ -89,7 +89,7 @@ func (l leftoverFiles) String() string {
 		count = "more than " + count
 	}
 	return fmt.Sprintf("%s files (%s) were written to this execution's working directory, which is deleted when the execution ends: %s. To keep files, return coflux.asset() or write to absolute paths.",
-		count, humanize.Bytes(uint64(l.size)), names)
+		count, bytesize.Format(float64(l.size)), names)
 }
 
 // recordFiles records files that have become part of an asset or came from one, so that they are

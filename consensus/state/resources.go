@@ -28,17 +28,7 @@ func FormatAmount(name string, n int64) string {
 	return name + "=" + text
 }
 
-// FormatSize formats a number of bytes for use in messages, as the web UI and tables show it: 3.1
-// GiB.
-func FormatSize(bytes int64) string {
-	text := formatShortSize(bytes)
-	if unit := text[len(text)-1]; unit > '9' {
-		return text[:len(text)-1] + " " + string(unit) + "iB"
-	}
-	return text + " bytes"
-}
-
-// formatShortSize formats a size with a one-letter binary unit and at most one decimal place.
+// formatShortSize formats a size in the syntax of --resource, with at most one decimal place.
 func formatShortSize(bytes int64) string {
 	for i, unit := range []string{"T", "G", "M", "K"} {
 		unitSize := int64(1) << (40 - 10*i)

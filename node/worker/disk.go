@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
 	"github.com/coflux-mesh/coflux/pyexec/diskspace"
-	"github.com/dustin/go-humanize"
 )
 
 const (
@@ -35,7 +35,12 @@ func (s diskSpace) resumeAt() int64 { return s.stopAt() * 3 / 2 }
 // explainFullDisk adds the likely cause to an error at startup, if the disk is full.
 func explainFullDisk(cause error) error {
 	if space, err := measureDisk(os.TempDir()); err == nil && space.free < space.stopAt() {
-		return fmt.Errorf("%w (%s has only %s free: free some space, or set TMPDIR)", cause, os.TempDir(), humanize.IBytes(uint64(space.free)))
+		return fmt.Errorf(
+			"%w (%s has only %s free: free some space, or set TMPDIR)",
+			cause,
+			os.TempDir(),
+			bytesize.Format(float64(space.free)),
+		)
 	}
 	return cause
 }
@@ -54,12 +59,25 @@ func (w *Worker) checkDisk() {
 	switch {
 	case w.isDiskFull:
 		if !wasFull {
-			w.log.Warn("the disk is full, so this worker takes no work: free some space, or restart it with another TMPDIR",
-				"directory", dir, "free", humanize.IBytes(uint64(space.free)), "needed", humanize.IBytes(uint64(space.resumeAt())))
+			w.log.Warn(
+				"the disk is full, so this worker takes no work: free some space, or restart it with another TMPDIR",
+				"directory",
+				dir,
+				"free",
+				bytesize.Format(float64(space.free)),
+				"needed",
+				bytesize.Format(float64(space.resumeAt())),
+			)
 		}
 		w.agent.SetFullDisk(&state.FullDisk{Directory: dir, Needed: space.resumeAt(), InUse: space.free+w.cache.bytesInUse() >= space.stopAt()})
 	case wasFull:
-		w.log.Info("the disk has room again, so this worker takes work", "directory", dir, "free", humanize.IBytes(uint64(space.free)))
+		w.log.Info(
+			"the disk has room again, so this worker takes work",
+			"directory",
+			dir,
+			"free",
+			bytesize.Format(float64(space.free)),
+		)
 		if w.agent.SetFullDisk(nil); w.deployed != nil {
 			w.deployed.Retry()
 		}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
 )
 
 const (
@@ -33,7 +33,11 @@ func (c *Cache) makeRoom(size int64) error {
 	used := c.evict(c.limit - size)
 	free, known := freeSpace(c.dir)
 	if room := (free+used)/2 - size; known && used > room && (room < 0 || c.evict(room) > room) {
-		return fmt.Errorf("an entry of %s would leave too little of the %s that are free: free some space, or use another directory", humanize.IBytes(uint64(size)), humanize.IBytes(uint64(free)))
+		return fmt.Errorf(
+			"an entry of %s would leave too little of the %s that are free: free some space, or use another directory",
+			bytesize.Format(float64(size)),
+			bytesize.Format(float64(free)),
+		)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
 )
 
 // Tasks that do not declare their memory requirement are expected to use as much as they have used
@@ -92,7 +93,12 @@ func InheritedEstimate(e *state.Execution, target state.TargetHistory) int64 {
 func OOMMessage(v *state.View, e *state.Execution) string {
 	session := v.Session(e.Session)
 	total := session.Resources[state.ResourceMemory] / state.AmountUnit
-	text := fmt.Sprintf("It was using %s of the %s on %s when the node ran out of memory", state.FormatSize(e.Usage.Memory), state.FormatSize(total), session.NodeName)
+	text := fmt.Sprintf(
+		"It was using %s of the %s on %s when the node ran out of memory",
+		bytesize.Format(float64(e.Usage.Memory)),
+		bytesize.Format(float64(total)),
+		session.NodeName,
+	)
 	largest, name := total+total/20, ""
 	for _, s := range slices.AppendSeq(StandbyWorkers(v, e.Class()), v.SessionsByWorkspace(e.Workspace)) {
 		if n := s.Resources[state.ResourceMemory] / state.AmountUnit; s.State == state.SessionOpen && n > largest && s.Serves(e.Class()) && Fits(s, state.ParseRequires(e.Requires)) {
@@ -102,7 +108,7 @@ func OOMMessage(v *state.View, e *state.Execution) string {
 	if name == "" {
 		text += ", and no node that can run it has more."
 	} else {
-		text += fmt.Sprintf(". %s has %s.", name, state.FormatSize(largest))
+		text += fmt.Sprintf(". %s has %s.", name, bytesize.Format(float64(largest)))
 	}
 	if v.Step(e.ID().StepID()).Retries == nil {
 		text += " With retries=, it would have been retried with more memory."

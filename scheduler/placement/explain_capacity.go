@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
@@ -92,11 +93,15 @@ func (ex *QueueExplainer) memoryWaitReason(e *state.Execution) (reason string, m
 	largeEnough := slices.DeleteFunc(slices.Clone(eligible), func(s *state.Session) bool { return allocatableMemory(s) < bytes })
 	switch {
 	case !estimated:
-		reason = "it needs " + state.FormatSize(bytes) + " of memory"
+		reason = "it needs " + bytesize.Format(float64(bytes)) + " of memory"
 	case bytes == e.ExpectedMemory:
-		reason = "an earlier attempt ran out of memory, so it is expected to need " + state.FormatSize(bytes)
+		reason = "an earlier attempt ran out of memory, so it is expected to need " + bytesize.Format(float64(bytes))
 	default:
-		reason = "calls of this " + string(e.Type) + " have needed " + state.FormatSize(bytes) + " of memory before"
+		reason = "calls of this " + string(
+			e.Type,
+		) + " have needed " + bytesize.Format(
+			float64(bytes),
+		) + " of memory before"
 	}
 	switch {
 	case len(largeEnough) == 0:
@@ -115,7 +120,15 @@ func (ex *QueueExplainer) memoryWaitReason(e *state.Execution) (reason string, m
 		if other := ex.capacity.reservedForOther(s, m); other != nil && held+bytes <= allocatableMemory(s) {
 			return fmt.Sprintf("%s, and %s is reserving its memory for %s, which has been waiting a long time", reason, s.NodeName, other.ID().StepID()), nil
 		}
-		parts = append(parts, fmt.Sprintf("%s of the %s available to tasks on %s", state.FormatSize(held), state.FormatSize(allocatableMemory(s)), s.NodeName))
+		parts = append(
+			parts,
+			fmt.Sprintf(
+				"%s of the %s available to tasks on %s",
+				bytesize.Format(float64(held)),
+				bytesize.Format(float64(allocatableMemory(s))),
+				s.NodeName,
+			),
+		)
 	}
 	if omitted := len(largeEnough) - len(parts); omitted > 0 {
 		parts = append(parts, fmt.Sprintf("too much on %d more node(s)", omitted))

@@ -59,7 +59,7 @@ func TestExpectedMemory(t *testing.T) {
 		"no history":                       {started: 5},
 		"one sample is not enough":         {history: repeat(1, 3*rig.GiB), started: 5},
 		"calls that fit start immediately": {history: repeat(2, rig.GiB), started: 5},
-		"two fit":                          {history: []int64{3 * rig.GiB, rig.GiB}, started: 2, reason: "calls of this task have needed 3 GiB of memory before. Other executions are expected to use 6 GiB of the 7.2 GiB available to tasks on S1"},
+		"two fit":                          {history: []int64{3 * rig.GiB, rig.GiB}, started: 2, reason: "calls of this task have needed 3.0GiB of memory before. Other executions are expected to use 6.0GiB of the 7.2GiB available to tasks on S1"},
 		"a tenth stays free":               {history: repeat(2, 4*rig.GiB), started: 1},
 		"an oversized call runs alone":     {history: repeat(2, 11*rig.GiB), started: 1, reason: "no node has that much available, so it will run alone"},
 		"one outlier among many":           {history: repeat(9, rig.GiB, 7*rig.GiB), started: 5},
@@ -121,7 +121,7 @@ func TestCallerDoesNotBlockItsCalls(t *testing.T) {
 	}
 	r.FinishWithMemory(first, 5*rig.GiB)
 	r.FinishWithMemory(second, 5*rig.GiB)
-	if got := r.PlacementOf(other); !strings.Contains(got, "have needed 5 GiB") {
+	if got := r.PlacementOf(other); !strings.Contains(got, "have needed 5.0GiB") {
 		t.Errorf("the next run: %s", got)
 	}
 	r.FinishWithMemory(root, 5*rig.GiB)
@@ -139,7 +139,7 @@ func TestOOMIsRetriedWithMoreMemory(t *testing.T) {
 	retried, plain := next(func(c *calls.SubmitStep) { c.Retries = &state.Retries{Limit: &retryLimit} }), next()
 	openMachine(r, "beta", 16, nil)
 	oomKill(r, plain, 3*rig.GiB)
-	want := "killed. It was using 3 GiB of the 4 GiB on alpha when the node ran out of memory. beta has 16 GiB. With retries=, it would have been retried with more memory."
+	want := "killed. It was using 3.0GiB of the 4.0GiB on alpha when the node ran out of memory. beta has 16.0GiB. With retries=, it would have been retried with more memory."
 	if got := r.Execution(plain).Result.Error.Message; got != want {
 		t.Errorf("without retries: %s", got)
 	}
@@ -148,7 +148,12 @@ func TestOOMIsRetriedWithMoreMemory(t *testing.T) {
 	others := []string{next(onBeta), next(onBeta), next(onBeta)}
 	oomKill(r, retried, 3*rig.GiB)
 	secondAttempt := state.ExtractRunID(retried) + ":2:2"
-	if got := r.PlacementOf(secondAttempt); !strings.Contains(got, "an earlier attempt ran out of memory, so it is expected to need 6 GiB, and only beta has that") {
+	if got := r.PlacementOf(
+		secondAttempt,
+	); !strings.Contains(
+		got,
+		"an earlier attempt ran out of memory, so it is expected to need 6.0GiB, and only beta has that",
+	) {
 		t.Errorf("the next attempt: %s", got)
 	}
 	r.Now++

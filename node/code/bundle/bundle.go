@@ -17,8 +17,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dustin/go-humanize"
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
 )
 
 // DefaultMaxSize is the default limit on the total size of a project's files, in bytes.
@@ -63,9 +64,14 @@ type File struct {
 
 func (e *TooLargeError) Error() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "the project is %s, which exceeds %s. Its largest files:", humanize.Bytes(uint64(e.Size)), humanize.Bytes(uint64(e.MaxSize)))
+	fmt.Fprintf(
+		&b,
+		"the project is %s, which exceeds %s. Its largest files:",
+		bytesize.Format(float64(e.Size)),
+		bytesize.Format(float64(e.MaxSize)),
+	)
 	for _, f := range e.Largest {
-		fmt.Fprintf(&b, "\n  %8s  %s", humanize.Bytes(uint64(f.Size)), f.Path)
+		fmt.Fprintf(&b, "\n  %10s  %s", bytesize.Format(float64(f.Size)), f.Path)
 	}
 	return b.String()
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
 	"github.com/coflux-mesh/coflux/pyexec/diskspace"
-	"github.com/dustin/go-humanize"
 )
 
 // freeSpaceTTL is how long a measurement of free space is cached.
@@ -67,7 +67,7 @@ func (d *Disk) CheckSpace(forLocalUse bool) error {
 		return nil
 	}
 	return fmt.Errorf("%w: node %s has %s free in %s and reserves %s (--disk-reserve) for the state", blob.ErrFull, d.node,
-		humanize.IBytes(uint64(d.freeBytes)), d.dir, humanize.IBytes(uint64(d.Reserve)))
+		bytesize.Format(float64(d.freeBytes)), d.dir, bytesize.Format(float64(d.Reserve)))
 }
 
 // CancelWhenFull returns a context that is cancelled when there is no space left for this node's

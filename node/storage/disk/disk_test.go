@@ -32,7 +32,10 @@ func TestReserveIsKeptFree(t *testing.T) {
 			t.Errorf("%d bytes free: %v, %v", c.free, others, own)
 		}
 	}
-	if err := d.CheckSpace(false); !errors.Is(err, blob.ErrFull) || !strings.Contains(err.Error(), "node n1 has 0 B free in /data and reserves 80 B (--disk-reserve)") {
+	if err := d.CheckSpace(
+		false,
+	); !errors.Is(err, blob.ErrFull) ||
+		!strings.Contains(err.Error(), "node n1 has 0 bytes free in /data and reserves 80 bytes (--disk-reserve)") {
 		t.Errorf("%v", err)
 	}
 	free = 100

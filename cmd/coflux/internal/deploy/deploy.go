@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/automation"
@@ -307,7 +306,16 @@ func printDeployment(a *cli.App, d *deploy.Result, elapsed time.Duration) error 
 		_, err := fmt.Fprintf(a.Stdout, "%s %d is already deployed, on %s\n", d.Name, d.Version, human.Count(ready, "node"))
 		return err
 	}
-	_, err := fmt.Fprintf(a.Stdout, "%s %d → %s: %s of code, %s   ready in %s\n", d.Name, d.Version, human.Count(ready, "node"), humanize.Bytes(uint64(d.Size)), d.Environment, human.FormatElapsed(elapsed))
+	_, err := fmt.Fprintf(
+		a.Stdout,
+		"%s %d → %s: %s of code, %s   ready in %s\n",
+		d.Name,
+		d.Version,
+		human.Count(ready, "node"),
+		bytesize.Format(float64(d.Size)),
+		d.Environment,
+		human.FormatElapsed(elapsed),
+	)
 	return err
 }
 

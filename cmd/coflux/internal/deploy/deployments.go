@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/automation"
@@ -20,6 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
 )
 
 const RollbackHelp = `Makes runs use an older version of a deployment: the previous version, unless --to specifies
@@ -143,7 +143,16 @@ func versionRow(name string, d client.Deployment, v client.DeploymentVersion) []
 			commit += "-dirty"
 		}
 	}
-	return []string{name, number, human.FormatTime(v.CreatedAt), createdBy, humanize.Bytes(uint64(v.Size)), strconv.Itoa(v.Executions), strings.Join(v.Modules, ", "), commit}
+	return []string{
+		name,
+		number,
+		human.FormatTime(v.CreatedAt),
+		createdBy,
+		bytesize.Format(float64(v.Size)),
+		strconv.Itoa(v.Executions),
+		strings.Join(v.Modules, ", "),
+		commit,
+	}
 }
 
 // RollbackOptions implements 'coflux rollback', which reverts to an older version.
