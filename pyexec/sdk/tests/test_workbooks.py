@@ -89,6 +89,12 @@ def book(
 class WorkbookTest(test_sheets.RowsTestCase):
     name = "sales.xlsx"
 
+    def test_total(self) -> None:
+        total = row(4, "Total", "><f>SUM(B2:B3)</f><v>3.5</v>")
+        content = book(HEADINGS + row(2, "Ann", 1) + row(3, "Joe", 2.5) + total)
+        self.assert_rejected(content, "row 4 is a total", "amount")
+        self.assertEqual(self.values(content, totals="skip"), [("Ann", 1), ("Joe", 2.5)])
+
     def test_values_match_openpyxl(self) -> None:
         openpyxl: Any = importlib.import_module("openpyxl")
         values = [

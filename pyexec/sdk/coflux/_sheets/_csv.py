@@ -19,7 +19,7 @@ _LINE_BREAK = re.compile(r"\r\n?|\n")
 _NUMERIC = re.compile(r"[-+]?\d[\d.,/:-]*")
 # The lines around a pasted table: a Markdown fence, a rule, and a query's count of rows.
 _DECORATION = re.compile(
-    r"(?:(?:```|~~~)\w*|[-=+|: ]*(?:---|===)[-=+|: ]*|\(\d+ rows?(?: affected)?\))[,;\s]*"
+    r"(?:```|~~~)\w*|(?=[-=+|: ]*(?:---|===))[-=+|: ]+|\(\d+ rows?(?: affected)?\)"
 )
 
 # Values that an unquoted comma has split into two cells: 1,234.50, 12,50 and Smith, John.
@@ -133,7 +133,7 @@ def _table(
     lengths: Counter[int] = Counter()
     longer_rows, joined = [], []
     for record in records:
-        if _DECORATION.fullmatch(record.text):
+        if record.text[0] in "`~-=+|: (" and _DECORATION.fullmatch(record.text.rstrip(",;\t\r\n ")):
             continue
         if _has_stray_quote(record, field, separator, width):
             raise _stray_quote(name, record.number)

@@ -18,6 +18,8 @@ _TOTAL_WORD = (
 )
 _HAS_TOTAL_WORD = re.compile(rf"\b{_TOTAL_WORD}\b")
 _ONLY_TOTAL_WORD = re.compile(rf"\W*{_TOTAL_WORD}\W*")
+# Every such word has one of these parts, which are much faster to search for.
+_TOTAL_STEM = re.compile("tot|sum|som|gesamt|celkem|razem|итог|всего|計|计")
 _LETTER = re.compile(r"[^\W\d_]")
 
 
@@ -34,7 +36,8 @@ class Table:
         """Records a row's first text, in any column, if it has a word such as "Total"."""
         for cell in cells:
             if isinstance(cell, str) and _LETTER.search(cell):
-                if _HAS_TOTAL_WORD.search(cell.lower()):
+                text = cell.lower()
+                if _TOTAL_STEM.search(text) and _HAS_TOTAL_WORD.search(text):
                     self.total_labels[number] = cell
                 return
 
