@@ -12,7 +12,7 @@ var (
 	rule       = regexp.MustCompile(`^[-=+|: ]*(---|===|\| ?:?--|--\+)[-=+|: ]*$`)
 	columnRule = regexp.MustCompile(`[-=: ][+|][-=: ]`)
 	// decoration matches a Markdown fence, Excel's hint for the separator, and a count of rows.
-	decoration = regexp.MustCompile("(?i)^(```.*|~~~\\w*|\"?sep=.\"?|" +
+	decoration = regexp.MustCompile("(?i)^(```.*|~~~\\w*|\"?sep=.?\"?|" +
 		`\(\d+ rows?( affected)?\)|\d+ rows? (in set.*|selected\.?))$`)
 )
 

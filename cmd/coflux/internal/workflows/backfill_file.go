@@ -236,5 +236,7 @@ func (c eachColumn) mayNotBeValue(i int, cell string) bool {
 	isCommentedOut := cell[0] == '#' && c.withHash < len(c.rows)
 	isOpenJSON := (cell[0] == '[' && !strings.Contains(cell, "]")) || (cell[0] == '{' && !strings.Contains(cell, "}"))
 	isAmongCodes := (hasSpace && 2*c.codes >= len(c.rows)) || (isLast && len(c.rows) > 2 && c.isOnlyWord(cell))
-	return isFootnote || isTotal || isCommentedOut || isOpenJSON || isAmongCodes || annotated.MatchString(cell)
+	isTitle := eachFile{c.name}.isNamedBy(cell) // below a title that could be a value
+	return isTitle || isFootnote || isTotal || isCommentedOut || isOpenJSON || isAmongCodes ||
+		annotated.MatchString(cell)
 }
