@@ -167,7 +167,7 @@ func (c Config) Validate() error {
 	if err := c.checkBuckets(); err != nil {
 		return err
 	}
-	if reserve, err := bytesize.ParseSI(c.DiskReserve); err != nil || reserve > 1<<50 {
+	if reserve, err := bytesize.ParseBinary(c.DiskReserve); err != nil || reserve > 1<<50 {
 		return fmt.Errorf("--disk-reserve %q is not a valid size: use a format like 256MiB or 1GB; 0 reserves nothing", c.DiskReserve)
 	}
 	switch {

@@ -63,12 +63,12 @@ func (n *Node) killLeftoverProcesses() error {
 
 // openFiles opens everything that is stored outside Raft.
 func (n *Node) openFiles() error {
-	reserve, err := bytesize.ParseSI(n.cfg.DiskReserve)
+	reserve, err := bytesize.ParseBinary(n.cfg.DiskReserve)
 	if err != nil {
 		return err
 	}
 	n.machine = machine.New(n.dir.Path())
-	n.disk = disk.New(n.cfg.Name, n.dir.Path(), int64(reserve))
+	n.disk = disk.New(n.cfg.Name, n.dir.Path(), reserve)
 	if warning := disk.UnsafeReason(n.dir.Path(), pyexec.NetworkFSType(n.dir.Path())); warning != "" {
 		n.log.Warn(warning)
 	}

@@ -3,9 +3,10 @@ package confine
 import (
 	"errors"
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
+
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
 )
 
 // Limits are the resource limits of each process of an execution. Zero means unlimited.
@@ -61,19 +62,13 @@ func parseAtLeast(text string, minValue int64) (int64, error) {
 	return n, nil
 }
 
-// parseBytes parses a number of bytes, with K, M, G or T for powers of 1024.
+// parseBytes parses an amount of memory.
 func parseBytes(text string) (int64, error) {
-	digits := strings.TrimRight(text, "KMGT")
-	shift := map[string]int{"": 0, "K": 10, "M": 20, "G": 30, "T": 40}
-	bits, known := shift[text[len(digits):]]
-	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil || !known || n < 0 || n > math.MaxInt64>>bits {
-		return 0, fmt.Errorf("%q is not a valid size, such as 512M or 2G", text)
-	}
-	if n<<bits < minMemory {
+	n, err := bytesize.ParseBinary(text)
+	if err == nil && n < minMemory {
 		return 0, fmt.Errorf("must be at least %dM", minMemory>>20)
 	}
-	return n << bits, nil
+	return n, err
 }
 
 // Min returns the tighter of each limit in l and o.

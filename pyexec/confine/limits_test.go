@@ -13,7 +13,7 @@ func TestParseLimits(t *testing.T) {
 		t.Errorf("%+v %v, want %+v", got, err, want)
 	}
 	for item, want := range map[string]string{
-		"memory=2x":                  `"2x" is not a valid size, such as 512M or 2G`,
+		"memory=2x":                  `"2x" is not a valid size: use a value such as 500M`,
 		"memory=":                    `"" is not a valid size`,
 		"memory=-1G":                 "is not a valid size",
 		"memory=99999999999999T":     "is not a valid size",

@@ -23,7 +23,7 @@ import (
 )
 
 // DefaultMaxSize is the default limit on the total size of a project's files, in bytes.
-const DefaultMaxSize = 100_000_000
+const DefaultMaxSize = 100 << 20
 
 // Options selects the contents of a bundle.
 type Options struct {

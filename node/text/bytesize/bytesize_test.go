@@ -2,34 +2,18 @@ package bytesize
 
 import "testing"
 
-func TestParseSI(t *testing.T) {
-	t.Parallel()
-	for text, want := range map[string]uint64{
-		"0": 0, "7": 7, "7B": 7, "1.5k": 1500, "25M": 25e6, "25MB": 25e6, "25 mb": 25e6,
-		"25Mi": 25 << 20, "25MiB": 25 << 20, "1,000KB": 1e6, "1PB": 1e15,
-	} {
-		if got, err := ParseSI(text); err != nil || got != want {
-			t.Errorf("ParseSI(%q) = %d, %v; want %d", text, got, err, want)
-		}
-	}
-	for _, text := range []string{"", "G", "-1", "1X", "100EB"} {
-		if got, err := ParseSI(text); err == nil {
-			t.Errorf("ParseSI(%q) = %d, want an error", text, got)
-		}
-	}
-}
-
 func TestParseBinary(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]int64{
 		"0": 0, "7": 7, "7B": 7, "1e3": 1000, "1.5k": 1536, "25M": 25 << 20, "25MB": 25 << 20,
 		"25Mi": 25 << 20, "500M": 500 << 20, "20G": 20 << 30, "2GiB": 2 << 30, "1TB": 1 << 40,
+		"25 mb": 25 << 20, "1PiB": 1 << 50,
 	} {
 		if got, err := ParseBinary(text); err != nil || got != want {
 			t.Errorf("ParseBinary(%q) = %d, %v; want %d", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "G", "-1", "1e30", "x", "1P"} {
+	for _, text := range []string{"", "G", "-1", "1e30", "x", "NaN", "1,5G", "1.2.3", "1IB"} {
 		if got, err := ParseBinary(text); err == nil {
 			t.Errorf("ParseBinary(%q) = %d, want an error", text, got)
 		}

@@ -137,11 +137,11 @@ const watchPollInterval = 300 * time.Millisecond
 // deployOnce deploys a project and prints the outcome.
 func (o *DeployOptions) deployOnce(ctx context.Context, a *cli.App, dir string) error {
 	start := a.Now()
-	maxSize, err := bytesize.ParseSI(o.maxSize)
+	maxSize, err := bytesize.ParseBinary(o.maxSize)
 	if err != nil || maxSize == 0 || maxSize > 1<<40 {
 		return fmt.Errorf("%q is not a valid size: use a value such as --max-size 500MB", o.maxSize)
 	}
-	p, err := deploy.ReadProject(dir, o.name, int64(maxSize))
+	p, err := deploy.ReadProject(dir, o.name, maxSize)
 	if err != nil {
 		return err
 	}

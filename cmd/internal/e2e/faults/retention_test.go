@@ -168,7 +168,7 @@ func TestDiskLimitFreesFullDisks(t *testing.T) {
 	m.Write("kept.py", retentionFlows)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		mountSmallDisk(m, name, 128)
-		m.Add("--repo", "flows", "--repo", "kept", "--disk-reserve", "64M")
+		m.Add("--repo", "flows", "--repo", "kept", "--disk-reserve", "61M")
 	}
 	m.Ready()
 	n := m.Nodes[1]
