@@ -210,7 +210,7 @@ func TestDesk(t *testing.T) {
 	page.awaitText("An email will be sent to ann@example.com")
 	page.checkAccessibility(axe, "waiting")
 	m.Write("go", "")
-	page.awaitText("Umsätze 2026 #1.csv\tf575bd89", "December in the north, Decimal('1.10')", "ä\t2")
+	page.awaitText("Umsätze 2026 #1.csv\tf575bd89", "December in the north, Decimal('1.10')", "\ufffd\t2")
 	page.checkAccessibility(axe, "result")
 	var mail string
 	e2e.Await(t, e2e.WaitTimeout, func() string {

@@ -93,7 +93,7 @@ def convert(table: Table, column: str, kind: Callable[[Any], Any]) -> None:
 def amounts(cell: Any) -> tuple[float, float]:
     """Returns a cell's number with a decimal point and with a decimal comma, or else zeros."""
     candidates = _floats(cell)
-    default = candidates.get(_ANY, 0.0)
+    default: float = candidates.get(_ANY, 0.0)
     return candidates.get(".", default), candidates.get(",", default)
 
 
