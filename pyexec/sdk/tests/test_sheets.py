@@ -175,7 +175,9 @@ class EncodingTest(RowsTestCase):
             "mac-roman": "Köln",
         }.items():
             content = table(f"Ann|{name}", encoding)
-            self.assert_rejected(content, '^Line 3 of sales.csv .*"Save As" .*"CSV UTF-8"')
+            self.assert_rejected(
+                content, '^Line 3 of sales.csv .*"Save As" .*"CSV UTF-8" .*encoding='
+            )
             self.assertEqual(self.names(content, encoding=encoding), f"Ann|{name}")
 
     def test_encodings_that_look_like_utf8(self) -> None:
@@ -189,12 +191,6 @@ class EncodingTest(RowsTestCase):
         self.assert_rejected(b"\xef\xbb\xbfname;amount\r\xe9;3\r", "Line 2 ", encoding="cp1252")
         self.assert_rejected(table("a|b", "utf-16")[:-5], "Line 3 ")
         self.assert_rejected(b"name;amount\n\x81;3\n", "Line 2 ", encoding="cp1250")
-
-    def test_only_the_cause_mentions_the_parameter(self) -> None:
-        with self.assertRaises(ValueError) as caught:
-            self.read(table("Müller", "cp1252"))
-        self.assertNotIn("encoding", str(caught.exception))
-        self.assertRegex(str(caught.exception.__cause__), "line 2 is not UTF-8 .* encoding=")
 
 
 class TotalsTest(RowsTestCase):

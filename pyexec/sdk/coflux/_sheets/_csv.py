@@ -53,13 +53,12 @@ def read(path: Path, headings: Headings, encoding: str | None) -> Table:
         text = _text.decode(data, encoding)
     except _text.NotText as error:
         _refuse_other_formats(path.name, data[:4096].decode("latin-1"))
-        # The desk shows only the ValueError. Its cause is for the workflow's author.
-        hint = UnicodeError(f'{error}. If you know the encoding, pass it, as in encoding="cp1252"')
         raise ValueError(
             f"Line {error.line} of {path.name} has a character that cannot be read reliably: open"
             ' the file in your spreadsheet program, choose "Save As" with the type "CSV UTF-8" or'
-            " .xlsx, and send the new file."
-        ) from hint
+            " .xlsx, and send the new file. For regular deliveries, the workflow's author can set"
+            " encoding= instead."
+        ) from None
     table = _parse(path.name, text, headings)
     if table is not None:
         return table
