@@ -61,22 +61,17 @@ func (w *Worker) checkDisk() {
 		if !wasFull {
 			w.log.Warn(
 				"the disk is full, so this worker takes no work: free some space, or restart it with another TMPDIR",
-				"directory",
-				dir,
-				"free",
-				bytesize.Format(float64(space.free)),
-				"needed",
-				bytesize.Format(float64(space.resumeAt())),
+				"directory", dir,
+				"free", bytesize.Format(float64(space.free)),
+				"needed", bytesize.Format(float64(space.resumeAt())),
 			)
 		}
 		w.agent.SetFullDisk(&state.FullDisk{Directory: dir, Needed: space.resumeAt(), InUse: space.free+w.cache.bytesInUse() >= space.stopAt()})
 	case wasFull:
 		w.log.Info(
 			"the disk has room again, so this worker takes work",
-			"directory",
-			dir,
-			"free",
-			bytesize.Format(float64(space.free)),
+			"directory", dir,
+			"free", bytesize.Format(float64(space.free)),
 		)
 		if w.agent.SetFullDisk(nil); w.deployed != nil {
 			w.deployed.Retry()

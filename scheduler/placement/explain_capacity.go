@@ -97,11 +97,8 @@ func (ex *QueueExplainer) memoryWaitReason(e *state.Execution) (reason string, m
 	case bytes == e.ExpectedMemory:
 		reason = "an earlier attempt ran out of memory, so it is expected to need " + bytesize.Format(float64(bytes))
 	default:
-		reason = "calls of this " + string(
-			e.Type,
-		) + " have needed " + bytesize.Format(
-			float64(bytes),
-		) + " of memory before"
+		size := bytesize.Format(float64(bytes))
+		reason = fmt.Sprintf("calls of this %s have needed %s of memory before", e.Type, size)
 	}
 	switch {
 	case len(largeEnough) == 0:
@@ -120,15 +117,8 @@ func (ex *QueueExplainer) memoryWaitReason(e *state.Execution) (reason string, m
 		if other := ex.capacity.reservedForOther(s, m); other != nil && held+bytes <= allocatableMemory(s) {
 			return fmt.Sprintf("%s, and %s is reserving its memory for %s, which has been waiting a long time", reason, s.NodeName, other.ID().StepID()), nil
 		}
-		parts = append(
-			parts,
-			fmt.Sprintf(
-				"%s of the %s available to tasks on %s",
-				bytesize.Format(float64(held)),
-				bytesize.Format(float64(allocatableMemory(s))),
-				s.NodeName,
-			),
-		)
+		parts = append(parts, fmt.Sprintf("%s of the %s available to tasks on %s",
+			bytesize.Format(float64(held)), bytesize.Format(float64(allocatableMemory(s))), s.NodeName))
 	}
 	if omitted := len(largeEnough) - len(parts); omitted > 0 {
 		parts = append(parts, fmt.Sprintf("too much on %d more node(s)", omitted))
