@@ -3,6 +3,7 @@ package deploy
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"regexp"
 
 	"github.com/BurntSushi/toml"
@@ -30,10 +31,11 @@ var scriptSetting = regexp.MustCompile(`(?ms)^\s*\[tool\.coflux\].*^\s*(import-c
 // readScriptSettings returns the settings of a file in the project at root. The file's inline
 // metadata overrides the project's settings.
 func readScriptSettings(file, root string) (s scriptSettings, err error) {
-	text, err := decode.File(file)
+	source, err := os.ReadFile(file)
 	if err != nil {
 		return s, err
 	}
+	text := decode.Value(decode.TextOrRaw(source))
 	var inline, enclosing scriptDocument
 	meta, err := toml.Decode(string(resolve.ScriptMetadata(text)), &inline)
 	if err != nil {

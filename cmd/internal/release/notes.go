@@ -15,8 +15,9 @@ import (
 // project is the package metadata in pyproject.toml.
 type project struct {
 	Name, Version, Description, Readme, License string
-	LicenseFiles                                []string                     `toml:"license-files"`
-	Python                                      string                       `toml:"requires-python"`
+	LicenseFiles                                []string `toml:"license-files"`
+	Python                                      string   `toml:"requires-python"`
+	Dependencies                                []string
 	Extras                                      map[string][]string          `toml:"optional-dependencies"`
 	EntryPoints                                 map[string]map[string]string `toml:"entry-points"`
 	URLs                                        struct{ Source string }

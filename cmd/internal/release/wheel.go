@@ -143,6 +143,9 @@ func (w *wheelWriter) writeDistInfo(info, tags string) error {
 			return err
 		}
 	}
+	for _, requirement := range project.Dependencies {
+		metadata += "\nRequires-Dist: " + requirement
+	}
 	for _, extra := range slices.Sorted(maps.Keys(project.Extras)) {
 		metadata += "\nProvides-Extra: " + extra
 		for _, requirement := range project.Extras[extra] {

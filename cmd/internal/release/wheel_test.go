@@ -75,8 +75,9 @@ func TestWheel(t *testing.T) {
 		}
 	}
 	if metadata := w.read(distInfo + "METADATA"); !strings.Contains(metadata, "\nProvides-Extra: sheets\nRequires-Dist: openpyxl") ||
-		strings.Count(metadata, "\nRequires-Dist: ") != strings.Count(metadata, "; extra == ") {
-		t.Errorf("dependencies must be extras: %.800s", metadata)
+		!strings.Contains(metadata, "\nRequires-Dist: tomli>=2.4; python_version < '3.11'\n") ||
+		strings.Count(metadata, "\nRequires-Dist: ") != 1+strings.Count(metadata, "; extra == ") {
+		t.Errorf("other dependencies than tomli must be extras: %.800s", metadata)
 	}
 }
 

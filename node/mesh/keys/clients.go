@@ -114,15 +114,15 @@ func (c *clientCertificates) reload() error {
 		return nil
 	}
 	c.stamp = stamp
-	chain, err := decode.File(c.certFile)
+	chain, err := os.ReadFile(c.certFile)
 	if err != nil {
 		return err
 	}
-	key, err := decode.File(c.keyFile)
+	key, err := os.ReadFile(c.keyFile)
 	if err != nil {
 		return err
 	}
-	cert, err := tls.X509KeyPair([]byte(chain), []byte(key))
+	cert, err := tls.X509KeyPair([]byte(decode.TextOrRaw(chain)), []byte(decode.TextOrRaw(key)))
 	if err != nil {
 		return err
 	}

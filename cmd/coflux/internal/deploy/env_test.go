@@ -64,12 +64,9 @@ func TestClassifyVariables(t *testing.T) {
 func TestEnvFileEncodings(t *testing.T) {
 	for content, want := range map[string]string{
 		"\ufeffA=Bäckerei\r\n":    "map[A:Bäckerei]",
-		"# B\xe4ckerei\nA=1":      "map[A:1]",
-		"A=B\xe4ckerei":           "Windows-1252",
-		"A=\"B\xe4ckerei\\n\"":    "Windows-1252",
-		"A='B\xe4ckerei'":         "Windows-1252",
-		"\xff\xfeA\x00=\x001\x00": "UTF-16",
-		"\x00A\x00=\x001":         "UTF-16",
+		"A=1\nB=B\xe4ckerei":      "line 2 is not UTF-8",
+		"\xff\xfeA\x00=\x001\x00": "map[A:1]",
+		"\x00A\x00=\x001":         "line 1 is not UTF-8",
 	} {
 		path := filepath.Join(t.TempDir(), ".env")
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 
@@ -164,9 +163,6 @@ func (o *EnvImportOptions) read(a *cli.App, name string) (map[string]string, err
 		} else if dotenv.IsReserved(variable) {
 			delete(file.Values, variable)
 			a.Logf("warning: skipped %s, which a workspace cannot have. If the tasks need it, set it in the environment of each node", cli.Printable(variable))
-		} else if !utf8.ValidString(file.Values[variable]) {
-			return nil, clierr.WithHint(fmt.Errorf("the value of %s in %s is not UTF-8, but probably Windows-1252. Nothing was imported", cli.Printable(variable), name),
-				"save the file as UTF-8, or convert it with 'iconv -f WINDOWS-1252 -t UTF-8'")
 		}
 	}
 	if len(file.Values) == 0 {

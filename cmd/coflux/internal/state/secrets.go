@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 
@@ -82,11 +81,8 @@ func (o *SecretsSetOptions) readValue(ctx context.Context, a *cli.App, name stri
 		return "", fmt.Errorf("failed to read the value: %w", err)
 	}
 	value, err := decode.Clean(text)
-	if err == nil && !utf8.ValidString(value) {
-		err = errors.New("it is not valid UTF-8, which environment variables require: encode it, for example with base64")
-	}
 	if err != nil {
-		return "", fmt.Errorf("the value cannot be stored: %w", err)
+		return "", fmt.Errorf("the value cannot be stored: %w. Encode a binary value, for example with base64", err)
 	}
 	value = strings.TrimSuffix(value, "\n")
 	if description := describeWhitespace(value); description != "" {

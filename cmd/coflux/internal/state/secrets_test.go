@@ -19,7 +19,7 @@ func TestSecretValueNormalization(t *testing.T) {
 		{" secret  \n", " secret  ", "begins with 1 space and ends with 2 spaces"},
 		{"secret\t\n", "secret\t", "ends with spaces, tabs or newlines"},
 		{"  ", "  ", "begins with 2 spaces"},
-		{"\xff\xfes\x00", "", "UTF-16"},
+		{"\xff\xfes\x00", "s", ""},
 		{"gr\xfc\xdfe", "", "UTF-8"},
 	} {
 		a, _, stderr := clitest.TerminalApp(nil, 24)

@@ -30,8 +30,10 @@ have succeeded or are in progress in another backfill with the same arguments. -
   coflux backfill shop.flows/report 2026 --each region=eu,us,asia
   coflux backfill shop.flows/refund --each order=@orders.txt
 
-A list or a file separates its values with either commas or line breaks. Spaces around a value are
-removed. Put a value in double quotes to keep them, or if it contains a comma.
+A list separates its values with commas. A file has one on each line, or is a table with a column
+that is named like the argument. Titles, the header, comments and totals are skipped, and a duplicate
+runs once. Spaces around a value are removed. Put a value in double quotes to keep them, or if it
+contains a separator.
 
 A range can span days, with or without hyphens (20260101..20260131), months (2026-01..2026-12) or
 integers, which keep their leading zeros (007..012). 'coflux schedules' also lists, pauses, resumes
@@ -72,8 +74,14 @@ func (o *BackfillOptions) Run(ctx context.Context, a *cli.App, args []string) er
 	if err != nil {
 		return err
 	}
+	for _, note := range given.notes {
+		a.Logf("note: %s", note)
+	}
 	if given.mayBeUnsplit {
-		a.Logf("warning: --each has only one value, %s. Separate values with commas, as in eu,us, or read them from a file with @FILE", cli.Printable(given.values[0]))
+		return clierr.WithHint(
+			fmt.Errorf("--each has only one value, %s, which looks like a list or the name of a file", given.values[0]),
+			"separate values with commas, or read them from a file with @FILE. Put a single value in double quotes",
+		)
 	}
 	argument, rawValues := given.name, given.values
 	refresh, err := o.refresh.Option()

@@ -69,8 +69,8 @@ func newMember(declared project.Pyproject, rel string) member {
 
 // read returns the text of a file, or "".
 func (m member) read(name string) string {
-	text, _ := decode.File(filepath.Join(m.dir, name))
-	return text
+	raw, _ := os.ReadFile(filepath.Join(m.dir, name))
+	return decode.Value(decode.TextOrRaw(raw))
 }
 
 func (m member) has(name string) bool {
