@@ -23,6 +23,9 @@ var FeatureBadVersions = Introduced.Gate("stopping at the results of a bad versi
 // FeatureCacheChecks lets a process check the inputs of a cached result. Without it, the call runs again.
 var FeatureCacheChecks = Introduced.Gate("checking the inputs of a cached result")
 
+// FeatureExistingItems makes the existing items of new_rows and new_mail wait for a choice.
+var FeatureExistingItems = Introduced.Gate("a choice about existing items")
+
 // Gate returns the version gate of a feature in the table.
 func (f Formats) Gate(feature string) Format {
 	for _, format := range f {

@@ -254,9 +254,16 @@ var specs = []spec{
 	{TableDrains, "drains", func() Row { return &Drain{} }, nil, 0},
 	{TableTriggers, "triggers", func() Row { return &Trigger{} }, []index{
 		newIndex("pending", func(t *Trigger) (string, bool) { return t.key(), t.hasPendingWork() }),
-		newIndex("completion", func(t *Trigger) (string, bool) { return t.key(), t.Active() && t.Source.Kind == SourceFinished }),
+		newIndex("completion", func(t *Trigger) (string, bool) { return t.key(), t.followsRuns() }),
 	}, 0},
-	{TableTriggerEvents, "arrivals", func() Row { return &TriggerEvent{} }, nil, 0},
+	{TableTriggerEvents, "arrivals", func() Row { return &TriggerEvent{} }, []index{
+		newIndex("result", func(e *TriggerEvent) (string, bool) {
+			if e.ResultOf == "" {
+				return "", false
+			}
+			return join(ExtractRunID(e.ResultOf)) + e.key(), true
+		}),
+	}, 0},
 	{TableCalendars, "calendars", func() Row { return &Calendar{} }, nil, 0},
 	{TableWebhooks, "webhooks", func() Row { return &Webhook{} }, []index{
 		newIndex("url_id", func(h *Webhook) (string, bool) { return h.ID, true }),

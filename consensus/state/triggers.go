@@ -24,6 +24,8 @@ type Trigger struct {
 	// PausedBy is the user who paused it. Reason is why it was paused, if not by a user.
 	PausedBy string `codec:"pb,omitempty"`
 	Reason   string `codec:"re,omitempty"`
+	// WasActive means that a user has paused the trigger while it was active.
+	WasActive bool `codec:"~a,omitempty"`
 	// LastError is the error of the trigger's latest poll, or "" while polls succeed.
 	LastError string `codec:"x,omitempty"`
 
@@ -167,6 +169,14 @@ func (t *Trigger) Name() string { return t.Module + "/" + t.Target }
 // Active reports whether the trigger polls and starts runs.
 func (t *Trigger) Active() bool { return !t.Paused && !t.Removed }
 
+// followsRuns reports whether finished runs create events for the trigger. A pause only delays
+// their runs, unless the trigger was created paused and has never been resumed.
+func (t *Trigger) followsRuns() bool {
+	wasActive := t.WasActive || t.PausedBy != "" || t.Reason != "" || t.Started > 0 // 0.6.0 lacks WasActive
+	isSuspended := wasActive && !t.Removed && t.Successor == ""
+	return t.Source.Kind == SourceFinished && (t.Active() || isSuspended)
+}
+
 // hasPendingWork reports whether the trigger has events to start runs for, or events to remove.
 func (t *Trigger) hasPendingWork() bool {
 	return t.Active() && t.Waiting > 0 || t.HasOrphans && t.Waiting == 0 && t.Staging == ""
@@ -198,13 +208,12 @@ func (v *View) TriggersWithPendingWork() iter.Seq[*Trigger] {
 	return walk[*Trigger](v, TableTriggers, "pending", "", "")
 }
 
-// CompletionTriggers walks the active triggers of a workspace that fire when runs finish.
+// CompletionTriggers walks the triggers of a workspace that fire when runs finish.
 func (v *View) CompletionTriggers(workspace string) iter.Seq[*Trigger] {
 	return walk[*Trigger](v, TableTriggers, "completion", join(workspace), "")
 }
 
-// HasCompletionTriggers reports whether any workspace has an active trigger that fires when runs
-// finish.
+// HasCompletionTriggers reports whether any workspace has a trigger that fires when runs finish.
 func (v *View) HasCompletionTriggers() bool {
 	return firstRow[*Trigger](v, TableTriggers, "completion", "") != nil
 }
@@ -231,6 +240,11 @@ func (e *TriggerEvent) key() string { return join(e.Workspace, e.Trigger) + be8(
 // TriggerEvent returns the stored row with the same key as event, or nil if there is none.
 func (v *View) TriggerEvent(event *TriggerEvent) *TriggerEvent {
 	return getRow[*TriggerEvent](v, TableTriggerEvents, "id", event.key())
+}
+
+// IsTriggerArgument reports whether a trigger event refers to a result of the run.
+func (v *View) IsTriggerArgument(run string) bool {
+	return firstRow[*TriggerEvent](v, TableTriggerEvents, "result", join(run)) != nil
 }
 
 // AllTriggerEvents walks the events of all triggers of a workspace.

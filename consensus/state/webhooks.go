@@ -1,6 +1,12 @@
 package state
 
-import "iter"
+import (
+	"iter"
+	"math"
+)
+
+// NoRateLimit is the PerMinute of a webhook without a rate limit. Version 0.6.0 would enforce 0.
+const NoRateLimit = math.MaxInt32
 
 // Webhook is an endpoint at which an external request starts a workflow.
 type Webhook struct {

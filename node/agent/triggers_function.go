@@ -87,6 +87,11 @@ func (f *functionPoll) SaveCheckpoints(update pyexec.CheckpointUpdate, done func
 	f.do(func() {
 		defer done()
 		for name, v := range update.Set {
+			if name == state.ExistingPart { // the scheduler reads it, so it must be inline and unmasked
+				f.newState = append(f.newState, state.TriggerStatePart{Name: name, Value: state.Value{Data: v.Value}})
+				f.noteExisting()
+				continue
+			}
 			value, err := f.storeValue(f.ctx, &v)
 			if err != nil {
 				f.saveErr = fmt.Errorf("cannot store the trigger state: %w", err)
@@ -94,6 +99,14 @@ func (f *functionPoll) SaveCheckpoints(update pyexec.CheckpointUpdate, done func
 			f.newState = append(f.newState, state.TriggerStatePart{Name: name, Value: value})
 		}
 	})
+}
+
+// noteExisting explains why a dry run shows no runs for the existing items.
+func (f *functionPoll) noteExisting() {
+	polled := state.Trigger{Source: f.request.Source, State: f.newState}
+	if count := polled.ExistingWaiting(); count > 0 && f.request.DryRun {
+		f.note("existing %ss would wait for a choice: %d", polled.Source.ExistingNoun(), count)
+	}
 }
 
 // PersistAsset creates an asset, whose row is written with the poll's findings.

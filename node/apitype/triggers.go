@@ -1,5 +1,7 @@
 package apitype
 
+import "fmt"
+
 // Trigger starts runs of the workflow of the same name when an event occurs. Times are in
 // milliseconds.
 type Trigger struct {
@@ -23,6 +25,10 @@ type Trigger struct {
 	Next    *int64 `json:"next"`
 	// Waiting is the number of trigger events that have no run yet.
 	Waiting int `json:"waiting"`
+	// Existing is set while items that the first poll has found wait for a choice.
+	Existing *ExistingItems `json:"existing,omitempty"`
+	// Unpolled indicates that the first poll of new_rows or new_mail has yet to succeed.
+	Unpolled bool `json:"unpolled,omitempty"`
 	// Started is the total number of runs started, and Past lists the latest ones, newest last.
 	Started int64          `json:"started"`
 	Past    []TriggeredRun `json:"past"`
@@ -35,6 +41,19 @@ type Trigger struct {
 	Resembles string `json:"resembles,omitempty"`
 	// Succeeds names the predecessor: the trigger whose state this one has inherited.
 	Succeeds string `json:"succeeds,omitempty"`
+}
+
+// ExistingItems are the rows or emails that a trigger without existing= has found in its first poll.
+type ExistingItems struct {
+	Count int    `json:"count"`
+	Noun  string `json:"noun"` // row or email
+}
+
+func (e ExistingItems) String() string {
+	if e.Count == 1 {
+		return "1 existing " + e.Noun
+	}
+	return fmt.Sprintf("%d existing %ss", e.Count, e.Noun)
 }
 
 // Source describes what a trigger watches. Times are in milliseconds.
@@ -96,6 +115,13 @@ type TriggerRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
 	Name        string `json:"name" check:"text,201"` // name of its workflow, as module/name
 	Idempotent
+}
+
+// ResumeTriggerRequest is the body of POST /api/resume_trigger.
+type ResumeTriggerRequest struct {
+	TriggerRequest
+	// Existing is true to start runs for the existing rows or emails, and false to skip them.
+	Existing *bool `json:"existing,omitempty"`
 }
 
 // TriggersQuery is the query of GET /topics/workspaces/{workspace}/triggers.

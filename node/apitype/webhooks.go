@@ -14,7 +14,7 @@ type Webhook struct {
 	Body      *string           `json:"body"`
 	Headers   map[string]string `json:"headers"`   // header names, keyed by the parameters that receive their values
 	Wait      int64             `json:"wait"`      // how long the response waits for the result, ms
-	PerMinute int               `json:"perMinute"` // maximum number of runs started per minute
+	PerMinute int               `json:"perMinute"` // maximum number of runs started per minute; 0 = no limit
 	MaxSize   int64             `json:"maxSize"`   // maximum body size in bytes
 	RenewedAt int64             `json:"renewedAt"` // when the secret was last set or rotated
 	RenewedBy *string           `json:"renewedBy"`
@@ -66,7 +66,7 @@ type WebhookOptions struct {
 	Body      *string           `json:"body,omitempty"`      // the parameter that receives the whole body; "" = its fields are the arguments
 	Headers   map[string]string `json:"headers,omitempty"`   // header names, keyed by the parameters that receive their values
 	Wait      *int64            `json:"wait,omitempty"`      // how long the response waits for the result, ms; at most five minutes
-	PerMinute *int              `json:"perMinute,omitempty"` // maximum number of runs started per minute; initially 60
+	PerMinute *int              `json:"perMinute,omitempty"` // maximum number of runs started per minute; 0 = no limit, which is the default
 	MaxSize   *int64            `json:"maxSize,omitempty"`   // maximum body size in bytes; initially 1 MiB, at most 25 MiB
 
 	Sender     *string `json:"sender,omitempty"`     // a preset: gitea, github, gitlab, jira, shopify, slack, stripe or svix; "" = none

@@ -50,6 +50,17 @@ var AlertKinds = map[string]int64{
 // nonWorkflowAlertKinds are the kinds that belong to no workflow.
 var nonWorkflowAlertKinds = []string{AlertNode, AlertDisk, AlertDiskForecast, AlertQuota, AlertPool, AlertAlive}
 
+// optionalKinds are the kinds that a new rule omits by default, because work is still being done.
+var optionalKinds = []string{AlertAlive, AlertDiskForecast}
+
+// DefaultKinds returns the kinds that a new rule for a workflow, or for all if that is "", selects
+// by default.
+func DefaultKinds(workflow string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(AlertKinds)), func(kind string) bool {
+		return slices.Contains(optionalKinds, kind) || (workflow != "" && slices.Contains(nonWorkflowAlertKinds, kind))
+	})
+}
+
 // PutAlert creates a rule.
 type PutAlert struct {
 	// RequestID is a ULID. A retry with the same ID has no effect. It may be empty.

@@ -126,6 +126,11 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 		d.StoreResponse(r.RequestID, strconv.Itoa(r.Expects))
 		return core.Response{Version: r.Expects}, nil // nothing would change, and it would evict an older version
 	}
+	if r.From == 0 && !r.Repair { // urgent changes must not fail because of an old mistake
+		if err := CheckFailureHandlers(r.Modules); err != nil {
+			return core.Response{}, err
+		}
+	}
 	if err := claimModules(d, &next, version.Modules, r.Replace); err != nil {
 		return core.Response{}, err
 	}

@@ -148,6 +148,9 @@ func (r *PackRuns) packable(d *core.Decision, before int64) (out []PackedRun) {
 // The whole run must have finished permanently by log time before, and nothing that remains in the
 // tables may share its outcome or wait for it.
 func Packable(v *state.View, run string, before int64, batchRuns map[string]bool) bool {
+	if v.IsTriggerArgument(run) {
+		return false
+	}
 	for s := range v.Sweeps() {
 		if state.ExtractRunID(s.Subject) == run {
 			return false

@@ -85,24 +85,34 @@ type PauseTrigger struct {
 	// late it arrives.
 	RequestID, Workspace, Name string
 	Resume                     bool
+	// Existing, if set, decides whether the existing items of new_rows or new_mail start runs.
+	Existing *bool `codec:",omitempty"`
 }
 
 func (r *PauseTrigger) Decide(d *core.Decision) (core.Response, error) {
 	return updateTrigger(d, r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) error {
-		if t.Paused == !r.Resume {
-			return nil
+		if err := setPaused(d, t, !r.Resume); err != nil || r.Existing == nil {
+			return err
 		}
-		if r.Resume && t.Successor != "" {
-			if err := reclaimState(d, t); err != nil {
-				return err
-			}
-		}
-		t.Paused, t.PausedBy, t.Reason, t.LastError = !r.Resume, "", "", ""
-		if t.Paused {
-			t.PausedBy = d.Author()
-		}
-		return nil
+		return chooseExisting(t, *r.Existing)
 	})
+}
+
+func setPaused(d *core.Decision, t *state.Trigger, paused bool) error {
+	if t.Paused == paused {
+		return nil
+	}
+	if !paused && t.Successor != "" {
+		if err := reclaimState(d, t); err != nil {
+			return err
+		}
+	}
+	t.Paused, t.PausedBy, t.Reason, t.LastError = paused, "", "", ""
+	if t.Paused {
+		t.PausedBy = d.Author()
+		t.WasActive = true
+	}
+	return nil
 }
 
 // ResetTrigger clears the state of a trigger and drops its pending events. Its next poll treats
@@ -155,9 +165,11 @@ func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session,
 			draining = append(draining, s)
 		}
 	}
-	switch {
+	switch current := withoutOutdated(t, eligible); {
+	case len(current) > 0:
+		return current, "", false
 	case len(eligible) > 0:
-		return eligible, "", false
+		return nil, "the only nodes that can poll run version " + state.BaselineRelease + ": upgrade them", false
 	case len(draining) > 0:
 		return nil, "the only nodes that can poll " + core.DrainingReason(draining), true
 	}

@@ -54,17 +54,19 @@ func TestTriggerWaitsForAllWorkflows(t *testing.T) {
 
 	r.OK(&triggers.PauseTrigger{Workspace: r.W, Name: "down/next"})
 	succeed("a")
+	succeed("b")
+	expect("during a pause", 1, "m/a")
 	r.OK(&triggers.PauseTrigger{Workspace: r.W, Name: "down/next", Resume: true})
-	expect("after a pause", 1, "m/a")
+	expect("after a pause", 2, "m/a")
 
 	target = "renamed"
 	declare("m/a", "m/b", "m/c")
-	expect("after a rename", 1, "m/a", "m/c")
+	expect("after a rename", 2, "m/a", "m/c")
 	declare("m/a", "m/c")
 	declare("m/a", "m/b")
-	expect("after a workflow was removed and added", 1, "m/a", "m/b")
+	expect("after a workflow was removed and added", 2, "m/a", "m/b")
 
 	succeed("a")
 	r.OK(&triggers.ResetTrigger{Workspace: r.W, Name: "down/renamed"})
-	expect("after a reset", 1, "m/a", "m/b")
+	expect("after a reset", 2, "m/a", "m/b")
 }

@@ -340,6 +340,7 @@ func (h handover) complete(d *core.Decision, t *state.Trigger) {
 	dropUnwatchedSuccesses(t)
 	t.ExpectingSince, t.LastEventAt, t.Late = from.ExpectingSince, from.LastEventAt, from.Late
 	t.Paused, t.PausedBy, t.Reason = from.Paused, from.PausedBy, from.Reason
+	t.WasActive = from.WasActive
 	t.Successor, t.PossiblePredecessor, t.HasOrphans = "", "", false
 	for _, event := range h.events[:from.Waiting] { // the rest belong to uncommitted polls
 		moved := *event

@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
 	"github.com/coflux-mesh/coflux/scheduler/quotas"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
@@ -182,6 +183,38 @@ func TestFinishedTriggerStartsDownstreamRuns(t *testing.T) {
 		t.Errorf("after failures: %s, want %s", got, want)
 	}
 	r.Refused(core.CodeBadRequest, r.Registration("m", "flow", &state.Source{Kind: state.SourceFinished, What: []string{"bad/next"}}))
+}
+
+func TestPausedFinishedTriggerKeepsEventsOnceActive(t *testing.T) {
+	t.Parallel()
+	r := rig.NewTriggerRig(t, rig.DropSource)
+	r.MarkReady("S1", r.W)
+	source := &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}, Name: "next"}
+	registration := r.Registration("down", "next", source)
+	registration.PauseSchedules = true
+	r.OK(registration)
+	finish := func(result string, references int) (run string) {
+		root := r.OK(rig.SubmitRun(r.W, r.Now)).ExecutionID
+		q := rig.ReportValue("S1", root, result)
+		fragment := state.Reference{Kind: "fragment", BlobKey: strings.Repeat("ab", 32)}
+		q.Result.Value.References = slices.Repeat([]state.Reference{fragment}, references)
+		r.OK(q)
+		return state.ExtractRunID(root)
+	}
+	finish(`"never active"`, 0)
+	r.OK(&triggers.PauseTrigger{Workspace: r.W, Name: "down/next", Resume: true})
+	r.OK(&triggers.PauseTrigger{Workspace: r.W, Name: "down/next"})
+	small := finish(`"small"`, 0)
+	r.OK(r.Registration("down", "renamed", source))
+	large := finish(`"large"`, 100)
+	isPackable := func(run string) bool { return packs.Packable(r.Store.View(), run, r.Now+1, nil) }
+	if got := r.RunArguments("down"); got != "" || !isPackable(small) || isPackable(large) {
+		t.Errorf("during the pause: runs %q, archivable: small %t, large %t", got, isPackable(small), isPackable(large))
+	}
+	r.OK(&triggers.PauseTrigger{Workspace: r.W, Name: "down/renamed", Resume: true})
+	if got := r.RunArguments("down"); got != "large small" || !isPackable(large) {
+		t.Errorf("after the pause: runs %q, archivable: %t", got, isPackable(large))
+	}
 }
 
 func TestPollErrorRaisesAlert(t *testing.T) {

@@ -70,6 +70,23 @@ func changeEffect(old trigger, s apitype.Source) string {
 	return ". All newly matching files start runs, including old ones."
 }
 
+// ExistingItems reports the triggers whose existing rows or emails wait for a choice, or may do so
+// after the first poll.
+func (r Reporter) ExistingItems(before Snapshot, triggers map[string]apitype.Trigger) {
+	for _, name := range slices.Sorted(maps.Keys(triggers)) {
+		t := triggers[name]
+		_, existed := before.Triggers[name]
+		switch {
+		case t.Existing != nil:
+			r.warnf("trigger %s has found %s, and starts runs only for new ones until you choose. "+
+				"Run or skip them %s, or deploy with existing=True or existing=False",
+				name, t.Existing, r.HowTo("triggers resume "+name+" --existing run|skip"))
+		case t.Unpolled && !existed:
+			r.printf("trigger %s has not polled yet. Unless it has existing=, what its first poll finds waits for a choice", name)
+		}
+	}
+}
+
 // Expectations warns about each expect= that cannot raise an alert.
 func (r Reporter) Expectations(triggers map[string]apitype.Trigger, readAlerts func() ([]apitype.Alert, error)) {
 	readAlerts = sync.OnceValues(readAlerts)

@@ -3,13 +3,11 @@ package automation
 import (
 	"context"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/runs"
-	"github.com/coflux-mesh/coflux/node/api/workflows"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
@@ -64,9 +62,13 @@ func AlertSecret(name string) string { return "alert " + name }
 func CreateAlert(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CreateAlertRequest) error {
 	q := &alerts.PutAlert{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		Workflow: req.Workflow, After: req.After, On: req.On, Remind: req.RemindMs}
+	if q.On == nil {
+		q.On = alerts.DefaultKinds(q.Workflow)
+	}
+	var destination notify.Address
 	if !b.Failed("to") {
-		destination, err := notify.Parse(req.To)
-		if err != nil {
+		var err error
+		if destination, err = notify.Parse(req.To); err != nil {
 			b.Reject("to", "invalid", err.Error())
 		}
 		q.ToWorkflow = destination.IsWorkflow()
@@ -79,29 +81,12 @@ func CreateAlert(s *base.Service, w http.ResponseWriter, r *http.Request, b *fie
 		return err
 	}
 	return changeAlert(s, r, q.Workspace, func() error {
-		if err := checkAlertWorkflow(r.Context(), s, q.Workspace, q.Workflow); err != nil {
+		if err := checkAlertTargets(r.Context(), s, q, destination); err != nil {
 			return err
 		}
 		_, err := s.DecideOnce(w, r, q, &q.RequestID)
 		return err
 	})
-}
-
-// checkAlertWorkflow refuses an alert for a single workflow that is not registered in the
-// workspace, because the alert would never fire.
-func checkAlertWorkflow(ctx context.Context, s *base.Service, workspace, workflow string) error {
-	module, target, single := strings.Cut(workflow, "/")
-	if workspace == "" || !single {
-		return nil
-	}
-	snap, err := s.State.Read(ctx, false)
-	if err != nil {
-		return err
-	}
-	if snap.View.Workflow(workspace, module, target) == nil {
-		return workflows.WorkflowNotFound(s, snap.View, workspace, module, target)
-	}
-	return nil
 }
 
 func DeleteAlert(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.DeleteAlertRequest) error {

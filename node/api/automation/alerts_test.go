@@ -39,6 +39,33 @@ func TestAlerts(t *testing.T) {
 	apitest.CheckRefusal(t, apitest.DoRequest(s, "POST", "/api/delete_alert", `{"name":"ops"}`), 404, "not_found", nil)
 }
 
+func TestAlertDefaultsAndMissingDestinations(t *testing.T) {
+	t.Parallel()
+	m := apitest.NewMemoryNode(t)
+	s, w := m.Server(nil)
+	m.Register(w, "m", map[string]apitype.Definition{"t": {}})
+	inWorkspace := `"workspaceId":"` + w + `",`
+	for _, scope := range []string{inWorkspace, ""} {
+		for _, fields := range []string{
+			`"to":"workflow:m/typo"`, `"to":"command:page"`, `"to":"workflow:m/t","workflow":"m/typo"`,
+		} {
+			res := apitest.DoRequest(s, "POST", "/api/create_alert", `{`+scope+`"name":"ops",`+fields+`}`)
+			apitest.CheckRefusal(t, res, 404, "not_found", nil)
+		}
+	}
+	apitest.MustChange(t, s, "create_alert", `{"name":"all","to":"workflow:m/t"}`)
+	apitest.MustChange(t, s, "create_alert", `{`+inWorkspace+`"name":"one","workflow":"m/t","to":"workflow:m/t"}`)
+	want := map[string]string{
+		"all": "disk failed missed node not-finished not-started pool question quota recovered retrying skipped task-failed",
+		"one": "failed missed not-finished not-started question recovered retrying skipped task-failed",
+	}
+	for a := range m.Store.View().Alerts() {
+		if got := strings.Join(a.On, " "); got != want[a.Name] {
+			t.Errorf("alert %s is on %s, want %s", a.Name, got, want[a.Name])
+		}
+	}
+}
+
 func TestAlertTestReportsOutcome(t *testing.T) {
 	t.Parallel()
 	m := apitest.NewMemoryNode(t)

@@ -79,6 +79,10 @@ func addOutcome(ctx context.Context, s *base.Service, v *state.View, workspace s
 func NewTriggerDoc(t *state.Trigger, status wire.PollStatus) apitype.Trigger {
 	doc := apitype.Trigger{Module: t.Module, Target: t.Target, Source: apitype.Source(t.Source), Watches: DescribeSource(&t.Source), Paused: t.Paused, PausedBy: t.PausedBy,
 		Reason: t.Reason, Resembles: t.PossiblePredecessor, Trouble: t.LastError, Looking: status.Looking, Waiting: t.Waiting, Started: t.Started, Past: []apitype.TriggeredRun{}}
+	if count := t.ExistingWaiting(); count > 0 {
+		doc.Existing = &apitype.ExistingItems{Count: count, Noun: t.Source.ExistingNoun()}
+	}
+	doc.Unpolled = t.AwaitsFirstPoll()
 	followsRuns := t.Source.Kind == state.SourceFinished
 	isBlocked := status.Last.Error != "" || status.Last.WaitingFor != ""
 	if awaited := triggers.AwaitedWorkflows(t); len(awaited) > 0 && !isBlocked {
@@ -130,8 +134,9 @@ func PauseTrigger(s *base.Service, w http.ResponseWriter, r *http.Request, req *
 	return s.ChangeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-func ResumeTrigger(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.TriggerRequest) error {
+func ResumeTrigger(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.ResumeTriggerRequest) error {
 	q := &triggers.PauseTrigger{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Resume: true}
+	q.Existing = req.Existing
 	return s.ChangeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 

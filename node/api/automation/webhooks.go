@@ -1,6 +1,7 @@
 package automation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -23,13 +24,21 @@ import (
 
 // Defaults and bounds of a webhook's limits. GitHub sends at most 25 MB.
 const (
-	defaultPerMinute, maxPerMinute = 60, 6000
-	defaultHookSize, maxHookSize   = 1 << 20, 25 << 20
-	minHookSecretLength            = 16
+	maxPerMinute                 = 6000
+	defaultHookSize, maxHookSize = 1 << 20, 25 << 20
+	minHookSecretLength          = 16
 )
 
 func webhookSender(cfg state.WebhookConfig) webhook.Sender {
 	return webhook.Sender{Preset: cfg.Sender, Signature: cfg.Signature, ID: cfg.DeliveryID}
+}
+
+// rateLimit returns the rate limit of a webhook as the API shows it: 0 if there is none.
+func rateLimit(cfg state.WebhookConfig) int {
+	if cfg.PerMinute == state.NoRateLimit {
+		return 0
+	}
+	return cfg.PerMinute
 }
 
 // WebhookSecretName returns the name under which a webhook's secret is encrypted.
@@ -51,7 +60,7 @@ func Webhooks(s *base.Service, w http.ResponseWriter, r *http.Request) ([]apityp
 func newWebhookDoc(ctx context.Context, s *base.Service, v *state.View, h *state.Webhook) apitype.Webhook {
 	cfg := h.Terms
 	doc := apitype.Webhook{Name: h.Name, Path: base.HookPath + h.ID, Module: cfg.Module, Target: cfg.Target, Body: apitype.OrNil(cfg.Body), Headers: map[string]string{},
-		Wait: cfg.Wait, PerMinute: cfg.PerMinute, MaxSize: cfg.MaxSize, RenewedAt: h.SetAt, RenewedBy: apitype.OrNil(h.SetBy), PausedAt: base.TimeOrNil(h.PausedAt), PausedBy: apitype.OrNil(h.PausedBy),
+		Wait: cfg.Wait, PerMinute: rateLimit(cfg), MaxSize: cfg.MaxSize, RenewedAt: h.SetAt, RenewedBy: apitype.OrNil(h.SetBy), PausedAt: base.TimeOrNil(h.PausedAt), PausedBy: apitype.OrNil(h.PausedBy),
 		CalledAt: base.TimeOrNil(h.UsedAt), Outcome: apitype.OrNil(h.Outcome), RunID: apitype.OrNil(h.Run), RefusedAt: base.TimeOrNil(h.RefusedAt), Refusal: apitype.OrNil(h.Refusal)}
 	maps.Copy(doc.Headers, cfg.Headers)
 	doc.Event = cfg.Event
@@ -80,7 +89,9 @@ func lockedWebhookError() *apitype.Error {
 // result.
 func applyOptions(b *fields.Object, o apitype.WebhookOptions, cfg *state.WebhookConfig) {
 	cfg.Body, cfg.Wait = base.ValueOr(o.Body, cfg.Body), base.ValueOr(o.Wait, cfg.Wait)
-	cfg.PerMinute, cfg.MaxSize = base.ValueOr(o.PerMinute, cfg.PerMinute), base.ValueOr(o.MaxSize, cfg.MaxSize)
+	perMinute := base.ValueOr(o.PerMinute, rateLimit(*cfg))
+	cfg.PerMinute = cmp.Or(perMinute, state.NoRateLimit)
+	cfg.MaxSize = base.ValueOr(o.MaxSize, cfg.MaxSize)
 	cfg.Sender = strings.ToLower(base.ValueOr(o.Sender, cfg.Sender))
 	cfg.Signature, cfg.DeliveryID = base.ValueOr(o.Signature, cfg.Signature), base.ValueOr(o.DeliveryID, cfg.DeliveryID)
 	if b.Has("headers") {
@@ -103,8 +114,9 @@ func applyOptions(b *fields.Object, o apitype.WebhookOptions, cfg *state.Webhook
 	if cfg.Wait < 0 || cfg.Wait > base.MaxAwait {
 		b.Reject("wait", "invalid", "a webhook's response can wait for at most five minutes")
 	}
-	if cfg.PerMinute < 1 || cfg.PerMinute > maxPerMinute {
-		b.Reject("perMinute", "invalid", fmt.Sprintf("the rate limit of a webhook must be 1 to %d runs per minute", maxPerMinute))
+	if perMinute < 0 || perMinute > maxPerMinute {
+		b.Reject("perMinute", "invalid",
+			fmt.Sprintf("the rate limit of a webhook must be 1 to %d runs per minute, or 0 for none", maxPerMinute))
 	}
 	if cfg.MaxSize < 1 || cfg.MaxSize > maxHookSize {
 		b.Reject("maxSize", "invalid", fmt.Sprintf("the body size limit must be 1 byte to %d MiB", maxHookSize>>20))
@@ -167,7 +179,7 @@ func newHookSecret(s *base.Service, b *fields.Object, workspace, name string) []
 
 func AddWebhook(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.AddWebhookRequest) (*apitype.WebhookSecret, error) {
 	q := &triggers.AddWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
-		Terms: state.WebhookConfig{PerMinute: defaultPerMinute, MaxSize: defaultHookSize}}
+		Terms: state.WebhookConfig{MaxSize: defaultHookSize}}
 	if base.ValueOr(req.Event, "") == "" || b.Has("module") || b.Has("target") {
 		q.Terms.Module = b.RequiredString("module", fields.ModuleName, fields.MaxName)
 		q.Terms.Target = b.RequiredString("target", fields.TargetName, fields.MaxName)

@@ -89,7 +89,7 @@ func TestWebhookOptions(t *testing.T) {
 		`"headers":{"item":"x-gitlab-token"}`: "cannot be an argument", `"headers":{"item":"a b"}`: "not a valid header name",
 		`"sender":"strip"`: "slack, stripe", `"signature":"a b"`: "not a valid header name", `"deliveryId":"id"`: "use header:NAME",
 		`"signature":"x-count"`: "cannot be an argument", `"sender":"stripe","headers":{"count":"stripe-signature"}`: "cannot be an argument",
-		`"wait":300001`: "five minutes", `"perMinute":0`: "1 to 6000", `"maxSize":30000000`: "25 MiB",
+		`"wait":300001`: "five minutes", `"perMinute":-1`: "1 to 6000", `"maxSize":30000000`: "25 MiB",
 	} {
 		h.CheckResponse(h.Manage("update", ","+fields), 400, want)
 	}
@@ -104,6 +104,23 @@ func TestWebhookOptions(t *testing.T) {
 	if h.CheckResponse(h.Call(`{"item":1}`), 404, "shop/order"); h.GetWebhook().Trouble == nil {
 		t.Error("the list does not report that the workflow no longer exists")
 	}
+}
+
+func TestWebhookHasNoRateLimitByDefault(t *testing.T) {
+	t.Parallel()
+	h := apitest.NewWebhookFixture(t, "")
+	const order = `{"item":1}`
+	for range 80 {
+		h.CheckResponse(h.Call(order), 202, "")
+	}
+	h.CheckResponse(h.Manage("update", `,"maxSize":1000`), 204, "")
+	if got := h.GetWebhook().PerMinute; got != 0 {
+		t.Errorf("perMinute = %d, want 0", got)
+	}
+	h.CheckResponse(h.Manage("update", `,"perMinute":1`), 204, "")
+	h.CheckResponse(h.Call(order), 429, "1 per minute")
+	h.CheckResponse(h.Manage("update", `,"perMinute":0`), 204, "")
+	h.CheckResponse(h.Call(order), 202, "")
 }
 
 func TestWebhookDeduplicationAndRateLimit(t *testing.T) {

@@ -19,8 +19,8 @@ func (c *Client) Alerts(ctx context.Context, workspace string) (Document[[]Alert
 type NewAlert struct {
 	Workspace string // id; "" = all workspaces
 	Name      string
-	Workflow  string // module/target; "" = all
-	On        []string
+	Workflow  string        // module/target; "" = all
+	On        []string      // nil = all except disk-forecast and alive
 	After     time.Duration // 0 = default
 	To        string
 	Remind    time.Duration // between reminders of a repeated failure; 0 = send each failure

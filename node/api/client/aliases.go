@@ -90,6 +90,7 @@ type (
 	LogEntry          = apitype.LogEntry
 	LogPage           = apitype.LogPage
 	Look              = apitype.Look
+	ExistingItems     = apitype.ExistingItems
 	DiskForecast      = apitype.DiskForecast
 	MachineUse        = apitype.MachineUse
 	MissingSecret     = apitype.MissingSecret

@@ -18,6 +18,15 @@ func (c *Client) ChangeTrigger(ctx context.Context, verb, workspace, name string
 	return c.change(ctx, "/api/"+verb+"_trigger", apitype.TriggerRequest{WorkspaceID: workspace, Name: name}, nil)
 }
 
+// ChooseExisting resumes a trigger, and either starts runs for its existing rows or emails, or
+// skips them.
+func (c *Client) ChooseExisting(ctx context.Context, workspace, name string, run bool) error {
+	req := apitype.ResumeTriggerRequest{Existing: &run}
+	req.WorkspaceID = workspace
+	req.Name = name
+	return c.change(ctx, "/api/resume_trigger", req, nil)
+}
+
 // TestTrigger returns what a poll of the trigger would find now.
 func (c *Client) TestTrigger(ctx context.Context, workspace, name string) (poll Look, err error) {
 	err = c.post(ctx, call{path: "/api/test_trigger", body: apitype.TriggerRequest{WorkspaceID: workspace, Name: name}, timeout: -1}, &poll)

@@ -47,6 +47,7 @@ func CompareAutomation(s *base.Service, w http.ResponseWriter, r *http.Request, 
 	}
 	report.Schedules(before, schedules, req.ResumedSchedules)
 	report.Triggers(before, triggers, req.ResumedTriggers)
+	report.ExistingItems(before, triggers)
 	report.BlockedSchedules(schedules)
 	report.Expectations(triggers, func() ([]apitype.Alert, error) { return automation.NewAlertDocs(s, r, v, workspace), nil })
 	report.MissingUpstreams(triggers, func(module, target string) bool { return v.Workflow(workspace, module, target) == nil })

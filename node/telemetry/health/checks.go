@@ -58,7 +58,7 @@ type Subject struct {
 	Schedule   string `json:"schedule,omitempty"`
 	Pool       string `json:"pool,omitempty"`
 	Quota      string `json:"quota,omitempty"`  // such as events, states or deployments
-	Kind       string `json:"kind,omitempty"`   // what is wrong with the trigger: paused, failing or overdue; or the kind of a pool's problem
+	Kind       string `json:"kind,omitempty"`   // what is wrong with the trigger: paused, failing, overdue or waiting; or the kind of a pool's problem
 	Reason     string `json:"reason,omitempty"` // the cause, for a run, a schedule or a trigger
 	Since      int64  `json:"since,omitempty"`  // when the run got stuck, in ms
 }
@@ -453,6 +453,10 @@ func (c checker) triggers(r *CheckResult) {
 				report("failing", t.Trouble)
 			case t.Overdue != "":
 				report("overdue", t.Overdue)
+			case t.Existing != nil:
+				remedy = fmt.Sprintf("run them with 'coflux triggers resume %s --existing run%s', or use --existing skip",
+					escape.ShellQuote(name), workspaceFlag(w.Name))
+				report("waiting", "choose whether to run or skip its "+t.Existing.String())
 			}
 		}
 	}

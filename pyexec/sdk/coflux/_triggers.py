@@ -79,6 +79,14 @@ class Trigger(Source):
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         return self.fn(*args, **kwargs)
 
+    def poll(self, state: dict[str, Any], status: int | bool) -> tuple[Any, int | bool]:
+        """Calls the function for a node, and returns its result and the new status.
+
+        The status is the number of existing items that wait for a choice, or the choice: whether
+        they start runs. Only new_rows and new_mail use it.
+        """
+        return self.fn(state) if self.has_state else self.fn(), status
+
 
 def new_files(
     *patterns: str | os.PathLike[str],
@@ -180,8 +188,8 @@ def finished(
     workflow, so two runs if both succeed. To wait for both, pass `all=True`.
 
     If you rename the upstream workflow, update `finished(...)` in the same deployment. Runs that
-    finish while the trigger is paused are ignored, so resume it before you resume the upstream
-    workflow's trigger.
+    finish while the trigger is paused start their downstream runs when it is resumed, unless it has
+    never been active.
 
     workflows: the upstream workflows: the objects themselves, "module.name", or only the name if
         the module is the same.
@@ -247,20 +255,7 @@ def trigger(
     name: same as in `new_files`.
     expect: same as in `new_files`.
     """
-    limit = milliseconds("timeout", timeout)
-    if not 0 < limit <= 30 * 60_000:
-        raise ValueError(
-            f"a trigger's timeout must be greater than 0 and at most 30 minutes, not {timeout!r}."
-            " Move long-running work to the workflow"
-        )
-    settings = dict(
-        every=_every(every),
-        timeout=limit,
-        batch=_batch(batch),
-        requires=tags(requires),
-        secrets=list(secret_names(secrets)),
-    )
-    settings.update(_common_options(name, expect))
+    settings = poll_settings(every, timeout, batch, requires, secrets, name, expect)
     if fn is not None and not callable(fn):
         raise TypeError(f"trigger() takes keyword arguments: write @trigger(every={fn!r})")
 
@@ -276,6 +271,32 @@ def trigger(
 
     # Type checkers treat a call of a Trigger as Any.
     return decorate if fn is None else decorate(fn)  # type: ignore[return-value]
+
+
+def poll_settings(
+    every: Duration,
+    timeout: Duration,
+    batch: bool | int,
+    requires: Tags | None,
+    secrets: Names,
+    name: str | None,
+    expect: str | None,
+) -> dict[str, object]:
+    """Validates the options of a polling function, and returns them in manifest format."""
+    limit = milliseconds("timeout", timeout)
+    if not 0 < limit <= 30 * 60_000:
+        raise ValueError(
+            f"a trigger's timeout must be greater than 0 and at most 30 minutes, not {timeout!r}."
+            " Move long-running work to the workflow"
+        )
+    return dict(
+        every=_every(every),
+        timeout=limit,
+        batch=_batch(batch),
+        requires=tags(requires),
+        secrets=list(secret_names(secrets)),
+        **_common_options(name, expect),
+    )
 
 
 def has_expect_option(on: object) -> bool:

@@ -410,6 +410,49 @@ class PollingTest(unittest.TestCase):
                 [self.poll(existing=existing), self.poll(existing=existing)], [["new", "scan"], []]
             )
 
+    def poll_on_node(self, status: int | bool, **options: Any) -> tuple[list[str], int | bool]:
+        inbox = new_mail("localhost", "invoices", password_secret="MAIL_PASSWORD", **options)
+        found, status = inbox.poll(self.state, status)
+        return [
+            item.reason if isinstance(item, Skipped) else item.subject for item in found
+        ], status
+
+    def test_existing_emails_wait_for_a_choice(self) -> None:
+        self.patch(MAX_FINGERPRINTS=5)
+        for run in (True, False):
+            for renumbered in (True, False):
+                self.server = Server()
+                self.state = {}
+                self.server.add("a")
+                self.server.add("b")
+                self.assertEqual(self.poll_on_node(0), ([], 2))
+                self.server.add("c")
+                self.assertEqual(self.poll_on_node(2), (["c"], 2))
+                if renumbered:
+                    self.server.renumber()
+                self.server.add("d")
+                self.assertEqual(self.poll_on_node(2), (["d"], 2))
+                self.server.add("e")
+                found, status = self.poll_on_node(2, existing=run)
+                self.assertEqual(sorted(found), ["a", "b", "e"] if run else ["e"])
+                self.assertIs(status, run)
+                self.server.renumber()
+                self.assertEqual(self.poll_on_node(status), ([], run))
+
+    def test_more_existing_emails_than_fingerprints_all_run(self) -> None:
+        self.patch(MAX_FINGERPRINTS=2)
+        for day in range(1, 6):
+            self.server.add(f"m{day}", day)
+        self.assertEqual(self.poll_on_node(0), ([], 5))
+        self.server.add("new", 6)
+        self.assertEqual(self.poll_on_node(5), (["new"], 5))
+        self.assertEqual(self.poll_on_node(True), (["m1", "m2", "m3", "m4", "m5"], True))
+
+    def test_nothing_waits_in_an_empty_folder(self) -> None:
+        self.assertEqual(self.poll_on_node(0), ([], 0))
+        self.server.add("new")
+        self.assertEqual(self.poll_on_node(0), (["new"], 0))
+
     def test_mail_that_is_moved_back_triggers_another_run(self) -> None:
         self.server.add("a")
         self.poll()

@@ -9,6 +9,7 @@ import sys
 import types
 import unittest
 from contextlib import closing
+from itertools import count, islice
 from typing import Any
 from unittest import mock
 
@@ -321,3 +322,93 @@ class DriverTest(NewRowsTestCase):
         }
         expected.update(name="orders", expect="0 8 * * *")
         self.assertLessEqual(expected.items(), declared.definition["trigger"].items())
+
+
+class ExistingRowsTest(NewRowsTestCase):
+    """Polls as a node does, which lets existing rows wait for a choice."""
+
+    def reset(self, schema: str = ORDERS) -> None:
+        super().reset(schema)
+        self.status: int | bool = 0
+
+    def poll(self, source: str = "orders", **options: Any) -> list[Any]:
+        trigger = new_rows(self.connect, source, **options)
+        found, self.status = trigger.poll(self.state, self.status)
+        return [row["id"] for row in found]
+
+    def test_existing_rows_wait_while_new_ones_start(self) -> None:
+        self.insert(1, 2, 4)
+        self.assertEqual((self.poll(), self.status), ([], 3))
+        self.insert(3, 5)
+        self.assertEqual((self.poll(), self.status), ([3, 5], 3))
+        self.insert(6)
+        self.assertEqual(self.poll(existing=True), [1, 2, 4, 6])
+        self.assertIs(self.status, True)
+        self.assertEqual(self.poll(), [])
+
+    def test_skipping_is_final(self) -> None:
+        self.insert(1, 2)
+        self.poll()
+        self.insert(3)
+        self.assertEqual(self.poll(existing=False), [3])
+        self.assertIs(self.status, False)
+        self.assertEqual(self.poll(existing=True), [])
+
+    def test_choice_before_the_first_poll(self) -> None:
+        for choice, expected in ((True, [1]), (False, [])):
+            self.reset()
+            self.insert(1)
+            self.status = choice
+            self.assertEqual([self.poll(), self.poll()], [expected, []])
+
+    def test_nothing_waits_in_an_empty_table_or_a_running_trigger(self) -> None:
+        self.assertEqual((self.poll(), self.status), ([], 0))
+        self.insert(1)
+        self.assertEqual((self.poll(), self.status), ([1], 0))
+        self.reset()
+        self.insert(1, 2)
+        self.assertEqual(self.poll(existing=True, max_per_poll=1), [1])
+        self.assertEqual((self.poll(), self.status), ([2], 0))
+
+    def test_each_row_gets_one_run(self) -> None:
+        self.patch(MIN_WINDOW=4, BUCKET_ROWS=6, MAX_BLOBS=3)
+        for seed in range(100):
+            with self.subTest(seed=seed):
+                self.check_history(random.Random(seed))
+
+    def check_history(self, rng: random.Random) -> None:
+        """Mixes equal timestamps, large rows and deletions with a choice at a random time."""
+        self.reset()
+        ids, ties = count(1), rng.choice([1, 3, 9])
+        expected: set[int] = set()
+
+        def insert(rows: int) -> None:
+            for id in islice(ids, rows):
+                item = rng.choice(["tea", "tea", b"blob"])
+                self.insert(id, item=item, at=f"2027-01-01 {id // ties:05}")
+                expected.add(id)
+
+        options: dict[str, Any] = {
+            "order_by": "created_at",
+            "key": "id",
+            "max_per_poll": rng.randint(3, 12),
+        }
+        existing = rng.randint(1, 60)
+        insert(existing)
+        found = self.poll(**options)
+        self.assertEqual((found, self.status), ([], existing))
+        chosen_at = rng.randint(0, 5)
+        for step in range(100):
+            if step == chosen_at:
+                self.assertTrue(all(id > existing for id in found))
+                self.status = True
+            if step < 10:
+                insert(rng.randint(0, 2))
+                deleted = rng.randint(1, existing)
+                self.db.execute("delete from orders where id = ?", [deleted])
+                expected -= {deleted} - set(found)
+            rows = self.poll(**options)
+            self.assertLessEqual(len(rows), options["max_per_poll"])
+            found += rows
+        self.assertEqual(sorted(found), sorted(expected))
+        self.assertNotIn("existing", self.state)

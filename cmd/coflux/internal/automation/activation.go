@@ -21,6 +21,7 @@ func ReportActivation(ctx context.Context, a *cli.App, c *client.Client, workspa
 		return changes
 	}
 	changes.Triggers = report.Triggers(before, after.Value, resumed.Triggers)
+	report.ExistingItems(before, awaitExisting(ctx, c, workspace, oldTriggers, after.Value))
 	report.Expectations(after.Value, func() ([]client.Alert, error) {
 		doc, err := c.Alerts(ctx, workspace)
 		return doc.Value, err

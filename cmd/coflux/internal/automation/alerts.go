@@ -17,18 +17,18 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/durations"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 )
 
 const AlertsHelp = `Sends notifications when something goes wrong in the workspace. The current leader sends them, even
 if the failed node is the previous leader. Events that occur together are sent together.
 
-  coflux alerts create ops --remind 1h --to https://hooks.slack.com/services/... \
-      --on failed,task-failed,retrying,recovered,missed,not-started,not-finished
+  coflux alerts create ops --remind 1h --to https://hooks.slack.com/services/...
   coflux alerts create nightly --workflow shop.flows/nightly --on failed,not-finished --after 2h \
       --to 'smtp://user:password@mail.example.com/?from=coflux@example.com&to=ops@example.com'
   coflux alerts create machines --everywhere --on node,disk --to workflow:shop.ops/page
 
-Events:
+Events, by default all except disk-forecast and alive:
   failed        a run failed, after all retries
   task-failed   a task failed, after all retries, and nothing received its error
   retrying      calls have kept failing with one error for a minute, and still have retries
@@ -50,8 +50,8 @@ Events:
 Destinations: https://... receives JSON. Slack, Teams and Discord are detected automatically, or can
 be specified as in slack+https://chat.example.com/... URLs. smtp:// and smtps:// send email.
 workflow:MODULE/NAME runs a workflow with the notification, and command:TEXT runs a shell command
-with the notification on stdin, on a node that serves coflux.shell. '--to -' reads the destination
-from stdin.`
+with the notification on stdin, on a node that serves coflux.shell. Deploy that workflow first.
+'--to -' reads the destination from stdin.`
 
 // AlertsCreateOptions implements 'coflux alerts create'.
 type AlertsCreateOptions struct {
@@ -64,7 +64,7 @@ type AlertsCreateOptions struct {
 func (o *AlertsCreateOptions) AddFlags(f *pflag.FlagSet) {
 	o.alertScope.AddFlags(f)
 	f.StringVar(&o.to, "to", "", "send notifications to `DESTINATION`; - reads it from stdin")
-	f.StringSliceVar(&o.on, "on", []string{"failed", "recovered", "missed", "not-started", "not-finished"}, "notify on these `EVENTS`")
+	f.StringSliceVar(&o.on, "on", nil, "notify on these `EVENTS`, instead of all except disk-forecast and alive")
 	f.StringVar(&o.workflow, "workflow", "", "notify about runs of `MODULE/NAME` only")
 	f.Var((*human.DurationFlag)(&o.after), "after", "how long a condition must last before a notification is sent; 0 = the default")
 	f.Var((*human.DurationFlag)(&o.remind), "remind", "send a failure once, and then a reminder with a count after each `DURATION` in which it has repeated; a different error is sent at once")
@@ -84,6 +84,9 @@ func (o *AlertsCreateOptions) Run(ctx context.Context, a *cli.App, args []string
 	}
 	if o.to == "" {
 		return clierr.WithHint(errors.New("the alert needs a destination"), "add --to; 'coflux help alerts create' has examples")
+	}
+	if o.on == nil { // a node of version 0.6.0 has no default
+		o.on = alerts.DefaultKinds(o.workflow)
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()

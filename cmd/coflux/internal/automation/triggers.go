@@ -30,9 +30,9 @@ workflow:
 `
 
 const TriggersClearStateHelp = `Clears the trigger's record of the files or items that it has seen, and drops any that are waiting
-for a run. At its next poll, everything that it finds starts a run again, even with existing=False,
-except for new_mail and new_rows. Pause the trigger first, and use 'coflux triggers test' to see how
-many runs would start.
+for a run. At its next poll, everything that it finds starts a run again, even with existing=False.
+For new_mail and new_rows, it all counts as existing, and waits for a choice unless the code has
+existing=. Pause the trigger first, and use 'coflux triggers test' to see how many runs would start.
 `
 
 // ListTriggers lists the triggers.
@@ -74,6 +74,9 @@ func triggerState(t client.Trigger) string {
 	waiting := ""
 	if t.Waiting > 0 {
 		waiting = fmt.Sprintf(", with %s pending", human.Count(t.Waiting, "run"))
+	}
+	if t.Existing != nil {
+		waiting += "; run or skip " + t.Existing.String() + " with 'coflux triggers resume --existing'"
 	}
 	if t.Overdue != "" {
 		waiting += "; " + t.Overdue

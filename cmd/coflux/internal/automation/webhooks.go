@@ -87,7 +87,7 @@ func (o *WebhooksPutOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.event, "event", "", "send the body as an event with this `KEY`, such as paid:{order.id}, instead of starting a workflow")
 	f.StringArrayVar(&o.headers, "header", nil, "pass the value of a header to a parameter, as `PARAMETER=HEADER`; may be repeated, \"\" = none")
 	f.Var((*human.DurationFlag)(&o.wait), "wait", "respond with the result if the run finishes within this timeout, at most 5m; 0 = respond immediately")
-	f.IntVar(&o.perMinute, "per-minute", 0, "start at most `N` runs per minute"+defaultHelp("60"))
+	f.IntVar(&o.perMinute, "per-minute", 0, "start at most `N` runs per minute, and refuse the rest; 0 = no limit")
 	f.StringVar(&o.maxSize, "max-size", "", "refuse bodies larger than this `SIZE`, at most 25M"+defaultHelp("1M"))
 	f.StringVar(&o.sender.Preset, "sender", "", "expect the signature and delivery ID of this `SERVICE`: "+strings.Join(webhook.Presets(), ", ")+"; \"\" = none")
 	f.StringVar(&o.sender.Signature, "signature", "", "expect an HMAC-SHA256 of the body, in hex or base64, in this `HEADER`; \"\" = determined by --sender")
@@ -257,7 +257,10 @@ func webhookRows(c *client.Client, webhooks []client.Webhook, details bool) [][]
 			if h.Event != "" {
 				unit = "event"
 			}
-			limits := fmt.Sprintf("%s per minute, %s per body", human.Count(h.PerMinute, unit), bytesize.Format(float64(h.MaxSize)))
+			limits := bytesize.Format(float64(h.MaxSize)) + " per body"
+			if h.PerMinute > 0 {
+				limits = human.Count(h.PerMinute, unit) + " per minute, " + limits
+			}
 			row = append(row, c.Node()+h.Path, webhookSender(h), webhookArguments(h), response, limits, "created "+human.FormatTime(h.RenewedAt)+formatActor(h.RenewedBy), accepted, formatRedelivery(h), refused)
 		case h.RefusedAt != nil && (h.CalledAt == nil || *h.RefusedAt > *h.CalledAt):
 			row = append(row, refused, h.Path)

@@ -100,7 +100,7 @@ func TestNewMailOnThreeNodes(t *testing.T) {
 	m.Write("office.py", code+holdPolls+`
 hold(book.on)
 
-@workflow(on=new_mail(`+localArgs+`, password_secret="MAIL_PASSWORD", folder="Stapel", batch=True), requires={"node": "n2"})
+@workflow(on=new_mail(`+localArgs+`, password_secret="MAIL_PASSWORD", folder="Stapel", batch=True, existing=True), requires={"node": "n2"})
 def count(mails: list[Mail]):
     return sum(len(file.read_bytes()) for mail in mails for file in mail.attachments)
 `)
@@ -111,6 +111,8 @@ def count(mails: list[Mail]):
 	}
 	m.Ready()
 	s.must(m.Nodes[0].Client.SetSecret(t.Context(), m.Workspace, "MAIL_PASSWORD", mailPassword))
+	m.Nodes[0].AwaitOutput("run or skip 7 existing emails", "triggers")
+	m.Nodes[0].ExpectCLI("starts runs for its existing", "triggers", "resume", "book", "--existing", "run")
 	booked := func(name string) string { return `book \["` + name + `.pdf has 100 bytes"\]` }
 	runs := &runOutcomes{m: m}
 	runs.expect(booked("apple"), booked("bare"), booked("forwarded"), booked("signed"), booked("long"),

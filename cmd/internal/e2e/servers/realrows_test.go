@@ -91,7 +91,7 @@ func TestNewRowsOnOneNode(t *testing.T) {
 	code := strings.Replace(sourcesExample(t, "new_rows"), `"orders",`, `"orders", every=1, name="orders", expect="0 8 * * *",`, 1) + holdPolls + `
 hold(confirm.on)
 
-@workflow(on=new_rows(connect, "events", every=1, batch=True, max_per_poll=1500, lookback=0, secrets="SHOP_DB"))
+@workflow(on=new_rows(connect, "events", every=1, batch=True, max_per_poll=1500, lookback=0, existing=True, secrets="SHOP_DB"))
 def count(events: list[dict]):
     return len(events)
 `
@@ -101,6 +101,7 @@ def count(events: list[dict]):
 	if err := n.Client.SetSecret(t.Context(), m.Workspace, "SHOP_DB", url); err != nil {
 		t.Fatal(err)
 	}
+	n.AwaitOutput(`Polled .*found nothing`, "triggers", "inspect", "confirm") // so that no order counts as existing
 	runs := &runOutcomes{m: m}
 	runs.expect("count 1500", "count 1000")
 	runs.expectNoMore("shop/count") // by now, the trigger tracks only the newest 1,000 events

@@ -147,8 +147,8 @@ import os, pathlib, time
 def hold(source):
     poll, flag = source.fn, pathlib.Path(__file__).with_name("hold")
 
-    def held(state):
-        found = poll(state)
+    def held(*args):
+        found = poll(*args)
         if found and flag.exists():
             flag.rename(flag.with_name("held"))
             time.sleep(600)

@@ -286,7 +286,7 @@ export function assess(docs, workspace, now) {
       } else if (isLocal && subject.trigger) {
         const { kind, reason } = subject;
         const text = capitalize(kind === "failing" ? reason : `${kind}: ${reason}`);
-        const list = kind === "overdue" ? result.late : result.failing;
+        const list = kind === "overdue" || kind === "waiting" ? result.late : result.failing;
         const since = kind === "overdue" ? triggers?.[subject.trigger]?.expectedBy : undefined;
         list.push({ name: subject.trigger, note: "trigger", text, since, link });
       } else {

@@ -26,15 +26,9 @@ const EVENTS = {
   "disk-forecast": "a disk will be full within a week",
   alive: "a heartbeat for an external monitor, without other events",
 };
-const DEFAULT_EVENTS = [
-  "failed",
-  "task-failed",
-  "retrying",
-  "recovered",
-  "missed",
-  "not-started",
-  "not-finished",
-];
+const OPTIONAL_EVENTS = ["disk-forecast", "alive"];
+/** These belong to no workflow. */
+const MESH_EVENTS = ["quota", "pool", "node", "disk", "disk-forecast", "alive"];
 
 /** How long to wait for a test notification, in ms. A delivery attempt times out after 15 s. */
 const TEST_TIMEOUT = 20_000;
@@ -102,13 +96,13 @@ export function Alerts({ workspace }) {
           ${Object.entries(EVENTS).map(
             ([name, text]) => html`
               <label key=${name} class="choice">
-                <input type="checkbox" name="on" value=${name} defaultChecked=${DEFAULT_EVENTS.includes(name)} />
+                <input type="checkbox" name="on" value=${name} defaultChecked=${!OPTIONAL_EVENTS.includes(name)} />
                 <span>${name} <span class="muted">${text}</span></span>
               </label>
             `,
           )}
         </fieldset>
-        <${TextField} name="workflow" label="Workflow" help="optional: MODULE/NAME" />
+        <${TextField} name="workflow" label="Workflow" help="optional: MODULE/NAME, which leaves out the events of quotas, pools, nodes and disks" />
         <${TextField} name="after" label="After" help="optional: how long a condition must last, such as 2h" />
         <${TextField}
           name="remind"
@@ -149,7 +143,10 @@ async function addAndTestAlert(workspace, fields, showProgress) {
 async function createAlert(workspace, fields) {
   const workspaceId = fields.everywhere.checked ? undefined : workspace;
   const name = fields.name.value.trim();
-  const on = [...fields.on].filter((box) => box.checked).map((box) => box.value);
+  const workflow = fields.workflow.value.trim() || undefined;
+  const on = [...fields.on]
+    .filter((box) => box.checked && !(workflow && MESH_EVENTS.includes(box.value)))
+    .map((box) => box.value);
   if (on.length === 0) throw new Error("Select at least one event");
   const remind =
     (on.includes("failed") || on.includes("task-failed")) && fields.remind.value.trim();
@@ -158,7 +155,7 @@ async function createAlert(workspace, fields) {
     name,
     on,
     to: fields.to.value.trim(),
-    workflow: fields.workflow.value.trim() || undefined,
+    workflow,
     after: fields.after.value.trim() ? parseDuration(fields.after.value) : undefined,
     remindMs: remind ? parseDuration(remind) : undefined,
   });

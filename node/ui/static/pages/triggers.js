@@ -2,6 +2,7 @@
 
 import { errorMessage, post, postIdempotent, topic, withQuery } from "../api.js";
 import { now } from "../connection.js";
+import { confirmAction } from "../dialog.js";
 import { ago, count, duration, escapeInvisible, timestamp, userName } from "../format.js";
 import { failedEventsQuery } from "../home/assess.js";
 import { useLive } from "../live.js";
@@ -21,7 +22,7 @@ export function Triggers({ workspace, query }) {
       .filter((group) => group.trigger)
       .map((group) => [`${group.run.module}/${group.run.target}`, group]),
   );
-  const needsAttention = (name, t) => isFailing(t) || failures.has(name);
+  const needsAttention = (name, t) => isFailing(t) || Boolean(t.existing) || failures.has(name);
   const [filter, setFilter] = useState("");
   const all = Object.entries(value ?? {}).sort(
     ([a, x], [b, y]) =>
@@ -115,9 +116,9 @@ function Trigger({ workspace, name, trigger: t, failures, initiallyOpen, onChang
   const isPolled = t.source.kind !== "finished";
   const body = { workspaceId: workspace, name };
   const showError = (error) => setProblem(errorMessage(error));
-  const send = (verb) => {
+  const send = (verb, fields = {}) => {
     setProblem("");
-    return postIdempotent(`/api/${verb}_trigger`, body).then(onChange, showError);
+    return postIdempotent(`/api/${verb}_trigger`, { ...body, ...fields }).then(onChange, showError);
   };
   const test = () => {
     setProblem("");
@@ -165,6 +166,17 @@ function Trigger({ workspace, name, trigger: t, failures, initiallyOpen, onChang
           ${isPolled && button("Test", "Show what a poll would find, without starting any runs", test)}
         </span>
       </div>
+      ${
+        t.existing &&
+        !t.paused &&
+        html`
+          <${ExistingChoice}
+            existing=${t.existing}
+            button=${button}
+            onChoose=${(existing) => send("resume", { existing })}
+          />
+        `
+      }
       ${problem && html`<p class="problem" role="alert">${problem}</p>`}
       ${
         open &&
@@ -327,12 +339,29 @@ function PollResult({ poll, isTest }) {
   `;
 }
 
-/** Asks for confirmation, because every existing item will start a run again. */
+/** @param {Props<{ existing: API["ExistingItems"] }>} props */
+function ExistingChoice({ existing, button, onChoose }) {
+  const items = count(existing.count, `existing ${existing.noun}`);
+  const choose = async (action, run) => {
+    if (await confirmAction(action, `${action} ${items}?`, "This choice is final.")) onChoose(run);
+  };
+  return html`
+    <p class="buttons">
+      <span class="wait">
+        The first poll has found ${items}. Until you choose, only new ones start runs.
+      </span>${" "}
+      ${button("Run existing", "", () => choose("Run", true))}${" "}
+      ${button("Skip existing", "", () => choose("Skip", false))}
+    </p>
+  `;
+}
+
+/** Asks for confirmation, because every existing item can start a run again. */
 function ResetButton({ button, onReset }) {
   const [confirming, setConfirming] = useState(false);
   if (!confirming) return button("Reset", "Clear the trigger's state", () => setConfirming(true));
   return html`
-    <span role="alert">The next poll will start a new run for every existing item.</span>
+    <span role="alert">The trigger will forget what it has seen, so every item can start a run again.</span>
     ${button("Reset the trigger", "", () => {
       setConfirming(false);
       onReset();

@@ -287,7 +287,7 @@ function RequestSettings({ hook: h }) {
       }
     </p>
     <p>
-      At most ${count(h.perMinute, h.event ? "event" : "run")} per minute, and ${bytes(h.maxSize)} per request body.
+      At most ${h.perMinute > 0 && `${count(h.perMinute, h.event ? "event" : "run")} per minute, and `}${bytes(h.maxSize)} per request body.
     </p>
   `;
 }

@@ -29,6 +29,9 @@ MAX_EVENTS = 100_000
 # The max number of submissions that are awaiting a reply.
 MAX_IN_FLIGHT = 100
 
+# The checkpoint with the status of Trigger.poll. The scheduler reads it, and stores a user's choice.
+EXISTING = "existing"
+
 
 def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
     source = target.on
@@ -37,9 +40,11 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
     name = "state" if source.has_state else "seen"
     previous = _codec.deserialize(context.checkpoints[name]) if name in context.checkpoints else {}
     state = copy.deepcopy(previous)
+    stored_status = context.checkpoints.get(EXISTING)
+    previous_status = 0 if stored_status is None else _codec.deserialize(stored_status)
     _context.leave()
     try:
-        events = _context.with_hooks(_call_trigger, source, state)
+        events, status = _context.with_hooks(_call_trigger, source, state, previous_status)
     finally:
         _context.enter(context)
     if not source.has_state:
@@ -60,6 +65,10 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
         )
         if number % MAX_IN_FLIGHT == 0:
             context.settle()
+    if repr(status) != repr(previous_status):  # 1 is not True
+        context.notify(
+            "checkpoint_update", {"set": {EXISTING: context.serialize(status, EXISTING)}}
+        )
     if _differs(state, previous):
         context.notify(
             "checkpoint_update",
@@ -93,8 +102,14 @@ def _update_seen(previous: dict[str, int], present: Iterable[str], remember: int
     )
 
 
-def _call_trigger(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]:
-    result = source.fn(state) if source.has_state else source.fn()
+def _call_trigger(
+    source: _triggers.Trigger, state: dict[str, Any], status: int | bool
+) -> tuple[list[Any], int | bool]:
+    result, status = source.poll(state, status)
+    return _as_events(source, result), status
+
+
+def _as_events(source: _triggers.Trigger, result: Any) -> list[Any]:
     if hasattr(result, "cr_await") or hasattr(result, "ag_frame"):
         result = _invoke.run_coroutine(_await_result(result))
     if result is None:

@@ -9,6 +9,9 @@ therefore skips rows that commit late. So the state has three parts:
   All lower ids were already assigned, so their transactions have ended or have exceeded `lookback`.
 * The buckets (key `bands`): row counts for ranges below the floor. A growing count reveals rows that
   committed too late. They can no longer be identified, but they are reported.
+
+Existing rows that wait for a choice have a record: they are the rows up to the `floor` of the first
+poll, and those of its window (`recent`). To run them, a second cursor moves up to their `top`.
 """
 
 from __future__ import annotations
@@ -21,15 +24,16 @@ import struct
 import time
 import uuid
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from coflux._logs import log_warning
 from coflux._options import milliseconds, names
 from coflux._skipped import Skipped
+from coflux._sources._existing import SourceTrigger
 from coflux._sources._table import NAME, TABLE, Spec, Table, comparable, digest_of
-from coflux._triggers import Trigger, trigger
+from coflux._triggers import Trigger, poll_settings
 
 if TYPE_CHECKING:
     from coflux._options import Duration, Names, Tags
@@ -70,7 +74,7 @@ def new_rows(
     every: Duration = "1m",
     timeout: Duration = "5m",
     batch: bool | int = False,
-    existing: bool = True,
+    existing: bool | None = None,
     requires: Tags | None = None,
     secrets: Names = (),
     name: str | None = None,
@@ -103,7 +107,8 @@ def new_rows(
     every: the polling interval.
     timeout: the time after which a poll fails.
     batch: True passes all rows of a poll to one run, as a list; a number limits the list's length.
-    existing: whether rows that already exist at the first poll also start runs.
+    existing: whether rows that already exist at the first poll also start runs. By default they
+        wait until you set this, or run `coflux triggers resume --existing`. New rows do not wait.
     requires: tags of the nodes that can reach the database; by default, the workflow's tags.
     secrets: names of secrets to provide to `connect` in os.environ.
     name: same as in `new_files`.
@@ -129,24 +134,20 @@ def new_rows(
         names(key),
         milliseconds("lookback", lookback) / 1000,
         max_per_poll,
-        existing,
     )
 
-    def poll(state: dict[str, Any]) -> list[Any]:
+    def poll(state: dict[str, Any], record: dict[str, Any], choice: bool | None) -> list[Any]:
         with closing(connect()) as connection, closing(connection.cursor()) as cursor:
-            return _poll(spec, Table(cursor, spec), state)
+            table = Table(cursor, spec)
+            found = _poll(spec, table, state, record, choice)
+            if choice is False:
+                record.clear()
+            elif choice and record:
+                return _read_existing(spec, table, record, spec.max_per_poll - len(found)) + found
+            return found
 
-    poll.__name__ = f"new_rows({spec.table})"
-    return trigger(
-        poll,
-        every=every,
-        timeout=timeout,
-        batch=batch,
-        requires=requires,
-        secrets=secrets,
-        name=name,
-        expect=expect,
-    )
+    settings = poll_settings(every, timeout, batch, requires, secrets, name, expect)
+    return SourceTrigger(f"new_rows({spec.table})", poll, existing, **settings)
 
 
 class _Entry(NamedTuple):
@@ -160,8 +161,10 @@ class _Entry(NamedTuple):
 _PACKED = struct.Struct(">8s4sI?")  # the digest of a row's key, and its _Entry
 
 
-def _poll(spec: Spec, table: Table, state: dict[str, Any]) -> list[Any]:
-    """Returns the new rows. It changes the state only after the last query has succeeded."""
+def _poll(
+    spec: Spec, table: Table, state: dict[str, Any], record: dict[str, Any], existing: bool | None
+) -> list[Any]:
+    """Returns the new rows, and updates the state and the record."""
     _check_state(spec, state)
     table.check_id_reuse()
     if state and "window" not in state:  # a hand-written trigger that kept the last id
@@ -172,7 +175,7 @@ def _poll(spec: Spec, table: Table, state: dict[str, Any]) -> list[Any]:
     floor, top = comparable(floor), comparable(top)
     buckets: list[list[Any]] = [list(map(comparable, bucket)) for bucket in state.get("bands", ())]
     cutoff = time.time() - spec.lookback  # take this before reading the keys, and `now` after
-    skip = not state and not spec.existing
+    skip = not state and not existing
     if skip:
         keys = table.keys(None, MIN_WINDOW + BUCKET_ROWS, descending=True)[::-1]
         if len(keys) == MIN_WINDOW + BUCKET_ROWS:
@@ -196,22 +199,16 @@ def _poll(spec: Spec, table: Table, state: dict[str, Any]) -> list[Any]:
     to_fetch = unknown[-MIN_WINDOW:] if skip else unknown[: spec.max_per_poll]
     rows = table.rows({digest: window[digest] for digest in to_fetch})
     found: list[Any] = []
-    blobs = size = 0
-    for digest, row in rows:
+    recent = _unpack_digests(record.get("recent", b""))
+    for digest, row in rows if skip else _within_size_limits(rows):
         content = digest_of(row.values())[:4]
         # A row that reappears unchanged was hidden by a reload or a lagging replica. If its content
         # differs, it is a new row with a reused id.
         if not skip and (digest not in entries or entries[digest].content != content):
             found.append(row)
+            recent.discard(digest)
         entries[digest] = _Entry(content, now)
         top = window[digest][0] if top is None else max(top, window[digest][0])
-        row_size = sum(len(cell if isinstance(cell, bytes) else str(cell)) for cell in row.values())
-        blobs += (row_size > _BLOB_SIZE) + sum(
-            not isinstance(cell, _INLINE) for cell in row.values()
-        )
-        size += row_size
-        if not skip and (blobs >= MAX_BLOBS or size >= MAX_BYTES):
-            break
 
     found += _recount(spec, table, buckets)
     lowest = buckets[0][0] if buckets else floor
@@ -222,6 +219,13 @@ def _poll(spec: Spec, table: Table, state: dict[str, Any]) -> list[Any]:
             buckets = [*buckets[1 - MAX_BUCKETS :], [floor, value, 0]]
         floor = buckets[-1][1] = value
         buckets[-1][2] += count
+
+    if skip and existing is None and (window or floor is not None):
+        recent = set(entries)
+        last = keys[-1][0] if keys else floor
+        record.update(count=table.count(None, last), floor=floor, top=last)
+    if record:
+        record["recent"] = b"".join(sorted(recent))
 
     if state.get("source", spec.source) != spec.source:
         log_warning(
@@ -240,6 +244,63 @@ def _poll(spec: Spec, table: Table, state: dict[str, Any]) -> list[Any]:
     return found
 
 
+def _read_existing(spec: Spec, table: Table, record: dict[str, Any], limit: int) -> list[Any]:
+    """Returns up to limit more of the existing rows, and clears the record after the last.
+
+    The cursor is the value `after`, and the digests of the rows above it that were `read`.
+    """
+    if limit <= 0:
+        return []
+    floor, top, after = (comparable(record.get(name)) for name in ("floor", "top", "after"))
+    recent = _unpack_digests(record["recent"])
+    read = _unpack_digests(record.get("read", b""))
+    requested = len(read) + limit
+    keys = table.keys(after, requested)
+    page = _by_digest(spec, [key for key in keys if key[0] <= top])
+    unread = [
+        digest
+        for digest, key in page.items()
+        if digest not in read and (digest in recent or (floor is not None and key[0] <= floor))
+    ]
+    rows = dict(
+        _within_size_limits(table.rows({digest: page[digest] for digest in unread[:limit]}))
+    )
+    digests = list(page)
+    if rows and next(reversed(rows)) != unread[-1]:
+        digests = digests[: digests.index(next(reversed(rows))) + 1]
+    elif unread and not rows:  # they were deleted after the scan
+        return []
+    elif len(page) < requested:
+        record.clear()
+        return list(rows.values())
+    last = page[digests[-1]][0]  # more rows may have this value
+    after = max((page[digest][0] for digest in digests if page[digest][0] < last), default=after)
+    read.update(digests)
+    read.difference_update(digest for digest in digests if page[digest][0] < last)
+    record.update(after=after, read=b"".join(sorted(read)))
+    return list(rows.values())
+
+
+def _unpack_digests(packed: bytes) -> set[bytes]:
+    return {digest for (digest,) in struct.iter_unpack("8s", packed)}
+
+
+def _within_size_limits(
+    rows: Iterable[tuple[bytes, dict[str, Any]]],
+) -> Iterator[tuple[bytes, dict[str, Any]]]:
+    """Yields rows until they reach MAX_BLOBS or MAX_BYTES."""
+    blobs = size = 0
+    for digest, row in rows:
+        yield digest, row
+        row_size = sum(len(cell if isinstance(cell, bytes) else str(cell)) for cell in row.values())
+        blobs += (row_size > _BLOB_SIZE) + sum(
+            not isinstance(cell, _INLINE) for cell in row.values()
+        )
+        size += row_size
+        if blobs >= MAX_BLOBS or size >= MAX_BYTES:
+            return
+
+
 def _describe(spec: Spec) -> str:
     return re.sub(r'["`\[\]]', "", f"{spec.table} by {', '.join(spec.columns)}").lower()
 
@@ -253,8 +314,7 @@ def _check_state(spec: Spec, state: dict[str, Any]) -> None:
     )
     raise ValueError(
         f"this trigger {previous}, and cannot continue with {_describe(spec)}. Undo the change, or"
-        " start over with 'coflux triggers forget', after which the existing rows start"
-        f" {'runs' if spec.existing else 'no runs'}"
+        " start over with 'coflux triggers forget', after which all rows count as existing"
     )
 
 

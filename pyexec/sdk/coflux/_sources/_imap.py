@@ -7,6 +7,9 @@ trigger reads the folder from the start, and each fingerprint suppresses the run
 A failed download never loses an email. If the server is failing, the position stays where it is.
 If the server delivers other emails but not this one, the email is reported and deferred: the
 position moves past it, and later polls retry it.
+
+While existing emails wait for a choice, their record has the fingerprints of the emails that have
+started runs. To run the existing ones, the trigger reads the folder again with only those.
 """
 
 from __future__ import annotations
@@ -66,18 +69,19 @@ class _Summary(NamedTuple):
     headers: bytes
 
 
-def poll(account: Account, state: dict[str, Any]) -> list[Any]:
-    """Returns the new emails. It changes the state only if it succeeds."""
+def poll(
+    account: Account, state: dict[str, Any], record: dict[str, Any], existing: bool | None
+) -> list[Any]:
+    """Returns the new emails. It changes the state and the record only if it succeeds."""
     if state and "mailbox" not in state and list(state) != ["uid"]:
         raise ValueError(
             "this trigger has the state of another function. Undo the change, or start over with"
-            " 'coflux triggers forget', after which the existing emails start"
-            f" {'runs' if account.existing else 'no runs'}"
+            " 'coflux triggers forget', after which all emails count as existing"
         )
     deadline = time.monotonic() + account.timeout / 3  # storing the files takes time, too
     with _connect(account) as connection:
         folder = _Folder(connection, account.folder)
-        progress = _Progress(account, folder, state)
+        progress = _Progress(account, folder, state, record, existing)
         found = _read(account, folder, progress, deadline)
     if progress.too_old:
         found.append(
@@ -88,9 +92,25 @@ def poll(account: Account, state: dict[str, Any]) -> list[Any]:
                 " process one, forward it to this mailbox"
             )
         )
+    if existing is not None:
+        record.clear()
+    elif record:
+        _note_delivered(record, progress.delivered)
+    elif not state and folder.count:
+        record["count"] = folder.count
+        _note_delivered(record, progress.delivered)
     state.clear()
     state.update(progress.to_state())
     return found
+
+
+def _note_delivered(record: dict[str, Any], delivered: list[tuple[bytes, int]]) -> None:
+    """Adds fingerprints to the record. Its cutoff is the time of the newest that it has dropped."""
+    entries = [*_PACKED.iter_unpack(record.get("delivered", b"")), *delivered]
+    if len(entries) > MAX_FINGERPRINTS:
+        entries.sort(key=lambda entry: entry[1])
+        record["cutoff"] = max(record.get("cutoff", 0), entries[-MAX_FINGERPRINTS - 1][1])
+    record["delivered"] = b"".join(_PACKED.pack(*entry) for entry in entries[-MAX_FINGERPRINTS:])
 
 
 def _read(account: Account, folder: _Folder, progress: _Progress, deadline: float) -> list[Any]:
@@ -214,6 +234,8 @@ def _read_one(
                 " client"
             )
     progress.current.append((fingerprint, mail_time))
+    if result is not None:
+        progress.delivered.append((fingerprint, mail_time))
     return result
 
 
@@ -234,7 +256,14 @@ def _utc(seconds: int | None) -> datetime.datetime:
 class _Progress:
     """The trigger's state during a poll."""
 
-    def __init__(self, account: Account, folder: _Folder, state: dict[str, Any]) -> None:
+    def __init__(
+        self,
+        account: Account,
+        folder: _Folder,
+        state: dict[str, Any],
+        record: dict[str, Any],
+        existing: bool | None,
+    ) -> None:
         self.mailbox = [account.user, account.folder, account.host, folder.validity]
         self.started: int = state.get("started", int(time.time()))
         self.uid: int = state.get("uid", 0)
@@ -250,9 +279,17 @@ class _Progress:
         self.forgotten: int | None = state.get("forgotten")
         self.cutoff: int | None = state.get("cutoff")
         self.too_old = 0
+        self.delivered: list[tuple[bytes, int]] = []  # by this poll
 
         if not state:
-            self.skip_to = 0 if account.existing else folder.last_uid()
+            self.skip_to = 0 if existing else folder.last_uid()
+        elif record and existing:
+            earlier = list(_PACKED.iter_unpack(record["delivered"]))
+            self.uid = self.skip_to = 0
+            self.forgotten = self.cutoff = record.get("cutoff")
+            self.current = []
+            self.failed = {}
+            self.deferred = []
         elif "mailbox" not in state:  # a hand-written trigger that kept the last UID
             self.uid, self.skip_to = 0, min(self.uid, folder.last_uid())
         elif state["mailbox"] != self.mailbox:
@@ -261,7 +298,8 @@ class _Progress:
                 " emails start runs"
             )
             folder_changed = state["mailbox"][:2] != self.mailbox[:2]
-            if self.uid < self.skip_to or folder_changed and not account.existing:
+            skips_existing = existing is False or bool(record)
+            if self.uid < self.skip_to or (folder_changed and skips_existing):
                 self._record_eviction(self.started)
             earlier, self.current = earlier + self.current, []
             self.uid, self.skip_to, self.failed, self.cutoff = 0, 0, {}, self.forgotten
@@ -404,7 +442,7 @@ class _Folder:
             raise ValueError(f"the folder {name} cannot be opened: {_text(data)}")
         if data[-1] is None:
             raise imaplib.IMAP4.error(f"the server did not report the number of emails in {name}")
-        self._count = int(data[-1])
+        self.count = int(data[-1])
         validity = connection.response("UIDVALIDITY")[1][-1]
         if validity is None:
             raise ValueError(
@@ -413,14 +451,14 @@ class _Folder:
         self.validity = int(validity)
 
     def last_uid(self) -> int:
-        uids = self._search("UID *") if self._count else [0]
+        uids = self._search("UID *") if self.count else [0]
         if not uids:
             raise imaplib.IMAP4.error("the server did not report the newest email")
         return max(uids)
 
     def uid_before(self, uid: int) -> int | None:
         """Returns the UID of a recent email below uid, if there is one."""
-        recent = self._search(f"{max(self._count - _FETCH_PAGE, 1)}:*") if self._count else []
+        recent = self._search(f"{max(self.count - _FETCH_PAGE, 1)}:*") if self.count else []
         return max((other for other in recent if other < uid), default=None)
 
     def has(self, uid: int) -> bool:
@@ -430,9 +468,9 @@ class _Folder:
 
     def uids_after(self, last: int) -> list[int]:
         """Returns the lowest UIDs greater than last, in order."""
-        for end in range(SEARCH_PAGE, self._count + SEARCH_PAGE, SEARCH_PAGE):
+        for end in range(SEARCH_PAGE, self.count + SEARCH_PAGE, SEARCH_PAGE):
             # Each range starts at 1, because deletions renumber the messages between two commands.
-            if uids := self._search_down(f"1:{end} " if end < self._count else "", last):
+            if uids := self._search_down(f"1:{end} " if end < self.count else "", last):
                 return uids
         return []
 

@@ -7,8 +7,9 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from coflux._options import milliseconds, secret_names
+from coflux._sources._existing import SourceTrigger
 from coflux._sources._mail_account import Account
-from coflux._triggers import Trigger, trigger
+from coflux._triggers import Trigger, poll_settings
 
 if TYPE_CHECKING:
     from coflux._options import Duration, Names, Tags
@@ -28,7 +29,7 @@ def new_mail(
     every: Duration = "1m",
     timeout: Duration = "5m",
     batch: bool | int = False,
-    existing: bool = True,
+    existing: bool | None = None,
     requires: Tags | None = None,
     secrets: Names = (),
     name: str | None = None,
@@ -54,7 +55,8 @@ def new_mail(
     timeout: the time after which a poll fails.
     batch: True passes all emails of a poll to one run, as a list; a number limits the list's
         length.
-    existing: whether emails that already exist at the first poll also start runs.
+    existing: whether emails that already exist at the first poll also start runs. By default they
+        wait until you set this, or run `coflux triggers resume --existing`. New emails do not wait.
     requires: tags of the nodes that can reach the server; by default, the workflow's tags.
     secrets: names of secrets to provide to `oauth_token` in os.environ.
     name: same as in `new_files`.
@@ -101,26 +103,16 @@ def new_mail(
         oauth_token,
         folder,
         max_size,
-        existing,
         milliseconds("timeout", timeout) / 1000,
     )
 
-    def poll(state: dict[str, Any]) -> list[Any]:
+    def poll(state: dict[str, Any], record: dict[str, Any], choice: bool | None) -> list[Any]:
         from coflux._sources import _imap
 
-        return _imap.poll(account, state)
+        return _imap.poll(account, state, record, choice)
 
-    poll.__name__ = f"new_mail({user}, {folder})"
     required_secrets = list(
         dict.fromkeys(secret_names(secrets) + secret_names(password_secret or ()))
     )
-    return trigger(
-        poll,
-        every=every,
-        timeout=timeout,
-        batch=batch,
-        requires=requires,
-        secrets=required_secrets,
-        name=name,
-        expect=expect,
-    )
+    settings = poll_settings(every, timeout, batch, requires, required_secrets, name, expect)
+    return SourceTrigger(f"new_mail({user}, {folder})", poll, existing, **settings)

@@ -18,5 +18,4 @@ class Account(NamedTuple):
     oauth_token: Callable[[], str] | None
     folder: str
     max_size: int
-    existing: bool
     timeout: float

@@ -45,7 +45,6 @@ class Spec(NamedTuple):
     key: tuple[str, ...]
     lookback: float
     max_per_poll: int
-    existing: bool
 
     @property
     def table(self) -> str:
