@@ -162,7 +162,7 @@ func samples() []core.Request {
 		&calls.StartRun{Transient: true, KeySinceRun: true, Session: "S", Execution: "R:1:1", Module: "m", Target: "t", Trace: "c", Signature: "(a)", Arguments: []state.Value{value}, IdempotencyKey: "k", Priority: &limit,
 			Requires: &state.Tags{}, At: 1, Labels: state.Labels{"a": "b"}, Tenant: "c"},
 		&membership.DrainNode{Node: "n", Back: true},
-		&triggers.PauseTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t", Resume: true},
+		&triggers.PauseTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t", Resume: true, Existing: new(false)},
 		&triggers.ResetTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t"},
 		&triggers.NotePollError{Workspace: "W", Name: "m/t", Trouble: "t"},
 		&triggers.NoteFound{Files: 1, Session: "S", Name: "m/t", Look: "L", Version: 1, From: 2, Found: []triggers.Found{{Argument: value, What: "a"}}, Assets: []core.PersistAsset{{Name: "a", Count: 2, Size: 3, BlobKey: "l"}},

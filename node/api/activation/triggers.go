@@ -78,9 +78,10 @@ func (r Reporter) ExistingItems(before Snapshot, triggers map[string]apitype.Tri
 		_, existed := before.Triggers[name]
 		switch {
 		case t.Existing != nil:
+			command := "triggers resume " + name + " --existing "
 			r.warnf("trigger %s has found %s, and starts runs only for new ones until you choose. "+
-				"Run or skip them %s, or deploy with existing=True or existing=False",
-				name, t.Existing, r.HowTo("triggers resume "+name+" --existing run|skip"))
+				"Run them %s, skip them %s, or deploy with existing=True or existing=False",
+				name, t.Existing, r.HowTo(command+"run"), r.HowTo(command+"skip"))
 		case t.Unpolled && !existed:
 			r.printf("trigger %s has not polled yet. Unless it has existing=, what its first poll finds waits for a choice", name)
 		}

@@ -42,17 +42,7 @@ func checkAlertTargets(ctx context.Context, s *base.Service, q *alerts.PutAlert,
 		}
 		return missing
 	}
-	nodes, secrets := servingNodes(v, workspace, to)
-	for _, name := range secrets {
-		if v.InheritedSecret(workspace, name) == nil {
-			return &apitype.Error{
-				Code:    core.CodeNotFound,
-				Message: "cannot send notifications to " + to.String() + ": its secret " + name + " is not set",
-				Hint:    "set it with 'coflux secrets set " + name + "'",
-			}
-		}
-	}
-	return checkProgram(ctx, s, to, nodes)
+	return checkLocalHandler(ctx, s, v, workspace, to)
 }
 
 // findWorkflow returns the workspace in which an alert finds a workflow. For an alert of all
@@ -74,43 +64,51 @@ func findWorkflow(s *base.Service, v *state.View, workspace, module, target stri
 	return "", missing
 }
 
-// servingNodes returns the IDs of the nodes and workers that serve the workflow of a destination, and
-// the secrets that it declares.
-func servingNodes(v *state.View, workspace string, to notify.Address) (nodes, secrets []string) {
-	code := v.CodeForModule(workspace, to.Module)
-	for session := range v.SessionsByWorkspace(workspace) {
-		for _, t := range session.Targets {
-			if session.State != state.SessionLost && t.Module == to.Module && t.Name == to.Target && t.Code == code {
-				nodes = append(nodes, session.Node)
-				secrets = append(secrets, strings.Fields(t.Secrets)...)
-			}
-		}
-	}
-	return nodes, secrets
-}
-
 // programPath matches a command that starts with an absolute path which the shell takes literally.
 var programPath = regexp.MustCompile(`^(/[\w./+-]+)(?:\s|$)`)
 
-// checkProgram refuses a command whose program is missing. Only this node's files are known, so it
-// accepts any command that another node may run.
-func checkProgram(ctx context.Context, s *base.Service, to notify.Address, nodes []string) error {
-	match := programPath.FindStringSubmatch(to.Command)
-	if match == nil || len(nodes) == 0 {
+// checkLocalHandler refuses a workflow or command that this node may run, but whose secret or program
+// it lacks. The files and environment variables of other nodes are unknown.
+func checkLocalHandler(ctx context.Context, s *base.Service, v *state.View, workspace string, to notify.Address) error {
+	nodes := s.Nodes.List(ctx).Nodes
+	self := slices.IndexFunc(nodes, func(node apitype.Node) bool { return node.Self })
+	if self < 0 {
 		return nil
 	}
-	if _, err := os.Stat(match[1]); !errors.Is(err, fs.ErrNotExist) {
+	handler, ok := declaredHandler(v, workspace, nodes[self].ID, to)
+	if !ok {
 		return nil
 	}
-	for _, node := range s.Nodes.List(ctx).Nodes {
-		isOther := func(id string) bool { return id != node.ID }
-		if node.Self && !slices.ContainsFunc(nodes, isOther) {
-			return &apitype.Error{
-				Code:    core.CodeNotFound,
-				Message: "cannot send notifications to " + to.String() + ": that file does not exist on " + node.Name,
-				Hint:    "check the path, or install the program first",
-			}
+	refuse := func(problem, hint string) error {
+		message := "cannot send notifications to " + to.String() + ": " + problem
+		return &apitype.Error{Code: core.CodeNotFound, Message: message, Hint: hint}
+	}
+	for name := range strings.FieldsSeq(handler.Secrets) {
+		if _, inEnvironment := os.LookupEnv(name); !inEnvironment && v.InheritedSecret(workspace, name) == nil {
+			return refuse("its secret "+name+" is not set", "set it with 'coflux secrets set "+name+"'")
+		}
+	}
+	if match := programPath.FindStringSubmatch(to.Command); match != nil {
+		if _, err := os.Stat(match[1]); errors.Is(err, fs.ErrNotExist) {
+			return refuse("that file does not exist on "+nodes[self].Name, "check the path, or install the program first")
 		}
 	}
 	return nil
+}
+
+// declaredHandler returns the workflow of a destination as a node serves it. It reports false if the
+// node does not, or if tags may place the workflow elsewhere.
+func declaredHandler(v *state.View, workspace, node string, to notify.Address) (state.DeclaredTarget, bool) {
+	code := v.CodeForModule(workspace, to.Module)
+	for session := range v.SessionsByWorkspace(workspace) {
+		if session.Node != node || session.State == state.SessionLost {
+			continue
+		}
+		for _, t := range session.Targets {
+			if t.Module == to.Module && t.Name == to.Target && t.Code == code {
+				return t, len(t.Requires) == 0
+			}
+		}
+	}
+	return state.DeclaredTarget{}, false
 }

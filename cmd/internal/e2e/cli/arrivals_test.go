@@ -35,6 +35,14 @@ def publish(order):
     return order
 `
 
+const pagerModule = `
+from coflux import workflow
+
+@workflow(secrets=["PAGER_KEY"])
+def page(notification):
+    pass
+`
+
 // Existing rows wait for a choice across a failover, and a paused finished() keeps its events.
 func TestExistingRowsWaitForChoice(t *testing.T) {
 	t.Parallel()
@@ -86,4 +94,18 @@ func TestExistingRowsWaitForChoice(t *testing.T) {
 	n.ExpectCLI("Resumed", "triggers", "resume", "publish")
 	awaitRuns("shop/publish", all...)
 	awaitRuns("shop/archive", "3 completed")
+}
+
+func TestMissingAlertDestinationIsRefused(t *testing.T) {
+	t.Parallel()
+	m := e2e.NewMesh(t)
+	m.Write("ops.py", pagerModule)
+	n := m.Add("--repo", "ops", "--repo", "coflux.shell")
+	m.Ready()
+	create := []string{"alerts", "create", "ops", "--to"}
+	n.ExpectOutput(2, "its secret PAGER_KEY is not set", append(create, "workflow:ops/page")...)
+	n.ExpectOutput(2, "that file does not exist", append(create, "command:"+filepath.Join(m.Dir, "page")+" --now")...)
+	m.Must(n.Client.SetSecret(t.Context(), m.Workspace, "PAGER_KEY", "correct-horse"))
+	n.ExpectCLI("Created", append(create, "workflow:ops/page")...)
+	n.ExpectCLI("retrying, skipped, task-failed", "alerts", "list")
 }
