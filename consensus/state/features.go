@@ -24,7 +24,7 @@ var FeatureBadVersions = Introduced.Gate("stopping at the results of a bad versi
 var FeatureCacheChecks = Introduced.Gate("checking the inputs of a cached result")
 
 // FeatureExistingItems makes the existing items of new_rows and new_mail wait for a choice.
-var FeatureExistingItems = Introduced.Gate("a choice about existing items")
+var FeatureExistingItems = Introduced.Gate("the --existing option")
 
 // Gate returns the version gate of a feature in the table.
 func (f Formats) Gate(feature string) Format {

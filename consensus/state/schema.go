@@ -20,7 +20,7 @@ var Introduced = Formats{
 	{Schema: 8, Release: "0.7.0", Feature: "code with the new defaults", Request: "deploy", Field: "NeedsDefaults"},
 	{Schema: 8, Release: "0.7.0", Feature: "stopping at the results of a bad version"},
 	{Schema: 8, Release: "0.7.0", Feature: "checking the inputs of a cached result"},
-	{Schema: 8, Release: "0.7.0", Feature: "a choice about existing items", Request: "pause_trigger", Field: "Existing"},
+	{Schema: 8, Release: "0.7.0", Feature: "the --existing option", Request: "pause_trigger", Field: "Existing"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that the previous

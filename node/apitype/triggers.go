@@ -117,11 +117,10 @@ type TriggerRequest struct {
 	Idempotent
 }
 
-// ResumeTriggerRequest is the body of POST /api/resume_trigger.
-type ResumeTriggerRequest struct {
+// ChooseExistingRequest is the body of POST /api/choose_existing.
+type ChooseExistingRequest struct {
 	TriggerRequest
-	// Existing is true to start runs for the existing rows or emails, and false to skip them.
-	Existing *bool `json:"existing,omitempty"`
+	StartRuns bool `json:"startRuns"` // false skips the existing rows or emails
 }
 
 // TriggersQuery is the query of GET /topics/workspaces/{workspace}/triggers.

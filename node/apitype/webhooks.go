@@ -67,7 +67,7 @@ type WebhookOptions struct {
 	Headers   map[string]string `json:"headers,omitempty"`   // header names, keyed by the parameters that receive their values
 	Wait      *int64            `json:"wait,omitempty"`      // how long the response waits for the result, ms; at most five minutes
 	PerMinute *int              `json:"perMinute,omitempty"` // maximum number of runs started per minute; 0 = no limit, which is the default
-	MaxSize   *int64            `json:"maxSize,omitempty"`   // maximum body size in bytes; initially 1 MiB, at most 25 MiB
+	MaxSize   *int64            `json:"maxSize,omitempty"`   // maximum body size in bytes; initially and at most 25 MiB
 
 	Sender     *string `json:"sender,omitempty"`     // a preset: gitea, github, gitlab, jira, shopify, slack, stripe or svix; "" = none
 	Signature  *string `json:"signature,omitempty"`  // the header with an HMAC-SHA256 of the body, in hex or base64; "" = use the preset

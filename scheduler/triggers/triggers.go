@@ -107,7 +107,10 @@ func setPaused(d *core.Decision, t *state.Trigger, paused bool) error {
 			return err
 		}
 	}
-	t.Paused, t.PausedBy, t.Reason, t.LastError = paused, "", "", ""
+	t.Paused = paused
+	t.PausedBy = ""
+	t.Reason = ""
+	t.LastError = ""
 	if t.Paused {
 		t.PausedBy = d.Author()
 		t.WasActive = true

@@ -10,7 +10,8 @@ import (
 
 // chooseExisting stores whether the existing items of a trigger start runs. Its next poll acts on it.
 func chooseExisting(t *state.Trigger, run bool) error {
-	choice, noun := strconv.FormatBool(run), t.Source.ExistingNoun()
+	choice := strconv.FormatBool(run)
+	noun := t.Source.ExistingNoun()
 	switch {
 	case noun == "":
 		return core.Refuse(core.CodeBadRequest,
@@ -23,8 +24,8 @@ func chooseExisting(t *state.Trigger, run bool) error {
 		return err
 	}
 	isStatus := func(part state.TriggerStatePart) bool { return part.Name == state.ExistingPart }
-	t.State = slices.DeleteFunc(slices.Clone(t.State), isStatus)
-	t.State = append(t.State, state.TriggerStatePart{Name: state.ExistingPart, Value: state.Value{Data: []byte(choice)}})
+	status := state.TriggerStatePart{Name: state.ExistingPart, Value: state.Value{Data: []byte(choice)}}
+	t.State = append(slices.DeleteFunc(slices.Clone(t.State), isStatus), status)
 	invalidatePolls(t)
 	return nil
 }

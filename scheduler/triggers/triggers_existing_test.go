@@ -9,12 +9,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
-var rowsSource = state.Source{Kind: state.SourceFunction, What: []string{"new_rows(orders)"}, Every: 1000, Name: "orders"}
+var rowsSource = state.Source{Kind: state.SourceFunction, What: []string{"new_rows(t)"}, Every: 1000, Name: "t"}
 
 // firstPoll returns a poll that has found 40 existing rows.
 func firstPoll(r *rig.TriggerRig) *triggers.NoteFound {
 	q := r.PollRequest("first", 0, true)
-	q.Memory = append(q.Memory, state.TriggerStatePart{Name: state.ExistingPart, Value: state.Value{Data: []byte("40")}})
+	count := state.Value{Data: []byte("40")}
+	q.Memory = append(q.Memory, state.TriggerStatePart{Name: state.ExistingPart, Value: count})
 	return q
 }
 

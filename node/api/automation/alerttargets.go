@@ -90,7 +90,8 @@ func checkLocalHandler(ctx context.Context, s *base.Service, v *state.View, work
 	}
 	if match := programPath.FindStringSubmatch(to.Command); match != nil {
 		if _, err := os.Stat(match[1]); errors.Is(err, fs.ErrNotExist) {
-			return refuse("that file does not exist on "+nodes[self].Name, "check the path, or install the program first")
+			problem := "that file does not exist on " + nodes[self].Name
+			return refuse(problem, "check the path, or install the program first")
 		}
 	}
 	return nil

@@ -134,9 +134,15 @@ func PauseTrigger(s *base.Service, w http.ResponseWriter, r *http.Request, req *
 	return s.ChangeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-func ResumeTrigger(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.ResumeTriggerRequest) error {
+func ResumeTrigger(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.TriggerRequest) error {
 	q := &triggers.PauseTrigger{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Resume: true}
-	q.Existing = req.Existing
+	return s.ChangeWorkspace(w, r, q.Workspace, q, &q.RequestID)
+}
+
+// ChooseExisting resumes a trigger, and decides whether its existing items start runs.
+func ChooseExisting(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.ChooseExistingRequest) error {
+	q := &triggers.PauseTrigger{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Resume: true}
+	q.Existing = &req.StartRuns
 	return s.ChangeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 

@@ -22,11 +22,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
-// Defaults and bounds of a webhook's limits. GitHub sends at most 25 MB.
+// Bounds of a webhook's limits. GitHub sends at most 25 MB.
 const (
-	maxPerMinute                 = 6000
-	defaultHookSize, maxHookSize = 1 << 20, 25 << 20
-	minHookSecretLength          = 16
+	maxPerMinute        = 6000
+	maxHookSize         = 25 << 20
+	minHookSecretLength = 16
 )
 
 func webhookSender(cfg state.WebhookConfig) webhook.Sender {
@@ -60,7 +60,9 @@ func Webhooks(s *base.Service, w http.ResponseWriter, r *http.Request) ([]apityp
 func newWebhookDoc(ctx context.Context, s *base.Service, v *state.View, h *state.Webhook) apitype.Webhook {
 	cfg := h.Terms
 	doc := apitype.Webhook{Name: h.Name, Path: base.HookPath + h.ID, Module: cfg.Module, Target: cfg.Target, Body: apitype.OrNil(cfg.Body), Headers: map[string]string{},
-		Wait: cfg.Wait, PerMinute: rateLimit(cfg), MaxSize: cfg.MaxSize, RenewedAt: h.SetAt, RenewedBy: apitype.OrNil(h.SetBy), PausedAt: base.TimeOrNil(h.PausedAt), PausedBy: apitype.OrNil(h.PausedBy),
+		Wait: cfg.Wait, PerMinute: rateLimit(cfg), MaxSize: cfg.MaxSize,
+		RenewedAt: h.SetAt, RenewedBy: apitype.OrNil(h.SetBy),
+		PausedAt: base.TimeOrNil(h.PausedAt), PausedBy: apitype.OrNil(h.PausedBy),
 		CalledAt: base.TimeOrNil(h.UsedAt), Outcome: apitype.OrNil(h.Outcome), RunID: apitype.OrNil(h.Run), RefusedAt: base.TimeOrNil(h.RefusedAt), Refusal: apitype.OrNil(h.Refusal)}
 	maps.Copy(doc.Headers, cfg.Headers)
 	doc.Event = cfg.Event
@@ -179,7 +181,7 @@ func newHookSecret(s *base.Service, b *fields.Object, workspace, name string) []
 
 func AddWebhook(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.AddWebhookRequest) (*apitype.WebhookSecret, error) {
 	q := &triggers.AddWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
-		Terms: state.WebhookConfig{MaxSize: defaultHookSize}}
+		Terms: state.WebhookConfig{MaxSize: maxHookSize}}
 	if base.ValueOr(req.Event, "") == "" || b.Has("module") || b.Has("target") {
 		q.Terms.Module = b.RequiredString("module", fields.ModuleName, fields.MaxName)
 		q.Terms.Target = b.RequiredString("target", fields.TargetName, fields.MaxName)

@@ -37,7 +37,7 @@ func TestWebhookArguments(t *testing.T) {
 		"whole body as text":                {`,"body":"item"`, `12`, text, 202, `"12"`},
 		"whole body as form":                {`,"body":"item"`, `item=1`, form, 202, `{"type":"dict","items":["item","1"]}`},
 		"header":                            {`,"body":"item","headers":{"count":"X-Count"}`, `[]`, []string{"x-count", "7"}, 202, `[] 7`},
-		"above the default size":            {`,"body":"item","maxSize":2000000`, strings.Repeat("x", base.MaxBody+1), text, 202, ``},
+		"above the API's size":              {`,"body":"item"`, strings.Repeat("x", base.MaxBody+1), text, 202, ``},
 		"forged header":                     {`,"headers":{"count":"X-Count"}`, `{"item":1,"count":2}`, nil, 400, "comes from a header"},
 		"wrong type":                        {"", `{"item":1,"count":"x"}`, nil, 400, "must be a whole number"},
 		"unknown field":                     {"", `{"item":1,"ref":2}`, nil, 400, "--body PARAMETER"},

@@ -21,10 +21,8 @@ func (c *Client) ChangeTrigger(ctx context.Context, verb, workspace, name string
 // ChooseExisting resumes a trigger, and either starts runs for its existing rows or emails, or
 // skips them.
 func (c *Client) ChooseExisting(ctx context.Context, workspace, name string, run bool) error {
-	req := apitype.ResumeTriggerRequest{Existing: &run}
-	req.WorkspaceID = workspace
-	req.Name = name
-	return c.change(ctx, "/api/resume_trigger", req, nil)
+	req := apitype.ChooseExistingRequest{WorkspaceID: workspace, Name: name, StartRuns: run}
+	return c.change(ctx, "/api/choose_existing", req, nil)
 }
 
 // TestTrigger returns what a poll of the trigger would find now.

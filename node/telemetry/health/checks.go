@@ -454,8 +454,8 @@ func (c checker) triggers(r *CheckResult) {
 			case t.Overdue != "":
 				report("overdue", t.Overdue)
 			case t.Existing != nil:
-				remedy = fmt.Sprintf("run them with 'coflux triggers resume %s --existing run%s', or use --existing skip",
-					escape.ShellQuote(name), workspaceFlag(w.Name))
+				command := "coflux triggers resume " + escape.ShellQuote(name) + workspaceFlag(w.Name)
+				remedy = "run them with '" + command + " --existing run', or use --existing skip"
 				report("waiting", "choose whether to run or skip its "+t.Existing.String())
 			}
 		}

@@ -82,6 +82,7 @@ for (const [docs, ...want] of [
   ],
   [{ health: trigger("failing", "refused") }, "failing t triggers: Refused"],
   [{ health: trigger("overdue", "no file") }, "late t triggers: Overdue: no file"],
+  [{ health: trigger("waiting", "2 rows") }, "late t triggers: Waiting: 2 rows"],
   [{ health: check("nodes", "b is offline") }, "health Nodes nodes: b is offline"],
   [{ health: check("backups", "none") }, "advice Backups docs/operating#backup-and-restore: none"],
   [schedule({ paused: true, blocked: "no calendar" }), "paused nightly schedules: Paused"],

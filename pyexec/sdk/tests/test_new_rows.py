@@ -379,7 +379,8 @@ class ExistingRowsTest(NewRowsTestCase):
     def check_history(self, rng: random.Random) -> None:
         """Mixes equal timestamps, large rows and deletions with a choice at a random time."""
         self.reset()
-        ids, ties = count(1), rng.choice([1, 3, 9])
+        ids = count(1)
+        ties = rng.choice([1, 3, 9])
         expected: set[int] = set()
 
         def insert(rows: int) -> None:

@@ -16,7 +16,10 @@ import (
 
 // A deploy waits up to existingTimeout for the polls that count existing items, and checks for them
 // every existingInterval.
-const existingTimeout, existingInterval = 10 * time.Second, 100 * time.Millisecond
+const (
+	existingTimeout  = 10 * time.Second
+	existingInterval = 100 * time.Millisecond
+)
 
 // TriggersResumeOptions implements 'coflux triggers resume'.
 type TriggersResumeOptions struct{ existing *bool }
@@ -58,7 +61,8 @@ func chooseExisting(ctx context.Context, a *cli.App, arg string, run bool) error
 	if run {
 		effect = "starts runs for"
 	}
-	return a.Report(map[string]string{"name": name}, "Trigger '%s' %s its existing items.\n", cli.Printable(name), effect)
+	doc := map[string]string{"name": name}
+	return a.Report(doc, "Trigger '%s' %s its existing items.\n", cli.Printable(name), effect)
 }
 
 // awaitExisting returns the triggers after a deploy, once it is known which have existing items that

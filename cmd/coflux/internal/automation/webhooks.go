@@ -88,7 +88,7 @@ func (o *WebhooksPutOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringArrayVar(&o.headers, "header", nil, "pass the value of a header to a parameter, as `PARAMETER=HEADER`; may be repeated, \"\" = none")
 	f.Var((*human.DurationFlag)(&o.wait), "wait", "respond with the result if the run finishes within this timeout, at most 5m; 0 = respond immediately")
 	f.IntVar(&o.perMinute, "per-minute", 0, "start at most `N` runs per minute, and refuse the rest; 0 = no limit")
-	f.StringVar(&o.maxSize, "max-size", "", "refuse bodies larger than this `SIZE`, at most 25M"+defaultHelp("1M"))
+	f.StringVar(&o.maxSize, "max-size", "", "refuse bodies larger than this `SIZE`, at most 25M"+defaultHelp("25M"))
 	f.StringVar(&o.sender.Preset, "sender", "", "expect the signature and delivery ID of this `SERVICE`: "+strings.Join(webhook.Presets(), ", ")+"; \"\" = none")
 	f.StringVar(&o.sender.Signature, "signature", "", "expect an HMAC-SHA256 of the body, in hex or base64, in this `HEADER`; \"\" = determined by --sender")
 	f.StringVar(&o.sender.ID, "id", "", "read the delivery ID from this `LOCATION`, header:NAME or body:FIELD.FIELD; \"\" = determined by --sender")

@@ -169,5 +169,5 @@ func TestUnhandledFailureInWebUI(t *testing.T) {
 	page.eval(`location.hash = "#/alerts"`)
 	page.awaitText("No alerts")
 	page.typeAndPress("Add the alert", "Name", "ops", "Send to", "workflow:rides/audit")
-	page.awaitText("Added alert ops", "failed, task-failed, retrying, recovered")
+	page.awaitText("Added alert ops", "failed, task-failed, retrying, recovered", "skipped, question")
 }

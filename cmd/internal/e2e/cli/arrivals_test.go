@@ -47,7 +47,8 @@ def page(notification):
 func TestExistingRowsWaitForChoice(t *testing.T) {
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
-	n, database := m.Others(m.Leader())[0], filepath.Join(m.Dir, "shop.db")
+	n := m.Others(m.Leader())[0]
+	database := filepath.Join(m.Dir, "shop.db")
 	sql := func(script string) {
 		t.Helper()
 		const program = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript(sys.argv[2])"
@@ -64,7 +65,8 @@ func TestExistingRowsWaitForChoice(t *testing.T) {
 			for _, run := range page.Value.Runs {
 				got = append(got, strings.Trim(run.Arguments, `{}"id: `)+" "+run.Status)
 			}
-			if slices.Sort(got); !slices.Equal(got, want) {
+			slices.Sort(got)
+			if !slices.Equal(got, want) {
 				return fmt.Sprintf("%s has the runs %q, want %q: %v", workflow, got, want, err)
 			}
 			return ""

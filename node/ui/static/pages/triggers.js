@@ -116,9 +116,13 @@ function Trigger({ workspace, name, trigger: t, failures, initiallyOpen, onChang
   const isPolled = t.source.kind !== "finished";
   const body = { workspaceId: workspace, name };
   const showError = (error) => setProblem(errorMessage(error));
-  const send = (verb, fields = {}) => {
+  const send = (verb) => {
     setProblem("");
-    return postIdempotent(`/api/${verb}_trigger`, { ...body, ...fields }).then(onChange, showError);
+    return postIdempotent(`/api/${verb}_trigger`, body).then(onChange, showError);
+  };
+  const choose = (startRuns) => {
+    setProblem("");
+    return postIdempotent("/api/choose_existing", { ...body, startRuns }).then(onChange, showError);
   };
   const test = () => {
     setProblem("");
@@ -169,13 +173,7 @@ function Trigger({ workspace, name, trigger: t, failures, initiallyOpen, onChang
       ${
         t.existing &&
         !t.paused &&
-        html`
-          <${ExistingChoice}
-            existing=${t.existing}
-            button=${button}
-            onChoose=${(existing) => send("resume", { existing })}
-          />
-        `
+        html`<${ExistingChoice} existing=${t.existing} button=${button} onChoose=${choose} />`
       }
       ${problem && html`<p class="problem" role="alert">${problem}</p>`}
       ${

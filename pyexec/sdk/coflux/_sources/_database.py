@@ -108,7 +108,7 @@ def new_rows(
     timeout: the time after which a poll fails.
     batch: True passes all rows of a poll to one run, as a list; a number limits the list's length.
     existing: whether rows that already exist at the first poll also start runs. By default they
-        wait until you set this, or run `coflux triggers resume --existing`. New rows do not wait.
+        wait until you set this, or choose with `coflux triggers resume`. New rows do not wait.
     requires: tags of the nodes that can reach the database; by default, the workflow's tags.
     secrets: names of secrets to provide to `connect` in os.environ.
     name: same as in `new_files`.

@@ -24,7 +24,7 @@ class SourceTrigger(Trigger):
         direct_choice = existing is None or existing  # nobody can choose for a call in a test
 
         def call(state: dict[str, Any], choice: bool | None = direct_choice) -> list[Any]:
-            position = dict(state.get("position", {}) if _has_record(state) else state)
+            position = dict(state["position"] if _has_record(state) else state)
             record = dict(state["existing"]) if _has_record(state) else {}
             found = poll(position, record, choice)
             state.clear()

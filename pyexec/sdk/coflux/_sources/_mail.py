@@ -56,7 +56,7 @@ def new_mail(
     batch: True passes all emails of a poll to one run, as a list; a number limits the list's
         length.
     existing: whether emails that already exist at the first poll also start runs. By default they
-        wait until you set this, or run `coflux triggers resume --existing`. New emails do not wait.
+        wait until you set this, or choose with `coflux triggers resume`. New emails do not wait.
     requires: tags of the nodes that can reach the server; by default, the workflow's tags.
     secrets: names of secrets to provide to `oauth_token` in os.environ.
     name: same as in `new_files`.

@@ -278,6 +278,20 @@ class RowsTest(unittest.TestCase):
                     drain(position, "orders", existing=existing, **BY_TIME)
             self.assertEqual(drain(state, "orders", **BY_TIME), [7, 8, 9])
 
+    def test_existing_rows_wait_for_a_choice(self) -> None:
+        insert({id: f"2027-03-01 10:00:0{id // 3}.5" for id in range(1, 15)})
+        for new_id, options in ((15, {}), (16, BY_TIME)):
+            orders = new_rows(connect, "orders", max_per_poll=2, **options)
+            state: dict[str, Any] = {}
+            with small_window():
+                self.assertEqual(orders.poll(state, 0), ([], new_id - 1))
+                insert({new_id: f"2027-03-{new_id}"})
+                found = [row["id"] for row in orders.poll(state, new_id - 1)[0]]
+                self.assertEqual(found, [new_id])
+                for _ in range(10):
+                    found += [row["id"] for row in orders.poll(state, True)[0]]
+            self.assertEqual(found, [new_id, *range(1, new_id)])
+
     @unittest.skipIf(SQLITE, "it has no server")
     def test_a_statement_timeout_loses_nothing(self) -> None:
         insert({1: "2027-03-01", 2: "2027-03-02"})
