@@ -364,7 +364,14 @@ func triggerCommands() []cli.Command {
 		{Name: "triggers test", Args: "TRIGGER", Short: "Show what a trigger would find now, without starting anything", Min: 1, Max: 1, Run: automation.TryTrigger},
 		{Name: "triggers poll", Args: "TRIGGER", Short: "Poll a trigger now, and start runs for what it finds", Min: 1, Max: 1, Run: automation.ChangeTriggers("look", "Requested a poll of")},
 		{Name: "triggers pause", Args: "TRIGGER...", Short: "Pause triggers, so that they neither poll nor start runs", Min: 1, Max: -1, Run: automation.ChangeTriggers("pause", "Paused")},
-		{Name: "triggers resume", Args: "TRIGGER...", Short: "Resume triggers that are paused", Min: 1, Max: -1, Run: automation.ChangeTriggers("resume", "Resumed")},
+		{
+			Name:  "triggers resume",
+			Args:  "TRIGGER...",
+			Short: "Resume triggers, or choose what happens to their existing items",
+			Min:   1,
+			Max:   -1,
+			Make:  func() cli.Options { return &automation.TriggersResumeOptions{} },
+		},
 		{Name: "triggers forget", Args: "TRIGGER", Short: "Clear the state of a trigger, so that it treats everything as new", Long: automation.TriggersClearStateHelp, Min: 1, Max: 1,
 			Run: automation.ChangeTriggers("forget", "Cleared the state of")},
 	}

@@ -130,7 +130,7 @@ func fieldRefusalsFixture(t *testing.T) (*apitest.MemoryNode, *api.Server, apite
 	m.Register(fixtures["workspaceId"].(string), fixtures["module"].(string), map[string]apitype.Definition{
 		fixtures["target"].(string): {
 			Parameters: []apitype.Parameter{{Name: "x", Optional: true}},
-			Trigger:    json.RawMessage(`{"kind":"function","what":["shop"],"every":1000}`),
+			Trigger:    json.RawMessage(`{"kind":"function","what":["new_rows(shop)"],"every":1000}`),
 		},
 	})
 	return m, s, fixtures

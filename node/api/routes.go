@@ -254,6 +254,8 @@ var Sections = []section{
 			"pause a trigger, so that it starts no runs"),
 		action("/api/resume_trigger", base.PermSubmit, automation.ResumeTrigger,
 			"resume a paused trigger"),
+		action("/api/choose_existing", base.PermSubmit, automation.ChooseExisting,
+			"resume a trigger, and run or skip the rows or emails that its first poll has found"),
 		action("/api/forget_trigger", base.PermSubmit, automation.ForgetTrigger,
 			"clear the state of a trigger, so that it treats everything as new").
 			withNotes("Trigger events that have not started a run yet are dropped."),

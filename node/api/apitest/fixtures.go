@@ -62,7 +62,9 @@ func (m *MemoryNode) Populate(workspace, word string) FieldValues {
 		m.Mu.Unlock()
 	}
 	openSession(session, "n-"+workspace)
-	m.Register(w, module, map[string]apitype.Definition{word + "_flow": {Instruction: Ptr(word), Requires: tags, Trigger: json.RawMessage(`{"kind":"function","what":["` + word + `"],"every":1000}`)}})
+	trigger := json.RawMessage(`{"kind":"function","what":["new_rows(` + word + `)"],"every":1000}`)
+	flow := apitype.Definition{Instruction: Ptr(word), Requires: tags, Trigger: trigger}
+	m.Register(w, module, map[string]apitype.Definition{word + "_flow": flow})
 
 	argument := stringValue("argument")
 	argument.References = []state.Reference{{Kind: "fragment", Format: "bytes", BlobKey: blob.KeyOf([]byte("content of " + workspace))}}
@@ -267,7 +269,8 @@ func (b *RequestBuilder) Fields(all []Field) map[string]any {
 
 // MinimalValue returns a minimal value that satisfies schema.
 func (b *RequestBuilder) MinimalValue(name string, schema Object) any {
-	if name == "name" && strings.HasSuffix(b.Route.Path, "_trigger") { // a trigger is named after its workflow
+	isTrigger := strings.HasSuffix(b.Route.Path, "_trigger") || b.Route.Path == "/api/choose_existing"
+	if name == "name" && isTrigger { // a trigger is named after its workflow
 		name = "workflow"
 	}
 	if name == "runId" && (b.Route.Path == "/api/submit_calls" || b.Route.Path == "/api/close_connection") {
