@@ -125,7 +125,7 @@ func matchRenames(d *core.Decision, added, dropped []*state.Schedule) scheduleRe
 	// The other pairs are guesses, so a pause applies to every candidate.
 	for _, s := range added {
 		for _, old := range r.unmatched {
-			if old.Paused && mayBeEdit(s, old) {
+			if old.Paused && (mayBeEdit(s, old) || mayHaveRenamedWorkflow(s, old)) {
 				r.pausedLike[s.Name] = old
 			}
 		}
@@ -140,6 +140,11 @@ func matchRenames(d *core.Decision, added, dropped []*state.Schedule) scheduleRe
 // mayBeEdit reports whether two schedules with different names can be versions of one declaration.
 func mayBeEdit(a, b *state.Schedule) bool {
 	return a.Plan.Target == b.Plan.Target && (!hasGivenName(a) || !hasGivenName(b))
+}
+
+// mayHaveRenamedWorkflow reports whether two schedules differ only in their workflows.
+func mayHaveRenamedWorkflow(a, b *state.Schedule) bool {
+	return a.Plan.Target != b.Plan.Target && sameTiming(a.Plan, b.Plan) && sameArguments(a.Plan, b.Plan)
 }
 
 // hasGivenName reports whether the code has chosen the name of a declared schedule.

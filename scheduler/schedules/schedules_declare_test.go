@@ -128,3 +128,21 @@ func TestRenamedScheduleKeepsItsQueue(t *testing.T) {
 		t.Errorf("runs = %q after the first has finished", got)
 	}
 }
+
+func TestRenamedWorkflowKeepsPause(t *testing.T) {
+	t.Parallel()
+	r, w := rig.NewScheduleRig(t, state.Plan{Cron: "@yearly"})
+	declare(r, w, "13", state.Plan{})
+	r.OK(&schedules.PauseSchedule{Workspace: w, Name: "m/flow"})
+	workflows := []core.WorkflowDefinition{
+		{Name: "renamed", Definition: []byte("{}"), Schedule: &state.Plan{Cron: "0 13 * * *"}},
+		{Name: "unrelated", Definition: []byte("{}"), Schedule: &state.Plan{Cron: "0 14 * * *"}},
+	}
+	modules := []core.ModuleManifest{{Module: "m", Workflows: workflows}}
+	r.OK(&deployments.RegisterManifests{Workspace: w, Modules: modules})
+	for name, want := range map[string]bool{"m/renamed": true, "m/unrelated": false} {
+		if got := r.Store.View().Schedule(w, name).Paused; got != want {
+			t.Errorf("%s: paused is %t", name, got)
+		}
+	}
+}

@@ -168,7 +168,7 @@ func (r *redeclaration) guessRenames() error {
 	for _, current := range []bool{true, false} {
 		for minSimilarity := sameInputAndTarget; minSimilarity > dissimilar; minSimilarity-- {
 			for _, t := range added {
-				if guesses[t.Name()] != "" {
+				if guesses[t.Name()] != "" || r.from[t.Name()] != nil {
 					continue
 				}
 				i := slices.IndexFunc(others, func(other *state.Trigger) bool {
@@ -177,24 +177,33 @@ func (r *redeclaration) guessRenames() error {
 				if i < 0 {
 					continue
 				}
-				if guesses[t.Name()] = others[i].Name(); r.CarryOver {
+				if r.CarryOver || r.isRenamed(t, others[i]) {
 					r.from[t.Name()] = others[i]
 				} else {
+					guesses[t.Name()] = others[i].Name()
 					t.PossiblePredecessor = others[i].Name()
 				}
 				others = slices.Delete(others, i, i+1)
 			}
 		}
 	}
-	if len(guesses) == 0 || !r.ConfirmRenames || r.CarryOver {
+	if len(guesses) == 0 || !r.ConfirmRenames {
 		return nil
 	}
 	var pairs []string
 	for _, name := range slices.Sorted(maps.Keys(guesses)) {
 		pairs = append(pairs, guesses[name]+" to "+name)
 	}
-	return &core.Error{Code: CodeTriggerRenamed, Message: "triggers appear to have been renamed: " + strings.Join(pairs, ", "), Details: guesses,
+	return &core.Error{Code: CodeTriggerRenamed, Message: "triggers may have been renamed: " + strings.Join(pairs, ", "), Details: guesses,
 		Hint: "repeat the request with carryOver to keep their state, or without confirmRenames to start them with no state"}
+}
+
+// isRenamed reports whether t takes over the state of a similar trigger without a decision. That one
+// must disappear as t appears. The cursor of an unrelated function could make t skip events, whereas a
+// record of files applies only to those files.
+func (r *redeclaration) isRenamed(t, other *state.Trigger) bool {
+	isRemovedNow := !other.Removed && r.updatedTrigger(other).Removed
+	return isRemovedNow && (r.similarity(t, other) > sameKind || t.Source.Kind == state.SourceFiles)
 }
 
 func latestRun(t *state.Trigger) int64 {

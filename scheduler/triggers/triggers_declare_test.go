@@ -160,6 +160,7 @@ func TestTriggerRenameDetection(t *testing.T) {
 	}{
 		{triggers{"m/a": files("/x/*")}, triggers{"m/b": files("/x/*")}, map[string]string{"m/b": "m/a"}},
 		{triggers{"m/a": files("/x/*.csv")}, triggers{"m/b": files("/x/**")}, map[string]string{"m/b": "m/a"}},
+		{triggers{"m/a": function("f")}, triggers{"m/b": function("f")}, map[string]string{"m/b": "m/a"}},
 		{triggers{"m/a": function("f")}, triggers{"m/b": function("g")}, map[string]string{"m/b": "m/a"}},
 		{triggers{"m/a": files("/x/*"), "m/b": files("/x/*")}, triggers{"n/b": files("/x/*"), "n/a": files("/x/*")}, map[string]string{"n/a": "m/a", "n/b": "m/b"}},
 		{triggers{"m/a": files("/x/*")}, triggers{"m/b": files("/y/*")}, nil},
@@ -173,9 +174,18 @@ func TestTriggerRenameDetection(t *testing.T) {
 		}
 		q := r.deployment(c.after)
 		q.ConfirmRenames = true
-		var got map[string]string
-		if err := r.Step(q)[0].Err; err != nil {
+		got := map[string]string{}
+		err := r.Step(q)[0].Err
+		if err != nil {
 			got = err.Details
+		}
+		for old := range r.Store.View().Triggers(r.w) {
+			if old.Successor != "" {
+				got[old.Successor] = old.Name()
+			}
+		}
+		if isOtherFunction := slices.Equal(c.after["m/b"].What, []string{"g"}); (err != nil) != isOtherFunction {
+			t.Errorf("%v to %v: only another function needs a decision, got %v", c.before, c.after, err)
 		}
 		if !maps.Equal(got, c.want) {
 			t.Errorf("%v to %v: got renames %v, want %v", c.before, c.after, got, c.want)
@@ -190,13 +200,14 @@ func TestCarryOverAndRollback(t *testing.T) {
 	r.commitPoll("m/a", "1")
 	r.OK(&triggers.PauseTrigger{Workspace: r.w, Name: "m/a"})
 	q := r.deployment(map[string]state.Source{"m/b": rig.DropSource})
-	q.CarryOver = true
 	r.deploy(q)
 	r.wantState("m/b=1,paused")
 	r.commitPoll("m/b", "2")
 	r.deploy(r.deployment(map[string]state.Source{"m/a": rig.DropSource}))
 	r.wantState("m/a=2,paused")
 
+	unrelated := state.Source{Kind: state.SourceFunction, What: []string{"f"}, Every: 1000}
+	r.deploy(r.deployment(map[string]state.Source{"m/other": unrelated}))
 	r.deploy(r.deployment(map[string]state.Source{"m/c": rig.DropSource}))
 	if r.wantState("m/c="); r.trigger("m/c").PossiblePredecessor != "m/a" {
 		t.Errorf("PossiblePredecessor is %q", r.trigger("m/c").PossiblePredecessor)

@@ -122,7 +122,6 @@ func TestSettingsInBrowser(t *testing.T) {
 	page.answerDialogs(true)
 	page.typeAndPress("Roll back shop to version 1")
 	page.awaitText("New runs use version 3 of shop", "Schedule resumed: shop/yearly", "Trigger renamed: shop/later to shop/follow")
-	page.awaitQuestion("shop/follow appears to be shop/later")
 	page.checkLayouts("deployments")
 
 	open("secrets", "No secrets")
