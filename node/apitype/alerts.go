@@ -27,13 +27,13 @@ type Tested struct {
 
 // CreateAlertRequest is the body of POST /api/create_alert.
 type CreateAlertRequest struct {
-	WorkspaceID string   `json:"workspaceId,omitempty" check:"text"` // omit for an alert that applies to all workspaces
+	WorkspaceID string   `json:"workspaceId,omitempty" check:"text" filter:"true"` // omit for an alert that applies to all workspaces
 	Name        string   `json:"name" check:"text"`
-	Workflow    string   `json:"workflow,omitempty" check:"workflow,200"` // module/target; omit for all
-	On          []string `json:"on,omitzero"`                             // omit for all except disk-forecast and alive: failed, task-failed, retrying, recovered, missed, skipped, not-started, not-finished, question, quota, pool, node, disk, disk-forecast, alive
-	After       int64    `json:"after,omitempty" check:"millis"`          // how long the condition must last, ms; omit for the default
-	To          string   `json:"to" check:"longtext,4096"`                // destination of notifications; 'coflux help alerts create' lists the formats
-	RemindMs    int64    `json:"remindMs,omitempty" check:"millis"`       // report a repeated failure only this often, with a count; omit to send each
+	Workflow    string   `json:"workflow,omitempty" check:"workflow,200" filter:"true"` // module/target; omit for all
+	On          []string `json:"on,omitzero"`                                           // omit for all except disk-forecast and alive: failed, task-failed, retrying, recovered, missed, skipped, not-started, not-finished, question, quota, pool, node, disk, disk-forecast, alive
+	After       int64    `json:"after,omitempty" check:"millis"`                        // how long the condition must last, ms; omit for the default
+	To          string   `json:"to" check:"longtext,4096"`                              // destination of notifications; 'coflux help alerts create' lists the formats
+	RemindMs    int64    `json:"remindMs,omitempty" check:"millis"`                     // report a repeated failure only this often, with a count; omit to send each
 	Idempotent
 }
 

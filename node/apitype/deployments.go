@@ -203,7 +203,8 @@ type DeployRequest struct {
 	Idempotent
 }
 
-// RenameOptions controls what happens if a trigger in the new version appears to have been renamed.
+// RenameOptions controls what happens if a trigger in the new version may have been renamed. One that
+// clearly is keeps its state.
 type RenameOptions struct {
 	ConfirmRenames bool `json:"confirmRenames,omitempty"` // if a trigger appears renamed, refuse with trigger_renamed; the details map new names to old ones
 	CarryOver      bool `json:"carryOver,omitempty"`      // if a trigger appears renamed, carry over the old trigger's state and paused status

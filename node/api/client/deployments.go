@@ -40,7 +40,7 @@ type Deploy struct {
 }
 
 // Renames controls what happens if a trigger in a new version appears to be an existing trigger
-// under another name. By default it starts without state.
+// under another name. By default it starts without state, unless the rename is clear.
 type Renames struct {
 	// Confirm refuses the version with CodeTriggerRenamed. The details map new names to old ones.
 	Confirm bool
