@@ -1,9 +1,7 @@
 package workflows
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -11,14 +9,14 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
-	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
 // repeats holds the values that have succeeded or are in progress in other backfills.
 type repeats struct {
 	backfills map[string]string // by the canonical JSON of a value
-	isUnsure  bool              // one of those backfills has a masked argument, which may differ
+	isUnsure  bool              // one of those backfills has a hidden argument, which may differ
 }
 
 // findRepeats returns the values for which other backfills make the same calls as r. It returns none
@@ -44,7 +42,7 @@ func findRepeats(
 		if err != nil {
 			return nil, fmt.Errorf("failed to get the runs of backfill %s: %w", name, err)
 		}
-		if slices.ContainsFunc(other.Arguments, func(v client.Value) bool { return v.Masked }) {
+		if slices.ContainsFunc(other.Arguments, isHidden) {
 			found.isUnsure = true
 		}
 		for _, entry := range runs.Value.Entries {
@@ -108,12 +106,15 @@ func hasSameArguments(
 		if i < len(stored) {
 			other = stored[i]
 		}
-		if p.Name != each && !other.Masked && !isSameArgument(given, p, other) {
+		if p.Name != each && !isHidden(other) && !isSameArgument(given, p, other) {
 			return false
 		}
 	}
 	return true
 }
+
+// isHidden reports whether the document of a backfill lacks the content of an argument.
+func isHidden(v client.Value) bool { return v.Masked || v.Key != "" }
 
 // defaultArgument stands for an omitted argument, whose default Python fills in.
 const defaultArgument = `{"type":"default"}`
@@ -126,22 +127,13 @@ func isSameArgument(given string, p client.Parameter, stored client.Value) bool 
 	if given == "" && p.Default != nil {
 		given = *p.Default
 	}
-	bound, err := bind.FromJSON([]byte(given))
-	if err != nil {
-		return false
-	}
-	if stored.Key != "" {
-		return stored.Key == fmt.Sprintf("%x", sha256.Sum256(bound.Text))
-	}
-	return canonicalJSON(bound.Text) == canonicalJSON(stored.Data)
+	plain, err := new(render.Renderer).Render(stored.Data)
+	return err == nil && given != "" && canonicalJSON([]byte(given)) == canonicalJSON([]byte(plain))
 }
 
 // canonicalJSON removes the differences in spacing and escaping from valid JSON. Numbers keep their text.
 func canonicalJSON(text []byte) string {
-	var value any
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	_ = decoder.Decode(&value)
+	value, _ := render.Decode(text)
 	canonical, _ := json.Marshal(value)
 	return string(canonical)
 }
