@@ -124,7 +124,7 @@ func (f *firing) startValue(n int) error {
 	}
 	f.ValueRuns = append(f.ValueRuns, make([]string, max(0, n+1-len(f.ValueRuns)))...)
 	f.ValueRuns[n], f.RunIndexes, f.changed = run, append(f.RunIndexes, n), true
-	// A backfill in which the same time has failed follows this run, so that a retry does not repeat it.
+	// A backfill in which the same value has failed follows this run, so that a retry does not repeat it.
 	for _, other := range otherBackfills(f.Decision, &f.Schedule) {
 		m := slices.Index(other.Plan.Each.Values, each.Values[n])
 		if slices.Contains(other.Failed, m) && replacesRunsOf(&f.Schedule, other) {
@@ -134,17 +134,37 @@ func (f *firing) startValue(n int) error {
 	return nil
 }
 
-// otherBackfills returns the other backfills of the schedule whose times s runs.
+// otherBackfills returns the other backfills that make the same calls as s for the same values.
 func otherBackfills(d *core.Decision, s *state.Schedule) (others []*state.Schedule) {
-	if s.Plan.Each.Schedule == "" {
-		return nil
-	}
 	for other := range d.Schedules(s.Workspace) {
-		if each := other.Plan.Each; each != nil && each.Schedule == s.Plan.Each.Schedule && other.Name != s.Name {
+		if other.Name != s.Name && MakeSameCalls(&other.Plan, &s.Plan) {
 			others = append(others, other)
 		}
 	}
 	return others
+}
+
+// MakeSameCalls reports whether a is a backfill that differs from the backfill b only in its values.
+func MakeSameCalls(a, b *state.Plan) bool {
+	if a.Each == nil || a.Each.Schedule != b.Each.Schedule {
+		return false
+	}
+	if a.Each.Schedule != "" {
+		return true
+	}
+	if a.Module != b.Module || a.Target != b.Target || a.Each.Name != b.Each.Name {
+		return false
+	}
+	if len(a.Arguments) != len(b.Arguments) {
+		return false
+	}
+	for i, argument := range a.Arguments {
+		isEqual := bytes.Equal(argument.Data, b.Arguments[i].Data) && argument.BlobKey == b.Arguments[i].BlobKey
+		if i != a.Each.Index && !isEqual {
+			return false
+		}
+	}
+	return true
 }
 
 // replacesRunsOf reports whether the runs of backfill a refresh everything that those of b do.
@@ -186,7 +206,7 @@ func ReopenBackfillValue(d *core.Decision, run *state.Run) {
 }
 
 // retryFailed queues each value whose run has failed, unless another backfill has
-// yet to finish that time.
+// yet to finish that value.
 func (f *firing) retryFailed() error {
 	if len(f.Failed) == 0 {
 		return core.Refuse(core.CodeBadRequest, "no run of %s has failed", f.Name)
@@ -195,7 +215,8 @@ func (f *firing) retryFailed() error {
 		for _, n := range f.Failed {
 			m := slices.Index(other.Plan.Each.Values, f.Plan.Each.Values[n])
 			if m >= other.Started || slices.Contains(other.Waiting, int64(m)) || slices.Contains(other.RunIndexes, m) {
-				return core.Refuse(core.CodeBadRequest, "backfill %s has yet to finish a time that has failed in %s: wait for it, resume it if it is paused, or delete it", other.Name, f.Name)
+				return core.Refuse(core.CodeBadRequest, "backfill %s has yet to finish a value that has failed in %s: "+
+					"wait for it, resume it if it is paused, or delete it", other.Name, f.Name)
 			}
 		}
 	}

@@ -140,6 +140,22 @@ func TestBackfillFollowsAnotherBackfill(t *testing.T) {
 }
 
 // The cause of the failure may have been wrong data, which the failed run has cached.
+// A value that has failed in one backfill, and succeeded in its extension, is not retried.
+func TestBackfillOfValuesFollowsItsExtension(t *testing.T) {
+	t.Parallel()
+	r, w := rig.NewScheduleRig(t, rig.BackfillPlan(func(p *state.Plan) { p.Each.Values = p.Each.Values[:1] }))
+	row := func(name string) *state.Schedule { return r.Store.View().Schedule(w, name) }
+	r.OK(rig.Failure(row("s").Runs[0]+":1:1", "no"))
+	r.Drain()
+	r.OK(&schedules.PutSchedule{Workspace: w, Name: "extended", Create: true, Plan: row("s").Plan})
+	r.Drain()
+	r.OK(rig.ReportValue("S1", row("extended").Runs[0]+":1:1", "1"))
+	r.Drain()
+	if s := row("s"); len(s.Failed)+len(s.Runs) > 0 {
+		t.Errorf("the first backfill has not taken over the success: %+v", s)
+	}
+}
+
 func TestRetryOfBackfillRefreshesAgain(t *testing.T) {
 	t.Parallel()
 	r, w := rig.NewScheduleRig(t, rig.BackfillPlan(func(p *state.Plan) { p.Each.Values, p.Refresh = p.Each.Values[:1], &state.Refresh{} }))

@@ -57,7 +57,7 @@ func FailedRunsOfOthers(v *state.View, workspace string, p *state.Plan) (runs []
 		indexes[value] = n
 	}
 	for other := range v.Schedules(workspace) {
-		if !differsOnlyInValues(&other.Plan, p) {
+		if !schedules.MakeSameCalls(&other.Plan, p) {
 			continue
 		}
 		for _, m := range slices.Concat(other.Failed, other.RunIndexes) {
@@ -68,16 +68,4 @@ func FailedRunsOfOthers(v *state.View, workspace string, p *state.Plan) (runs []
 		}
 	}
 	return runs
-}
-
-func differsOnlyInValues(a, b *state.Plan) bool {
-	if a.Each == nil || a.Each.Schedule != "" || a.Module != b.Module || a.Target != b.Target || a.Each.Name != b.Each.Name || len(a.Arguments) != len(b.Arguments) {
-		return false
-	}
-	for i := range a.Arguments {
-		if i != a.Each.Index && (!bytes.Equal(a.Arguments[i].Data, b.Arguments[i].Data) || a.Arguments[i].BlobKey != b.Arguments[i].BlobKey) {
-			return false
-		}
-	}
-	return true
 }
