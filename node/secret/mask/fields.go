@@ -23,7 +23,8 @@ var (
 
 	// urlUser matches the user and password of a URL. It is more lenient than url.Parse, as drivers
 	// are: they accept several hosts, a prefix such as "jdbc:", and unescaped characters.
-	urlUser = regexp.MustCompile(`://([^\s:/@]*)(?::([^\s@]*(?:@[^\s@/?]*)*))?@`)
+	urlUser    = regexp.MustCompile(`://([^\s:/@]*)(?::([^\s@]*(?:@[^\s@/?]*)*))?@`)
+	webhookURL = regexp.MustCompile(`^https?://[^\s?]*hook[^\s?]*/([\w-]{20,})/?(?:\?\S*)?\s*$`)
 	// portAndPath matches what follows the host in a URL that has "@" in its path or query.
 	portAndPath = regexp.MustCompile(`^\d+[/?;]`)
 	// driverUser matches Oracle's user/password@host and MySQL's user:password@tcp(host).
@@ -44,7 +45,7 @@ func Credentials(text string) []string {
 	if document, ok := decodeDocument(text); ok {
 		found = jsonCredentials("", document)
 	} else {
-		found = append(userCredentials(text), settingCredentials(text)...)
+		found = slices.Concat(userCredentials(text), settingCredentials(text), webhookTokens(text))
 	}
 	return slices.DeleteFunc(found, func(credential string) bool { return credential == "" })
 }
@@ -127,6 +128,16 @@ func userCredentials(text string) (found []string) {
 		found = append(found, strings.Trim(match[1]+match[2], `"`))
 	}
 	return found
+}
+
+// webhookTokens returns the last segment of the URL of a webhook, such as one of Slack or Discord. Errors
+// of HTTP clients show the path on its own.
+func webhookTokens(text string) []string {
+	match := webhookURL.FindStringSubmatch(text)
+	if match == nil {
+		return nil
+	}
+	return match[1:]
 }
 
 // settingCredentials returns the credentials among the NAME=VALUE pairs of a connection string or

@@ -32,6 +32,7 @@ func TestOnlyCredentialsInsideSecretsAreMasked(t *testing.T) {
 		{`host=db password='it\'s a secret' dbname=warehouse`, "it's a secret", "warehouse"},
 		{"host=db password=hunter2hunter2 dbname=warehouse", "hunter2hunter2", "dbname=warehouse"},
 		{"cache:6380,password=hunter2hunter2=,ssl=True", "hunter2hunter2=", "cache:6380"},
+		{"https://hooks.example.com/T0/B0/a1b2c3d4e5f6a7b8c9d0e1f2", "a1b2c3d4e5f6a7b8c9d0e1f2", "hooks.example.com"},
 		{"reporting/hunter2hunter2@db:1521/warehouse", "hunter2hunter2", "reporting warehouse"},
 		{"reporting:hunter2hunter2@tcp(db)/warehouse", "hunter2hunter2", "reporting warehouse"},
 	} {

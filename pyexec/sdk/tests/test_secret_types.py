@@ -1,6 +1,7 @@
 """Parameters with pydantic's secret types."""
 
 import dataclasses
+import traceback
 import typing
 import unittest
 
@@ -48,6 +49,12 @@ class SecretTypesTest(unittest.TestCase):
             with self.subTest(annotation):
                 converted = _conversion.convert("login", function(annotation), [value])
                 self.assertEqual(converted, [expected])
+
+    def test_errors_do_not_quote_the_value(self):
+        model = pydantic.create_model("Login", user=(str, ...), key=(pydantic.SecretStr, ...))
+        with self.assertRaisesRegex(TypeError, r"user \(missing\)") as raised:
+            _conversion.convert("login", function(model), [{"key": "hunter2"}])
+        self.assertNotIn("hunter2", "".join(traceback.format_exception(raised.exception, limit=0)))
 
     def test_digits_on_the_command_line_stay_text(self):
         schemas = _schemas.schemas(function(pydantic.SecretStr))

@@ -86,6 +86,13 @@ def convert(
             ):
                 raise TypeError(f"the file for '{name}' cannot be used: {exc}") from exc
             type_name = annotation.__name__ if isinstance(annotation, type) else annotation
+            from coflux._signatures import _secret_types
+
+            if name in _secret_types.paths(fn):  # the value and the message could reveal a secret
+                raise TypeError(
+                    f"{function}() was given a value for '{name}' that cannot be converted to"
+                    f" {type_name}: {_secret_types.describe_error(exc)}"
+                ) from None
             raise TypeError(
                 f"{function}() was given {arguments[index]!r} for '{name}', which cannot be"
                 f" converted to {type_name}: {exc}"

@@ -37,6 +37,14 @@ def paths(fn: Any) -> dict[str, list[_Path]]:
     return {name: secret_paths for name, secret_paths in found.items() if secret_paths}
 
 
+def describe_error(exc: Exception) -> str:
+    """Describes a failed conversion without the value, which messages often quote."""
+    if not isinstance(exc, sys.modules["pydantic"].ValidationError):
+        return type(exc).__name__
+    errors = exc.errors()
+    return ", ".join(f"{'.'.join(map(str, error['loc']))} ({error['type']})" for error in errors)
+
+
 def _find(annotation: Any, enclosing: tuple[str, ...]) -> list[_Path]:
     if not _has_secret(annotation):
         return []
