@@ -83,6 +83,7 @@ func (o *activationOptions) confirmKeyChanges(a *cli.App, changed map[string]str
 	for _, function := range functions {
 		a.Logf("warning: %s, so the effects that are recorded under the old keys can run again", changed[function])
 	}
+	a.Logf("To prevent that, first record them under the new keys with 'coflux once record'.")
 	flag := "--change-key " + escape.ShellQuote(strings.Join(functions, ","))
 	return a.ConfirmWithFlag("change these keys", flag, o.yes)
 }

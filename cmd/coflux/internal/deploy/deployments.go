@@ -262,7 +262,7 @@ func (o *RollbackOptions) rollBack(ctx context.Context, a *cli.App, c *client.Cl
 			d.Version,
 			name,
 		)
-		if err := a.ConfirmWithFlag("undo the rollback", "--to VERSION", false); err != nil {
+		if err := a.ConfirmWithFlag("undo the rollback", "--to "+strconv.Itoa(d.Version-1), false); err != nil {
 			return rolledBack{}, err
 		}
 	}

@@ -26,7 +26,7 @@ var (
 	// shortCredentialName matches the names of credentials that can be too short for a secret.
 	shortCredentialName    = regexp.MustCompile(`(?i)(PASS|PWD|(^|_)PIN|PASSWORD_?\d+)$`)
 	possibleCredentialName = regexp.MustCompile(`(?i)(KEY|PASS|PASSWORD|SECRET|TOKEN|CREDENTIAL|` +
-		`SALT|DSN|WEBHOOK)S?\d*(_|$)|(^|_)(PAT|JWT|AUTH|AUTHORIZATION|COOKIE|LICENSE)(_?\d+|_HEADERS?)?$`)
+		`SALT|DSN|WEBHOOK)S?\d*(_|$)|(^|_)(PAT|JWT|AUTH|AUTHORIZATION|COOKIE|LICENSE|LOGIN)(_?\d+|_HEADERS?)?$`)
 	possibleCredentialValue = regexp.MustCompile(`(?i)PRIVATE KEY|(password|pwd|key|secret|token|signature|sig)=|` +
 		`\b(bearer|basic|token) \S{8,}$`)
 )

@@ -31,7 +31,7 @@ func confirmLowerLimits(ctx context.Context, a *cli.App, c *client.Client, chang
 			return fmt.Errorf("failed to count the runs of workspace %s: %w", record.Name, err)
 		}
 		if flag != "" {
-			a.Logf("warning: workspace %s has runs beyond the new %s", record.Name, flag)
+			a.Logf("warning: workspace %s may have runs beyond the new %s", record.Name, flag)
 			deletes = true
 		}
 	}
@@ -52,14 +52,18 @@ func exceededLimit(
 		current.KeepRuns = *cmp.Or(own.KeepRuns, &current.KeepRuns)
 	}
 	lowers := func(limit *int64, current int64) bool { return limit != nil && *limit < current }
-	if lowers(change.KeepBytes, current.KeepBytes) && record.Bytes > *change.KeepBytes {
-		return "--keep-bytes", nil
-	}
 	query := client.RunQuery{
 		Statuses: []string{"completed", "failed", "cancelled"},
 		Workflow: change.Workflow,
 		Limit:    1,
 		Count:    true,
+	}
+	if lowers(change.KeepBytes, current.KeepBytes) {
+		page, err := c.Runs(ctx, workspace, query)
+		hasUnknownSizes := page.Value.Total == nil || *page.Value.Total > record.Runs // not yet archived
+		if err != nil || hasUnknownSizes || record.Bytes > *change.KeepBytes {
+			return "--keep-bytes", err
+		}
 	}
 	if lowers(change.KeepRuns, current.KeepRuns) {
 		page, err := c.Runs(ctx, workspace, query)

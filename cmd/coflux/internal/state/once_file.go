@@ -19,6 +19,7 @@ var (
 	valueColumnTitle  = regexp.MustCompile(`(?i)^(value|result)s?$`)
 	statusColumnTitle = regexp.MustCompile(`(?i)^([a-z]+[ _])*(status|state|outcome)$`)
 	failedStatus      = regexp.MustCompile(`(?i)^(fail|error|declin|den[iy]|reject|cancel|void|expire|pending|unpaid|incomplete)`)
+	inlineComment     = regexp.MustCompile(`\s(#|//|--)\s`)
 	hexIDLikeFloat    = regexp.MustCompile(`^\d+[eE]\d+$`)
 )
 
@@ -60,6 +61,7 @@ func (f onceFile) parse(text string) (keys []client.RecordedOnceKey, skipped []s
 		rows = rows[:last]
 	}
 	lines := map[string]int{}
+	seen := map[string]client.RecordedOnceKey{}
 	if err := f.checkStatuses(table.Header, rows); err != nil {
 		return nil, nil, err
 	}
@@ -68,8 +70,12 @@ func (f onceFile) parse(text string) (keys []client.RecordedOnceKey, skipped []s
 		if err != nil {
 			return nil, nil, fmt.Errorf("line %d: %w", row.Line, err)
 		}
+		if earlier, ok := seen[entry.Key]; ok && earlier == entry {
+			continue
+		}
+		seen[entry.Key] = entry
 		if lines[entry.Key] > 0 {
-			return nil, nil, fmt.Errorf("line %d: the key %q is also in line %d", row.Line, entry.Key, lines[entry.Key])
+			return nil, nil, fmt.Errorf("line %d: the key %q has another value in line %d", row.Line, entry.Key, lines[entry.Key])
 		}
 		lines[entry.Key] = row.Line
 		keys = append(keys, entry)
@@ -145,6 +151,8 @@ func (f onceFile) parseRow(row csvtable.Row, columns onceColumns) (entry client.
 		)
 	case key == "":
 		err = errors.New("the key is empty")
+	case inlineComment.MatchString(key):
+		err = fmt.Errorf("%q may end with a comment: move that to its own line, or pass the key as an argument", key)
 	case roundingErr != nil:
 		err = roundingErr
 	case value != "":

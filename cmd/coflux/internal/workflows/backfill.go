@@ -24,7 +24,7 @@ const BackfillHelp = `
 The mesh starts the runs, so the backfill continues after this command exits. The command shows the
 progress; repeat it to resume watching. If all runs have finished and some failed, it reruns the
 failed runs. A durable run resumes, as with 'coflux runs rerun'. The command leaves out the values that
-have succeeded or are in progress in another backfill with the same arguments. --yes runs them again.
+have succeeded or are unfinished in another backfill with the same arguments. --yes runs them again.
 
   coflux backfill shop.flows/day --each day=2026-01-01..2026-01-31 --at-most 4
   coflux backfill shop.flows/report 2026 --each region=eu,us,asia
@@ -139,11 +139,13 @@ func (o *BackfillOptions) Run(ctx context.Context, a *cli.App, args []string) er
 			return err
 		}
 	}
-	if !o.yes {
-		repeats, err := findRepeats(ctx, c, r, parameters, argument)
-		if err != nil {
-			return err
-		}
+	repeats, err := findRepeats(ctx, c, r, parameters, argument)
+	if err != nil {
+		return err
+	}
+	if repeats.own != nil {
+		each["values"] = repeats.existingValues(encoded, o.name == "")
+	} else if !o.yes {
 		if each["values"], err = repeats.selectValues(a, encoded, refresh != nil); err != nil {
 			return err
 		}

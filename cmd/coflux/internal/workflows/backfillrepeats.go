@@ -17,10 +17,10 @@ import (
 type repeats struct {
 	backfills map[string]string // by the canonical JSON of a value
 	isUnsure  bool              // one of those backfills has a hidden argument, which may differ
+	own       map[string]bool   // the values of the requested backfill; nil unless it exists already
 }
 
-// findRepeats returns the values for which other backfills make the same calls as r. It returns none
-// if r exists already, because the command then continues that backfill.
+// findRepeats returns the values for which backfills make the same calls as r.
 func findRepeats(
 	ctx context.Context, c *client.Client, r client.ScheduleRequest, parameters []client.Parameter, argument string,
 ) (*repeats, error) {
@@ -30,12 +30,12 @@ func findRepeats(
 	}
 	found := &repeats{backfills: map[string]string{}}
 	if _, exists := doc.Value[r.Name]; exists {
-		return found, nil
+		found.own = map[string]bool{}
 	}
 	for name, other := range doc.Value {
 		isRelated := other.Each != nil && other.Each.Argument == argument &&
 			other.Module == r.Module && other.Target == r.Target
-		if !isRelated || !hasSameArguments(r, parameters, argument, other.Arguments) {
+		if !isRelated || (name != r.Name && !hasSameArguments(r, parameters, argument, other.Arguments)) {
 			continue
 		}
 		runs, err := c.ScheduleRuns(ctx, client.ScheduleRunsQuery{WorkspaceID: r.WorkspaceID, Name: name})
@@ -46,13 +46,30 @@ func findRepeats(
 			found.isUnsure = true
 		}
 		for _, entry := range runs.Value.Entries {
-			willRun := entry.Status == "pending" && !other.Paused
-			if willRun || slices.Contains([]string{"completed", "queued", "running", "waiting"}, entry.Status) {
+			if name == r.Name {
+				found.own[canonicalJSON(entry.Value)] = true
+			} else if slices.Contains(coveredStatuses, entry.Status) {
 				found.backfills[canonicalJSON(entry.Value)] = name
 			}
 		}
 	}
 	return found, nil
+}
+
+// coveredStatuses are those of a value that a backfill has run with success, or has yet to finish.
+var coveredStatuses = []string{"completed", "pending", "queued", "running", "waiting"}
+
+// existingValues returns the values without those that the existing backfill has left out, so that the
+// node recognizes a repeated command. isSameCommand is set if the backfill's name proves that it is one.
+func (r *repeats) existingValues(values []json.RawMessage, isSameCommand bool) []json.RawMessage {
+	kept := slices.DeleteFunc(slices.Clone(values), func(value json.RawMessage) bool {
+		key := canonicalJSON(value)
+		return !r.own[key] && (isSameCommand || r.backfills[key] != "")
+	})
+	if len(kept) == 0 { // the node reports that the name is taken
+		return values
+	}
+	return kept
 }
 
 // maxRepeatsShown is the number of repeated values that a backfill lists.
@@ -79,7 +96,7 @@ func (r *repeats) selectValues(a *cli.App, values []json.RawMessage, refresh boo
 		shown += fmt.Sprintf(" (%d of %d: 'coflux schedules inspect' lists them)", maxRepeatsShown, len(repeated))
 	}
 	slices.Sort(backfills)
-	description := fmt.Sprintf("%s that backfill %s has run or is running: %s",
+	description := fmt.Sprintf("%s that backfill %s has run or will run: %s",
 		human.Count(len(repeated), "value"), strings.Join(slices.Compact(backfills), ", "), shown)
 	if refresh || len(fresh) == 0 || r.isUnsure {
 		a.Logf("warning: this may repeat the side effects of %s", description)

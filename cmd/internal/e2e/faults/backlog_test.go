@@ -48,7 +48,7 @@ func TestFixReachesTheBacklog(t *testing.T) {
 	n.ExpectResult(swapped, `["good",2]`) // its arguments keep their names
 
 	kept, moved := queue(), queue()
-	n.ExpectOutput(2, `(?s)is itself a rollback.*--to VERSION`, "rollback", "shop")
+	n.ExpectOutput(2, `(?s)is itself a rollback.*--to 2`, "rollback", "shop")
 	n.ExpectCLI(`restores the code of version 2`, "rollback", "shop", "--to", "2", "--keep-queued")
 	n.ExpectOutput(0, `2 runs, queued.*runs move --queued`, "env", "set", "MODE=2")
 	n.ExpectCLI(`1 run moved`, "runs", "move", "--queued", moved)

@@ -365,6 +365,7 @@ func TestBackfillResumes(t *testing.T) {
 	expectEffects(t, log("billc"), "transfer 1, transfer 1, courier")
 	n.ExpectOutput(2, `(?s)repeat the side effects of 1 value.*--yes`, backfill("b")...)
 	n.ExpectOutput(1, `(?s)Leaving out 1 value that backfill .*"b".*0 of 1 done, 1 failed`, backfill("b,d")...)
+	n.ExpectCLI("1 of 1 done", backfill("b,d")...) // the same command continues that backfill
 	expectEffects(t, log("billb"), "transfer 1, courier")
 }
 
