@@ -59,13 +59,14 @@ func (r *RegisterManifests) Decide(d *core.Decision) (core.Response, error) {
 // versions.
 func registerAll(d *core.Decision, workspace string, modules []core.ModuleManifest, opts core.Registration) error {
 	var newest []core.ModuleManifest
+	droppedPaused := schedules.DroppedPaused(d, workspace, modules)
 	for _, m := range modules {
 		register(d, workspace, m)
 		if !isNewestVersion(d, workspace, m, opts.Node) {
 			continue
 		}
 		d.Hooks.DeclareAlerts(d, workspace, m)
-		if err := schedules.DeclareSchedules(d, workspace, m, opts.Paused); err != nil {
+		if err := schedules.DeclareSchedules(d, workspace, m, opts.Paused, droppedPaused); err != nil {
 			return err
 		}
 		newest = append(newest, m)

@@ -46,8 +46,11 @@ func DeclaredSchedules(m core.ModuleManifest) (all []*state.Schedule) {
 }
 
 // DeclareSchedules adds, updates, renames and removes schedules to match those that the module's
-// code declares (../RULES.md 7). If paused is set, new schedules start out paused.
-func DeclareSchedules(d *core.Decision, workspace string, m core.ModuleManifest, paused bool) error {
+// code declares (../RULES.md 7). If paused is set, new schedules start out paused. So do those that
+// may replace one of droppedPaused, which is from DroppedPaused.
+func DeclareSchedules(
+	d *core.Decision, workspace string, m core.ModuleManifest, paused bool, droppedPaused []*state.Schedule,
+) error {
 	declared, names := DeclaredSchedules(m), map[string]bool{}
 	var added, dropped []*state.Schedule
 	for _, s := range declared {
@@ -64,7 +67,13 @@ func DeclareSchedules(d *core.Decision, workspace string, m core.ModuleManifest,
 			dropped = append(dropped, old)
 		}
 	}
-	renames := matchRenames(d, added, dropped)
+	renames := matchRenames(d, slices.Clone(added), dropped)
+	for _, s := range added {
+		i := slices.IndexFunc(droppedPaused, func(old *state.Schedule) bool { return mayHaveRenamedWorkflow(s, old) })
+		if i >= 0 && renames.from[s.Name] == nil {
+			renames.pausedLike[s.Name] = droppedPaused[i]
+		}
+	}
 	for _, old := range renames.unmatched {
 		s := *old
 		s.Removed = true
@@ -76,6 +85,22 @@ func DeclareSchedules(d *core.Decision, workspace string, m core.ModuleManifest,
 		}
 	}
 	return nil
+}
+
+// DroppedPaused returns the paused schedules that the modules are about to remove.
+func DroppedPaused(d *core.Decision, workspace string, modules []core.ModuleManifest) (dropped []*state.Schedule) {
+	for _, m := range modules {
+		names := map[string]bool{}
+		for _, s := range DeclaredSchedules(m) {
+			names[s.Name] = true
+		}
+		for old := range d.DeclaredSchedules(workspace, m.Module) {
+			if old.Paused && !old.Removed && !names[old.Name] {
+				dropped = append(dropped, old)
+			}
+		}
+	}
+	return dropped
 }
 
 // declareSchedule writes a declared schedule. renamed is its row under another name, and pausedLike
@@ -125,7 +150,7 @@ func matchRenames(d *core.Decision, added, dropped []*state.Schedule) scheduleRe
 	// The other pairs are guesses, so a pause applies to every candidate.
 	for _, s := range added {
 		for _, old := range r.unmatched {
-			if old.Paused && (mayBeEdit(s, old) || mayHaveRenamedWorkflow(s, old)) {
+			if old.Paused && mayBeEdit(s, old) {
 				r.pausedLike[s.Name] = old
 			}
 		}
@@ -142,9 +167,11 @@ func mayBeEdit(a, b *state.Schedule) bool {
 	return a.Plan.Target == b.Plan.Target && (!hasGivenName(a) || !hasGivenName(b))
 }
 
-// mayHaveRenamedWorkflow reports whether two schedules differ only in their workflows.
+// mayHaveRenamedWorkflow reports whether two schedules differ only in their workflows' names or
+// modules.
 func mayHaveRenamedWorkflow(a, b *state.Schedule) bool {
-	return a.Plan.Target != b.Plan.Target && sameTiming(a.Plan, b.Plan) && sameArguments(a.Plan, b.Plan)
+	isOtherWorkflow := a.Plan.Target != b.Plan.Target || a.Plan.Module != b.Plan.Module
+	return isOtherWorkflow && sameTiming(a.Plan, b.Plan) && sameArguments(a.Plan, b.Plan)
 }
 
 // hasGivenName reports whether the code has chosen the name of a declared schedule.

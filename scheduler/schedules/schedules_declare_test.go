@@ -138,9 +138,9 @@ func TestRenamedWorkflowKeepsPause(t *testing.T) {
 		{Name: "renamed", Definition: []byte("{}"), Schedule: &state.Plan{Cron: "0 13 * * *"}},
 		{Name: "unrelated", Definition: []byte("{}"), Schedule: &state.Plan{Cron: "0 14 * * *"}},
 	}
-	modules := []core.ModuleManifest{{Module: "m", Workflows: workflows}}
+	modules := []core.ModuleManifest{{Module: "m", Workflows: workflows}, {Module: "n", Workflows: workflows}}
 	r.OK(&deployments.RegisterManifests{Workspace: w, Modules: modules})
-	for name, want := range map[string]bool{"m/renamed": true, "m/unrelated": false} {
+	for name, want := range map[string]bool{"m/renamed": true, "n/renamed": true, "m/unrelated": false} {
 		if got := r.Store.View().Schedule(w, name).Paused; got != want {
 			t.Errorf("%s: paused is %t", name, got)
 		}

@@ -165,10 +165,12 @@ func (r *redeclaration) guessRenames() error {
 	// recently.
 	slices.SortStableFunc(others, func(a, b *state.Trigger) int { return cmp.Compare(latestRun(b), latestRun(a)) })
 	guesses := map[string]string{}
+	isUnmatched := func(t *state.Trigger) bool { return guesses[t.Name()] == "" && r.from[t.Name()] == nil }
+	isAmbiguous := false
 	for _, current := range []bool{true, false} {
 		for minSimilarity := sameInputAndTarget; minSimilarity > dissimilar; minSimilarity-- {
 			for _, t := range added {
-				if guesses[t.Name()] != "" || r.from[t.Name()] != nil {
+				if !isUnmatched(t) {
 					continue
 				}
 				i := slices.IndexFunc(others, func(other *state.Trigger) bool {
@@ -177,7 +179,20 @@ func (r *redeclaration) guessRenames() error {
 				if i < 0 {
 					continue
 				}
-				if r.CarryOver || r.isRenamed(t, others[i]) {
+				isRival := func(u *state.Trigger) bool {
+					return u != t && isUnmatched(u) && r.similarity(u, others[i]) >= minSimilarity
+				}
+				isAlternative := func(other *state.Trigger) bool {
+					return !other.Removed && r.similarity(t, other) >= minSimilarity
+				}
+				hasRivals := slices.ContainsFunc(added, isRival) || slices.ContainsFunc(others[i+1:], isAlternative)
+				if current && hasRivals {
+					if r.ConfirmRenames || r.CarryOver {
+						return ambiguousRename(t, others[i])
+					}
+					isAmbiguous = true
+				}
+				if r.CarryOver || (!isAmbiguous && r.isRenamed(t, others[i])) {
 					r.from[t.Name()] = others[i]
 				} else {
 					guesses[t.Name()] = others[i].Name()
@@ -194,8 +209,21 @@ func (r *redeclaration) guessRenames() error {
 	for _, name := range slices.Sorted(maps.Keys(guesses)) {
 		pairs = append(pairs, guesses[name]+" to "+name)
 	}
-	return &core.Error{Code: CodeTriggerRenamed, Message: "triggers may have been renamed: " + strings.Join(pairs, ", "), Details: guesses,
-		Hint: "repeat the request with carryOver to keep their state, or without confirmRenames to start them with no state"}
+	return &core.Error{
+		Code:    CodeTriggerRenamed,
+		Message: "triggers may have been renamed: " + strings.Join(pairs, ", "),
+		Details: guesses,
+		Hint:    "repeat the request with carryOver to keep their state, or without confirmRenames to start them with no state",
+	}
+}
+
+// ambiguousRename refuses to guess, because swapped states would repeat events and skip them.
+func ambiguousRename(t, other *state.Trigger) error {
+	err := core.Refuse(core.CodeBadRequest,
+		"trigger %s may be %s under a new name, but several triggers fit equally well", t.Name(), other.Name())
+	err.Hint = "rename or add one of them in each deploy, or first deploy a name= for each. " +
+		"--carry-over=false starts them without state"
+	return err
 }
 
 // isRenamed reports whether t takes over the state of a similar trigger without a decision. That one

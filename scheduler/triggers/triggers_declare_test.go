@@ -193,6 +193,33 @@ func TestTriggerRenameDetection(t *testing.T) {
 	}
 }
 
+func TestAmbiguousRenameIsRefused(t *testing.T) {
+	t.Parallel()
+	for _, c := range [][2]string{{"m/a m/b", "m/y m/x"}, {"m/a", "m/x m/y"}, {"m/a m/b", "m/x"}} {
+		sources := func(names string) map[string]state.Source {
+			all := map[string]state.Source{}
+			for name := range strings.FieldsSeq(names) {
+				all[name] = rig.DropSource
+			}
+			return all
+		}
+		r := newRenameRig(t)
+		r.deploy(r.deployment(sources(c[0])))
+		for name := range sources(c[0]) {
+			r.commitPoll(name, "1")
+		}
+		q := r.deployment(sources(c[1]))
+		q.CarryOver = true
+		r.Refused(core.CodeBadRequest, q)
+		r.deploy(r.deployment(sources(c[1])))
+		for name := range sources(c[1]) {
+			if len(r.trigger(name).State) > 0 {
+				t.Errorf("%s to %s: %s has got a state", c[0], c[1], name)
+			}
+		}
+	}
+}
+
 func TestCarryOverAndRollback(t *testing.T) {
 	t.Parallel()
 	r := newRenameRig(t)

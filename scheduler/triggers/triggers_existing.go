@@ -18,6 +18,8 @@ func chooseExisting(t *state.Trigger, run bool) error {
 			"trigger %s has no existing items to choose about: only those of new_rows and new_mail wait", t.Name())
 	case t.ExistingStatus() == choice:
 		return nil
+	case t.ExistingStatus() == "" && !t.AwaitsFirstPoll() && !run: // there is nothing to skip
+		return nil
 	case t.ExistingWaiting() == 0 && !t.AwaitsFirstPoll():
 		err := core.Refuse(core.CodeBadRequest, "trigger %s has no existing %ss that wait for a choice", t.Name(), noun)
 		err.Hint = "after 'coflux triggers forget', all " + noun + "s count as existing, also those that have had a run"

@@ -43,7 +43,9 @@ func TestAlertDefaultsAndMissingDestinations(t *testing.T) {
 	t.Parallel()
 	m := apitest.NewMemoryNode(t)
 	s, w := m.Server(nil)
-	m.Register(w, "m", map[string]apitype.Definition{"t": {}})
+	m.Register(w, "m", map[string]apitype.Definition{"t": {Parameters: []apitype.Parameter{{Name: "x"}}}, "bare": {}})
+	refusal := apitest.DoRequest(s, "POST", "/api/create_alert", `{"name":"ops","to":"workflow:m/bare"}`)
+	apitest.CheckRefusal(t, refusal, 400, "bad_request", nil)
 	inWorkspace := `"workspaceId":"` + w + `",`
 	for _, scope := range []string{inWorkspace, ""} {
 		for _, fields := range []string{

@@ -42,6 +42,13 @@ func checkAlertTargets(ctx context.Context, s *base.Service, q *alerts.PutAlert,
 		}
 		return missing
 	}
+	if len(v.Workflow(workspace, to.Module, to.Target).Signature().Names()) == 0 {
+		return &apitype.Error{
+			Code:    core.CodeBadRequest,
+			Message: "cannot send notifications to " + to.String() + ": it has no parameter",
+			Hint:    "give the workflow a parameter for the notification",
+		}
+	}
 	return checkLocalHandler(ctx, s, v, workspace, to)
 }
 

@@ -76,7 +76,7 @@ func triggerState(t client.Trigger) string {
 		waiting = fmt.Sprintf(", with %s pending", human.Count(t.Waiting, "run"))
 	}
 	if t.Existing != nil {
-		waiting += "; run or skip " + t.Existing.String() + " with 'coflux triggers resume --existing'"
+		waiting += "; run or skip " + t.Existing.String() + " with 'coflux triggers resume NAME --existing run|skip'"
 	}
 	if t.Overdue != "" {
 		waiting += "; " + t.Overdue
