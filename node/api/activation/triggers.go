@@ -83,7 +83,8 @@ func (r Reporter) ExistingItems(before Snapshot, triggers map[string]apitype.Tri
 				"Run them %s, skip them %s, or deploy with existing=True or existing=False",
 				name, t.Existing, r.HowTo(command+"run"), r.HowTo(command+"skip"))
 		case t.Unpolled && !existed && t.Trouble != "":
-			r.warnf("the first poll of trigger %s has failed: %s. Whatever arrives until one succeeds counts as existing",
+			r.warnf(
+				"the first poll of trigger %s has failed: %s. Whatever arrives until one succeeds counts as existing",
 				name, t.Trouble)
 		case t.Unpolled && !existed:
 			r.printf("trigger %s has not polled yet. "+

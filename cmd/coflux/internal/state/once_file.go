@@ -75,7 +75,12 @@ func (f onceFile) parse(text string) (keys []client.RecordedOnceKey, skipped []s
 		}
 		seen[entry.Key] = entry
 		if lines[entry.Key] > 0 {
-			return nil, nil, fmt.Errorf("line %d: the key %q has another value in line %d", row.Line, entry.Key, lines[entry.Key])
+			return nil, nil, fmt.Errorf(
+				"line %d: the key %q has another value in line %d",
+				row.Line,
+				entry.Key,
+				lines[entry.Key],
+			)
 		}
 		lines[entry.Key] = row.Line
 		keys = append(keys, entry)

@@ -186,7 +186,11 @@ def after():
 	m.FindWorkspace()
 	awaitSeenLines(m, "booked", "a 1.csv")
 
-	expectStderr(deploy("b", csv), "trigger renamed: books/a to books/b", "books/after depends on books/a, which does not exist")
+	expectStderr(
+		deploy("b", csv),
+		"trigger renamed: books/a to books/b",
+		"books/after depends on books/a, which does not exist",
+	)
 	dropFile(m, "2.csv", "")
 	awaitSeenLines(m, "booked", "a 1.csv", "b 2.csv")
 	expectStderr(n.CLI("rollback", "books"), "trigger renamed: books/b to books/a")
@@ -196,7 +200,10 @@ def after():
 
 	n.CLI("triggers", "pause", "books") // "books" is the trigger's name= argument
 	expectStderr(deploy("c", csv+`, name="books"`), "trigger renamed: books/a to books/c, with its state (paused)")
-	expectStderr(deploy("d", `DROP + "/1.csv", DROP + "/0*"`), "trigger renamed: books/c to books/d, with its state (paused)")
+	expectStderr(
+		deploy("d", `DROP + "/1.csv", DROP + "/0*"`),
+		"trigger renamed: books/c to books/d, with its state (paused)",
+	)
 }
 
 // On each node in turn, the share is replaced by an empty mount point, so that the test covers the
