@@ -164,7 +164,7 @@ func TestMovedTasks(t *testing.T) {
 		n.Mesh.Write("tasks.py", "")
 		n.Mesh.Write(editPattern.ReplaceAllString("<tasks|billing>.py", edit), editPattern.ReplaceAllString(movingTasks, edit))
 		n.Mesh.Write("shop.py", editPattern.ReplaceAllString(movingWorkflow, edit))
-		return n.CLI("deploy", n.Mesh.Code)
+		return n.CLI("deploy", n.Mesh.Code, "--change-key", "billing/pay")
 	}
 	if o := deploy(1); o.Status != 0 || strings.Contains(o.Stderr, "once=") {
 		t.Fatalf("the first deploy: %s", o)
@@ -176,8 +176,8 @@ func TestMovedTasks(t *testing.T) {
 	for _, run := range runs {
 		n.AwaitFailure(run, "AssertionError")
 	}
-	if o := deploy(2); o.Status != 0 || !strings.Contains(o.Stderr, `billing/pay has changed from "pay:{log}" to "payment:{log}"`) {
-		t.Errorf("the deploy does not warn about the key: %s", o)
+	if o := deploy(2); o.Status != 0 {
+		t.Errorf("the second deploy: %s", o)
 	}
 	for _, run := range runs {
 		n.ExpectFailure("is now in billing", "runs", "rerun", run)

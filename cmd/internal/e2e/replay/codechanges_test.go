@@ -236,7 +236,10 @@ func TestRerunOnChangedCode(t *testing.T) {
 		default:
 			n.ExpectCLI("1 of 1 run", "runs", "check", run)
 		}
-		if c.stops == "" {
+		if c.name == "not_strict" {
+			n.ExpectOutput(2, "(?s)may repeat an earlier one.*--yes", "runs", "rerun", run)
+			n.ExpectCLI("", "runs", "rerun", run, "--yes")
+		} else if c.stops == "" {
 			n.ExpectCLI("", "runs", "rerun", run)
 		} else {
 			n.ExpectFailure(c.stops, "runs", "rerun", run)

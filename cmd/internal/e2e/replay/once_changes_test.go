@@ -130,7 +130,8 @@ func TestOnceUnderChange(t *testing.T) {
 	for _, run := range runs {
 		n.AwaitFailure(run, "")
 	}
-	deploy(version(2))
+	n.Mesh.Write("shop.py", version(2))
+	n.ExpectCLI("", "deploy", n.Mesh.Code, "--change-key", "shop/changes_key,shop/loses_key")
 	for _, name := range []string{"gains_key", "changes_key", "loses_key", "crashes"} {
 		n.ExpectFailure("did not call "+name+" again", "runs", "rerun", runs[name])
 		expectEffects(t, log(name), "pay")

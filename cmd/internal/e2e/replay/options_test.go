@@ -72,7 +72,7 @@ var operations = map[string]func(*matrix){
 			p.awaitProcessExit()
 		})
 		x.release()
-		x.forEach(func(p *pair) { p.runCommand("runs", "rerun", p.run, "--no-wait") })
+		x.forEach(func(p *pair) { p.runCommand("runs", "rerun", p.run, "--no-wait", "--yes") })
 	},
 	"deploy": func(x *matrix) {
 		x.awaitParked()
@@ -83,7 +83,7 @@ var operations = map[string]func(*matrix){
 	"rerun": func(x *matrix) {
 		x.awaitFailed()
 		x.release()
-		x.forEach(func(p *pair) { p.runCommand("runs", "rerun", p.run, "--no-wait") })
+		x.forEach(func(p *pair) { p.runCommand("runs", "rerun", p.run, "--no-wait", "--yes") })
 	},
 	"repair": func(x *matrix) {
 		x.awaitFailed()
@@ -113,7 +113,7 @@ var operations = map[string]func(*matrix){
 			return ""
 		})
 		x.release()
-		x.forEach(func(p *pair) { p.runCommand("runs", "rerun", p.run, "--no-wait") })
+		x.forEach(func(p *pair) { p.runCommand("runs", "rerun", p.run, "--no-wait", "--yes") })
 	},
 }
 

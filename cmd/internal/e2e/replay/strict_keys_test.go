@@ -3,7 +3,6 @@
 package replay
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
@@ -63,14 +62,4 @@ func TestStrictRunProtectsKeys(t *testing.T) {
 	n.ExpectFailure("now: +by_card", "runs", "rerun", asked)
 	expectEffects(t, log("paid"), "card")
 	expectEffects(t, log("doubted"), "card")
-}
-
-func TestDeployWarnsAboutChangedKey(t *testing.T) {
-	t.Parallel()
-	n, deploy, _ := startAdviceMesh(t)
-	deploy(adviceSource(1) + editPattern.ReplaceAllString(keyedPayments, "${1}"))
-	n.Mesh.Write("shop.py", strings.Replace(n.Mesh.Read("shop.py"), "card:{log}", "pay:{log}", 1))
-	if o := n.CLI("deploy", n.Mesh.Code); !strings.Contains(o.Stderr, `has changed from "card:{log}" to "pay:{log}"`) {
-		t.Errorf("the deploy does not warn: %s", o)
-	}
 }
