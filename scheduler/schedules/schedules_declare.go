@@ -171,7 +171,9 @@ func mayBeEdit(a, b *state.Schedule) bool {
 // modules.
 func mayHaveRenamedWorkflow(a, b *state.Schedule) bool {
 	isOtherWorkflow := a.Plan.Target != b.Plan.Target || a.Plan.Module != b.Plan.Module
-	return isOtherWorkflow && sameTiming(a.Plan, b.Plan) && sameArguments(a.Plan, b.Plan)
+	_, aName, _ := strings.Cut(a.Name, ":")
+	_, bName, _ := strings.Cut(b.Name, ":")
+	return isOtherWorkflow && aName == bName && sameTiming(a.Plan, b.Plan) && sameArguments(a.Plan, b.Plan)
 }
 
 // hasGivenName reports whether the code has chosen the name of a declared schedule.

@@ -222,7 +222,7 @@ func ambiguousRename(t, other *state.Trigger) error {
 	err := core.Refuse(core.CodeBadRequest,
 		"trigger %s may be %s under a new name, but several triggers fit equally well", t.Name(), other.Name())
 	err.Hint = "rename or add one of them in each deploy, or first deploy a name= for each. " +
-		"--carry-over=false starts them without state"
+		"--carry-over=false starts them without state or pause, so that their events run again"
 	return err
 }
 

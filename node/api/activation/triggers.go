@@ -82,10 +82,10 @@ func (r Reporter) ExistingItems(before Snapshot, triggers map[string]apitype.Tri
 			r.warnf("trigger %s has found %s, and starts runs only for new ones until you choose. "+
 				"Run them %s, skip them %s, or deploy with existing=True or existing=False",
 				name, t.Existing, r.HowTo(command+"run"), r.HowTo(command+"skip"))
-		case t.Unpolled && !existed && t.Trouble != "":
+		case t.Unpolled && t.Looked != nil && t.Looked.Error != "":
 			r.warnf(
 				"the first poll of trigger %s has failed: %s. Whatever arrives until one succeeds counts as existing",
-				name, t.Trouble)
+				name, t.Looked.Error)
 		case t.Unpolled && !existed:
 			r.printf("trigger %s has not polled yet. "+
 				"Unless it has existing=, what its first poll finds waits for a choice", name)

@@ -42,14 +42,19 @@ func checkAlertTargets(ctx context.Context, s *base.Service, q *alerts.PutAlert,
 		}
 		return missing
 	}
-	if len(v.Workflow(workspace, to.Module, to.Target).Signature().Names()) == 0 {
+	if !takesOneArgument(v.Workflow(workspace, to.Module, to.Target).Signature()) {
 		return &apitype.Error{
 			Code:    core.CodeBadRequest,
-			Message: "cannot send notifications to " + to.String() + ": it has no parameter",
-			Hint:    "give the workflow a parameter for the notification",
+			Message: "cannot send notifications to " + to.String() + ": it cannot be called with one argument",
+			Hint:    "give the workflow a first parameter for the notification, and defaults for any others",
 		}
 	}
 	return checkLocalHandler(ctx, s, v, workspace, to)
+}
+
+func takesOneArgument(signature state.Signature) bool {
+	parameters := signature.Parameters()
+	return len(parameters) > 0 && !slices.ContainsFunc(parameters[1:], state.Parameter.Required)
 }
 
 // findWorkflow returns the workspace in which an alert finds a workflow. For an alert of all

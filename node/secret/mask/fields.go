@@ -24,7 +24,7 @@ var (
 	// urlUser matches the user and password of a URL. It is more lenient than url.Parse, as drivers
 	// are: they accept several hosts, a prefix such as "jdbc:", and unescaped characters.
 	urlUser    = regexp.MustCompile(`://([^\s:/@]*)(?::([^\s@]*(?:@[^\s@/?]*)*))?@`)
-	webhookURL = regexp.MustCompile(`^https?://[^\s?]*hook[^\s?]*/([\w-]{20,})/?(?:\?\S*)?\s*$`)
+	webhookURL = regexp.MustCompile(`^https?://[^\s?]*(?:hook|/services/)[^\s?]*/([\w-]{20,})/?(?:\?\S*)?\s*$`)
 	// portAndPath matches what follows the host in a URL that has "@" in its path or query.
 	portAndPath = regexp.MustCompile(`^\d+[/?;]`)
 	// driverUser matches Oracle's user/password@host and MySQL's user:password@tcp(host).

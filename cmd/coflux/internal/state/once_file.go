@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/values"
 	"github.com/coflux-mesh/coflux/cmd/internal/csvtable"
@@ -19,7 +20,7 @@ var (
 	valueColumnTitle  = regexp.MustCompile(`(?i)^(value|result)s?$`)
 	statusColumnTitle = regexp.MustCompile(`(?i)^([a-z]+[ _])*(status|state|outcome)$`)
 	failedStatus      = regexp.MustCompile(`(?i)^(fail|error|declin|den[iy]|reject|cancel|void|expire|pending|unpaid|incomplete)`)
-	inlineComment     = regexp.MustCompile(`\s(#|//|--)\s`)
+	inlineComment     = regexp.MustCompile(`\s(#|//|--)\s|\s#\pL`)
 	hexIDLikeFloat    = regexp.MustCompile(`^\d+[eE]\d+$`)
 )
 
@@ -156,8 +157,8 @@ func (f onceFile) parseRow(row csvtable.Row, columns onceColumns) (entry client.
 		)
 	case key == "":
 		err = errors.New("the key is empty")
-	case inlineComment.MatchString(key):
-		err = fmt.Errorf("%q may end with a comment: move that to its own line, or pass the key as an argument", key)
+	case inlineComment.MatchString(key), strings.HasPrefix(value, "# "):
+		err = errors.New("it may end with a comment: move that to its own line, or pass the key as an argument")
 	case roundingErr != nil:
 		err = roundingErr
 	case value != "":

@@ -21,6 +21,8 @@ func TestParseOnceKeys(t *testing.T) {
 		"a\nb,1,2":                               "line 2: there are 3 columns",
 		"a,12e3":                                 `[{a "12e3"}]`,
 		"a,1\na,2":                               "another value in line 1",
+		"a #Ann":                                 "may end with a comment",
+		"a\t# Ann":                               "may end with a comment",
 		"a # Ann":                                "may end with a comment",
 		",1":                                     "the key is empty",
 		"Order key,ID\ra,1\rb":                   `[{a 1} {b }]`,

@@ -111,3 +111,11 @@ func TestMissingAlertDestinationIsRefused(t *testing.T) {
 	n.ExpectCLI("Created", append(create, "workflow:ops/page")...)
 	n.ExpectCLI("retrying, skipped, task-failed", "alerts", "list")
 }
+
+func TestDeployReportsFailedFirstPoll(t *testing.T) {
+	t.Parallel()
+	m := e2e.StartMesh(t, 1)
+	source := fmt.Sprintf(ordersModule, filepath.Join(m.Dir, "empty.db"), "")
+	project := m.WriteProject("shop", map[string]string{"shop.py": source})
+	m.Nodes[0].ExpectOutput(0, "first poll of trigger shop/confirm has failed: .*no such table", "deploy", project)
+}

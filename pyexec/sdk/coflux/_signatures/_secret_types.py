@@ -41,8 +41,10 @@ def describe_error(exc: Exception) -> str:
     """Describes a failed conversion without the value, which messages often quote."""
     if not isinstance(exc, sys.modules["pydantic"].ValidationError):
         return type(exc).__name__
-    errors = exc.errors()
-    return ", ".join(f"{'.'.join(map(str, error['loc']))} ({error['type']})" for error in errors)
+    return ", ".join(
+        f"{'.'.join(map(str, error['loc'])) or 'the model'} ({error['type']})"
+        for error in exc.errors()
+    )
 
 
 def _find(annotation: Any, enclosing: tuple[str, ...]) -> list[_Path]:
