@@ -76,7 +76,9 @@ func newOutage(t *testing.T, nodes int) outage {
 }
 
 func (o outage) deploy(broken, comment string) {
-	o.n.ExpectCLI("", "deploy", "--yes", o.m.WriteProject("shop", map[string]string{"jobs.py": fmt.Sprintf(outageModule, o.m.Code+"/effects", broken, comment)}))
+	source := fmt.Sprintf(outageModule, o.m.Code+"/effects", broken, comment)
+	dir := o.m.WriteProject("shop", map[string]string{"jobs.py": source})
+	o.n.ExpectCLI("", "deploy", "--change-key=jobs/charge", dir)
 }
 
 func (o outage) awaitRetries(want int) (groups []client.FailureGroup) {
@@ -125,7 +127,8 @@ func TestRollbackEndsOutage(t *testing.T) {
 	o.n.ExpectCLI("No runs found", "failures", "retry", "--all", "--yes")
 
 	o.n.ExpectFailure("omit it or --keep-queued", "rollback", "shop", "--move-started", "--keep-queued")
-	started := e2e.Document[client.Deployed](o.n, "rollback", "shop", "--to=1", "--move-started=false").Started
+	rollback := []string{"rollback", "shop", "--to=1", "--move-started=false", "--change-key=jobs/charge"}
+	started := e2e.Document[client.Deployed](o.n, rollback...).Started
 	if started == nil || started.Movable != 6 || !slices.Equal(started.Versions, []int{2, 3}) {
 		t.Fatalf("%+v", started)
 	}

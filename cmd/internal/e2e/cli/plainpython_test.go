@@ -71,8 +71,7 @@ func TestDeployOfOlderCommit(t *testing.T) {
 	n.ExpectOutput(2, `(?s)version 2 of shop .* is newer .* add --allow-older`, "deploy", clones[1])
 	n.ExpectOutput(2, `(?s)--yes is not enough.* add --allow-older`, "deploy", "--yes", clones[1])
 	n.ExpectOutput(0, `shop 3 → `, "deploy", "--allow-older", clones[1])
-	n.ExpectOutput(0, `shop 4 → `, "deploy", clones[4]) // the same files, but it records the commit
-	n.ExpectOutput(0, `shop 4 is already deployed`, "deploy", clones[4])
+	n.ExpectOutput(0, `shop 3 is already deployed`, "deploy", clones[4]) // but it records the commit
 	n.ExpectOutput(2, `is newer than your`, "deploy", clones[3])
 }
 

@@ -54,7 +54,8 @@ func TestDeploysSyncScheduleLists(t *testing.T) {
 	n.ExpectOutput(2, "already defined", "schedules", "create", "us", "sales/report", "us", "--cron", "@yearly")
 
 	renamed := strings.Replace(fmt.Sprintf(scheduledReport, `"@yearly"`), "def report", "def summary", 1)
-	n.ExpectOutput(0, "sales/report was paused. If sales/summary replaces it", "deploy", m.WriteProject("sales", map[string]string{"sales.py": renamed}))
+	dir := m.WriteProject("sales", map[string]string{"sales.py": renamed})
+	n.ExpectOutput(0, "schedule sales/summary starts paused", "deploy", dir)
 }
 
 func TestSetScheduleSurvivesChangedCode(t *testing.T) {

@@ -182,7 +182,8 @@ func TestUnhandledFailureAfterRerunOrCancellation(t *testing.T) {
 			await(run, 2, 1)
 			n.ExpectCLI("", "runs", "rerun", run)
 			await(run, 3, 1)
-			if o := n.CLI(append(command, run+":2", "--no-wait")...); o.Status != status || strings.Count(o.Stderr, "replaced by step "+run+":3") != 1 {
+			o := n.CLI(append(command, run+":2", "--no-wait", "--yes")...)
+			if o.Status != status || strings.Count(o.Stderr, "replaced by step "+run+":3") != 1 {
 				t.Errorf("%s %s: %+v", command, target, o)
 			}
 		}
