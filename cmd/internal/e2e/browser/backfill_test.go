@@ -70,7 +70,7 @@ func TestScheduleBackfill(t *testing.T) {
 
 	for i, c := range [][]string{
 		{"backfill", "nightly/greet", "--each", "name=a,b"},
-		{"backfill", "nightly/greet", "--each", "name=a,b", "--refresh"},
+		{"backfill", "nightly/greet", "--each", "name=a,b", "--refresh", "--yes"},
 		{"schedules", "backfill", "daily", "--from", "2025-05-01", "--to", "2025-05-02", "--refresh-task", "source"},
 	} {
 		n.ExpectCLI("2 of 2 done", c...)
@@ -78,7 +78,8 @@ func TestScheduleBackfill(t *testing.T) {
 			t.Errorf("%v: the cached task has run %d times, want %d", c, reads, i+1)
 		}
 	}
-	n.ExpectOutput(0, "warning: run R.* did not refresh report", "backfill", "nightly/greet", "--each", "name=a,b", "--refresh-task", "report")
+	n.ExpectOutput(0, "warning: run R.* did not refresh report",
+		"backfill", "nightly/greet", "--each", "name=a,b", "--refresh-task", "report", "--yes")
 	n.ExpectOutput(2, "use 'coflux schedules backfill'", "backfill", "nightly/report", "--from", "2025-05-01")
 	n.ExpectOutput(2, "use --refresh-task", "submit", "nightly/greet", "a", "--refresh", "source")
 }

@@ -28,7 +28,7 @@ def record(name):
 @coflux.task(cache=True)
 def fetch(i):
     record("fetch")
-    return int((HERE / "data").read_text())
+    return int((HERE.parent / "data").read_text())
 
 
 @coflux.task
@@ -66,7 +66,7 @@ func TestRefresh(t *testing.T) {
 	m.Ready()
 	check := func(data, wantResult, wantCalls string, flags ...string) {
 		t.Helper()
-		m.Write("data", data)
+		m.Write("../data", data) // outside of the project, whose files invalidate the cache
 		n.ExpectCLI("^"+wantResult+`\b`, append([]string{"submit", "sales/report", "--result"}, flags...)...)
 		calls, _ := os.ReadFile(filepath.Join(m.Code, "calls"))
 		if got := strings.TrimSpace(string(calls)); got != wantCalls {
