@@ -42,7 +42,7 @@ def loads(folder, names):
 
 @workflow()
 def outer(folder):
-    return loads(folder, "ab")
+    return loads(folder, ["a", "b"])
 `
 
 const costsScript = `
