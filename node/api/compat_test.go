@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 
@@ -40,18 +41,25 @@ func TestRequiredFieldsAreChecked(t *testing.T) {
 func TestForwardingToOlderNode(t *testing.T) { // not parallel, because it changes compat.Added
 	added := compat.Added
 	t.Cleanup(func() { compat.Added = added })
-	compat.Added = compat.Table{"POST /api/submit_workflow": {{Name: "priority"}, {Name: "color"}}}
+	compat.Added = compat.Table{"POST /api/submit_workflow": {{Name: "priority"}, {Name: "tenant"}}}
 	leader := apitest.NewMemoryNode(t)
 	s, w := leader.Server(nil)
 	follower := apitest.NewMemoryNode(t)
 	follower.Behind = true
 	follower.Nodes.Doc.Nodes = []apitype.Node{{ID: "n1", Name: "alpha", Role: "voter"}, {ID: "n2", Name: "beta", Role: "leader"}}
-	follower.Nodes.OldLeader = s.Handler()
+	follower.Nodes.OldLeader = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		supported := compat.Table{"POST /api/submit_workflow": {{Name: "priority"}}}
+		if supported.Check(w.Header(), r) != nil {
+			w.WriteHeader(http.StatusConflict)
+			return
+		}
+		s.Handler().ServeHTTP(w, r)
+	})
 	lagging := follower.Serve(base.Config{Logger: s.Logger})
 	body := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[],`
 	indexBefore := leader.Store.Index()
-	resp := apitest.DoRequest(lagging, "POST", "/api/submit_workflow", body+`"color":"red"}`)
-	const refusal = "node beta, which runs an older version that does not support color"
+	resp := apitest.DoRequest(lagging, "POST", "/api/submit_workflow", body+`"tenant":"acme"}`)
+	const refusal = "node beta, which runs an older version that does not support tenant"
 	if resp.Code != 409 || !strings.Contains(resp.Body.String(), refusal) || leader.Store.Index() != indexBefore {
 		t.Errorf("a field that the leader lacks: %d %s", resp.Code, resp.Body)
 	}

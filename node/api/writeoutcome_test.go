@@ -24,7 +24,8 @@ func TestUnknownOutcomeIsRetriedSafely(t *testing.T) {
 	s, _ := m.Server(nil)
 	for status, cause := range map[int]error{503: apitype.NoQuorum(), 507: &core.Error{Code: core.CodeDiskFull}, 404: &core.Error{Code: core.CodeNotFound}} {
 		s.State = apitest.LossyState{State: m, Err: cause}
-		if e := apitest.CheckWriteOutcome(t, s, "/api/create_token", eventWithID(ulid.Make().String()), status, "unknown"); e.RequestID != "" {
+		token := `{"requestId":"` + ulid.Make().String() + `"}`
+		if e := apitest.CheckWriteOutcome(t, s, "/api/create_token", token, status, "unknown"); e.RequestID != "" {
 			t.Errorf("a route that does not deduplicate offers a request ID: %+v", e)
 		}
 		e := apitest.CheckWriteOutcome(t, s, "/api/send_event", `{"workspace":"default","key":"paid"}`, status, "unknown")
