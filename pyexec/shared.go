@@ -51,6 +51,9 @@ const processAddress = "-"
 // joinShared starts x in the fullest process that has room for it, so that the others can empty. It
 // reports whether there was one. p.mu must be held.
 func (p *Pool) joinShared(x *execution) bool {
+	if p.leaseExpired() { // the process would be killed, with the calls whose leases were extended
+		return false
+	}
 	var fullest *sharedProcess
 	for _, s := range p.shared {
 		hasRoom := !s.retired && !p.pausedExecutors[s.executor] && len(s.calls) < x.kind.concurrent

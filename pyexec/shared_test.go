@@ -293,6 +293,11 @@ func TestSharedProcessHasTheShortestLease(t *testing.T) {
 			if h := e.share(Job{}, "pid").wait(t); h.summary() != "lost" {
 				t.Errorf("a call without contact ended as %s", h.summary())
 			}
+			e.pool.mu.Lock()
+			if started := e.pool.shared[0].started; started != 2 {
+				t.Errorf("%d calls shared the process, so the late call has shortened its lease", started)
+			}
+			e.pool.mu.Unlock()
 			release()
 			long.expectHeld(t)
 		} else if long.wait(t).summary() != "lost" || other.wait(t).summary() != "lost" || syscall.Kill(pid, 0) == nil {
