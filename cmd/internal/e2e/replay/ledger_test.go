@@ -333,8 +333,8 @@ func (r *trial) recover(t *testing.T) {
 	commands := map[string][][]string{
 		"rerun":         {{"runs", "rerun", r.run, "--yes"}},
 		"keep-failures": {{"runs", "rerun", r.run, "--keep-failures", "--yes"}},
-		"repair":        {{"runs", "repair", r.run, "--value", strconv.Quote(r.fault.site)}},
-		"fix":           {{"fix", r.run, "--no-run"}, {"fix", r.run, "--done"}},
+		"repair":        {{"runs", "repair", r.run, "--value", strconv.Quote(r.fault.site), "--yes"}},
+		"fix":           {{"fix", r.run, "--no-run"}, {"fix", r.run, "--done", "--yes"}},
 	}[kind]
 	if commands == nil || r.result(t).Type != client.ResultError || len(r.ledger.find("interrupted")) == 0 {
 		return
