@@ -181,7 +181,7 @@ func TestDiskLimitFreesFullDisks(t *testing.T) {
 		fillDisk(n, 24<<20)
 	}
 	n.ExpectCLI("1 run deleted. 1.0MiB", "runs", "delete", "--yes", deleted)
-	n.ExpectOutput(2, "(?s)remove 1.0MiB.*--yes", "history", "set", "--keep-disk", "1500K")
+	n.ExpectOutput(2, "(?s)--yes.*remove 1.0MiB", "history", "set", "--keep-disk", "1500K")
 	n.ExpectOutput(2, "(?s)beyond the new --keep-runs.*--yes", "history", "set", "--keep-runs", "1")
 	n.ExpectCLI("remove 1.0MiB", "history", "set", "--keep-disk", "1500K", "--archive-after", "1s", "--yes")
 	awaitReclaimed(m, "a")
