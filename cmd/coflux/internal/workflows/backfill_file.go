@@ -18,7 +18,7 @@ var (
 	bareIDTitle = regexp.MustCompile(`(?i)^(id|key|number|reference)s?$`)
 	idTitle     = regexp.MustCompile(`^\pL[\pL _]*([ _](?i:id|key|number|reference)s?|[a-z]I[dD]s?)$`)
 	// countedTotal matches a total that has nothing but its label and numbers.
-	countedTotal = regexp.MustCompile(`(?i)^(grand |sub)?(totals?|sum|summe|gesamt)\PL*\d\PL*$`)
+	countedTotal = regexp.MustCompile(`(?i)^(grand |sub)?(totals?|sum|summe|gesamt)[\s:=]\PL*\d\PL*$`)
 	// moreColumns matches a value that another column follows.
 	moreColumns = regexp.MustCompile(`[;\t│]|\S {2,}\S`)
 	// annotated matches a value with a bullet, a comment or a spreadsheet's markup, and placeholders
