@@ -16,7 +16,7 @@ var (
 		`\(\d+ rows?( affected)?\)|\d+ rows? (in set.*|selected\.?))$`)
 )
 
-// content is a text without its comments and decoration.
+// content is a file without its comments and decoration.
 type content struct {
 	csv           string // the removed lines are blank, so that the others keep their numbers
 	literals      []Row
