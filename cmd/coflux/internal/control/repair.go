@@ -114,7 +114,10 @@ func (o *RunsRepairOptions) Run(ctx context.Context, a *cli.App, args []string) 
 		return err
 	}
 	if len(r.Arguments) > 0 && step.StepNumber > 1 {
-		history, _ := c.StepObservations(ctx, workspace, step.Run, strconv.Itoa(step.StepNumber)) // only for warnings
+		history, err := readHistory(ctx, c, workspace, step.Run, step.StepNumber)
+		if err != nil {
+			return err
+		}
 		if history.Value.RepeatedCall != "" {
 			if err := confirmRepeatedCall(a, history.Value.RepeatedCall, o.Yes); err != nil {
 				return err
@@ -201,7 +204,10 @@ func (o *ContinueOptions) ConfirmReruns(ctx context.Context, a *cli.App, c *clie
 	dryRun.Check = true
 	_, err := c.RepairStep(reqCtx, workspace, dryRun)
 	if e, _ := runs.ParseExecution(r.Step); err == nil && !r.Alone {
-		history, _ := c.StepObservations(ctx, workspace, e.Run, "1") // only for warnings
+		history, err := readHistory(ctx, c, workspace, e.Run, 1)
+		if err != nil {
+			return err
+		}
 		codeOnly := len(r.Arguments) == 0 && r.Result == "" && r.ResultValue == ""
 		return runs.ConfirmDiscardFailure(a, history.Value, e.Run, o.Yes, codeOnly, "")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
@@ -115,7 +116,10 @@ func (o *RunsRerunOptions) Run(ctx context.Context, a *cli.App, args []string) e
 		return err
 	}
 	repeats := inspectBeforeRerun(ctx, a, c, workspace, e)
-	history, _ := c.StepObservations(ctx, workspace, e.Run, strconv.Itoa(e.Step)) // the rerun itself reports errors
+	history, err := readHistory(ctx, c, workspace, e.Run, e.Step)
+	if err != nil {
+		return err
+	}
 	if history.Value.RepeatedCall != "" {
 		if err := confirmRepeatedCall(a, history.Value.RepeatedCall, o.yes); err != nil {
 			return err
@@ -224,6 +228,18 @@ func inspectBeforeRerun(ctx context.Context, a *cli.App, c *client.Client, works
 		}
 	}
 	return false
+}
+
+// readHistory returns what decides whether a step's rerun needs a confirmation. It is empty if the
+// step is not found, which the rerun itself reports.
+func readHistory(
+	ctx context.Context, c *client.Client, workspace, run string, step int,
+) (client.Document[client.StepObservations], error) {
+	history, err := c.StepObservations(ctx, workspace, run, strconv.Itoa(step))
+	if refusal, ok := errors.AsType[*client.Error](err); err == nil || (ok && refusal.Status == http.StatusNotFound) {
+		return history, nil
+	}
+	return history, fmt.Errorf("failed to check whether this repeats work: %w", err)
 }
 
 // confirmRepeatedCall asks before a call runs again whose effect may have happened.
