@@ -20,7 +20,7 @@ type batchState struct {
 }
 
 // batchRecovery makes a process return the items in a journal instead of running any
-// (sdk/coflux/_runtime/_batch_journal.py).
+// (sdk/coflux/_runtime/_executing/_batch_journal.py).
 type batchRecovery struct {
 	Journal string  `json:"journal"`
 	Seconds float64 `json:"seconds"`

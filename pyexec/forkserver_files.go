@@ -12,7 +12,7 @@ import (
 
 // importFiles holds the files that a fork server's import has used. The import is repeated once one that
 // it has read has changed. So it is once one that it appends to has been rotated, because handlers remember
-// the state of their file (sdk/coflux/_runtime/_log_files.py).
+// the state of their file (sdk/coflux/_runtime/_filesystem/_log_files.py).
 type importFiles struct {
 	fileVersions
 	restarts int // executors from before the last one are not used

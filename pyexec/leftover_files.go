@@ -19,7 +19,7 @@ const (
 	maxScanned = 10_000 // max directory entries scanned
 
 	// copiedAt is the modification time, in Unix seconds, of the unchanged files in a copy of the
-	// project (sdk/coflux/_runtime/_project_copy.py).
+	// project (sdk/coflux/_runtime/_filesystem/_project_copy.py).
 	copiedAt = 946_684_800
 )
 

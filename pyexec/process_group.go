@@ -10,7 +10,7 @@ import (
 
 // The targets of a process group share long-lived processes, like those of Celery's prefork pool.
 // Such a process keeps its threads and subprocesses, and outlives an attempt that fails, suspends or
-// cancels itself (sdk/coflux/_runtime/_group_process.py).
+// cancels itself (sdk/coflux/_runtime/_executing/_group_process.py).
 
 // joinGroup gives a new process the lowest index that no other process of its group has. p.mu must
 // be held.

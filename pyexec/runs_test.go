@@ -16,7 +16,7 @@ func TestStartRunReturnsTheRun(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"jobs.py": `
 import coflux
-from coflux import _jobs
+from coflux._client import _jobs
 
 @coflux.task()
 def enqueue():

@@ -3,7 +3,7 @@ package pyexec
 import "fmt"
 
 // SentCode is the code of a job whose target was sent by a client instead of being defined in one
-// of the pool's modules (sdk/coflux/_runtime/_sent.py).
+// of the pool's modules (sdk/coflux/_runtime/_sent_code/_sent.py).
 type SentCode struct {
 	// Program holds the target and the client's local modules.
 	Program Value

@@ -17,7 +17,7 @@ import (
 )
 
 // sharedProcess is a process that runs the calls of a target with share_process concurrently
-// (sdk/coflux/_runtime/_shared_process.py). It is in Pool.shared while it has calls, and in
+// (sdk/coflux/_runtime/_shared_processes/_shared_process.py). It is in Pool.shared while it has calls, and in
 // Pool.reusable otherwise. The pool's mu guards its fields.
 type sharedProcess struct {
 	*executor

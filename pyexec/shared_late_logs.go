@@ -3,7 +3,7 @@ package pyexec
 import "encoding/json"
 
 // A call in a shared process may leave asyncio tasks behind. It then sends keepLine before its exit,
-// and can log until the process sends forgetLine (sdk/coflux/_runtime/_shared_tasks.py).
+// and can log until the process sends forgetLine (sdk/coflux/_runtime/_shared_processes/_shared_tasks.py).
 const keepLine, forgetLine = "keep", "forget"
 
 // keepLog lets a call log after its end.

@@ -10,7 +10,7 @@ import (
 )
 
 // exportTimeout is how long a process has to export its spans before it is terminated. It exceeds
-// the timeout in sdk/coflux/_runtime/_spans.py.
+// the timeout in sdk/coflux/_runtime/_monitoring/_spans.py.
 const exportTimeout = 3 * time.Second
 
 // StrictCaller is a Caller that may kill an execution because it differs from its history. The span

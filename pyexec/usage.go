@@ -33,7 +33,7 @@ type Usage struct {
 }
 
 // reportedUsage is the usage that a process of our SDK reports with its result, see
-// usage_meter in sdk/coflux/_platform.py.
+// usage_meter in sdk/coflux/_base/_platform.py.
 type reportedUsage struct {
 	Used [4]int64 `json:"used"`
 }

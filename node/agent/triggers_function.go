@@ -19,7 +19,7 @@ import (
 const maxOutputLines, maxLineBytes = 60, 500
 
 // functionPoll is the Caller of a function with @trigger. Its process reports findings as calls of
-// the workflow, and state as checkpoints (sdk/coflux/_runtime/_poll.py). None of this leaves the
+// the workflow, and state as checkpoints (sdk/coflux/_runtime/_executing/_poll.py). None of this leaves the
 // agent until the function has returned.
 type functionPoll struct {
 	*triggerPoll

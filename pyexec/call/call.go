@@ -2,7 +2,7 @@
 package call
 
 // Details holds the fields of an assignment that reach the process unchanged. The codec names are
-// those of wire.Assign, and the JSON names those of sdk/coflux/_runtime/_job.py. An older leader omits
+// those of wire.Assign, and the JSON names those of sdk/coflux/_base/_job.py. An older leader omits
 // the fields that it does not know, and an older agent ignores them.
 type Details struct {
 	// Items is the number of sequential calls of the target that the execution makes, or 0 for a

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bootClock continues during sleep on macOS. sdk/coflux/_platform.py reads the same clock.
+// bootClock continues during sleep on macOS. sdk/coflux/_base/_platform.py reads the same clock.
 const bootClock = unix.CLOCK_MONOTONIC
 
 // Executable returns the path of this program.

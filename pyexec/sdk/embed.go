@@ -8,7 +8,7 @@ import (
 
 // Files is the directory coflux with its subpackages.
 //
-//go:embed coflux/*.py coflux/*/*.py coflux/_runtime/_cache/*.py coflux/django/migrations/*.py coflux/django/management/*.py coflux/django/management/commands/*.py coflux/py.typed
+//go:embed coflux/*.py coflux/*/*.py coflux/*/*/*.py coflux/django/management/commands/*.py coflux/py.typed
 var Files embed.FS
 
 // Names returns the slash-separated paths of all files in Files, in lexical order.

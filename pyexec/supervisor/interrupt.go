@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The real-time signals that sdk/coflux/_runtime/_interrupt.py and _spans.py handle.
+// The real-time signals that sdk/coflux/_runtime/_stopping/_interrupt.py and _spans.py handle.
 const (
 	sigUnwind syscall.Signal = 55 // replaces SIGTERM, and raises an exception in the function
 	sigEnded  syscall.Signal = 56 // follows a SIGTERM that user code handles

@@ -19,7 +19,7 @@ import (
 )
 
 // httpMark is the status flag that the SDK sets on a socket that carries no database session
-// (_runtime/_http_sockets.py). It has no effect on a socket.
+// (_runtime/_stopping/_http_sockets.py). It has no effect on a socket.
 const httpMark = unix.O_APPEND
 
 // httpPrograms are programs whose connections are not to a database, named as in /proc/PID/comm.

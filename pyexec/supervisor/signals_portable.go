@@ -9,7 +9,7 @@ import (
 )
 
 // macOS has no real-time signals. An executor gets the number of one as a byte on a pipe, followed by
-// sigReason. sdk/coflux/_platform.py reads it.
+// sigReason. sdk/coflux/_base/_platform.py reads it.
 const (
 	reasonsEnv = "COFLUX_SIGNAL_FD" // the descriptor of the pipe
 	sigReason  = unix.SIGURG        // programs rarely use it, and ignore it by default

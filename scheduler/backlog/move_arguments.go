@@ -152,7 +152,7 @@ func (m *Mover) checkPositions(step *state.Step, w *state.Workflow, version *sta
 }
 
 // taskSignature describes the function of a Celery or Django task, whose workflow has other
-// parameters. pyexec/sdk/coflux/_signatures/_manifest.py writes it.
+// parameters. pyexec/sdk/coflux/_definitions/_manifest.py writes it.
 type taskSignature struct {
 	Format                         string
 	Positional, Keywords, Required []string

@@ -16,7 +16,8 @@ import (
 // for.
 const Flows = `
 import json, os, subprocess, time
-from coflux import suspense, task, workflow, _context
+from coflux import suspense, task, workflow
+from coflux._base import _context
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 

@@ -61,7 +61,7 @@ def load_by_id(asset_id):
 
 @cf.workflow()
 def persist_raw_key(key):
-    from coflux import _context
+    from coflux._base import _context
     return _context.current().request("persist_asset", {"paths": [], "entries": {"x": [key, 1, {}]}})
 `
 

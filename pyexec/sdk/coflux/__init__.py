@@ -1,6 +1,6 @@
 """Workflows in plain Python: decorate functions with task and workflow and call them."""
 
-from coflux import _context
+from coflux._base import _context
 from coflux._coordination import cancel as cancel
 from coflux._coordination import group as group
 from coflux._coordination import select as select
@@ -71,7 +71,7 @@ if TYPE_CHECKING:
     from coflux._events._waits import EventHandle as EventHandle
     from coflux._files import File as File
     from coflux._labels import label as label
-    from coflux._local import Local
+    from coflux._local._local import Local
     from coflux._mail import Mail as Mail
     from coflux._metrics import Metric as Metric
     from coflux._metrics import MetricGroup as MetricGroup
@@ -170,7 +170,7 @@ else:
         message = f"module 'coflux' has no attribute '{name}'"
         if name.startswith("_"):  # a probe, or a submodule that is about to be imported
             return AttributeError(message)
-        from coflux._foreign_names import NAMES
+        from coflux._base._foreign_names import NAMES
 
         if name not in NAMES:
             return AttributeError(message)
@@ -184,7 +184,7 @@ else:
 
 
 def _local_context() -> "Local":
-    from coflux import _local
+    from coflux._local import _local
 
     return _local.context
 

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple, SupportsIndex, TypeAlias
 
-from coflux import _context, _held
+from coflux._base import _context, _held
 
 Entries: TypeAlias = (
     "str | Path | Sequence[str | Path] | Asset | Mapping[str, str | Path | Asset | AssetEntry] |"
@@ -179,7 +179,7 @@ def _restore(entries: Sequence[AssetEntry], at: str | Path | None) -> dict[str, 
     base = Path.cwd() if at is None else Path(at)
     paths = [_normalize(entry.path) for entry in entries]
     if sys.platform == "win32":
-        from coflux import _windows_names
+        from coflux._base import _windows_names
 
         paths = _windows_names.local_paths(paths)
     targets = [Path(os.path.abspath(base / path)) for path in paths]

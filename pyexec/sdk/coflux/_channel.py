@@ -12,7 +12,7 @@ from _thread import (  # threading would cost every process a millisecond
     start_new_thread,
 )
 
-from coflux import _json
+from coflux._base import _json
 from coflux._errors import CofluxError, Interrupted
 
 TYPE_CHECKING = False
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, BinaryIO, NoReturn
 
-    from coflux._messages import Reply
+    from coflux._base._messages import Reply
 
 # The last message to an execution that was cancelled or has timed out. A signal accompanies it.
 _INTERRUPT = b'{"method":"interrupt","params":{}}\n'

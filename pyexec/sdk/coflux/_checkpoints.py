@@ -6,10 +6,10 @@ import os
 import sys
 from _thread import get_ident
 
-from coflux import _context, _package
+from coflux._base import _context, _package
+from coflux._base._generic import Generic, T
 from coflux._durable import _history
 from coflux._errors import ClassChanged, StateError
-from coflux._generic import Generic, T
 
 TYPE_CHECKING = False
 
@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, NoReturn
 
+    from coflux._base._messages import CheckpointUpdate, Value
     from coflux._durable._iterations import Event
-    from coflux._messages import CheckpointUpdate, Value
 
 _CURSOR_PREFIX = "_cursor/"
 
@@ -162,7 +162,7 @@ def position(describe: Callable[[Any], str], for_keys: bool = False) -> str:
     describe: returns a string that identifies a value in every process.
     for_keys: selects the cache for the results of describe.
     """
-    from coflux import _wire
+    from coflux._base import _wire
 
     context, parts = _context.execution(), []
     for name in sorted(context.checkpoints_read & context.checkpoints.keys()):

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import sys
 
-from coflux import _context, _handles
+from coflux import _handles
+from coflux._base import _context
 from coflux._options import milliseconds
 
 TYPE_CHECKING = False
@@ -115,7 +116,7 @@ def select(handles: Sequence[H], *, cancel_remaining: bool = False) -> tuple[H, 
     if events := [handle for handle in handles if handle._kind == "event"]:
         winner = events[0]._select(handles, cancel_remaining)  # type: ignore[attr-defined]
     elif not _context.active():
-        from coflux import _local
+        from coflux._local import _local
 
         winner = _local.select(handles, cancel_remaining)
     elif (history := _context.current().history) is not None:

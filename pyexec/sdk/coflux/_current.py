@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 from _thread import allocate_lock, get_ident
 
-from coflux import _context, _identity
+from coflux._base import _context
+from coflux._calls import _identity
 
 TYPE_CHECKING = False
 
@@ -14,7 +15,7 @@ if TYPE_CHECKING:
     from random import Random
     from uuid import UUID
 
-    from coflux._context import Context
+    from coflux._base._context import Context
 
 _lock = allocate_lock()  # guards the creation of Calls, and their sequences
 

@@ -5,7 +5,9 @@ from __future__ import annotations
 import os
 import sys
 
-from coflux import _context, _limits, _package, _schedules, _sharing
+from coflux import _schedules
+from coflux._base import _context, _package
+from coflux._definitions import _limits, _sharing
 from coflux._options import max_calls, milliseconds, secret_names, shared_calls
 from coflux._parameters import is_generator_function
 from coflux._target import Target
@@ -16,8 +18,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Mapping, Sequence
     from typing import Any, Literal, ParamSpec, Protocol, overload
 
-    from coflux._generic import P, T, T_co
-    from coflux._limits import Concurrency, Limits, Needs, Rates
+    from coflux._base._generic import P, T, T_co
+    from coflux._definitions._limits import Concurrency, Limits, Needs, Rates
     from coflux._options import Cache, Defer, Duration, Names, Retries, Streams, Tags
     from coflux._schedules import Schedule
     from coflux._triggers import Source
@@ -148,7 +150,7 @@ _UNSHAREABLE = {
 
 
 def _unknown_option_message(decorator: str, name: str) -> str:
-    from coflux._foreign_names import option_hint
+    from coflux._base._foreign_names import option_hint
 
     if name == "same_node":
         return _SAME_NODE_ERROR

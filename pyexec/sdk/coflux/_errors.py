@@ -25,7 +25,7 @@ from __future__ import annotations
 
 import sys
 
-from coflux._package import MOVED
+from coflux._base._package import MOVED
 
 TYPE_CHECKING = False
 
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
 
-    from coflux._messages import Error
+    from coflux._base._messages import Error
 
 
 class CofluxError(Exception):
@@ -70,7 +70,7 @@ class ExecutionError(CofluxError):
         return self.error_message
 
     def __reduce__(self) -> tuple[Any, ...]:
-        from coflux import _exception_state
+        from coflux._serialization import _exception_state
 
         return _exception_state.reduce_exception(self)
 

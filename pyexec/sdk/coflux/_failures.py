@@ -12,20 +12,20 @@ from types import FunctionType
 from typing import Any
 
 from coflux import _errors
-from coflux._exception_state import (
+from coflux._base._wire import safe_repr
+from coflux._serialization import _class_fields, _unpickler
+from coflux._serialization._exception_state import (
     OMITTED,
     OWN_PICKLE,
-    _truncate,
     _picklable_parts,
+    _truncate,
     has_reducer,
     parts,
     portable_parts,
     reduce_exception,
     revive,
 )
-from coflux._exception_state import _revived as _revived
-from coflux._serialization import _class_fields, _unpickler
-from coflux._wire import safe_repr
+from coflux._serialization._exception_state import _revived as _revived
 
 # Pickle encodes a repeated string differently if it is the same object, and keys are pickle hashes.
 _revived.__module__ = __name__

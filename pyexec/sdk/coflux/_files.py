@@ -17,8 +17,8 @@ import typing
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal, cast
 
-from coflux import _context
 from coflux._assets import Asset, asset
+from coflux._base import _context
 from coflux._serialization._engine_paths import FILE_PREFIX
 
 if TYPE_CHECKING:

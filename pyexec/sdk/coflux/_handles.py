@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import sys
 
-from coflux import _context, _errors, _held, _wire
-from coflux._generic import Generic, T_co
+from coflux import _errors
+from coflux._base import _context, _held, _wire
+from coflux._base._generic import Generic, T_co
+from coflux._base._package import ROOT
 from coflux._options import milliseconds
-from coflux._package import ROOT
 
 TYPE_CHECKING = False
 
@@ -15,9 +16,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence
     from typing import Any, NoReturn, TypeVar, overload
 
-    from coflux._context import Context, Submission
-    from coflux._generic import D
-    from coflux._messages import Outcome, Value
+    from coflux._base._context import Context, Submission
+    from coflux._base._generic import D
+    from coflux._base._messages import Outcome, Value
     from coflux._options import Duration
 
     H = TypeVar("H")
@@ -65,7 +66,7 @@ class Handle(Generic[T_co]):
 
         self._is_used = True
         if self._kind == "execution" and _context.active() and _context.execution().is_workflow:
-            from coflux import _abandoned
+            from coflux._calls import _abandoned
 
             _abandoned.watch(_context.execution())
         try:
@@ -125,7 +126,7 @@ class Handle(Generic[T_co]):
         return default if selected is None else self._value(selected[1])
 
     def _note_timeout(self) -> None:
-        from coflux import _timed_out
+        from coflux._calls import _timed_out
 
         _timed_out.note(self)
 
@@ -198,7 +199,7 @@ class Handle(Generic[T_co]):
         def __getattr__(self, name):
             if name.startswith("_"):  # libraries probe for these
                 raise AttributeError(name)
-            from coflux._foreign_names import HANDLE_METHODS
+            from coflux._base._foreign_names import HANDLE_METHODS
 
             if name in HANDLE_METHODS:
                 raise AttributeError(
@@ -287,7 +288,7 @@ class Execution(Handle[T_co]):
         try:
             return _context.current().deserialize(value)  # type: ignore[no-any-return]
         except _errors.ClassChanged as exc:
-            from coflux import _cache_misses
+            from coflux._calls import _cache_misses
 
             outcome = _cache_misses.replace(self, exc)
         return self._value(outcome)
@@ -352,7 +353,7 @@ def cancel(names: list[tuple[str, str]]) -> None:
 
 def allow_retry() -> None:
     """Lets the caller pass its random generators again, after a call has failed or was cancelled."""
-    if passed := sys.modules.get("coflux._passed_generators"):
+    if passed := sys.modules.get("coflux._calls._passed_generators"):
         passed.forget()
 
 

@@ -43,7 +43,9 @@ class Initialized:
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         global _state
-        if "coflux._runtime._sent" not in sys.modules:  # each call has its own process or thread
+        if (
+            "coflux._runtime._sent_code._sent" not in sys.modules
+        ):  # each call has its own process or thread
             _initialize(self.initializer, self.arguments)
             return self.__wrapped__(*args, **kwargs)
         _state = _state or _ProcessState(self.initializer, self.arguments)
@@ -68,7 +70,7 @@ def _initialize(initializer: Callable[..., object], arguments: Any) -> None:
 
 def _create() -> Initialized:
     """Prepares to unpickle a call. It runs before the call's functions and classes are loaded."""
-    if "coflux._runtime._sent" in sys.modules:
+    if "coflux._runtime._sent_code._sent" in sys.modules:
         _share_globals()
         if _state is not None:
             _state.save_globals()
@@ -120,7 +122,7 @@ class _ProcessState:
             for variable, value in contextvars.copy_context().items()
             if inherited.get(variable, self) is not value
         }
-        if (process := sys.modules["coflux._runtime._execute"]._process) is not None:
+        if (process := sys.modules["coflux._runtime._executing._execute"]._process) is not None:
             process.keep_state()
 
     def save_globals(self) -> None:

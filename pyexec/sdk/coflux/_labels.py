@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from coflux import _context
+from coflux._base import _context
 
 
 def label(**labels: object) -> None:

@@ -11,11 +11,12 @@ from collections.abc import Iterable, Iterator, Sized
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, TypeVar
 
-from coflux import _context, _progress
+from coflux._base import _context
+from coflux._calls import _progress
 from coflux._handles import Handle
 
 if TYPE_CHECKING:
-    from coflux import _messages
+    from coflux._base import _messages
 
 T = TypeVar("T")
 

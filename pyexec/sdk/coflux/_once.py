@@ -8,7 +8,9 @@ import sys
 from enum import Enum
 from string import Formatter
 
-from coflux import _context, _errors, _failures, _identity, _options
+from coflux import _errors, _failures, _options
+from coflux._base import _context
+from coflux._calls import _identity
 from coflux._channel import RequestFailed
 from coflux._parameters import is_generator_function
 
@@ -18,10 +20,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
     from typing import Any
 
-    from coflux._context import Context
-    from coflux._messages import Error
+    from coflux._base._context import Context
+    from coflux._base._messages import Error
+    from coflux._effects._traffic import Traffic
     from coflux._target import Target
-    from coflux._traffic import Traffic
 
 # Besides str and int, the types whose text identifies a value, by module.
 _KEY_TYPES = {"datetime": "date", "decimal": "Decimal", "uuid": "UUID"}
@@ -52,7 +54,7 @@ class Claim:
         self.repeats = repeats  # an earlier attempt may have had the effect
         self.traffic: Traffic | None = None
         if target.stops_callers or (target.kind == "task" and not target.has_old_defaults):
-            from coflux import _traffic
+            from coflux._effects import _traffic
 
             self.traffic = _traffic.Traffic()
 
@@ -79,7 +81,7 @@ class Claim:
         if self.traffic is None or context.has_had_effect or isinstance(exc, _errors.EffectUnknown):
             return "", False
         try:
-            from coflux import _doubt
+            from coflux._effects import _doubt
 
             module = self.target.fn.__module__ or ""
             attempt = _doubt.Attempt(exc, self.traffic, module, context.owns_process)

@@ -11,8 +11,10 @@ import sys
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from coflux import _failures, _invoke, _registry, _target
+from coflux import _failures, _target
 from coflux._code import _import_hooks
+from coflux._definitions import _registry
+from coflux._local import _invoke
 from coflux._parameters import unwrapped
 
 # The task that runs the calls of an Executor inside a run. Nodes declare it for each module.

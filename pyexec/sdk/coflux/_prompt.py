@@ -10,14 +10,14 @@ import sys
 from collections.abc import Mapping
 from typing import Any, Generic, TypeVar
 
-from coflux import _context, _json, _package
+from coflux._base import _context, _json, _package
 from coflux._handles import Input
 from coflux._options import tags
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from coflux._messages import Value
+    from coflux._base._messages import Value
     from coflux._options import Tags
 
 T = TypeVar("T")

@@ -7,7 +7,7 @@ import re
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 
-from coflux import _context
+from coflux._base import _context
 from coflux._errors import CofluxError, ExecutionError
 from coflux._options import milliseconds
 

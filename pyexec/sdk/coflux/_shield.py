@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import ExitStack
 from typing import Any
 
-from coflux import _context
+from coflux._base import _context
 
 
 class shield:

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from coflux import _context
+from coflux._base import _context
+from coflux._base._generic import Generic, T
+from coflux._base._wire import is_exact
 from coflux._channel import RequestFailed
 from coflux._errors import ClassChanged, StateError
-from coflux._generic import Generic, T
-from coflux._wire import is_exact
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from typing import Any, NoReturn
 
-    from coflux._context import Context
+    from coflux._base._context import Context
 
 
 class State(Generic[T]):

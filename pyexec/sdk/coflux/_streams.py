@@ -9,14 +9,15 @@ from collections import deque
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any, Generic, SupportsIndex, TypeVar
 
-from coflux import _checkpoints, _context, _errors, _held
+from coflux import _checkpoints, _errors
+from coflux._base import _context, _held
 from coflux._channel import Disconnected
 from coflux._options import Streams
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
 
-    from coflux._messages import Value
+    from coflux._base._messages import Value
     from coflux._options import Duration
 
 T_co = TypeVar("T_co", covariant=True)

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import sys
 
-from coflux import _context, _registry
-from coflux._generic import C, Generic, P, T
+from coflux._base import _context
+from coflux._base._generic import C, Generic, P, T
+from coflux._definitions import _registry
 from coflux._handles import Execution, hide_frames
 from coflux._options import Options
 from coflux._parameters import (
@@ -199,7 +200,7 @@ class Target(Generic[P, T, C]):
     @property
     def definition(self) -> dict[str, object]:
         """The target's manifest entry."""
-        from coflux._signatures import _manifest
+        from coflux._definitions import _manifest
 
         return _manifest.describe_target(self)
 
@@ -262,7 +263,7 @@ class Target(Generic[P, T, C]):
             _context.report_call(self.name)
             if (remote := _context.remote()) is not None:
                 return remote.submit(self, args, kwargs)
-            from coflux import _local
+            from coflux._local import _local
 
             _local.check_submission(self)
             _local.warn_about_options(self, is_submission=True)
@@ -286,7 +287,7 @@ class Target(Generic[P, T, C]):
         else:
             arguments = context.serialize_call(packed, label, canonical)
         if _context.has_generators:
-            from coflux import _passed_generators
+            from coflux._calls import _passed_generators
 
             _passed_generators.check(self, [(args, kwargs)], extra.get("part"))
         if context.isolation is None:
@@ -311,13 +312,13 @@ class Target(Generic[P, T, C]):
             [packed], f"{self.name}() was given", self._needs_canonical_key(context)
         )
         if part["index"] == 0 and "name" not in part and _context.active():
-            from coflux import _identity
+            from coflux._calls import _identity
 
             first = packed[:1] if settings.get("single") else packed[0]
             part["hash"] = _identity.hash_values(_context.execution(), first, context.durable_run)
         arguments = [serialized, context.serialize(settings)]
         if _context.has_generators:
-            from coflux import _passed_generators
+            from coflux._calls import _passed_generators
 
             _passed_generators.check(self, ((args, {}) for args in calls), part)
         handle = self._send(context, arguments, items=len(calls), part=part)
@@ -354,7 +355,7 @@ class Target(Generic[P, T, C]):
             **extra,
         }
         if "part" in params and "items" not in params and _context.active():
-            from coflux import _identity
+            from coflux._calls import _identity
 
             part: Any = params["part"]
             part["hash"] = part.get("hash") or _identity.hash_arguments(arguments)
@@ -401,7 +402,8 @@ class Target(Generic[P, T, C]):
         elif awaited and (found := self._recorded_result(args, kwargs, True)):
             value = found[0]
         elif awaited:
-            from coflux import _continuation, _local
+            from coflux import _continuation
+            from coflux._local import _local
 
             _context.report_call(self.name)
             _local.warn_about_options(self)
@@ -602,7 +604,7 @@ class Target(Generic[P, T, C]):
         chunksize: same as in map().
         return_exceptions: same as in map().
         """
-        from coflux import _progress
+        from coflux._calls import _progress
         from coflux._parallel import _iterables
 
         options = {"chunksize": chunksize is not None, "return_exceptions": return_exceptions}
@@ -634,7 +636,7 @@ class Target(Generic[P, T, C]):
         self, calls: Iterable[tuple[Any, ...]], return_exceptions: bool
     ) -> Iterator[T]:
         """Runs map() in the caller's thread, for debuggers and thread-bound connections."""
-        from coflux._shared_loop import SharedLoop
+        from coflux._durable._shared_loop import SharedLoop
 
         own = SharedLoop()
 
@@ -668,7 +670,8 @@ class Target(Generic[P, T, C]):
             return self.submit(*args, **kwargs).result()  # run it in another thread's event loop
         if found := self._recorded_result(args, kwargs, False):
             return found[0]
-        from coflux import _continuation, _invoke, _local
+        from coflux import _continuation
+        from coflux._local import _invoke, _local
 
         _local.warn_about_options(self)
 
@@ -692,11 +695,11 @@ class Target(Generic[P, T, C]):
         """Returns the coroutine of a call. The execution fails if it never starts."""
         if not _context.active():
             return self._call_async(args, kwargs, None)
-        from coflux import _unawaited
+        from coflux._calls import _unawaited
 
         context = _context.execution()
         if context.is_workflow:
-            from coflux import _abandoned
+            from coflux._calls import _abandoned
 
             _abandoned.watch(context)
         calls = context.async_calls = context.async_calls or _unawaited.Calls()
@@ -772,7 +775,7 @@ class Target(Generic[P, T, C]):
             if name == "__get_pydantic_core_schema__":  # a method would also apply to the class
                 return lambda source, handler: handler.generate_schema(_as_function(self))
             if not name.startswith("_") and "kind" in vars(self):
-                from coflux._foreign_names import method_hint
+                from coflux._base._foreign_names import method_hint
 
                 if hint := method_hint(self.kind, vars(self).get("name"), name):
                     raise AttributeError(hint)
@@ -923,11 +926,11 @@ def _is_awaited(frame: FrameType) -> bool:
     """Reports whether the call site of an async target expects a coroutine instead of the value."""
     if "asyncio" not in sys.modules:
         return False
-    from coflux import _async_calls
+    from coflux._calls import _async_calls
 
     if not _context.in_event_loop():
         return _async_calls.passes_to_asyncio(frame)
-    local = sys.modules.get("coflux._local")
+    local = sys.modules.get("coflux._local._local")
     return (
         _context.active()
         or local is None

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from datetime import datetime, timedelta, timezone
 
-from coflux import _context
+from coflux._base import _context
 from coflux._options import milliseconds
 
 TYPE_CHECKING = False

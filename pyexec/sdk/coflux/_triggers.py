@@ -1,4 +1,4 @@
-"""Triggers: @workflow(on=...). Nodes poll files themselves; _runtime/_poll.py runs functions."""
+"""Triggers: @workflow(on=...). Nodes poll files themselves; _runtime/_executing/_poll.py runs functions."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import copy
 import os
 
 from coflux._options import milliseconds, secret_names, tags
-from coflux._parameters import _POSITIONAL_OR_KEYWORD, _KEYWORD_ONLY, Parameters, unwrapped
+from coflux._parameters import _KEYWORD_ONLY, _POSITIONAL_OR_KEYWORD, Parameters, unwrapped
 from coflux._target import Target
 
 TYPE_CHECKING = False

@@ -117,7 +117,7 @@ if hasattr(pytest, "version_tuple"):  # pytest 6 would refuse the hook's paramet
 def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> None:
     """Omits this package's frames from a failure, unless --full-trace is given."""
     if call.excinfo is not None and not item.config.getoption("fulltrace", False):
-        from coflux import _user_frames
+        from coflux._base import _user_frames
 
         _user_frames.keep_only(call.excinfo.value)
 

@@ -13,11 +13,11 @@ import sqlalchemy as sql
 from sqlalchemy import event, orm
 from sqlalchemy.util import await_only
 
-from coflux import _jobs, _outbox
+from coflux._base._generic import P
+from coflux._client import _jobs, _outbox
 from coflux._client._client import Client
+from coflux._client._outbox import Row
 from coflux._client._runs import Run
-from coflux._generic import P
-from coflux._outbox import Row
 from coflux._target import Target
 
 if TYPE_CHECKING:

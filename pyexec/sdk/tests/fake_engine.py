@@ -6,10 +6,10 @@ import tempfile
 import threading
 import unittest
 
-from coflux import _context
+from coflux._base import _context
+from coflux._base._job import Job
 from coflux._channel import Channel
-from coflux._runtime._execution import Context
-from coflux._runtime._job import Job
+from coflux._runtime._executing._execution import Context
 
 
 def new_context(channel=None, directory="", **fields):

@@ -24,7 +24,8 @@ from pathlib import Path
 from unittest import mock
 
 import coflux as cf
-from coflux import _context, _files
+from coflux import _files
+from coflux._base import _context
 from coflux._events import _types
 from coflux._signatures import _conversion, _schemas
 

@@ -9,8 +9,8 @@ from unittest import mock
 
 from test_event_loop import DurableTest, await_two_calls
 
+from coflux._base._package import ROOT
 from coflux._durable import _asyncio_internals
-from coflux._package import ROOT
 
 ATTRIBUTES = ("_ready", "_stopping", "_selector", "_fut_waiter", "_children")
 ALL_ATTRIBUTES = {*ATTRIBUTES, "_scheduled"}  # only the pytest plugin reads the timers

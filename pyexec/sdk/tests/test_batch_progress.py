@@ -1,8 +1,8 @@
 import json
 import unittest
 
-from coflux._runtime._batch_progress import Progress
-from coflux._runtime._job import Job
+from coflux._base._job import Job
+from coflux._runtime._executing._batch_progress import Progress
 
 
 class Store:

@@ -13,11 +13,11 @@ import unittest
 from typing import Any
 from unittest import mock
 
-from coflux import _context
+from coflux._base import _context
 from coflux._runtime._cache._recording import Recording
 from coflux._code import _hash, _import_reads
 from coflux._runtime import _import_calls
-from coflux._runtime._job import Job
+from coflux._base._job import Job
 
 HEADER = "import os, pathlib, subprocess, sys\nHERE = pathlib.Path(__file__).parent\n"
 

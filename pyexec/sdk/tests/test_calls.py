@@ -6,7 +6,7 @@ from unittest import mock
 from fake_engine import EngineTest, Refusal, outcome
 
 import coflux as cf
-from coflux._runtime._execution import Context
+from coflux._runtime._executing._execution import Context
 
 
 @cf.task(memo=True, retries=2)

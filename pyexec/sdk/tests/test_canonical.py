@@ -17,8 +17,8 @@ from unittest import mock
 import wire_values
 
 import coflux
-from coflux._serialization import _encoder
 from coflux._serialization._engine_paths import EnginePaths
+from coflux._values import _encoder
 
 try:
     import pydantic

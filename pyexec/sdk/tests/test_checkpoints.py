@@ -6,7 +6,7 @@ import unittest
 from fake_engine import EngineTest, Refusal
 
 import coflux as cf
-from coflux import _context
+from coflux._base import _context
 
 page = cf.Checkpoint("page", default=1)
 attempts = cf.Checkpoint("attempts", default=0)

@@ -13,16 +13,11 @@ from unittest import mock
 
 import wire_values
 
-from coflux import _checkpoints, _failures, _identity
+from coflux import _checkpoints, _failures
+from coflux._calls import _identity
 from coflux._errors import ClassChanged
-from coflux._serialization import (
-    _class_fields,
-    _codec,
-    _fragments,
-    _migrated_calls,
-    _migration,
-    _origins,
-)
+from coflux._serialization import _class_fields, _fragments, _migrated_calls, _migration, _origins
+from coflux._values import _codec
 
 # The first lines of each kind of class.
 KINDS = {

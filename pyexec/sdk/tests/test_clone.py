@@ -7,7 +7,7 @@ import unittest
 
 FORK = """
 import os, sys, threading
-from coflux._runtime import _clone
+from coflux._runtime._forking import _clone
 fork = _clone.make_sibling_fork(2)
 if fork is None:
     print("unsupported")
@@ -23,7 +23,7 @@ print(pid)
 
 LIBRARY = """
 import _ctypes
-from coflux._runtime import _clone
+from coflux._runtime._forking import _clone
 before = _clone.libraries()
 import ctypes
 ctypes.CDLL("libresolv.so.2")

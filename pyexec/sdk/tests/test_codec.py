@@ -21,8 +21,9 @@ from unittest import mock
 import wire_values
 
 import coflux as cf
-from coflux import _json, _wire
-from coflux._serialization import _codec, _encoder, _fragments
+from coflux._base import _json, _wire
+from coflux._serialization import _fragments
+from coflux._values import _codec, _encoder
 
 
 class Number(enum.IntEnum):

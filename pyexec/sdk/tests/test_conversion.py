@@ -9,8 +9,8 @@ import typing
 import unittest
 import uuid
 
-from coflux._serialization import _codec
 from coflux._signatures import _conversion
+from coflux._values import _codec
 
 
 class Color(enum.Enum):

@@ -3,7 +3,7 @@ import unittest
 
 import wire_values
 
-from coflux._serialization import _codec, _dataframe_preview
+from coflux._values import _codec, _dataframe_preview
 
 try:
     import pandas

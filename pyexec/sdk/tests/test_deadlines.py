@@ -8,8 +8,9 @@ from unittest import mock
 from fake_engine import EngineTest, outcome
 
 import coflux as cf
-from coflux import _platform
-from coflux._durable import _event_loop, _event_order, _history, _replay
+from coflux._base import _platform
+from coflux._durable import _event_loop, _event_order, _history
+from coflux._runtime._executing import _replay
 
 NOW = 1_800_000_000_000  # the log time at which each test begins
 HOUR = 3_600_000

@@ -9,7 +9,8 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from coflux import Cache, Retries, _package
+from coflux import Cache, Retries
+from coflux._base import _package
 
 BACKOFF = {"backoff_min_ms": 5000, "backoff_max_ms": 600_000, "exponential": True}
 LINEAR = {"backoff_min_ms": 1000, "backoff_max_ms": 60_000}

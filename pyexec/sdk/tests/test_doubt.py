@@ -18,7 +18,7 @@ import urllib.request
 from unittest import mock
 
 import coflux as cf
-from coflux import _doubt, _drivers, _protocols, _traffic
+from coflux._effects import _doubt, _drivers, _protocols, _traffic
 
 
 class Handler(http.server.BaseHTTPRequestHandler):

@@ -8,7 +8,7 @@ import unittest
 import unittest.mock
 
 from coflux import _errors
-from coflux._runtime import _error_hints
+from coflux._runtime._reporting import _error_hints
 
 
 class ErrorHintsTest(unittest.TestCase):

@@ -12,8 +12,8 @@ import wire_values
 
 import coflux as cf
 from coflux import _failures
-from coflux._runtime import _traceback
-from coflux._serialization import _codec
+from coflux._runtime._reporting import _traceback
+from coflux._values import _codec
 
 
 class StockError(Exception):

@@ -11,8 +11,8 @@ from unittest import mock
 from fake_engine import EngineTest, outcome
 
 import coflux as cf
-from coflux import _invoke
 from coflux._durable._history import History
+from coflux._local import _invoke
 
 
 class ForeignLoop(asyncio.AbstractEventLoop):

@@ -9,7 +9,7 @@ import unittest
 import wire_values
 
 from coflux import _errors, _failures
-from coflux._serialization import _codec
+from coflux._values import _codec
 
 
 class Converted(Exception):

@@ -11,10 +11,11 @@ from typing import Annotated, NamedTuple, TypedDict
 
 import wire_values
 
-from coflux import File, _sharing, asset, workflow
+from coflux import File, asset, workflow
 from coflux._client import _values
-from coflux._serialization import _codec
+from coflux._definitions import _sharing
 from coflux._signatures import _conversion, _schemas
+from coflux._values import _codec
 
 CONTENT = b"\xef\xbb\xbfa;b\r\n\xe4;2\r\n"
 

@@ -7,7 +7,7 @@ import unittest
 import unittest.mock
 
 import coflux
-from coflux._runtime import _error_hints
+from coflux._runtime._reporting import _error_hints
 
 
 @coflux.task

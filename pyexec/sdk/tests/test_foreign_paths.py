@@ -12,7 +12,7 @@ from pathlib import Path, PurePosixPath, PureWindowsPath, WindowsPath
 from unittest import mock
 
 from coflux._client import _as_data
-from coflux._runtime import _sent
+from coflux._runtime._sent_code import _sent
 from coflux._serialization import _embedded, _foreign_paths, _unpickler
 
 try:

@@ -11,7 +11,7 @@ import zlib
 
 from object_graphs import Node, Record, Slotted
 
-from coflux import _context
+from coflux._base import _context
 from coflux._assets import Asset, AssetEntry, AssetMetadata
 from coflux._handles import Execution, Input
 from fake_engine import new_context

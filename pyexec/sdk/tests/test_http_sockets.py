@@ -11,7 +11,7 @@ from pathlib import Path
 # The server reads the flags of the client's socket when the first byte arrives, and hangs up.
 PROGRAM = """
 import asyncio, contextlib, fcntl, os, socket, threading
-from coflux._runtime import _preload
+from coflux._runtime._executing import _preload
 
 _preload.watch_libraries()
 listener = socket.create_server(("127.0.0.1", 0))

@@ -4,11 +4,12 @@ import subprocess
 import sys
 import unittest
 
-from coflux._runtime import _immortal
+from coflux._runtime._forking import _immortal
 
 SCRIPT = """
 import gc, sys, types, weakref
-from coflux._runtime import _execute, _immortal
+from coflux._runtime._executing import _execute
+from coflux._runtime._forking import _immortal
 
 class Resource:
     pass

@@ -49,9 +49,9 @@ class ImportRulesTest(unittest.TestCase):
             "coflux._client": (
                 "coflux._client",
                 "coflux._connect",
-                "coflux._jobs",
-                "coflux._job_options",
-                "coflux._outbox",
+                "coflux._client._jobs",
+                "coflux._client._job_options",
+                "coflux._client._outbox",
                 "coflux.celery",
                 "coflux.sqlalchemy",
                 "coflux.django",

@@ -8,7 +8,8 @@ import unittest.mock
 from importlib.metadata import PackageNotFoundError
 from pathlib import Path
 
-from coflux._runtime import _discover, _error_hints, _install_hints
+from coflux._runtime._discovery import _discover
+from coflux._runtime._reporting import _error_hints, _install_hints
 
 
 class InstallHintsTest(unittest.TestCase):

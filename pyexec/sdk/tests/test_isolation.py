@@ -10,8 +10,8 @@ from contextlib import ExitStack
 from pathlib import Path
 from unittest import mock
 
-from coflux import _registry
-from coflux._isolation._check import Check
+from coflux._definitions import _registry
+from coflux._runtime._isolation._check import Check
 
 SOURCE = """
 import argparse, collections, contextvars, dataclasses, enum, functools, os, random, threading

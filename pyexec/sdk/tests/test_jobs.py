@@ -1,7 +1,7 @@
 import json
 import unittest
 
-from coflux._jobs import Job
+from coflux._client._jobs import Job
 
 PARENT = f"00-{'1' * 32}-{'2' * 16}-01"
 

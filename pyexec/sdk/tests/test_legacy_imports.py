@@ -8,8 +8,9 @@ from pathlib import Path
 PROGRAM = """
 import base64, dataclasses, pickle, sys
 from coflux import *
-from coflux._runtime import _execution
-from coflux._serialization import _codec, _migration
+from coflux._runtime._executing import _execution
+from coflux._serialization import _migration
+from coflux._values import _codec
 from test_errors import round_trip
 
 @dataclasses.dataclass

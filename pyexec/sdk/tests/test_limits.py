@@ -1,6 +1,7 @@
 import unittest
 
-from coflux import _limits, task
+from coflux import task
+from coflux._definitions import _limits
 
 
 class LimitsTest(unittest.TestCase):

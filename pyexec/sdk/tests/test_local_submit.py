@@ -82,7 +82,7 @@ class UnretrievedExceptionTest(unittest.TestCase):
     def test_forked_process_runs_its_calls(self):
         result = run_script("""
             pack.submit().result()
-            while not coflux._local._pool._idle_semaphore._value:
+            while not coflux._local._local._pool._idle_semaphore._value:
                 pass
             if os.fork():
                 os.wait()

@@ -14,8 +14,9 @@ from fake_engine import EngineTest, Refusal, outcome
 
 import coflux as cf
 from coflux._parallel import _batch_sizes, _failed_items, _map
-from coflux._runtime import _batch, _loader
-from coflux._serialization import _codec
+from coflux._runtime._executing import _batch
+from coflux._runtime._importing import _loader
+from coflux._values import _codec
 
 
 @cf.task
@@ -579,7 +580,7 @@ class BatchTest(EngineTest):
         )
 
     def test_import_time_seed_applies_to_each_call(self):
-        from coflux._runtime import _fork_safety
+        from coflux._runtime._importing import _fork_safety
 
         random.seed(7)
         _fork_safety._seeded["random"] = random.getstate()

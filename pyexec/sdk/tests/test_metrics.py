@@ -10,7 +10,8 @@ from unittest import mock
 from fake_engine import EngineTest
 
 import coflux as cf
-from coflux import _metrics, _progress
+from coflux import _metrics
+from coflux._calls import _progress
 
 
 class MetricTest(EngineTest):

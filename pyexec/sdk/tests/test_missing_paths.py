@@ -11,7 +11,7 @@ import tempfile
 import unittest
 from unittest import mock
 
-from coflux._runtime import _missing_paths
+from coflux._runtime._filesystem import _missing_paths
 from coflux._serialization import _blobs
 
 NAMES = ("stat", "lstat", "access", "listdir", "scandir")

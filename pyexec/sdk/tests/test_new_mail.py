@@ -18,7 +18,7 @@ from typing import Any
 from unittest import mock
 
 from coflux import File, Mail, Skipped, new_mail, workflow
-from coflux._runtime import _poll
+from coflux._runtime._executing import _poll
 from coflux._sources import _imap, _mime
 
 PDF = b"%PDF-1.4 " + b"x" * 91

@@ -31,7 +31,7 @@ class OptionsTest(unittest.TestCase):
             self.assertTrue(str(caught.exception).endswith(hint), caught.exception)
 
     def test_hints_name_real_options(self):
-        from coflux._foreign_names import _ADVICE, _OPTIONS, NAMES
+        from coflux._base._foreign_names import _ADVICE, _OPTIONS, NAMES
 
         real = {*inspect.signature(cf.task).parameters, *inspect.signature(cf.workflow).parameters}
         self.assertLessEqual(set(_OPTIONS.values()), real)

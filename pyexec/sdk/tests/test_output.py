@@ -13,7 +13,7 @@ from unittest import mock
 from fake_engine import EngineTest
 
 from coflux import _logs, _options
-from coflux._runtime import _display, _output
+from coflux._runtime._monitoring import _display, _output
 
 
 class OutputTest(EngineTest):

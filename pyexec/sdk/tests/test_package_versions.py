@@ -9,7 +9,8 @@ from unittest import mock
 
 import wire_values
 
-from coflux._serialization import _codec, _encoder, _package_versions
+from coflux._serialization import _package_versions
+from coflux._values import _codec, _encoder
 
 tables = types.ModuleType("tables")
 tables.__version__ = "3.1"

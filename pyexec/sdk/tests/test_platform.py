@@ -15,7 +15,7 @@ import os, signal, sys, threading, time
 reader, writer = os.pipe()
 os.set_inheritable(reader, True)
 os.environ["COFLUX_SIGNAL_FD"] = str(reader)
-from coflux import _platform
+from coflux._base import _platform
 assert _platform.IS_PORTABLE
 
 def send(*reasons):
@@ -111,7 +111,7 @@ class PortableTest(unittest.TestCase):
     def test_project_is_copied(self):
         self.check("""
             from pathlib import Path
-            from coflux._runtime._project_copy import ProjectCopy, library_defaults
+            from coflux._runtime._filesystem._project_copy import ProjectCopy, library_defaults
             os.mkdir("project"), os.mkdir("copy")
             Path("project/data").write_bytes(content := os.urandom(3 << 19))
             assert ProjectCopy(os.path.abspath("project"), "copy").is_unchanged()
@@ -136,7 +136,7 @@ class PortableTest(unittest.TestCase):
 
     def test_command_reports_its_background_processes(self):
         script = """
-            from coflux import _background, _context
+            from coflux._base import _background, _context
             _context.active = lambda: True
             result = _background.run(["/bin/sh", "-c", %r])
             assert result == (3, "last"), result

@@ -16,7 +16,7 @@ import uuid
 
 from coflux import _failures
 from coflux._parallel import _batching
-from coflux._serialization import _codec, _encoder
+from coflux._values import _codec, _encoder
 
 
 def fail(*_):

@@ -9,7 +9,7 @@ import uuid
 from fake_engine import EngineTest, outcome
 
 import coflux as cf
-from coflux import _context
+from coflux._base import _context
 
 
 class Answer:

@@ -10,7 +10,8 @@ from unittest import mock
 
 from test_value_layouts import LayoutTest, has_graph, key, load_as_older_version
 
-from coflux import _context, _identity, _json, _wire
+from coflux._base import _context, _json, _wire
+from coflux._calls import _identity
 from coflux._serialization import _repeats
 
 SEEDS = range(int(os.environ.get("COFLUX_VALUE_SEEDS", 40)))

@@ -7,8 +7,8 @@ import traceback
 from fake_engine import EngineTest
 
 import coflux as cf
+from coflux._base._package import ROOT
 from coflux._durable._history import History
-from coflux._package import ROOT
 
 
 @cf.stub("m")

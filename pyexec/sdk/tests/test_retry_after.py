@@ -6,7 +6,7 @@ from datetime import datetime, timedelta, timezone
 from unittest import mock
 
 from coflux import Retries, RetryAfter, _failures, task
-from coflux._runtime import _traceback
+from coflux._runtime._reporting import _traceback
 
 NOW = datetime(2030, 11, 6, 8, 49, 0, tzinfo=timezone.utc)
 

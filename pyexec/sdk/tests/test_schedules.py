@@ -2,7 +2,8 @@ import unittest
 from datetime import datetime, timedelta, timezone
 
 import coflux
-from coflux import Schedule, _context, workflow
+from coflux import Schedule, workflow
+from coflux._base import _context
 from fake_engine import new_context
 
 

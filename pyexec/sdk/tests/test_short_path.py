@@ -5,13 +5,15 @@ import subprocess
 import sys
 import unittest
 
-from coflux._serialization import _codec
+from coflux._values import _codec
 from fake_engine import new_context
 
 # Runs a no-op task and a workflow that calls it, as an executor does after its fork server.
 SCRIPT = """
 import os, sys
-from coflux._runtime import _fork_server, _preload, _serve, _stages, _warmup
+from coflux._runtime import _serve
+from coflux._runtime._executing import _preload, _stages
+from coflux._runtime._forking import _fork_server, _warmup
 
 _preload.load()
 _stages.compose_all()
@@ -29,7 +31,8 @@ for messages in 2 * [_warmup._TASK_INPUT, _warmup._WORKFLOW_INPUT]:
     sys.settrace(trace)
     _warmup._run(messages)
     sys.settrace(None)
-os.write(1, str([*counts[2:], sum(name.startswith("coflux") for name in sys.modules)]).encode())
+modules = [m for name, m in sys.modules.items() if name.startswith("coflux.") and not hasattr(m, "__path__")]
+os.write(1, str([*counts[2:], len(modules)]).encode())
 """
 
 # The bytecode instructions of the two calls, by Python version. Raise one only with a reason: compare

@@ -4,8 +4,8 @@ import time
 import unittest
 
 import coflux as cf
-from coflux._runtime import _shutdown
-from coflux._runtime._job import Job
+from coflux._base._job import Job
+from coflux._runtime._stopping import _shutdown
 
 
 def noop():

@@ -3,7 +3,7 @@
 import os
 import unittest
 
-from coflux import _package
+from coflux._base import _package
 from coflux._code import _snapshot
 
 

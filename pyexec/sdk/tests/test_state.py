@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Literal
 
 import coflux as cf
-from coflux import _local, _local_state
+from coflux._local import _local, _local_state
 
 count = cf.State("count", default=0)
 other = cf.State("other", default=0)

@@ -19,7 +19,8 @@ from unittest import mock
 import wire_values
 
 import coflux
-from coflux import _failures, _package
+from coflux import _failures
+from coflux._base import _package
 from coflux._code import _hash
 from coflux._serialization import _class_fields, _copies, _fragments, _unpickler
 

@@ -11,8 +11,9 @@ import unittest
 from fake_engine import EngineTest
 
 import coflux as cf
-from coflux import _invoke, _streams
-from coflux._serialization import _codec
+from coflux import _streams
+from coflux._local import _invoke
+from coflux._values import _codec
 
 
 def inline(value):

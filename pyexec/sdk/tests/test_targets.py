@@ -11,7 +11,7 @@ import unittest
 
 import coflux as cf
 from coflux import _errors, _failures, _handles
-from coflux._runtime import _traceback
+from coflux._runtime._reporting import _traceback
 
 
 @cf.task()
@@ -381,7 +381,7 @@ class ImportTest(unittest.TestCase):
     def test_package_avoids_slow_imports(self):
         """An executor's imports must not load slow modules or start threads."""
         code = (
-            "import sys, coflux, coflux._runtime._execute\n"
+            "import sys, coflux, coflux._runtime._executing._execute\n"
             "heavy = {'re', 'typing', 'inspect', 'dataclasses', 'threading', 'functools', 'enum', 'datetime', 'asyncio', 'json'}\n"
             "print(*sorted(heavy & set(sys.modules)))"
         )
@@ -393,10 +393,10 @@ class ImportTest(unittest.TestCase):
     def test_sent_code_support_is_imported_lazily(self):
         """This includes the executors of served code, even if they use a Client."""
         code = (
-            "import sys, coflux, coflux._runtime._execute, coflux._runtime._batch\n"
-            "import coflux._runtime._traceback, coflux._parallel._map\n"
+            "import sys, coflux, coflux._runtime._executing._execute, coflux._runtime._executing._batch\n"
+            "import coflux._runtime._reporting._traceback, coflux._parallel._map\n"
             "coflux.Client\n"
-            "coflux._serialization._codec.serialize_all([1j], sys.argv[1], keyed=True)\n"
+            "coflux._values._codec.serialize_all([1j], sys.argv[1], keyed=True)\n"
             "print(*(name.rpartition('.')[2] for name in sys.modules))"
         )
         with tempfile.TemporaryDirectory() as directory:

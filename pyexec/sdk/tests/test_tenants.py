@@ -6,7 +6,7 @@ import uuid
 from unittest import mock
 
 import coflux
-from coflux import _jobs
+from coflux._client import _jobs
 
 
 class TenantTest(unittest.TestCase):

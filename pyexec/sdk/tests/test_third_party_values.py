@@ -13,8 +13,9 @@ import unittest
 
 import wire_values
 
-from coflux._serialization import _codec, _fragments
+from coflux._serialization import _fragments
 from coflux._signatures import _schemas
+from coflux._values import _codec
 
 try:
     import pydantic

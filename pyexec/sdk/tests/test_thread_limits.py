@@ -6,7 +6,7 @@ import unittest
 
 SCRIPT = """
 import numpy, threadpoolctl
-from coflux._runtime import _thread_limits
+from coflux._runtime._executing import _thread_limits
 
 threadpoolctl.threadpool_limits(2)
 _thread_limits.apply(1)

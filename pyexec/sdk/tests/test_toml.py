@@ -11,7 +11,7 @@ from pathlib import Path
 from unittest import mock
 
 import coflux as cf
-from coflux import _project_file
+from coflux._base import _project_file
 
 needs_toml = unittest.skipIf(
     sys.version_info < (3, 11) and importlib.util.find_spec("tomli") is None, "needs tomli"

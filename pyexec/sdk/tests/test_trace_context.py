@@ -3,8 +3,8 @@
 import json
 import unittest
 
-from coflux import _trace_context
-from coflux._jobs import Job
+from coflux._base import _trace_context
+from coflux._client._jobs import Job
 
 PARENT = f"00-{'a' * 32}-{'b' * 16}-01"
 RELEASED_FIELDS = ["module", "target", "arguments", "priority", "requires", "at", "labels"]

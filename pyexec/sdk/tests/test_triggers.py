@@ -12,9 +12,10 @@ from unittest import mock
 
 import wire_values
 
-from coflux import File, _context, finished, new_files, task, trigger, workflow
-from coflux._runtime import _poll
-from coflux._serialization import _codec
+from coflux import File, finished, new_files, task, trigger, workflow
+from coflux._base import _context
+from coflux._runtime._executing import _poll
+from coflux._values import _codec
 
 
 def trigger_definition(on: Any, fn: Any, **options: Any) -> Any:

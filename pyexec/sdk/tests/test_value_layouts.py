@@ -18,12 +18,14 @@ from unittest import mock
 
 from object_graphs import Node, generate, numpy, structure
 
-from coflux import _identity, _wire
+from coflux._base import _wire
+from coflux._calls import _identity
 from coflux._client import _packer
 from coflux._parallel import _snapshots
-from coflux._runtime import _batch
+from coflux._runtime._executing import _batch
 from fake_engine import new_context
-from coflux._serialization import _blobs, _buffers, _codec, _copies
+from coflux._serialization import _blobs, _buffers, _copies
+from coflux._values import _codec
 
 SEEDS = range(int(os.environ.get("COFLUX_VALUE_SEEDS", 120)))
 MIB = 1 << 20

@@ -1,6 +1,6 @@
 """Serializes values without an execution."""
 
-from coflux._serialization import _codec
+from coflux._values import _codec
 
 
 def serialize(value, directory, **options):

@@ -428,7 +428,7 @@ def leave_thread_running(file, seconds, how):
 @task()
 def record_suspension(file):
     """Suspends like coflux.suspend(), and creates the file once the reply has arrived."""
-    from coflux import _context
+    from coflux._base import _context
 
     print("suspending", end="", flush=True)
     context = _context.current()

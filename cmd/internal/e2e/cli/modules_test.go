@@ -155,7 +155,7 @@ func TestSubmissionsWhileCodeIsBroken(t *testing.T) {
 const slowReloadClient = `
 import sys
 import coflux
-from coflux import _jobs
+from coflux._client import _jobs
 
 client = coflux.Client(sys.argv[1])
 try:

@@ -19,7 +19,7 @@ import os
 def uploader(letter):
     path = pathlib.Path(__file__).with_name("upload")
     path.write_bytes(letter.encode() * 2**20)
-    context = coflux._context.execution()
+    context = coflux._base._context.execution()
     context.channel.wait(context.start("upload_blob", {"source_path": str(path)}))
     await_gate("uploader")
 

@@ -18,7 +18,7 @@ import (
 const billing = `
 import os, time
 
-import coflux, coflux._jobs
+import coflux, coflux._client._jobs
 from coflux import task, workflow
 
 DIR = "DIRECTORY"
@@ -99,7 +99,7 @@ def cached(ref, NEWcents=0):
 
 @workflow
 def relay(job):
-    return coflux._jobs.start(coflux._jobs.Job.loads(job))
+    return coflux._client._jobs.start(coflux._client._jobs.Job.loads(job))
 
 
 @workflow
@@ -257,12 +257,12 @@ func TestRetryWithEditedParameters(t *testing.T) {
 // oldApplication submits a call in each way that a client has.
 const oldApplication = `
 import sys
-import coflux, coflux._jobs
+import coflux, coflux._client._jobs
 from billing import failing, relay
 
-client, job = coflux.Client(sys.argv[1]), coflux._jobs.Job.of(failing, ["a"], {"cents": 900}).dumps()
+client, job = coflux.Client(sys.argv[1]), coflux._client._jobs.Job.of(failing, ["a"], {"cents": 900}).dumps()
 print(client.submit(failing, "a", cents=900).result(), client.submit_many(failing, "bc", [901, 902])[1].result(), end=" ")
-for run in coflux._jobs.submit(client, coflux._jobs.Job.loads(job)), client.submit(relay, job).result():
+for run in coflux._client._jobs.submit(client, coflux._client._jobs.Job.loads(job)), client.submit(relay, job).result():
     print(client.run(run).result(), end=" ")
 `
 

@@ -12,14 +12,17 @@ import urllib.parse
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, overload
 
-from coflux import _context, _costs, _django_tests, _state, _tenants, _toml
+from coflux import _costs, _state, _tenants
+from coflux._base import _context, _toml
+from coflux._base._generic import P, T
 from coflux._client import (
     _as_data,
     _cost_report,
     _credentials,
-    _stub_cache,
+    _django_tests,
     _errors,
     _outcome,
+    _stub_cache,
     _values,
 )
 from coflux._client._runs import Run, RunPoller
@@ -27,7 +30,6 @@ from coflux._client._schedules import ScheduleMethods
 from coflux._client._submit_many import Keys, SubmitMany
 from coflux._client._transport import Call, Mesh, Refusal, parse
 from coflux._client._uploads import Uploads
-from coflux._generic import P, T
 from coflux._labels import encode_labels
 from coflux._options import priority as _checked_priority
 from coflux._signatures import _binding, _placeholders

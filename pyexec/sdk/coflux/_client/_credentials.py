@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from http.client import HTTPConnection
 from typing import TYPE_CHECKING, Any
 
-from coflux import _json
+from coflux._base import _json
 
 if TYPE_CHECKING:
     import ssl  # slow to import, and rarely needed

@@ -1,4 +1,4 @@
-"""Packs calls together with their code, for nodes that do not serve it (_runtime/_sent.py)."""
+"""Packs calls together with their code, for nodes that do not serve it (_runtime/_sent_code/_sent.py)."""
 
 from __future__ import annotations
 
@@ -12,13 +12,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
-from coflux import _files, _identity, _json, _plain_calls, _random_generators
+from coflux import _files, _plain_calls
+from coflux._base import _json
+from coflux._calls import _identity
 from coflux._client import _stub_cache, _values
 from coflux._client._errors import ClientError, reword
 from coflux._client._local_modules import EDITION, LocalModules
 from coflux._client._token_check import TokenCheck
 from coflux._client._transport import Refusal
 from coflux._client._uploads import Uploads
+from coflux._definitions import _manifest
 from coflux._errors import UnsupportedDefinition
 from coflux._serialization import (
     _by_value,
@@ -27,10 +30,10 @@ from coflux._serialization import (
     _fragments,
     _global_generators,
     _package_versions,
+    _random_generators,
 )
 from coflux._serialization._arrays import Arrays
 from coflux._serialization._by_value import Dependencies
-from coflux._signatures import _manifest
 from coflux._target import Target
 
 if TYPE_CHECKING:

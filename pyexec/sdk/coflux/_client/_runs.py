@@ -15,13 +15,15 @@ import weakref
 from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from coflux import _costs, _errors, _foreign_names, _local
+from coflux import _costs, _errors
+from coflux._base import _foreign_names
 from coflux._client import _cost_report, _progress, _values
 from coflux._client._errors import ClientConnectionError, not_found, reword
 from coflux._client._follow import Follower
 from coflux._client._per_process import PerProcess
-from coflux._client._transport import Call, Aborted
-from coflux._serialization import _codec
+from coflux._client._transport import Aborted, Call
+from coflux._local import _local
+from coflux._values import _codec
 
 if TYPE_CHECKING:
     from coflux._client._client import Client

@@ -12,7 +12,7 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from coflux import _json, _trace_context
+from coflux._base import _json, _trace_context
 from coflux._client import _errors, _outcome
 from coflux._client._transport import FAILOVER_STATUSES, Refusal
 

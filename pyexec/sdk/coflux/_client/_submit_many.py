@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
-from coflux import _trace_context
+from coflux._base import _trace_context
 from coflux._client import _as_data, _errors, _outcome, _runs, _submissions
 from coflux._client._submissions import Submission
 from coflux._client._uploads import Uploads

@@ -18,7 +18,7 @@ import urllib.request
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from coflux import _json, _trace_context
+from coflux._base import _json, _trace_context
 from coflux._client import _compat, _credentials, _errors, _http, _outcome, _proxy_errors, _silence
 from coflux._client._keep_alive import IdleConnections
 from coflux._client._per_process import PerProcess

@@ -11,9 +11,9 @@ import time
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from coflux._base._wire import LARGE_BYTES
 from coflux._client._transport import Binary
 from coflux._serialization import _blobs
-from coflux._wire import LARGE_BYTES
 
 if TYPE_CHECKING:
     from coflux._client._client import Client

@@ -18,15 +18,17 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from types import FunctionType
 from typing import TYPE_CHECKING, Any
 
-from coflux import _errors, _failures, _files, _json, _local, _wire
+from coflux import _errors, _failures, _files
 from coflux._assets import Asset, AssetMetadata
+from coflux._base import _json, _wire
+from coflux._base._package import ROOT
 from coflux._client._transport import Call, Mesh, Refusal
 from coflux._client._uploads import MAX_BLOB_BYTES, Uploaded, Uploads
-from coflux._package import ROOT
-from coflux._serialization import _codec
+from coflux._local import _local
+from coflux._values import _codec
 
 if TYPE_CHECKING:
-    from coflux._messages import Value
+    from coflux._base._messages import Value
 
 # The long-poll timeout for the next item of a stream, in seconds.
 STREAM_POLL_TIMEOUT = 30.0

@@ -26,9 +26,9 @@ from types import (
     SimpleNamespace,
 )
 
+from coflux._base._package import is_user_code as _is_user_code
+from coflux._base._package import stable_name
 from coflux._code import _bytecode, _import_reads, _layout, _lazy_imports, _snapshot
-from coflux._package import is_user_code as _is_user_code
-from coflux._package import stable_name
 from coflux._parameters import is_placeholder, unwrapped
 
 TYPE_CHECKING = False

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import sys
 
-from coflux._package import is_user_code
+from coflux._base._package import is_user_code
 
 TYPE_CHECKING = False
 

@@ -11,7 +11,7 @@ import sys
 from _frozen_importlib import ModuleSpec
 from _frozen_importlib_external import PathFinder, spec_from_file_location
 
-from coflux import _json
+from coflux._base import _json
 from coflux._code import _snapshot
 
 TYPE_CHECKING = False

@@ -6,7 +6,7 @@ __file__ and tracebacks are unaffected.
 
     <n>.code    marshalled code object
     <n>.py      source text
-    <n>.hooked.code  the code that executions run instead, if any (_durable/_import_values.py)
+    <n>.hooked.code  the code that executions run instead, if any (_runtime/_importing/_import_values.py)
     index.json  {"version": string, "modules": {name: [file, is_package, n, time]},
                  "places": {search path entry: directory},
                  "entries": {module: [entry module, [RNG module, ...]]},
@@ -19,7 +19,7 @@ during the import goes into the next snapshot. places maps symlinked search path
 their targets, because a deployment may switch a link while an execution is importing.
 entries has the modules with targets that were found through another module. The RNGs are those that
 the entry module seeds, and that the module would leave unseeded if it were imported alone.
-_runtime/_import_plan.py explains the plan. A step is ["import", module], ["set", variable, value],
+_runtime/_discovery/_import_plan.py explains the plan. A step is ["import", module], ["set", variable, value],
 ["effect"], or ["stop"], after which nothing can be imported in advance.
 """
 
@@ -33,7 +33,7 @@ import sys
 from _frozen_importlib import ModuleSpec
 from _frozen_importlib_external import PathFinder, SourceFileLoader
 
-from coflux import _json, _package
+from coflux._base import _json, _package
 
 TYPE_CHECKING = False
 

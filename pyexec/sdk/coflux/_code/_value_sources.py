@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from coflux._package import is_user_code
+from coflux._base._package import is_user_code
 
 TYPE_CHECKING = False
 

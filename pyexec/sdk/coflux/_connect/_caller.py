@@ -15,19 +15,21 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from typing import TYPE_CHECKING, Any
 
-from coflux import _context, _errors, _local, _trace_context
+from coflux import _errors
+from coflux._base import _context, _trace_context
+from coflux._base._generic import T_co
 from coflux._client import _packer, _values
 from coflux._client._errors import not_found
 from coflux._connect import _futures, _interrupts
 from coflux._connect._console import Progress
 from coflux._connect._dispatcher import Call, Dispatcher, Outcome
-from coflux._generic import T_co
 from coflux._handles import Execution, allow_retry
+from coflux._local import _local
 from coflux._parallel._map import ParallelMap
 from coflux._serialization import _by_value, _package_versions
 
 if TYPE_CHECKING:
-    from coflux._messages import Outcome as WireOutcome
+    from coflux._base._messages import Outcome as WireOutcome
     from coflux._target import Target
 
 _keys = itertools.count(1)

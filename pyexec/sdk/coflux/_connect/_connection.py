@@ -7,7 +7,8 @@ import importlib
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from coflux import _context, _plain_calls
+from coflux import _plain_calls
+from coflux._base import _context
 from coflux._client._client import Client
 from coflux._code import _import_hooks
 from coflux._connect import _link

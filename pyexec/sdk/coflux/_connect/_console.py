@@ -14,7 +14,7 @@ import urllib.parse
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, TextIO
 
-from coflux import _context
+from coflux._base import _context
 from coflux._client._runs import format_line
 from coflux._connect import _interrupts, _rich_output
 

@@ -18,12 +18,14 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from coflux import _context, _decorators, _errors, _initializers, _plain_calls, _registry, _target
+from coflux import _decorators, _errors, _initializers, _plain_calls, _target
+from coflux._base import _context
+from coflux._base._generic import P
 from coflux._client._client import Client
 from coflux._connect import _futures, _link, _run_pool
 from coflux._connect._caller import Map, RemoteExecution
 from coflux._connect._dispatcher import Call, Dispatcher
-from coflux._generic import P
+from coflux._definitions import _registry
 from coflux._parallel import _snapshots
 from coflux._parallel._map import ParallelMap
 from coflux._plain_calls import Function
@@ -31,7 +33,7 @@ from coflux._serialization import _shared_objects
 from coflux._target import Target
 
 if TYPE_CHECKING:
-    from coflux._limits import Limits, Needs
+    from coflux._definitions._limits import Limits, Needs
     from coflux._options import Duration, Names, Retries, Tags
 
 T = TypeVar("T")

@@ -12,7 +12,9 @@ from typing import Any
 
 from joblib.parallel import AutoBatchingMixin, ParallelBackendBase
 
-from coflux import _context, _passed_generators, _plain_calls
+from coflux import _plain_calls
+from coflux._base import _context
+from coflux._calls import _passed_generators
 from coflux._connect import _futures, _link, _run_pool
 from coflux._connect._executor import Executor
 

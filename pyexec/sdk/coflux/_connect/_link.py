@@ -13,7 +13,7 @@ import threading
 import weakref
 from typing import Any
 
-from coflux import _context
+from coflux._base import _context
 from coflux._client import _packer
 from coflux._client._client import Client
 from coflux._connect import _console, _interrupts
@@ -66,7 +66,9 @@ class Link(Caller):
 
 def is_on_node() -> bool:
     """Reports whether a node has started this process, to run or to import the user's code."""
-    loader_imported = "coflux._runtime._loader" in sys.modules  # subprocesses inherit the variable
+    loader_imported = (
+        "coflux._runtime._importing._loader" in sys.modules
+    )  # subprocesses inherit the variable
     return _context.entered() is not None or loader_imported and "COFLUX_NODE" in os.environ
 
 

@@ -20,11 +20,13 @@ import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
-from coflux import _context, _passed_generators, _coordination, _handles
+from coflux import _coordination, _handles
+from coflux._base import _context
+from coflux._calls import _passed_generators
 from coflux._connect import _futures
 
 if TYPE_CHECKING:
-    from coflux._context import Context
+    from coflux._base._context import Context
     from coflux._handles import Execution
     from coflux._target import Target
 

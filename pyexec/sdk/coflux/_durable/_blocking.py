@@ -14,7 +14,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from coflux._context import Context
+    from coflux._base._context import Context
 
 
 class Blocking:

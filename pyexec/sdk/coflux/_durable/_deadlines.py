@@ -17,9 +17,9 @@ if TYPE_CHECKING:
     from _thread import RLock
     from asyncio import TimerHandle
 
-    from coflux._context import Context, Key
+    from coflux._base._context import Context, Key
+    from coflux._base._messages import Outcome
     from coflux._durable._history import History
-    from coflux._messages import Outcome
 
 # Seconds by which each commit for a deadline delays the next one, until the step makes a call.
 # Otherwise an endless polling loop would fill the history.

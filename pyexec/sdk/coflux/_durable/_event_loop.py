@@ -11,9 +11,9 @@ import sys
 from collections.abc import Coroutine
 from typing import Any
 
-from coflux import _context
+from coflux._base import _context
 from coflux._durable import _event_order
-from coflux._shared_loop import SharedLoop, cancel_tasks
+from coflux._durable._shared_loop import SharedLoop, cancel_tasks
 
 
 def run(main: Coroutine[Any, Any, Any]) -> Any:

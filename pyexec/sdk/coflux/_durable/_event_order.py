@@ -23,7 +23,7 @@ from contextvars import Context as Variables
 from contextvars import copy_context
 from typing import TYPE_CHECKING, Any
 
-from coflux import _context
+from coflux._base import _context
 from coflux._durable import _asyncio_internals, _timers
 from coflux._errors import Interrupted
 

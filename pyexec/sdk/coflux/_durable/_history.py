@@ -14,8 +14,8 @@ from _thread import RLock, get_ident
 from collections import deque
 from contextvars import ContextVar
 
-from coflux import _platform
-from coflux._context import in_event_loop
+from coflux._base import _platform
+from coflux._base._context import in_event_loop
 from coflux._durable._stack import frame_location, stack
 from coflux._durable._timers import SHORT_WAIT
 
@@ -26,11 +26,11 @@ if TYPE_CHECKING:
     from types import FrameType
     from typing import Any, TypeAlias
 
-    from coflux._context import Context, Key
+    from coflux._base._context import Context, Key
+    from coflux._base._messages import Outcome
     from coflux._durable._blocking import Blocking
     from coflux._durable._deadlines import Deadlines
     from coflux._durable._iterations import Iterations
-    from coflux._messages import Outcome
 
     Observation: TypeAlias = dict[str, Any]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 
-from coflux import _context
+from coflux._base import _context
 from coflux._durable._stack import stack
 
 TYPE_CHECKING = False

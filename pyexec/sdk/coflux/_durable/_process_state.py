@@ -6,7 +6,7 @@ import os
 import sys
 from _thread import get_ident
 
-from coflux import _context, _platform
+from coflux._base import _context, _platform
 from coflux._durable._stack import current_frames
 
 TYPE_CHECKING = False
@@ -16,10 +16,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from types import FrameType
 
-    from coflux._context import Context
+    from coflux._base._context import Context
 
 # The modules whose threads do none of the function's work.
-_OWN = ("coflux._channel", "coflux._background", "coflux._runtime._cleanup_watcher")
+_OWN = ("coflux._channel", "coflux._base._background", "coflux._runtime._stopping._cleanup_watcher")
 _MONITORS = (
     "opentelemetry.sdk.",
     "sentry_sdk.monitor",

@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 import time
 
-from coflux import _context
+from coflux._base import _context
 from coflux._durable._open_blocks import find_open_block
 from coflux._durable._process_state import ProcessState
 
@@ -18,9 +18,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-    from coflux._context import Context, Key
+    from coflux._base._context import Context, Key
+    from coflux._base._messages import Outcome
     from coflux._durable._history import History
-    from coflux._messages import Outcome
     from coflux._target import Target
 
 # The maximum number of seconds between two checks of a wait.

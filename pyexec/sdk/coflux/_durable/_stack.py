@@ -6,7 +6,7 @@ import gc
 import sys
 from _thread import get_ident
 
-from coflux import _context
+from coflux._base import _context
 
 TYPE_CHECKING = False
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 # The modules that call the user's code: this package, event loops and thread pools.
 _CALLERS = (
-    "coflux._runtime._execute",
+    "coflux._runtime._executing._execute",
     "asyncio.events",
     "concurrent.futures.thread",
     "multiprocessing.pool",

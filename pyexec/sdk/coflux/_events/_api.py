@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from coflux import _context
+from coflux._base import _context
 from coflux._events import _waits
 from coflux._events._waits import EventHandle
 from coflux._options import milliseconds

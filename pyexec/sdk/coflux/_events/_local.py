@@ -10,14 +10,14 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from coflux import _local
+from coflux._base._generic import T_co
 from coflux._events._waits import EventHandle
-from coflux._generic import T_co
 from coflux._handles import Handle
+from coflux._local import _local
 from coflux._options import milliseconds
 
 if TYPE_CHECKING:
-    from coflux._messages import Outcome
+    from coflux._base._messages import Outcome
     from coflux._options import Duration
 
 _POLL_INTERVAL = 0.005  # seconds

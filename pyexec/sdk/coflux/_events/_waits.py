@@ -12,9 +12,10 @@ from _thread import RLock
 from bisect import bisect
 from weakref import WeakValueDictionary
 
-from coflux import _context, _errors, _handles, _time
+from coflux import _errors, _handles, _time
+from coflux._base import _context
+from coflux._base._generic import T_co
 from coflux._events import _types
-from coflux._generic import T_co
 from coflux._options import milliseconds
 
 TYPE_CHECKING = False
@@ -23,8 +24,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from typing import Any, NoReturn
 
-    from coflux._context import Context, Key
-    from coflux._messages import Outcome
+    from coflux._base._context import Context, Key
+    from coflux._base._messages import Outcome
     from coflux._options import Duration
 
 # How long a durable workflow keeps its process during a long wait, in milliseconds.

@@ -10,7 +10,8 @@ from __future__ import annotations
 import os
 import sys
 
-from coflux import _context, _package, _registry
+from coflux._base import _context, _package
+from coflux._definitions import _registry
 from coflux._options import Cache, Retries, milliseconds
 from coflux._parameters import unwrapped
 

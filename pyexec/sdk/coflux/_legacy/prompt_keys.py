@@ -8,11 +8,11 @@ import pickle
 import sys
 from typing import TYPE_CHECKING, Any
 
-from coflux import _json, _wire
-from coflux._serialization import _codec
+from coflux._base import _json, _wire
+from coflux._values import _codec
 
 if TYPE_CHECKING:
-    from coflux._messages import Value
+    from coflux._base._messages import Value
 
 
 def content(placeholder: object, value: Value, references: list[list[Any]]) -> dict[str, Any]:

@@ -6,11 +6,11 @@ import base64
 import pickle
 from typing import TYPE_CHECKING, Any
 
-from coflux import _wire
+from coflux._base import _wire
 from coflux._serialization import _fragments
 
 if TYPE_CHECKING:
-    from coflux._messages import Value
+    from coflux._base._messages import Value
 
 
 def decode(value: Value) -> Any:

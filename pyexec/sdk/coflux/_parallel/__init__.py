@@ -1,1 +1,1 @@
-"""The caller's side of map() and imap(). _runtime/_batch.py executes the batches."""
+"""The caller's side of map() and imap(). _runtime/_executing/_batch.py executes the batches."""

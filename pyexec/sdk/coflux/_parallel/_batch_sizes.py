@@ -13,7 +13,8 @@ from __future__ import annotations
 from _thread import allocate_lock
 from itertools import islice
 
-from coflux import _checkpoints, _context
+from coflux import _checkpoints
+from coflux._base import _context
 
 TYPE_CHECKING = False
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from coflux import _context
+from coflux._base import _context
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

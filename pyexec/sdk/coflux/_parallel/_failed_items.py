@@ -7,7 +7,9 @@ failed, without running it. If the caller was retried, rerun or repaired since, 
 
 from __future__ import annotations
 
-from coflux import _checkpoints, _context, _handles, _identity
+from coflux import _checkpoints, _handles
+from coflux._base import _context
+from coflux._calls import _identity
 from coflux._parallel import _snapshots
 
 TYPE_CHECKING = False
@@ -16,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
     from typing import Any
 
-    from coflux._messages import Outcome
+    from coflux._base._messages import Outcome
     from coflux._target import Target
 
 # Max number of failed items per map that get a step before a rerun. Steps use memory on every node.

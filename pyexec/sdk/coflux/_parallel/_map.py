@@ -1,7 +1,7 @@
 """Parallel map: map() and imap(), with results in order.
 
 The first calls are individual steps. If they turn out to be short, later calls are batched: one
-step processes about a second's worth of items (_runtime/_batch.py). The caller keeps a bounded
+step processes about a second's worth of items (_runtime/_executing/_batch.py). The caller keeps a bounded
 window of steps in flight.
 
 If executors must import the module themselves and that is slow, the first steps are single-item
@@ -24,7 +24,9 @@ from _thread import allocate_lock
 from collections import deque
 from itertools import count
 
-from coflux import _context, _errors, _identity, _progress
+from coflux import _errors
+from coflux._base import _context
+from coflux._calls import _identity, _progress
 from coflux._channel import Disconnected
 from coflux._durable import _history
 from coflux._handles import hide_frames
@@ -37,8 +39,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
     from typing import Any
 
+    from coflux._base._messages import BatchResult, Error, Outcome
     from coflux._handles import Execution
-    from coflux._messages import BatchResult, Error, Outcome
     from coflux._target import Target
 
 INITIAL_WINDOW = 64  # steps in flight at first

@@ -15,8 +15,8 @@ from contextlib import suppress
 from types import FrameType
 from typing import IO, Any, cast
 
-from coflux._package import ROOT
-from coflux._runtime import _http_sockets
+from coflux._base._package import ROOT
+from coflux._runtime._stopping import _http_sockets
 
 
 class DebuggerQuit(bdb.BdbQuit):

@@ -16,20 +16,14 @@ import traceback
 import types
 from typing import Any
 
-from coflux import (
-    _continuation,
-    _handles,
-    _identity,
-    _invoke,
-    _local,
-    _registry,
-    _schedules,
-    _target,
-    _user_frames,
-    _wire,
-)
+from coflux import _continuation, _handles, _schedules, _target
+from coflux._base import _user_frames, _wire
+from coflux._calls import _identity
 from coflux._client import _as_data, _values
-from coflux._runtime import _loader, _project_copy
+from coflux._definitions import _registry
+from coflux._local import _invoke, _local
+from coflux._runtime._filesystem import _project_copy
+from coflux._runtime._importing import _loader
 from coflux._signatures import _binding, _conversion, _revision
 
 # The calls that the step has made, by module and name.

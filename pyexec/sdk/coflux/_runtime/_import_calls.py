@@ -6,10 +6,10 @@ import os
 import sys
 from _thread import get_ident
 
-from coflux import _context
+from coflux._base import _context
 from coflux._code import _import_reads
 from coflux._errors import CofluxError
-from coflux._runtime import _open_files
+from coflux._runtime._filesystem import _open_files
 
 TYPE_CHECKING = False
 
@@ -85,6 +85,6 @@ def _top_level_line(importer: int) -> str:
 
 
 def _is_in_local_call(frame: FrameType | None) -> bool:
-    while frame is not None and frame.f_globals.get("__name__") != "coflux._local":
+    while frame is not None and frame.f_globals.get("__name__") != "coflux._local._local":
         frame = frame.f_back
     return frame is not None

@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import os
 
-from coflux import _context, _errors
+from coflux import _errors
+from coflux._base import _context
 from coflux._channel import Channel
-from coflux._runtime import (
-    _execute,
-    _interrupt,
-    _missing_paths,
-    _preload,
-    _shutdown,
-    _version_guard,
-)
+from coflux._runtime import _version_guard
+from coflux._runtime._executing import _execute, _preload
+from coflux._runtime._filesystem import _missing_paths
+from coflux._runtime._stopping import _interrupt, _shutdown
 
 
 def main() -> int:
@@ -33,7 +30,7 @@ def serve(channel: Channel) -> int:
     except _errors.Interrupted:  # while the outcome was being sent
         os._exit(1)
     if code == _execute.SHARED:
-        from coflux._runtime import _shared_process
+        from coflux._runtime._shared_processes import _shared_process
 
         _shared_process.serve(channel)
     elif code is not None:

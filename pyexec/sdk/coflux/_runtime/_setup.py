@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 import sys
 
-from coflux import _registry, _target
+from coflux import _target
+from coflux._definitions import _registry
 from coflux._errors import CofluxError
 
 TYPE_CHECKING = False

@@ -12,7 +12,7 @@ import time
 from _frozen_importlib_external import PathFinder
 
 from coflux._errors import CofluxError
-from coflux._runtime import _slow_imports
+from coflux._runtime._monitoring import _slow_imports
 
 TYPE_CHECKING = False
 

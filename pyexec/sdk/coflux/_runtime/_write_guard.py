@@ -13,8 +13,8 @@ import io
 import os
 import stat
 
-from coflux import _platform
-from coflux._runtime import _open_files
+from coflux._base import _platform
+from coflux._runtime._filesystem import _open_files
 
 TYPE_CHECKING = False
 

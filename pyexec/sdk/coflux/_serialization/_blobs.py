@@ -7,7 +7,7 @@ import sys
 from _thread import allocate_lock
 from _weakref import ref
 
-from coflux import _wire
+from coflux._base import _wire
 
 TYPE_CHECKING = False
 

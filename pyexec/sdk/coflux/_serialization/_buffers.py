@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from coflux._wire import LARGE_BYTES
+from coflux._base._wire import LARGE_BYTES
 
 TYPE_CHECKING = False
 

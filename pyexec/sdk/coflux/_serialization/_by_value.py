@@ -19,15 +19,17 @@ from collections.abc import Callable
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, TypeVar
 
-from coflux import _failures, _functions, _random_generators, _registry, _target
+from coflux import _failures, _functions, _target
 from coflux._checkpoints import Checkpoint
 from coflux._code import _lazy_imports
+from coflux._definitions import _registry
 from coflux._errors import UnsupportedDefinition
 from coflux._serialization import (
     _canonical,
     _classes,
     _cloudpickle,
     _global_generators,
+    _random_generators,
     _type_hints,
 )
 from coflux._serialization._arrays import Arrays

@@ -13,7 +13,7 @@ import marshal
 import sys
 from types import CodeType, FunctionType
 
-from coflux import _wire
+from coflux._base import _wire
 from coflux._serialization import _buffers, _class_fields, _fragments
 
 TYPE_CHECKING = False

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from coflux import _json
+from coflux._base import _json
 
 TYPE_CHECKING = False
 

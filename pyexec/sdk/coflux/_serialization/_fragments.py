@@ -9,11 +9,12 @@ from _operator import getitem
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from coflux import _failures, _json, _wire
+from coflux import _failures
+from coflux._base import _json, _wire
 from coflux._serialization import _buffers, _class_fields, _unpickler
 
 if TYPE_CHECKING:
-    from coflux._serialization._encoder import Encoder
+    from coflux._values._encoder import Encoder
 
 _PLAIN = frozenset((dict, list, tuple, set, bool, bytes))
 

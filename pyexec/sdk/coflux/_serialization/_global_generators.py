@@ -11,8 +11,8 @@ import threading
 from collections.abc import Iterable
 from typing import Any
 
-from coflux import _random_generators
-from coflux._wire import sha256
+from coflux._base._wire import sha256
+from coflux._serialization import _random_generators
 
 _MAX_GENERATORS = 4096  # that are remembered
 

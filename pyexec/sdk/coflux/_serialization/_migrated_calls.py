@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from coflux import _wire
+from coflux._base import _wire
 
 
 def separate_cache_key(call: dict[str, Any], is_recorded: bool, layouts: bool) -> None:

@@ -11,7 +11,7 @@ import pickle
 from itertools import islice
 from types import FunctionType, ModuleType
 
-from coflux import _wire
+from coflux._base import _wire
 from coflux._serialization import _shared_objects
 
 TYPE_CHECKING = False

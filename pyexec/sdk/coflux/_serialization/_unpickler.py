@@ -6,8 +6,8 @@ import io
 import pickle
 import sys
 
+from coflux._base._package import MOVED
 from coflux._errors import ClassChanged as ClassChanged
-from coflux._package import MOVED
 from coflux._serialization import _class_fields
 from coflux._serialization._class_fields import ENUM, STRUCT
 

@@ -10,9 +10,10 @@ import sys
 from _operator import getitem
 from itertools import islice
 
-from coflux import _context, _failures, _held, _wire
+from coflux import _failures
+from coflux._base import _context, _held, _wire
+from coflux._base._wire import LARGE_BYTES, MIN_PART_BYTES, MIN_REUSED_BYTES
 from coflux._serialization import _buffers, _class_fields, _fragments, _shared_objects
-from coflux._wire import LARGE_BYTES, MIN_PART_BYTES, MIN_REUSED_BYTES
 
 TYPE_CHECKING = False
 

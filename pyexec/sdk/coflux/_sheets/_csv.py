@@ -11,7 +11,7 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
-from coflux import _text
+from coflux._base import _text
 from coflux._sheets._table import MAX_HEADING_ROW, Headings, Table, row_numbers
 
 _SEPARATORS = ";,\t|"  # a single column matches the first (;), and may have decimal commas

@@ -13,7 +13,7 @@ import typing
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from coflux import _wire
+from coflux._base import _wire
 from coflux._parameters import DEFAULT, Parameters, unwrapped
 from coflux._signatures import _resolution, _revision, _unconverted
 from coflux._signatures._annotations import _eval_annotation, _raw_annotations, packed, secret_type

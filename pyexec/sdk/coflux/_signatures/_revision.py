@@ -9,7 +9,7 @@ from __future__ import annotations
 import functools
 import os
 
-from coflux import _json
+from coflux._base import _json
 
 fetched_code = ""  # the directory of the deployed code that 'coflux fix' runs
 

@@ -12,8 +12,8 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any, NoReturn
 
-from coflux import _context
-from coflux._runtime._guest_channel import GuestChannel
+from coflux._base import _context
+from coflux._runtime._shared_processes._guest_channel import GuestChannel
 from coflux._testing._errors import Killed
 
 # A thread or coroutine that is unwound this many times must be catching the exception in a loop.

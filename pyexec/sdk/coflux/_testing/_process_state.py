@@ -7,7 +7,7 @@ import threading
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
-from coflux import _platform
+from coflux._base import _platform
 
 _lock = threading.Lock()  # guards the next two variables
 _ref_counts: dict[str, int] = {}  # the number of running executions with each secret

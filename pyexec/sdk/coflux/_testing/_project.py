@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 
-from coflux import _project_file
+from coflux._base import _project_file
 
 
 def copied_project(module: str) -> str:

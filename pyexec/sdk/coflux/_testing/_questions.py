@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from coflux._errors import InputDismissed
-from coflux._local import fill_template
+from coflux._local._local import fill_template
 from coflux._prompt import Prompt
-from coflux._serialization import _codec
+from coflux._values import _codec
 
 NO_ANSWER = object()  # the side_effect list is exhausted
 

@@ -18,14 +18,14 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 
 from coflux import _prompt
+from coflux._base._job import Job
 from coflux._durable import _history, _stack
-from coflux._serialization import _codec
 from coflux._target import Target
-from coflux._runtime._job import Job
 from coflux._testing._errors import ReplayError
+from coflux._values import _codec
 
 if TYPE_CHECKING:
-    from coflux._messages import Value
+    from coflux._base._messages import Value
 
 # Each interruption replays all earlier calls. After this many, a workflow is interrupted only
 # before it finishes.

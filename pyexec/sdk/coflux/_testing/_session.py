@@ -17,8 +17,8 @@ from typing import Any
 from coflux import _errors, _failures
 from coflux._client._client import Client
 from coflux._durable._stack import current_frames
-from coflux._isolation._reports import Reports
 from coflux._parameters import unwrapped
+from coflux._runtime._isolation._reports import Reports
 from coflux._target import Target
 from coflux._testing import _moved_clock, _process_state, _replay_check, _targets, _threads
 from coflux._testing._clock import Clock, real_time

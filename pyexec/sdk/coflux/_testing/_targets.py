@@ -13,7 +13,9 @@ from dataclasses import dataclass
 from typing import Any
 from unittest import mock
 
-from coflux import _context, _registry, _target
+from coflux import _target
+from coflux._base import _context
+from coflux._definitions import _registry
 from coflux._parameters import unwrapped
 from coflux._target import Target
 from coflux._testing._worker import Worker

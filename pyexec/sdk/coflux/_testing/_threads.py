@@ -16,7 +16,7 @@ from types import FrameType
 from typing import Any, NamedTuple
 from unittest import mock
 
-from coflux import _platform
+from coflux._base import _platform
 from coflux._durable import _asyncio_internals
 from coflux._durable._stack import current_frames
 from coflux._testing._channel import ThreadChannel, user_frame
@@ -34,7 +34,7 @@ _WAIT_FUNCTIONS = {
     ("coflux._parallel._map", "_submit"),
 }
 # It waits for the node throughout a workflow that may clean up, even while that is working.
-_WATCH = "coflux._runtime._cleanup_watcher", "_watch"
+_WATCH = "coflux._runtime._stopping._cleanup_watcher", "_watch"
 # It waits for a thread that is not alive yet.
 _START = "threading", "start"
 # An exception at an arbitrary point in these packages could leave a shared lock held or an event

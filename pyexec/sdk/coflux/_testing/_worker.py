@@ -11,14 +11,16 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack
 from typing import Any, NoReturn, Protocol
 
-from coflux import _context, _local, _unread
+from coflux._base import _context
+from coflux._base._job import Job
 from coflux._errors import ExecutionCancelled
 from coflux._handles import Execution
+from coflux._local import _local
 from coflux._parameters import is_async_generator
-from coflux._runtime import _execute, _unwind
-from coflux._runtime._execution import DEPLOYED, Context
-from coflux._runtime._job import Job
-from coflux._runtime._project_copy import ProjectCopy, library_defaults
+from coflux._runtime._executing import _execute, _unread
+from coflux._runtime._executing._execution import DEPLOYED, Context
+from coflux._runtime._filesystem._project_copy import ProjectCopy, library_defaults
+from coflux._runtime._stopping import _unwind
 from coflux._serialization._engine_paths import EnginePaths
 from coflux._target import Target
 from coflux._testing import _moved_clock, _process_state, _project

@@ -19,7 +19,8 @@ from celery.backends.base import DisabledBackend
 from celery.exceptions import Retry, TimeLimitExceeded, WorkerLostError
 from celery.utils.saferepr import saferepr
 
-from coflux import _checkpoints, _context, _retry_after
+from coflux import _checkpoints, _retry_after
+from coflux._base import _context
 from coflux._current import current
 from coflux._retry_after import RetryAfter
 from coflux.celery import _chords, _internals, _messages, _outages, _pool, _process, _transport

@@ -22,7 +22,7 @@ from celery import beat, schedules, signals
 from celery.exceptions import ImproperlyConfigured
 from celery.utils.imports import load_extension_class_names, symbol_by_name
 
-from coflux import _jobs
+from coflux._client import _jobs
 from coflux._current import current
 from coflux._options import Retries
 from coflux._triggers import trigger

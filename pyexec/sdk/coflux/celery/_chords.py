@@ -20,7 +20,8 @@ from celery.app.task import Context
 from celery.backends.base import BaseBackend, BaseKeyValueStoreBackend
 from celery.exceptions import ChordError
 
-from coflux import _checkpoints, _context
+from coflux import _checkpoints
+from coflux._base import _context
 from coflux.celery import _internals, _schedules
 
 POLLER = "celery.chord_unlock"

@@ -9,7 +9,7 @@ import kombu
 from kombu.exceptions import OperationalError
 from kombu.matcher import match
 
-from coflux import _context
+from coflux._base import _context
 from coflux.celery import _inspection, _messages
 from coflux.celery._errors import refuse
 from coflux.celery._options import Options

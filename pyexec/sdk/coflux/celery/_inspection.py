@@ -10,8 +10,8 @@ from typing import Any, NoReturn
 
 from kombu import Exchange, Queue
 
-from coflux._serialization import _codec
 from coflux._parameters import DEFAULT
+from coflux._values import _codec
 from coflux.celery import _messages, _reports
 from coflux.celery._errors import UnsupportedKey, refuse
 from coflux.celery._options import Options

@@ -9,8 +9,8 @@ from typing import Any
 
 from celery.exceptions import ImproperlyConfigured
 
-from coflux import _job_options
-from coflux._jobs import Job
+from coflux._client import _job_options
+from coflux._client._jobs import Job
 from coflux._options import milliseconds
 from coflux.celery import _messages
 

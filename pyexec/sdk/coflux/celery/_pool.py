@@ -14,7 +14,7 @@ from billiard.einfo import ExceptionInfo
 from celery import signals, states
 from celery.exceptions import Reject, SoftTimeLimitExceeded, WorkerLostError
 
-from coflux import _context
+from coflux._base import _context
 from coflux._errors import Interrupted
 from coflux.celery._process import Settings
 

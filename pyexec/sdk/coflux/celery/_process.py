@@ -14,7 +14,7 @@ from billiard import current_process
 from celery import signals
 from kombu.serialization import prepare_accept_content
 
-from coflux import _context
+from coflux._base import _context
 from coflux.celery import _internals
 
 # The handlers that celeryd_after_setup has added to the root logger. A worker sends it after it has
@@ -73,7 +73,7 @@ def prepare_beat(app: Any) -> None:
 
 def keep_state() -> None:
     """Keeps the threads and variables that the application has set up for later calls."""
-    if process := getattr(sys.modules.get("coflux._runtime._execute"), "_process", None):
+    if process := getattr(sys.modules.get("coflux._runtime._executing._execute"), "_process", None):
         process.keep_state()
 
 

@@ -10,7 +10,7 @@ import os
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from coflux import _context
+from coflux._base import _context
 from coflux.celery import _messages
 from coflux.celery._errors import Unsupported
 from coflux.celery._options import Options

@@ -15,9 +15,11 @@ from celery import Celery, Task, signals
 from celery.exceptions import ImproperlyConfigured
 from celery.utils.time import rate
 
-from coflux import _context, _registry, _target
+from coflux import _target
+from coflux._base import _context
 from coflux._current import current
 from coflux._decorators import workflow
+from coflux._definitions import _registry
 from coflux._options import Retries
 from coflux.celery import (
     _attempts,

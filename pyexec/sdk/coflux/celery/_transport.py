@@ -19,7 +19,8 @@ from celery.worker import WorkController
 from kombu.serialization import loads
 from kombu.transport import memory, virtual
 
-from coflux import _context, _django_tests, _jobs
+from coflux._base import _context
+from coflux._client import _django_tests, _jobs
 from coflux._client._errors import ClientError, OutcomeUnknown
 from coflux.celery import (
     _callers,
@@ -31,8 +32,8 @@ from coflux.celery import (
     _reports,
     _schedules,
 )
-from coflux.celery._errors import Unsupported as Unsupported
 from coflux.celery._errors import Unreachable, UnsupportedAttribute, refuse
+from coflux.celery._errors import Unsupported as Unsupported
 from coflux.celery._options import NAMES, Options
 
 _NO_CONSUMERS = (

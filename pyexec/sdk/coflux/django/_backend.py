@@ -10,7 +10,9 @@ from typing import Any
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 
-from coflux import _context, _django_tests, _jobs, _tenants
+from coflux import _tenants
+from coflux._base import _context
+from coflux._client import _django_tests, _jobs
 from coflux.django import _api, _calls, _databases, _registry, _transactions
 from coflux.django._config import Config
 

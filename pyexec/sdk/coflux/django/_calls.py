@@ -16,7 +16,7 @@ from typing import Any
 
 from django.conf import settings
 
-from coflux import _jobs
+from coflux._client import _jobs
 from coflux._parameters import _POSITIONAL_OR_KEYWORD, _VAR_KEYWORD, _VAR_POSITIONAL, Parameters
 from coflux.django import _api
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from django.core.exceptions import ImproperlyConfigured
 
-from coflux import _job_options
+from coflux._client import _job_options
 from coflux.django import _options, _transactions
 
 _NAMES = (*_job_options.NAMES, "defaults")

@@ -13,7 +13,7 @@ from typing import Any
 from django import db
 from django.core.exceptions import ImproperlyConfigured
 
-from coflux import _context
+from coflux._base import _context
 
 _ADVICE = (
     "If the settings fall back to SQLite when a variable is missing, set it with 'coflux env set',"
@@ -63,7 +63,7 @@ def _pool_threads() -> int:
 
 
 def _keep_threads(count: int) -> None:
-    if process := getattr(sys.modules.get("coflux._runtime._execute"), "_process", None):
+    if process := getattr(sys.modules.get("coflux._runtime._executing._execute"), "_process", None):
         process.keep_threads(count)
 
 

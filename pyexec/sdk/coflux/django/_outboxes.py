@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 
-from coflux._job_options import JobOptions
+from coflux._client._job_options import JobOptions
 
 if TYPE_CHECKING:
     from coflux.django._store import Store

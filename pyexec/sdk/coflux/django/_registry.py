@@ -14,10 +14,13 @@ from django.conf import settings
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
 
-from coflux import _jobs, _package, _registry, _target
+from coflux import _target
+from coflux._base import _package
+from coflux._client import _jobs
 from coflux._current import current
 from coflux._decorators import task as coflux_task
 from coflux._decorators import workflow
+from coflux._definitions import _registry
 from coflux._options import Cache, Defer, tags
 from coflux.django import _calls, _options
 from coflux.django._config import Config

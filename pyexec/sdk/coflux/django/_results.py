@@ -10,8 +10,8 @@ from typing import Any
 
 from django.apps import apps
 
-from coflux import _errors, _jobs, _outbox
-from coflux._client import _values
+from coflux import _errors
+from coflux._client import _jobs, _outbox, _values
 from coflux._client._client import Client
 from coflux.django import _api, _calls, _registry
 from coflux.django._config import Config

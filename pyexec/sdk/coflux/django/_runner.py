@@ -12,7 +12,7 @@ from typing import Any
 from django.db import connections
 from django.utils import timezone
 
-from coflux import _context
+from coflux._base import _context
 from coflux._current import current
 from coflux.django import _api, _calls, _databases
 

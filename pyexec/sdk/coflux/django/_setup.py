@@ -26,7 +26,7 @@ def run() -> None:
 
 def _define_relay() -> None:
     if outboxes := _outboxes.options():
-        from coflux import _outbox
+        from coflux._client import _outbox
 
         for options in outboxes:
             _transactions.check_database(options)

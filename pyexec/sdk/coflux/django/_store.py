@@ -16,7 +16,7 @@ from django.db import connections, transaction
 from django.db.models import BigIntegerField
 from django.db.models.functions import Coalesce
 
-from coflux._outbox import WITHOUT_SYNC, Row
+from coflux._client._outbox import WITHOUT_SYNC, Row
 from coflux.django.models import OutboxJob
 
 _FIELDS = [field.name for field in dataclasses.fields(Row)]

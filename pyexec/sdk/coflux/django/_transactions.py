@@ -12,8 +12,8 @@ from django.conf import settings
 from django.db import Error, connections, transaction
 from django.dispatch import Signal
 
-from coflux import _jobs, _outbox
-from coflux._job_options import JobOptions
+from coflux._client import _jobs, _outbox
+from coflux._client._job_options import JobOptions
 
 if TYPE_CHECKING:
     from coflux.django._store import Store

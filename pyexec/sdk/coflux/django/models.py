@@ -1,4 +1,4 @@
-"""The outbox's table. coflux._outbox.Row describes its columns."""
+"""The outbox's table. coflux._client._outbox.Row describes its columns."""
 
 from __future__ import annotations
 

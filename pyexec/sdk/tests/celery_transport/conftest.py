@@ -18,7 +18,7 @@ sys.path[:0] = [str(HERE / "project"), str(HERE.parent / "connect")]
 
 import harness  # noqa: E402
 
-from coflux import _job_options  # noqa: E402
+from coflux._client import _job_options  # noqa: E402
 
 DATA = Path(tempfile.mkdtemp(prefix="coflux-celery-"))
 (DATA / "notes").touch()

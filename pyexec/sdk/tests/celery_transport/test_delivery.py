@@ -8,8 +8,7 @@ import shop
 from helpers import get
 from kombu.exceptions import OperationalError
 
-from coflux import _jobs
-from coflux._client import _errors, _outcome, _transport
+from coflux._client import _errors, _jobs, _outcome, _transport
 
 
 @pytest.mark.parametrize(

@@ -157,7 +157,7 @@ def test_the_relay_sends_what_the_application_could_not(run):
 def test_a_serial_queue_keeps_its_order_through_an_outage(run):
     run("""
         from unittest import mock
-        from coflux import _jobs, _outbox
+        from coflux._client import _jobs, _outbox
 
         def send(numbers):
             for number in numbers:

@@ -29,7 +29,7 @@ from shop import tasks as shop
 from shop.models import Note
 
 import coflux
-from coflux._runtime import _discover
+from coflux._runtime._discovery import _discover
 from coflux.django import Backend, _api, options
 
 pytestmark = pytest.mark.usefixtures("mesh")

@@ -20,7 +20,7 @@ from helpers import TaskResultDoesNotExist, notes, runs, unique, value
 from shop import tasks as shop
 
 import coflux
-from coflux import _job_options, _jobs, _outbox
+from coflux._client import _job_options, _jobs, _outbox
 from coflux.django import _config, _results
 from coflux.django._store import Store
 

@@ -128,7 +128,7 @@ OPTIONS = {
 LIST_REUSE = f"""
 import coflux.django
 coflux.django.setup()
-from coflux import _registry
+from coflux._definitions import _registry
 print([bool(_registry.find("shop.tasks", f"task{{i}}").reuse) for i in range({len(OPTIONS)})])
 """
 

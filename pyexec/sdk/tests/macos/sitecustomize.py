@@ -1,6 +1,6 @@
 """Makes Python on Linux resemble CPython 3.10 on macOS, if this directory is on PYTHONPATH.
 
-It removes what macOS lacks, and answers the calls of coflux/_platform_portable.py from the kernel's
+It removes what macOS lacks, and answers the calls of coflux/_base/_platform_portable.py from the kernel's
 tables. sys.platform stays, because packages are still built for Linux.
 """
 

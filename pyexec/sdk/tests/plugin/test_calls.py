@@ -474,7 +474,7 @@ def test_tests_are_isolated(coflux_mesh, repetition):
 
 @workflow
 def run_command():
-    from coflux import _background
+    from coflux._base import _background
 
     return _background.run(["sh", "-c", "echo failed >&2; exit 3"], stderr=subprocess.DEVNULL)
 

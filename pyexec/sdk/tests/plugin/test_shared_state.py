@@ -11,7 +11,7 @@ import os
 import pytest
 
 from coflux import task, workflow
-from coflux._isolation import _usage
+from coflux._runtime._isolation import _usage
 
 DRY_RUN = False
 

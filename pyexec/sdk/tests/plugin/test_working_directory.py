@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 import coflux
-from coflux._signatures._manifest import describe_target
+from coflux._definitions._manifest import describe_target
 
 SOURCE = """
 import os

@@ -101,7 +101,7 @@ def test_commits_and_rollbacks(shop):
     script = shop.run("""
         from sqlalchemy.orm import scoped_session, sessionmaker
 
-        coflux._outbox.GRACE = 10**7  # the relay does not help
+        coflux._client._outbox.GRACE = 10**7  # the relay does not help
         outbox._client._mesh._timeout = None  # the machine may be busy
         assert outbox.find_run(place_order()).result() is None
         assert outbox.find_run("no such job") is None
@@ -136,7 +136,7 @@ def test_commits_and_rollbacks(shop):
 
 def test_rows_of_a_commit_are_checked_and_deleted_in_batches(shop):
     shop.run("""
-        coflux._outbox.GRACE, coflux._outbox.BATCH_SIZE = 10**7, 3
+        coflux._client._outbox.GRACE, coflux._client._outbox.BATCH_SIZE = 10**7, 3
         outbox._client._mesh._timeout = None
         verbs = []
 
@@ -157,15 +157,15 @@ def test_async_session(shop):
         import threading
         from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 
-        coflux._outbox.GRACE = 10**7
+        coflux._client._outbox.GRACE = 10**7
         outbox._client._mesh._timeout = None
-        submit = coflux._jobs.submit
+        submit = coflux._client._jobs.submit
 
         def submit_off_the_loop(*args):
             assert threading.current_thread() is not threading.main_thread()
             return submit(*args)
 
-        coflux._jobs.submit = submit_off_the_loop
+        coflux._client._jobs.submit = submit_off_the_loop
 
         async def place(engine, commit):
             async with AsyncSession(engine) as session:
@@ -193,14 +193,14 @@ def test_process_is_killed(shop):
         "sqlalchemy.event.listen(Session, 'after_commit', die)",
         "coflux.sqlalchemy._Store.delete_sent = die; outbox._client._mesh._timeout = None",
     ):
-        shop.run(f"coflux._outbox.GRACE = 1000; {moment}; place_order()", -signal.SIGKILL)
+        shop.run(f"coflux._client._outbox.GRACE = 1000; {moment}; place_order()", -signal.SIGKILL)
     shop.check(2)
 
 
 def test_mesh_is_down(shop):
     (node,) = shop.mesh.nodes
     script = shop.start("""
-        coflux._outbox.GRACE = 0
+        coflux._client._outbox.GRACE = 0
         print("ready")
         input()
         for _ in range(3):
@@ -221,7 +221,7 @@ def test_late_commit(shop):
     if shop.engine.name == "sqlite":
         pytest.skip("SQLite has one writer at a time")
     script = shop.start("""
-        coflux._outbox.GRACE = 0
+        coflux._client._outbox.GRACE = 0
         coflux.sqlalchemy.Outbox._deliver = lambda *_: None
         with Session(engine) as session, session.begin():
             enqueue(session)
@@ -243,7 +243,7 @@ def test_enqueue_in_a_run(shop):
 
 def test_held_job_is_sent_once(shop):
     shop.run("""
-        coflux._outbox.GRACE = 10**7
+        coflux._client._outbox.GRACE = 10**7
         outbox._client._mesh._timeout = None
         store = coflux.sqlalchemy._Store
         delete, store.delete_sent = store.delete_sent, lambda *_: None
@@ -253,7 +253,7 @@ def test_held_job_is_sent_once(shop):
         not_started = place_order()
         with engine.begin() as connection:
             connection.exec_driver_sql("update coflux_outbox set sent_at = 1")
-        coflux._outbox._key = lambda row: "the key has expired " + row.id
+        coflux._client._outbox._key = lambda row: "the key has expired " + row.id
         assert outbox.send(engine, started).id == outbox.find_run(started).id
         outbox.send(engine, not_started).result()
     """)

@@ -35,7 +35,7 @@ def block(notes):
 
 @workflow
 def is_portable():
-    from coflux import _platform
+    from coflux._base import _platform
 
     has_linux_names = hasattr(signal, "SIGRTMAX") or hasattr(os, "pipe2")
     return _platform.IS_PORTABLE and not has_linux_names and "COFLUX_SIGNAL_FD" not in os.environ

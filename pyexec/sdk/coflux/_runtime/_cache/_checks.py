@@ -5,19 +5,19 @@ from __future__ import annotations
 import os
 import time
 
+from coflux._code._import_reads import signature
 from coflux._runtime._cache import _digests
 from coflux._runtime._cache._digests import CHANGED
-from coflux._code._import_reads import signature
-from coflux._runtime._missing_paths import belongs_to_other_execution
+from coflux._runtime._filesystem._missing_paths import belongs_to_other_execution
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from coflux._code._import_reads import Signature
     from coflux._runtime._cache._named_files import NamedFiles
     from coflux._runtime._cache._reads import Reads
-    from coflux._code._import_reads import Signature
 
 # The kinds of checks, as in consensus/state/cacheinputs.go.
 PROJECT = "project"

@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 import sys
 
-from coflux import _package
+from coflux._base import _package
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from coflux._context import Context
+    from coflux._base._context import Context
 
 _NOT_SOURCE = ("/site-packages/", "/dist-packages/", "/__pycache__/", "/.git/")
 

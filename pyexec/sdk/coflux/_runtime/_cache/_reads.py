@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import os
 
+from coflux._base._package import is_user_code
 from coflux._code._import_reads import ALL, signature
-from coflux._package import is_user_code
 
 TYPE_CHECKING = False
 
@@ -13,8 +13,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
     from typing import Any
 
-    from coflux._runtime._cache._project import Project
     from coflux._code._import_reads import Signature
+    from coflux._runtime._cache._project import Project
 
 
 class ProcessReads:

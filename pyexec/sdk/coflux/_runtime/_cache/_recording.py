@@ -6,22 +6,22 @@ import os
 import sys
 import time
 
+from coflux._code import _hash, _import_reads
+from coflux._code._import_reads import ALL
+from coflux._parameters import is_generator_function
 from coflux._runtime._cache import _observer, _references, _variables
 from coflux._runtime._cache._checks import ARGUMENT, ENVIRONMENT, OWN, PROJECT, Checks
 from coflux._runtime._cache._digests import CHANGED, Digests
 from coflux._runtime._cache._named_files import NamedFiles
 from coflux._runtime._cache._project import Project
 from coflux._runtime._cache._reads import ProcessReads, Reads
-from coflux._code import _hash, _import_reads
-from coflux._code._import_reads import ALL
-from coflux._parameters import is_generator_function
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from typing import Any
 
-    from coflux._context import Context
+    from coflux._base._context import Context
     from coflux._target import Target
 
 # These differ between the executions of one node.

@@ -6,8 +6,8 @@ import os
 import sys
 from types import FunctionType, ModuleType
 
+from coflux._base._package import is_user_code
 from coflux._code import _hash, _snapshot
-from coflux._package import is_user_code
 
 TYPE_CHECKING = False
 

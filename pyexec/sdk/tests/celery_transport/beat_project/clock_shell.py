@@ -7,7 +7,7 @@ from datetime import timedelta
 from clock import STORE, app
 
 import coflux.celery
-from coflux import _registry
+from coflux._definitions import _registry
 
 coflux.celery.setup()
 

@@ -11,7 +11,8 @@ import time
 from typing import Any
 
 import coflux
-from coflux import _context, workflow
+from coflux import workflow
+from coflux._base import _context
 from world import Injected, find, interrupted, note, note_process
 
 VERSION = 1

@@ -23,7 +23,7 @@ class Command(BaseCommand):  # type: ignore[misc]
         actions.add_argument("--delete", nargs="+", metavar="ID", help="discard these jobs")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        from coflux import _outbox
+        from coflux._client import _outbox
         from coflux.django import _outboxes
 
         configs = _outboxes.options()

@@ -1,0 +1,1 @@
+"""What all other modules use: the platform, messages to the node, and the current execution."""

@@ -1,1 +1,0 @@
-"""@workflow(cleanup=): interrupts the function, and lets it make calls while it unwinds."""

@@ -1,0 +1,1 @@
+"""Runs workflows outside of a mesh, for scripts and tests."""

@@ -1,0 +1,1 @@
+"""Runs one execution: a call, a batch or a trigger poll."""

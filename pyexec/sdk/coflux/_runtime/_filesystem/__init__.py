@@ -1,0 +1,1 @@
+"""Tracks and protects the files that the user's code opens."""

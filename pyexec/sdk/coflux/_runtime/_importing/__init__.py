@@ -1,0 +1,1 @@
+"""Imports the user's modules, and keeps the process safe to fork."""

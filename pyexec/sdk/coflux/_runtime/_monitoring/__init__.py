@@ -1,0 +1,1 @@
+"""Captures the output, figures and spans of an execution."""

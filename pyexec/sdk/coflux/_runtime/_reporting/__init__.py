@@ -1,0 +1,1 @@
+"""Describes the error of a failed execution, with its traceback and hints."""

@@ -1,0 +1,1 @@
+"""Runs concurrent calls in one process: @task(share_process=)."""

@@ -1,0 +1,1 @@
+"""Converts arguments and results to and from the wire format."""
