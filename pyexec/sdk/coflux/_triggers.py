@@ -1,4 +1,4 @@
-"""Triggers: @workflow(on=...). Nodes poll files themselves; _runtime/_executing/_poll.py runs functions."""
+"""Triggers: @workflow(on=...). Nodes poll files themselves; _executing/_poll.py runs functions."""
 
 from __future__ import annotations
 

@@ -43,7 +43,7 @@ BUDGETS = {
     (3, 12): (1625, 3375),
     (3, 13): (1735, 3535),
 }
-MAX_MODULES = 112  # in the fork server
+MAX_MODULES = 104  # in the fork server, without the packages, which have no code
 
 
 class ShortPathTest(unittest.TestCase):

@@ -22,6 +22,7 @@ import coflux
 from coflux import _failures
 from coflux._base import _package
 from coflux._code import _hash
+from coflux._runtime._monitoring import _output, _tqdm
 from coflux._serialization import _class_fields, _copies, _fragments, _unpickler
 
 VERSION = "%d.%d" % sys.version_info[:2]
@@ -111,6 +112,15 @@ def load(data):
     return _unpickler.load(io.BytesIO(data))
 
 
+def stored_names():
+    with open(os.path.join(os.path.dirname(__file__), "stored_names.txt")) as file:
+        return {line.strip() for line in file if not line.startswith("#")}
+
+
+def qualified_name(value):
+    return f"{value.__module__}.{value.__qualname__}"
+
+
 def strings(data):
     return {value for _, value, _ in pickletools.genops(data) if isinstance(value, str)}
 
@@ -168,6 +178,26 @@ class StoredDataTest(unittest.TestCase):
                 module, _, attribute = name.rpartition(".")
                 resolved = load(f"c{module}\n{attribute}\n.".encode())
                 self.assertEqual(resolved.__name__, attribute)
+
+    def test_stored_names_have_not_moved(self):
+        for name in stored_names():
+            with self.subTest(name):
+                module, _, attribute = name.rpartition(".")
+                self.assertEqual(qualified_name(load(f"c{module}\n{attribute}\n.".encode())), name)
+
+    def test_public_names_and_errors_are_stored_names(self):
+        exported = [getattr(coflux, name) for name in coflux.__all__ if name != "__version__"]
+        errors = coflux.CofluxError.__subclasses__()
+        names = {qualified_name(value) for value in exported + errors}
+        own = {name for name in names if name.startswith("coflux._")}
+        self.assertEqual(own - stored_names(), set(), "add these to stored_names.txt")
+
+    def test_patches_are_hashed_as_in_earlier_versions(self):
+        hasher = _hash.Hasher()
+        hasher.visit([_output.Output, _tqdm._DeferredLock])
+        self.assertEqual(
+            hasher.lines[1:], ["coflux._output.Output", "coflux._runtime._tqdm._DeferredLock"]
+        )
 
     def test_keys_are_unchanged(self):
         if VERSION not in self.stored["keys"]:

@@ -1,7 +1,8 @@
 """What the public API needs from the context that it runs in. Only type checkers import this.
 
 An execution's Context implements both protocols. Outside of a run, Local is the Runtime, and the
-calls of a connected program have a Submitter of their own (_connect/_caller.py).
+calls of a connected program have a Submitter of their own (_connect/_caller.py). The other
+protocols let a module use an object from a higher layer.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ if TYPE_CHECKING:
     from coflux._durable._event_order import Wait
     from coflux._durable._history import History
     from coflux._handles import Execution
+    from coflux._parameters import Parameters
     from coflux._runtime._isolation._check import Check
     from coflux._target import Target
 
@@ -117,3 +119,35 @@ class Submitter(_Common, Protocol):
     def import_seconds(self) -> float: ...
 
     def require_own_step(self) -> None: ...
+
+
+class Definition(Protocol):
+    """What a Target declares."""
+
+    module: str
+    name: str
+    stub: bool
+    wrapped_task: tuple[str, Callable[..., Any], int] | None
+    cleanup_ms: int
+    needs: dict[str, int | float]
+    shared: list[tuple[str, dict[str, object]]]
+
+    @property
+    def fn(self) -> Callable[..., Any]: ...
+
+    @property
+    def parameters(self) -> Parameters: ...
+
+
+class AssetSource(Protocol):
+    """A client's connection to the mesh that has an asset."""
+
+    def request(self, method: str, path: str, *, output: str = "") -> Any: ...
+
+
+class IsolationReports(Protocol):
+    """Passes the changes that a step has made to its arguments on to its caller."""
+
+    def write(self, execution_id: str, report: list[list[Any]]) -> None: ...
+
+    def read(self, execution_id: str) -> list[list[Any]]: ...

@@ -10,8 +10,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from typing import Any
 
+    from coflux._base._interfaces import IsolationReports
     from coflux._base._messages import Value
-    from coflux._runtime._isolation._reports import Reports
 
 
 class Job:
@@ -55,7 +55,7 @@ class Job:
     reuse = False
     check_isolation = False
     isolation_dir = os.environ.get("COFLUX_ISOLATION_DIR", "")  # set by 'coflux dev'
-    isolation_reports: Reports | None = None  # set by the pytest fixture
+    isolation_reports: IsolationReports | None = None  # set by the pytest fixture
     shared_calls = 0  # the size of the shared process that it runs in
     linger_ms = 0
     timeout_ms = 0

@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     from typing import Any
 
     from coflux._base._context import Context
+    from coflux._base._interfaces import Definition
     from coflux._base._messages import Value
-    from coflux._target import Target
 
 # Why no call of this process has a key, or "".
 unavailable_reason = ""
@@ -87,7 +87,7 @@ def checkpoint_position(context: Context) -> str:
     return context.checkpoint_position() if context.checkpoints_read else ""
 
 
-def map_name(context: Context, target: Target[..., Any]) -> str:
+def map_name(context: Context, target: Definition) -> str:
     """Returns the number of a new map among the call's maps of a target, which no item affects.
 
     It returns "" if another attempt may count differently. The first item then identifies the map.

@@ -1,4 +1,4 @@
-"""Packs calls together with their code, for nodes that do not serve it (_runtime/_sent_code/_sent.py)."""
+"""Packs calls together with their code, for nodes that do not serve it (_runtime/_sent_code)."""
 
 from __future__ import annotations
 

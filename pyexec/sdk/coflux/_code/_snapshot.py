@@ -6,7 +6,7 @@ __file__ and tracebacks are unaffected.
 
     <n>.code    marshalled code object
     <n>.py      source text
-    <n>.hooked.code  the code that executions run instead, if any (_runtime/_importing/_import_values.py)
+    <n>.hooked.code  the code that executions run instead, if any (_import_values.py)
     index.json  {"version": string, "modules": {name: [file, is_package, n, time]},
                  "places": {search path entry: directory},
                  "entries": {module: [entry module, [RNG module, ...]]},

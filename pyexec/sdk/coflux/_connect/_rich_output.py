@@ -1,6 +1,6 @@
 """Shows the progress bars and figures of remote calls in a notebook.
 
-Both arrive as log lines with a value that marks them (_runtime/_monitoring/_output.py, _runtime/_monitoring/_display.py).
+Both arrive as log lines with a value that marks them (_runtime/_monitoring).
 """
 
 from __future__ import annotations

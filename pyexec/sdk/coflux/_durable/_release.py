@@ -19,9 +19,9 @@ if TYPE_CHECKING:
     from typing import Any
 
     from coflux._base._context import Context, Key
+    from coflux._base._interfaces import Definition
     from coflux._base._messages import Outcome
     from coflux._durable._history import History
-    from coflux._target import Target
 
 # The maximum number of seconds between two checks of a wait.
 _MAX_INTERVAL = 60.0
@@ -50,7 +50,7 @@ class Releaser:
 
     first_check = 0.25  # seconds into a wait
 
-    def __init__(self, context: Context, history: History, target: Target[..., Any]) -> None:
+    def __init__(self, context: Context, history: History, target: Definition) -> None:
         self._context, self._history, self._target = context, history, target
         self.process = ProcessState(context)
         self._cpu_at_start = time.process_time() - context.import_seconds()

@@ -28,8 +28,8 @@ from coflux._local._local_state import LocalStates
 from coflux._options import milliseconds
 
 if TYPE_CHECKING:
+    from coflux._base._interfaces import AssetSource
     from coflux._base._messages import Outcome, Value
-    from coflux._client._transport import Mesh
     from coflux._options import Duration
 
 _ids = itertools.count(1)
@@ -183,9 +183,11 @@ class Local:
         self.streams: dict[str, Callable[[int, int | None, int], Iterator[Any]]] = {}
         # Loaders of the results that 'coflux fix' has fetched, by id.
         self.results: dict[str, Callable[[], Any]] = {}
-        self.remote_assets: dict[str, Mesh] = {}  # by asset id or blob key
+        self.remote_assets: dict[str, AssetSource] = {}  # by asset id or blob key
         # The mesh that has sent the exception which is being rebuilt, and so has its files.
-        self.error_source: contextvars.ContextVar[Mesh] = contextvars.ContextVar("coflux_source")
+        self.error_source: contextvars.ContextVar[AssetSource] = contextvars.ContextVar(
+            "coflux_source"
+        )
         self.states = LocalStates()
         # The checkpoints of the current call, by name.
         self.checkpoints: contextvars.ContextVar[dict[str, Any]] = contextvars.ContextVar(

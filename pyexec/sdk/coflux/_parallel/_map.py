@@ -1,8 +1,8 @@
 """Parallel map: map() and imap(), with results in order.
 
 The first calls are individual steps. If they turn out to be short, later calls are batched: one
-step processes about a second's worth of items (_runtime/_executing/_batch.py). The caller keeps a bounded
-window of steps in flight.
+step processes about a second's worth of items (_runtime/_executing/_batch.py). The caller keeps
+a bounded window of steps in flight.
 
 If executors must import the module themselves and that is slow, the first steps are single-item
 batches. These share processes, and report how long the calls took without the import. If the calls

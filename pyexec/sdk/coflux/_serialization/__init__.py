@@ -1,1 +1,1 @@
-"""Converts values to and from the wire format, and computes their keys."""
+"""Writes and loads pickles, and computes the keys of values."""

@@ -7,14 +7,11 @@ import pickle
 import sys
 from _operator import getitem
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from coflux import _failures
 from coflux._base import _json, _wire
 from coflux._serialization import _buffers, _class_fields, _unpickler
-
-if TYPE_CHECKING:
-    from coflux._values._encoder import Encoder
 
 _PLAIN = frozenset((dict, list, tuple, set, bool, bytes))
 
@@ -190,15 +187,17 @@ class _ExactPickler(Pickler):
         return entry[0]
 
 
-def dump_exact(encoder: Encoder) -> tuple[list[bytes], pickle.Pickler]:
+def dump_exact(
+    value: object, source: str, referred: dict[int, tuple[int, Any]]
+) -> tuple[list[bytes], pickle.Pickler]:
     """Returns the header and the lossless pickle of a value whose JSON is lossy, and its pickler."""
     out = io.BytesIO()
     pickler = _ExactPickler(out)
-    pickler.referred, pickler.classes = encoder.referred, []
+    pickler.referred, pickler.classes = referred, []
     try:
-        pickler.dump(encoder.top)
+        pickler.dump(value)
     except Exception as exc:
-        raise TypeError(f"{encoder.source or 'this is'} {unpicklable(encoder.top, exc)}") from None
+        raise TypeError(f"{source or 'this is'} {unpicklable(value, exc)}") from None
     return [_class_fields.header(pickler.classes), out.getvalue()], pickler
 
 

@@ -1,1 +1,1 @@
-"""Derives schemas, manifests and argument conversions from function signatures."""
+"""Derives schemas and argument conversions from function signatures."""

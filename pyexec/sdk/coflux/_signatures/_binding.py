@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from inspect import Signature
     from typing import Any
 
-    from coflux._target import Target
+    from coflux._base._interfaces import Definition
 
 
 class _Parameter:
@@ -60,7 +60,7 @@ def inspect_signature(fn: Any, **options: Any) -> Signature:
     return inspect.signature(fn, **options)
 
 
-def declared_signature(target: Target[..., Any]) -> str:
+def declared_signature(target: Definition) -> str:
     """Returns the signature to which the stored arguments of a target are bound."""
     if target.wrapped_task:  # Celery and Django have their own formats
         return OPAQUE_SIGNATURE
@@ -73,7 +73,7 @@ def declared_signature(target: Target[..., Any]) -> str:
     return target.parameters.signature
 
 
-def caller_signature(target: Target[..., Any]) -> str:
+def caller_signature(target: Definition) -> str:
     """Returns the signature for which a client gives the arguments of a target, or "" for none."""
     signature = declared_signature(target)
     if signature == OPAQUE_SIGNATURE or not target.parameters.kinds:
@@ -82,7 +82,7 @@ def caller_signature(target: Target[..., Any]) -> str:
 
 
 def bind(
-    target: Target[..., Any], stored: str, arguments: Sequence[Any], exact: Sequence[bool] = ()
+    target: Definition, stored: str, arguments: Sequence[Any], exact: Sequence[bool] = ()
 ) -> tuple[list[Any], list[bool]]:
     """Returns stored arguments in the order of a target's parameters, or raises TypeError.
 
@@ -113,7 +113,7 @@ def bind(
     )
 
 
-def _sources(target: Target[..., Any], stored: str, arguments: Sequence[Any]) -> dict[int, int]:
+def _sources(target: Definition, stored: str, arguments: Sequence[Any]) -> dict[int, int]:
     """Returns the index of the stored argument for each position that has one."""
     moved, sources = positions(stored, target.parameters.signature), {}
     while len(moved) < len(target.parameters.kinds) and len(moved) not in moved:
@@ -131,7 +131,7 @@ def _sources(target: Target[..., Any], stored: str, arguments: Sequence[Any]) ->
 
 
 def _promote_keywords(
-    target: Target[..., Any], values: dict[str, Any], is_exact: dict[str, bool]
+    target: Definition, values: dict[str, Any], is_exact: dict[str, bool]
 ) -> None:
     """Moves the entries of **kwargs that have since become parameters."""
     kinds = target.parameters.kinds
@@ -144,7 +144,7 @@ def _promote_keywords(
             values[name], is_exact[name] = keywords.pop(name), is_exact[rest]
 
 
-def _mismatch(target: Target[..., Any], stored: str, problem: str) -> TypeError:
+def _mismatch(target: Definition, stored: str, problem: str) -> TypeError:
     declared = ", ".join("*" * p.stars + p.name for p in _parse(stored))
     remedy = "Update the stub" if stored.startswith(STUB_PREFIX) else "Change its parameters back"
     return TypeError(

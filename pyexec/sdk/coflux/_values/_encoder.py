@@ -219,7 +219,7 @@ class Encoder:
         from coflux._serialization import _fragments
         from coflux._values import _graph
 
-        (_, data), _ = _fragments.dump_exact(self)
+        (_, data), _ = _fragments.dump_exact(self.top, self.source, self.referred)
         return len(data) > _graph.EXACT_LIMIT
 
     def mark_lossy(self, value: Any) -> None:

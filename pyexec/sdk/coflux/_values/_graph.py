@@ -119,7 +119,7 @@ class _Value:
         self._exact: Fragment | None = None
         self._exact_objects: Objects = {}
         if (encoder.classes or encoder.shared) and not self.hidden:
-            chunks, pickler = _fragments.dump_exact(encoder)
+            chunks, pickler = _fragments.dump_exact(encoder.top, encoder.source, encoder.referred)
             self._exact = Fragment("exact", chunks, type(encoder.top).__name__)
             if encoder.classes and (encoder.items or encoder.has_siblings):
                 self._exact_objects = _shared_objects.pickled(pickler, None)

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
     from typing import Any, TypeAlias
 
+    from coflux._base._interfaces import IsolationReports
     from coflux._handles import Execution
-    from coflux._runtime._isolation._reports import Reports
     from coflux._runtime._isolation._stale import Call, StaleObjects
     from coflux._runtime._isolation._usage import Usage
 
@@ -46,7 +46,7 @@ class Check:
         target: Target,
         has_caller: bool,
         warn: Callable[[str], None],
-        reports: Reports | None = None,
+        reports: IsolationReports | None = None,
         execution_id: str = "",
     ) -> None:
         self._target, self._has_caller, self._warn = target, has_caller, warn

@@ -10,7 +10,7 @@ import _signal  # type: ignore[import-not-found]
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from coflux._runtime._executing._execution import Context
+    from coflux._base._context import Context
 
 # The requests with which a workflow may compensate.
 EFFECTS = frozenset(
