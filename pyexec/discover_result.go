@@ -173,7 +173,7 @@ func lastUserLine(traceback string) (file string, line int) {
 
 // libraryFile matches the files of installed packages, of Python's standard library and of this
 // package.
-var libraryFile = regexp.MustCompile(`/(site|dist)-packages/|/lib/python3[.0-9]*/|/coflux/(_[a-z]+/)?_[a-z_]+\.py$`)
+var libraryFile = regexp.MustCompile(`/(site|dist)-packages/|/lib/python3[.0-9]*/|/coflux/(_[a-z_]+/)*_[a-z_]+\.py$`)
 
 func lastLine(text string) string {
 	text = strings.TrimSpace(text)

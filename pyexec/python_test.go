@@ -113,7 +113,7 @@ func TestDamagedPackage(t *testing.T) {
 		return py
 	}
 	find()
-	for _, pattern := range []string{"*.py", "*/*.py", "__pycache__/*", "_runtime/__pycache__/_execute*"} {
+	for _, pattern := range []string{"*.py", "*/*/*.py", "__pycache__/*", "*/*/__pycache__/_execute*"} {
 		files, err := filepath.Glob(filepath.Join(scratch, "sdk-*", "coflux", pattern))
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: %v %v", pattern, files, err)

@@ -55,7 +55,7 @@ func TestInstall(t *testing.T) {
 // checkWheel checks that the package from our own wheel is not modified, regardless of its version.
 func checkWheel(t *testing.T, python, dir string) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(dir, "_json.py"), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "_errors.py"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	wheel := filepath.Join(filepath.Dir(dir), "coflux_node-0.0.1.dist-info")

@@ -19,7 +19,7 @@ during the import goes into the next snapshot. places maps symlinked search path
 their targets, because a deployment may switch a link while an execution is importing.
 entries has the modules with targets that were found through another module. The RNGs are those that
 the entry module seeds, and that the module would leave unseeded if it were imported alone.
-_runtime/_discovery/_import_plan.py explains the plan. A step is ["import", module], ["set", variable, value],
+_import_plan.py explains the plan. A step is ["import", module], ["set", variable, value],
 ["effect"], or ["stop"], after which nothing can be imported in advance.
 """
 
