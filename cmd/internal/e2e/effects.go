@@ -17,7 +17,10 @@ import (
 const Flows = `
 import json, os, subprocess, time
 from coflux import suspense, task, workflow
-from coflux._base import _context
+try:
+    from coflux._base import _context
+except ImportError:  # on a node of an earlier release
+    from coflux import _context
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
