@@ -251,7 +251,7 @@ type CheckpointUpdate struct {
 type OnceRequest struct {
 	Key       string `json:"key"`
 	Arguments string `json:"arguments"` // a hash
-	// The other fields are those of calls.ClaimOnce.
+	// The other fields are those of once.ClaimOnce.
 	Parameters   []string `json:"parameters"`
 	ComparesSome bool     `json:"compares_some"`
 	AllArguments string   `json:"all_arguments"`
@@ -265,7 +265,7 @@ type OnceRequest struct {
 // UndoRequest reports that the effect of one generation of a key has been undone.
 type UndoRequest struct {
 	Key        string `json:"key"`
-	Generation int    `json:"generation"` // as in calls.UndoOnceInTask
+	Generation int    `json:"generation"` // as in once.UndoOnceInTask
 }
 
 // OnceReply is the reply to a OnceRequest.

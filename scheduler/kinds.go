@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
@@ -158,26 +159,26 @@ var kinds = []requestKind{
 	{149, "start_run", new(calls.StartRun), inMesh(core.RoleAdmin), ordinary},
 	{150, "change_env", new(deployments.ChangeEnv), inWorkspace(core.RoleWorker), ordinary},
 	{151, "redefine_code", new(deployments.RedefineCode), inMesh(core.RoleAdmin), ordinary},
-	{160, "claim_once", new(calls.ClaimOnce), inMesh(core.RoleAdmin), ordinary},
-	{161, "forget_once", new(calls.ForgetOnce), inWorkspace(core.RoleOperate), ordinary},
-	{162, "erase_once", new(calls.EraseOnce), inMesh(core.RoleAdmin), ordinary},
+	{160, "claim_once", new(once.ClaimOnce), inMesh(core.RoleAdmin), ordinary},
+	{161, "forget_once", new(once.ForgetOnce), inWorkspace(core.RoleOperate), ordinary},
+	{162, "erase_once", new(once.EraseOnce), inMesh(core.RoleAdmin), ordinary},
 	{163, "revoke_tasks", new(core.RevokeTasks), inWorkspace(core.RoleSubmit), ordinary},
 	{164, "sync_pool", new(pools.SyncPool), inWorkspace(core.RoleWorker), ordinary},
 	{165, "enable_pool", new(pools.EnablePool), inWorkspace(core.RoleSubmit), ordinary},
 	{166, "remove_pool", new(pools.RemovePool), inWorkspace(core.RoleWorker), ordinary},
 	{167, "mute_alert", new(alerts.MuteAlert), alertAccess, ordinary},
 	{168, "set_schedule", new(schedules.SetSchedule), inWorkspace(core.RoleSubmit), ordinary},
-	{175, "forget_once_keys", new(calls.ForgetOnceKeys), inWorkspace(core.RoleOperate), ordinary},
-	{176, "undo_once", new(calls.UndoOnce), inWorkspace(core.RoleOperate), ordinary},
-	{177, "undo_once_in_task", new(calls.UndoOnceInTask), inMesh(core.RoleAdmin), ordinary},
-	{178, "record_once", new(calls.RecordOnce), inWorkspace(core.RoleOperate), ordinary},
+	{175, "forget_once_keys", new(once.ForgetOnceKeys), inWorkspace(core.RoleOperate), ordinary},
+	{176, "undo_once", new(once.UndoOnce), inWorkspace(core.RoleOperate), ordinary},
+	{177, "undo_once_in_task", new(once.UndoOnceInTask), inMesh(core.RoleAdmin), ordinary},
+	{178, "record_once", new(once.RecordOnce), inWorkspace(core.RoleOperate), ordinary},
 	{181, "forget_deleted_runs", new(packs.ForgetDeletedRuns), inMesh(core.RoleAdmin), ordinary},
 	{182, "expire_unused", new(packs.ExpireUnused), inMesh(core.RoleAdmin), ordinary},
 	{183, "move_queued_run", new(backlog.MoveQueuedRun), custom(moveQueuedRunAccess), ordinary},
 	{190, "retry_run", new(repair.RetryRun), inWorkspace(core.RoleSubmit), newWork},
 	{191, "dismiss_run", new(repair.DismissRun), inWorkspace(core.RoleSubmit), ordinary},
-	{200, "release_once_keys", new(calls.ReleaseOnceKeys), inWorkspace(core.RoleOperate), ordinary},
-	{201, "hold_new_once_keys", new(calls.HoldNewOnceKeys), inMesh(core.RoleOperate), ordinary},
+	{200, "release_once_keys", new(once.ReleaseOnceKeys), inWorkspace(core.RoleOperate), ordinary},
+	{201, "hold_new_once_keys", new(once.HoldNewOnceKeys), inMesh(core.RoleOperate), ordinary},
 	{205, "inspect_celery", new(celery.Inspect), inMesh(core.RoleAdmin), ordinary},
 	{206, "purge_celery_queue", new(celery.Purge), inWorkspace(core.RoleSubmit), ordinary},
 	{216, "submit_runs", new(core.SubmitRuns), inMesh(core.RoleAdmin), newWork}, // clients are checked for each submit_run instead

@@ -23,6 +23,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
@@ -204,10 +205,10 @@ func samples() []core.Request {
 		&connections.SubmitCalls{Workspace: "W", Run: "R", Calls: []calls.SubmitStep{{Number: 1, Module: "m", Target: "t", Type: state.TypeTask, Sent: sent}}},
 		&connections.CancelCalls{Workspace: "W", Executions: []string{"R:2:1"}, OnlyQueued: true},
 		&connections.CloseConnection{Workspace: "W", Run: "R", Cancel: true},
-		&calls.ClaimOnce{Session: "S", Execution: "R:1:1", Key: "k", Arguments: "a", Parameters: []string{"p"}, ComparesSome: true, AllArguments: "b", SimilarKeys: []string{"l"}, Window: 1,
+		&once.ClaimOnce{Session: "S", Execution: "R:1:1", Key: "k", Arguments: "a", Parameters: []string{"p"}, ComparesSome: true, AllArguments: "b", SimilarKeys: []string{"l"}, Window: 1,
 			Signature: "(a)", Digests: []string{"d"}, StopsCallers: true},
-		&calls.ForgetOnce{RequestID: "q", Workspace: "W", Key: "k"},
-		&calls.EraseOnce{Run: "R"},
+		&once.ForgetOnce{RequestID: "q", Workspace: "W", Key: "k"},
+		&once.EraseOnce{Run: "R"},
 		&core.RevokeTasks{Session: "S", Execution: "R:1:1", Workspace: "W", IDs: []string{"i"}, Terminate: true},
 		&pools.SyncPool{Workspace: "W", Name: "gpu", Launcher: "L", LauncherName: "login", Sequence: 1, Submitted: 2, StartError: "s", Listed: true, ListError: "l", TokenHash: "ab", Release: true,
 			Jobs: []pools.PoolJob{{Name: "n", ID: "1", State: pools.JobExited, Reason: "r", Output: "o"}},
@@ -217,14 +218,14 @@ func samples() []core.Request {
 		&pools.RemovePool{Workspace: "W", Name: "gpu", Force: true},
 		&alerts.MuteAlert{Workspace: "W", Name: "ops", For: 1},
 		&schedules.SetSchedule{RequestID: "q", Workspace: "W", Name: "s", Plan: state.Plan{Cron: "@daily"}, Paused: true},
-		&calls.ForgetOnceKeys{Workspace: "W", Keys: []string{"k"}, Before: 1},
-		&calls.UndoOnce{RequestID: "q", Workspace: "W", Key: "k", Generation: 1},
-		&calls.UndoOnceInTask{Session: "S", Execution: "R:1:1", Key: "k", Generation: 2},
-		&calls.RecordOnce{RequestID: "q", Workspace: "W", Keys: []calls.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}}},
+		&once.ForgetOnceKeys{Workspace: "W", Keys: []string{"k"}, Before: 1},
+		&once.UndoOnce{RequestID: "q", Workspace: "W", Key: "k", Generation: 1},
+		&once.UndoOnceInTask{Session: "S", Execution: "R:1:1", Key: "k", Generation: 2},
+		&once.RecordOnce{RequestID: "q", Workspace: "W", Keys: []once.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}}},
 		&packs.ForgetDeletedRuns{Packs: []string{"P"}},
 		&packs.ExpireUnused{IDs: []string{"T"}, Before: 1},
-		&calls.ReleaseOnceKeys{Workspace: "W", Keys: []string{"k"}, All: true},
-		&calls.HoldNewOnceKeys{},
+		&once.ReleaseOnceKeys{Workspace: "W", Keys: []string{"k"}, All: true},
+		&once.HoldNewOnceKeys{},
 		&celery.Inspect{Session: "S", Execution: "R:1:1", Query: celery.Query{Subject: "queued", Queues: []string{"q"}, QueueTags: map[string]map[string][]string{"q": {"t": {"v"}}}, Cursor: "c"}},
 		&celery.Purge{Session: "S", Execution: "R:1:1", Workspace: "W", RequestID: "i", Queue: "q", Cursor: "c"},
 		&core.SubmitRuns{Runs: []*core.SubmitRun{{RequestID: "q", Workspace: "W", Module: "m", Target: "t"}}},

@@ -6,6 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
@@ -70,6 +71,9 @@ var hooks = &core.Hooks{
 
 	AcceptLateResult:   repair.AcceptLateResult,
 	ContinueIfResolved: repair.ContinueIfResolved,
+
+	DiscardsHandledFailure: calls.DiscardsHandledFailure,
+	Compensated:            calls.Compensated,
 }
 
 // decideReportingDowngrade is like decideRequest, but tells the client if its request rules out a

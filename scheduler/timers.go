@@ -6,6 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
@@ -43,7 +44,7 @@ var timers = []timer{
 	{core.NextRunExpiry, decided((*core.Decision).ExpireRun), punctual},
 	{backlog.NextDueExecution, decided(backlog.QueueDueExecution), punctual},
 	{calls.NextEventTimer, decided(calls.FireEventTimer), punctual},
-	{calls.NextOnceWindowEnd, decided(calls.EndOnceWindow), punctual},
+	{once.NextOnceWindowEnd, decided(once.EndOnceWindow), punctual},
 	{connections.NextConnectionExpiry, connections.ExpireConnection, punctual},
 	{core.NextCleanupDeadline, decided((*core.Decision).ExpireCleanup), punctual},
 	{core.NextResumptionTimer, decided((*core.Decision).FireResumptionTimer), punctual},
@@ -52,7 +53,7 @@ var timers = []timer{
 	{core.NextRequestExpiry, decided((*core.Decision).ExpireRequests), housekeeping},
 	{placement.NextStartsExpiry, decided(placement.ExpireStarts), housekeeping},
 	{core.NextVariableExpiry, decided((*core.Decision).ExpireVariable), housekeeping},
-	{calls.NextOnceKeyExpiry, decided(calls.ExpireOnceKeys), housekeeping},
+	{once.NextOnceKeyExpiry, decided(once.ExpireOnceKeys), housekeeping},
 	{pools.NextPoolUsageExpiry, decided(pools.ExpirePoolUsage), housekeeping},
 }
 

@@ -5,8 +5,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // ClaimOnce asks the leader whether a function with the once option may run.
@@ -17,14 +17,15 @@ func (e *execution) ClaimOnce(req pyexec.OnceRequest, reply func(pyexec.OnceRepl
 			return
 		}
 		e.isOnce.Store(true)
-		claim := &calls.ClaimOnce{Execution: e.id, Key: req.Key, Arguments: req.Arguments, Parameters: req.Parameters,
+		claim := &once.ClaimOnce{Execution: e.id, Key: req.Key, Arguments: req.Arguments, Parameters: req.Parameters,
 			ComparesSome: req.ComparesSome, AllArguments: req.AllArguments, SimilarKeys: req.SimilarKeys, Window: req.Window}
 		claim.Signature, claim.Digests, claim.StopsCallers = state.Signature(req.Signature), req.Digests, req.StopsCallers
 		e.sendRequest(claim, func(p core.Reply) {
 			permit := pyexec.OnceReply{IdempotencyKey: p.Response.Key}
-			if once := p.Response.Once; once != nil {
-				permit.Generation, permit.Repeats = once.Generation, once.Repeats
-				p.Err = cmp.Or(p.Err, once.Refusal)
+			if answer := p.Response.Once; answer != nil {
+				permit.Generation = answer.Generation
+				permit.Repeats = answer.Repeats
+				p.Err = cmp.Or(p.Err, answer.Refusal)
 			}
 			reply(permit, onceError(p.Err))
 		})
@@ -38,7 +39,7 @@ func (e *execution) UndoOnce(req pyexec.UndoRequest, reply func(error)) {
 			reply(err)
 			return
 		}
-		e.sendRequest(&calls.UndoOnceInTask{Execution: e.id, Key: req.Key, Generation: req.Generation}, func(p core.Reply) { reply(onceError(p.Err)) })
+		e.sendRequest(&once.UndoOnceInTask{Execution: e.id, Key: req.Key, Generation: req.Generation}, func(p core.Reply) { reply(onceError(p.Err)) })
 	})
 }
 
@@ -46,7 +47,7 @@ func (e *execution) checkOnceKey(key string) error {
 	if e.mask.Load().Text(key) == key {
 		return nil
 	}
-	return &pyexec.RequestError{Code: calls.CodeOnceRefused, Message: "its key contains a secret, but keys are visible to everyone who can read the workspace"}
+	return &pyexec.RequestError{Code: once.CodeOnceRefused, Message: "its key contains a secret, but keys are visible to everyone who can read the workspace"}
 }
 
 // onceError converts a refusal, which may be nil, to an error for Python.

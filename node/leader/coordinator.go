@@ -12,8 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/secret/vault"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/telemetry/trace"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -72,7 +72,7 @@ type Config struct {
 	// Notify delivers an alert's notification. It is nil in tests without alerts.
 	Notify func(ctx context.Context, n *state.Notification) error
 	// AuditUndo writes to the audit log that a task has undone a key. May be nil.
-	AuditUndo func(*calls.UndoOnceInTask, core.Response)
+	AuditUndo func(*once.UndoOnceInTask, core.Response)
 	// UnmarkedHandlers returns alerts.EvaluateAlerts.ToWorkflows. May be nil.
 	UnmarkedHandlers func() [][]byte
 	// TransferLeadership transfers leadership to another voter.

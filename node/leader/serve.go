@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // HelloTimeout is how long a new connection may take to send Hello.
@@ -186,7 +186,7 @@ func (l *leader) handleRequest(session string, conn wire.Conn, req *wire.Request
 			l.kick()
 		}
 	}
-	if undo, ok := r.(*calls.UndoOnceInTask); ok && l.AuditUndo != nil {
+	if undo, ok := r.(*once.UndoOnceInTask); ok && l.AuditUndo != nil {
 		send := respond
 		respond = func(reply core.Reply, err error) {
 			go func() { // the reply waits for the disk, but the leader must not

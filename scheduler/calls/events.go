@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // CodeTooManyEvents means that the workspace has reached its limit of pending events.
@@ -96,7 +97,7 @@ func PublishEvent(d *core.Decision, e state.Event, idempotencyKey string) (resp 
 			Hint: "'coflux doctor' names the largest key; remove unneeded events with 'coflux events delete --key KEY'"}
 	}
 	if resp.RunID == "" {
-		if warning := warnIfReceiverFinished(d, &e); warning != "" {
+		if warning := once.WarnIfReceiverFinished(d, &e); warning != "" {
 			resp.Once = &core.OnceResponse{Warning: warning}
 		}
 	}

@@ -358,7 +358,7 @@ func TargetIsGone(v *state.View, call *state.Step, e *state.Execution) bool {
 			return !slices.ContainsFunc(module, isTarget)
 		}
 		if v.IsOldCode(e.Workspace, e.Code) {
-			if has, ok := oldCodeHasTarget(v, e, call.Module, call.Target); ok {
+			if has, ok := core.OldCodeHasTarget(v, e, call.Module, call.Target); ok {
 				return !has
 			}
 		}
@@ -395,22 +395,4 @@ func failedTargetsOf(v *state.View, s *state.Step) (targets []string) {
 		}
 	}
 	return targets
-}
-
-// oldCodeHasTarget reports whether the old code of e has a target. ok is false if the module is not
-// one of its own.
-func oldCodeHasTarget(v *state.View, e *state.Execution, module, name string) (has, ok bool) {
-	deployment, version := v.DeploymentByCode(e.Workspace, e.Code)
-	if version == nil || !slices.Contains(version.Modules, module) {
-		return false, false
-	}
-	if row := v.OldVersion(deployment, version.Number); row != nil && len(row.Targets) > 0 {
-		return slices.Contains(row.Targets, state.TargetHash(module, name)), true
-	}
-	for s := range v.SessionsByWorkspace(e.Workspace) { // it predates that record, so the current code is the best evidence
-		has = has || slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool {
-			return t.Module == module && t.Name == name && (t.Code == e.Code || t.Code == deployment.Current().Code)
-		})
-	}
-	return has, true
 }

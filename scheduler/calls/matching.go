@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // stepCall is a validated SubmitStep, with everything that identifies it.
@@ -113,6 +114,21 @@ func matchPreviousKey(d *core.Decision, c *stepCall) *state.Execution {
 		return handleFor(d, c, findMemoized(d, c, key))
 	}
 	return nil
+}
+
+// matchRefused returns an earlier execution of a call with once= that its receiver has refused.
+func matchRefused(d *core.Decision, c *stepCall) (found *state.Execution) {
+	if !c.own || c.key == "" || c.caller.Attempt == 1 {
+		return nil
+	}
+	replaysOther := replaysOtherStep(d, c.caller, c.key)
+	anyWithMemoKey(d, c.caller, c.key, func(e *state.Execution) bool {
+		if latest := d.LatestAttempt(e.ID().StepID()); latest.Workspace == c.caller.Workspace && once.IsRefusal(&d.View, latest) && !replaysOther(latest) {
+			found = core.FirstAttempt(&d.View, latest)
+		}
+		return found != nil
+	})
+	return found
 }
 
 // matchRevoked returns a call that another step of the run has cancelled without failing itself, if

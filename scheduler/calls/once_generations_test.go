@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // keyRig makes calls with the key "k" from one durable workflow.
@@ -31,7 +32,7 @@ func (r *keyRig) call(argument string) string {
 	return r.DurableCall(r.root, r.requests, argument, int(r.requests))
 }
 
-func (r *keyRig) claimWith(execution, argument string) *calls.ClaimOnce {
+func (r *keyRig) claimWith(execution, argument string) *once.ClaimOnce {
 	claim := r.Claim(execution)
 	claim.Arguments, claim.Parameters = argument, []string{"card"}
 	return claim
@@ -61,7 +62,7 @@ func (r *keyRig) refuse(execution string) {
 }
 
 func (r *keyRig) undo() {
-	r.OK(&calls.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k"})
+	r.OK(&once.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k"})
 }
 
 func (r *keyRig) expect(status state.OnceStatus, generation int) {
@@ -88,12 +89,12 @@ func TestGenerationsHaveTheirOwnIdempotencyKeys(t *testing.T) {
 	if keys := []string{first, second, third}; len(slices.Compact(slices.Sorted(slices.Values(keys)))) != 3 {
 		t.Errorf("the idempotency keys are %v", keys)
 	}
-	r.OK(&calls.ForgetOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k"})
+	r.OK(&once.ForgetOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k"})
 	r.expect(state.OnceForgotten, 3)
 	if again := r.succeed("4"); again != third {
 		t.Errorf("forgetting has changed the idempotency key from %s to %s", third, again)
 	}
-	r.OK(&calls.EraseOnce{Run: r.Execution(r.root).Run})
+	r.OK(&once.EraseOnce{Run: r.Execution(r.root).Run})
 	r.expect(state.OnceErased, 3)
 }
 
@@ -162,7 +163,7 @@ func TestRepeatedUndoSparesLaterGeneration(t *testing.T) {
 	for _, generation := range []int{0, 1} {
 		r := newKeyRig(t)
 		r.succeed("1")
-		undo := &calls.UndoOnceInTask{Session: "S1", Execution: r.call("9"), Key: "k", Generation: generation}
+		undo := &once.UndoOnceInTask{Session: "S1", Execution: r.call("9"), Key: "k", Generation: generation}
 		r.OK(undo)
 		r.expect(state.OnceUndone, 2)
 		r.Now++
@@ -171,10 +172,10 @@ func TestRepeatedUndoSparesLaterGeneration(t *testing.T) {
 		r.OK(rig.ReportValue("S1", own, "1"))
 		r.OK(undo)
 		r.expect(state.OnceSucceeded, 2)
-		r.Refused(core.CodeBadRequest, &calls.UndoOnceInTask{Session: "S1", Execution: undo.Execution, Key: "k", Generation: 3})
-		r.Refused(core.CodeBadRequest, &calls.UndoOnceInTask{Session: "S1", Execution: undo.Execution, Key: "typo"})
-		r.Refused(core.CodeBadRequest, &calls.UndoOnceInTask{Session: "S1", Execution: r.call("8"), Key: "k"}) // which one?
-		r.Refused(core.CodeBadRequest, &calls.UndoOnceInTask{Session: "S1", Execution: r.root, Key: "k", Generation: 2})
+		r.Refused(core.CodeBadRequest, &once.UndoOnceInTask{Session: "S1", Execution: undo.Execution, Key: "k", Generation: 3})
+		r.Refused(core.CodeBadRequest, &once.UndoOnceInTask{Session: "S1", Execution: undo.Execution, Key: "typo"})
+		r.Refused(core.CodeBadRequest, &once.UndoOnceInTask{Session: "S1", Execution: r.call("8"), Key: "k"}) // which one?
+		r.Refused(core.CodeBadRequest, &once.UndoOnceInTask{Session: "S1", Execution: r.root, Key: "k", Generation: 2})
 	}
 }
 
@@ -194,18 +195,18 @@ func TestRecordOnce(t *testing.T) {
 	t.Parallel()
 	r := newKeyRig(t)
 	record := func(value *state.Value) state.OnceStatus {
-		q := &calls.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Keys: []calls.RecordedKey{{Key: "k", Value: value}}}
+		q := &once.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Keys: []once.RecordedKey{{Key: "k", Value: value}}}
 		return r.OK(q).Once.Skipped["k"]
 	}
 	record(nil)
-	r.Refused(calls.CodeOnceRefused, r.Claim(r.call("1")))
+	r.Refused(once.CodeOnceRefused, r.Claim(r.call("1")))
 	record(&state.Value{Data: []byte("7")})
 	shared := r.call("2")
 	if key := r.OK(r.Claim(shared)).Key; key != "" || string(r.Execution(shared).Result.Value.Data) != "7" {
 		t.Errorf("the call has the key %q and the result %+v", key, r.Execution(shared).Result)
 	}
 	refund := r.call("9")
-	r.OK(&calls.UndoOnceInTask{Session: "S1", Execution: refund, Key: "k"})
+	r.OK(&once.UndoOnceInTask{Session: "S1", Execution: refund, Key: "k"})
 	r.OK(rig.ReportValue("S1", refund, "null"))
 	running, _ := r.start("3")
 	if skipped := record(nil); skipped != state.OnceRunning {
@@ -236,13 +237,13 @@ func TestFailedUndoStopsNextCall(t *testing.T) {
 	r := newKeyRig(t)
 	r.succeed("1")
 	refund := r.call("9")
-	r.OK(&calls.UndoOnceInTask{Session: "S1", Execution: refund, Key: "k"})
+	r.OK(&once.UndoOnceInTask{Session: "S1", Execution: refund, Key: "k"})
 	r.refuse(refund)
-	r.Refused(calls.CodeOnceUnknown, r.Claim(r.call("2")))
-	r.OK(&calls.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Keys: []calls.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}}})
+	r.Refused(once.CodeOnceUnknown, r.Claim(r.call("2")))
+	r.OK(&once.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Keys: []once.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}}})
 	r.expect(state.OnceSucceeded, 1)
 	again := r.call("8")
-	r.OK(&calls.UndoOnceInTask{Session: "S1", Execution: again, Key: "k"})
+	r.OK(&once.UndoOnceInTask{Session: "S1", Execution: again, Key: "k"})
 	r.OK(rig.ReportValue("S1", again, "null"))
 	r.succeed("2")
 	r.expect(state.OnceSucceeded, 2)
@@ -268,14 +269,14 @@ func TestCallWaitsForPendingUndo(t *testing.T) {
 		r := newKeyRig(t)
 		r.succeed("1")
 		refund := r.call("9")
-		r.OK(&calls.UndoOnceInTask{Session: "S1", Execution: refund, Key: "k"})
+		r.OK(&once.UndoOnceInTask{Session: "S1", Execution: refund, Key: "k"})
 		early := r.call("2")
 		if r.OK(r.Claim(early)).Key != "" || r.Execution(rig.Next(early, 1)).Session != "" {
 			t.Fatal("the call does not wait for the refund")
 		}
 		if !succeeds {
 			r.refuse(refund)
-			r.Refused(calls.CodeOnceUnknown, r.Claim(rig.Next(early, 1)))
+			r.Refused(once.CodeOnceUnknown, r.Claim(rig.Next(early, 1)))
 			continue
 		}
 		r.OK(rig.ReportValue("S1", refund, "null"))
@@ -290,7 +291,7 @@ func TestFailedUndoOutlivesItsRun(t *testing.T) {
 	r := newKeyRig(t)
 	r.undo()
 	r.Write(&state.OnceKey{Workspace: r.workspace, Key: "k", Status: state.OnceUndone, UsedAt: r.Now, EndedGenerations: 1, LastUndone: 1, UndoneBy: "Rbcdfgh:2"})
-	r.Refused(calls.CodeOnceUnknown, r.Claim(r.call("2")))
+	r.Refused(once.CodeOnceUnknown, r.Claim(r.call("2")))
 }
 
 func TestStepBetweenEffectAndUndoIsNotRerun(t *testing.T) {
@@ -298,7 +299,7 @@ func TestStepBetweenEffectAndUndoIsNotRerun(t *testing.T) {
 	r := newKeyRig(t)
 	r.succeed("1")
 	ship, refund := r.call("5"), r.call("9")
-	r.OK(&calls.UndoOnceInTask{Session: "S1", Execution: refund, Key: "k"})
+	r.OK(&once.UndoOnceInTask{Session: "S1", Execution: refund, Key: "k"})
 	mail := r.call("6")
 	r.FailAll(ship, refund, mail, r.root)
 	rerun := func(id string) *core.RerunStep { return r.Rerun(r.Execution(id).ID().StepID().String()) }
@@ -326,7 +327,7 @@ func TestEachLostGenerationCounts(t *testing.T) {
 	t.Parallel()
 	r := newKeyRig(t)
 	r.Now++
-	r.Step(calls.OpenOnceGaps(r.Store.View())...)
+	r.Step(once.OpenOnceGaps(r.Store.View())...)
 	r.undo()
 	r.undo()
 	r.expect(state.OnceUndone, 3)
@@ -356,9 +357,9 @@ func TestRefusalAfterCallThatWasNotRun(t *testing.T) {
 func TestUndoOfAnEarlierGenerationIsRefused(t *testing.T) {
 	t.Parallel()
 	r := newKeyRig(t)
-	undo := func(generation int) *calls.UndoOnce {
+	undo := func(generation int) *once.UndoOnce {
 		r.Now++
-		return &calls.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k", Generation: generation}
+		return &once.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k", Generation: generation}
 	}
 	r.Refused(core.CodeNotFound, undo(1))
 	r.succeed("1")
@@ -374,16 +375,16 @@ func TestUndoNamesRelatedKeys(t *testing.T) {
 	t.Parallel()
 	r := newKeyRig(t)
 	r.succeed("1")
-	for _, claim := range []*calls.ClaimOnce{r.Claim(r.call("2")), r.Claim(r.root)} {
+	for _, claim := range []*once.ClaimOnce{r.Claim(r.call("2")), r.Claim(r.root)} {
 		claim.Key = r.Execution(claim.Execution).Target
 		r.OK(claim)
 		r.OK(rig.ReportValue("S1", claim.Execution, "1"))
 	}
-	warning := r.OK(&calls.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k"}).Once.Warning
+	warning := r.OK(&once.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k"}).Once.Warning
 	if !strings.Contains(warning, "succeeded: 'flow'.") || !r.Store.View().OnceKey(r.workspace, "flow").MaybeUndone {
 		t.Errorf("the warning is %q", warning)
 	}
-	closing := &calls.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Keys: []calls.RecordedKey{{Key: "flow"}}}
+	closing := &once.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Keys: []once.RecordedKey{{Key: "flow"}}}
 	if !strings.Contains(warning, "--closed 'flow'") || len(r.OK(closing).Once.Skipped) > 0 {
 		t.Errorf("the workflow's key cannot be closed after %q", warning)
 	}
@@ -397,7 +398,7 @@ func TestUndoBetweenRetriesIsRefused(t *testing.T) {
 	lost := r.OK(call).ExecutionID
 	r.OK(r.Claim(lost))
 	r.FailAll(lost)
-	r.Refused(core.CodeBadRequest, &calls.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k"})
+	r.Refused(core.CodeBadRequest, &once.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k"})
 }
 
 func TestStepThatJoinedUndoneGenerationResumes(t *testing.T) {

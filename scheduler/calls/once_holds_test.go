@@ -11,13 +11,14 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 // loseEntries opens the gaps as a restore does, but keeps the sessions.
 func loseEntries(r *rig.Rig) {
-	requests := calls.OpenOnceGaps(r.Store.View())
+	requests := once.OpenOnceGaps(r.Store.View())
 	r.Now++
 	for _, request := range requests {
 		r.OK(request)
@@ -37,7 +38,7 @@ func isHeld(r *rig.Rig, execution string) bool {
 }
 
 func releaseKeys(r *rig.Rig, keys ...string) {
-	r.OK(&calls.ReleaseOnceKeys{Workspace: r.Workspace(), Keys: keys, All: len(keys) == 0})
+	r.OK(&once.ReleaseOnceKeys{Workspace: r.Workspace(), Keys: keys, All: len(keys) == 0})
 	r.Drain()
 }
 
@@ -67,13 +68,13 @@ func TestWhichCallsAreHeld(t *testing.T) {
 		"a new run":   {newRun, false},
 		"a new child": {func(r *rig.Rig, root string) string { return child(r, newRun(r, root)) }, false},
 		"a new run, with the option": {func(r *rig.Rig, root string) string {
-			r.OK(&calls.HoldNewOnceKeys{})
+			r.OK(&once.HoldNewOnceKeys{})
 			return newRun(r, root)
 		}, true},
 		"a new run, once the option has ended": {func(r *rig.Rig, root string) string {
-			r.OK(&calls.HoldNewOnceKeys{})
+			r.OK(&once.HoldNewOnceKeys{})
 			releaseKeys(r)
-			r.Refused(core.CodeBadRequest, &calls.HoldNewOnceKeys{})
+			r.Refused(core.CodeBadRequest, &once.HoldNewOnceKeys{})
 			return newRun(r, root)
 		}, false},
 		"a key released in advance": {func(r *rig.Rig, root string) string { releaseKeys(r, "k"); return root }, false},
@@ -198,7 +199,7 @@ func TestUnfinishedAtLoss(t *testing.T) {
 	r.OK(rig.ReportValue("S1", unfinished, "1"))
 	r.OK(rig.SubmitRun(w, r.Now))
 	v := r.Store.View()
-	if runs := calls.UnfinishedAtLoss(v, w, v.OnceGap(w)); len(runs) != 1 || runs[0].ID != r.Execution(unfinished).Run {
+	if runs := once.UnfinishedAtLoss(v, w, v.OnceGap(w)); len(runs) != 1 || runs[0].ID != r.Execution(unfinished).Run {
 		t.Errorf("the runs are %+v, want that of %s", runs, unfinished)
 	}
 	if loseEntries(r); r.Store.View().OnceGap(w).Since != rig.Start {
@@ -209,10 +210,10 @@ func TestUnfinishedAtLoss(t *testing.T) {
 func TestDecisionWakesHeldCall(t *testing.T) {
 	t.Parallel()
 	record := func(r *rig.Rig) core.Request {
-		return &calls.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Keys: []calls.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}}}
+		return &once.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Keys: []once.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}}}
 	}
 	undo := func(r *rig.Rig) core.Request {
-		return &calls.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Key: "k"}
+		return &once.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Key: "k"}
 	}
 	for name, c := range map[string]struct {
 		decision     func(*rig.Rig) core.Request
@@ -239,7 +240,7 @@ func TestDecisionWakesHeldCall(t *testing.T) {
 			if r.Execution(rig.Next(e, 1)).Session != "" {
 				t.Errorf("%s: the call runs before the operator has entered what happened next", name)
 			}
-			r.OK(&calls.ReleaseOnceKeys{Workspace: r.Workspace(), Keys: []string{"k"}})
+			r.OK(&once.ReleaseOnceKeys{Workspace: r.Workspace(), Keys: []string{"k"}})
 		}
 		e = rig.Next(e, 1)
 		if ran := r.OK(r.Claim(e)).Key != ""; ran != c.ran || !ran && r.Outcome(e) != "value" {
@@ -258,7 +259,7 @@ func TestContinuationOfOwnerIsHeld(t *testing.T) {
 	if loseEntries(r); !isHeld(r, next) {
 		t.Fatal("the continuation is not held")
 	}
-	r.OK(&calls.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Keys: []calls.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}}})
+	r.OK(&once.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Keys: []once.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}}})
 	if r.OK(r.Claim(rig.Next(next, 1))).Key != "" || r.Outcome(root) != "value" {
 		t.Errorf("after its key is recorded, the workflow is %s", r.Outcome(root))
 	}

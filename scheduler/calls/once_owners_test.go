@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // The caller is m/task. The run of the key's owner is no longer stored.
@@ -65,7 +65,7 @@ func TestOnceKeyBelongsToItsFunction(t *testing.T) {
 			}
 			r.Write(k)
 			if c.isRefused {
-				r.Refused(calls.CodeOnceRefused, r.Claim(call))
+				r.Refused(once.CodeOnceRefused, r.Claim(call))
 			} else {
 				r.OK(r.Claim(call))
 			}

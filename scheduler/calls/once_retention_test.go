@@ -8,9 +8,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/quotas"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
@@ -62,7 +62,7 @@ func TestOnceLifetime(t *testing.T) {
 		expectKeys(r, w, "failed running succeeded unknown")
 		if r.Now += core.DayMillis; days == 30 {
 			expectKeys(r, w, "running unknown")
-			r.Now = start + calls.OnceKeyLifetime
+			r.Now = start + once.OnceKeyLifetime
 		}
 		expectKeys(r, w, "running")
 	}
@@ -72,7 +72,7 @@ func TestForgetOnceKeysChecksEachKeyAgain(t *testing.T) {
 	t.Parallel()
 	r, w, root := newOnceRig(t)
 	r.Now++
-	forget := &calls.ForgetOnceKeys{Workspace: w, Keys: []string{"failed", "missing", "running", "succeeded", "unknown"}, Before: r.Now}
+	forget := &once.ForgetOnceKeys{Workspace: w, Keys: []string{"failed", "missing", "running", "succeeded", "unknown"}, Before: r.Now}
 	if n := r.OK(forget).Deletion.Count; n != 2 {
 		t.Errorf("%d keys were forgotten, want 2", n)
 	}
@@ -85,7 +85,7 @@ func TestForgetOnceKeysChecksEachKeyAgain(t *testing.T) {
 func TestArchivedWorkspaceReleasesItsKeys(t *testing.T) {
 	t.Parallel()
 	r, w, root := newOnceRig(t)
-	for i := range int64(3 * calls.OnceKeysPerDecision) {
+	for i := range int64(3 * once.OnceKeysPerDecision) {
 		useKey(r, root, 5+i, fmt.Sprint(i), rig.ReportValue("", "", "1").Result)
 	}
 	r.OK(&workspaces.ArchiveWorkspace{Workspace: w})

@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 func TestOnceKeyExpires(t *testing.T) {
@@ -18,9 +19,9 @@ func TestOnceKeyExpires(t *testing.T) {
 	if again := r.OK(r.Claim(first)).Key; key == "" || again != key {
 		t.Fatalf("the claim has returned %q, and its duplicate %q", key, again)
 	}
-	r.Now += 2 * calls.OnceKeyLifetime // a running call keeps its key
+	r.Now += 2 * once.OnceKeyLifetime // a running call keeps its key
 	r.OK(rig.ReportValue("S1", first, "1"))
-	r.Now += calls.OnceKeyLifetime - 1
+	r.Now += once.OnceKeyLifetime - 1
 	second := r.OK(rig.Call("S1", root, 2)).ExecutionID
 	if got := r.OK(r.Claim(second)).Key; got != "" || r.Result(second) != "cached" {
 		t.Fatalf("the second call has the key %q and the result %s", got, r.Result(second))
@@ -62,7 +63,7 @@ func TestOnceStatus(t *testing.T) {
 			t.Errorf("%s: the key is %s, want %s", name, got, c.want)
 		}
 		if second := r.Claim(r.OK(rig.Call("S1", root, 2)).ExecutionID); c.want == state.OnceUnknown {
-			r.Refused(calls.CodeOnceUnknown, second)
+			r.Refused(once.CodeOnceUnknown, second)
 		} else if r.OK(second).Key == "" {
 			t.Errorf("%s: the second call may not run", name)
 		}

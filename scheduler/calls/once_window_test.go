@@ -9,13 +9,14 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 const hour, window = core.DayMillis / 24, 23 * hour
 
 func (r *keyRig) key() *state.OnceKey { return r.Store.View().OnceKey(r.workspace, "k") }
 
-func (r *keyRig) claimWithin(execution string, window int64) *calls.ClaimOnce {
+func (r *keyRig) claimWithin(execution string, window int64) *once.ClaimOnce {
 	claim := r.Claim(execution)
 	claim.Window = window
 	return claim
@@ -52,7 +53,7 @@ func (r *keyRig) expectStop(execution string, window int64) {
 		if err == nil && reply.Response.Key == "" && reply.Response.Once != nil {
 			err = reply.Response.Once.Refusal
 		}
-		if err == nil || err.Code != calls.CodeOnceUnknown {
+		if err == nil || err.Code != once.CodeOnceUnknown {
 			r.Fatalf("%s was not stopped: %+v", execution, reply)
 		}
 		for _, want := range []string{"once_window= has ended", "coflux runs repair " + r.key().Owner().StepID().String(), "coflux once forget --undone --generation 1 'k'"} {
@@ -310,7 +311,7 @@ func TestKeyIsKeptUntilWindowEnds(t *testing.T) {
 	r.OK(&core.PutSetting{Name: state.ScopedName(state.SettingOnceLifetime, r.workspace, ""), Value: core.DayMillis})
 	r.loseResponse(7 * core.DayMillis)
 	r.wait(3 * core.DayMillis)
-	r.OK(&calls.ForgetOnceKeys{Workspace: r.workspace, Keys: []string{"k"}, Before: r.Now})
+	r.OK(&once.ForgetOnceKeys{Workspace: r.workspace, Keys: []string{"k"}, Before: r.Now})
 	r.wait(4 * core.DayMillis)
 	r.expectStop(r.call("1"), 7*core.DayMillis)
 }

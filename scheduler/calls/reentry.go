@@ -46,7 +46,7 @@ func reenter(d *core.Decision, c *stepCall) (*state.Execution, error) {
 		d.Warn(parent, step.Target+" has cleaned up after a cancellation or a timeout, and that outcome is kept. "+
 			"'coflux runs rerun --keep-failures=false' restarts it from scratch.")
 		return core.FirstAttempt(&d.View, call), nil
-	case !d.WasUndone(inner) && !compensated(&d.View, inner):
+	case !d.WasUndone(inner) && !Compensated(&d.View, inner):
 	case keepFailures:
 		d.Warn(parent, step.Target+" made calls after the failure that ended it, and that failure is kept, so it will fail again. "+
 			"'coflux runs rerun --keep-failures=false' restarts it from scratch.")
@@ -105,9 +105,9 @@ func newAttemptForCaller(d *core.Decision, caller *state.Execution, s *state.Ste
 	return e
 }
 
-// compensated reports whether a step made further calls after the last failure that it observed,
+// Compensated reports whether a step made further calls after the last failure that it observed,
 // and all of those calls succeeded. That suggests that it cleaned up and then raised.
-func compensated(v *state.View, e *state.Execution) bool {
+func Compensated(v *state.View, e *state.Execution) bool {
 	r := replayFor(v, e)
 	r.add(e)
 	for i := len(r.observed) - 1; i >= 0; i-- {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // SubmitStep is a call made by a running execution.
@@ -111,7 +112,8 @@ func (r *SubmitStep) Submit(d *core.Decision, parent *state.Execution, parentErr
 	if c.key != "" {
 		recordCall(d, parent, c.SubmitStep, resp)
 		recordNotRepeated(d, c, existing)
-		warnAboutEarlierGeneration(d, c, existing)
+		matched := once.MatchedCall{Caller: c.caller, Target: c.Target, IsRecorded: c.Replay.Execution != ""}
+		once.WarnAboutEarlierGeneration(d, matched, existing)
 	}
 	return resp, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // matchUnknownOutcome returns an earlier execution of a call with restart=False or once= that started,
@@ -18,7 +19,7 @@ func matchUnknownOutcome(d *core.Decision, c *stepCall) (found *state.Execution)
 	replaysOther := replaysOtherStep(d, c.caller, c.key)
 	anyWithMemoKey(d, c.caller, c.key, func(e *state.Execution) bool {
 		started := core.InterruptedAttempt(&d.View, e)
-		if k := UnknownOnceKey(d, e); k != nil { // a later attempt may have been refused
+		if k := once.UnknownOnceKey(d, e); k != nil { // a later attempt may have been refused
 			started = d.Execution(k.Owner())
 		}
 		if started != nil && staysUnknown(d, started, c) && !replaysOther(e) {
@@ -34,7 +35,7 @@ func matchUnknownOutcome(d *core.Decision, c *stepCall) (found *state.Execution)
 func staysUnknown(d *core.Decision, e *state.Execution, c *stepCall) bool {
 	for attempt := range d.Attempts(e.ID().StepID()) {
 		if core.FactsOf(attempt).Claimed {
-			return UnknownOnceKey(d, e) != nil
+			return once.UnknownOnceKey(d, e) != nil
 		}
 	}
 	return c.Once || e.Once && e.Result.ReasonCode() == state.ReasonEffectUnknown
@@ -131,8 +132,8 @@ func recordNotRepeated(d *core.Decision, c *stepCall, e *state.Execution) {
 	if outcome == nil || outcome.Type == state.ResultValue {
 		return
 	}
-	if k := UnknownOnceKey(d, e); k != nil {
-		refusal := refuseOnce(d, k, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
+	if k := once.UnknownOnceKey(d, e); k != nil {
+		refusal := once.RefuseUnknown(d, k)
 		reason := refusal.Message + "."
 		if core.CallerStop(&d.View, core.Last(&d.View, e.ID())) == "" { // otherwise the run's error has the advice
 			reason += " " + refusal.Hint

@@ -22,4 +22,7 @@ type Hooks struct {
 	ContinueIfResolved func(d *Decision, root *state.Execution) error
 	// DeclareAlerts is called when the newest version of a module is registered.
 	DeclareAlerts func(d *Decision, workspace string, m ModuleManifest)
+	// DiscardsHandledFailure and Compensated read the history of the workflow that owns a once= key.
+	// The first decides whether another call may resume it, and the second whether that gets a warning.
+	DiscardsHandledFailure, Compensated func(*state.View, *state.Execution) bool
 }

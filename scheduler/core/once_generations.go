@@ -9,7 +9,7 @@ import (
 )
 
 // A key gets a new generation, with a new idempotency key, only when the last one is known to have
-// no effect. See "Generations" in ../calls/DESIGN.md.
+// no effect. See "Generations" in ../once/DESIGN.md.
 
 // OnceIdempotencyKey returns the idempotency key of the current generation of a key.
 func OnceIdempotencyKey(k *state.OnceKey) string {

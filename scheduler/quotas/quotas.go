@@ -9,9 +9,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/text/escape"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
@@ -96,7 +96,7 @@ var quotaKinds = []quotaKind{
 		usage: func(v *state.View, _ string) Quota {
 			return Quota{Used: v.OnceKeyCount(), Limit: core.MaxOnceKeys}
 		},
-		remedy: calls.OnceQuotaRemedy,
+		remedy: once.OnceQuotaRemedy,
 	},
 	{
 		name: "memory", noun: "memory for runs", ofMesh: true,

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // A value that arrives after its attempt was abandoned or cancelled proves that the call has had its
@@ -62,7 +62,7 @@ func resolveKey(d *core.Decision, e *state.Execution, k *state.OnceKey, value *s
 		provideLateResult(d, e, value)
 	}
 	d.WakeOnceKey(k.Workspace, k.Key)
-	for _, run := range append([]string{e.Run}, calls.StoppedRuns(&d.View, k.Workspace, k.Key)...) {
+	for _, run := range append([]string{e.Run}, once.StoppedRuns(&d.View, k.Workspace, k.Key)...) {
 		if err := continueRun(d, e.Workspace, run); err != nil {
 			return err
 		}
@@ -165,7 +165,7 @@ func keyConflict(d *core.Decision, e *state.Execution, k *state.OnceKey, value *
 	case k != nil && k.Status == state.OnceClosed:
 		return key + " had been closed."
 	case k != nil && k.Status == state.OnceSucceeded && isDecidedByUser(d, k):
-		if calls.Confirms(k.Value, value) {
+		if once.Confirms(k.Value, value) {
 			return ""
 		}
 		return key + " keeps another result, which a user had provided."
@@ -189,7 +189,7 @@ func stepConflict(d *core.Decision, e *state.Execution, value *state.Value) stri
 		return ""
 	case latest.Repair == nil || !latest.Repair.ResultProvided:
 		return "the step had been rerun. The effect may have been repeated."
-	case calls.Confirms(latest.Result.Value, value):
+	case once.Confirms(latest.Result.Value, value):
 		return ""
 	}
 	return "the step keeps another result, which a user had provided."

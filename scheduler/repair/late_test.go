@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
-func stoppingClaim(r *rig.Rig, call string) *calls.ClaimOnce {
+func stoppingClaim(r *rig.Rig, call string) *once.ClaimOnce {
 	claim := r.Claim(call)
 	claim.StopsCallers = true
 	return claim
@@ -164,15 +164,15 @@ func TestDecisionOutranksLateResult(t *testing.T) {
 	t.Parallel()
 	record := func(value *state.Value) func(r *rig.Rig, call string) core.Request {
 		return func(r *rig.Rig, _ string) core.Request {
-			keys := []calls.RecordedKey{{Key: "k", Value: value}}
-			return &calls.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Keys: keys}
+			keys := []once.RecordedKey{{Key: "k", Value: value}}
+			return &once.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Keys: keys}
 		}
 	}
 	undo := func(r *rig.Rig, _ string) core.Request {
-		return &calls.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Key: "k"}
+		return &once.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Key: "k"}
 	}
 	forget := func(r *rig.Rig, _ string) core.Request {
-		return &calls.ForgetOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Key: "k"}
+		return &once.ForgetOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Key: "k"}
 	}
 	for name, tt := range map[string]struct {
 		decide   func(r *rig.Rig, call string) core.Request

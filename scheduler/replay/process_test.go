@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/migrate"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -71,7 +72,7 @@ func newProcess(w *world, e *state.Execution) *process {
 // claim keeps the function from starting until it owns a key.
 func (p *process) claim(key string) {
 	p.ended, p.outbox = true, append(p.outbox, func() {
-		reply := p.w.commit(&calls.ClaimOnce{Session: session, Execution: p.id, Key: key})[0]
+		reply := p.w.commit(&once.ClaimOnce{Session: session, Execution: p.id, Key: key})[0]
 		if p.ended = reply.Response.Key == ""; reply.Err != nil {
 			p.end(state.Result{Type: state.ResultError, Error: &state.Error{Type: "coflux._errors.EffectUnknown"}})
 		}

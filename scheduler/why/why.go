@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
@@ -130,7 +131,7 @@ func (ex *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 // Cause returns what blocks an execution that waits for no other execution.
 func (ex *Explainer) Cause(e *state.Execution, now int64) Cause {
 	c, streams := Cause{Kind: CauseQueued, Execution: e}, core.AwaitedStreams(ex.view, e)
-	switch held := calls.HeldReason(ex.view, e); {
+	switch held := once.HeldReason(ex.view, e); {
 	case held != "":
 		c.Kind, c.Reason = CauseHeld, held
 	case e.Session == state.ClientSession:

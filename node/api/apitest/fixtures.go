@@ -28,6 +28,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
@@ -73,7 +74,7 @@ func (m *MemoryNode) Populate(workspace, word string) FieldValues {
 	m.Must(&auth.SetSecret{Workspace: w, Name: notify.DeskSecret, Sealed: m.Secrets.Seal(w, notify.DeskSecret, "smtp://localhost/?from=desk@example.com")})
 	execution := root.ExecutionID
 	step := m.Must(&calls.SubmitStep{Session: session, Parent: execution, Number: 1, Module: module, Target: word + "_task", Type: state.TypeTask, Arguments: []state.Value{stringValue("argument")}}).ExecutionID
-	m.Must(&calls.ClaimOnce{Session: session, Execution: step, Key: blob.KeyOf([]byte("content of " + workspace))}) // the value of every field "key"
+	m.Must(&once.ClaimOnce{Session: session, Execution: step, Key: blob.KeyOf([]byte("content of " + workspace))}) // the value of every field "key"
 	m.Finish(session, step, state.Result{Type: state.ResultError, Error: &state.Error{Type: word, Message: word}})
 	m.Must(&pools.SyncPool{Workspace: w, Name: "gpu", Spec: machines.ParsePoolSpec(examplePool), Launcher: "L", LauncherName: word, Sequence: 1})
 	m.Must(&pools.SyncPool{Workspace: w, Name: "gpu", Spec: machines.ParsePoolSpec(examplePool), Launcher: "L", Sequence: 2, Listed: true, ListError: word, Release: true})
@@ -163,7 +164,7 @@ func (m *MemoryNode) asset(session, execution, name string) string {
 var GenericValues = FieldValues{
 	"arguments": []any{}, "modules": []any{"new"}, "on": []any{"failed"}, "to": "https://localhost", "url": "https://localhost/issuer",
 	"secret": "correct horse battery staple",
-	"claims": []any{"0123456789abcdef"}, "lifetimeMs": calls.OnceKeyLifetime,
+	"claims": []any{"0123456789abcdef"}, "lifetimeMs": once.OnceKeyLifetime,
 	"grants": []any{map[string]any{"role": "read"}},
 	"python": "3.12", "call": SentCall(state.TypeWorkflow), "calls": []any{SentCall(state.TypeTask)},
 }

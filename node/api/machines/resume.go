@@ -6,8 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // Resume ends the pause in which a recovered or restored mesh starts. It is idempotent.
@@ -20,7 +20,7 @@ func Resume(s *base.Service, w http.ResponseWriter, r *http.Request, req *apityp
 	}
 	if req.HoldNewKeys {
 		base.RequestAuditRecord(r).AddSubject("holdNewKeys", "true")
-		if _, err := s.DecideAsCaller(w, r, &calls.HoldNewOnceKeys{}); err != nil {
+		if _, err := s.DecideAsCaller(w, r, &once.HoldNewOnceKeys{}); err != nil {
 			return err
 		}
 	}

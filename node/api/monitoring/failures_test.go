@@ -19,6 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 	"github.com/google/go-cmp/cmp"
 )
@@ -180,7 +181,7 @@ func TestRetrySkipsRunsThatMayRepeatEffects(t *testing.T) {
 				}
 				id, _ := state.ParseExecutionID(q.Must(call).ExecutionID)
 				if c.claims {
-					q.Must(&calls.ClaimOnce{Session: "s1", Execution: id.String(), Key: "k"})
+					q.Must(&once.ClaimOnce{Session: "s1", Execution: id.String(), Key: "k"})
 				}
 				q.Finish("s1", core.Last(q.Store.View(), id).ID().String(), c.call)
 				q.Finish("s1", root, c.root)

@@ -12,8 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 var onceStatuses = []state.OnceStatus{state.OnceRunning, state.OnceSucceeded, state.OnceFailed, state.OnceUnknown,
@@ -71,7 +71,7 @@ func OnceKey(s *base.Service, w http.ResponseWriter, r *http.Request, q *apitype
 		if held := heldOnceKey(snap.View, q.WorkspaceID, q.Key); held != nil {
 			return held, nil
 		}
-		return nil, calls.OnceKeyNotFound(q.Key)
+		return nil, once.OnceKeyNotFound(q.Key)
 	}
 	return new(newOnceKeyDoc(snap.View, k)), nil
 }
@@ -83,7 +83,7 @@ func newOnceKeyDoc(v *state.View, k *state.OnceKey) apitype.OnceKey {
 		doc.StepID = k.Owner().StepID().String()
 	}
 	if k.Status != state.OnceRunning {
-		doc.ExpiresAt = calls.OnceKeyExpiry(v, k)
+		doc.ExpiresAt = once.OnceKeyExpiry(v, k)
 	}
 	if k.Value != nil {
 		doc.Result = preview.Arguments([]state.Value{*k.Value})
@@ -102,11 +102,11 @@ func OnceSummary(s *base.Service, w http.ResponseWriter, r *http.Request, q *api
 	}
 	v := snap.View
 	now := max(v.Time(), time.Now().UnixMilli()) // log time stands still in an idle mesh
-	doc := &apitype.OnceSummary{Sample: []apitype.OnceKey{}, Before: min(now-q.OlderThanMS, v.Time()) + 1, LifetimeMS: calls.OnceLifetime(v, q.WorkspaceID)}
+	doc := &apitype.OnceSummary{Sample: []apitype.OnceKey{}, Before: min(now-q.OlderThanMS, v.Time()) + 1, LifetimeMS: once.OnceLifetime(v, q.WorkspaceID)}
 	doc.Templates = onceTemplates(v, q.WorkspaceID)
 	for k := range v.OnceKeys(q.WorkspaceID, q.Prefix, "") {
 		switch {
-		case calls.IsForgettable(k, doc.Before):
+		case once.IsForgettable(k, doc.Before):
 			if doc.Count++; doc.Count <= onceSampleSize {
 				doc.Sample = append(doc.Sample, newOnceKeyDoc(v, k))
 			}
@@ -152,7 +152,7 @@ func ForgetOnceKeys(s *base.Service, w http.ResponseWriter, r *http.Request, req
 	defer func() { record.AddSubject("count", strconv.Itoa(doc.Count)) }()
 	var keys []string
 	for k := range snap.View.OnceKeys(req.WorkspaceID, req.Prefix, req.After) {
-		if !calls.IsForgettable(k, before) {
+		if !once.IsForgettable(k, before) {
 			continue
 		}
 		if keys = append(keys, k.Key); len(keys) == forgetPageSize {
@@ -161,7 +161,7 @@ func ForgetOnceKeys(s *base.Service, w http.ResponseWriter, r *http.Request, req
 		}
 	}
 	for batch := range slices.Chunk(keys, forgetBatchSize) {
-		reply, err := s.DecideAsCaller(w, r, &calls.ForgetOnceKeys{Workspace: req.WorkspaceID, Keys: batch, Before: before})
+		reply, err := s.DecideAsCaller(w, r, &once.ForgetOnceKeys{Workspace: req.WorkspaceID, Keys: batch, Before: before})
 		if err != nil {
 			return nil, err
 		}
@@ -174,7 +174,7 @@ func SetOnceLifetime(s *base.Service, w http.ResponseWriter, r *http.Request, re
 	if _, err := s.ReadWorkspace(w, r, req.WorkspaceID); err != nil {
 		return err
 	}
-	if err := calls.CheckOnceLifetime(req.LifetimeMS); err != nil {
+	if err := once.CheckOnceLifetime(req.LifetimeMS); err != nil {
 		return err
 	}
 	base.RequestAuditRecord(r).AddSubject("lifetimeMs", strconv.FormatInt(req.LifetimeMS, 10))

@@ -12,32 +12,32 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/api/values"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 func ForgetOnce(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.ForgetOnceRequest) error {
 	if req.Generation != 0 {
 		return base.Invalid("generation", "invalid", "generation applies only to /api/undo_once")
 	}
-	if err := calls.CheckOnceKey(req.Key); err != nil {
+	if err := once.CheckOnceKey(req.Key); err != nil {
 		return err
 	}
 	if record := base.RequestAuditRecord(r); record != nil {
 		record.About["key"] = req.Key
 	}
-	q := &calls.ForgetOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key}
+	q := &once.ForgetOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key}
 	return s.ChangeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
 // UndoOnce starts a new generation of a key.
 func UndoOnce(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.ForgetOnceRequest) (*apitype.UndoneOnceKey, error) {
-	if err := calls.CheckOnceKey(req.Key); err != nil {
+	if err := once.CheckOnceKey(req.Key); err != nil {
 		return nil, err
 	}
 	if record := base.RequestAuditRecord(r); record != nil {
 		record.About["key"] = req.Key
 	}
-	q := &calls.UndoOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key, Generation: req.Generation}
+	q := &once.UndoOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key, Generation: req.Generation}
 	reply, err := s.DecideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
 	if err != nil {
 		return nil, err
@@ -55,7 +55,7 @@ func RecordOnce(s *base.Service, w http.ResponseWriter, r *http.Request, req *ap
 	if err := s.CheckWorkspace(ctx, r, req.WorkspaceID); err != nil {
 		return nil, err
 	}
-	q, names := &calls.RecordOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID}, []string(nil)
+	q, names := &once.RecordOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID}, []string(nil)
 	for _, given := range req.Keys {
 		entry, err := recordedKey(ctx, s, given, req.Closed)
 		if err != nil {
@@ -78,8 +78,8 @@ func RecordOnce(s *base.Service, w http.ResponseWriter, r *http.Request, req *ap
 }
 
 // recordedKey validates a key, and stores its result.
-func recordedKey(ctx context.Context, s *base.Service, given apitype.RecordedOnceKey, closed bool) (calls.RecordedKey, error) {
-	entry := calls.RecordedKey{Key: given.Key}
+func recordedKey(ctx context.Context, s *base.Service, given apitype.RecordedOnceKey, closed bool) (once.RecordedKey, error) {
+	entry := once.RecordedKey{Key: given.Key}
 	if closed && given.Value != "" {
 		return entry, base.Invalid("keys", "invalid", fmt.Sprintf("the key %.250q has a value, but a closed key has no result", given.Key))
 	}
@@ -94,5 +94,5 @@ func recordedKey(ctx context.Context, s *base.Service, given apitype.RecordedOnc
 		}
 		entry.Value = &value
 	}
-	return entry, calls.CheckRecordedKey(entry)
+	return entry, once.CheckRecordedKey(entry)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/mesh/oncegap"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // onceStatusHeld selects the keys whose calls are held, whatever their records say.
@@ -71,7 +71,7 @@ func ReleaseOnceKeys(s *base.Service, w http.ResponseWriter, r *http.Request, re
 		return nil, base.Invalid("keys", "invalid", fmt.Sprintf("pass either up to %d keys, or all", apitype.OnceReleaseBatchSize))
 	}
 	for _, key := range req.Keys {
-		if err := calls.CheckOnceKey(key); err != nil {
+		if err := once.CheckOnceKey(key); err != nil {
 			return nil, err
 		}
 	}
@@ -92,7 +92,7 @@ func ReleaseOnceKeys(s *base.Service, w http.ResponseWriter, r *http.Request, re
 			record.About["keys"] = strings.Join(req.Keys, ", ")
 		}
 	}
-	if _, err := s.DecideAsCaller(w, r, &calls.ReleaseOnceKeys{Workspace: req.WorkspaceID, Keys: req.Keys, All: req.All}); err != nil {
+	if _, err := s.DecideAsCaller(w, r, &once.ReleaseOnceKeys{Workspace: req.WorkspaceID, Keys: req.Keys, All: req.All}); err != nil {
 		return nil, err
 	}
 	return doc, s.WaitApplied(r.Context(), w)

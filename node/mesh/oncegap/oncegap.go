@@ -8,7 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // Describe returns the gaps of the live workspaces, by name. gapOf returns nil for a workspace to omit.
@@ -20,7 +20,7 @@ func Describe(v *state.View, limit int, gapOf func(workspace string) *state.Once
 		if gap == nil || !w.Live() {
 			continue
 		}
-		runs := calls.UnfinishedAtLoss(v, w.ID, gap)
+		runs := once.UnfinishedAtLoss(v, w.ID, gap)
 		doc := apitype.OnceGap{WorkspaceID: w.ID, Workspace: w.Name, Project: w.Project, Since: gap.Since, HoldsNewKeys: gap.HoldsNewRuns,
 			Runs: []apitype.OnceGapRun{}, TotalRuns: len(runs)}
 		for _, run := range runs[:min(len(runs), cmp.Or(limit, len(runs)))] {

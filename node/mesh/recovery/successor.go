@@ -8,9 +8,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/mesh/oncegap"
 	"github.com/coflux-mesh/coflux/scheduler"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // beginSuccessor converts a lost mesh's state into its successor's initial state, before the
@@ -27,7 +27,7 @@ func beginSuccessor(tables *state.Store, reason string) error {
 		requests = append(requests, &membership.RemoveMember{ID: m.ID})
 	}
 	requests = append(requests, &core.PutSetting{Name: state.SettingPaused, Value: 1})
-	requests = append(requests, calls.OpenOnceGaps(view)...)
+	requests = append(requests, once.OpenOnceGaps(view)...)
 	now := view.Time() + 1 // so that the work that ends here counts as unfinished at the time of the state
 	random := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	if err := scheduler.Migrate(tables, core.Input{Now: now, Random: random}, tables.Apply); err != nil {
@@ -58,5 +58,5 @@ func beginSuccessor(tables *state.Store, reason string) error {
 
 // successorGaps returns the keys of once= that a successor of v may lack.
 func successorGaps(v *state.View) []apitype.OnceGap {
-	return oncegap.Describe(v, 0, func(workspace string) *state.OnceGap { return calls.NextOnceGap(v, workspace) })
+	return oncegap.Describe(v, 0, func(workspace string) *state.OnceGap { return once.NextOnceGap(v, workspace) })
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // deleteAttempts is how often Delete tries runs that have only just finished, or that have moved to
@@ -70,7 +70,7 @@ func (m *Manager) eraseOnceKeys(ctx context.Context, req *apitype.DeleteRunsRequ
 			doc.Deleted = append(doc.Deleted, run)
 		}
 		for hasKeys(run) {
-			reply, err := m.Do(ctx, &calls.EraseOnce{Run: run})
+			reply, err := m.Do(ctx, &once.EraseOnce{Run: run})
 			if err != nil {
 				return err
 			}

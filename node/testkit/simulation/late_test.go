@@ -8,8 +8,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 	"github.com/oklog/ulid/v2"
 )
@@ -154,7 +154,7 @@ func TestSimLateResultContradictsUser(t *testing.T) {
 	inCluster(t, 3, 2, shipPrograms(), func(t *testing.T, c *simCluster) {
 		n, root := c.stopOrder()
 		b := c.client()
-		b.decide(&calls.UndoOnce{RequestID: ulid.Make().String(), Workspace: b.workspace, Key: shipKey})
+		b.decide(&once.UndoOnce{RequestID: ulid.Make().String(), Workspace: b.workspace, Key: shipKey})
 		c.isolate(n, false)
 		c.eventually("the conflict is listed", time.Minute, func() bool {
 			return len(repair.UnknownSteps(c.waitLeader().store.View(), b.workspace, "")) == 1

@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 const module, tasks = "shop", 200
@@ -131,7 +132,7 @@ func (t *team) execute(e *state.Execution) {
 			return
 		}
 		t.ok(&calls.ConsumeEvent{Session: session, Execution: id, Input: wait},
-			&calls.ClaimOnce{Session: session, Execution: id, Key: "ship:" + e.Run, Arguments: "a"})
+			&once.ClaimOnce{Session: session, Execution: id, Key: "ship:" + e.Run, Arguments: "a"})
 	case e.Target == "order" && first:
 		t.ok(&calls.StartRun{Session: session, Execution: id, Module: module, Target: "celery_task", IdempotencyKey: t.newID(), Transient: true})
 		await(state.KindExecution, call(t.finished["order"], state.Options{Cache: &state.Cache{All: true}}))

@@ -1,4 +1,4 @@
-"""once=: claims the key of an effect before its function is called. See scheduler/calls/once.go."""
+"""once=: claims the key of an effect before its function is called. See scheduler/once/claim.go."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _KEY_TYPES = {"datetime": "date", "decimal": "Decimal", "uuid": "UUID"}
 
 _NO_DEFAULT = object()
 
-_MAX_KEY_BYTES = 200  # see calls.CheckOnceKey
+_MAX_KEY_BYTES = 200  # see once.CheckOnceKey
 
 # A key is compared with those whose Decimals have up to this many places, within a total.
 _SIMILAR_PLACES = 8

@@ -4,6 +4,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
@@ -49,8 +50,8 @@ func (r *Rig) RerunAfterFailure(root string) string {
 	return r.OK(&core.RerunStep{RequestID: q.RequestID, Workspace: q.Workspace, Step: q.Step}).ExecutionID
 }
 
-func (r *Rig) Claim(execution string) *calls.ClaimOnce {
-	return &calls.ClaimOnce{Session: r.Execution(execution).Session, Execution: execution, Key: "k", Arguments: "a"}
+func (r *Rig) Claim(execution string) *once.ClaimOnce {
+	return &once.ClaimOnce{Session: r.Execution(execution).Session, Execution: execution, Key: "k", Arguments: "a"}
 }
 
 // Repair returns a request to repair an execution's step. If result is not empty, the request

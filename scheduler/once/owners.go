@@ -1,4 +1,4 @@
-package calls
+package once
 
 import (
 	"fmt"
@@ -44,7 +44,7 @@ func checkOnceOwner(v *state.View, e *state.Execution, k *state.OnceKey) error {
 // another deployment. module is "" if it is not known.
 func functionExists(v *state.View, e *state.Execution, module, name string) bool {
 	if v.IsOldCode(e.Workspace, e.Code) {
-		if has, ok := oldCodeHasTarget(v, e, module, name); ok {
+		if has, ok := core.OldCodeHasTarget(v, e, module, name); ok {
 			return has
 		}
 	}

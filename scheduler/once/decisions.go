@@ -1,4 +1,4 @@
-package calls
+package once
 
 import (
 	"strconv"
@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// Users report what only they can know about a key. See once_undo.go too.
+// Users report what only they can know about a key. See undo.go too.
 
 // checkNotRunning refuses to change a key whose call has not ended.
 func checkNotRunning(d *core.Decision, k *state.OnceKey) error {

@@ -1,4 +1,4 @@
-package calls
+package once
 
 import (
 	"errors"
@@ -116,7 +116,7 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, 
 	case k.Status == state.OnceErased:
 		return core.Response{}, refuseOnce(d, k, CodeOnceRefused, "was used by a run that has been deleted, so its result is gone")
 	case k.Status == state.OnceUnknown:
-		return core.Response{}, refuseUnknown(d, k)
+		return core.Response{}, RefuseUnknown(d, k)
 	case isOwner && k.Resumes && k.Status == state.OnceSucceeded: // a replay, which repeats no call
 		return permitCall(k), nil
 	case isOwner && k.Status != state.OnceSucceeded && (!k.Partial || d.Run(e.Run).Durable):
@@ -184,8 +184,8 @@ func UnknownOnceKey(d *core.Decision, e *state.Execution) *state.OnceKey {
 	return nil
 }
 
-// refuseUnknown returns the error for a call whose key is unknown.
-func refuseUnknown(d *core.Decision, k *state.OnceKey) *core.Error {
+// RefuseUnknown returns the error for a call whose key is unknown.
+func RefuseUnknown(d *core.Decision, k *state.OnceKey) *core.Error {
 	return refuseOnce(d, k, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
 }
 
@@ -327,7 +327,7 @@ func resumeOnceOwner(d *core.Decision, e *state.Execution, k *state.OnceKey) err
 		if isGone && owner.Code == "" {
 			return refuseOnce(d, k, CodeOnceRefused, "was used by a run that failed, and whose workflow no longer exists")
 		}
-		if DiscardsHandledFailure(&d.View, owner) {
+		if d.Hooks.DiscardsHandledFailure(&d.View, owner) {
 			return &core.Error{Code: CodeOnceRefused, Message: "the key " + strconv.Quote(k.Key) + " was used by run " + owner.Run + ", which has handled the failure of a step that has run again since",
 				Hint: "It would now take another branch, and keep the calls that it made because of that failure. To accept that, run: coflux runs rerun " + owner.Run}
 		}

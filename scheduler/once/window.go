@@ -1,4 +1,4 @@
-package calls
+package once
 
 import (
 	"cmp"
@@ -81,7 +81,7 @@ func refuseLateClaim(d *core.Decision, e *state.Execution, k *state.OnceKey) cor
 		k.Module = e.Module
 	}
 	endWindow(d, k)
-	return core.Response{Once: &core.OnceResponse{Refusal: refuseUnknown(d, d.OnceKey(k.Workspace, k.Key))}}
+	return core.Response{Once: &core.OnceResponse{Refusal: RefuseUnknown(d, d.OnceKey(k.Workspace, k.Key))}}
 }
 
 // endWindow makes a key unknown, and wakes the calls that are held for it, which then fail.

@@ -1,4 +1,4 @@
-package calls
+package once
 
 import (
 	"fmt"
@@ -48,7 +48,7 @@ func warnAboutResumption(d *core.Decision, e *state.Execution, k *state.OnceKey,
 			"To keep a cancelled workflow from resuming, run: coflux once record --closed %s", ended.Run, e.Run, k.Key, key)
 		d.Warn(e, text)
 		d.Warn(resumed, text)
-	case compensated(&d.View, ended):
+	case d.Hooks.Compensated(&d.View, ended):
 		d.Warn(e, fmt.Sprintf("This run resumes run %s, because both have the key %q. That run has made calls after a failure, which it keeps, so it will probably fail again. "+
 			"If those calls have undone its work, run this and submit again: coflux %s",
 			ended.Run, k.Key, core.UndoCommand(k)))
@@ -66,9 +66,9 @@ func warnAboutPendingEvents(d *core.Decision, e *state.Execution, k *state.OnceK
 	}
 }
 
-// warnIfReceiverFinished warns the sender of a queued event, and the run of its finished receiver
+// WarnIfReceiverFinished warns the sender of a queued event, and the run of its finished receiver
 // unless that is archived. It returns the warning, or "".
-func warnIfReceiverFinished(d *core.Decision, event *state.Event) string {
+func WarnIfReceiverFinished(d *core.Decision, event *state.Event) string {
 	text := finishedReceiverWarning(d, event.Workspace, event.Key)
 	if text == "" {
 		return ""

@@ -1,0 +1,3 @@
+// Package once decides the keys of once=, which keep an effect such as a payment from being
+// repeated: claims, undos, windows, holds after a restore, and retention.
+package once
