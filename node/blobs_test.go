@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/agent"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/testkit"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -180,7 +180,7 @@ func blobArgument(t *testing.T, n *Node, data []byte) state.Value {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	value, err := agent.Values{Blobs: n.blobs}.StoreJSON(ctx, data)
+	value, err := values.Store{Blobs: n.blobs}.StoreJSON(ctx, data)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/coder/websocket"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -52,7 +53,7 @@ func newAPI(n *Node) *api.Server {
 		UnsealValue:          n.unsealValue,
 		Project:              n.cfg.Project,
 		HashSeed:             n.hashSeed,
-		StoreValue:           agent.Values{Blobs: n.blobs}.StoreJSON,
+		StoreValue:           values.Store{Blobs: n.blobs}.StoreJSON,
 		ReleaseUploads:       n.blobJobs.ReleaseUploads,
 		ParseCall:            agent.ClientCall,
 		RegisterStreamReader: n.notifyStreamRead,

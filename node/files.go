@@ -142,7 +142,7 @@ type meshBlobs struct {
 	findMissing blob.MissingFunc
 }
 
-// Hold implements agent.BlobStore.
+// Hold implements values.BlobStore.
 func (b meshBlobs) Hold(ctx context.Context, keys []string) error {
 	return b.Mesh.Hold(ctx, b.findMissing, keys)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/leader"
@@ -105,7 +106,7 @@ func (n *Node) openAgent() (err error) {
 		RecentStall:        n.stalls.DescribeRecent,
 		OnShortage:         n.stalls.RecordStop,
 		IsDiskFull:         n.isDiskFull,
-		Values:             agent.Values{Blobs: n.blobs, Inline: n.cfg.Threshold(), User: n.pool.User()},
+		Values:             values.Store{Blobs: n.blobs, Inline: n.cfg.Threshold(), User: n.pool.User()},
 		Lines:              n.logs,
 		Points:             n.metrics,
 		Log:                n.log.Named("agent"),

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/node/agent"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/testnode"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -61,7 +62,7 @@ func ServeTests(ctx context.Context, dir, version string, conn io.ReadWriter, lo
 		Clock: cfg.testClock, Store: n.store, Coord: n.coord, Dir: dir, URL: n.URL(), Token: token,
 		Agent: agent.Config{
 			Open:    session,
-			Values:  agent.Values{Blobs: n.blobs},
+			Values:  values.Store{Blobs: n.blobs},
 			Lines:   n.logs,
 			Points:  n.metrics,
 			Log:     n.log.Named("agent"),

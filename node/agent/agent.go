@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/agent/polls"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/internal/dedupe"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/node/secret/vault"
@@ -65,7 +67,7 @@ type Config struct {
 	// Open describes the agent. The agent fills in Session and Targets itself.
 	Open   core.OpenSession
 	Runner Runner
-	Values Values
+	Values values.Store
 	// UseHashSeed receives Welcome.HashSeed before any execution is assigned. It may be nil.
 	UseHashSeed func(uint32)
 	// OnDrained is called after a drain's last execution, before idle processes are killed. It may be nil.
@@ -151,7 +153,7 @@ type Agent struct {
 	wg             sync.WaitGroup
 	vault          atomic.Pointer[vault.Vault] // encrypts values that contain a secret; set by the first welcome
 	underPressure  atomic.Bool                 // see watchPressure
-	filePolls      filePollState
+	poller         *polls.Poller
 	mu             sync.Mutex // guards the fields below
 	session        string
 	fresh          bool // no Welcome has been received for the session yet
@@ -226,6 +228,7 @@ func New(cfg Config) *Agent {
 		a.Streams = a.attached
 	}
 	a.requests = map[uint64]*pendingRequest{}
+	a.poller = a.newPoller()
 	a.reset()
 	return a
 }

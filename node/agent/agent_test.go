@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
@@ -108,7 +109,7 @@ func TestLeaseCountsFromSendTime(t *testing.T) {
 
 // leaseRecordingStore records which blob leases are renewed.
 type leaseRecordingStore struct {
-	BlobStore
+	values.BlobStore
 	held chan []string
 }
 

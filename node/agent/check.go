@@ -57,7 +57,7 @@ func (a *Agent) handleCheck(f *wire.Frame) {
 	a.wg.Go(func() {
 		report := checkInterrupted
 		if err := panics.Call(a.Log, id, func() { c.run(inner.Assign, &report) }); err != nil {
-			report.Message = bugMessage + err.Error()
+			report.Message = panics.BugMessage + err.Error()
 		}
 		c.conn.Send(&wire.Frame{Check: &wire.Check{ID: id, Report: &report}})
 		a.mu.Lock()

@@ -56,7 +56,7 @@ func (c *check) report(ctx context.Context, e *execution, end *state.Result) wir
 	default:
 		report.Status, report.Message = wire.CheckDiffers, "The workflow has not made this earlier call when it starts to wait, so the call was removed or comes later: "+missing
 	}
-	report.Message = e.mask.Load().Text(report.Message)
+	report.Message = e.scope.Mask().Text(report.Message)
 	return report
 }
 

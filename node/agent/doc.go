@@ -27,6 +27,8 @@
 // in flight, the agent buffers later writes and keeps only the newest for each name. They are sent
 // before the execution's result, so the next attempt sees the last write.
 //
+// Values, with their redaction, are in package values, and trigger polls in package polls.
+//
 // Assets: Python stores the files one by one and then lists them. The agent writes the list as a
 // blob and requests the row from the scheduler. It first renews the leases of files that were
 // stored earlier, because they could be garbage collected before the row exists.
@@ -34,8 +36,7 @@
 // Secrets: the leader sends a target's secrets with the assignment, and the execution's process
 // receives them as environment variables after the module is imported, so neither fork servers nor
 // other executions have them. The agent redacts them from everything that the execution reports:
-// log lines, errors, metrics and prompts. A value that contains a secret is stored twice: redacted
-// for display, and encrypted in its original form. Files and pickled objects are stored unchanged.
+// log lines, errors, metrics and prompts.
 //
 // A drain suspends, without handles, the durable executions that are only waiting, so that their
 // next attempts start on other nodes immediately and wait there. It does not reply to their pending

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
+	"github.com/coflux-mesh/coflux/node/internal/serial"
 	"github.com/coflux-mesh/coflux/node/secret/mask"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
@@ -34,7 +36,7 @@ type execution struct {
 	// receivedSlot is its position in Agent.received.
 	receivedSlot int
 	// effects keeps the process's requests in order while values are moved to and from blobs.
-	effects serial
+	effects serial.Queue
 	// seenFailures holds the failed handles that it has waited for, and is guarded by a.mu.
 	seenFailures map[string]bool
 	// diverged reports that a strict run has stopped it.
@@ -56,10 +58,10 @@ type execution struct {
 	cancel  context.CancelFunc
 	claim   blob.Claim // protects the blobs that it stores and reads
 	series  *series    // the execution's metric series
-	// mask redacts the secrets available to the process. Only Log accesses lines.
-	mask  atomic.Pointer[mask.Masker]
+	// scope stores its values, and redacts the secrets available to the process. Only Log accesses lines.
+	scope values.Scope
 	lines mask.Lines
-	files *assetFiles
+	files *values.Files
 	// backlog limits the bytes of stream items that are waiting for the leader.
 	backlog *semaphore.Weighted
 	// signaledAt is when the runner sent it SIGTERM, by Clock. sigtermCheckedAt is when it last had got
@@ -120,8 +122,10 @@ func (a *Agent) handleAssign(w *wire.Assign) {
 		a.mu.Unlock()
 		return // a duplicate, whose result is already on its way (node/RULES.md 3)
 	}
-	e := &execution{a: a, id: w.Execution, run: id.Run, assign: w, selects: map[int64]*pendingSelect{}, files: newAssetFiles(), acceptedAt: a.Clock(),
+	e := &execution{a: a, id: w.Execution, run: id.Run, assign: w, selects: map[int64]*pendingSelect{}, acceptedAt: a.Clock(),
 		reads: map[int64]*subscription{}, idleWaits: map[int64]bool{}, backlog: semaphore.NewWeighted(maxBacklog)}
+	e.scope = values.Scope{Store: a.Values, Vault: a.vault.Load}
+	e.files = values.NewFiles(a.Values, &a.wg)
 	e.claim.CoversReads = true
 	e.ctx, e.cancel = context.WithCancel(e.claim.Context(a.Ctx))
 	e.history = newHistory(w.History, w.Checkpoints)
@@ -141,19 +145,16 @@ func (a *Agent) handleAssign(w *wire.Assign) {
 	a.wg.Go(func() {
 		stack.Grow()
 		if err := panics.Call(a.Log, "the start of execution "+e.id, e.start); err != nil {
-			e.fail(bugMessage + err.Error())
+			e.fail(panics.BugMessage + err.Error())
 		}
 	})
 }
 
-// bugMessage is the prefix of an execution's error when the cause is a bug in the node.
-const bugMessage = "the node hit an internal error, which is a bug: "
-
 // do queues a request from the process. If it panics, only this execution fails.
 func (e *execution) do(f func()) {
-	e.effects.do(func() {
+	e.effects.Do(func() {
 		if err := panics.Call(e.a.Log, "execution "+e.id, f); err != nil {
-			e.report(state.Result{Type: state.ResultError, Error: &state.Error{Type: pyexec.TypeInternal, Message: bugMessage + err.Error()}})
+			e.report(state.Result{Type: state.ResultError, Error: &state.Error{Type: pyexec.TypeInternal, Message: panics.BugMessage + err.Error()}})
 			e.a.Runner.Kill(e.id)
 		}
 	})
@@ -170,7 +171,7 @@ func (e *execution) start() {
 		ZoneOffset: zoneOffset(e.assign.Zone, e.assign.ScheduledAt), Environment: e.a.gpuEnvironment(e.assign.GPUs), Cleanup: wire.Millis(e.assign.CleanupMS)}
 	job.OldRun = !e.assign.SafeDefaults
 	for i, v := range e.assign.Arguments {
-		arg, err := e.loadValue(e.ctx, &v)
+		arg, err := e.scope.LoadValue(e.ctx, &v)
 		if err != nil {
 			e.fail(fmt.Sprintf("argument %d: %v", i, err))
 			return
@@ -189,7 +190,7 @@ func (e *execution) start() {
 		e.fail(err.Error())
 		return
 	}
-	if job.Secrets, err = e.secrets(); err != nil {
+	if job.Secrets, err = e.scope.UseSecrets(e.assign.Secrets, e.a.Getenv); err != nil {
 		e.fail(err.Error())
 		return
 	}
@@ -197,7 +198,7 @@ func (e *execution) start() {
 		e.fail("the environment variables that this run started with are no longer stored: rerun it with the current ones")
 		return
 	}
-	job.HasSecrets = e.mask.Load() != nil
+	job.HasSecrets = e.scope.Mask() != nil
 	if job.History = e.historyForPython(); e.a.RunURL != nil && e.assign.WorkspaceName != "" {
 		job.URL = e.a.RunURL(e.run, e.assign.WorkspaceName)
 	}
@@ -295,7 +296,7 @@ func (e *execution) WarnOnce(text string) {
 
 // logWarning logs a warning from the effects queue, which may run at the same time as Log.
 func (e *execution) logWarning(text string) {
-	text = e.mask.Load().Text(text)
+	text = e.scope.Mask().Text(text)
 	e.a.Lines.Add(journal.Entry{RunID: e.run, ExecutionID: e.id, WorkspaceID: e.assign.Workspace, Timestamp: time.Now().UnixMilli(), Level: levelWarning, Template: &text})
 }
 
@@ -465,7 +466,7 @@ func (e *execution) awaitLines() {
 func (e *execution) continuation(arguments []pyexec.Value, signature string) (*core.ContinueAsNew, error) {
 	next := &core.ContinueAsNew{Signature: state.Signature(signature)}
 	for i := range arguments {
-		value, err := e.storeValue(e.ctx, &arguments[i])
+		value, err := e.scope.StoreValue(e.ctx, &arguments[i])
 		if err != nil {
 			return nil, fmt.Errorf("argument %d of continue_as_new(): %w", i+1, err)
 		}
@@ -477,11 +478,11 @@ func (e *execution) continuation(arguments []pyexec.Value, signature string) (*c
 // result stores the values of a result and converts it to a state.Result.
 func (e *execution) result(ctx context.Context, r pyexec.Result) (state.Result, error) {
 	if r.Value != nil && !r.Timeout && r.Error == nil {
-		value, err := e.storeValue(ctx, r.Value)
+		value, err := e.scope.StoreValue(ctx, r.Value)
 		return state.Result{Type: state.ResultValue, Value: &value}, err
 	}
-	r.Error = redactError(e.mask.Load(), r.Error)
-	return resultToState(r), nil
+	r.Error = values.RedactError(e.scope.Mask(), r.Error)
+	return values.ResultToState(r), nil
 }
 
 // location identifies the execution in the tracebacks of its callers.
@@ -492,7 +493,7 @@ func (e *execution) location() string {
 	}
 	call := e.assign.Target
 	if e.assign.Items == 0 {
-		call = e.mask.Load().Text(preview.Call(call, e.assign.Arguments))
+		call = e.scope.Mask().Text(preview.Call(call, e.assign.Arguments))
 	}
 	return fmt.Sprintf("%s, %s, on node %s", call, location, e.a.Open.NodeName)
 }

@@ -14,7 +14,7 @@ func (e *execution) cacheInputs(report *call.CacheReport) *state.CacheInputs {
 		return nil
 	}
 	inputs := &state.CacheInputs{}
-	m := e.mask.Load()
+	m := e.scope.Mask()
 	for _, name := range report.Variables {
 		if m.Text(name) == name {
 			inputs.Variables = append(inputs.Variables, name)

@@ -37,14 +37,14 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 			return
 		}
 		for i, v := range req.Arguments {
-			arg, err := e.storeValue(e.ctx, &v)
+			arg, err := e.scope.StoreValue(e.ctx, &v)
 			if err != nil {
 				reply(pyexec.SubmitReply{}, &pyexec.RequestError{Code: "submit_error", Message: fmt.Sprintf("argument %d: %v", i, err)})
 				return
 			}
 			r.Arguments = append(r.Arguments, arg)
 		}
-		r.Item = newItemCall(req.Item, e.mask.Load())
+		r.Item = newItemCall(req.Item, e.scope.Mask())
 		e.numberCall(r, req.Iteration)
 		r.Identity = e.identityOf(r, req.CallOrigin)
 		if e.assign.RunDurable {
@@ -197,7 +197,7 @@ func (e *execution) cancelChunk(handles []string, done func(error)) {
 // RejectCached turns a cache hit into a miss.
 func (e *execution) RejectCached(req pyexec.RejectRequest, reply func(pyexec.RejectReply, error)) {
 	e.do(func() {
-		r := &calls.RejectCached{Execution: e.id, Handle: req.Handle, Reason: e.mask.Load().Text(req.Reason), ListSimilar: req.ListSimilar}
+		r := &calls.RejectCached{Execution: e.id, Handle: req.Handle, Reason: e.scope.Mask().Text(req.Reason), ListSimilar: req.ListSimilar}
 		e.sendRequest(r, func(p core.Reply) {
 			if p.Err != nil {
 				reply(pyexec.RejectReply{}, &pyexec.RequestError{Code: "cache_error", Message: p.Err.Message})
@@ -215,14 +215,14 @@ func (e *execution) RejectCached(req pyexec.RejectRequest, reply func(pyexec.Rej
 // Group names a group of calls.
 func (e *execution) Group(id int, name string) {
 	e.do(func() {
-		e.sendRequest(&calls.RegisterGroup{Execution: e.id, ID: id, Name: e.mask.Load().Text(name)}, nil)
+		e.sendRequest(&calls.RegisterGroup{Execution: e.id, ID: id, Name: e.scope.Mask().Text(name)}, nil)
 	})
 }
 
 // Label sets labels on the run.
 func (e *execution) Label(labels map[string]string, reply func(error)) {
 	e.do(func() {
-		m, redacted := e.mask.Load(), state.Labels{}
+		m, redacted := e.scope.Mask(), state.Labels{}
 		for name, value := range labels {
 			redacted[m.Text(name)] = m.Text(value)
 		}
@@ -241,7 +241,7 @@ const logStoreTimeout = 10 * time.Second
 
 // Log records a line that the function logged. It blocks while the line queue is full.
 func (e *execution) Log(level int, template *string, values map[string]pyexec.Value) {
-	m := e.mask.Load()
+	m := e.scope.Mask()
 	if m != nil && template != nil {
 		text := e.lines.Text(m, level, *template)
 		template = &text
@@ -254,9 +254,9 @@ func (e *execution) Log(level int, template *string, values map[string]pyexec.Va
 		line.Values = map[string]journal.Value{}
 		for name, v := range values {
 			var stored journal.Value
-			v, _, err := e.a.Values.redact(m, v)
+			v, _, err := e.a.Values.Redact(m, v)
 			if err == nil {
-				stored, err = e.a.Values.toJournal(ctx, &v)
+				stored, err = e.a.Values.ToJournal(ctx, &v)
 			}
 			if err != nil { // keep the line even if the value is lost
 				data, _ := json.Marshal("(this value could not be stored: " + err.Error() + ")")
@@ -270,7 +270,7 @@ func (e *execution) Log(level int, template *string, values map[string]pyexec.Va
 
 // DefineMetric sets how a metric is displayed.
 func (e *execution) DefineMetric(key string, d pyexec.MetricDefinition) {
-	m := e.mask.Load()
+	m := e.scope.Mask()
 	for _, text := range []**string{&d.Group, &d.GroupUnits, &d.Scale, &d.Units} {
 		if m != nil && *text != nil {
 			redacted := m.Text(**text)
@@ -282,7 +282,7 @@ func (e *execution) DefineMetric(key string, d pyexec.MetricDefinition) {
 
 // Metric records a point of a metric. It blocks while the metrics queue is full.
 func (e *execution) Metric(key string, value float64, at *float64) {
-	e.series.record(e.mask.Load().Text(key), value, at)
+	e.series.record(e.scope.Mask().Text(key), value, at)
 }
 
 func (e *execution) storeMetric(m journal.Metric) {

@@ -44,7 +44,7 @@ func (c *checkpointWrites) add(writes ...core.CheckpointWrite) {
 func (e *execution) checkpoints() (map[string]pyexec.Value, error) {
 	values := map[string]pyexec.Value{}
 	for _, c := range e.assign.Checkpoints {
-		value, err := e.loadValue(e.ctx, c.Value)
+		value, err := e.scope.LoadValue(e.ctx, c.Value)
 		if err != nil {
 			return nil, fmt.Errorf("checkpoint %s: %w", c.Name, err)
 		}
@@ -59,7 +59,7 @@ func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func())
 		defer done()
 		var writes []core.CheckpointWrite
 		for name, v := range update.Set {
-			value, err := e.storeValue(e.ctx, &v)
+			value, err := e.scope.StoreValue(e.ctx, &v)
 			if err != nil {
 				e.saveFailed(fmt.Sprintf("checkpoint %s: %v", name, err))
 				return
@@ -131,7 +131,7 @@ func (e *execution) saveLocked() {
 // saveFailed logs that checkpoints were not saved and makes the next flush fail. It is called only
 // from the effects queue.
 func (e *execution) saveFailed(reason string) {
-	reason = e.mask.Load().Text("checkpoints were not saved: " + reason)
+	reason = e.scope.Mask().Text("checkpoints were not saved: " + reason)
 	e.saveErr = &pyexec.RequestError{Code: "flush_error", Message: reason}
 	e.a.Lines.Add(journal.Entry{RunID: e.run, ExecutionID: e.id, WorkspaceID: e.assign.Workspace, Timestamp: time.Now().UnixMilli(), Level: 5, Template: &reason})
 }

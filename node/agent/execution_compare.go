@@ -96,5 +96,5 @@ func (e *execution) describeDifference(recorded, actual state.Value) (text strin
 	if len(paths) > 0 {
 		text += ". Other differences include " + strings.Join(paths, ", ")
 	}
-	return e.mask.Load().Text(text)
+	return e.scope.Mask().Text(text)
 }

@@ -86,7 +86,7 @@ func (e *execution) SendEvent(req pyexec.EventRequest, reply func(pyexec.EventRe
 		call, err := e.eventCall(&req, "send", "Sending the event ")
 		r := &calls.EmitEvent{EventCall: call, IdempotencyKey: req.IdempotencyKey, Cleanup: req.Cleanup}
 		if err == nil {
-			r.Value, err = e.storeValue(e.ctx, &req.Value)
+			r.Value, err = e.scope.StoreValue(e.ctx, &req.Value)
 		}
 		if err != nil {
 			reply(pyexec.EventReply{}, err)
@@ -105,7 +105,7 @@ func (e *execution) SendEvent(req pyexec.EventRequest, reply func(pyexec.EventRe
 // eventCall numbers the sends or waits of an execution that have the same key, so that each of them
 // matches its counterpart in an earlier attempt.
 func (e *execution) eventCall(req *pyexec.EventRequest, verb, descriptionPrefix string) (calls.EventCall, error) {
-	if e.mask.Load().Text(req.Key+"\n"+req.IdempotencyKey) != req.Key+"\n"+req.IdempotencyKey {
+	if e.scope.Mask().Text(req.Key+"\n"+req.IdempotencyKey) != req.Key+"\n"+req.IdempotencyKey {
 		return calls.EventCall{}, &pyexec.RequestError{Code: "event_error", Message: "the key contains a secret, but keys are visible to everyone who can read the workspace"}
 	}
 	if e.promptCounts == nil {

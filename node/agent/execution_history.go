@@ -252,7 +252,7 @@ func (h *history) batchesLocked(list []state.Observation) (batches []*calls.Obse
 
 // warn logs a warning, and stores it with the execution if the mesh records histories.
 func (e *execution) warn(msg string) {
-	msg = e.mask.Load().Text(msg)
+	msg = e.scope.Mask().Text(msg)
 	e.Log(levelWarning, &msg, nil)
 	if e.history != nil || e.cleanup.timeoutMS > 0 {
 		e.sendRequest(&calls.SaveCheckpoints{Execution: e.id, Observed: &calls.Observed{Warning: msg}}, nil)

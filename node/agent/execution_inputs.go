@@ -18,7 +18,7 @@ import (
 func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply, error)) {
 	e.do(func() {
 		fail := func(err error) { reply(pyexec.InputReply{}, err) }
-		if err := e.a.Values.redactPrompt(e.mask.Load(), &req); err != nil {
+		if err := e.a.Values.RedactPrompt(e.scope.Mask(), &req); err != nil {
 			fail(inputError(err.Error()))
 			return
 		}
@@ -37,7 +37,7 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 		}
 		for _, name := range slices.Sorted(maps.Keys(req.Placeholders)) {
 			v := req.Placeholders[name]
-			value, err := e.a.Values.toState(e.ctx, &v)
+			value, err := e.a.Values.ToState(e.ctx, &v)
 			if err != nil {
 				fail(&pyexec.RequestError{Code: "input_error", Message: fmt.Sprintf("placeholder %s: %v", name, err)})
 				return
@@ -97,11 +97,11 @@ func checkInput(req *pyexec.InputRequest) error {
 
 // responseToPython converts a response to the form that a waiting function receives. The answer is
 // plain JSON.
-func (v Values) responseToPython(ctx context.Context, winner int, r *state.Response) (*pyexec.Outcome, error) {
+func (a *Agent) responseToPython(ctx context.Context, winner int, r *state.Response) (*pyexec.Outcome, error) {
 	out := &pyexec.Outcome{Winner: winner}
 	switch r.Type {
 	case state.ResponseValue:
-		value, err := v.toPython(ctx, r.Value)
+		value, err := a.Values.ToPython(ctx, r.Value)
 		if err != nil {
 			return nil, err
 		}

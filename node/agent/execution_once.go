@@ -44,7 +44,7 @@ func (e *execution) UndoOnce(req pyexec.UndoRequest, reply func(error)) {
 }
 
 func (e *execution) checkOnceKey(key string) error {
-	if e.mask.Load().Text(key) == key {
+	if e.scope.Mask().Text(key) == key {
 		return nil
 	}
 	return &pyexec.RequestError{Code: once.CodeOnceRefused, Message: "its key contains a secret, but keys are visible to everyone who can read the workspace"}

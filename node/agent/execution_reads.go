@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -139,12 +140,12 @@ func (r *subscription) follow(ctx context.Context) {
 			return // the function has stopped reading
 		}
 		if closure != nil {
-			r.sink.Closed(r.request.Subscription, closure.Reason, errorToPython(closure.Error))
+			r.sink.Closed(r.request.Subscription, closure.Reason, values.ErrorToPython(closure.Error))
 			return
 		}
 		var items []pyexec.StreamItem
 		for first := next; more && next < first+int64(len(fetched)); next, more = r.stride.firstFrom(next + 1) {
-			value, err := r.e.loadValue(ctx, &fetched[next-first])
+			value, err := r.e.scope.LoadValue(ctx, &fetched[next-first])
 			if err != nil {
 				r.sink.Closed(r.request.Subscription, core.StreamErrored, &pyexec.Error{Type: pyexec.TypeInternal, Message: err.Error()})
 				return

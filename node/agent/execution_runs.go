@@ -17,13 +17,13 @@ func (e *execution) StartRun(req pyexec.StartRunRequest, reply func(string, erro
 		if req.Requires != nil {
 			r.Requires = new(state.Tags(req.Requires))
 		}
-		m := e.mask.Load()
+		m := e.scope.Mask()
 		r.Tenant = m.Text(req.Tenant)
 		for name, value := range req.Labels {
 			r.Labels[m.Text(name)] = m.Text(value)
 		}
 		for i, v := range req.Arguments {
-			argument, err := e.storeValue(e.ctx, &v)
+			argument, err := e.scope.StoreValue(e.ctx, &v)
 			if err != nil {
 				reply("", fmt.Errorf("argument %d: %w", i, err))
 				return

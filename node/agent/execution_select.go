@@ -2,6 +2,7 @@ package agent
 
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/stack"
@@ -159,7 +160,7 @@ func (q *pendingSelect) respond(winner int, o *wire.Outcome, reply func(*pyexec.
 	if r := o.Response; r != nil && r.Type == state.ResponseEvent { // like a result, it may contain secrets
 		out, err = q.e.outcome(winner, &state.Result{Type: state.ResultValue, Value: r.Value})
 	} else if o.Response != nil {
-		out, err = q.e.a.Values.responseToPython(q.e.ctx, winner, o.Response)
+		out, err = q.e.a.responseToPython(q.e.ctx, winner, o.Response)
 	} else if q.request.OmitValue && o.Result.Type == state.ResultValue {
 		null := &state.Value{Data: []byte("null")}
 		out, err = q.e.outcome(winner, &state.Result{Type: state.ResultValue, Value: null})
@@ -284,4 +285,36 @@ func (a *Agent) handleSelectDone(n *wire.SelectDone) {
 	if reply != nil {
 		reply(nil, nil)
 	}
+}
+
+// outcome converts a result to the form that a waiting function receives.
+func (e *execution) outcome(winner int, r *state.Result) (*pyexec.Outcome, error) {
+	out := &pyexec.Outcome{Winner: winner}
+	switch r.Type {
+	case state.ResultValue:
+		value, err := e.scope.LoadValue(e.ctx, r.Value)
+		if err != nil {
+			return nil, err
+		}
+		out.Status, out.Value = pyexec.StatusOK, &value
+	case state.ResultError:
+		out.Status = pyexec.StatusError
+		out.Error = values.ErrorToPython(r.Error)
+	case state.ResultTimeout, state.ResultAbandoned:
+		out.Status = pyexec.StatusTimeout
+		if r.Type == state.ResultAbandoned {
+			out.Status = pyexec.StatusAbandoned
+		}
+		if r.Reason != "" {
+			out.Error = &pyexec.Error{Message: r.Reason}
+		}
+	case state.ResultCancelled:
+		out.Status = pyexec.StatusCancelled
+		if r.ReasonCode() == state.ReasonExpired {
+			out.Error = &pyexec.Error{Message: r.Reason}
+		}
+	default:
+		return nil, fmt.Errorf("this version does not support outcome type %d", r.Type)
+	}
+	return out, nil
 }

@@ -11,7 +11,7 @@ import (
 // for instead.
 func (e *execution) State(req pyexec.StateRequest, reply func(pyexec.StateReply, error)) {
 	e.do(func() {
-		if e.mask.Load().Text(req.Name) != req.Name {
+		if e.scope.Mask().Text(req.Name) != req.Name {
 			reply(pyexec.StateReply{}, fmt.Errorf("a state name must not contain a secret"))
 			return
 		}
@@ -24,7 +24,7 @@ func (e *execution) State(req pyexec.StateRequest, reply func(pyexec.StateReply,
 			Prepare:   req.Prepare,
 		}
 		if req.Value != nil {
-			value, err := e.storeValue(e.ctx, req.Value)
+			value, err := e.scope.StoreValue(e.ctx, req.Value)
 			if err != nil {
 				reply(pyexec.StateReply{}, fmt.Errorf("state %s: %w", req.Name, err))
 				return
@@ -60,7 +60,7 @@ func (e *execution) stateReply(name string, p core.Reply) (pyexec.StateReply, er
 	out.Unread = variable.Unread
 	out.UnreadTarget = variable.UnreadTarget
 	if variable.Value != nil {
-		value, err := e.loadValue(e.ctx, variable.Value)
+		value, err := e.scope.LoadValue(e.ctx, variable.Value)
 		if err != nil {
 			return pyexec.StateReply{}, fmt.Errorf("state %s: %w", name, err)
 		}

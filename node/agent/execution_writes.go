@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -111,7 +112,7 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 	}
 	e.do(func() {
 		defer done()
-		value, err := e.storeValue(e.ctx, &item.Value)
+		value, err := e.scope.StoreValue(e.ctx, &item.Value)
 		e.a.mu.Lock()
 		w := e.writerAt(index)
 		alreadyEnded := w == nil || w.closed || w.ending != nil
@@ -144,7 +145,7 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 func (e *execution) estimateSize(v *pyexec.Value) int {
 	n := 64 + len(v.Value) + len(v.Pickled) + 32*len(v.Holds)
 	if v.Type == "file" {
-		n += e.a.Values.limit()
+		n += e.a.Values.Limit()
 	}
 	for _, r := range v.References {
 		n += 128 + len(r)
@@ -163,7 +164,7 @@ func (e *execution) CloseStream(index int, failure *pyexec.Error) {
 		case afterSIGTERM:
 			e.noteReturnAfterSIGTERM()
 		case failure != nil:
-			ending.Reason, ending.Error = core.StreamErrored, resultToState(pyexec.Result{Error: redactError(e.mask.Load(), failure)}).Error
+			ending.Reason, ending.Error = core.StreamErrored, values.ResultToState(pyexec.Result{Error: values.RedactError(e.scope.Mask(), failure)}).Error
 			ending.Error.Location = e.location()
 		}
 		e.a.mu.Lock()

@@ -100,7 +100,7 @@ func (e *execution) isInterruption(r pyexec.Result, at time.Duration) bool {
 	}
 	e.interruptedBy = e.a.stopReasonAfterSignal()
 	if r.Error != nil && !r.Error.Crashed && !r.Exited { // it may have failed to save
-		raised := e.assign.Target + " raised " + r.Error.Type + ": " + core.TruncateLine(e.mask.Load().Text(r.Error.Message))
+		raised := e.assign.Target + " raised " + r.Error.Type + ": " + core.TruncateLine(e.scope.Mask().Text(r.Error.Message))
 		e.interruptedBy += ", and then " + raised
 		lines := []string{"after SIGTERM, " + raised + ". That counts as an interruption"}
 		for _, frame := range r.Error.Frames {

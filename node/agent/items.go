@@ -2,6 +2,7 @@ package agent
 
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/secret/mask"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
@@ -21,8 +22,8 @@ func itemFailure(f *pyexec.ItemFailure, masker *mask.Masker) *state.Result {
 		return nil
 	}
 	r := f.Result()
-	r.Error = redactError(masker, r.Error)
-	failure := resultToState(r)
+	r.Error = values.RedactError(masker, r.Error)
+	failure := values.ResultToState(r)
 	if r.Timeout {
 		failure.Reason = r.Error.Message
 	} else {

@@ -3,6 +3,7 @@ package agent
 import (
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/secret/mask"
 	"github.com/coflux-mesh/coflux/pyexec"
 )
@@ -13,7 +14,7 @@ func TestStepWithSecretsCanAskQuestions(t *testing.T) {
 		value := pyexec.Inline([]byte(`"report.csv very-secret-value"`))
 		value.Canonical, value.Local = "0123456789abcdef0123", true
 		req := pyexec.InputRequest{Template: "{x}?", Schema: schema, Placeholders: map[string]pyexec.Value{"x": value}}
-		if err := (Values{}).redactPrompt((*mask.Masker)(nil).With("very-secret-value"), &req); err != nil {
+		if err := (values.Store{}).RedactPrompt((*mask.Masker)(nil).With("very-secret-value"), &req); err != nil {
 			t.Fatal(err)
 		}
 		if err := checkInput(&req); err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/wire"
@@ -141,7 +142,7 @@ func TestResultFileOutlivesTheProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	busy, done := make(chan struct{}), make(chan struct{})
-	e.effects.do(func() { <-busy })
+	e.effects.Do(func() { <-busy })
 	release := func() {
 		if err := os.Remove(path); err != nil {
 			t.Error(err)
@@ -149,7 +150,7 @@ func TestResultFileOutlivesTheProcess(t *testing.T) {
 	}
 	e.Result(pyexec.Result{Value: &pyexec.Value{Type: "file", Path: path}, Release: release})
 	e.Terminated()
-	e.effects.do(func() { close(done) })
+	e.effects.Do(func() { close(done) })
 	close(busy)
 	<-done
 	a.mu.Lock()
@@ -186,7 +187,7 @@ func TestOutcomesAreBounded(t *testing.T) {
 }
 
 // blockingBlobs has no blobs and blocks until the context is done.
-type blockingBlobs struct{ BlobStore }
+type blockingBlobs struct{ values.BlobStore }
 
 func (blockingBlobs) Path(ctx context.Context, _ string) (string, error) {
 	<-ctx.Done()
@@ -197,7 +198,7 @@ func (blockingBlobs) Path(ctx context.Context, _ string) (string, error) {
 func TestFencedWhileValuesAreUnavailable(t *testing.T) {
 	t.Parallel()
 	a, _ := newDisconnectedAgent(t)
-	a.Values = Values{Blobs: blockingBlobs{}}
+	a.Values = values.Store{Blobs: blockingBlobs{}}
 	a.handleAssign(&wire.Assign{Execution: "R:1:1", Arguments: []state.Value{{BlobKey: "unavailable"}}})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()

@@ -11,7 +11,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/node/internal/serial"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -22,7 +24,7 @@ import (
 // lost when the node restarts.
 type results struct {
 	dir   string
-	files serial // keeps writes and removals in order
+	files serial.Queue // keeps writes and removals in order
 	log   hclog.Logger
 }
 
@@ -39,7 +41,7 @@ func (r *results) path(session string, id uint64) string {
 
 // save writes a request that reports a result.
 func (r *results) save(session string, id uint64, body []byte) {
-	r.files.do(func() {
+	r.files.Do(func() {
 		if err := atomicfile.Write(r.path(session, id), body, atomicfile.Options{Sync: atomicfile.SyncAll}); err != nil {
 			r.log.Warn("failed to write an undelivered result to disk: it will be lost if this node restarts", "error", err)
 		}
@@ -48,7 +50,7 @@ func (r *results) save(session string, id uint64, body []byte) {
 
 // drop removes a result that has been delivered.
 func (r *results) drop(session string, id uint64) {
-	r.files.do(func() { _ = os.Remove(r.path(session, id)) }) // a leftover file is delivered again, which is harmless
+	r.files.Do(func() { _ = os.Remove(r.path(session, id)) }) // a leftover file is delivered again, which is harmless
 }
 
 // Pending reports whether any saved result has yet to be delivered.
@@ -60,14 +62,14 @@ func (r *results) Pending() bool {
 // flush waits for earlier writes and removals to finish.
 func (r *results) flush() {
 	done := make(chan struct{})
-	r.files.do(func() { close(done) })
+	r.files.Do(func() { close(done) })
 	<-done
 }
 
 // Deliver sends the results left over from before a restart. It runs before the agent opens a new
 // session, because opening one ends the earlier sessions. It returns when all results are decided
 // or ctx is done.
-func (r *results) Deliver(ctx context.Context, blobs BlobStore, submit func(context.Context, core.Request) error) {
+func (r *results) Deliver(ctx context.Context, blobs values.BlobStore, submit func(context.Context, core.Request) error) {
 	entries, err := os.ReadDir(r.dir)
 	if err != nil {
 		r.log.Error("cannot deliver results saved before the restart", "error", err)
@@ -100,7 +102,7 @@ func (r *results) Deliver(ctx context.Context, blobs BlobStore, submit func(cont
 
 // renewBlobLeases renews the leases of a request's blobs, because the request may have been queued
 // for longer than the leases last. It retries until it succeeds or ctx is done.
-func renewBlobLeases(ctx context.Context, blobs BlobStore, q core.Request, log hclog.Logger) {
+func renewBlobLeases(ctx context.Context, blobs values.BlobStore, q core.Request, log hclog.Logger) {
 	keys := slices.Collect(state.BlobKeys(q))
 	if len(keys) == 0 || blobs == nil {
 		return

@@ -81,7 +81,7 @@ func (e *execution) loadSentCode(job *pyexec.Job) error {
 	if sent == nil {
 		return nil
 	}
-	program, err := e.loadValue(e.ctx, &sent.Program)
+	program, err := e.scope.LoadValue(e.ctx, &sent.Program)
 	if err != nil {
 		return fmt.Errorf("the code of the call: %w", err)
 	}

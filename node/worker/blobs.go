@@ -88,12 +88,12 @@ func (b *workerBlobs) withUploadName(ctx context.Context) (context.Context, erro
 	return blob.WithUploadName(ctx, name), err
 }
 
-// Put implements agent.BlobStore.
+// Put implements values.BlobStore.
 func (b *workerBlobs) Put(ctx context.Context, r io.Reader) (string, int64, error) {
 	return b.write(ctx, func(ctx context.Context) (string, int64, error) { return b.Mesh.Put(ctx, r) })
 }
 
-// PutFile implements agent.BlobStore.
+// PutFile implements values.BlobStore.
 func (b *workerBlobs) PutFile(ctx context.Context, f *os.File, owner int) (string, int64, error) {
 	return b.write(ctx, func(ctx context.Context) (string, int64, error) { return b.Mesh.PutFile(ctx, f, owner) })
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
@@ -202,7 +203,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		Saturated:       new(machine.Saturation).Saturated,
 		LowMemory:       new(confine.MemoryPressure).LowMemory,
 		Pressure:        w.pool.Shortage,
-		Values:          agent.Values{Blobs: blobs, Inline: cfg.Threshold(), User: w.pool.User()},
+		Values:          values.Store{Blobs: blobs, Inline: cfg.Threshold(), User: w.pool.User()},
 		Lines:           w.logs,
 		AwaitLines:      w.logs.Drain,
 		Points:          w.metrics,

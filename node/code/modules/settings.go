@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/agent"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -80,7 +81,7 @@ const DefaultLinger = 5 * time.Minute
 // Threshold returns the maximum size, in bytes, of a value stored in the state.
 func (c Settings) Threshold() int {
 	if c.BlobThreshold == 0 && len(c.Adapter) > 0 {
-		return agent.AdapterInline
+		return values.AdapterInline
 	}
 	return c.BlobThreshold
 }
@@ -122,8 +123,8 @@ func (c Settings) Validate() error {
 			return fmt.Errorf("--run-as: %w", err)
 		}
 	}
-	if c.BlobThreshold < 0 || c.BlobThreshold > agent.MaxInline {
-		return fmt.Errorf("--blob-threshold %d is out of range: use 0 to %d bytes", c.BlobThreshold, agent.MaxInline)
+	if c.BlobThreshold < 0 || c.BlobThreshold > values.MaxInline {
+		return fmt.Errorf("--blob-threshold %d is out of range: use 0 to %d bytes", c.BlobThreshold, values.MaxInline)
 	}
 	switch {
 	case !nodeName.MatchString(c.Name):

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/coflux-mesh/coflux/node/agent"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 )
 
 // A configurable size threshold determines which values are stored inline in the state.
@@ -15,12 +15,12 @@ func TestBlobThreshold(t *testing.T) {
 	for _, c := range []struct {
 		config Settings
 		size   int // the largest inline value
-	}{{Settings{}, 0}, {Settings{Adapter: []string{"x"}}, 100}, {Settings{Adapter: []string{"x"}, BlobThreshold: 7}, 7}, {Settings{BlobThreshold: agent.MaxInline}, agent.MaxInline}} {
+	}{{Settings{}, 0}, {Settings{Adapter: []string{"x"}}, 100}, {Settings{Adapter: []string{"x"}, BlobThreshold: 7}, 7}, {Settings{BlobThreshold: values.MaxInline}, values.MaxInline}} {
 		if got := c.config.Threshold(); got != c.size {
 			t.Errorf("%+v: Threshold() = %d, want %d", c.config, got, c.size)
 		}
 	}
-	for _, n := range []int{-1, agent.MaxInline + 1} {
+	for _, n := range []int{-1, values.MaxInline + 1} {
 		c := Settings{Name: "n", Project: "p", Workspace: "w", Concurrency: 1, Linger: DefaultLinger, BlobThreshold: n}
 		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "--blob-threshold") {
 			t.Errorf("a threshold of %d was accepted", n)

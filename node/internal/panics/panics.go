@@ -9,6 +9,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
+// BugMessage is the prefix of the error of an execution or a poll whose cause is a bug in the node.
+const BugMessage = "the node hit an internal error, which is a bug: "
+
 // Call calls f, which handles external input such as a frame, a request or a module. If f panics,
 // Call logs the stack and returns an error, and the node keeps running (node/RULES.md 13).
 func Call(log hclog.Logger, subject string, f func()) error {

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/agent"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/secret/vault"
 	"github.com/coflux-mesh/coflux/node/telemetry/logs"
@@ -29,7 +29,7 @@ const (
 type Config struct {
 	Store *state.Store
 	Vault *vault.Vault
-	Blobs agent.BlobStore
+	Blobs values.BlobStore
 	Logs  *logs.Journals
 	Log   hclog.Logger
 	// Project is where the handler of a project-wide alert runs. It runs in Workspace if no
@@ -156,7 +156,7 @@ func (n *Notifier) startForNotification(ctx context.Context, a *state.Alert, des
 		if err != nil {
 			return err
 		}
-		stored, err := agent.Values{Blobs: n.cfg.Blobs, Inline: maxInlineNotification}.StoreJSON(ctx, value.Data)
+		stored, err := values.Store{Blobs: n.cfg.Blobs, Inline: maxInlineNotification}.StoreJSON(ctx, value.Data)
 		if err != nil {
 			return err
 		}

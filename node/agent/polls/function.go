@@ -1,4 +1,4 @@
-package agent
+package polls
 
 import (
 	"errors"
@@ -6,7 +6,10 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
+	"github.com/coflux-mesh/coflux/node/internal/serial"
+	"github.com/coflux-mesh/coflux/node/secret/mask"
 	"github.com/coflux-mesh/coflux/node/storage/filescan"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/wire"
@@ -23,28 +26,49 @@ const maxOutputLines, maxLineBytes = 60, 500
 // agent until the function has returned.
 type functionPoll struct {
 	*triggerPoll
-	failure error // accessed only from the effects queue
-	ended   chan error
+	id        string // of its job
+	transfers *values.Files
+	// effects keeps the process's requests in order while values are moved to and from blobs.
+	effects serial.Queue
+	// failure and saveErr are accessed only from the effects queue. saveErr fails a function that returns.
+	failure, saveErr error
+	lines            mask.Lines // accessed only by Log
+	ended            chan error
 }
+
+var (
+	_ pyexec.Caller       = (*functionPoll)(nil)
+	_ pyexec.HandoverHost = (*functionPoll)(nil)
+)
+
+// levelWarning is the level of a warning in a log line.
+const levelWarning = 4
 
 // pollFunction runs the trigger's function.
 func (tp *triggerPoll) pollFunction(secrets map[string]string) error {
-	job := pyexec.Job{ExecutionID: tp.id, Poll: true, Code: tp.request.Code, Module: tp.request.Module, Target: tp.request.Target, Timeout: wire.Millis(tp.request.Source.Timeout),
+	id := "poll-" + tp.request.ID
+	job := pyexec.Job{ExecutionID: id, Poll: true, Code: tp.request.Code, Module: tp.request.Module, Target: tp.request.Target, Timeout: wire.Millis(tp.request.Source.Timeout),
 		Vars: tp.request.Env, Secrets: secrets, Checkpoints: map[string]pyexec.Value{}}
 	for _, m := range tp.request.State {
 		if filescan.IsPart(m.Name) {
 			continue
 		}
-		value, err := tp.loadValue(tp.ctx, &m.Value)
+		value, err := tp.scope.LoadValue(tp.ctx, &m.Value)
 		if err != nil {
 			return fmt.Errorf("cannot read the trigger state: %w", err)
 		}
 		job.Checkpoints[m.Name] = value
 	}
-	f := &functionPoll{triggerPoll: tp, failure: errors.New("the poll process was killed because the node is stopping or lost contact with the mesh"), ended: make(chan error, 1)}
-	if err := tp.a.Runner.Run(job, f); err != nil {
+	f := &functionPoll{
+		triggerPoll: tp,
+		id:          id,
+		transfers:   values.NewFiles(tp.poller.Store, tp.poller.Transfers),
+		failure:     errors.New("the poll process was killed because the node is stopping or lost contact with the mesh"),
+		ended:       make(chan error, 1),
+	}
+	if err := tp.poller.Runner.Run(job, f); err != nil {
 		if errors.Is(err, pyexec.ErrFenced) {
-			tp.a.runnerFenced()
+			tp.poller.OnFenced()
 		}
 		return err
 	}
@@ -52,18 +76,18 @@ func (tp *triggerPoll) pollFunction(secrets map[string]string) error {
 	case err := <-f.ended:
 		return err
 	case <-tp.ctx.Done():
-		tp.a.Runner.Kill(tp.id)
+		tp.poller.Runner.Kill(id)
 		return tp.ctx.Err()
 	}
 }
 
 // do queues a request from the process. If it panics, only this poll fails.
 func (f *functionPoll) do(request func()) {
-	f.effects.do(func() {
-		if panicErr := panics.Call(f.a.Log, "a function poll", request); panicErr != nil {
-			f.saveErr = errors.New(bugMessage + panicErr.Error())
+	f.effects.Do(func() {
+		if panicErr := panics.Call(f.poller.Log, "a function poll", request); panicErr != nil {
+			f.saveErr = errors.New(panics.BugMessage + panicErr.Error())
 			f.failure = f.saveErr
-			f.a.Runner.Kill(f.id)
+			f.poller.Runner.Kill(f.id)
 		}
 	})
 }
@@ -73,7 +97,7 @@ func (f *functionPoll) Submit(req pyexec.SubmitRequest, reply func(pyexec.Submit
 	f.do(func() {
 		argument, err := state.Value{}, errors.New("a trigger must submit one argument at a time")
 		if len(req.Arguments) == 1 {
-			argument, err = f.storeValue(f.ctx, &req.Arguments[0])
+			argument, err = f.scope.StoreValue(f.ctx, &req.Arguments[0])
 		}
 		if err == nil {
 			err = f.add(argument, preview.Arguments([]state.Value{argument}))
@@ -92,7 +116,7 @@ func (f *functionPoll) SaveCheckpoints(update pyexec.CheckpointUpdate, done func
 				f.noteExisting()
 				continue
 			}
-			value, err := f.storeValue(f.ctx, &v)
+			value, err := f.scope.StoreValue(f.ctx, &v)
 			if err != nil {
 				f.saveErr = fmt.Errorf("cannot store the trigger state: %w", err)
 			}
@@ -112,14 +136,24 @@ func (f *functionPoll) noteExisting() {
 // PersistAsset creates an asset, whose row is written with the poll's findings.
 func (f *functionPoll) PersistAsset(req pyexec.AssetRequest, reply func(pyexec.AssetReply, error)) {
 	f.do(func() {
-		list, err := f.assetList(req)
+		list, err := f.transfers.AssetList(f.ctx, req)
 		var ref state.Reference
 		if err == nil {
 			ref, err = f.addAsset(list)
 		}
-		encoded, _ := encodeReference(ref) // cannot fail: only strings and numbers
+		encoded, _ := values.EncodeReference(ref) // cannot fail: only strings and numbers
 		reply(pyexec.AssetReply{AssetID: ref.ID, Reference: encoded}, err)
 	})
+}
+
+// UploadBlob stores a file.
+func (f *functionPoll) UploadBlob(path string, reply func(string, error)) {
+	f.transfers.UploadBlob(f.ctx, path, reply)
+}
+
+// DownloadBlob writes a blob to a file of the process.
+func (f *functionPoll) DownloadBlob(key, path string, part pyexec.ByteRange, reply func(error)) {
+	f.transfers.DownloadBlob(f.ctx, key, path, part, reply)
 }
 
 // Log keeps the last lines of output. Warnings from the SDK become notes.
@@ -127,9 +161,9 @@ func (f *functionPoll) Log(level int, template *string, _ map[string]pyexec.Valu
 	if template == nil {
 		return
 	}
-	text := f.lines.Text(f.mask.Load(), level, *template)
+	text := f.lines.Text(f.scope.Mask(), level, *template)
 	if level == levelWarning {
-		f.note("%s", truncateMiddle(text, maxLineBytes))
+		f.note("%s", values.TruncateMiddle(text, maxLineBytes))
 	} else {
 		f.print(text)
 	}
@@ -139,7 +173,7 @@ func (f *functionPoll) print(text string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for line := range strings.Lines(text) {
-		f.pollResult.Output = append(f.pollResult.Output, truncateMiddle(strings.TrimRight(line, "\r\n"), maxLineBytes))
+		f.pollResult.Output = append(f.pollResult.Output, values.TruncateMiddle(strings.TrimRight(line, "\r\n"), maxLineBytes))
 	}
 	if n := len(f.pollResult.Output); n > maxOutputLines {
 		f.pollResult.Output = f.pollResult.Output[n-maxOutputLines:]
@@ -153,11 +187,11 @@ func (f *functionPoll) Result(r pyexec.Result) {
 		if r.Release != nil {
 			r.Release()
 		}
-		switch r.Error = redactError(f.mask.Load(), r.Error); {
+		switch r.Error = values.RedactError(f.scope.Mask(), r.Error); {
 		case r.Timeout:
 			f.failure = fmt.Errorf("%s took longer than its timeout of %s", f.request.Source.What[0], wire.Millis(f.request.Source.Timeout))
 		case r.Error != nil:
-			exception := resultToState(r).Error
+			exception := values.ResultToState(r).Error
 			for _, frame := range exception.Frames {
 				if frame.File != "" {
 					f.print(fmt.Sprintf("  File %q, line %d, in %s\n    %s", frame.File, frame.Line, frame.Name, frame.Code))
@@ -170,7 +204,18 @@ func (f *functionPoll) Result(r pyexec.Result) {
 	})
 }
 
-func (f *functionPoll) Terminated() { f.effects.do(func() { f.ended <- f.failure }) }
+// ReleaseFiles calls release after the queued effects, which are what reads the files of values.
+func (f *functionPoll) ReleaseFiles(release func()) {
+	f.do(func() { go release() })
+}
+
+// A poll is a pyexec.HandoverHost so that its subprocesses may finish after the job's SIGTERM. It
+// has no attempt that the signal could interrupt.
+
+func (*functionPoll) NoteSIGTERM()                          {}
+func (*functionPoll) CheckSIGTERM(_ bool, reply func(bool)) { reply(false) }
+
+func (f *functionPoll) Terminated() { f.effects.Do(func() { f.ended <- f.failure }) }
 func (f *functionPoll) Lost()       { f.Terminated() }
 
 // The methods below apply only to runs. The SDK calls none of them in a poll.

@@ -1,4 +1,4 @@
-package agent
+package values
 
 import (
 	"bytes"
@@ -62,7 +62,7 @@ func (s *splitValue) dropWholePickle(text []byte) {
 
 // graphExposesSecret reports whether the graph of a value that needs no redaction would expose the
 // secret of another argument. A graph that is not shared holds nothing that the value lacks.
-func (f Values) graphExposesSecret(m *mask.Masker, s splitValue) (bool, error) {
+func (f Store) graphExposesSecret(m *mask.Masker, s splitValue) (bool, error) {
 	if !s.shared {
 		return false, nil
 	}
@@ -75,7 +75,7 @@ func (f Values) graphExposesSecret(m *mask.Masker, s splitValue) (bool, error) {
 }
 
 // exactPickle returns the base64-encoded pickle that Python loads for a value, or "" if it has none.
-func (f Values) exactPickle(s splitValue) (string, error) {
+func (f Store) exactPickle(s splitValue) (string, error) {
 	if s.graph != "" { // maxScanBytes does not apply, because it may hold fragments of any size
 		file, err := f.User.Open(s.graph)
 		if err != nil {
@@ -97,11 +97,11 @@ func (f Values) exactPickle(s splitValue) (string, error) {
 
 // appendExtras stores the extras of a sealed value, and appends them to its references. Empty extras
 // replace the pickles that were removed, so that all indexes remain valid.
-func (f Values) appendExtras(ctx context.Context, out *state.Value, s splitValue) error {
+func (f Store) appendExtras(ctx context.Context, out *state.Value, s splitValue) error {
 	if len(s.extras) == 0 && !s.shared {
 		return nil
 	}
-	extras, err := f.toState(ctx, &pyexec.Value{Type: "inline", References: s.extras})
+	extras, err := f.ToState(ctx, &pyexec.Value{Type: "inline", References: s.extras})
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (f Values) appendExtras(ctx context.Context, out *state.Value, s splitValue
 
 // joinParts makes the fragments of a redacted value self-contained. Clients do not get its graph,
 // without which older ones cannot load parts.
-func (f Values) joinParts(ctx context.Context, v *state.Value) error {
+func (f Store) joinParts(ctx context.Context, v *state.Value) error {
 	fragments := make([]parts.Fragment, len(v.References))
 	for i, r := range v.References {
 		fragments[i] = parts.Fragment{Format: r.Format, Source: r.BlobKey, Metadata: r.Metadata}
@@ -146,7 +146,7 @@ func (f Values) joinParts(ctx context.Context, v *state.Value) error {
 	return nil
 }
 
-func (f Values) storeJoined(ctx context.Context, plan parts.Plan) (key string, size int64, err error) {
+func (f Store) storeJoined(ctx context.Context, plan parts.Plan) (key string, size int64, err error) {
 	open := func(key string) (io.ReadCloser, int64, error) {
 		path, err := f.Blobs.Path(ctx, key)
 		if err != nil {

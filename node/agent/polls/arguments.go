@@ -1,4 +1,4 @@
-package agent
+package polls
 
 import (
 	"crypto/sha256"
@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/filescan"
@@ -74,7 +75,7 @@ type fileArgument struct {
 func (f *filesPoll) buildArguments(runs []filescan.Group) ([][]fileArgument, error) {
 	all := make([][]fileArgument, len(runs))
 	var copies errgroup.Group
-	copies.SetLimit(maxParallelFiles)
+	copies.SetLimit(values.MaxParallelFiles)
 	for i, run := range runs {
 		all[i] = make([]fileArgument, len(run.Files))
 		for j, file := range run.Files {
@@ -112,15 +113,15 @@ func (f *filesPoll) copy(file filescan.File) (*state.Reference, error) {
 	var key string
 	var size int64
 	if local, ok := content.(*os.File); ok {
-		key, size, err = f.a.Values.Blobs.PutFile(f.ctx, local, blob.NoAdoption)
+		key, size, err = f.poller.Store.Blobs.PutFile(f.ctx, local, blob.NoAdoption)
 	} else {
-		key, size, err = f.a.Values.Blobs.Put(f.ctx, content)
+		key, size, err = f.poller.Store.Blobs.Put(f.ctx, content)
 	}
 	if err != nil || size != file.Size || !unchanged() {
 		return nil, err
 	}
 	name := filescan.Printable(path.Base(file.Path))
-	ref, err := f.addAsset(asset.List{Name: &name, Entries: map[string]asset.Entry{name: {BlobKey: key, Size: size, Metadata: fileMetadata(name)}}})
+	ref, err := f.addAsset(asset.List{Name: &name, Entries: map[string]asset.Entry{name: {BlobKey: key, Size: size, Metadata: values.FileMetadata(name)}}})
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +138,7 @@ func (f *filesPoll) open(file filescan.File) (content io.ReadCloser, unchanged f
 		}
 		return content, func() bool { return true }, err
 	}
-	handle, err := f.a.Values.User.Open(file.Path)
+	handle, err := f.poller.Store.User.Open(file.Path)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -146,7 +147,7 @@ func (f *filesPoll) open(file filescan.File) (content io.ReadCloser, unchanged f
 
 // addAsset stores an asset's file list. Its row is written with the poll's findings.
 func (tp *triggerPoll) addAsset(list asset.List) (state.Reference, error) {
-	r, err := tp.a.Values.storeAssetList(tp.ctx, list)
+	r, err := tp.poller.Store.StoreAssetList(tp.ctx, list)
 	if err != nil {
 		return state.Reference{}, err
 	}
@@ -175,7 +176,7 @@ func (f *filesPoll) start(files []fileArgument) error {
 		}
 		return []byte("[" + strings.Join(items, ",") + "]")
 	}
-	value, err := f.a.Values.StoreJSON(f.ctx, join(elems))
+	value, err := f.poller.Store.StoreJSON(f.ctx, join(elems))
 	if err != nil {
 		return err
 	}

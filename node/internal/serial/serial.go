@@ -1,4 +1,5 @@
-package agent
+// Package serial runs functions in order without blocking their callers.
+package serial
 
 import (
 	"sync"
@@ -6,16 +7,16 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/stack"
 )
 
-// serial runs functions one at a time in FIFO order, on a goroutine that exists only while there is
+// Queue runs functions one at a time in FIFO order, on a goroutine that exists only while there is
 // work. The zero value is ready to use.
-type serial struct {
+type Queue struct {
 	mu      sync.Mutex // guards the fields below
 	queue   []func()
 	running bool
 }
 
-// do queues f; it never blocks.
-func (s *serial) do(f func()) {
+// Do queues f; it never blocks.
+func (s *Queue) Do(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.queue = append(s.queue, f)
@@ -25,7 +26,7 @@ func (s *serial) do(f func()) {
 	}
 }
 
-func (s *serial) run() {
+func (s *Queue) run() {
 	stack.Grow()
 	for {
 		s.mu.Lock()

@@ -1,4 +1,4 @@
-package agent
+package values
 
 import (
 	"encoding/json"
@@ -7,30 +7,27 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/storage/blob"
-	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"golang.org/x/sys/unix"
 )
 
-// newTestExecution returns an execution whose blobs are stored in a directory.
-func newTestExecution(t *testing.T) (*execution, string) {
+// newTestFiles returns a Files whose blobs are stored in a directory.
+func newTestFiles(t *testing.T) (*Files, string) {
 	t.Helper()
-	a, _ := newDisconnectedAgent(t)
 	dir := t.TempDir()
-	a.Values = Values{Blobs: dirBlobs(dir)}
-	a.handleAssign(&wire.Assign{Execution: "R:1:1"})
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.executions["R:1:1"], dir
+	var transfers sync.WaitGroup
+	t.Cleanup(transfers.Wait)
+	return NewFiles(Store{Blobs: dirBlobs(dir)}, &transfers), dir
 }
 
 func TestFilesAreUploadedAndDownloaded(t *testing.T) {
 	t.Parallel()
-	e, _ := newTestExecution(t)
+	f, _ := newTestFiles(t)
 	dir := t.TempDir()
 	source, target := filepath.Join(dir, "source"), filepath.Join(dir, "new", "target")
 	if err := os.WriteFile(source, []byte("content"), 0o600); err != nil {
@@ -46,7 +43,7 @@ func TestFilesAreUploadedAndDownloaded(t *testing.T) {
 			err error
 		}
 		ch := make(chan uploadResult, 1)
-		e.UploadBlob(path, func(key string, err error) { ch <- uploadResult{key, err} })
+		f.UploadBlob(t.Context(), path, func(key string, err error) { ch <- uploadResult{key, err} })
 		a := <-ch
 		return a.key, a.err
 	}
@@ -55,7 +52,7 @@ func TestFilesAreUploadedAndDownloaded(t *testing.T) {
 		if len(part) > 0 {
 			byteRange = pyexec.ByteRange{Offset: part[0], Length: &part[1]}
 		}
-		e.DownloadBlob(key, path, byteRange, func(err error) { ch <- err })
+		f.DownloadBlob(t.Context(), key, path, byteRange, func(err error) { ch <- err })
 		return <-ch
 	}
 	key, err := upload(source)
@@ -94,19 +91,19 @@ func TestFilesAreUploadedAndDownloaded(t *testing.T) {
 
 func TestAssetList(t *testing.T) {
 	t.Parallel()
-	e, _ := newTestExecution(t)
+	f, _ := newTestFiles(t)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "one.txt")
 	if err := os.WriteFile(file, []byte("content"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	key, err := e.upload(file)
+	key, err := f.upload(t.Context(), file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	entry := func(key string, size int) json.RawMessage { return fmt.Appendf(nil, `[%q,%d,{"a":1}]`, key, size) }
 	empty := ""
-	list, err := e.assetList(pyexec.AssetRequest{Name: &empty, Files: map[string]string{"one.txt": file}, Entries: map[string]json.RawMessage{"a/b": entry(key, 999)}})
+	list, err := f.AssetList(t.Context(), pyexec.AssetRequest{Name: &empty, Files: map[string]string{"one.txt": file}, Entries: map[string]json.RawMessage{"a/b": entry(key, 999)}})
 	if err != nil || list.Name != nil || list.Size() != 14 || list.Entries["one.txt"].Metadata["type"] != "text/plain" || list.Entries["a/b"].BlobKey != key {
 		t.Errorf("%+v %v: want the sizes of the stored blobs", list, err)
 	}
@@ -119,11 +116,11 @@ func TestAssetList(t *testing.T) {
 		"invalid entry":       {pyexec.AssetRequest{Entries: map[string]json.RawMessage{"x": []byte(`{}`)}}, "x: an asset entry must be"},
 		"missing file":        {pyexec.AssetRequest{Files: map[string]string{"x": file + "x"}}, "no such file"},
 	} {
-		if _, err := e.assetList(c.req); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := f.AssetList(t.Context(), c.req); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	_, err = e.assetList(pyexec.AssetRequest{Entries: map[string]json.RawMessage{"x": entry(strings.Repeat("0", 64), 1)}})
+	_, err = f.AssetList(t.Context(), pyexec.AssetRequest{Entries: map[string]json.RawMessage{"x": entry(strings.Repeat("0", 64), 1)}})
 	if !errors.Is(err, blob.ErrNotFound) {
 		t.Errorf("a blob that does not exist: %v", err)
 	}
@@ -132,17 +129,17 @@ func TestAssetList(t *testing.T) {
 // The lease of a blob stored long ago is renewed, because it may expire before the asset has a row.
 func TestLeasesOfOldAssetFilesAreRenewed(t *testing.T) {
 	t.Parallel()
-	e, dir := newTestExecution(t)
+	f, dir := newTestFiles(t)
 	key := blob.KeyOf([]byte("content"))
 	entries := map[string]json.RawMessage{"x": fmt.Appendf(nil, `[%q,1,{}]`, key)}
-	e.files.stored[key] = storedFile{7, time.Now().Add(-blob.Lease)}
-	if _, err := e.assetList(pyexec.AssetRequest{Entries: entries}); !errors.Is(err, blob.ErrNotFound) {
+	f.stored[key] = storedFile{7, time.Now().Add(-blob.Lease)}
+	if _, err := f.AssetList(t.Context(), pyexec.AssetRequest{Entries: entries}); !errors.Is(err, blob.ErrNotFound) {
 		t.Errorf("the missing blob was not detected: %v", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, key), []byte("content"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if list, err := e.assetList(pyexec.AssetRequest{Entries: entries}); err != nil || list.Size() != 7 {
+	if list, err := f.AssetList(t.Context(), pyexec.AssetRequest{Entries: entries}); err != nil || list.Size() != 7 {
 		t.Errorf("%+v %v", list, err)
 	}
 }

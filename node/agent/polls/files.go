@@ -1,4 +1,4 @@
-package agent
+package polls
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/node/storage/filescan"
 	"github.com/coflux-mesh/coflux/node/storage/s3"
@@ -35,7 +36,7 @@ type filePollState struct {
 // pollFiles polls for new files.
 func (tp *triggerPoll) pollFiles(secrets map[string]string) error {
 	name := tp.request.Module + "/" + tp.request.Target
-	if _, hung := tp.a.filePolls.hung.Load(name); hung {
+	if _, hung := tp.poller.filePolls.hung.Load(name); hung {
 		return errors.New("the previous poll is still waiting for the folder to respond")
 	}
 	f := &filesPoll{triggerPoll: tp, source: &tp.request.Source, secrets: secrets, listed: make(chan struct{})}
@@ -53,8 +54,8 @@ func (tp *triggerPoll) pollFiles(secrets map[string]string) error {
 		case <-timeout:
 		case <-tp.ctx.Done():
 		}
-		tp.a.filePolls.hung.Store(name, true)
-		go func() { <-done; tp.a.filePolls.hung.Delete(name) }()
+		tp.poller.filePolls.hung.Store(name, true)
+		go func() { <-done; tp.poller.filePolls.hung.Delete(name) }()
 		return fmt.Errorf("%s is not responding or is too slow", strings.Join(f.source.What, " or "))
 	}
 }
@@ -68,8 +69,8 @@ type filesPoll struct {
 }
 
 func (f *filesPoll) runRecovered() (err error) {
-	if panicErr := panics.Call(f.a.Log, "a file poll", func() { err = f.run() }); panicErr != nil {
-		return errors.New(bugMessage + panicErr.Error())
+	if panicErr := panics.Call(f.poller.Log, "a file poll", func() { err = f.run() }); panicErr != nil {
+		return errors.New(panics.BugMessage + panicErr.Error())
 	}
 	return err
 }
@@ -84,7 +85,7 @@ func (f *filesPoll) run() error {
 		return err
 	}
 	fileState.UpgradedAt = f.request.UpgradedAt
-	poll := fileState.Compare(listing, f.request.Now, f.a.Values.User.Open)
+	poll := fileState.Compare(listing, f.request.Now, f.poller.Store.User.Open)
 	result := wire.PollResult{ID: f.request.ID, WaitingFor: poll.WaitReason(), Notes: poll.Notes(), NextPollMS: poll.NextPollDelay.Milliseconds()}
 	remaining, failure := f.splitIntoRuns(poll.Ready), poll.Err
 	if result.Held = f.request.Hold && len(remaining) > 0; result.Held {
@@ -130,7 +131,7 @@ func (f *filesPoll) list() (*filescan.Listing, error) {
 				err = listing.AddBucket(f.ctx, p, bucket)
 			}
 		} else if err == nil {
-			err = f.a.Values.User.Do(func() error { return listing.AddFolder(f.ctx, p) })
+			err = f.poller.Store.User.Do(func() error { return listing.AddFolder(f.ctx, p) })
 		}
 		if err != nil {
 			return nil, err
@@ -146,12 +147,12 @@ func (f *filesPoll) bucket(location string) (*s3.Bucket, string, error) {
 		return nil, "", err
 	}
 	id := fmt.Sprintf("%q %q", name, f.secrets)
-	if cached, ok := f.a.filePolls.buckets.Load(id); ok {
+	if cached, ok := f.poller.filePolls.buckets.Load(id); ok {
 		return cached.(*s3.Bucket), key, nil
 	}
 	bucket, err := s3.OpenWith(name, "", f.secrets)
 	if err == nil {
-		f.a.filePolls.buckets.Store(id, bucket)
+		f.poller.filePolls.buckets.Store(id, bucket)
 	}
 	return bucket, key, err
 }
@@ -165,7 +166,7 @@ func (f *filesPoll) loadState() (*filescan.State, error) {
 		if parts[m.Name] = m.Value.Data; m.Value.BlobKey == "" {
 			continue
 		}
-		file, err := f.a.Values.Blobs.Path(f.ctx, m.Value.BlobKey)
+		file, err := f.poller.Store.Blobs.Path(f.ctx, m.Value.BlobKey)
 		if err == nil {
 			parts[m.Name], err = os.ReadFile(file)
 		}
@@ -182,7 +183,7 @@ func (f *filesPoll) saveState(fileState *filescan.State) error {
 	}
 	changed, dropped := fileState.Changes()
 	for _, name := range slices.Sorted(maps.Keys(changed)) {
-		value, err := Values{Blobs: f.a.Values.Blobs}.StoreJSON(f.ctx, changed[name])
+		value, err := values.Store{Blobs: f.poller.Store.Blobs}.StoreJSON(f.ctx, changed[name])
 		if err != nil {
 			return fmt.Errorf("cannot store the trigger state: %w", err)
 		}

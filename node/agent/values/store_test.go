@@ -1,4 +1,4 @@
-package agent
+package values
 
 import (
 	"bytes"
@@ -34,7 +34,7 @@ func TestVectorsRoundTripThroughState(t *testing.T) {
 	if err := json.Unmarshal(raw, &vectors); err != nil || len(vectors) == 0 {
 		t.Fatalf("%d vectors: %v", len(vectors), err)
 	}
-	v := Values{Blobs: dirBlobs(t.TempDir())}
+	v := Store{Blobs: dirBlobs(t.TempDir())}
 	for _, c := range vectors {
 		in := pyexec.Inline(c.Value)
 		in.Key, in.Pickled = c.Key, "gASILg=="
@@ -51,11 +51,11 @@ func TestVectorsRoundTripThroughState(t *testing.T) {
 				return path
 			}))
 		}
-		stored, err := v.toState(t.Context(), &in)
+		stored, err := v.ToState(t.Context(), &in)
 		if err != nil {
 			t.Fatalf("%s: %v", c.Python, err)
 		}
-		out, err := v.toPython(t.Context(), &stored)
+		out, err := v.ToPython(t.Context(), &stored)
 		if err != nil {
 			t.Fatalf("%s: %v", c.Python, err)
 		}
@@ -107,7 +107,7 @@ func mapFragment(t *testing.T, ref json.RawMessage, fn func(string) string) json
 
 func TestInvalidReferences(t *testing.T) {
 	t.Parallel()
-	v := Values{Blobs: dirBlobs(t.TempDir())}
+	v := Store{Blobs: dirBlobs(t.TempDir())}
 	file := filepath.Join(t.TempDir(), "f")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -125,42 +125,25 @@ func TestInvalidReferences(t *testing.T) {
 	} {
 		in := pyexec.Inline([]byte(`{"type":"ref","index":0}`))
 		in.References = []json.RawMessage{json.RawMessage(c.ref)}
-		if _, err := v.toState(t.Context(), &in); err == nil || !strings.Contains(err.Error(), c.want) || !strings.HasPrefix(err.Error(), "reference 0: ") {
+		if _, err := v.ToState(t.Context(), &in); err == nil || !strings.Contains(err.Error(), c.want) || !strings.HasPrefix(err.Error(), "reference 0: ") {
 			t.Errorf("%.60s: %v", c.ref, err)
 		}
 	}
 	long := pyexec.Inline([]byte("1"))
 	long.Pickled = strings.Repeat("x", maxPickled+1)
-	if _, err := v.toState(t.Context(), &long); err == nil || !strings.Contains(err.Error(), "its pickled form") {
+	if _, err := v.ToState(t.Context(), &long); err == nil || !strings.Contains(err.Error(), "its pickled form") {
 		t.Errorf("oversized pickled form: %v", err)
 	}
 	in := pyexec.Inline([]byte(`{"type":"ref","index":0}`))
 	in.References = []json.RawMessage{json.RawMessage(`["fragment","bytes","` + file + `",0,null]`)}
-	if stored, err := v.toState(t.Context(), &in); err != nil || stored.References[0].Metadata != nil {
+	if stored, err := v.ToState(t.Context(), &in); err != nil || stored.References[0].Metadata != nil {
 		t.Errorf("%+v %v", stored, err)
-	}
-}
-
-// The caller of a lost execution receives the reason for the loss.
-func TestLostExecutionOutcomeHasReason(t *testing.T) {
-	out, err := new(execution).outcome(0, &state.Result{Type: state.ResultAbandoned, Reason: "node c died"})
-	if err != nil || out.Status != pyexec.StatusAbandoned || out.Error == nil || out.Error.Message != "node c died" {
-		t.Errorf("the outcome is %+v, %v", out, err)
-	}
-}
-
-func TestCallerLearnsThatARunHasExpired(t *testing.T) {
-	for reason, isShown := range map[string]bool{state.ReasonExpired.Text() + "3s": true, "an ancestor was cancelled": false} {
-		out, err := new(execution).outcome(0, &state.Result{Type: state.ResultCancelled, Reason: reason})
-		if err != nil || out.Status != pyexec.StatusCancelled || (out.Error != nil) != isShown {
-			t.Errorf("%s: the outcome is %+v, %v", reason, out, err)
-		}
 	}
 }
 
 func TestFragmentsKeepTheirOrderAndAGraphReplacesTheInlinePickle(t *testing.T) {
 	t.Parallel()
-	v, dir := Values{Blobs: dirBlobs(t.TempDir())}, t.TempDir()
+	v, dir := Store{Blobs: dirBlobs(t.TempDir())}, t.TempDir()
 	in := pyexec.Value{Type: "inline", Pickled: "gASILg=="}
 	const count = 3 * maxParallelFragments
 	for i := range count {
@@ -174,11 +157,11 @@ func TestFragmentsKeepTheirOrderAndAGraphReplacesTheInlinePickle(t *testing.T) {
 		}
 		in.References = append(in.References, raw)
 	}
-	stored, err := v.toState(t.Context(), &in)
+	stored, err := v.ToState(t.Context(), &in)
 	if err != nil || stored.Pickle != "" {
 		t.Fatalf("pickle %q, error %v", stored.Pickle, err)
 	}
-	out, err := v.toPython(t.Context(), &stored)
+	out, err := v.ToPython(t.Context(), &stored)
 	if err != nil || len(out.References) != count {
 		t.Fatal(out, err)
 	}
@@ -188,7 +171,7 @@ func TestFragmentsKeepTheirOrderAndAGraphReplacesTheInlinePickle(t *testing.T) {
 		}
 	}
 	os.Remove(filepath.Join(dir, "3"))
-	if _, err := v.toState(t.Context(), &in); !errors.Is(err, os.ErrNotExist) {
+	if _, err := v.ToState(t.Context(), &in); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("with a missing file: %v", err)
 	}
 }

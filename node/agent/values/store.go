@@ -1,4 +1,4 @@
-package agent
+package values
 
 import (
 	"bytes"
@@ -47,19 +47,19 @@ type BlobStore interface {
 	Hold(ctx context.Context, keys []string) error
 }
 
-// Values converts values between Python's representation and the state's.
-type Values struct {
+// Store converts values between Python's representation and the state's.
+type Store struct {
 	Blobs  BlobStore
 	Inline int           // bytes; 0 = defaultInline
 	User   *confine.User // the user whose permissions apply when accessing executions' files
 }
 
-// limit returns the maximum size, in bytes, of a value stored in the state.
-func (v Values) limit() int { return cmp.Or(v.Inline, defaultInline) }
+// Limit returns the maximum size, in bytes, of a value stored in the state.
+func (v Store) Limit() int { return cmp.Or(v.Inline, defaultInline) }
 
 // StoreJSON stores JSON-encoded data as a value.
-func (v Values) StoreJSON(ctx context.Context, data []byte) (state.Value, error) {
-	if len(data) <= v.limit() {
+func (v Store) StoreJSON(ctx context.Context, data []byte) (state.Value, error) {
+	if len(data) <= v.Limit() {
 		return state.Value{Data: data}, nil
 	}
 	key, size, err := v.Blobs.Put(ctx, bytes.NewReader(data))
@@ -69,8 +69,8 @@ func (v Values) StoreJSON(ctx context.Context, data []byte) (state.Value, error)
 	return state.Value{BlobKey: key, Size: size}, nil
 }
 
-// toState stores a Python value and returns it as a state.Value.
-func (v Values) toState(ctx context.Context, in *pyexec.Value) (out state.Value, err error) {
+// ToState stores a Python value and returns it as a state.Value.
+func (v Store) ToState(ctx context.Context, in *pyexec.Value) (out state.Value, err error) {
 	switch in.Type {
 	case "inline":
 		out, err = v.StoreJSON(ctx, orNull(in.Value))
@@ -137,20 +137,20 @@ func convertReferences[In, Out any](ctx context.Context, in []In, isFragment fun
 }
 
 // owner returns the ID of the user that owns the files of executions.
-func (v Values) owner() int {
+func (v Store) owner() int {
 	if v.User == nil {
 		return os.Geteuid()
 	}
 	return v.User.UID
 }
 
-func (v Values) storeFile(ctx context.Context, path string) (state.Value, error) {
+func (v Store) storeFile(ctx context.Context, path string) (state.Value, error) {
 	f, err := v.User.Open(path)
 	if err != nil {
 		return state.Value{}, fmt.Errorf("open a value's file: %w", err)
 	}
 	defer f.Close()
-	head := make([]byte, v.limit()+1)
+	head := make([]byte, v.Limit()+1)
 	n, err := io.ReadFull(f, head)
 	if err == io.ErrUnexpectedEOF || err == io.EOF {
 		return state.Value{Data: orNull(head[:n])}, nil
@@ -176,7 +176,7 @@ func orNull(data []byte) []byte {
 const maxMetadata = 4 << 10
 
 // storeFragment stores the bytes of a fragment as a blob.
-func (v Values) storeFragment(ctx context.Context, in pyexec.Fragment) (state.Reference, error) {
+func (v Store) storeFragment(ctx context.Context, in pyexec.Fragment) (state.Reference, error) {
 	if len(in.Metadata) > maxMetadata || len(in.Format) > maxMetadata {
 		return state.Reference{}, fmt.Errorf("a fragment's format or metadata exceeds %d bytes", maxMetadata)
 	}
@@ -196,7 +196,7 @@ func (v Values) storeFragment(ctx context.Context, in pyexec.Fragment) (state.Re
 }
 
 // parseReference parses a reference as Python sends it: an array that begins with its kind.
-func (v Values) parseReference(ctx context.Context, raw json.RawMessage) (state.Reference, error) {
+func (v Store) parseReference(ctx context.Context, raw json.RawMessage) (state.Reference, error) {
 	if f, ok := pyexec.ParseFragment(raw); ok {
 		return v.storeFragment(ctx, f)
 	}
@@ -227,7 +227,8 @@ func (v Values) parseReference(ctx context.Context, raw json.RawMessage) (state.
 	return ref, nil
 }
 
-func (v Values) toPython(ctx context.Context, in *state.Value) (pyexec.Value, error) {
+// ToPython converts a stored value to the form that a function receives, and fetches its blobs.
+func (v Store) ToPython(ctx context.Context, in *state.Value) (pyexec.Value, error) {
 	out := pyexec.Inline(in.Data)
 	if in.BlobKey != "" {
 		path, err := v.Blobs.Path(ctx, in.BlobKey)
@@ -248,9 +249,9 @@ func (v Values) toPython(ctx context.Context, in *state.Value) (pyexec.Value, er
 	return out, nil
 }
 
-func (v Values) referenceToPython(ctx context.Context, r state.Reference) (json.RawMessage, error) {
+func (v Store) referenceToPython(ctx context.Context, r state.Reference) (json.RawMessage, error) {
 	if r.Kind != "fragment" {
-		return encodeReference(r)
+		return EncodeReference(r)
 	}
 	path, err := v.Blobs.Path(ctx, r.BlobKey)
 	if err != nil {
@@ -259,8 +260,8 @@ func (v Values) referenceToPython(ctx context.Context, r state.Reference) (json.
 	return pyexec.Fragment{Format: r.Format, Path: path, Size: r.Size, Metadata: r.Metadata}.Reference()
 }
 
-// encodeReference encodes a reference to an execution, input or asset for Python.
-func encodeReference(r state.Reference) (json.RawMessage, error) {
+// EncodeReference encodes a reference to an execution, input or asset for Python.
+func EncodeReference(r state.Reference) (json.RawMessage, error) {
 	switch r.Kind {
 	case state.KindInput:
 		return json.Marshal([]string{r.Kind, r.ID})
@@ -274,10 +275,10 @@ func encodeReference(r state.Reference) (json.RawMessage, error) {
 	return json.Marshal([]string{r.Kind, r.ID, r.Module, r.Target})
 }
 
-// toJournal stores a value of a log line. References remain arrays, and a fragment's reference has
+// ToJournal stores a value of a log line. References remain arrays, and a fragment's reference has
 // the blob key in place of the file path.
-func (v Values) toJournal(ctx context.Context, in *pyexec.Value) (journal.Value, error) {
-	stored, err := v.toState(ctx, in)
+func (v Store) ToJournal(ctx context.Context, in *pyexec.Value) (journal.Value, error) {
+	stored, err := v.ToState(ctx, in)
 	if err != nil {
 		return journal.Value{}, err
 	}
@@ -287,7 +288,7 @@ func (v Values) toJournal(ctx context.Context, in *pyexec.Value) (journal.Value,
 	}
 	var references []json.RawMessage
 	for _, r := range stored.References {
-		raw, err := encodeReference(r)
+		raw, err := EncodeReference(r)
 		if r.Kind == "fragment" {
 			raw, err = pyexec.Fragment{Format: r.Format, Path: r.BlobKey, Size: r.Size, Metadata: r.Metadata}.Reference()
 		}
@@ -300,105 +301,4 @@ func (v Values) toJournal(ctx context.Context, in *pyexec.Value) (journal.Value,
 		out.References, err = json.Marshal(references)
 	}
 	return out, err
-}
-
-// resultToState converts a result without a value to a state.Result.
-func resultToState(r pyexec.Result) state.Result {
-	if r.Timeout {
-		return state.Result{Type: state.ResultTimeout}
-	}
-	if r.Error == nil {
-		return state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("null")}}
-	}
-	out := &state.Error{Type: r.Error.Type, Message: r.Error.Message, Retryable: r.Error.Retryable, Crashed: r.Error.Crashed, Pickle: r.Error.Pickled}
-	for _, f := range r.Error.Frames {
-		out.Frames = append(out.Frames, state.Frame(f))
-	}
-	result := state.Result{Type: state.ResultError, Error: truncateError(out)}
-	if r.Error.Shortage == confine.ResourceDisk {
-		result.Reason = state.ReasonFilledDisk.Text()
-	}
-	switch state.ErrorKind(r.Error.Kind) {
-	case state.ErrorEffectUnknown:
-		result.Reason = state.ReasonEffectUnknown.Text()
-	case state.ErrorEffectRefused:
-		result.Reason = state.ReasonEffectRefused.Text()
-	}
-	return result
-}
-
-// These constants limit the size of an error in the state.
-const (
-	maxErrorText   = 16 << 10
-	maxErrorFrames = 60
-)
-
-// truncateError shortens an error that is too large for the state, keeping both ends of the message
-// and of the traceback.
-func truncateError(e *state.Error) *state.Error {
-	e.Type, e.Message = truncateMiddle(e.Type, 1<<10), truncateMiddle(e.Message, maxErrorText)
-	if len(e.Pickle) > maxErrorText {
-		e.Pickle = "" // useless if truncated
-	}
-	if n := len(e.Frames); n > maxErrorFrames {
-		half := maxErrorFrames / 2
-		gap := state.Frame{Name: fmt.Sprintf("... %d frames omitted ...", n-maxErrorFrames)}
-		e.Frames = append(append(append([]state.Frame{}, e.Frames[:half]...), gap), e.Frames[n-half:]...)
-	}
-	for i := range e.Frames {
-		f := &e.Frames[i]
-		f.File, f.Name, f.Code = truncateMiddle(f.File, 1<<10), truncateMiddle(f.Name, 1<<10), truncateMiddle(f.Code, 1<<10)
-	}
-	return e
-}
-
-func truncateMiddle(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	return fmt.Sprintf("%s ... (%d bytes omitted) ... %s", s[:n/2], len(s)-n, s[len(s)-n/2:])
-}
-
-// errorToPython converts an error to the form that the callers of the failed execution receive.
-func errorToPython(e *state.Error) *pyexec.Error {
-	if e == nil {
-		return nil
-	}
-	out := &pyexec.Error{Type: e.Type, Message: e.Message, Crashed: e.Crashed, Retryable: e.Retryable, Pickled: e.Pickle, Location: e.Location}
-	for _, f := range e.Frames {
-		out.Frames = append(out.Frames, pyexec.Frame(f))
-	}
-	return out
-}
-
-// outcome converts a result to the form that a waiting function receives.
-func (e *execution) outcome(winner int, r *state.Result) (*pyexec.Outcome, error) {
-	out := &pyexec.Outcome{Winner: winner}
-	switch r.Type {
-	case state.ResultValue:
-		value, err := e.loadValue(e.ctx, r.Value)
-		if err != nil {
-			return nil, err
-		}
-		out.Status, out.Value = pyexec.StatusOK, &value
-	case state.ResultError:
-		out.Status = pyexec.StatusError
-		out.Error = errorToPython(r.Error)
-	case state.ResultTimeout, state.ResultAbandoned:
-		out.Status = pyexec.StatusTimeout
-		if r.Type == state.ResultAbandoned {
-			out.Status = pyexec.StatusAbandoned
-		}
-		if r.Reason != "" {
-			out.Error = &pyexec.Error{Message: r.Reason}
-		}
-	case state.ResultCancelled:
-		out.Status = pyexec.StatusCancelled
-		if r.ReasonCode() == state.ReasonExpired {
-			out.Error = &pyexec.Error{Message: r.Reason}
-		}
-	default:
-		return nil, fmt.Errorf("this version does not support outcome type %d", r.Type)
-	}
-	return out, nil
 }

@@ -1,13 +1,13 @@
-package agent
+package polls
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -22,16 +22,22 @@ const (
 	findingBytesPerRequest = 48 << 10
 	// maxDescribedFindings is the maximum number of findings that the poll result describes.
 	maxDescribedFindings = 20
-	// pollTimeout bounds a poll, including everything that it stores. The leases of its first blobs
-	// last twice as long.
-	pollTimeout = time.Hour
 )
 
-// triggerPoll is one poll of a trigger. It stores values and redacts secrets as an execution does,
-// but the leader has no record of such an execution.
+// Leader commits the findings of a poll.
+type Leader struct {
+	// Session is the agent's session when the poll began.
+	Session string
+	// Submit sends a request and waits for the response. A refusal is a *core.Error.
+	Submit func(context.Context, core.Request) error
+}
+
+// triggerPoll is one poll of a trigger.
 type triggerPoll struct {
-	*execution
+	poller  *Poller
+	ctx     context.Context
 	request *wire.Poll
+	scope   values.Scope
 
 	mu         sync.Mutex // guards the fields below
 	findings   []triggers.Found
@@ -42,51 +48,38 @@ type triggerPoll struct {
 	pollResult wire.PollResult
 }
 
-// poll runs the poll that the leader requested, and replies once its findings are committed.
-func (a *Agent) poll(request *wire.Poll) {
-	tp := &triggerPoll{request: request, assets: map[string]core.PersistAsset{}, pollResult: wire.PollResult{ID: request.ID}}
-	tp.execution = &execution{a: a, id: "poll-" + request.ID, assign: &wire.Assign{Secrets: request.Secrets}, files: newAssetFiles()}
-	tp.ctx, tp.cancel = context.WithTimeout(tp.claim.Context(a.Ctx), pollTimeout)
-	a.mu.Lock()
-	session, conn := a.session, a.conn
-	a.mu.Unlock()
-	if conn == nil {
-		tp.cancel()
-		return
+// Poll runs the poll that the leader requested, and returns once its findings are committed. The
+// caller must cancel ctx afterwards, which ends any transfers that remain.
+func (p *Poller) Poll(ctx context.Context, request *wire.Poll, leader Leader) wire.PollResult {
+	tp := &triggerPoll{
+		poller:     p,
+		ctx:        ctx,
+		request:    request,
+		scope:      values.Scope{Store: p.Store, Vault: p.Vault},
+		assets:     map[string]core.PersistAsset{},
+		pollResult: wire.PollResult{ID: request.ID},
 	}
-	a.wg.Go(func() {
-		defer tp.cancel()
-		go func() { // the next connection may be to another leader, which polls again
-			select {
-			case <-conn.Done():
-				tp.cancel()
-			case <-tp.ctx.Done():
-			}
-		}()
-		var err error
-		if panicErr := panics.Call(a.Log, "a poll of trigger "+request.Module+"/"+request.Target, func() { err = tp.run(session) }); panicErr != nil {
-			err = errors.New(bugMessage + panicErr.Error())
-		}
-		a.mu.Lock()
-		a.endClaimLocked(&tp.claim)
-		a.mu.Unlock()
-		tp.mu.Lock()
-		result := tp.pollResult
-		tp.mu.Unlock()
-		var refusal *core.Error
-		switch {
-		case errors.As(err, &refusal):
-			result = wire.PollResult{ID: request.ID, Error: refusal.Message, Outdated: refusal.Code == triggers.CodeOutdated || refusal.Code == core.CodeFenced}
-		case err != nil:
-			result = wire.PollResult{ID: request.ID, Error: err.Error(), Output: result.Output}
-		}
-		result.Error = tp.mask.Load().Text(result.Error)
-		conn.Send(&wire.Frame{PollResult: &result})
-	})
+	var err error
+	subject := "a poll of trigger " + request.Module + "/" + request.Target
+	if panicErr := panics.Call(p.Log, subject, func() { err = tp.run(leader) }); panicErr != nil {
+		err = errors.New(panics.BugMessage + panicErr.Error())
+	}
+	tp.mu.Lock()
+	result := tp.pollResult
+	tp.mu.Unlock()
+	var refusal *core.Error
+	switch {
+	case errors.As(err, &refusal):
+		result = wire.PollResult{ID: request.ID, Error: refusal.Message, Outdated: refusal.Code == triggers.CodeOutdated || refusal.Code == core.CodeFenced}
+	case err != nil:
+		result = wire.PollResult{ID: request.ID, Error: err.Error(), Output: result.Output}
+	}
+	result.Error = tp.scope.Mask().Text(result.Error)
+	return result
 }
 
-func (tp *triggerPoll) run(session string) error {
-	secrets, err := tp.secrets()
+func (tp *triggerPoll) run(leader Leader) error {
+	secrets, err := tp.scope.UseSecrets(tp.request.Secrets, tp.poller.Getenv)
 	if err != nil {
 		return err
 	}
@@ -101,7 +94,7 @@ func (tp *triggerPoll) run(session string) error {
 	if err != nil || tp.request.DryRun || len(tp.findings)+len(tp.newState)+len(tp.dropped) == 0 {
 		return err
 	}
-	return tp.commit(session)
+	return tp.commit(leader)
 }
 
 // add records the argument of a run.
@@ -127,9 +120,9 @@ func (tp *triggerPoll) note(format string, args ...any) {
 
 // commit submits the poll's findings to the leader, in as many requests as needed. The last one
 // carries the trigger's state.
-func (tp *triggerPoll) commit(session string) error {
+func (tp *triggerPoll) commit(leader Leader) error {
 	for from := 0; ; {
-		r := &triggers.NoteFound{Session: session, Name: tp.request.Module + "/" + tp.request.Target, Look: tp.request.ID, Version: tp.request.Version, From: from}
+		r := &triggers.NoteFound{Session: leader.Session, Name: tp.request.Module + "/" + tp.request.Target, Look: tp.request.ID, Version: tp.request.Version, From: from}
 		size := 0
 		// Assets go first, because a batch may refer to more of them than fit in a request.
 		for id, a := range tp.assets {
@@ -146,7 +139,7 @@ func (tp *triggerPoll) commit(session string) error {
 		if r.Last = from == len(tp.findings) && len(tp.assets) == 0; r.Last {
 			r.Memory, r.Dropped, r.Files = tp.newState, tp.dropped, tp.files
 		}
-		if err := tp.submitAndWait(r); err != nil || r.Last {
+		if err := leader.Submit(tp.ctx, r); err != nil || r.Last {
 			return err
 		}
 	}
@@ -158,21 +151,4 @@ func estimateValueSize(v *state.Value) int {
 		return 0
 	}
 	return len(v.Data) + len(v.Pickle) + 256*len(v.References) + 128 + estimateValueSize(v.Sealed)
-}
-
-// submitAndWait sends a request and waits for the response.
-func (tp *triggerPoll) submitAndWait(r core.Request) error {
-	response := make(chan *core.Error, 1)
-	tp.a.mu.Lock()
-	tp.a.sendRequestLocked(r, func(p core.Reply) { response <- p.Err })
-	tp.a.mu.Unlock()
-	select {
-	case refusal := <-response:
-		if refusal != nil {
-			return refusal
-		}
-		return nil
-	case <-tp.ctx.Done():
-		return tp.ctx.Err()
-	}
 }
