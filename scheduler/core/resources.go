@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
 )
 
 // ResourceNeeds returns the resource requirements of a session's targets, by untagged class, or nil
@@ -84,12 +85,21 @@ func insufficientResourcesMessage(sessions []*state.Session, c state.Class, targ
 	return text
 }
 
+// FormatAmount formats an amount of a resource as users write it: memory=8G, gpu=0.5.
+func FormatAmount(name string, n int64) string {
+	text := strconv.FormatFloat(float64(n)/state.AmountUnit, 'f', -1, 64)
+	if name == state.ResourceMemory {
+		text = bytesize.FormatShort(n / state.AmountUnit)
+	}
+	return name + "=" + text
+}
+
 // FormatAmounts formats the named amounts that are not 0.
 func FormatAmounts(a state.Amounts, names []string) string {
 	var parts []string
 	for _, name := range names {
 		if a[name] > 0 {
-			parts = append(parts, state.FormatAmount(name, a[name]))
+			parts = append(parts, FormatAmount(name, a[name]))
 		}
 	}
 	return strings.Join(parts, " and ")
@@ -117,18 +127,16 @@ func parseAmount(name, text string) (int64, error) {
 	if !TagNamePattern.MatchString(name) {
 		return 0, errors.New("the name must consist of 1 to 20 letters, digits, _ and -")
 	}
-	shift := 0
 	if name == state.ResourceMemory {
-		digits := strings.TrimRight(text, "KMGT")
-		bits, known := map[string]int{"": 0, "K": 10, "M": 20, "G": 30, "T": 40}[text[len(digits):]]
-		if !known {
+		size, err := bytesize.ParseBinary(text)
+		if err != nil || size > MaxAmount {
 			return 0, fmt.Errorf("%q is not a size such as 512M or 64G", text)
 		}
-		text, shift = digits, bits
+		return size * state.AmountUnit, nil
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || n < 0 || n > MaxAmount>>shift {
+	if err != nil || n < 0 || n > MaxAmount {
 		return 0, fmt.Errorf("%q is not a non-negative integer", text)
 	}
-	return n << shift * state.AmountUnit, nil
+	return n * state.AmountUnit, nil
 }

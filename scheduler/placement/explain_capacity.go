@@ -68,8 +68,8 @@ func (ex *QueueExplainer) ResourcesInUse(e *state.Execution) (reason string, mat
 			used := ex.capacity.Used(s.ID, name)
 			if used+needs[name] > s.Resources[name] || name == state.ResourceGPU && ex.capacity.pickGPUs(s, needs[name]) == nil {
 				shortages[s.ID] = append(shortages[s.ID], name)
-				_, total, _ := strings.Cut(state.FormatAmount(name, s.Resources[name]), "=")
-				parts = append(parts, fmt.Sprintf("%s of %s on %s", state.FormatAmount(name, used), total, s.NodeName))
+				_, total, _ := strings.Cut(core.FormatAmount(name, s.Resources[name]), "=")
+				parts = append(parts, fmt.Sprintf("%s of %s on %s", core.FormatAmount(name, used), total, s.NodeName))
 			}
 		}
 		needed = core.FormatAmounts(needs, shortages[s.ID])

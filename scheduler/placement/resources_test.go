@@ -91,13 +91,18 @@ func TestParseResources(t *testing.T) {
 	if diff := cmp.Diff(state.Amounts{"memory": 64 << 30 * state.AmountUnit, "gpu": 2 * state.AmountUnit, "licence": 0}, got); diff != "" {
 		t.Error(diff)
 	}
+	for _, size := range []string{"1536M", "1536MB", "1536MiB", "1.5G", "1.5g"} {
+		if got := rig.Amounts(t, "memory="+size)["memory"]; got != 1536<<20*state.AmountUnit {
+			t.Errorf("memory=%s parsed as %d", size, got)
+		}
+	}
 	for _, item := range []string{"", "gpu", "gpu=", "gpu=-1", "gpu=0.5", "gpu=2G", "a b=1", "memory=lots", "memory=9999999T", "memory=1GG", "licence=99999999999999999"} {
 		if a, err := core.ParseResources([]string{item}); err == nil {
 			t.Errorf("%q parsed as %v", item, a)
 		}
 	}
 	for want, a := range map[string][2]any{"gpu=0.5": {"gpu", 500}, "memory=64G": {"memory", 64 << 30 * state.AmountUnit}, "memory=1.5G": {"memory", 3 << 29 * state.AmountUnit}, "memory=12": {"memory", 12 * state.AmountUnit}} {
-		if got := state.FormatAmount(a[0].(string), int64(a[1].(int))); got != want {
+		if got := core.FormatAmount(a[0].(string), int64(a[1].(int))); got != want {
 			t.Errorf("%s is formatted as %s", want, got)
 		}
 	}

@@ -35,6 +35,8 @@ drain-timeout = "5m"
 Flags take precedence over environment variables, which take precedence over the file. The Debian and Red Hat packages run the node as a service that reads
 ` + "`/etc/coflux/node.toml`" + `. If a key is unknown or a value is invalid, the node prints an error message and exits with status 64.
 
+In every size, here and in commands, K, M, G and T are powers of 1024, with or without a trailing B or iB: 256M, 256MB and 256MiB are equal.
+
 The mesh secret and join tokens are not settings: they are read from the environment variables ` + "`COFLUX_MESH_SECRET` and `COFLUX_JOIN_TOKEN`" + `, or from the files specified by
 ` + "`secret-file` and `join-token-file`" + `. [Security](security.md) explains both.
 `

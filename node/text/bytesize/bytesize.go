@@ -3,6 +3,7 @@ package bytesize
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 )
@@ -37,4 +38,15 @@ func Format(n float64) string {
 		n, i = n/1024, i+1
 	}
 	return fmt.Sprintf("%.1f%s", n, units[i])
+}
+
+// FormatShort formats a byte count as users write it, such as "8G", with at most one decimal place.
+func FormatShort(bytes int64) string {
+	for i, unit := range []string{"T", "G", "M", "K"} {
+		unitSize := int64(1) << (40 - 10*i)
+		if bytes >= unitSize {
+			return strconv.FormatFloat(math.Round(float64(bytes)/float64(unitSize)*10)/10, 'f', -1, 64) + unit
+		}
+	}
+	return strconv.FormatInt(bytes, 10)
 }

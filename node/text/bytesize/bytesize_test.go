@@ -28,3 +28,13 @@ func TestFormat(t *testing.T) {
 		}
 	}
 }
+
+func TestFormatShortCanBeParsed(t *testing.T) {
+	t.Parallel()
+	for n, want := range map[int64]string{0: "0", 1023: "1023", 256 << 20: "256M", 3 << 29: "1.5G", 1 << 50: "1024T"} {
+		got := FormatShort(n)
+		if parsed, err := ParseBinary(got); got != want || parsed != n || err != nil {
+			t.Errorf("%d: %q, want %q; it is parsed as %d, %v", n, got, want, parsed, err)
+		}
+	}
+}
