@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"fmt"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/wire"

@@ -21,7 +21,7 @@ import (
 // contents unchanged.
 func TestVectorsRoundTripThroughState(t *testing.T) {
 	t.Parallel()
-	raw, err := os.ReadFile("../../pyexec/sdk/tests/vectors.json")
+	raw, err := os.ReadFile("../../../pyexec/sdk/tests/vectors.json")
 	if err != nil {
 		t.Fatal(err)
 	}
