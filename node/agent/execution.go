@@ -122,8 +122,17 @@ func (a *Agent) handleAssign(w *wire.Assign) {
 		a.mu.Unlock()
 		return // a duplicate, whose result is already on its way (node/RULES.md 3)
 	}
-	e := &execution{a: a, id: w.Execution, run: id.Run, assign: w, selects: map[int64]*pendingSelect{}, acceptedAt: a.Clock(),
-		reads: map[int64]*subscription{}, idleWaits: map[int64]bool{}, backlog: semaphore.NewWeighted(maxBacklog)}
+	e := &execution{
+		a:          a,
+		id:         w.Execution,
+		run:        id.Run,
+		assign:     w,
+		selects:    map[int64]*pendingSelect{},
+		acceptedAt: a.Clock(),
+		reads:      map[int64]*subscription{},
+		idleWaits:  map[int64]bool{},
+		backlog:    semaphore.NewWeighted(maxBacklog),
+	}
 	e.scope = values.Scope{Store: a.Values, Vault: a.vault.Load}
 	e.files = values.NewFiles(a.Values, &a.wg)
 	e.claim.CoversReads = true
@@ -154,7 +163,8 @@ func (a *Agent) handleAssign(w *wire.Assign) {
 func (e *execution) do(f func()) {
 	e.effects.Do(func() {
 		if err := panics.Call(e.a.Log, "execution "+e.id, f); err != nil {
-			e.report(state.Result{Type: state.ResultError, Error: &state.Error{Type: pyexec.TypeInternal, Message: panics.BugMessage + err.Error()}})
+			bug := &state.Error{Type: pyexec.TypeInternal, Message: panics.BugMessage + err.Error()}
+			e.report(state.Result{Type: state.ResultError, Error: bug})
 			e.a.Runner.Kill(e.id)
 		}
 	})

@@ -197,7 +197,12 @@ func (e *execution) cancelChunk(handles []string, done func(error)) {
 // RejectCached turns a cache hit into a miss.
 func (e *execution) RejectCached(req pyexec.RejectRequest, reply func(pyexec.RejectReply, error)) {
 	e.do(func() {
-		r := &calls.RejectCached{Execution: e.id, Handle: req.Handle, Reason: e.scope.Mask().Text(req.Reason), ListSimilar: req.ListSimilar}
+		r := &calls.RejectCached{
+			Execution:   e.id,
+			Handle:      req.Handle,
+			Reason:      e.scope.Mask().Text(req.Reason),
+			ListSimilar: req.ListSimilar,
+		}
 		e.sendRequest(r, func(p core.Reply) {
 			if p.Err != nil {
 				reply(pyexec.RejectReply{}, &pyexec.RequestError{Code: "cache_error", Message: p.Err.Message})
@@ -222,7 +227,8 @@ func (e *execution) Group(id int, name string) {
 // Label sets labels on the run.
 func (e *execution) Label(labels map[string]string, reply func(error)) {
 	e.do(func() {
-		m, redacted := e.scope.Mask(), state.Labels{}
+		m := e.scope.Mask()
+		redacted := state.Labels{}
 		for name, value := range labels {
 			redacted[m.Text(name)] = m.Text(value)
 		}

@@ -39,7 +39,8 @@ func (e *execution) UndoOnce(req pyexec.UndoRequest, reply func(error)) {
 			reply(err)
 			return
 		}
-		e.sendRequest(&once.UndoOnceInTask{Execution: e.id, Key: req.Key, Generation: req.Generation}, func(p core.Reply) { reply(onceError(p.Err)) })
+		undo := &once.UndoOnceInTask{Execution: e.id, Key: req.Key, Generation: req.Generation}
+		e.sendRequest(undo, func(p core.Reply) { reply(onceError(p.Err)) })
 	})
 }
 
@@ -47,7 +48,10 @@ func (e *execution) checkOnceKey(key string) error {
 	if e.scope.Mask().Text(key) == key {
 		return nil
 	}
-	return &pyexec.RequestError{Code: once.CodeOnceRefused, Message: "its key contains a secret, but keys are visible to everyone who can read the workspace"}
+	return &pyexec.RequestError{
+		Code:    once.CodeOnceRefused,
+		Message: "its key contains a secret, but keys are visible to everyone who can read the workspace",
+	}
 }
 
 // onceError converts a refusal, which may be nil, to an error for Python.

@@ -201,8 +201,16 @@ func (e *execution) stop(message, reason string) {
 
 // abortWith reports an error of the given type that is not retried, and kills the process.
 func (e *execution) abortWith(errorType, message, reason string) {
-	e.report(state.Result{Type: state.ResultError, Reason: reason,
-		Error: &state.Error{Type: errorType, Message: e.scope.Mask().Text(message), Retryable: new(false), Location: e.location()}})
+	e.report(state.Result{
+		Type:   state.ResultError,
+		Reason: reason,
+		Error: &state.Error{
+			Type:      errorType,
+			Message:   e.scope.Mask().Text(message),
+			Retryable: new(false),
+			Location:  e.location(),
+		},
+	})
 	e.diverged.Store(true)
 	e.a.Runner.Kill(e.id)
 }

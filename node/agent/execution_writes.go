@@ -164,7 +164,9 @@ func (e *execution) CloseStream(index int, failure *pyexec.Error) {
 		case afterSIGTERM:
 			e.noteReturnAfterSIGTERM()
 		case failure != nil:
-			ending.Reason, ending.Error = core.StreamErrored, values.ResultToState(pyexec.Result{Error: values.RedactError(e.scope.Mask(), failure)}).Error
+			redacted := values.RedactError(e.scope.Mask(), failure)
+			ending.Reason = core.StreamErrored
+			ending.Error = values.ResultToState(pyexec.Result{Error: redacted}).Error
 			ending.Error.Location = e.location()
 		}
 		e.a.mu.Lock()

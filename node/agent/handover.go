@@ -100,7 +100,8 @@ func (e *execution) isInterruption(r pyexec.Result, at time.Duration) bool {
 	}
 	e.interruptedBy = e.a.stopReasonAfterSignal()
 	if r.Error != nil && !r.Error.Crashed && !r.Exited { // it may have failed to save
-		raised := e.assign.Target + " raised " + r.Error.Type + ": " + core.TruncateLine(e.scope.Mask().Text(r.Error.Message))
+		message := core.TruncateLine(e.scope.Mask().Text(r.Error.Message))
+		raised := e.assign.Target + " raised " + r.Error.Type + ": " + message
 		e.interruptedBy += ", and then " + raised
 		lines := []string{"after SIGTERM, " + raised + ". That counts as an interruption"}
 		for _, frame := range r.Error.Frames {

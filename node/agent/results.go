@@ -69,7 +69,11 @@ func (r *results) flush() {
 // Deliver sends the results left over from before a restart. It runs before the agent opens a new
 // session, because opening one ends the earlier sessions. It returns when all results are decided
 // or ctx is done.
-func (r *results) Deliver(ctx context.Context, blobs values.BlobStore, submit func(context.Context, core.Request) error) {
+func (r *results) Deliver(
+	ctx context.Context,
+	blobs values.BlobStore,
+	submit func(context.Context, core.Request) error,
+) {
 	entries, err := os.ReadDir(r.dir)
 	if err != nil {
 		r.log.Error("cannot deliver results saved before the restart", "error", err)

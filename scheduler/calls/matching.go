@@ -123,7 +123,8 @@ func matchRefused(d *core.Decision, c *stepCall) (found *state.Execution) {
 	}
 	replaysOther := replaysOtherStep(d, c.caller, c.key)
 	anyWithMemoKey(d, c.caller, c.key, func(e *state.Execution) bool {
-		if latest := d.LatestAttempt(e.ID().StepID()); latest.Workspace == c.caller.Workspace && once.IsRefusal(&d.View, latest) && !replaysOther(latest) {
+		latest := d.LatestAttempt(e.ID().StepID())
+		if latest.Workspace == c.caller.Workspace && once.IsRefusal(&d.View, latest) && !replaysOther(latest) {
 			found = core.FirstAttempt(&d.View, latest)
 		}
 		return found != nil

@@ -172,9 +172,15 @@ func TestRepeatedUndoSparesLaterGeneration(t *testing.T) {
 		r.OK(rig.ReportValue("S1", own, "1"))
 		r.OK(undo)
 		r.expect(state.OnceSucceeded, 2)
-		r.Refused(core.CodeBadRequest, &once.UndoOnceInTask{Session: "S1", Execution: undo.Execution, Key: "k", Generation: 3})
+		r.Refused(
+			core.CodeBadRequest,
+			&once.UndoOnceInTask{Session: "S1", Execution: undo.Execution, Key: "k", Generation: 3},
+		)
 		r.Refused(core.CodeBadRequest, &once.UndoOnceInTask{Session: "S1", Execution: undo.Execution, Key: "typo"})
-		r.Refused(core.CodeBadRequest, &once.UndoOnceInTask{Session: "S1", Execution: r.call("8"), Key: "k"}) // which one?
+		r.Refused(
+			core.CodeBadRequest,
+			&once.UndoOnceInTask{Session: "S1", Execution: r.call("8"), Key: "k"},
+		) // which one?
 		r.Refused(core.CodeBadRequest, &once.UndoOnceInTask{Session: "S1", Execution: r.root, Key: "k", Generation: 2})
 	}
 }
@@ -195,7 +201,11 @@ func TestRecordOnce(t *testing.T) {
 	t.Parallel()
 	r := newKeyRig(t)
 	record := func(value *state.Value) state.OnceStatus {
-		q := &once.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Keys: []once.RecordedKey{{Key: "k", Value: value}}}
+		q := &once.RecordOnce{
+			RequestID: rig.ULIDAt(r.Now),
+			Workspace: r.workspace,
+			Keys:      []once.RecordedKey{{Key: "k", Value: value}},
+		}
 		return r.OK(q).Once.Skipped["k"]
 	}
 	record(nil)
@@ -240,7 +250,13 @@ func TestFailedUndoStopsNextCall(t *testing.T) {
 	r.OK(&once.UndoOnceInTask{Session: "S1", Execution: refund, Key: "k"})
 	r.refuse(refund)
 	r.Refused(once.CodeOnceUnknown, r.Claim(r.call("2")))
-	r.OK(&once.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Keys: []once.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}}})
+	r.OK(
+		&once.RecordOnce{
+			RequestID: rig.ULIDAt(r.Now),
+			Workspace: r.workspace,
+			Keys:      []once.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}},
+		},
+	)
 	r.expect(state.OnceSucceeded, 1)
 	again := r.call("8")
 	r.OK(&once.UndoOnceInTask{Session: "S1", Execution: again, Key: "k"})
@@ -384,7 +400,11 @@ func TestUndoNamesRelatedKeys(t *testing.T) {
 	if !strings.Contains(warning, "succeeded: 'flow'.") || !r.Store.View().OnceKey(r.workspace, "flow").MaybeUndone {
 		t.Errorf("the warning is %q", warning)
 	}
-	closing := &once.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Keys: []once.RecordedKey{{Key: "flow"}}}
+	closing := &once.RecordOnce{
+		RequestID: rig.ULIDAt(r.Now),
+		Workspace: r.workspace,
+		Keys:      []once.RecordedKey{{Key: "flow"}},
+	}
 	if !strings.Contains(warning, "--closed 'flow'") || len(r.OK(closing).Once.Skipped) > 0 {
 		t.Errorf("the workflow's key cannot be closed after %q", warning)
 	}

@@ -210,7 +210,11 @@ func TestUnfinishedAtLoss(t *testing.T) {
 func TestDecisionWakesHeldCall(t *testing.T) {
 	t.Parallel()
 	record := func(r *rig.Rig) core.Request {
-		return &once.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Keys: []once.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}}}
+		return &once.RecordOnce{
+			RequestID: rig.ULIDAt(r.Now),
+			Workspace: r.Workspace(),
+			Keys:      []once.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}},
+		}
 	}
 	undo := func(r *rig.Rig) core.Request {
 		return &once.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Key: "k"}
@@ -259,7 +263,13 @@ func TestContinuationOfOwnerIsHeld(t *testing.T) {
 	if loseEntries(r); !isHeld(r, next) {
 		t.Fatal("the continuation is not held")
 	}
-	r.OK(&once.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Keys: []once.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}}})
+	r.OK(
+		&once.RecordOnce{
+			RequestID: rig.ULIDAt(r.Now),
+			Workspace: r.Workspace(),
+			Keys:      []once.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}},
+		},
+	)
 	if r.OK(r.Claim(rig.Next(next, 1))).Key != "" || r.Outcome(root) != "value" {
 		t.Errorf("after its key is recorded, the workflow is %s", r.Outcome(root))
 	}

@@ -72,7 +72,11 @@ func TestForgetOnceKeysChecksEachKeyAgain(t *testing.T) {
 	t.Parallel()
 	r, w, root := newOnceRig(t)
 	r.Now++
-	forget := &once.ForgetOnceKeys{Workspace: w, Keys: []string{"failed", "missing", "running", "succeeded", "unknown"}, Before: r.Now}
+	forget := &once.ForgetOnceKeys{
+		Workspace: w,
+		Keys:      []string{"failed", "missing", "running", "succeeded", "unknown"},
+		Before:    r.Now,
+	}
 	if n := r.OK(forget).Deletion.Count; n != 2 {
 		t.Errorf("%d keys were forgotten, want 2", n)
 	}

@@ -33,10 +33,25 @@ func WarnAboutEarlierGeneration(d *core.Decision, c MatchedCall, e *state.Execut
 	}
 	outcome := core.Outcome(&d.View, e.ID())
 	if k := core.UndoneKey(&d.View, e); k != nil && outcome != nil && outcome.Type == state.ResultValue {
-		d.Warn(c.Caller, fmt.Sprintf("Attempt %d has the earlier result of %s (step %s), but the effect of its key %q has been undone since. To have that effect again, submit a new run.",
-			c.Caller.Attempt, c.Target, e.ID().StepID(), k.Key))
+		d.Warn(
+			c.Caller,
+			fmt.Sprintf(
+				"Attempt %d has the earlier result of %s (step %s), but the effect of its key %q has been undone since. To have that effect again, submit a new run.",
+				c.Caller.Attempt,
+				c.Target,
+				e.ID().StepID(),
+				k.Key,
+			),
+		)
 	} else if !c.IsRecorded && IsRefusal(&d.View, e) { // otherwise the caller has handled it
-		d.Warn(c.Caller, fmt.Sprintf("Attempt %d did not call %s again, because it was refused. To try again, submit a new run, or run 'coflux runs rerun %s' and then rerun the workflow.",
-			c.Caller.Attempt, c.Target, e.ID().StepID()))
+		d.Warn(
+			c.Caller,
+			fmt.Sprintf(
+				"Attempt %d did not call %s again, because it was refused. To try again, submit a new run, or run 'coflux runs rerun %s' and then rerun the workflow.",
+				c.Caller.Attempt,
+				c.Target,
+				e.ID().StepID(),
+			),
+		)
 	}
 }

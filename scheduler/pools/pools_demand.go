@@ -388,7 +388,11 @@ func PoolMismatch(p *state.Pool, c state.Class, needs state.Amounts) string {
 	}
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		if has := p.Spec.Resources[name]; has < needs[name] {
-			return fmt.Sprintf("declares %s in its resources, but %s is needed", core.FormatAmount(name, has), core.FormatAmount(name, needs[name]))
+			return fmt.Sprintf(
+				"declares %s in its resources, but %s is needed",
+				core.FormatAmount(name, has),
+				core.FormatAmount(name, needs[name]),
+			)
 		}
 	}
 	if python := PoolPython(p); state.IsSent(c.Code) && python != "" && python != state.SentRuntime(c.Code).Python {

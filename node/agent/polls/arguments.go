@@ -121,7 +121,8 @@ func (f *filesPoll) copy(file filescan.File) (*state.Reference, error) {
 		return nil, err
 	}
 	name := filescan.Printable(path.Base(file.Path))
-	ref, err := f.addAsset(asset.List{Name: &name, Entries: map[string]asset.Entry{name: {BlobKey: key, Size: size, Metadata: values.FileMetadata(name)}}})
+	entry := asset.Entry{BlobKey: key, Size: size, Metadata: values.FileMetadata(name)}
+	ref, err := f.addAsset(asset.List{Name: &name, Entries: map[string]asset.Entry{name: entry}})
 	if err != nil {
 		return nil, err
 	}

@@ -44,11 +44,23 @@ var (
 // levelWarning is the level of a warning in a log line.
 const levelWarning = 4
 
+// errKilled is the failure of a function that has ended without a result.
+var errKilled = errors.New("the poll process was killed because the node is stopping or lost contact with the mesh")
+
 // pollFunction runs the trigger's function.
 func (tp *triggerPoll) pollFunction(secrets map[string]string) error {
 	id := "poll-" + tp.request.ID
-	job := pyexec.Job{ExecutionID: id, Poll: true, Code: tp.request.Code, Module: tp.request.Module, Target: tp.request.Target, Timeout: wire.Millis(tp.request.Source.Timeout),
-		Vars: tp.request.Env, Secrets: secrets, Checkpoints: map[string]pyexec.Value{}}
+	job := pyexec.Job{
+		ExecutionID: id,
+		Poll:        true,
+		Code:        tp.request.Code,
+		Module:      tp.request.Module,
+		Target:      tp.request.Target,
+		Timeout:     wire.Millis(tp.request.Source.Timeout),
+		Vars:        tp.request.Env,
+		Secrets:     secrets,
+		Checkpoints: map[string]pyexec.Value{},
+	}
 	for _, m := range tp.request.State {
 		if filescan.IsPart(m.Name) {
 			continue
@@ -63,7 +75,7 @@ func (tp *triggerPoll) pollFunction(secrets map[string]string) error {
 		triggerPoll: tp,
 		id:          id,
 		transfers:   values.NewFiles(tp.poller.Store, tp.poller.Transfers),
-		failure:     errors.New("the poll process was killed because the node is stopping or lost contact with the mesh"),
+		failure:     errKilled,
 		ended:       make(chan error, 1),
 	}
 	if err := tp.poller.Runner.Run(job, f); err != nil {
@@ -173,7 +185,8 @@ func (f *functionPoll) print(text string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for line := range strings.Lines(text) {
-		f.pollResult.Output = append(f.pollResult.Output, values.TruncateMiddle(strings.TrimRight(line, "\r\n"), maxLineBytes))
+		line = values.TruncateMiddle(strings.TrimRight(line, "\r\n"), maxLineBytes)
+		f.pollResult.Output = append(f.pollResult.Output, line)
 	}
 	if n := len(f.pollResult.Output); n > maxOutputLines {
 		f.pollResult.Output = f.pollResult.Output[n-maxOutputLines:]

@@ -122,7 +122,13 @@ func (tp *triggerPoll) note(format string, args ...any) {
 // carries the trigger's state.
 func (tp *triggerPoll) commit(leader Leader) error {
 	for from := 0; ; {
-		r := &triggers.NoteFound{Session: leader.Session, Name: tp.request.Module + "/" + tp.request.Target, Look: tp.request.ID, Version: tp.request.Version, From: from}
+		r := &triggers.NoteFound{
+			Session: leader.Session,
+			Name:    tp.request.Module + "/" + tp.request.Target,
+			Look:    tp.request.ID,
+			Version: tp.request.Version,
+			From:    from,
+		}
 		size := 0
 		// Assets go first, because a batch may refer to more of them than fit in a request.
 		for id, a := range tp.assets {

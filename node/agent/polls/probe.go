@@ -21,7 +21,8 @@ func (p *Poller) Probe(ctx context.Context, request *wire.Probe, reply func(*wir
 	}
 	go func() { // not awaited, because a file server that hangs must not keep the node from stopping
 		var err error
-		panicErr := panics.Call(p.Log, "a probe of trigger "+request.Trigger, func() { response.Samples, err = p.sampleFiles(ctx, request) })
+		subject := "a probe of trigger " + request.Trigger
+		panicErr := panics.Call(p.Log, subject, func() { response.Samples, err = p.sampleFiles(ctx, request) })
 		if err = errors.Join(err, panicErr); err != nil {
 			response.Samples, response.Error = nil, err.Error()
 		}

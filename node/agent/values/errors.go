@@ -42,7 +42,8 @@ const (
 // truncateError shortens an error that is too large for the state, keeping both ends of the message
 // and of the traceback.
 func truncateError(e *state.Error) *state.Error {
-	e.Type, e.Message = TruncateMiddle(e.Type, 1<<10), TruncateMiddle(e.Message, maxErrorText)
+	e.Type = TruncateMiddle(e.Type, 1<<10)
+	e.Message = TruncateMiddle(e.Message, maxErrorText)
 	if len(e.Pickle) > maxErrorText {
 		e.Pickle = "" // useless if truncated
 	}
@@ -53,7 +54,9 @@ func truncateError(e *state.Error) *state.Error {
 	}
 	for i := range e.Frames {
 		f := &e.Frames[i]
-		f.File, f.Name, f.Code = TruncateMiddle(f.File, 1<<10), TruncateMiddle(f.Name, 1<<10), TruncateMiddle(f.Code, 1<<10)
+		f.File = TruncateMiddle(f.File, 1<<10)
+		f.Name = TruncateMiddle(f.Name, 1<<10)
+		f.Code = TruncateMiddle(f.Code, 1<<10)
 	}
 	return e
 }

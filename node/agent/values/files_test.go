@@ -103,8 +103,17 @@ func TestAssetList(t *testing.T) {
 	}
 	entry := func(key string, size int) json.RawMessage { return fmt.Appendf(nil, `[%q,%d,{"a":1}]`, key, size) }
 	empty := ""
-	list, err := f.AssetList(t.Context(), pyexec.AssetRequest{Name: &empty, Files: map[string]string{"one.txt": file}, Entries: map[string]json.RawMessage{"a/b": entry(key, 999)}})
-	if err != nil || list.Name != nil || list.Size() != 14 || list.Entries["one.txt"].Metadata["type"] != "text/plain" || list.Entries["a/b"].BlobKey != key {
+	list, err := f.AssetList(
+		t.Context(),
+		pyexec.AssetRequest{
+			Name:    &empty,
+			Files:   map[string]string{"one.txt": file},
+			Entries: map[string]json.RawMessage{"a/b": entry(key, 999)},
+		},
+	)
+	if err != nil || list.Name != nil || list.Size() != 14 ||
+		list.Entries["one.txt"].Metadata["type"] != "text/plain" ||
+		list.Entries["a/b"].BlobKey != key {
 		t.Errorf("%+v %v: want the sizes of the stored blobs", list, err)
 	}
 	for name, c := range map[string]struct {
@@ -120,7 +129,10 @@ func TestAssetList(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	_, err = f.AssetList(t.Context(), pyexec.AssetRequest{Entries: map[string]json.RawMessage{"x": entry(strings.Repeat("0", 64), 1)}})
+	_, err = f.AssetList(
+		t.Context(),
+		pyexec.AssetRequest{Entries: map[string]json.RawMessage{"x": entry(strings.Repeat("0", 64), 1)}},
+	)
 	if !errors.Is(err, blob.ErrNotFound) {
 		t.Errorf("a blob that does not exist: %v", err)
 	}

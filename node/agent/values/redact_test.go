@@ -47,7 +47,8 @@ func TestValuesWithSecrets(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			producer, consumer := scopeWithSecrets(t, canary, "12345678"), scopeWithSecrets(t)
+			producer := scopeWithSecrets(t, canary, "12345678")
+			consumer := scopeWithSecrets(t)
 			stored, err := producer.StoreValue(t.Context(), &v)
 			if err != nil {
 				t.Fatal(err)
@@ -75,7 +76,8 @@ func TestValuesWithSecrets(t *testing.T) {
 		})
 	}
 	plain := pyexec.Inline(json.RawMessage(`{"a":1}`))
-	if stored, err := scopeWithSecrets(t, canary).StoreValue(t.Context(), &plain); err != nil || stored.Sealed != nil || string(stored.Data) != `{"a":1}` {
+	stored, err := scopeWithSecrets(t, canary).StoreValue(t.Context(), &plain)
+	if err != nil || stored.Sealed != nil || string(stored.Data) != `{"a":1}` {
 		t.Errorf("%+v, %v", stored, err)
 	}
 }

@@ -11,7 +11,8 @@ import (
 func TestSettingsCannotBeRequestedAsSecrets(t *testing.T) {
 	t.Setenv("COFLUX_TOKEN", "cflx_worker")
 	secrets := []wire.Secret{{Name: "COFLUX_TOKEN", Missing: "not set"}}
-	if got, err := new(Scope).UseSecrets(secrets, nil); got != nil || err == nil || !strings.Contains(err.Error(), "start with COFLUX_") {
+	got, err := new(Scope).UseSecrets(secrets, nil)
+	if got != nil || err == nil || !strings.Contains(err.Error(), "start with COFLUX_") {
 		t.Errorf("%v, %v", got, err)
 	}
 }
@@ -20,7 +21,8 @@ func TestSettingsCannotBeRequestedAsSecrets(t *testing.T) {
 func TestMissingSecretFailsExecution(t *testing.T) {
 	t.Parallel()
 	secrets := []wire.Secret{{Name: "A", Value: "v"}, {Name: "C", Missing: "the workspace has no secret C"}}
-	if got, err := new(Scope).UseSecrets(secrets, nil); got != nil || err == nil || !strings.Contains(err.Error(), "secret C") {
+	got, err := new(Scope).UseSecrets(secrets, nil)
+	if got != nil || err == nil || !strings.Contains(err.Error(), "secret C") {
 		t.Errorf("%v, %v", got, err)
 	}
 }

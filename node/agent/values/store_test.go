@@ -125,7 +125,8 @@ func TestInvalidReferences(t *testing.T) {
 	} {
 		in := pyexec.Inline([]byte(`{"type":"ref","index":0}`))
 		in.References = []json.RawMessage{json.RawMessage(c.ref)}
-		if _, err := v.ToState(t.Context(), &in); err == nil || !strings.Contains(err.Error(), c.want) || !strings.HasPrefix(err.Error(), "reference 0: ") {
+		_, err := v.ToState(t.Context(), &in)
+		if err == nil || !strings.Contains(err.Error(), c.want) || !strings.HasPrefix(err.Error(), "reference 0: ") {
 			t.Errorf("%.60s: %v", c.ref, err)
 		}
 	}
@@ -143,7 +144,8 @@ func TestInvalidReferences(t *testing.T) {
 
 func TestFragmentsKeepTheirOrderAndAGraphReplacesTheInlinePickle(t *testing.T) {
 	t.Parallel()
-	v, dir := Store{Blobs: dirBlobs(t.TempDir())}, t.TempDir()
+	v := Store{Blobs: dirBlobs(t.TempDir())}
+	dir := t.TempDir()
 	in := pyexec.Value{Type: "inline", Pickled: "gASILg=="}
 	const count = 3 * maxParallelFragments
 	for i := range count {

@@ -74,7 +74,8 @@ func (m *MemoryNode) Populate(workspace, word string) FieldValues {
 	m.Must(&auth.SetSecret{Workspace: w, Name: notify.DeskSecret, Sealed: m.Secrets.Seal(w, notify.DeskSecret, "smtp://localhost/?from=desk@example.com")})
 	execution := root.ExecutionID
 	step := m.Must(&calls.SubmitStep{Session: session, Parent: execution, Number: 1, Module: module, Target: word + "_task", Type: state.TypeTask, Arguments: []state.Value{stringValue("argument")}}).ExecutionID
-	m.Must(&once.ClaimOnce{Session: session, Execution: step, Key: blob.KeyOf([]byte("content of " + workspace))}) // the value of every field "key"
+	onceKey := blob.KeyOf([]byte("content of " + workspace)) // the value of every field "key"
+	m.Must(&once.ClaimOnce{Session: session, Execution: step, Key: onceKey})
 	m.Finish(session, step, state.Result{Type: state.ResultError, Error: &state.Error{Type: word, Message: word}})
 	m.Must(&pools.SyncPool{Workspace: w, Name: "gpu", Spec: machines.ParsePoolSpec(examplePool), Launcher: "L", LauncherName: word, Sequence: 1})
 	m.Must(&pools.SyncPool{Workspace: w, Name: "gpu", Spec: machines.ParsePoolSpec(examplePool), Launcher: "L", Sequence: 2, Listed: true, ListError: word, Release: true})

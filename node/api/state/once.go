@@ -102,7 +102,11 @@ func OnceSummary(s *base.Service, w http.ResponseWriter, r *http.Request, q *api
 	}
 	v := snap.View
 	now := max(v.Time(), time.Now().UnixMilli()) // log time stands still in an idle mesh
-	doc := &apitype.OnceSummary{Sample: []apitype.OnceKey{}, Before: min(now-q.OlderThanMS, v.Time()) + 1, LifetimeMS: once.OnceLifetime(v, q.WorkspaceID)}
+	doc := &apitype.OnceSummary{
+		Sample:     []apitype.OnceKey{},
+		Before:     min(now-q.OlderThanMS, v.Time()) + 1,
+		LifetimeMS: once.OnceLifetime(v, q.WorkspaceID),
+	}
 	doc.Templates = onceTemplates(v, q.WorkspaceID)
 	for k := range v.OnceKeys(q.WorkspaceID, q.Prefix, "") {
 		switch {
@@ -161,7 +165,8 @@ func ForgetOnceKeys(s *base.Service, w http.ResponseWriter, r *http.Request, req
 		}
 	}
 	for batch := range slices.Chunk(keys, forgetBatchSize) {
-		reply, err := s.DecideAsCaller(w, r, &once.ForgetOnceKeys{Workspace: req.WorkspaceID, Keys: batch, Before: before})
+		forget := &once.ForgetOnceKeys{Workspace: req.WorkspaceID, Keys: batch, Before: before}
+		reply, err := s.DecideAsCaller(w, r, forget)
 		if err != nil {
 			return nil, err
 		}

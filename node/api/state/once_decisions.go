@@ -55,7 +55,8 @@ func RecordOnce(s *base.Service, w http.ResponseWriter, r *http.Request, req *ap
 	if err := s.CheckWorkspace(ctx, r, req.WorkspaceID); err != nil {
 		return nil, err
 	}
-	q, names := &once.RecordOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID}, []string(nil)
+	q := &once.RecordOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID}
+	var names []string
 	for _, given := range req.Keys {
 		entry, err := recordedKey(ctx, s, given, req.Closed)
 		if err != nil {
@@ -78,7 +79,12 @@ func RecordOnce(s *base.Service, w http.ResponseWriter, r *http.Request, req *ap
 }
 
 // recordedKey validates a key, and stores its result.
-func recordedKey(ctx context.Context, s *base.Service, given apitype.RecordedOnceKey, closed bool) (once.RecordedKey, error) {
+func recordedKey(
+	ctx context.Context,
+	s *base.Service,
+	given apitype.RecordedOnceKey,
+	closed bool,
+) (once.RecordedKey, error) {
 	entry := once.RecordedKey{Key: given.Key}
 	if closed && given.Value != "" {
 		return entry, base.Invalid("keys", "invalid", fmt.Sprintf("the key %.250q has a value, but a closed key has no result", given.Key))

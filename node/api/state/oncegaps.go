@@ -92,7 +92,8 @@ func ReleaseOnceKeys(s *base.Service, w http.ResponseWriter, r *http.Request, re
 			record.About["keys"] = strings.Join(req.Keys, ", ")
 		}
 	}
-	if _, err := s.DecideAsCaller(w, r, &once.ReleaseOnceKeys{Workspace: req.WorkspaceID, Keys: req.Keys, All: req.All}); err != nil {
+	release := &once.ReleaseOnceKeys{Workspace: req.WorkspaceID, Keys: req.Keys, All: req.All}
+	if _, err := s.DecideAsCaller(w, r, release); err != nil {
 		return nil, err
 	}
 	return doc, s.WaitApplied(r.Context(), w)
