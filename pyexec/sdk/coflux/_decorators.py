@@ -5,9 +5,10 @@ from __future__ import annotations
 import os
 import sys
 
-from coflux import _context, _limits, _package, _schedules, _sharing
-from coflux._options import max_calls, milliseconds, secret_names, shared_calls
-from coflux._parameters import is_generator_function
+from coflux import _context, _package, _schedules
+from coflux._definitions._arguments import Arguments
+from coflux._definitions._parsers import ONCE_WINDOW as _ONCE_WINDOW
+from coflux._definitions._table import OPTIONS
 from coflux._target import Target
 
 TYPE_CHECKING = False
@@ -72,7 +73,8 @@ def _optional_parentheses(factory: Callable[O, Decorator]) -> Decorators[O]:
         for name in options:
             if name not in valid_options:
                 raise TypeError(_unknown_option_message(factory.__name__, name))
-            if problem := _misread_option(name, options[name]):
+            warn = OPTIONS[name].warn
+            if warn and (problem := warn(options[name])):
                 _warn_at_caller(f"@{factory.__name__}({name}={options[name]!r}) {problem}")
         decorate = _with_options(factory, factory.__name__, options)
         return decorate if fn is None else decorate(fn)
@@ -81,20 +83,6 @@ def _optional_parentheses(factory: Callable[O, Decorator]) -> Decorators[O]:
         setattr(decorator, attribute, getattr(factory, attribute))
     decorator.__wrapped__ = factory  # type: ignore[attr-defined]
     return decorator  # type: ignore[return-value]
-
-
-_FLAGS = ("durable", "recurrent", "restart", "same_node", "strict")
-_DURATIONS = ("deadline", "delay", "every", "late_after", "lease", "linger", "timeout")
-
-
-def _misread_option(name: str, value: object) -> str:
-    """Returns how an accepted value differs from what it seems to mean, or ""."""
-    is_negation = isinstance(value, str) and value.lower() in ("false", "no", "off", "0")
-    if name in _FLAGS and is_negation:
-        return "means True, like any string that is not empty. Pass True or False"
-    if name in _DURATIONS and value is True:
-        return 'means one second. Pass a duration such as "15m"'
-    return ""
 
 
 def _warn_at_caller(text: str) -> None:
@@ -114,37 +102,9 @@ def _with_options(factory: Callable[..., Decorator], kind: str, given: dict[str,
     return factory(**given)
 
 
-class _Default(str):
-    """A default that can be told from an equal argument."""
-
-
-_ONCE_WINDOW = _Default("23h")  # many providers forget an idempotency key after a day
-_CLEANUP = "5m"  # of a durable workflow
-
 _SAME_NODE_ERROR = (
     "same_node is only for tasks: a submitted workflow has no caller whose node it could share"
 )
-
-# The options of a workflow that define its schedules and its trigger.
-_START_OPTIONS = "schedule every timezone calendar free_day overlap catch_up jitter on".split()
-
-_MOVE_IT = "Move that part to a task without share_process"
-
-# The options that need a process for each call, with the reasons and advice.
-_UNSHAREABLE = {
-    "once": f"once=: a crash of another call would leave its outcome unknown. {_MOVE_IT}",
-    "restart": f"restart=False: a crash of another call would leave its outcome unknown. {_MOVE_IT}",
-    "durable": (
-        "durable= or strict=: a replay needs its own event loop. Set share_process on the tasks"
-        " that the workflow calls"
-    ),
-    "cleanup": "cleanup=, which needs its own process. Set share_process on the workflow's tasks",
-    "needs": f"needs=: its calls cannot each reserve memory or a GPU in one process. {_MOVE_IT}",
-    "limits": f"limits=, which apply to a whole process. {_MOVE_IT}, or use the node's --limit",
-    "lease": "lease=: a shared process has the shortest lease of its calls. Use retries= instead",
-    "linger": "linger=: the process outlives its calls anyway. Remove linger=",
-    "reuse_process": "reuse_process: a shared process is reused anyway. Remove reuse_process",
-}
 
 
 def _unknown_option_message(decorator: str, name: str) -> str:
@@ -392,8 +352,6 @@ def workflow(
         raise TypeError(f"a workflow's memo must be True or False, not {memo!r}")
     options["strict"] = once is not None or (durable if strict is None else strict)
     options["durable"] = durable or options["strict"]
-    for option in _START_OPTIONS:
-        del options[option]
     calendar_settings: dict[str, object] = {}
     if on is not None:
         from coflux import _triggers
@@ -402,7 +360,7 @@ def workflow(
             calendar_settings = _schedules.calendar_settings(timezone, calendar, free_day)
             if schedule is None and every is None:
                 timezone = calendar = free_day = None
-    parsed_schedule = _schedules.parse(
+    options["schedule"] = _schedules.parse(
         schedule,
         every,
         timezone=timezone,
@@ -412,7 +370,7 @@ def workflow(
         calendar=calendar,
         free_day=free_day,
     )
-    decorator = _decorator("workflow", None, options, parsed_schedule)
+    decorator = _decorator("workflow", None, options)
     return decorator if on is None else _triggers.with_trigger(on, decorator, calendar_settings)
 
 
@@ -461,118 +419,14 @@ def stub(
     return _with_options(lambda **given: _decorator(type, module, given), "stub", options)
 
 
-def _decorator(
-    kind: str,
-    module: str | None,
-    arguments: Mapping[str, Any],
-    schedule: dict[str, object] | list[dict[str, Any]] | None = None,
-) -> Decorator:
-    """Returns the decorator for the arguments of task, workflow or stub.
-
-    The options that are removed here become attributes of the Target. All others go to Options.
-    """
-    options = dict(arguments)
-    name = options.pop("name")
-    once = options.pop("once", None)
-    once_compare = options.pop("once_compare", None)
-    once_window = options.pop("once_window", None)
-    on_unknown = options.pop("on_unknown", None)
-    strict = options.pop("strict", False)
-    cleanup = options.pop("cleanup", None)
-    reuse = options.pop("reuse_process", False)
-    linger = options.pop("linger", None)
-    keep_limits = options.pop("keep_limits", None)
-    concurrency = options.pop("concurrency", None)
-    rate = options.pop("rate", None)
-    late_after = options.pop("late_after", None)
-    deadline = options.pop("deadline", None)
-    on_failure = options.pop("on_failure", None)
-    is_durable = bool(options.get("durable"))
-    if once is None and once_window is _ONCE_WINDOW:
-        once_window = None
-    if on_unknown is None:
-        on_unknown = "stop" if kind == "task" and once is not None else "raise"
-    if on_unknown not in ("raise", "stop"):
-        raise ValueError(f'on_unknown must be "raise" or "stop", not {on_unknown!r}')
-    if on_unknown == "stop" and once is None:
-        raise TypeError('on_unknown="stop" requires once=')
-    if keep_limits is not None and not isinstance(keep_limits, bool):
-        raise TypeError(f"keep_limits must be True or False, not {keep_limits!r}")
-    if keep_limits is not None and not concurrency:
-        raise TypeError('keep_limits applies to concurrency limits: add concurrency={"name": 1}')
-    if keep_limits is None and is_durable and _has_lock(concurrency):
-        keep_limits = True
-    if cleanup is True:
-        raise TypeError('cleanup must be a duration, such as "5m", not True')
-    cleanup_ms = milliseconds("cleanup", cleanup)
-    if cleanup_ms and reuse:
-        raise TypeError("a workflow with cleanup= needs its own process: remove reuse_process")
-    groups = _sharing.groups(options.pop("share", ()))
-    calls_per_process = max_calls(reuse)
-    process_limits = _limits.parse(options.pop("limits", None))
-    resources = _limits.resources(options.pop("needs", None))
-    if "memory" in resources:
-        process_limits.setdefault("memory", int(resources["memory"]))
-    variables = secret_names(options.pop("secrets", ()))
-    linger_seconds = None if linger is None else milliseconds("linger", linger) / 1000
-    if concurrent_calls := shared_calls(options.pop("share_process", 0)):
-        given = {
-            "once": once is not None,
-            "durable": is_durable,
-            "restart": not options.get("restart", True),
-            "cleanup": cleanup_ms,
-            "needs": resources,
-            "limits": process_limits,
-            "lease": options.get("lease"),
-            "linger": linger is not None,
-            "reuse_process": reuse,
-        }
-        if conflict := next((option for option, is_set in given.items() if is_set), None):
-            raise TypeError(f"share_process cannot be combined with {_UNSHAREABLE[conflict]}")
+def _decorator(kind: str, module: str | None, options: Mapping[str, Any]) -> Decorator:
+    """Returns the decorator for the options of task, workflow or stub."""
+    name = options["name"]
+    arguments = Arguments(kind, options)
 
     def decorate(fn: Any) -> Any:
-        target: Target[..., Any] = Target(fn, kind, name, module, options)
-        target.limits, target.linger, target.secrets = process_limits, linger_seconds, variables
-        target.needs, target.reuse, target.share, target.strict = (
-            resources,
-            calls_per_process,
-            groups,
-            bool(strict),
-        )
-        if keep_limits is not None:  # a new attribute would change the cache keys of sent code
-            target.keep_limits = keep_limits
-        if cleanup_ms:
-            target._allow_cleanup(cleanup_ms)
-        elif is_durable and cleanup is None and not reuse and not is_generator_function(fn):
-            target._allow_cleanup(milliseconds("cleanup", _CLEANUP))
-            target.has_default_cleanup = True
-        if on_unknown == "stop":
-            target.stops_callers = True
-        if concurrent_calls:
-            target._share_process(concurrent_calls)
-        if once is not None or once_compare is not None or once_window is not None:
-            from coflux import _once
-
-            if once_compare is not None:
-                target.once_compare = _once.check_compared(once_compare, once, target)
-            if once_window is not None:
-                target.once_window = _once.check_window(once_window, once, target)
-            target.once = _once.check(once, target)
-        if not isinstance(schedule, list):
-            target.schedule = schedule
-        elif not target.refusal:
-            _schedules.check_arguments(schedule, target.name, target.parameters)
-            target.schedules = schedule
-        target.watch = _schedules.alert_settings(late_after, deadline, on_failure, target.module)
-        target.shared = (
-            []
-            if target.refusal
-            else _limits.parse_named_limits(concurrency, rate, target.parameters, target.name)
-        )
+        target: Target[..., Any] = Target(fn, kind, name, module, arguments.call_options)
+        arguments.store(target)
         return target
 
     return decorate
-
-
-def _has_lock(concurrency: Any) -> bool:
-    return hasattr(concurrency, "values") and 1 in concurrency.values()

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from coflux import _context, _jobs
-from coflux._options import milliseconds, tags
+from coflux._definitions import _arguments
+from coflux._options import milliseconds
 
 if TYPE_CHECKING:
     from coflux._client._client import Client
@@ -34,7 +35,10 @@ class JobOptions:
         try:
             timeout = milliseconds("timeout", options.get("timeout", 1 if outbox else 5)) / 1000
             self.relay_every = milliseconds("relay_every", options.get("relay_every", 10)) / 1000
-            self.tags = {name: tags(t) for name, t in options.get("queue_tags", {}).items()}
+            self.tags: dict[str, dict[str, list[str]]] = {
+                queue: _arguments.parse("requires", tags)
+                for queue, tags in options.get("queue_tags", {}).items()
+            }
         except (TypeError, ValueError) as exc:
             raise self.error(str(exc)) from None
         if not timeout or self.relay_every < 1:

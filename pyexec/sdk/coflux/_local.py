@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from coflux import _continuation, _errors
+from coflux._definitions import _arguments
 from coflux._generic import T_co
 from coflux._handles import Execution, Handle
 from coflux._local_state import LocalStates
@@ -385,7 +386,8 @@ def warn_about_options(target: Any, is_submission: bool = False) -> None:
     requested = {*target.changed, *(("delay", "defer") if is_submission else ())}
     if not requested or context.call.get(None) is not None:
         return
-    enabled = {name for name, value in target.options.wire().items() if value is not False}
+    options = _arguments.encode(target.options)
+    enabled = {name for name, value in options.items() if value is not False}
     keys = {(target.module, target.name, name) for name in requested & enabled} - _reported_options
     if not keys:
         return

@@ -8,9 +8,8 @@ import sys
 from enum import Enum
 from string import Formatter
 
-from coflux import _context, _errors, _failures, _identity, _options
+from coflux import _context, _errors, _failures, _identity
 from coflux._channel import RequestFailed
-from coflux._parameters import is_generator_function
 
 TYPE_CHECKING = False
 
@@ -149,63 +148,6 @@ def forget_undone(key: str, generation: int | None = None) -> None:
         context.channel.wait(context.start("undo_once", params))
     except RequestFailed as refusal:
         raise _errors.OnceError(f"forget_undone() has failed: {refusal.message}") from None
-
-
-def check_compared(value: object, template: object, target: Target[..., Any]) -> tuple[str, ...]:
-    """Returns the once_compare option of a target, or raises an error if it is invalid."""
-    if template is None:
-        raise TypeError(f"{target.name}: once_compare= requires once=")
-    if isinstance(value, bool):
-        raise TypeError(f'once_compare must list parameters, as in ["cents"], not {value!r}')
-    names = _options.names(value)
-    for name in names:
-        if name not in target.parameters.kinds and not target.refusal:
-            raise ValueError(
-                f"once_compare has {name!r}, but the parameters of {target.name}() are:"
-                f" {', '.join(target.parameters.kinds) or 'none'}"
-            )
-    return names
-
-
-def check_window(value: object, template: object, target: Target[..., Any]) -> OnceWindow:
-    """Returns the once_window option of a target, or raises an error if it is invalid."""
-    if template is None:
-        raise TypeError(f"{target.name}: once_window= requires once=")
-    if isinstance(value, bool):
-        raise TypeError(f'once_window must be a duration, such as "23h", not {value!r}')
-    window = _options.milliseconds("once_window", value)
-    if not window:
-        raise ValueError(
-            f'once_window must be a positive duration, such as "23h", not {value!r}. For a receiver'
-            ' that never forgets a key, use a long one, such as "400d"'
-        )
-    return OnceWindow(window)
-
-
-def check(template: object, target: Target[..., Any]) -> str:
-    """Returns the option of a target, or raises an error if it is invalid."""
-    if not isinstance(template, str) or not template.strip():
-        raise TypeError(f'once must be a key such as "charge:{{order_id}}", not {template!r}')
-    if "recurrent" in target.options.flags or is_generator_function(target.fn):
-        raise TypeError(
-            f"{target.name}: a {target.kind} that is recurrent or has yield cannot have once=,"
-            " because its work continues after its result"
-        )
-    try:
-        fields = [field for _, field, _, _ in Formatter().parse(template) if field is not None]
-    except ValueError:
-        raise ValueError(
-            f"once: the braces in {template!r} are unbalanced. Put them around a parameter, as in"
-            ' "charge:{order_id}"'
-        ) from None
-    for field in fields:
-        parameter = field.partition(".")[0].partition("[")[0]
-        if parameter not in target.parameters.kinds and not target.refusal:
-            raise ValueError(
-                f"once: {template!r} has {{{field}}}, but the parameters of {target.name}() are:"
-                f" {', '.join(target.parameters.kinds) or 'none'}"
-            )
-    return template
 
 
 def template_problems(target: Target[..., Any]) -> list[str]:

@@ -1,4 +1,4 @@
-"""The options of a target, and their wire format (adapter protocol 1.1 and 4.1)."""
+"""The values of call options, and their wire format (adapter protocol 1.1 and 4.1)."""
 
 from __future__ import annotations
 
@@ -279,8 +279,8 @@ class Streams(_Frozen):
 class Options:
     """The normalized options of a target. Targets share them, so they are immutable.
 
-    A boolean option is an entry in flags and needs no code here. Each other option is parsed by a
-    method named _set_<option>.
+    _definitions/_table.py declares them. A new option needs an attribute here only if Python reads
+    it, and then on the class, because a new instance attribute would change the keys of sent code.
     """
 
     wait: list[int]
@@ -295,7 +295,7 @@ class Options:
     timeout_ms: int
     lease_ms: int
     priority: int | None
-    expires_ms = 0  # on the class, because a new attribute would change the keys of sent code
+    expires_ms = 0
     streams: Streams | None
 
     def __init__(self, parameters: tuple[str, ...]) -> None:
@@ -313,125 +313,6 @@ class Options:
         self.lease_ms = 0
         self.priority = None
         self.streams = None
-
-    def with_changes(self, **changes: object) -> Options:
-        """Returns a copy with these options, in the form that the decorators take."""
-        copy = Options(self._parameters)
-        vars(copy).update(vars(self))
-        for name, value in changes.items():
-            if name in _SETTERS:
-                _SETTERS[name](copy, value)
-            else:
-                copy.flags = copy.flags | {name} if value else copy.flags - {name}
-        return copy
-
-    def wire(self) -> dict[str, object]:
-        """Returns the enabled options in the format of submissions and manifests."""
-        out: dict[str, object] = {}
-        if self.wait:
-            out["wait_for"] = self.wait
-        if self.cache is not None:
-            out["cache"] = self.cache.wire(self._parameters)
-        if self.retries is not None:
-            out["retries"] = self.retries.wire()
-        if self.defer is not None:
-            out["defer"] = self.defer.wire(self._parameters)
-        if self.memo is not None:
-            out["memo"] = self.memo
-        if self.requires:
-            out["requires"] = self.requires
-        for name in sorted(self.flags):
-            out[name] = True
-        if not self.restart:
-            out["restart"] = False
-        if self.delay_ms:
-            out["delay"] = self.delay_ms
-        if self.timeout_ms:
-            out["timeout"] = self.timeout_ms
-        if self.lease_ms:
-            out["lease"] = self.lease_ms
-        if self.priority is not None:
-            out["priority"] = self.priority
-        if self.expires_ms:
-            out["expires"] = self.expires_ms
-        if self.streams is not None:
-            out["streams"] = self.streams.wire()
-        return out
-
-    def _set_wait(self, value: object) -> None:
-        if isinstance(value, bool):
-            self.wait = list(range(len(self._parameters))) if value else []
-        else:
-            self.wait = sorted(set(indexes("wait", value, self._parameters)))
-
-    def _set_cache(self, value: object) -> None:
-        if value is True:
-            self.cache = Cache()
-        elif isinstance(value, Cache):
-            self.cache = value
-        else:
-            self.cache = Cache(value) if milliseconds("cache", value) else None  # type: ignore[arg-type]
-
-    def _set_retries(self, value: object) -> None:
-        if isinstance(value, bool) or value is None:
-            value = Retries() if value else Retries(0)
-        elif isinstance(value, int):
-            value = Retries(value)
-        elif not isinstance(value, Retries):
-            raise TypeError(f"retries must be a number, a bool or Retries, not {value!r}")
-        if value._has_default_backoff():  # the options must keep it wherever they are unpickled
-            value = Retries(
-                value.limit, backoff=(*value.backoff,), exponential=True, when=value.when
-            )
-        self.retries = None if value.limit == 0 else value
-
-    def _set_defer(self, value: object) -> None:
-        if not isinstance(value, Defer) and not isinstance(value, bool) and value is not None:
-            raise TypeError(f"defer must be a bool or Defer, not {value!r}")
-        self.defer = value if isinstance(value, Defer) else Defer() if value else None
-
-    def _set_memo(self, value: object) -> None:
-        if value is None or isinstance(value, bool):
-            self.memo = value
-        else:
-            self.memo = indexes("memo", value, self._parameters)
-
-    def _set_requires(self, value: object) -> None:
-        self.requires = tags(value)
-
-    def _set_restart(self, value: object) -> None:
-        self.restart = bool(value)
-
-    def _set_delay(self, value: object) -> None:
-        self.delay_ms = milliseconds("delay", value)
-
-    def _set_timeout(self, value: object) -> None:
-        self.timeout_ms = milliseconds("timeout", value)
-
-    def _set_lease(self, value: object) -> None:
-        self.lease_ms = milliseconds("lease", value)
-
-    def _set_priority(self, value: object) -> None:
-        self.priority = None if value is None else priority(value)
-
-    def _set_expires(self, value: object) -> None:
-        if value is None:
-            return
-        if isinstance(value, bool) or not milliseconds("expires", value):
-            raise ValueError(f'expires must be a duration such as "10m", or None, not {value!r}')
-        self.expires_ms = milliseconds("expires", value)
-
-    def _set_streams(self, value: object) -> None:
-        if value is not None and not isinstance(value, Streams):
-            raise TypeError(f"streams must be Streams, not {value!r}")
-        self.streams = value
-
-
-_SETTERS: dict[str, Callable[[Options, object], None]] = {
-    name.removeprefix("_set_"): setter
-    for name, setter in vars(Options).items()
-    if name.startswith("_set_")
-}
 
 
 _UNITS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}

@@ -8,18 +8,12 @@ from __future__ import annotations
 import sys
 
 from coflux import _context, _registry
+from coflux._definitions import _arguments
+from coflux._definitions._definition import Definition
 from coflux._generic import C, Generic, P, T
 from coflux._handles import Execution, hide_frames
 from coflux._options import Options
-from coflux._parameters import (
-    STUB_PREFIX,
-    Parameters,
-    has_async_wrapper,
-    is_async,
-    is_async_generator,
-    is_generator_function,
-    unwrapped,
-)
+from coflux._parameters import STUB_PREFIX, is_async, unwrapped
 
 TYPE_CHECKING = False
 
@@ -31,7 +25,6 @@ if TYPE_CHECKING:
     from typing_extensions import Self
 
     from coflux._options import Cache, Defer, Duration, Names, Retries, Streams, Tags
-    from coflux._triggers import Source
 
     A = TypeVar("A", contravariant=True)
     B = TypeVar("B", contravariant=True)
@@ -63,7 +56,7 @@ class _Annotations(dict[str, object]):
         return self if target is None else getattr(target.fn, "__annotations__", {})
 
 
-class Target(Generic[P, T, C]):
+class Target(Definition, Generic[P, T, C]):
     """A task or workflow: the object that the decorators return.
 
     Call it like the function. In a run, the call becomes a step, and returns the step's result or
@@ -85,46 +78,9 @@ class Target(Generic[P, T, C]):
     * Secrets come from your shell's environment.
     """
 
-    __name__: str
-    __qualname__: str
-    name: str
-    module: str
     fn: Callable[P, T]
-    kind: str  # task | workflow
-    parameters: Parameters
-    options: Options
-    stub: bool  # declares a function that is defined elsewhere
-    limits: dict[str, int]  # resource limits of its processes
-    shared: list[tuple[str, dict[str, object]]]  # named concurrency and rate limits
-    needs: dict[str, int | float]  # the node resources that each execution reserves
-    secrets: tuple[str, ...]  # names of the secrets set in its executions' environment
-    schedule: dict[str, object] | None
-    schedules: list[dict[str, Any]] | None = None  # set instead of schedule, for a list
-    on: Source | None  # its trigger
-    watch: dict[str, object] | None  # alerting options
-    share: list[str]  # the groups that may start it at the desk
-    strict: bool  # a durable run fails if its replay diverges
-    keep_limits: bool | None = None  # whether it keeps its concurrency limits through long waits
-    once = ""  # the template of the key that its effect has
-    once_compare: tuple[str, ...] | None = None  # the parameters that calls with one key share
-    once_window = 0  # how long it may send its idempotency key again, in milliseconds
-    stops_callers = False  # on_unknown="stop"
-    # The class has the values for stored pickles that lack these two attributes.
-    has_old_defaults = True  # see _legacy/defaults.py
-    has_free_retries = False  # RetryAfter uses none of its retries
-    has_default_cleanup = False  # it may have nothing to clean up
-    cleanup_ms = 0  # how long it may clean up after a cancellation or a timeout
-    reuse: int  # max calls per process; 0 disables reuse
-    shared_calls = 0  # max concurrent calls per process; 0 gives each its own
-    process_group = ""  # targets with the same group reuse each other's processes
-    # The format of its arguments, the function of its Celery or Django task, and the number of
-    # arguments that the framework passes first.
-    wrapped_task: tuple[str, Callable[..., Any], int] | None = None
-    _manifest_fields: dict[str, object] | None = None  # what an integration adds to the manifest
-    linger: float | None  # seconds that threads may run after the result; None is the node default
     original: Target[P, T] | None  # set on copies made by with_...
     changed: tuple[str, ...]  # the options that with_... has set
-    refusal: str  # why it cannot run in its own process, with advice; "" if it can
     defined_in_run = False  # it was defined by a running task or workflow
 
     if not TYPE_CHECKING:
@@ -138,63 +94,20 @@ class Target(Generic[P, T, C]):
         module: str | None,
         options: dict[str, Any],
     ) -> None:
-        if not callable(fn) and not isinstance(fn, classmethod):
-            raise TypeError(f"only functions can be tasks and workflows, not {type(fn).__name__}")
-        # Like functools.update_wrapper, whose import would cost every process a millisecond.
-        vars(self).update(getattr(fn, "__dict__", {}))
-        for attribute in ("__module__", "__name__", "__qualname__", "__doc__"):
-            setattr(self, attribute, getattr(fn, attribute, None))
-        self.__wrapped__ = fn
-        self.fn = fn
-        self.kind = kind
-        self.name = name or self.__name__ or type(fn).__name__
-        self.refusal = _unsupported_reason(fn, kind, self.name)
-        self.parameters = Parameters(_any_signature if self.refusal else fn)
+        self._wrap(fn, kind, name)
         self.stub = module is not None
         self.module, importable = (module, False) if module else _registry.defining_module(fn)
         self.original = None
         self.changed = ()
-        self.limits, self.shared, self.needs = {}, [], {}
-        self.secrets = ()
-        self.schedule = None
-        self.on = None
-        self.watch = None
-        self.share = []
-        self.linger = None
-        self.reuse = 0
-        self.strict = False
-        self.has_old_defaults = False
-        self.has_free_retries = True
-        self.options = Options(tuple(self.parameters.kinds)).with_changes(
-            **({} if self.refusal else options)
-        )
-        self.options = self._complete_cache(self.options)
-        if "recurrent" in self.options.flags and is_generator_function(fn):
-            raise TypeError(
-                f"{self.name}: a {kind} with yield cannot be recurrent, as its result is a stream"
-                " and never None. Call suspend() at the end of the function"
-            )
+        self._clear_options()
+        defaults = Options(tuple(self.parameters.kinds))
+        given = _arguments.change(defaults, {} if self.refusal else options)
+        self.options = self._complete_cache(given)
+        self._check_recurrence()
         if importable:
             _registry.define(self)
         elif _context.active():
             self.defined_in_run = True
-
-    def _allow_cleanup(self, timeout_ms: int) -> None:
-        if is_generator_function(self.fn):
-            raise TypeError(
-                f"{self.name}: a workflow with yield cannot have cleanup=, because it finishes as"
-                " soon as its stream is open. Write the stream in a task"
-            )
-        self.cleanup_ms = timeout_ms
-
-    def _share_process(self, calls: int) -> None:
-        if not (is_async(self.fn) or has_async_wrapper(self.fn) or is_async_generator(self.fn)):
-            raise TypeError(
-                f"{self.name}: share_process needs an `async def` function. For a"
-                " synchronous one, call it with `await asyncio.to_thread(...)` from an async"
-                f" {self.kind}, or use reuse_process=True"
-            )
-        self.shared_calls = calls
 
     @property
     def definition(self) -> dict[str, object]:
@@ -209,25 +122,10 @@ class Target(Generic[P, T, C]):
         is_sent: the call carries its code, whose digest is already part of a cache key. A second
             hash would differ between the client and the nodes.
         """
-        options = self.options.wire()
+        options = _arguments.encode(self.options)
         cache = self.options.cache
         if cache is not None and cache.code and (self.stub or not is_sent):
-            if self.stub:
-                raise ValueError(
-                    f"{self.name}: a stub does not have the code that Cache(code=True) hashes. Use"
-                    f" version=, or import the {self.kind} itself"
-                )
-            from coflux._code import _hash, _import_reads
-
-            # The function of a Django task's workflow belongs to this package.
-            is_current = not self.has_old_defaults
-            fn = self.wrapped_task[1] if self.wrapped_task and is_current else self.fn
-            context = _context.entered()
-            secrets = _import_reads.secret_names(context and context.job.secrets)
-            options["cache"] = {
-                **cache.wire(tuple(self.parameters.kinds)),
-                "version": (cache.version or "") + _hash.cache_version(fn, secrets),
-            }
+            options["cache"] = _arguments.cache_with_code(self)
         return options
 
     def _complete_cache(self, options: Options) -> Options:
@@ -236,7 +134,7 @@ class Target(Generic[P, T, C]):
         if cache is None or cache.code is not None or self.stub:
             return options
         is_shared = bool(cache.namespace)  # with other code
-        return options.with_changes(cache=cache._with_code(not is_shared))
+        return _arguments.change(options, {"cache": cache._with_code(not is_shared)})
 
     def _unpack(self, packed: Sequence[Any]) -> tuple[Sequence[Any], dict[str, Any]]:
         """Returns the args and kwargs with which a packed call runs the function."""
@@ -845,7 +743,7 @@ class Target(Generic[P, T, C]):
         return self._with(**changes)
 
     def _with(self, **changes: object) -> Self:
-        options = self._complete_cache(self.options.with_changes(**changes))
+        options = self._complete_cache(_arguments.change(self.options, changes))
         return _changed(self.original or self, options, (*self.changed, *changes))  # type: ignore[return-value]
 
     def problem(self) -> str:
@@ -897,28 +795,6 @@ def _imported(module: str, name: str) -> Target[..., Any]:
     return _registry._importable[module, name]
 
 
-def _unsupported_reason(fn: Any, kind: str, name: str) -> str:
-    inner = fn
-    while inner is not None:
-        if isinstance(inner, Target):
-            return (
-                f"it is already a {inner.kind}. Remove one of the decorators @{kind} and"
-                f" @{inner.kind}"
-            )
-        inner = getattr(inner, "__wrapped__", None)
-    if isinstance(fn, classmethod):
-        return "it is a class method. Write a function outside of the class"
-    if isinstance(fn, type):
-        return "it is a class. Write a function that creates the object and returns it"
-    if name == "<lambda>" or not hasattr(fn, "__name__") and name == type(fn).__name__:
-        return f'it has no name. Give it one with @{kind}(name="...")'
-    try:
-        Parameters(fn)
-    except ValueError:
-        return "its signature cannot be determined. Write a function that calls it"
-    return ""
-
-
 def _is_awaited(frame: FrameType) -> bool:
     """Reports whether the call site of an async target expects a coroutine instead of the value."""
     if "asyncio" not in sys.modules:
@@ -933,7 +809,3 @@ def _is_awaited(frame: FrameType) -> bool:
         or local is None
         or not _async_calls.is_sync_caller(frame, local.call.__code__)
     )
-
-
-def _any_signature(*args: object, **kwargs: object) -> None:
-    pass

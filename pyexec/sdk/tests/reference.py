@@ -109,7 +109,7 @@ DOCSTRING_ONLY = (
     "coflux_mesh",
 )
 # Private base classes, whose methods are listed with those of their subclass.
-MIXINS = {"ScheduleMethods": "_client._schedules"}
+MIXINS = {"ScheduleMethods": "_client._schedules", "Definition": "_definitions._definition"}
 # Classes that users do not instantiate, so their constructors are not shown.
 NO_CONSTRUCTOR = (
     "Target",

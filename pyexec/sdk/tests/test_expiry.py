@@ -11,7 +11,7 @@ class ExpiryTest(unittest.TestCase):
         def flow():
             pass
 
-        self.assertEqual(coflux.workflow(expires="3s")(flow).options.wire(), {"expires": 3000})
+        self.assertEqual(coflux.workflow(expires="3s")(flow).wire(), {"expires": 3000})
         for value in (0, True):
             with self.assertRaisesRegex(ValueError, "expires must be a duration"):
                 coflux.workflow(expires=value)(flow)

@@ -1,8 +1,12 @@
 import datetime
 import inspect
+import re
 import unittest
 
 import coflux as cf
+from coflux._definitions._arguments import encode
+from coflux._definitions._rows import CallOption
+from coflux._definitions._table import OPTIONS
 
 BACKOFF = {"backoff_min_ms": 5000, "backoff_max_ms": 600_000, "exponential": True}
 
@@ -12,7 +16,37 @@ def wire(**options):
     def target(a, b, c):
         pass
 
-    return target.options.wire()
+    return encode(target.options)
+
+
+class TableTest(unittest.TestCase):
+    def test_signatures_and_docstrings_match_the_table(self):
+        declared = set()
+        for decorator in (cf.task, cf.workflow, cf.stub):
+            parameters = dict(inspect.signature(decorator).parameters)
+            documented = re.findall(r"^(\w+): ", inspect.getdoc(decorator), re.MULTILINE)
+            self.assertCountEqual(documented, parameters, f"the docstring of {decorator.__name__}")
+            for name in parameters.keys() - {"module", "type"}:
+                declared.add(name)
+                with self.subTest(decorator=decorator.__name__, option=name):
+                    self.assertIn(name, list(OPTIONS), "add a row to _definitions/_table.py")
+                    self.assertIs(parameters[name].default, OPTIONS[name].default)
+        self.assertEqual(declared, set(OPTIONS))
+
+    def test_rows_refer_to_options(self):
+        for option in OPTIONS.values():
+            self.assertLessEqual({*option.requires, *option.conflicts}, set(OPTIONS), option.name)
+
+    def test_with_methods_take_the_types_of_task(self):
+        types = inspect.signature(cf.task).parameters
+        for method in [name for name in vars(cf.Target) if name.startswith("with_")]:
+            name = method.removeprefix("with_")
+            parameter = inspect.signature(getattr(cf.Target, method)).parameters[name]
+            self.assertIsInstance(OPTIONS[name], CallOption)
+            self.assertEqual(
+                parameter.annotation.removesuffix(" | None"),
+                types[name].annotation.removesuffix(" | None"),
+            )
 
 
 class OptionsTest(unittest.TestCase):
@@ -136,9 +170,9 @@ class OptionsTest(unittest.TestCase):
                     seen.add(name)
                     with self.subTest(decorator=decorator.__name__, option=name):
                         self.assertEqual(
-                            decorator(**{name: True})(target).options.wire(), {name: True}
+                            encode(decorator(**{name: True})(target).options), {name: True}
                         )
-                        self.assertEqual(decorator(**{name: False})(target).options.wire(), {})
+                        self.assertEqual(encode(decorator(**{name: False})(target).options), {})
         self.assertLessEqual({"recurrent", "durable"}, seen)
         with self.assertRaises(TypeError):
             cf.task(durable=True)
@@ -165,7 +199,7 @@ class OptionsTest(unittest.TestCase):
                 deadline=time,
             )(target)
             return (
-                declared.options.wire(),
+                encode(declared.options),
                 declared.linger,
                 declared.limits,
                 declared.schedule,
@@ -299,9 +333,9 @@ class OptionsTest(unittest.TestCase):
             .with_streams(cf.Streams())
         )
         self.assertRaises(TypeError, target.with_streams, None)
-        self.assertEqual(target.options.wire(), {"retries": {"limit": 1, **BACKOFF}})
+        self.assertEqual(encode(target.options), {"retries": {"limit": 1, **BACKOFF}})
         self.assertEqual(
-            changed.options.wire(),
+            encode(changed.options),
             {
                 "cache": {"params": True, "max_age_ms": 5000},
                 "retries": {"limit": 7},

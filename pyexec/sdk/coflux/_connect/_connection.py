@@ -11,7 +11,7 @@ from coflux import _context, _plain_calls
 from coflux._client._client import Client
 from coflux._code import _import_hooks
 from coflux._connect import _link
-from coflux._options import Options
+from coflux._definitions import _arguments
 
 if TYPE_CHECKING:
     from coflux._options import Tags
@@ -53,7 +53,7 @@ def connect(
         _plain_calls.register_joblib_on_import()
         return Connection(None)
     client = mesh if isinstance(mesh, Client) else Client(mesh)
-    tags = Options(()).with_changes(requires=requires).requires
+    tags = _arguments.parse("requires", requires)
     link = _link.Link(client, deployment, progress, tags)
     connection = Connection(link)
     if not _joblib_hook_installed:  # joblib is slow to import, and most programs do not need it

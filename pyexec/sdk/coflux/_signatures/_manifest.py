@@ -8,6 +8,7 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from coflux import _limits
+from coflux._definitions._table import MANIFEST_FIELDS
 from coflux._signatures import _binding, _placeholders, _schemas, _secret_types
 
 if TYPE_CHECKING:
@@ -27,18 +28,7 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
         del options["memo"]
     description.update(options)
     description.update(declaration(target))
-    if target.schedule:
-        description["schedule"] = target.schedule
-    if target.schedules:
-        description["schedules"] = target.schedules
-    if target.on is not None:
-        description["trigger"] = target.on.wire(target)
-    if target.watch:
-        description["watch"] = target.watch
-    if target.share:
-        description["share"] = target.share
-    if target.once:
-        description["once"] = target.once
+    description.update(_fields(target, is_declared=False))
     if target.wrapped_task:
         description["task_signature"] = _task_signature(*target.wrapped_task)
     description.update(target._manifest_fields or {})
@@ -50,25 +40,24 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
 
 def declaration(target: Target[..., Any]) -> dict[str, Any]:
     """Returns the options that a node needs before it can start a call of the target."""
-    declared: dict[str, Any] = {}
-    if target.limits:
-        declared["limits"] = target.limits
-    if target.shared:
+    return _fields(target, is_declared=True)
+
+
+def _fields(target: Target[..., Any], is_declared: bool) -> dict[str, Any]:
+    fields = {
+        field.key: getattr(target, field.attribute, None)
+        for field in MANIFEST_FIELDS
+        if field.is_declared == is_declared
+    }
+    fields = {key: value for key, value in fields.items() if value}
+    if "concurrency" in fields:
         parameters = _parameters(target)
-        declared["concurrency"] = [
+        fields["concurrency"] = [
             _shared_limit(name, bound, parameters) for name, bound in target.shared
         ]
-    if target.needs:
-        declared["needs"] = target.needs
-    if target.reuse:
-        declared["reuse_process"] = target.reuse
-    if target.process_group:
-        declared["process_group"] = target.process_group
-    if target.shared_calls:
-        declared["share_process"] = target.shared_calls
-    if target.secrets:
-        declared["secrets"] = target.secrets
-    return declared
+    if "trigger" in fields:
+        fields["trigger"] = fields["trigger"].wire(target)
+    return fields
 
 
 def _shared_limit(

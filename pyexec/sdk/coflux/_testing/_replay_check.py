@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 
 from coflux import _prompt
+from coflux._definitions import _arguments
 from coflux._durable import _history, _stack
 from coflux._serialization import _codec
 from coflux._target import Target
@@ -165,7 +166,7 @@ class Attempt:
             yield item
 
     def _item_key(self, target: Target[..., Any], item: tuple[Any, ...]) -> object:
-        options = target.options.wire()
+        options = _arguments.encode(target.options)
         cache: Any = options.get("cache") or {}
         if isinstance(options.get("memo"), list) or isinstance(cache.get("params"), list):
             return None  # the node matches such calls by only some of their arguments

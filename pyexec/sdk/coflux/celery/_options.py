@@ -10,8 +10,8 @@ from typing import Any
 from celery.exceptions import ImproperlyConfigured
 
 from coflux import _job_options
+from coflux._definitions import _arguments
 from coflux._jobs import Job
-from coflux._options import milliseconds
 from coflux.celery import _messages
 
 NAMES = (*_job_options.NAMES, "priorities", "lease", "queue_concurrency", "beat", "force_fork")
@@ -36,7 +36,7 @@ class Options(_job_options.JobOptions):
         if scheme == "coflux" and host.strip("/"):
             raise self.error('broker_url is not used: name the nodes in the option "address"')
         try:
-            self.lease = milliseconds("lease", options.get("lease", 0)) / 1000
+            self.lease = _arguments.parse("lease", options.get("lease", 0)) / 1000
         except (TypeError, ValueError) as exc:
             raise self.error(str(exc)) from None
         self.concurrency: Mapping[str, int] = options.get("queue_concurrency") or {}

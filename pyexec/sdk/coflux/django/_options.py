@@ -6,21 +6,11 @@ from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
 from coflux._decorators import workflow
+from coflux._definitions._table import OPTIONS
 
 F = TypeVar("F", bound=Callable[..., Any])
 
 _ATTRIBUTE = "_coflux_options"
-
-_UNSUPPORTED = {
-    "name": "it is named after its function",
-    "priority": "use @task(priority=...) of django.tasks",
-    "delay": "use task.using(run_after=...)",
-    "on": "write a @workflow with this trigger, which enqueues the task",
-    "recurrent": "use every= or schedule=",
-    "share": "write a @workflow for the form, which enqueues the task",
-    "streams": "its result must be JSON",
-    "wait": "its arguments must be JSON",
-}
 
 
 def options(**options: Any) -> Callable[[F], F]:
@@ -46,8 +36,8 @@ def declared(function: Callable[..., Any]) -> dict[str, Any]:
 def check(options: Mapping[str, Any]) -> None:
     """Raises TypeError or ValueError if a Django task cannot have these options."""
     for name in options:
-        if name in _UNSUPPORTED:
-            raise TypeError(f"a Django task cannot have {name}=: {_UNSUPPORTED[name]}")
+        if name in OPTIONS and OPTIONS[name].django_refusal:
+            raise TypeError(f"a Django task cannot have {name}=: {OPTIONS[name].django_refusal}")
     if getattr(options.get("cache"), "code", False):
         raise TypeError("a Django task cannot have Cache(code=True): use Cache(version=...)")
     workflow(**options)

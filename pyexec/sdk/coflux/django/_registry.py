@@ -18,18 +18,15 @@ from coflux import _jobs, _package, _registry, _target
 from coflux._current import current
 from coflux._decorators import task as coflux_task
 from coflux._decorators import workflow
+from coflux._definitions._table import OPTIONS
 from coflux._options import Cache, Defer, tags
 from coflux.django import _calls, _options
 from coflux.django._config import Config
 from coflux.django._runner import Runner
 
-# The first three make a task durable, so it gets a clean-up, which needs its own process. The others
-# apply to a whole process.
-_PROCESS_OPTIONS = "durable strict once cleanup limits needs linger share_process".split()
-
 
 def _reuses_process_by_default(runner: Runner, options: dict[str, Any]) -> bool:
-    if any(map(options.get, _PROCESS_OPTIONS)):
+    if any(options.get(name) for name, option in OPTIONS.items() if option.needs_own_process):
         return False
     if _package.OLD_DEFAULTS not in os.environ:
         return True
