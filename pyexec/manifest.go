@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
 
@@ -57,40 +58,40 @@ type Module struct {
 
 // Target is a task or workflow that a module defines, with its options.
 type Target struct {
-	Module       string              `json:"module"`
-	Name         string              `json:"name"`
-	Type         string              `json:"type"` // task | workflow
-	Parameters   []Parameter         `json:"parameters"`
-	Signature    string              `json:"signature,omitempty"` // a state.Signature
-	WaitFor      []int               `json:"wait_for,omitempty"`
-	Cache        *Cache              `json:"cache,omitempty"`
-	Retries      *Retries            `json:"retries,omitempty"`
-	Defer        *Defer              `json:"defer,omitempty"`
-	Delay        Millis              `json:"delay,omitempty"`
-	Memo         json.RawMessage     `json:"memo,omitempty"`
-	Requires     map[string][]string `json:"requires,omitempty"`
-	Limits       *confine.Limits     `json:"limits,omitempty"` // nil if the target sets none
-	Recurrent    bool                `json:"recurrent,omitempty"`
-	Timeout      Millis              `json:"timeout,omitempty"`
-	Durable      bool                `json:"durable,omitempty"` // our extension, like Lease; not in Coflux 0.11
-	Lease        Millis              `json:"lease,omitempty"`
-	Priority     *int                `json:"priority,omitempty"`
-	Expires      Millis              `json:"expires,omitempty"`
-	Reuse        int                 `json:"reuse_process,omitempty"` // max consecutive calls in one process
-	ProcessGroup string              `json:"process_group,omitempty"` // targets with the same group reuse each other's processes
-	SharedCalls  int                 `json:"share_process,omitempty"` // max concurrent calls in one process
-	Secrets      []string            `json:"secrets,omitempty"`       // names of the environment variables that its executions get
-	Concurrency  []SharedLimit       `json:"concurrency,omitempty"`
-	Needs        map[string]float64  `json:"needs,omitempty"`    // resource requests: node resources reserved for each execution
-	Warnings     []string            `json:"warnings,omitempty"` // those of Module.Warnings that affect this target
-	Once         string              `json:"once,omitempty"`     // the template of its once= key
-	IsStub       bool                `json:"is_stub,omitempty"`
-	Instruction  string              `json:"instruction,omitempty"`
-	Share        []string            `json:"share,omitempty"`    // the groups that may start it from the desk
-	Schedule     json.RawMessage     `json:"schedule,omitempty"` // parsed by node/api
-	Schedules    []json.RawMessage   `json:"schedules,omitempty"`
-	Watch        json.RawMessage     `json:"watch,omitempty"`   // parsed by node/api
-	Trigger      json.RawMessage     `json:"trigger,omitempty"` // parsed by node/api
+	Module     string              `json:"module"`
+	Name       string              `json:"name"`
+	Type       string              `json:"type"` // task | workflow
+	Parameters []Parameter         `json:"parameters"`
+	Signature  string              `json:"signature,omitempty"` // a state.Signature
+	WaitFor    []int               `json:"wait_for,omitempty"`
+	Cache      *Cache              `json:"cache,omitempty"`
+	Retries    *Retries            `json:"retries,omitempty"`
+	Defer      *Defer              `json:"defer,omitempty"`
+	Delay      Millis              `json:"delay,omitempty"`
+	Memo       json.RawMessage     `json:"memo,omitempty"`
+	Requires   map[string][]string `json:"requires,omitempty"`
+	Limits     *confine.Limits     `json:"limits,omitempty"` // nil if the target sets none
+	Recurrent  bool                `json:"recurrent,omitempty"`
+	Timeout    Millis              `json:"timeout,omitempty"`
+	Durable    bool                `json:"durable,omitempty"` // our extension, like Lease; not in Coflux 0.11
+	Lease      Millis              `json:"lease,omitempty"`
+	Priority   *int                `json:"priority,omitempty"`
+	apitype.CommonOptions
+	Reuse        int                `json:"reuse_process,omitempty"` // max consecutive calls in one process
+	ProcessGroup string             `json:"process_group,omitempty"` // targets with the same group reuse each other's processes
+	SharedCalls  int                `json:"share_process,omitempty"` // max concurrent calls in one process
+	Secrets      []string           `json:"secrets,omitempty"`       // names of the environment variables that its executions get
+	Concurrency  []SharedLimit      `json:"concurrency,omitempty"`
+	Needs        map[string]float64 `json:"needs,omitempty"`    // resource requests: node resources reserved for each execution
+	Warnings     []string           `json:"warnings,omitempty"` // those of Module.Warnings that affect this target
+	Once         string             `json:"once,omitempty"`     // the template of its once= key
+	IsStub       bool               `json:"is_stub,omitempty"`
+	Instruction  string             `json:"instruction,omitempty"`
+	Share        []string           `json:"share,omitempty"`    // the groups that may start it from the desk
+	Schedule     json.RawMessage    `json:"schedule,omitempty"` // parsed by node/api
+	Schedules    []json.RawMessage  `json:"schedules,omitempty"`
+	Watch        json.RawMessage    `json:"watch,omitempty"`   // parsed by node/api
+	Trigger      json.RawMessage    `json:"trigger,omitempty"` // parsed by node/api
 
 	TaskSignature json.RawMessage `json:"task_signature,omitempty"` // parsed by the scheduler
 	CeleryQueue   string          `json:"celery_queue,omitempty"`

@@ -103,8 +103,7 @@ type Step struct {
 	// Map identifies the map whose later items the call has, in a durable run. It is NoMap for any other
 	// call there, and "" if that is unknown. It is written under the same condition as Signature.
 	Map string `codec:"~~~~t,omitempty"`
-	// Expires is as in Options.
-	Expires int64 `codec:"~~~~x,omitempty"`
+	StepOptions
 }
 
 // NoMap is the Step.Map of a call that is not for the later items of a map.

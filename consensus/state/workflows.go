@@ -80,8 +80,7 @@ type Options struct {
 	// Priority is the priority of its runs, from 0 to MaxPriority; nil = NormalPriority. Runs
 	// called by other runs inherit their caller's priority.
 	Priority *int `json:"-" codec:",omitempty"`
-	// Expires is how soon after it is due a run must start, in milliseconds; 0 = no limit.
-	Expires int64 `json:"expires" codec:",omitempty"`
+	CommonOptions
 }
 
 // Params selects arguments of a call: all of them, or those at Indexes, in that order.

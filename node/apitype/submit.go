@@ -47,7 +47,7 @@ type RunOptions struct {
 	Requires  map[string]TagValues `json:"requires,omitempty"`  // tags that the node must provide
 	Lease     int64                `json:"lease,omitempty"`     // how long the run may continue while its node is out of contact, ms; 0 = the mesh's setting
 	Priority  *int                 `json:"priority,omitempty"`  // 0 to 9; default 5. Runs with a higher priority start first, along with everything that they call
-	Expires   int64                `json:"expires,omitempty"`   // cancel a run that has not started this many ms after it was due
+	CommonOptions
 }
 
 // CacheOptions is a [Cache] in a request.

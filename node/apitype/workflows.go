@@ -18,27 +18,27 @@ type Parameter struct {
 
 // Definition is a workflow as its module declares it, and as it is registered.
 type Definition struct {
-	Parameters  []Parameter         `json:"parameters"`
-	WaitFor     []int               `json:"waitFor"`
-	Cache       *Cache              `json:"cache"`
-	Defer       *Defer              `json:"defer"`
-	Delay       int64               `json:"delay"`
-	Retries     *Retries            `json:"retries"`
-	Requires    map[string][]string `json:"requires"`
-	Recurrent   bool                `json:"recurrent"`
-	Timeout     int64               `json:"timeout"`
-	Memo        bool                `json:"memo"`
-	Durable     bool                `json:"durable,omitempty"`
-	Lease       int64               `json:"lease,omitempty"`
-	Priority    *int                `json:"priority,omitempty"`
-	Expires     int64               `json:"expires,omitempty"` // cancel a run that has not started this many ms after it was due
-	Instruction *string             `json:"instruction"`       // the workflow's docstring
-	Limits      *Limits             `json:"limits,omitempty"`
-	Share       []string            `json:"share,omitempty"`     // the groups that may start the workflow at the desk
-	Schedule    json.RawMessage     `json:"schedule,omitempty"`  // when the workflow starts automatically: the fields of a schedule
-	Schedules   []json.RawMessage   `json:"schedules,omitempty"` // several schedules, each with an optional name, and arguments as an object of JSON values
-	Watch       json.RawMessage     `json:"watch,omitempty"`     // the alert settings: lateAfter, deadline, onFailure
-	Trigger     json.RawMessage     `json:"trigger,omitempty"`   // which events start the workflow automatically: the fields of a Source
+	Parameters []Parameter         `json:"parameters"`
+	WaitFor    []int               `json:"waitFor"`
+	Cache      *Cache              `json:"cache"`
+	Defer      *Defer              `json:"defer"`
+	Delay      int64               `json:"delay"`
+	Retries    *Retries            `json:"retries"`
+	Requires   map[string][]string `json:"requires"`
+	Recurrent  bool                `json:"recurrent"`
+	Timeout    int64               `json:"timeout"`
+	Memo       bool                `json:"memo"`
+	Durable    bool                `json:"durable,omitempty"`
+	Lease      int64               `json:"lease,omitempty"`
+	Priority   *int                `json:"priority,omitempty"`
+	CommonOptions
+	Instruction *string           `json:"instruction"` // the workflow's docstring
+	Limits      *Limits           `json:"limits,omitempty"`
+	Share       []string          `json:"share,omitempty"`     // the groups that may start the workflow at the desk
+	Schedule    json.RawMessage   `json:"schedule,omitempty"`  // when the workflow starts automatically: the fields of a schedule
+	Schedules   []json.RawMessage `json:"schedules,omitempty"` // several schedules, each with an optional name, and arguments as an object of JSON values
+	Watch       json.RawMessage   `json:"watch,omitempty"`     // the alert settings: lateAfter, deadline, onFailure
+	Trigger     json.RawMessage   `json:"trigger,omitempty"`   // which events start the workflow automatically: the fields of a Source
 	// QueuedRuns is "latest" if its runs take the current code and variables until they start.
 	QueuedRuns string `json:"queuedRuns,omitempty"`
 	// Edition is set if its project has that setting, which only nodes of version 0.6.0 need.
@@ -108,8 +108,8 @@ type Configuration struct {
 	Durable   bool                `json:"durable,omitempty"`
 	Lease     int64               `json:"lease,omitempty"`
 	Priority  *int                `json:"priority,omitempty"` // priority of its runs
-	Expires   int64               `json:"expires,omitempty"`  // cancel a run that has not started this many ms after it was due
-	Limits    *Limits             `json:"limits,omitempty"`
+	CommonOptions
+	Limits *Limits `json:"limits,omitempty"`
 }
 
 // RunBrief is the summary of a run in its workflow's document.

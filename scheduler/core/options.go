@@ -19,15 +19,19 @@ func (d *Decision) Options(workspace, module, target string, request state.Optio
 	}
 	merged := registered.Options
 	from, to := reflect.ValueOf(request), reflect.ValueOf(&merged).Elem()
-	for i := range from.NumField() {
-		if !from.Field(i).IsZero() || slices.Contains(explicit, from.Type().Field(i).Name) {
-			to.Field(i).Set(from.Field(i))
+	for _, f := range optionFields {
+		if value := from.FieldByIndex(f.Index); !value.IsZero() || slices.Contains(explicit, f.Name) {
+			to.FieldByIndex(f.Index).Set(value)
 		}
 	}
 	return merged
 }
 
-var optionFields = reflect.VisibleFields(reflect.TypeFor[state.Options]())
+// optionFields are the fields of state.Options, with those of an embedded struct in its place.
+var optionFields = slices.DeleteFunc(
+	reflect.VisibleFields(reflect.TypeFor[state.Options]()),
+	func(f reflect.StructField) bool { return f.Anonymous },
+)
 
 // ExplicitOptions returns the names of the options among the fields of a request, for the Given
 // field of SubmitRun and SubmitStep. Clients spell the names in camel case, Python in snake case.
@@ -54,7 +58,8 @@ func SetOptions(s *state.Step, o state.Options) (err error) {
 	if s.Lease = o.Lease; s.Lease < 0 || s.Lease > MaxLease {
 		return Refuse(CodeBadRequest, "the lease is %d ms: use at most one year, or 0 for the mesh default", s.Lease)
 	}
-	if s.Expires = o.Expires; s.Expires < 0 || s.Expires > MaxBackoff {
+	s.StepOptions = state.StepOptions(o.CommonOptions)
+	if s.Expires < 0 || s.Expires > MaxBackoff {
 		return Refuse(CodeBadRequest, "expires is %d ms: use at most 100 years, or 0 for never", s.Expires)
 	}
 	if err := CheckParams("wait_for", Params{Indexes: s.WaitFor}); err != nil {
@@ -79,6 +84,8 @@ func inheritOptions(root, call *state.Step) {
 	root.Lease = call.Lease
 	root.Recurrent = call.Recurrent
 	root.Retries = call.Retries
+	root.StepOptions = call.StepOptions
+	root.Expires = 0
 	root.Streams = call.Streams
 	root.Timeout = call.Timeout
 }

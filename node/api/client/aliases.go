@@ -42,6 +42,7 @@ type (
 	CalendarImport    = apitype.CalendarImport
 	Cause             = apitype.Cause
 	Child             = apitype.Child
+	CommonOptions     = apitype.CommonOptions
 	Configuration     = apitype.Configuration
 	Cost              = apitype.Cost
 	Costs             = apitype.Costs

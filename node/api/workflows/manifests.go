@@ -68,8 +68,20 @@ func newWorkflowDoc(v *state.View, workspace, module, target string, archived []
 	if f, ok := definition.Lookup(v, workspace, module, target); ok {
 		doc.Parameters, doc.Instruction = apitype.OrEmpty(f.Parameters), f.Instruction
 		doc.Configuration = &apitype.Configuration{
-			WaitFor: apitype.OrEmpty(f.WaitFor), Cache: f.Cache, Defer: f.Defer, Delay: f.Delay, Retries: f.Retries,
-			Recurrent: f.Recurrent, Timeout: f.Timeout, Requires: apitype.NormalizeTags(f.Requires), Memo: f.Memo, Durable: f.Durable, Lease: f.Lease, Priority: f.Priority, Expires: f.Expires, Limits: f.Limits,
+			WaitFor:       apitype.OrEmpty(f.WaitFor),
+			Cache:         f.Cache,
+			Defer:         f.Defer,
+			Delay:         f.Delay,
+			Retries:       f.Retries,
+			Recurrent:     f.Recurrent,
+			Timeout:       f.Timeout,
+			Requires:      apitype.NormalizeTags(f.Requires),
+			Memo:          f.Memo,
+			Durable:       f.Durable,
+			Lease:         f.Lease,
+			Priority:      f.Priority,
+			CommonOptions: f.CommonOptions,
+			Limits:        f.Limits,
 		}
 	}
 	return doc

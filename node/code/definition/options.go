@@ -15,7 +15,7 @@ func ParseOptions(b *fields.Object, req *apitype.SubmitWorkflowRequest) state.Op
 	o := newOptions(b, apitype.Definition{
 		Retries: (*apitype.Retries)(req.Retries), Defer: (*apitype.Defer)(req.Defer), Cache: (*apitype.Cache)(req.Cache),
 		Delay: req.Delay, Timeout: req.Timeout, Lease: req.Lease, Priority: req.Priority, WaitFor: req.WaitFor,
-		Memo: req.Memo, Recurrent: req.Recurrent, Durable: req.Durable, Expires: req.Expires,
+		Memo: req.Memo, Recurrent: req.Recurrent, Durable: req.Durable, CommonOptions: req.CommonOptions,
 	})
 	o.Requires = parseTags(b, req.Requires)
 	return o
@@ -24,12 +24,14 @@ func ParseOptions(b *fields.Object, req *apitype.SubmitWorkflowRequest) state.Op
 // newOptions converts the options of a definition, except for its tags, and records validation
 // errors in b.
 func newOptions(b *fields.Object, d apitype.Definition) state.Options {
-	return state.Options{
+	o := state.Options{
 		Delay: b.CheckMillis("delay", d.Delay), Timeout: b.CheckMillis("timeout", d.Timeout), Lease: b.CheckMillis("lease", d.Lease),
 		Retries: newRetryOptions(b, d.Retries), Defer: newDeferOptions(b, d.Defer), Cache: newCacheOptions(b, d.Cache),
 		Memo: d.Memo, Recurrent: d.Recurrent, Durable: d.Durable, Priority: d.Priority, WaitFor: checkWaitFor(b, d.WaitFor),
-		Expires: b.CheckMillis("expires", d.Expires),
+		CommonOptions: state.CommonOptions(d.CommonOptions),
 	}
+	b.CheckMillis("expires", d.Expires)
+	return o
 }
 
 // maxRetries is the largest allowed retry limit.

@@ -111,7 +111,7 @@ func newDefinition(t pyexec.Target) apitype.Definition {
 	w.TaskSignature = t.TaskSignature
 	w.CeleryQueue = t.CeleryQueue
 	w.CeleryQueues = t.CeleryQueues
-	w.Expires = int64(t.Expires)
+	w.CommonOptions = t.CommonOptions
 	if !t.KeepQueuedRuns {
 		w.QueuedRuns = "latest"
 	}

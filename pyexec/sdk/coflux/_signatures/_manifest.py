@@ -45,11 +45,10 @@ def declaration(target: Target[..., Any]) -> dict[str, Any]:
 
 def _fields(target: Target[..., Any], is_declared: bool) -> dict[str, Any]:
     fields = {
-        field.key: getattr(target, field.attribute, None)
+        field.key: value
         for field in MANIFEST_FIELDS
-        if field.is_declared == is_declared
+        if field.is_declared == is_declared and (value := getattr(target, field.attribute, None))
     }
-    fields = {key: value for key, value in fields.items() if value}
     if "concurrency" in fields:
         parameters = _parameters(target)
         fields["concurrency"] = [
