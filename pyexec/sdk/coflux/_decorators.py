@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+__lazy_modules__ = ["coflux._definitions._arguments", "coflux._definitions._table"]
+
 import os
 import sys
 
 from coflux import _context, _package, _schedules
 from coflux._definitions._arguments import Arguments
-from coflux._definitions._parsers import ONCE_WINDOW as _ONCE_WINDOW
+from coflux._definitions._definition import ONCE_WINDOW as _ONCE_WINDOW
 from coflux._definitions._table import OPTIONS
 from coflux._target import Target
 

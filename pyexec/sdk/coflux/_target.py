@@ -5,10 +5,12 @@ Stored pickles refer to _imported, _changed and _blank, and to the attributes of
 
 from __future__ import annotations
 
+__lazy_modules__ = ["coflux._definitions._arguments"]  # only programs with targets need the table
+
 import sys
 
 from coflux import _context, _registry
-from coflux._definitions import _arguments
+from coflux._definitions._arguments import cache_with_code, change, encode
 from coflux._definitions._definition import Definition
 from coflux._generic import C, Generic, P, T
 from coflux._handles import Execution, hide_frames
@@ -101,7 +103,7 @@ class Target(Definition, Generic[P, T, C]):
         self.changed = ()
         self._clear_options()
         defaults = Options(tuple(self.parameters.kinds))
-        given = _arguments.change(defaults, {} if self.refusal else options)
+        given = change(defaults, {} if self.refusal else options)
         self.options = self._complete_cache(given)
         self._check_recurrence()
         if importable:
@@ -122,10 +124,10 @@ class Target(Definition, Generic[P, T, C]):
         is_sent: the call carries its code, whose digest is already part of a cache key. A second
             hash would differ between the client and the nodes.
         """
-        options = _arguments.encode(self.options)
+        options = encode(self.options)
         cache = self.options.cache
         if cache is not None and cache.code and (self.stub or not is_sent):
-            options["cache"] = _arguments.cache_with_code(self)
+            options["cache"] = cache_with_code(self)
         return options
 
     def _complete_cache(self, options: Options) -> Options:
@@ -134,7 +136,7 @@ class Target(Definition, Generic[P, T, C]):
         if cache is None or cache.code is not None or self.stub:
             return options
         is_shared = bool(cache.namespace)  # with other code
-        return _arguments.change(options, {"cache": cache._with_code(not is_shared)})
+        return change(options, {"cache": cache._with_code(not is_shared)})
 
     def _unpack(self, packed: Sequence[Any]) -> tuple[Sequence[Any], dict[str, Any]]:
         """Returns the args and kwargs with which a packed call runs the function."""
@@ -743,7 +745,7 @@ class Target(Definition, Generic[P, T, C]):
         return self._with(**changes)
 
     def _with(self, **changes: object) -> Self:
-        options = self._complete_cache(_arguments.change(self.options, changes))
+        options = self._complete_cache(change(self.options, changes))
         return _changed(self.original or self, options, (*self.changed, *changes))  # type: ignore[return-value]
 
     def problem(self) -> str:

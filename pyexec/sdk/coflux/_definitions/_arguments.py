@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from coflux import _context
-from coflux._definitions._parsers import ONCE_WINDOW
+from coflux._definitions._definition import ONCE_WINDOW, Definition
 from coflux._definitions._table import CALL_OPTIONS, OPTIONS, TARGET_OPTIONS
 from coflux._options import Options
 
@@ -13,7 +13,6 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from typing import Any
 
-    from coflux._definitions._definition import Definition
     from coflux._definitions._rows import Option
 
 _CALL_OPTIONS = {option.name: option for option in CALL_OPTIONS}
@@ -108,11 +107,13 @@ def encode(options: Options) -> dict[str, Any]:
     out: dict[str, Any] = {}
     for attribute, default, option in _ENCODINGS:
         value = getattr(options, attribute, default)
-        if attribute == "flags":
-            value = option.name in value
-        if value is default or value == default:
+        if value is default:
             continue
-        out[option.key] = option.encode(value, options._parameters) if option.encode else value
+        if attribute == "flags":
+            if option.name in value:
+                out[option.key] = True
+        elif value != default:
+            out[option.key] = option.encode(value, options._parameters) if option.encode else value
     return out
 
 

@@ -18,6 +18,13 @@ if TYPE_CHECKING:
     from coflux._triggers import Source
 
 
+class _Default(str):
+    """A default that can be told from an equal argument."""
+
+
+ONCE_WINDOW = _Default("23h")  # many providers forget an idempotency key after a day
+
+
 class Definition:
     """The part of a Target that its options set or depend on."""
 

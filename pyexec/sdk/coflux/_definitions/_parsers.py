@@ -19,12 +19,6 @@ if TYPE_CHECKING:
 
     from coflux._definitions._definition import Definition
 
-
-class _Default(str):
-    """A default that can be told from an equal argument."""
-
-
-ONCE_WINDOW = _Default("23h")  # many providers forget an idempotency key after a day
 _CLEANUP = "5m"  # of a durable workflow
 
 

@@ -7,6 +7,7 @@ compares them with this table.
 from __future__ import annotations
 
 from coflux._definitions import _parsers
+from coflux._definitions._definition import ONCE_WINDOW
 from coflux._definitions._rows import (
     CallOption,
     Field,
@@ -182,7 +183,7 @@ TARGET_OPTIONS = (
         needs_own_process=True,
     ),
     TargetOption("once_compare", None, bind=_parsers.bind_once),
-    TargetOption("once_window", _parsers.ONCE_WINDOW, bind=_parsers.bind_once),
+    TargetOption("once_window", ONCE_WINDOW, bind=_parsers.bind_once),
     TargetOption(
         "once",
         None,
