@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
-// Options are the options of a call, in the form in which Python sends them (Options.wire in
-// pyexec/sdk/coflux/_options.py).
+// Options are the options of a call, in the form in which Python sends them (encode in
+// pyexec/sdk/coflux/_definitions/_arguments.py).
 type Options struct {
 	// These are shared with the scheduler, so adding an option there requires no change here.
 	state.Options

@@ -121,8 +121,8 @@ class Submitter(_Common, Protocol):
     def require_own_step(self) -> None: ...
 
 
-class Definition(Protocol):
-    """What a Target declares."""
+class TargetLike(Protocol):
+    """The attributes of a Target that lower layers read."""
 
     module: str
     name: str

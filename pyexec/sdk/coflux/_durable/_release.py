@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from typing import Any
 
     from coflux._base._context import Context, Key
-    from coflux._base._interfaces import Definition
+    from coflux._base._interfaces import TargetLike
     from coflux._base._messages import Outcome
     from coflux._durable._history import History
 
@@ -50,7 +50,7 @@ class Releaser:
 
     first_check = 0.25  # seconds into a wait
 
-    def __init__(self, context: Context, history: History, target: Definition) -> None:
+    def __init__(self, context: Context, history: History, target: TargetLike) -> None:
         self._context, self._history, self._target = context, history, target
         self.process = ProcessState(context)
         self._cpu_at_start = time.process_time() - context.import_seconds()

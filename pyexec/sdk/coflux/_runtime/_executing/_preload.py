@@ -61,15 +61,15 @@ def _import_modules() -> None:
     import importlib.util  # noqa: F401  # for source lines in tracebacks, like tokenize
     import tokenize  # noqa: F401
 
-    from coflux import _failures, _streams
+    from coflux import _failures, _streams  # noqa: F401
     from coflux._base import _wire  # noqa: F401
     from coflux._durable import _iterations, _release  # noqa: F401
     from coflux._parallel import _iterables, _map  # noqa: F401
-    from coflux._runtime._executing import _batch, _reuse
+    from coflux._runtime._executing import _batch, _reuse  # noqa: F401
     from coflux._runtime._isolation import _check  # noqa: F401
-    from coflux._runtime._reporting import _error_hints, _traceback
+    from coflux._runtime._reporting import _error_hints, _traceback  # noqa: F401
     from coflux._runtime._stopping import _unwind  # noqa: F401
-    from coflux._serialization import _copies
+    from coflux._serialization import _copies  # noqa: F401
     from coflux._signatures import _conversion  # noqa: F401
     from coflux._values import _reader  # noqa: F401
 
