@@ -106,11 +106,11 @@ const bareJob = "run_job()"
 // bareScript forks and reaps for half a second, with the given concurrency.
 const bareScript = `
 import gc, os, sys, time
-import coflux._runtime._executing._execute, coflux._runtime._forking._warmup
+import coflux._runtime._executing._execute, coflux._runtime._warmup
 from coflux import _channel
 from coflux._base import _json
 from coflux._runtime._executing import _execute
-from coflux._runtime._forking import _warmup
+from coflux._runtime import _warmup
 
 def run_job():
     to_read, to_write = os.pipe(), os.pipe()

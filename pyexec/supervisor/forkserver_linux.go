@@ -21,7 +21,7 @@ const forkTimeout = 10 * time.Second
 const outputTailSize = 2 << 10
 
 // forkServer is an SDK process that has preloaded modules and forks executors
-// (sdk/coflux/_runtime/_forking/_fork_server.py). The executors become children of the supervisor, so
+// (sdk/coflux/_runtime/_fork_server.py). The executors become children of the supervisor, so
 // everything that applies to spawned executors also applies to forked ones, and no execution is
 // lost when a fork server exits. The server's mu guards pending and dead.
 type forkServer struct {

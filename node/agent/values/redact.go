@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// Redact returns a value with its secrets masked, for display. found reports whether it contained a
-// secret.
+// Redact returns a value with its secrets masked, which Scope.StoreValue stores for display. found
+// reports whether it contained a secret.
 func (f Store) Redact(m *mask.Masker, v pyexec.Value) (redacted pyexec.Value, found bool, err error) {
 	if m == nil {
 		return v, false, nil

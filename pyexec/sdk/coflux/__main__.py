@@ -20,7 +20,7 @@ def main(argv: list[str]) -> int:
 
         return _serve.main()
     if argv[:1] == ["fork"]:
-        from coflux._runtime._forking import _fork_server
+        from coflux._runtime import _fork_server
 
         return _fork_server.main("".join(argv[1:2]), argv[2:])
     if argv[:1] == ["discover"] and len(argv) > 1:

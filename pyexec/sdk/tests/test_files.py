@@ -13,7 +13,7 @@ import wire_values
 
 from coflux import File, asset, workflow
 from coflux._client import _values
-from coflux._definitions import _sharing
+from coflux._definitions import _desk
 from coflux._signatures import _conversion, _schemas
 from coflux._values import _codec
 
@@ -163,7 +163,7 @@ class FileTest(unittest.TestCase):
         )
 
     def test_share_takes_group_names(self):
-        self.assertEqual(_sharing.groups("sales, office"), ["office", "sales"])
+        self.assertEqual(_desk.groups("sales, office"), ["office", "sales"])
         for invalid, error in ((True, TypeError), ("front desk", ValueError), ("", ValueError)):
             with self.assertRaisesRegex(error, "share"):
                 workflow(share=invalid)

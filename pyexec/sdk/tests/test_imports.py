@@ -39,7 +39,7 @@ UPWARD_NAMES = {
     "_durable._stack": {"_runtime._executing._execute"},
     "_plain_calls": {"_connect._joblib"},
     "_runtime._discovery._discover": {"django._backend"},
-    "_runtime._importing._loader": {"_runtime._forking._warmup"},
+    "_runtime._importing._loader": {"_runtime._warmup"},
     "_runtime._stopping._unwind": {"_runtime._executing._execute"},
     "_serialization._canonical": {"_streams"},
     "_serialization._origins": {"_checkpoints"},

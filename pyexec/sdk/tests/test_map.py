@@ -580,7 +580,7 @@ class BatchTest(EngineTest):
         )
 
     def test_import_time_seed_applies_to_each_call(self):
-        from coflux._runtime._importing import _fork_safety
+        from coflux._runtime._forking import _fork_safety
 
         random.seed(7)
         _fork_safety._seeded["random"] = random.getstate()

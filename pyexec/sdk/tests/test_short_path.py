@@ -13,7 +13,7 @@ SCRIPT = """
 import os, sys
 from coflux._runtime import _serve
 from coflux._runtime._executing import _preload, _stages
-from coflux._runtime._forking import _fork_server, _warmup
+from coflux._runtime import _fork_server, _warmup
 
 _preload.load()
 _stages.compose_all()

@@ -7,7 +7,7 @@ import unittest
 
 SCRIPT = """
 import os
-from coflux._runtime._forking import _warmup
+from coflux._runtime import _warmup
 os.write(1, _warmup._run(_warmup._WORKFLOW_INPUT) + _warmup._run(_warmup._TASK_INPUT))
 """
 

@@ -125,9 +125,9 @@ def cleanup(value: object) -> int:
 
 
 def groups(share: object) -> list[str]:
-    from coflux._definitions import _sharing
+    from coflux._definitions import _desk
 
-    return _sharing.groups(share)
+    return _desk.groups(share)
 
 
 def limits(value: object) -> dict[str, int]:

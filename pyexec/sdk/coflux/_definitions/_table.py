@@ -1,7 +1,7 @@
 """The table of the options of task, workflow and stub.
 
-The decorators declare only the type and the documentation of each option. tests/test_options.py
-compares them with this table.
+_rows.py describes its columns, and _arguments.py applies it. The decorators declare only the type
+and the documentation of each option, which tests/test_options.py compares with this table.
 """
 
 from __future__ import annotations

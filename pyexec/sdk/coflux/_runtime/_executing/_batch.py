@@ -523,7 +523,7 @@ def _isolate_result(copier: Copier, value: Any) -> tuple[Any, int]:
 def _rng_restorers() -> list[Callable[[], object]]:
     """Returns functions that restore the RNGs that the import has seeded."""
     restorers: list[Callable[[], object]] = []
-    fork_safety = sys.modules.get("coflux._runtime._importing._fork_safety")
+    fork_safety = sys.modules.get("coflux._runtime._forking._fork_safety")
     for name in getattr(fork_safety, "_seeded", ()):
         module: Any = sys.modules[name]
         get, put = (

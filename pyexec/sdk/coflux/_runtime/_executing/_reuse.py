@@ -17,7 +17,7 @@ import time
 
 from coflux._base import _context, _platform
 from coflux._durable._shared_loop import SharedLoop
-from coflux._runtime._importing import _fork_safety
+from coflux._runtime._forking import _fork_safety
 from coflux._runtime._monitoring import _tqdm
 
 TYPE_CHECKING = False

@@ -1,1 +1,1 @@
-"""The fork server, which creates executors."""
+"""Checks that a process is safe to fork, and makes forks cheap. _fork_server.py uses it."""

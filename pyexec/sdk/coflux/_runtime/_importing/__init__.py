@@ -1,1 +1,1 @@
-"""Imports the user's modules, and keeps the process safe to fork."""
+"""Imports the user's modules, and preserves what their top-level code has set up."""

@@ -24,7 +24,7 @@ copied_project = ""  # the project's directory, if it has working-directory = "p
 
 # Every fork server runs this module, including the one that belongs to no project and must leave
 # the setup to its executors, which get the variables and secrets of their run first.
-_WARMUP = "coflux._runtime._forking._warmup"
+_WARMUP = "coflux._runtime._warmup"
 
 
 def load(name: str, even_if_declared: bool = False) -> None:

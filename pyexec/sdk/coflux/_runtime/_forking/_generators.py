@@ -10,7 +10,7 @@ from __future__ import annotations
 import gc
 import sys
 
-from coflux._runtime._importing._import_trace import ENTROPY, UNKNOWN, ImportTrace
+from coflux._runtime._forking._import_trace import ENTROPY, UNKNOWN, ImportTrace
 
 TYPE_CHECKING = False
 

@@ -15,7 +15,7 @@ import sys
 
 from coflux._base import _context, _json, _platform
 from coflux._runtime._filesystem import _log_files, _open_files
-from coflux._runtime._importing import _generators, _import_trace
+from coflux._runtime._forking import _generators, _import_trace
 
 TYPE_CHECKING = False
 
@@ -120,7 +120,8 @@ def load(snapshot: str, names: list[str]) -> Files:
     """Imports the modules from the snapshot as an execution would."""
     from coflux._code import _snapshot
     from coflux._runtime import _write_guard
-    from coflux._runtime._importing import _import_preload, _openmp, _seeds
+    from coflux._runtime._forking import _openmp
+    from coflux._runtime._importing import _import_preload, _seeds
     from coflux._runtime._monitoring import _output
 
     initial_fds = open_descriptors()

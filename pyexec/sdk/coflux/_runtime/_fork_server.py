@@ -21,8 +21,7 @@ from coflux._base import _context, _json
 from coflux._channel import Channel, flush_real_streams
 from coflux._code import _import_reads
 from coflux._runtime._filesystem import _log_files
-from coflux._runtime._forking import _clone
-from coflux._runtime._importing import _fork_safety
+from coflux._runtime._forking import _clone, _fork_safety
 
 TYPE_CHECKING = False
 
@@ -88,8 +87,9 @@ class _Server:
         import ctypes
         import gc
 
+        from coflux._runtime import _warmup
         from coflux._runtime._executing import _preload, _stages
-        from coflux._runtime._forking import _immortal, _warmup
+        from coflux._runtime._forking import _immortal
 
         self._supervisor_pid = os.getppid()
         self._ancillary_size = _socket.CMSG_SPACE(8 * 4)
