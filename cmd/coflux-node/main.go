@@ -1,4 +1,5 @@
-// Command coflux-node runs one node of the mesh.
+// Command coflux-node runs one node of the mesh. It is for 'go run' and 'go install': releases
+// contain only coflux, which does the same when it is started under this name.
 package main
 
 import (
@@ -12,8 +13,5 @@ func main() {
 	if supervisor.Main() {
 		return
 	}
-	if isFirstRun(os.Args[1:], os.Environ(), isTerminal()) {
-		execDevMesh()
-	}
-	os.Exit(daemon.Main("coflux-node", os.Args[1:], os.LookupEnv, os.Stdout, os.Stderr))
+	os.Exit(daemon.RunProgram())
 }

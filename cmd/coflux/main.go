@@ -1,5 +1,5 @@
 // Command coflux is the command-line client for a mesh of nodes. It can also start a mesh on this
-// machine.
+// machine. Under the name coflux-node, it runs a node.
 package main
 
 import (
@@ -27,6 +27,7 @@ func main() {
 	if supervisorMain() {
 		return
 	}
+	nodeMain()
 	os.Exit(Main())
 }
 

@@ -30,14 +30,15 @@ func TestMain(m *testing.M) {
 	if supervisor.Main() {
 		return
 	}
-	if filepath.Base(os.Args[0]) != "coflux" { // running the tests, not a command invoked by a script
+	commands := map[string]func(){"coflux": main, "coflux-node": main}
+	if commands[filepath.Base(os.Args[0])] == nil { // running the tests, not a command invoked by a script
 		time.Local = time.UTC // makes output independent of the machine
 		// The tests spend most of their time waiting for other processes.
 		if err := flag.Set("test.parallel", "6"); err != nil {
 			panic(err)
 		}
 	}
-	testscript.Main(testpython.Wrap(m), map[string]func(){"coflux": main})
+	testscript.Main(testpython.Wrap(m), commands)
 }
 
 // TestScripts runs the CLI against a fake node.

@@ -3,3 +3,5 @@
 package main
 
 func supervisorMain() bool { return false }
+
+func nodeMain() {}

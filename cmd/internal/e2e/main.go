@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"testing"
 
@@ -32,7 +33,10 @@ func runTests(m *testing.M, version string, buildFlags []string) {
 	if built := os.Getenv("COFLUX_TEST_PROGRAMS"); err == nil && built != "" { // where building is too slow
 		err = os.CopyFS(Bin, os.DirFS(built))
 	} else if err == nil {
-		err = buildPrograms(Bin, version, Source(), buildFlags, "coflux", "coflux-node")
+		err = buildPrograms(Bin, version, Source(), buildFlags, "coflux")
+		if err == nil {
+			err = os.Symlink("coflux", filepath.Join(Bin, "coflux-node")) // as in a release
+		}
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 )
@@ -18,8 +17,8 @@ import (
 //go:embed system/install.sh
 var installScript []byte
 
-// archive packs the programs with the README and license files and, for Linux, the service files.
-func archive(p platform, programs []string, out string) (string, error) {
+// archive packs the program with the README and license files and, for Linux, the service files.
+func archive(p platform, program, out string) (string, error) {
 	project, err := readProject()
 	if err != nil {
 		return "", err
@@ -33,7 +32,7 @@ func archive(p platform, programs []string, out string) (string, error) {
 	defer f.Close()
 	gz := gzip.NewWriter(f)
 	w := tar.NewWriter(gz)
-	files := slices.Concat([]string{project.Readme}, project.LicenseFiles, programs)
+	files := slices.Concat([]string{project.Readme}, project.LicenseFiles, []string{program})
 	if p.goos == "linux" {
 		for _, name := range []string{"coflux-node.service", "node.toml", "Containerfile", "compose.yaml"} {
 			files = append(files, filepath.Join(systemDir, name))
@@ -45,13 +44,25 @@ func archive(p platform, programs []string, out string) (string, error) {
 			return "", err
 		}
 		mode := int64(0o644)
-		if strings.HasPrefix(filepath.Base(name), "coflux") && filepath.Ext(name) != ".service" {
+		if name == program {
 			mode = 0o755
 		}
 		if err := w.WriteHeader(&tar.Header{Name: base + "/" + filepath.Base(name), Mode: mode, Size: int64(len(data)), ModTime: modTime}); err != nil {
 			return "", err
 		}
 		if _, err := w.Write(data); err != nil {
+			return "", err
+		}
+	}
+	if p.runsNodes() {
+		link := &tar.Header{
+			Typeflag: tar.TypeSymlink,
+			Name:     base + "/coflux-node",
+			Linkname: "coflux",
+			Mode:     0o777,
+			ModTime:  modTime,
+		}
+		if err := w.WriteHeader(link); err != nil {
 			return "", err
 		}
 	}
@@ -69,7 +80,7 @@ const systemDir = "cmd/internal/release/system"
 // nfpm builds OS packages. It is run as a tool to keep its many dependencies out of this module.
 const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0"
 
-// systemPackage builds a .deb or .rpm from the programs in buildDir.
+// systemPackage builds a .deb or .rpm from the program in buildDir.
 func (r release) systemPackage(ctx context.Context, p platform, kind, buildDir string) (string, error) {
 	file := filepath.Join(r.scratch, "coflux-node_"+version.Release+"_"+p.goarch+"."+kind)
 	return file, r.runGo(ctx, []string{"RELEASE=" + version.Release, "ARCH=" + p.goarch, "BUILD_DIR=" + buildDir},

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"time"
 )
@@ -33,11 +32,15 @@ func platformNames() []string {
 	return names
 }
 
-func (p platform) programs() []string {
+// runsNodes reports whether the packages for p have coflux-node, which is another name for coflux.
+func (p platform) runsNodes() bool { return p.goos != "windows" }
+
+// executable returns the file name of a program on p.
+func (p platform) executable(name string) string {
 	if p.goos == "windows" {
-		return []string{"coflux"}
+		return name + ".exe"
 	}
-	return []string{"coflux", "coflux-node"}
+	return name
 }
 
 // supports reports whether the given kind of package exists for p.
@@ -45,18 +48,16 @@ func (p platform) supports(kind string) bool {
 	return p.goos == "linux" || kind == "wheel" || kind == "archive"
 }
 
-// build compiles the programs for p into dir and returns their paths.
-func (r release) build(ctx context.Context, p platform, dir string) ([]string, error) {
-	args := []string{"build", "-trimpath", "-ldflags", "-s -w", "-o", dir + string(filepath.Separator)}
-	var files []string
-	for _, name := range p.programs() {
-		args = append(args, "./cmd/"+name)
-		if p.goos == "windows" {
-			name += ".exe"
-		}
-		files = append(files, filepath.Join(dir, name))
-	}
-	return files, r.runGo(ctx, []string{"GOOS=" + p.goos, "GOARCH=" + p.goarch}, args...)
+// The main packages of coflux, and of what stands in for the link coflux-node in wheels.
+const (
+	programPackage  = "./cmd/coflux"
+	launcherPackage = "./cmd/internal/release/launcher"
+)
+
+// build compiles a main package for p into file.
+func (r release) build(ctx context.Context, p platform, mainPackage, file string) error {
+	env := []string{"GOOS=" + p.goos, "GOARCH=" + p.goarch}
+	return r.runGo(ctx, env, "build", "-trimpath", "-ldflags", "-s -w", "-o", file, mainPackage)
 }
 
 // runGo runs the go command, which reports its own downloads and errors on stderr.

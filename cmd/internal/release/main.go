@@ -23,7 +23,7 @@ import (
 
 const usage = `Usage: go run ./cmd/internal/release [flags]
 
-Builds and packages the programs for this machine. With --notes, nothing is built.
+Builds and packages coflux for this machine. With --notes, nothing is built.
 
 `
 
@@ -133,9 +133,10 @@ type release struct {
 
 // make builds all requested kinds of artifacts for p.
 func (r release) make(ctx context.Context, p platform) error {
-	fmt.Fprintf(r.stderr, "Compiling %s for %s. The first build takes a few minutes.\n", strings.Join(p.programs(), " and "), p)
+	fmt.Fprintf(r.stderr, "Compiling coflux for %s. The first build takes a few minutes.\n", p)
 	buildDir := filepath.Join(r.scratch, p.goos+"-"+p.goarch)
-	programs, err := r.build(ctx, p, buildDir)
+	program := filepath.Join(buildDir, p.executable("coflux"))
+	err := r.build(ctx, p, programPackage, program)
 	if err != nil {
 		return err
 	}
@@ -147,9 +148,9 @@ func (r release) make(ctx context.Context, p platform) error {
 		var file string
 		switch kind {
 		case "wheel":
-			file, err = wheel(p, programs, r.scratch)
+			file, err = r.wheelWithLauncher(ctx, p, program)
 		case "archive":
-			if file, err = archive(p, programs, r.scratch); err == nil {
+			if file, err = archive(p, program, r.scratch); err == nil {
 				err = os.WriteFile(filepath.Join(r.out, "install.sh"), installScript, 0o755)
 			}
 		default:

@@ -167,10 +167,7 @@ type goPackage struct {
 
 // linkedPackages returns the packages in the programs for p.
 func linkedPackages(t *testing.T, p platform) (packages []goPackage) {
-	cmd := exec.Command("go", "list", "-deps", "-json=Dir,Module")
-	for _, name := range p.programs() {
-		cmd.Args = append(cmd.Args, "./cmd/"+name)
-	}
+	cmd := exec.Command("go", "list", "-deps", "-json=Dir,Module", programPackage, launcherPackage)
 	cmd.Env = append(os.Environ(), "GOOS="+p.goos, "GOARCH="+p.goarch, "CGO_ENABLED=0")
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()

@@ -33,11 +33,8 @@ func TestMain(m *testing.M) {
 
 // fakeBuildScript is a fake go command that writes scripts in place of binaries.
 const fakeBuildScript = `while [ "$1" != -o ]; do shift; done
-dir=$2; shift 2; mkdir -p "$dir"
-for package; do
-	[ "$GOOS" != windows ] || package=$package.exe
-	printf '#!/bin/sh\necho built for %s\n' "$GOOS/$GOARCH" >"$dir/${package##*/}"
-done`
+mkdir -p "${2%/*}"
+printf '#!/bin/sh\n# %s\necho built for %s\n' "$3" "$GOOS/$GOARCH" >"$2"`
 
 // fakeGo returns a directory with an executable named go that runs script.
 func fakeGo(t *testing.T, script string) string {
@@ -144,6 +141,23 @@ func TestPackagesIncludeLicenseFiles(t *testing.T) {
 	}
 }
 
+// TestWheelHasLauncher checks the wheel, and .ci/packages runs the installed links.
+func TestPackagesLinkNodeToProgram(t *testing.T) {
+	archives, _ := filepath.Glob(filepath.Join(runRelease(t, "--only", "archive"), "*.tar.gz"))
+	listing, err := exec.Command("tar", "-tvzf", archives[0]).Output()
+	if err != nil || !strings.Contains(string(listing), "/coflux-node -> coflux\n") {
+		t.Errorf("the archive lacks the link: %v\n%s", err, listing)
+	}
+	for name, link := range map[string]string{
+		"nfpm.yaml":     "{src: coflux, dst: /usr/bin/coflux-node, type: symlink}",
+		"Containerfile": "ln -s coflux /usr/local/bin/coflux-node",
+	} {
+		if !strings.Contains(readFile(t, filepath.Join(systemDir, name)), link) {
+			t.Errorf("%s lacks %q", name, link)
+		}
+	}
+}
+
 func TestNotes(t *testing.T) {
 	const released = "## 0.2.0 - 2027-01-31\n\ntwo\n\n### Added\n\nmore\n\n## 0.1.0 - 2027-01-01\n\none\n"
 	for _, c := range []struct{ name, changelog, release, want string }{
@@ -186,6 +200,9 @@ func TestInstallScript(t *testing.T) {
 		output, err := cmd.CombinedOutput()
 		if !strings.Contains(string(output), want) || (err == nil) != (programs > 0) || len(dirNames(installDir)) != programs || len(dirNames(tmp)) > 0 {
 			t.Errorf("%v: %v, installed %v, left %v, want %q in:\n%s", args, err, dirNames(installDir), dirNames(tmp), want, output)
+		}
+		if target, err := os.Readlink(filepath.Join(installDir, "coflux-node")); programs > 0 && target != "coflux" {
+			t.Errorf("%v: coflux-node is not a link to coflux: %q, %v", args, target, err)
 		}
 	}
 	successOutput := "built for " + runtime.GOOS + "/" + runtime.GOARCH + "\nThese programs are not on your PATH"

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"compress/flate"
+	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
@@ -37,6 +38,19 @@ func pythonVersion(release string) string {
 		number += "."
 	}
 	return number + kind + serial
+}
+
+// wheelWithLauncher builds the wheel for program, and the launcher that it needs as coflux-node.
+func (r release) wheelWithLauncher(ctx context.Context, p platform, program string) (string, error) {
+	programs := []string{program}
+	if p.runsNodes() {
+		launcher := filepath.Join(filepath.Dir(program), "coflux-node")
+		if err := r.build(ctx, p, launcherPackage, launcher); err != nil {
+			return "", err
+		}
+		programs = append(programs, launcher)
+	}
+	return wheel(p, programs, r.scratch)
 }
 
 // wheel builds the Python distribution coflux-node, which contains the programs and the coflux

@@ -34,9 +34,16 @@ type testWheel struct {
 	content string
 }
 
+// builtWheel is shared by the tests, which do not run in parallel.
+var builtWheel string
+
 func buildWheel(t *testing.T) testWheel {
 	t.Helper()
-	content := readFile(t, filepath.Join(runRelease(t, "--only", "wheel", "--platform", "windows/amd64"), wheelBase+"-py3-none-win_amd64.whl"))
+	if builtWheel == "" {
+		out := runRelease(t, "--only", "wheel", "--platform", "windows/amd64")
+		builtWheel = readFile(t, filepath.Join(out, wheelBase+"-py3-none-win_amd64.whl"))
+	}
+	content := builtWheel
 	r, err := zip.NewReader(strings.NewReader(content), int64(len(content)))
 	if err != nil {
 		t.Fatal(err)
@@ -78,6 +85,21 @@ func TestWheel(t *testing.T) {
 		!strings.Contains(metadata, "\nRequires-Dist: tomli>=2.4; python_version < '3.11'\n") ||
 		strings.Count(metadata, "\nRequires-Dist: ") != 1+strings.Count(metadata, "; extra == ") {
 		t.Errorf("other dependencies than tomli must be extras: %.800s", metadata)
+	}
+}
+
+func TestWheelHasLauncher(t *testing.T) {
+	wheels, _ := filepath.Glob(filepath.Join(runRelease(t, "--only", "wheel", "--platform", "linux/amd64"), "*.whl"))
+	r, err := zip.OpenReader(wheels[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	for name, mainPackage := range map[string]string{"coflux": programPackage, "coflux-node": launcherPackage} {
+		script, err := fs.ReadFile(r, wheelBase+".data/scripts/"+name)
+		if err != nil || !strings.Contains(string(script), mainPackage+"\n") {
+			t.Errorf("%s was not built from %s: %v\n%s", name, mainPackage, err, script)
+		}
 	}
 }
 

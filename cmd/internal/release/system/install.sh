@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs the coflux-node binaries from a release, after verifying the archive's checksum.
+# Installs coflux and its link coflux-node from a release, after verifying the archive's checksum.
 set -eu
 
 usage() {
@@ -35,6 +35,12 @@ fetch() {
 
 checksum() {
 	if command -v sha256sum >/dev/null; then sha256sum; else shasum -a 256; fi | cut -d ' ' -f 1
+}
+
+# copy_program SOURCE TARGET keeps a link as a link, unless the file system has none.
+copy_program() {
+	if [ -L "$1" ] && ln -s "$(readlink "$1")" "$2" 2>/dev/null; then return; fi
+	cp "$1" "$2" && chmod 755 "$2"
 }
 
 main() {
@@ -78,7 +84,7 @@ main() {
 		file=$scratch/${archive%.tar.gz}/$program
 		[ -f "$file" ] || continue # before 0.6.0, macOS had the client only
 		# A program that is running cannot be overwritten, but it can be replaced.
-		{ cp "$file" "$to/.$program.new" && chmod 755 "$to/.$program.new" && mv -f "$to/.$program.new" "$to/$program"; } ||
+		{ rm -f "$to/.$program.new" && copy_program "$file" "$to/.$program.new" && mv -f "$to/.$program.new" "$to/$program"; } ||
 			{ rm -f "$to/.$program.new" && fail "$to/$program cannot be written: see the error above"; }
 		echo "Installed $to/$program"
 	done

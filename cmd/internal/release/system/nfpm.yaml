@@ -21,7 +21,7 @@ overrides:
     recommends: [python3]
 contents:
   - {src: "${BUILD_DIR}/coflux", dst: /usr/bin/coflux, expand: true, file_info: {mode: 0755}}
-  - {src: "${BUILD_DIR}/coflux-node", dst: /usr/bin/coflux-node, expand: true, file_info: {mode: 0755}}
+  - {src: coflux, dst: /usr/bin/coflux-node, type: symlink}
   - {src: cmd/internal/release/system/coflux-node.service, dst: /usr/lib/systemd/system/coflux-node.service, file_info: {mode: 0644}}
   - {src: cmd/internal/release/system/node.toml, dst: /etc/coflux/node.toml, type: config|noreplace, file_info: {mode: 0644}}
   - {src: cmd/internal/release/system/needrestart.conf, dst: /etc/needrestart/conf.d/coflux-node.conf, type: config|noreplace, packager: deb, file_info: {mode: 0644}}

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	_ "embed"
@@ -9,8 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
-
-	"golang.org/x/term"
 )
 
 // hello is the example module for a first run.
@@ -57,8 +55,4 @@ func execDevMesh() {
 	fmt.Println("Starting three nodes to try things out. 'coflux-node --help' explains how to start a real node.")
 	args := []string{"coflux", "dev", "--nodes", "3", "--repo", strings.TrimSuffix(helloFile, ".py")}
 	_ = syscall.Exec(program, args, os.Environ()) // returns only on failure, in which case the program runs as a regular node
-}
-
-func isTerminal() bool {
-	return term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stdout.Fd()))
 }

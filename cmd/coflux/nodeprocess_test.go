@@ -11,11 +11,25 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rogpeppe/go-internal/testscript"
+
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
-// start runs this binary as coflux-node and waits until it logs that it is up.
-func start(t *testing.T, dir string, extraArgs ...string) *exec.Cmd {
+// TestNodeScripts runs this program under the name coflux-node.
+func TestNodeScripts(t *testing.T) {
+	t.Parallel()
+	testscript.Run(t, testscript.Params{
+		Dir: "testdata/node", UpdateScripts: *update,
+		Setup: func(env *testscript.Env) error {
+			env.Vars = []string{"PATH=" + os.Getenv("PATH"), "WORK=" + env.WorkDir, "GORACE=atexit_sleep_ms=0", "COFLUX_NODE_NAME=tester"}
+			return nil
+		},
+	})
+}
+
+// startNodeProgram runs this binary as coflux-node and waits until it logs that it is up.
+func startNodeProgram(t *testing.T, dir string, extraArgs ...string) *exec.Cmd {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
@@ -59,7 +73,7 @@ func TestSignalsStopNode(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	for _, s := range []os.Signal{syscall.SIGTERM, os.Interrupt} {
-		cmd := start(t, dir)
+		cmd := startNodeProgram(t, dir)
 		if err := cmd.Process.Signal(s); err != nil {
 			t.Fatal(err)
 		}
@@ -101,7 +115,7 @@ func TestDamagedLogExitStatus(t *testing.T) {
 	heavy.Skip(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
-	cmd := start(t, dir)
+	cmd := startNodeProgram(t, dir)
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +161,10 @@ func TestModuleImportFailure(t *testing.T) {
 		t.Errorf("status %d: %s", code, out)
 	}
 	for _, extraArgs := range [][]string{{"--reload"}, nil} {
-		member := start(t, filepath.Join(dir, "new"), append(extraArgs, "--path", dir, "--repo", "broken")...)
+		member := startNodeProgram(
+			t,
+			filepath.Join(dir, "new"),
+			append(extraArgs, "--path", dir, "--repo", "broken")...)
 		if err := member.Process.Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
