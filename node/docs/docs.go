@@ -4,7 +4,6 @@ package docs
 
 import (
 	"bytes"
-	"html/template"
 	"net/http"
 	"path"
 	"strings"
@@ -39,50 +38,12 @@ type link struct{ Name, Title, summary string }
 // page is one document rendered as HTML. Name is its file name without .md.
 type page struct {
 	Name, Title    string
-	Body           template.HTML
+	Body           markup
 	Headings       []link // second-level headings
 	Parts          []part
 	Previous, Next *link
 	Search         searchResponse // set on the search page, which has no body
 }
-
-// layout matches the appearance of the web UI, whose style sheet it uses.
-var layout = template.Must(template.New("page").Parse(`<!doctype html>
-<html lang="en">
-<head>
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<meta name="color-scheme" content="light dark">
-<title>{{.Title}} - coflux-node</title>
-<link rel="icon" href="../icon.svg" type="image/svg+xml">
-<link rel="stylesheet" href="../style.css">
-<link rel="stylesheet" href="docs.css">
-</head>
-<body class="docs">
-<header><a class="brand" href="../">coflux-node</a> <a class="home" href="./">Documentation</a>
-<form role="search" action="./search"><input type="search" name="q" value="{{.Search.Query}}" placeholder="Search" aria-label="Search the documentation"></form>
-<a class="menu" href="#contents">Contents</a></header>
-<main>{{if .Body}}<article>{{.Body}}</article>
-<p class="prev-next">{{with .Previous}}<a rel="prev" href="./{{.Name}}">← {{.Title}}</a>{{end}}
-{{with .Next}}<a rel="next" href="./{{.Name}}">{{.Title}} →</a>{{end}}</p>{{else}}{{template "search" .Search}}{{end}}</main>
-<nav id="contents" aria-label="Documentation">{{range .Parts}}
-<h2>{{.Title}}</h2>
-<ul>{{range .Pages}}
-<li><a href="./{{.Name}}"{{if eq .Name $.Name}} aria-current="page"{{end}}>{{.Title}}</a>{{if and (eq .Name $.Name) $.Headings}}
-<ul>{{range $.Headings}}<li><a href="#{{.Name}}">{{.Title}}</a></li>{{end}}</ul>{{end}}</li>{{end}}
-</ul>{{end}}
-</nav>
-</body>
-</html>
-{{define "search"}}<article><h1>Search</h1>
-<p class="muted">{{if not .Query}}Type a few words, an option name or an error message in the field above.
-{{- else if not .Results}}Nothing was found for “{{.Query}}”. Try another word, or see the <a href="./">table of contents</a>.
-{{- else}}{{if .Corrected}}Nothing was found for “{{.Query}}”. {{end}}{{.Total}} {{if eq .Total 1}}section matches{{else}}sections match{{end}}
-{{- if .Partial}} only some of the words in{{end}} “{{or .Corrected .Query}}”.{{if gt .Total (len .Results)}} Showing the top {{len .Results}}.{{end}}{{end}}</p>
-{{with .Results}}<ol class="results">{{range .}}
-<li><a href="{{.URL}}">{{.Page}}{{with .Heading}} › {{.}}{{end}}</a>
-<p>{{range .Excerpt}}{{if .Marked}}<mark>{{.Text}}</mark>{{else}}{{.Text}}{{end}}{{end}}</p></li>{{end}}
-</ol>{{end}}</article>{{end}}`))
 
 // Routes are the patterns of all URLs that Handler serves.
 var Routes = []string{"/docs/", "/openapi.json", "/llms.txt", "/llms-full.txt"}
@@ -129,12 +90,6 @@ func Handler() http.Handler {
 		serveContent("text/html; charset=utf-8", p.html)(w, r)
 	})
 	return mux
-}
-
-func (p page) html() []byte {
-	var out bytes.Buffer
-	must(layout.Execute(&out, p))
-	return out.Bytes()
 }
 
 func serveContent(contentType string, content func() []byte) http.HandlerFunc {
@@ -199,7 +154,7 @@ func render(markdown goldmark.Markdown, name string) page {
 	}))
 	var out bytes.Buffer
 	must(markdown.Renderer().Render(&out, source, doc))
-	p.Body = template.HTML(out.String())
+	p.Body = markup(out.String())
 	return p
 }
 
