@@ -34,7 +34,7 @@ func (v *View) RowsNotIn(other *View) iter.Seq[Row] {
 
 // walkChanged yields the rows of current that are not in old. It returns false once yield does.
 func walkChanged(current, old *tree, yield func(Row) bool) (more bool) {
-	cursor := old.Iter()
+	cursor := asBTree(old).Iter()
 	defer cursor.Release()
 	valid, more := cursor.First(), true
 	current.Scan(func(e entry) bool {

@@ -150,14 +150,7 @@ func (v *View) WithFallback(other *View) *View {
 	return &combined
 }
 
-// excludeOwnRows filters out the rows that v's own tables contain.
-func excludeOwnRows[T Row](v *View, t Table, rows iter.Seq[T]) iter.Seq[T] {
-	own := &View{txn: v.txn}
-	return func(yield func(T) bool) {
-		for r := range rows {
-			if getRow[Row](own, t, "id", r.key()) == nil && !yield(r) {
-				return
-			}
-		}
-	}
+// excludeOwnRows returns a yield function that skips the rows that v's own tables contain.
+func (v *View) excludeOwnRows(t Table, yield func(Row) bool) func(Row) bool {
+	return func(r Row) bool { return v.txn.get(t.tree("id"), r.key()) != nil || yield(r) }
 }

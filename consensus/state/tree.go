@@ -4,26 +4,7 @@ import (
 	"slices"
 	"sync"
 	"unsafe"
-
-	"github.com/tidwall/btree"
 )
-
-// entry is a row with its key in an index.
-type entry struct {
-	key string
-	row Row
-}
-
-// tree is one index of one table. Copying a tree is free, because its nodes are copy-on-write.
-type tree = btree.BTreeG[entry]
-
-// degree is half the maximum number of entries in a node. Larger nodes use less memory, and smaller
-// ones are cheaper to change.
-const degree = 16
-
-func newTree() *tree {
-	return btree.NewBTreeGOptions(func(a, b entry) bool { return a.key < b.key }, btree.Options{Degree: degree, NoLocks: true})
-}
 
 // copyMu serializes the copying of trees, which several goroutines may attempt at once. Concurrent
 // reads are safe.

@@ -44,14 +44,19 @@ func (v *View) unwatched() *View {
 // Changed returns a Watch that fires once anything read through a Watching view has changed.
 func (v *View) Changed() *Watch { return v.watch }
 
-func getRow[T Row](v *View, t Table, index, key string) T {
+// The generic functions below only convert types, and leave the work to methods of View. They are
+// compiled again in every package that inlines an accessor, and their closures once for each call.
+
+func getRow[T Row](v *View, t Table, index, key string) T { return as[T](v.row(t, index, key)) }
+
+func (v *View) row(t Table, index, key string) Row {
 	n := t.tree(index)
 	v.watch.add(keyTopic(n, key))
 	r := v.txn.get(n, key)
 	if r == nil && v.fallback != nil {
-		r = getRow[Row](v.fallback, t, index, key)
+		return v.fallback.row(t, index, key)
 	}
-	return as[T](r)
+	return r
 }
 
 // as converts r to T, returning the zero value if r is nil.
@@ -80,20 +85,25 @@ func lastRow[T Row](v *View, t Table, index, prefix string) (row T) {
 // the first).
 func walk[T Row](v *View, t Table, index, prefix, from string) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		n, more := t.tree(index), true
-		v.watch.add(prefixTopic(n, prefix))
-		if tr := v.txn.treeForWalk(n); tr != nil {
-			tr.Ascend(entry{key: max(prefix, from)}, func(e entry) bool {
-				if !strings.HasPrefix(e.key, prefix) {
-					return false
-				}
-				more = yield(e.row.(T))
-				return more
-			})
-		}
-		if more && v.fallback != nil {
-			excludeOwnRows(v, t, walk[T](v.fallback, t, index, prefix, from))(yield)
-		}
+		v.ascendRows(t, index, prefix, from, func(r Row) bool { return yield(r.(T)) })
+	}
+}
+
+func (v *View) ascendRows(t Table, index, prefix, from string, yield func(Row) bool) {
+	n := t.tree(index)
+	more := true
+	v.watch.add(prefixTopic(n, prefix))
+	if tr := v.txn.treeForWalk(n); tr != nil {
+		tr.Ascend(entry{key: max(prefix, from)}, func(e entry) bool {
+			if !strings.HasPrefix(e.key, prefix) {
+				return false
+			}
+			more = yield(e.row)
+			return more
+		})
+	}
+	if more && v.fallback != nil {
+		v.fallback.ascendRows(t, index, prefix, from, v.excludeOwnRows(t, yield))
 	}
 }
 
@@ -112,22 +122,27 @@ func walkBack[T Row](v *View, t Table, index, prefix string, before int64, id st
 // it is a string or a non-negative number.
 func descend[T Row](v *View, t Table, index, prefix, upperBound string) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		n, more := t.tree(index), true
-		v.watch.add(prefixTopic(n, prefix))
-		if tr := v.txn.treeForWalk(n); tr != nil {
-			tr.Descend(entry{key: upperBound}, func(e entry) bool {
-				if e.key == upperBound {
-					return true
-				}
-				if !strings.HasPrefix(e.key, prefix) {
-					return false
-				}
-				more = yield(e.row.(T))
-				return more
-			})
-		}
-		if more && v.fallback != nil {
-			excludeOwnRows(v, t, descend[T](v.fallback, t, index, prefix, upperBound))(yield)
-		}
+		v.descendRows(t, index, prefix, upperBound, func(r Row) bool { return yield(r.(T)) })
+	}
+}
+
+func (v *View) descendRows(t Table, index, prefix, upperBound string, yield func(Row) bool) {
+	n := t.tree(index)
+	more := true
+	v.watch.add(prefixTopic(n, prefix))
+	if tr := v.txn.treeForWalk(n); tr != nil {
+		tr.Descend(entry{key: upperBound}, func(e entry) bool {
+			if e.key == upperBound {
+				return true
+			}
+			if !strings.HasPrefix(e.key, prefix) {
+				return false
+			}
+			more = yield(e.row)
+			return more
+		})
+	}
+	if more && v.fallback != nil {
+		v.fallback.descendRows(t, index, prefix, upperBound, v.excludeOwnRows(t, yield))
 	}
 }

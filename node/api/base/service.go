@@ -18,11 +18,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/openid"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
+	"github.com/coflux-mesh/coflux/node/internal/lrucache"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/golang-lru/v2"
 )
 
 // Config holds the dependencies of a Service. All methods and functions must be safe for concurrent
@@ -136,12 +136,12 @@ type Service struct {
 
 	Streams   streams
 	Providers *openid.Providers
-	// UnverifiedBytes is bounded by maxUnverifiedBytes.
+	// UnverifiedBytes is bounded by automation.MaxUnverifiedBytes.
 	UnverifiedBytes atomic.Int64
 
 	Guard       tokenGuard
-	bundleScans *lru.Cache[string, []bundle.Credentials] // by blob key
-	CodeLists   *lru.Cache[string, CodeList]             // by workspace
+	bundleScans lrucache.Cache[string, []bundle.Credentials] // by blob key
+	CodeLists   lrucache.Cache[string, CodeList]             // by workspace
 }
 
 // NewService returns a new Service.
@@ -161,8 +161,8 @@ func NewService(c Config) *Service {
 	s.stopCtx, s.cancelStop = context.WithCancel(context.Background())
 	s.Guard = tokenGuard{c.Blobs, s}
 	s.Blobs = s.Guard
-	s.bundleScans, _ = lru.New[string, []bundle.Credentials](maxScannedBundles)
-	s.CodeLists, _ = lru.New[string, CodeList](maxCodeLists)
+	s.bundleScans = lrucache.New[string, []bundle.Credentials](maxScannedBundles)
+	s.CodeLists = lrucache.New[string, CodeList](maxCodeLists)
 	if s.RunIndex == nil {
 		s.RunIndex = runindex.New(c.Archive)
 	}

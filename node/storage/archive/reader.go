@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/coflux-mesh/coflux/node/internal/lrucache"
 	"golang.org/x/sync/singleflight"
 )
 
@@ -39,13 +39,13 @@ type Reader struct {
 	indexDir string // directory of the index files; "" if they are not saved
 
 	// lists caches the runs of recently listed files, by file key.
-	lists *lru.Cache[string, []Run]
+	lists lrucache.Cache[string, []Run]
 	// runs caches recently read runs, by file key and run, because a stream is read in many parts.
-	runs *lru.Cache[[2]string, *archivedRun]
+	runs lrucache.Cache[[2]string, *archivedRun]
 	// listed caches what the files of assets and streams refer to, by key.
-	listed *lru.Cache[string, Contents]
+	listed lrucache.Cache[string, Contents]
 	// scanned caches the IDs that occur in blobs, by key.
-	scanned *lru.Cache[string, []string]
+	scanned lrucache.Cache[string, []string]
 
 	loads     singleflight.Group // by file key
 	unscanned atomic.Pointer[[]UnscannedHolder]
@@ -59,10 +59,10 @@ type Reader struct {
 // NewReader returns a Reader of the archive files in blobs. It saves index files in the directory
 // indexDir, or not at all if indexDir is "".
 func NewReader(blobs Blobs, indexDir string) *Reader {
-	lists, _ := lru.New[string, []Run](maxCachedLists) // it fails only for sizes below 1
-	runs, _ := lru.New[[2]string, *archivedRun](maxCachedRuns)
-	listed, _ := lru.New[string, Contents](maxCachedContents)
-	scanned, _ := lru.New[string, []string](maxCachedScans)
+	lists := lrucache.New[string, []Run](maxCachedLists)
+	runs := lrucache.New[[2]string, *archivedRun](maxCachedRuns)
+	listed := lrucache.New[string, Contents](maxCachedContents)
+	scanned := lrucache.New[string, []string](maxCachedScans)
 	return &Reader{blobs: blobs, indexDir: indexDir, lists: lists, runs: runs, listed: listed, scanned: scanned}
 }
 

@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
-	lru "github.com/hashicorp/golang-lru/v2"
+
+	"github.com/coflux-mesh/coflux/node/internal/lrucache"
 )
 
 const (
@@ -34,8 +35,8 @@ func idOf(info fs.FileInfo, path string) fileID {
 // hashedFiles caches the keys of the large files that were hashed recently. Without it, every call
 // that receives or passes on a large array would hash all of it.
 type hashedFiles struct {
-	files   *lru.Cache[fileID, hashedFile]
-	samples *lru.Cache[uint64, struct{}] // of the stored files; see sample
+	files   lrucache.Cache[fileID, hashedFile]
+	samples lrucache.Cache[uint64, struct{}] // of the stored files; see sample
 }
 
 type hashedFile struct {
@@ -44,8 +45,8 @@ type hashedFile struct {
 }
 
 func newHashedFiles() hashedFiles {
-	files, _ := lru.New[fileID, hashedFile](maxHashedFiles) // fails only for an invalid size
-	samples, _ := lru.New[uint64, struct{}](maxHashedFiles)
+	files := lrucache.New[fileID, hashedFile](maxHashedFiles)
+	samples := lrucache.New[uint64, struct{}](maxHashedFiles)
 	return hashedFiles{files, samples}
 }
 

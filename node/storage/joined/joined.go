@@ -17,9 +17,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/node/internal/lrucache"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/pyexec/parts"
-	lru "github.com/hashicorp/golang-lru/v2"
 )
 
 // Blobs is the blob store of the mesh.
@@ -41,7 +41,7 @@ type Store struct {
 	Blobs
 	dir    string
 	share  func(context.Context, Alias)
-	hashes *lru.Cache[string, string] // by joined key
+	hashes lrucache.Cache[string, string] // by joined key
 }
 
 // maxCachedHashes is the number of pickles whose hashes are not computed again.
@@ -49,7 +49,7 @@ const maxCachedHashes = 4096
 
 // New returns a Store that keeps its aliases in dir. share passes a new alias to Add on other nodes.
 func New(blobs Blobs, dir string, share func(context.Context, Alias)) *Store {
-	hashes, _ := lru.New[string, string](maxCachedHashes) // it fails only for sizes below 1
+	hashes := lrucache.New[string, string](maxCachedHashes)
 	return &Store{Blobs: blobs, dir: dir, share: share, hashes: hashes}
 }
 

@@ -13,9 +13,8 @@ import (
 	"sync"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/internal/lrucache"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
@@ -38,12 +37,12 @@ type Archive interface {
 // Index caches the segments of a node. It is safe for concurrent use.
 type Index struct {
 	archive    Archive
-	workspaces *lru.Cache[string, *cache]
+	workspaces lrucache.Cache[string, *cache]
 }
 
 // New returns an empty index.
 func New(a Archive) *Index {
-	workspaces, _ := lru.New[string, *cache](maxWorkspaces) // it fails only for sizes below 1
+	workspaces := lrucache.New[string, *cache](maxWorkspaces)
 	return &Index{a, workspaces}
 }
 
