@@ -8,8 +8,8 @@ import (
 
 // Values of the CORS headers (https://fetch.spec.whatwg.org/#http-cors-protocol).
 const (
-	corsMethods = "OPTIONS, GET, POST, PUT, PATCH, DELETE"
-	corsHeaders = "content-type,authorization,x-api-version,x-project,traceparent,tracestate"
+	CORSMethods = "OPTIONS, GET, POST, PUT, PATCH, DELETE"
+	CORSHeaders = "content-type,authorization,x-api-version,x-project,traceparent,tracestate"
 	corsExposed = "coflux-index,coflux-stale-for,coflux-left-off,retry-after"
 	corsMaxAge  = "86400" // seconds
 )
@@ -46,8 +46,8 @@ func (s *Server) originAllowed(origin string) bool {
 // setCORSHeaders sets the CORS response headers and reports whether the request's origin is
 // allowed.
 func (s *Server) setCORSHeaders(h http.Header, r *http.Request) (allowed bool) {
-	h.Set("Access-Control-Allow-Methods", corsMethods)
-	h.Set("Access-Control-Allow-Headers", corsHeaders)
+	h.Set("Access-Control-Allow-Methods", CORSMethods)
+	h.Set("Access-Control-Allow-Headers", CORSHeaders)
 	h.Set("Access-Control-Max-Age", corsMaxAge)
 	h.Add("Vary", "Origin")
 	origin := r.Header.Get("Origin")

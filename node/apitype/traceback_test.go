@@ -1,8 +1,10 @@
-package apitype
+package apitype_test
 
 import (
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 func TestFolded(t *testing.T) {
@@ -16,9 +18,10 @@ func TestFolded(t *testing.T) {
 		{[]string{userFile, libraryFile, libraryFile, libraryFile, libraryFile, "", userFile, libraryFile, libraryFile}, "1 3-calls 5 text 7 8 9"},
 		{[]string{libraryFile, libraryFile, libraryFile}, "1 2 3"}, // an installed project
 	} {
-		failure, text := Failure{Type: "builtins.KeyError", Message: "'a'"}, "text"
+		failure := apitype.Failure{Type: "builtins.KeyError", Message: "'a'"}
+		text := "text"
 		for i, file := range c.files {
-			failure.Frames = append(failure.Frames, Frame{File: file, Line: i + 1})
+			failure.Frames = append(failure.Frames, apitype.Frame{File: file, Line: i + 1})
 			if file == "" {
 				failure.Frames[i].Code = &text
 			}
@@ -35,7 +38,7 @@ func TestFolded(t *testing.T) {
 
 func TestTracebackWithoutExceptionIsMessage(t *testing.T) {
 	t.Parallel()
-	if got := (&Failure{Type: "internal", Message: "there is no secret A"}).Traceback(); got != "there is no secret A" {
+	if got := (&apitype.Failure{Type: "internal", Message: "there is no secret A"}).Traceback(); got != "there is no secret A" {
 		t.Error(got)
 	}
 }

@@ -61,7 +61,7 @@ func Desk(s *base.Service, w http.ResponseWriter, r *http.Request) (*apitype.Des
 		}
 		run, _ := newDeskRun(runView, row)
 		if err != nil && run.Status == statusGone { // requesting the run directly returns the underlying error
-			run.Status = statusUnavailable
+			run.Status = StatusUnavailable
 		}
 		doc.Runs = append(doc.Runs, run)
 	}

@@ -142,7 +142,7 @@ func TestDeskShowsOnlyUserFacingErrors(t *testing.T) {
 	t.Parallel()
 	for kind, want := range map[string]bool{"builtins.ValueError": true, "shop.errors.NoStock": true, "builtins.KeyError": false, "psycopg.OperationalError": false, "shopify.Error": false} {
 		if access.IsUserFacing(&state.Error{Type: kind}, "shop.flows") != want {
-			t.Errorf("isUserFacing(%s) = %v", kind, !want)
+			t.Errorf("IsUserFacing(%s) = %v", kind, !want)
 		}
 	}
 }

@@ -24,8 +24,8 @@ import (
 const (
 	// statusGone is the status of a desk run whose record was removed.
 	statusGone = "gone"
-	// statusUnavailable is the status of a desk run whose record cannot be read from the archive.
-	statusUnavailable = "unavailable"
+	// StatusUnavailable is the status of a desk run whose record cannot be read from the archive.
+	StatusUnavailable = "unavailable"
 	// maxDeskFiles is the maximum number of files of an asset that the desk lists.
 	maxDeskFiles = 500
 )
@@ -48,9 +48,9 @@ func newDeskRun(v *state.View, row *state.DeskRun) (apitype.DeskRun, *state.Resu
 	return doc, last.Result
 }
 
-// isUserFacing reports whether the workflow's author probably wrote the error message for end
+// IsUserFacing reports whether the workflow's author probably wrote the error message for end
 // users. Errors from libraries may contain URLs, queries and passwords.
-func isUserFacing(e *state.Error, module string) bool {
+func IsUserFacing(e *state.Error, module string) bool {
 	top, _, _ := strings.Cut(module, ".")
 	return e.Type == "builtins.ValueError" || strings.HasPrefix(e.Type, top+".")
 }
@@ -72,7 +72,7 @@ func loadDeskRun(s *base.Service, w http.ResponseWriter, r *http.Request, id str
 	var result *state.Result
 	doc.DeskRun, result = newDeskRun(v, row)
 	if withWarnings && (doc.Status == runs.StatusCompleted || doc.Status == runs.StatusFailed) {
-		doc.Warnings = deskWarnings(r.Context(), s, v, row)
+		doc.Warnings = DeskWarnings(r.Context(), s, v, row)
 	}
 	doc.Given = []apitype.DeskValue{}
 	if step := v.Step(state.StepID{Run: id, Number: 1}); step != nil {
@@ -87,7 +87,7 @@ func loadDeskRun(s *base.Service, w http.ResponseWriter, r *http.Request, id str
 	}
 	switch {
 	case result == nil:
-	case result.Error != nil && isUserFacing(result.Error, row.Module):
+	case result.Error != nil && IsUserFacing(result.Error, row.Module):
 		doc.Problem = result.Error.Message
 	case result.Type == state.ResultValue && result.Value != nil:
 		value, err := deskValue(r.Context(), s, v, result.Value)

@@ -12,22 +12,22 @@ import (
 )
 
 const (
-	maxDeskWarnings = 20
+	MaxDeskWarnings = 20
 	// maxReusedSteps limits how many steps of other runs are searched for warnings.
 	maxReusedSteps      = 20
 	deskWarningsTimeout = 5 * time.Second
 
-	levelWarning = 4
+	LevelWarning = 4
 
-	moreWarningsMessage        = "There are more warnings than are shown here."
+	MoreWarningsMessage        = "There are more warnings than are shown here."
 	uncheckedWarningsMessage   = "Many results came from other runs. If those had warnings, some may not be shown here."
-	warningsUnavailableMessage = "Could not check for warnings about your files. Reload this page to try again."
+	WarningsUnavailableMessage = "Could not check for warnings about your files. Reload this page to try again."
 )
 
-// deskWarnings returns the warnings of a run that are addressed to the user who submitted it, such
+// DeskWarnings returns the warnings of a run that are addressed to the user who submitted it, such
 // as the warnings from File.rows(). They are log lines with the value shown_to=sender. The desk
 // shows no other log lines. Because warnings are log lines, they are kept as long as the log.
-func deskWarnings(ctx context.Context, s *base.Service, v *state.View, run *state.DeskRun) []string {
+func DeskWarnings(ctx context.Context, s *base.Service, v *state.View, run *state.DeskRun) []string {
 	ctx, cancel := context.WithTimeout(ctx, deskWarningsTimeout)
 	defer cancel()
 	var warnings []string
@@ -35,18 +35,19 @@ func deskWarnings(ctx context.Context, s *base.Service, v *state.View, run *stat
 		if i > maxReusedSteps {
 			return append(warnings, uncheckedWarningsMessage)
 		}
-		q.Level, q.Grep = levelWarning, "shown_to=sender"
+		q.Level = LevelWarning
+		q.Grep = "shown_to=sender"
 		for more := true; more; {
 			page, err := s.Logs.Query(ctx, q)
 			if err != nil {
-				return append(warnings, warningsUnavailableMessage)
+				return append(warnings, WarningsUnavailableMessage)
 			}
 			for _, e := range page.Entries {
 				if e.Template == nil || string(e.Values["shown_to"].Data) != `"sender"` || slices.Contains(warnings, *e.Template) {
 					continue
 				}
-				if len(warnings) == maxDeskWarnings {
-					return append(warnings, moreWarningsMessage)
+				if len(warnings) == MaxDeskWarnings {
+					return append(warnings, MoreWarningsMessage)
 				}
 				warnings = append(warnings, *e.Template)
 			}

@@ -61,11 +61,19 @@ func StartLogin(s *base.Service, w http.ResponseWriter, r *http.Request) error {
 	id, secret, uiPath := r.URL.Query().Get("issuer"), rand.Text(), cmp.Or(r.URL.Query().Get("at"), "/")
 	_, login, err := prepareLogin(ctx, s, r, id, secret, uiPath)
 	if err != nil {
-		return writeLoginError(w, r, err)
+		return WriteLoginError(w, r, err)
 	}
 	authURL, err := s.Providers.AuthURL(ctx, login)
 	if err != nil {
-		return writeLoginError(w, r, &apitype.Error{Code: core.CodeUnavailable, Message: "cannot start the login: " + err.Error(), Hint: "try again, or use another node"})
+		return WriteLoginError(
+			w,
+			r,
+			&apitype.Error{
+				Code:    core.CodeUnavailable,
+				Message: "cannot start the login: " + err.Error(),
+				Hint:    "try again, or use another node",
+			},
+		)
 	}
 	http.SetCookie(w, pendingLoginCookie(id+"."+secret+"."+uiPath, int(loginTimeout/time.Second)))
 	http.Redirect(w, r, authURL, http.StatusSeeOther)
@@ -110,7 +118,7 @@ func FinishLogin(s *base.Service, w http.ResponseWriter, r *http.Request) error 
 	defer cancel()
 	issuer, principal, uiPath, err := verifyLoginCallback(ctx, s, r)
 	if err != nil {
-		return writeLoginError(w, r, err)
+		return WriteLoginError(w, r, err)
 	}
 	base.RequestAuditRecord(r).SetPrincipal(principal)
 	token := trust.NewToken(trust.APIPrefix, s.MeshFingerprints()[0])
@@ -120,7 +128,7 @@ func FinishLogin(s *base.Service, w http.ResponseWriter, r *http.Request) error 
 		err = reply.Err
 	}
 	if err != nil {
-		return writeLoginError(w, r, err)
+		return WriteLoginError(w, r, err)
 	}
 	http.SetCookie(w, pendingLoginCookie("", -1))
 	http.SetCookie(w, newLoginCookie(s.MeshFingerprints()[0], token.Text(), int(providerLoginTTL/time.Second)))
@@ -175,9 +183,9 @@ func verifyLoginCallback(ctx context.Context, s *base.Service, r *http.Request) 
 	return i, principal, uiPath, err
 }
 
-// writeLoginError renders a login error as HTML, because no script of the web UI is running to
+// WriteLoginError renders a login error as HTML, because no script of the web UI is running to
 // display it.
-func writeLoginError(w http.ResponseWriter, r *http.Request, err error) error {
+func WriteLoginError(w http.ResponseWriter, r *http.Request, err error) error {
 	e := base.AsError(err)
 	base.RequestAuditRecord(r).SetErrorCode(e.Code)
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")

@@ -1,10 +1,11 @@
-package access
+package access_test
 
 import (
 	"net/http/httptest"
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/api/access"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
@@ -17,7 +18,12 @@ func TestBadLogin(t *testing.T) {
 		"<p>It is wrong. </p>":                     {Code: core.CodeUnavailable, Message: "it is wrong"},
 	} {
 		w := httptest.NewRecorder()
-		if err := writeLoginError(w, httptest.NewRequest("GET", LoginCallbackPath, nil), e); err != nil || w.Code != 503 || !strings.Contains(w.Body.String(), want) {
+		if err := access.WriteLoginError(
+			w,
+			httptest.NewRequest("GET", access.LoginCallbackPath, nil),
+			e,
+		); err != nil || w.Code != 503 ||
+			!strings.Contains(w.Body.String(), want) {
 			t.Errorf("%v, %d %s", err, w.Code, w.Body)
 		}
 	}

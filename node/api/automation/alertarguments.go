@@ -17,9 +17,9 @@ import (
 const (
 	// maxHandlerArgumentBytes limits the arguments of one run in a notification.
 	maxHandlerArgumentBytes = 256 << 10
-	// argumentsGracePeriod is how long, in milliseconds, a notification is held back for arguments
+	// ArgumentsGracePeriod is how long, in milliseconds, a notification is held back for arguments
 	// that cannot be read, for example while a node restarts.
-	argumentsGracePeriod = 5 * 60_000
+	ArgumentsGracePeriod = 5 * 60_000
 )
 
 var errArgumentsTooLarge = fmt.Errorf("the run's arguments exceed %d KiB", maxHandlerArgumentBytes>>10)
@@ -40,7 +40,7 @@ func WithRunArguments(ctx context.Context, s *base.Service, v *state.View, works
 			continue
 		}
 		arguments, err := failedRunArguments(ctx, s, v, workspace, e.Run, masker)
-		if err != nil && now-notification.CreatedAt < argumentsGracePeriod {
+		if err != nil && now-notification.CreatedAt < ArgumentsGracePeriod {
 			return nil, fmt.Errorf("read the arguments of run %s: %w", e.Run, err)
 		}
 		e.Arguments, e.Call = arguments, masker.Text(e.Call)

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 )
 
-// maxUnverifiedBytes limits the total size of the request bodies that a node buffers before their
+// MaxUnverifiedBytes limits the total size of the request bodies that a node buffers before their
 // signatures are verified. It allows four bodies of the maximum size.
-const maxUnverifiedBytes = 100 << 20
+const MaxUnverifiedBytes = 100 << 20
 
 var errUnverifiedLimit = errors.New("this node is receiving too much data from senders whose signatures it has not verified yet")
 
@@ -27,7 +27,7 @@ func (u *unverifiedBody) Read(p []byte) (int, error) {
 		return n, err
 	}
 	u.held += int64(n)
-	if u.total.Add(int64(n)) > maxUnverifiedBytes {
+	if u.total.Add(int64(n)) > MaxUnverifiedBytes {
 		return 0, errUnverifiedLimit
 	}
 	return n, err

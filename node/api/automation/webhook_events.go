@@ -61,7 +61,7 @@ func deliverEvent(s *base.Service, w http.ResponseWriter, r *http.Request, h *st
 // respondToEvent responds to a webhook request that has sent an event.
 func respondToEvent(w http.ResponseWriter, r *http.Request, h *state.Webhook, decision core.Response) {
 	if webhookSender(h.Terms).ShowsResponse(r.Header) {
-		writeMessage(w, nil)
+		WriteMessage(w, nil)
 		return
 	}
 	base.WriteJSON(w, http.StatusOK, apitype.WebhookResponse{RunID: apitype.OrNil(decision.RunID), Repeated: decision.Repeated, EventID: state.EventID(decision.Event)})

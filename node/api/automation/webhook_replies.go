@@ -62,7 +62,7 @@ func respondToCall(s *base.Service, w http.ResponseWriter, r *http.Request, h *s
 	}
 	switch sender := webhookSender(h.Terms); {
 	case sender.ShowsResponse(r.Header):
-		writeMessage(w, doc.Result)
+		WriteMessage(w, doc.Result)
 	case sender.RequiresStatusOK():
 		base.WriteJSON(w, http.StatusOK, doc)
 	default:
@@ -71,9 +71,9 @@ func respondToCall(s *base.Service, w http.ResponseWriter, r *http.Request, h *s
 	return nil
 }
 
-// writeMessage responds with a run's result as a Slack message. Without a result, the response is
+// WriteMessage responds with a run's result as a Slack message. Without a result, the response is
 // empty, which Slack takes as a silent acknowledgment.
-func writeMessage(w http.ResponseWriter, result json.RawMessage) {
+func WriteMessage(w http.ResponseWriter, result json.RawMessage) {
 	switch {
 	case len(result) == 0 || string(result) == "null":
 		w.WriteHeader(http.StatusOK)

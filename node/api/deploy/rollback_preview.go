@@ -45,10 +45,13 @@ func PreviewRollback(s *base.Service, w http.ResponseWriter, r *http.Request, re
 	if d.Script { // its declarations are ignored
 		modules = nil
 	}
-	return &apitype.RollbackPreview{Schedules: scheduleChanges(snap.View, d, modules), Triggers: triggerChanges(snap.View, d, modules)}, nil
+	return &apitype.RollbackPreview{
+		Schedules: ScheduleChanges(snap.View, d, modules),
+		Triggers:  TriggerChanges(snap.View, d, modules),
+	}, nil
 }
 
-func scheduleChanges(v *state.View, d *state.Deployment, modules []core.ModuleManifest) []apitype.DeclarationChange {
+func ScheduleChanges(v *state.View, d *state.Deployment, modules []core.ModuleManifest) []apitype.DeclarationChange {
 	before, after := map[string]*state.Plan{}, map[string]*state.Plan{}
 	for _, module := range d.ServedModules {
 		for s := range v.DeclaredSchedules(d.Workspace, module) {
@@ -68,7 +71,7 @@ func scheduleChanges(v *state.View, d *state.Deployment, modules []core.ModuleMa
 	})
 }
 
-func triggerChanges(v *state.View, d *state.Deployment, modules []core.ModuleManifest) []apitype.DeclarationChange {
+func TriggerChanges(v *state.View, d *state.Deployment, modules []core.ModuleManifest) []apitype.DeclarationChange {
 	before, after := map[string]*state.Source{}, map[string]*state.Source{}
 	for _, module := range d.ServedModules {
 		for t := range v.DeclaredTriggers(d.Workspace, module) {

@@ -51,7 +51,7 @@ func diagnose(s *base.Service, w http.ResponseWriter, r *http.Request, nodes []a
 	doc.KeepDisk, doc.KeepDiskUnset = snap.View.Setting(state.SettingKeepDisk, 0), snap.View.Setting(state.SettingKeepDisk, -1) < 0
 	visible := stateapi.WorkspacesDoc(snap.View, access)
 	now := max(snap.View.Time(), time.Now().UnixMilli())
-	addStuckRuns(doc, snap.View, visible, now)
+	AddStuckRuns(doc, snap.View, visible, now)
 	addScheduleProblems(doc, snap.View, visible, now)
 	doc.Quotas = usedQuotas(snap.View, visible, access)
 	doc.MissingSecrets = stateapi.AllMissingSecrets(snap.View, visible)

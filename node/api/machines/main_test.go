@@ -1,4 +1,4 @@
-package machines
+package machines_test
 
 import (
 	"testing"

@@ -85,9 +85,9 @@ func checkRemoval(v *state.View, m *state.Member, aliveButDestroyed bool) error 
 		Hint: "start another node with --join first; to shut down the mesh, stop its nodes"}
 }
 
-// nameReuseWindow is how long a name stays ambiguous after a node is removed and a new node takes
+// NameReuseWindow is how long a name stays ambiguous after a node is removed and a new node takes
 // the same name.
-const nameReuseWindow = time.Hour
+const NameReuseWindow = time.Hour
 
 // findMember looks up a node by id or name. It returns an error if the name is ambiguous because
 // several nodes have used it.
@@ -109,7 +109,7 @@ func findMember(v *state.View, idOrName string) (*state.Member, error) {
 	switch {
 	case len(current) > 1:
 		return nil, ambiguousNodeError(fmt.Sprintf("%d nodes are named %s", len(current), fields.Quote(idOrName)), current)
-	case len(current) == 1 && len(removed) > 0 && v.Time()-removed[0].LeavingAt < nameReuseWindow.Milliseconds():
+	case len(current) == 1 && len(removed) > 0 && v.Time()-removed[0].LeavingAt < NameReuseWindow.Milliseconds():
 		return nil, ambiguousNodeError("a node named "+fields.Quote(idOrName)+" was removed recently, and another node now has that name", current)
 	case len(current) == 1:
 		return current[0], nil

@@ -24,7 +24,7 @@ func firstProblems[T any](doc *apitype.Diagnostics, list, workspace string, all 
 	return all[:maxDiagnosed]
 }
 
-func addStuckRuns(doc *apitype.Diagnostics, v *state.View, workspaces map[string]apitype.Workspace, now int64) {
+func AddStuckRuns(doc *apitype.Diagnostics, v *state.View, workspaces map[string]apitype.Workspace, now int64) {
 	stuck := map[string][]apitype.StuckRun{}
 	for _, c := range why.NewExplainer(v).Stuck(now, func(id string) bool { _, ok := workspaces[id]; return ok }) {
 		e := c.Execution

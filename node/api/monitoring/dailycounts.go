@@ -13,9 +13,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
-// dayBefore returns the start of the day that is daysAgo days before now. In some time zones, the
+// DayBefore returns the start of the day that is daysAgo days before now. In some time zones, the
 // clocks skip midnight on one day a year.
-func dayBefore(now time.Time, daysAgo int) time.Time {
+func DayBefore(now time.Time, daysAgo int) time.Time {
 	day := time.Date(now.Year(), now.Month(), now.Day()-daysAgo, 0, 0, 0, 0, now.Location())
 	if noon := time.Date(now.Year(), now.Month(), now.Day()-daysAgo, 12, 0, 0, 0, now.Location()); day.Day() != noon.Day() {
 		_, day = day.ZoneBounds()
@@ -41,7 +41,7 @@ func Days(s *base.Service, w http.ResponseWriter, r *http.Request) (*apitype.Day
 	now := time.UnixMilli(max(time.Now().UnixMilli(), snap.View.Time())).In(zone)
 	doc := apitype.Days{Workflows: map[string][]map[string]int{}}
 	for daysAgo := int(params.Days) - 1; daysAgo >= 0; daysAgo-- {
-		doc.Days = append(doc.Days, dayBefore(now, daysAgo).UnixMilli())
+		doc.Days = append(doc.Days, DayBefore(now, daysAgo).UnixMilli())
 	}
 	indexed := runs.IndexRuns(r.Context(), s, snap.View, runindex.Query{Workspace: filter.Workspace, Since: doc.Days[0]})
 	indexed.CountByPeriod(filter.MatchesWorkflow, doc.Days, func(k *runindex.Kind, day, count int) {

@@ -58,8 +58,8 @@ func parseStepPattern(text string) (p stepPattern, ok bool) {
 // previous one has matched, and of their recursive calls.
 type stepSelector []stepPattern
 
-// parseStepSelector parses patterns that are separated by " > ". It returns nil if one is invalid.
-func parseStepSelector(text string) (selector stepSelector) {
+// ParseStepSelector parses patterns that are separated by " > ". It returns nil if one is invalid.
+func ParseStepSelector(text string) (selector stepSelector) {
 	for part := range strings.SplitSeq(text, " > ") {
 		pattern, ok := parseStepPattern(part)
 		if !ok {
@@ -70,9 +70,9 @@ func parseStepSelector(text string) (selector stepSelector) {
 	return selector
 }
 
-// selectSteps returns the steps at the end of the path, and their descendants. steps must be in
+// SelectSteps returns the steps at the end of the path, and their descendants. steps must be in
 // the order of their numbers, so that each follows its caller.
-func (selector stepSelector) selectSteps(steps iter.Seq[*state.Step]) (ranges journal.Steps) {
+func (selector stepSelector) SelectSteps(steps iter.Seq[*state.Step]) (ranges journal.Steps) {
 	type progress struct {
 		depth  int  // the number of patterns that the step and its ancestors have matched
 		onPath bool // whether the step itself matches the last of them
@@ -103,7 +103,7 @@ func (selector stepSelector) selectSteps(steps iter.Seq[*state.Step]) (ranges jo
 
 // StepSubtree returns the steps that a selector names, and all of their descendants.
 func StepSubtree(ctx context.Context, s *base.Service, run, text string) (journal.Steps, error) {
-	selector := parseStepSelector(text)
+	selector := ParseStepSelector(text)
 	if selector == nil {
 		return nil, base.Invalid("steps", "invalid", "parameter steps takes a step number, NUMBER/MODULE/TARGET for that step's calls to one target, or FIRST-LAST/MODULE/TARGET for a target's steps in that range; join them with ' > ' to follow a path of calls")
 	}
@@ -111,7 +111,7 @@ func StepSubtree(ctx context.Context, s *base.Service, run, text string) (journa
 	if err != nil {
 		return nil, err
 	}
-	ranges := selector.selectSteps(v.Steps(run))
+	ranges := selector.SelectSteps(v.Steps(run))
 	if len(ranges) == 0 { // an empty list would select all steps
 		ranges = journal.Steps{{math.MaxInt, math.MaxInt}}
 	}

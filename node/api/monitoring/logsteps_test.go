@@ -1,4 +1,4 @@
-package monitoring
+package monitoring_test
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/monitoring"
 )
 
 // Parallel callers interleave the numbers of their calls, so only a path tells them apart.
@@ -32,12 +33,12 @@ func TestStepSelectorFollowsPath(t *testing.T) {
 		"1 > 3-/m/*":                   "[[3 3] [5 5] [7 7]]",
 		"1 > 2-/m/fetch":               "[]",
 	} {
-		if got := fmt.Sprint(parseStepSelector(text).selectSteps(slices.Values(steps))); got != want {
+		if got := fmt.Sprint(monitoring.ParseStepSelector(text).SelectSteps(slices.Values(steps))); got != want {
 			t.Errorf("%s selects %s, want %s", text, got, want)
 		}
 	}
 	for _, text := range []string{"0", "-1", "-1/m/a", "1 > ", " > 1", "1 > 2-", "2,3/m/a", "2-,/m/a", "2-x/m/a"} {
-		if parseStepSelector(text) != nil {
+		if monitoring.ParseStepSelector(text) != nil {
 			t.Errorf("%q was accepted", text)
 		}
 	}

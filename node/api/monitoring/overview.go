@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// maxOverviewEntries is the maximum length of each list in an overview.
-	maxOverviewEntries = 50
+	// MaxOverviewEntries is the maximum length of each list in an overview.
+	MaxOverviewEntries = 50
 	// A run is slow if it has taken slowFactor times the median duration, and at least minSlowdown
 	// milliseconds more than the median.
 	slowFactor, minSlowdown = 2, 5 * 60 * 1000
@@ -81,7 +81,7 @@ func medianDuration(x *runs.IndexedRuns, series runindex.Series) int64 {
 	return max(1, durations[len(durations)/2])
 }
 
-func firstEntries[T any](all []T) []T { return all[:min(len(all), maxOverviewEntries)] }
+func firstEntries[T any](all []T) []T { return all[:min(len(all), MaxOverviewEntries)] }
 
 // activeRuns collects the runs of a workspace that are queued or have work in progress.
 type activeRuns struct {

@@ -23,7 +23,7 @@ func unknownEffects(x *runs.IndexedRuns, matches func(*runindex.Kind) bool, isFi
 			doc.InFailedRuns++
 		}
 		if len(doc.Effects) < limit {
-			doc.Effects = append(doc.Effects, newUnknownEffect(x.View, x.Workspace, &outcome))
+			doc.Effects = append(doc.Effects, NewUnknownEffect(x.View, x.Workspace, &outcome))
 		}
 	}
 	if doc.Total == 0 {
@@ -32,7 +32,7 @@ func unknownEffects(x *runs.IndexedRuns, matches func(*runindex.Kind) bool, isFi
 	return doc
 }
 
-func newUnknownEffect(v *state.View, workspace string, o *runindex.UnknownOutcome) apitype.UnknownEffect {
+func NewUnknownEffect(v *state.View, workspace string, o *runindex.UnknownOutcome) apitype.UnknownEffect {
 	doc := apitype.UnknownEffect{Key: o.Key, Target: o.Target, Items: o.Items, At: o.At, Conflict: o.Conflict}
 	if o.RunID != "" {
 		doc.StepID = o.StepID().String()

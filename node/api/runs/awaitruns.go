@@ -13,16 +13,16 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// maxAwaited is the maximum number of runs that one request can wait for.
-const maxAwaited = 1000
+// MaxAwaited is the maximum number of runs that one request can wait for.
+const MaxAwaited = 1000
 
 // AwaitRuns responds as soon as any of the runs is finished or missing, and lists all such runs. If
 // there are none when the timeout expires, it reports the status of each run. This lets a client
 // wait for any number of runs with one request.
 func AwaitRuns(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.AwaitRunsRequest) (*apitype.AwaitedRuns, error) {
 	workspace, ids := req.WorkspaceID, req.RunIDs
-	if len(ids) == 0 || len(ids) > maxAwaited {
-		b.Invalid("runIds", fmt.Sprintf("a list of 1 to %d run ids", maxAwaited))
+	if len(ids) == 0 || len(ids) > MaxAwaited {
+		b.Invalid("runIds", fmt.Sprintf("a list of 1 to %d run ids", MaxAwaited))
 	}
 	if err := b.Err(); err != nil {
 		return nil, err

@@ -25,8 +25,8 @@ import (
 // omitted.
 const maxInputs = 10_000
 
-// maxQuestionFiles is the maximum number of assets shown with a question.
-const maxQuestionFiles = 5
+// MaxQuestionFiles is the maximum number of assets shown with a question.
+const MaxQuestionFiles = 5
 
 // Inputs lists the open inputs of a workspace that an execution is waiting for.
 func Inputs(s *base.Service, w http.ResponseWriter, r *http.Request, params *apitype.InputsQuery) (map[string]apitype.InputSummary, error) {
@@ -146,7 +146,7 @@ func latestRunAssets(v *state.View, in *state.Input) (files []apitype.AssetRefer
 			total++
 			files = append(files, values.NewAssetReference(v, state.Reference{ID: p.Asset, BlobKey: p.BlobKey}))
 		}
-		files = files[max(0, len(files)-maxQuestionFiles):]
+		files = files[max(0, len(files)-MaxQuestionFiles):]
 	}
 	slices.Reverse(files)
 	return files, total

@@ -63,7 +63,7 @@ func newQueueDoc(v *state.View, workspace string, executions iter.Seq[*state.Exe
 		for _, r := range state.ParseRequires(e.Requires) {
 			required[r.Name] = r.Values
 		}
-		entry.Requires = requiredTags(v, required)
+		entry.Requires = RequiredTags(v, required)
 		for _, awaited := range core.WaitsFor(v, e) {
 			if awaited.Kind == state.KindExecution {
 				entry.Dependencies = append(entry.Dependencies, awaited.ID)

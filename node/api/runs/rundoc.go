@@ -70,9 +70,9 @@ func (r VisibleRun) Latest(v *state.View, step int) (latest *state.Execution) {
 	return latest
 }
 
-// newRunDoc builds the full run document. It returns nil if the run is not visible from the
+// NewRunDoc builds the full run document. It returns nil if the run is not visible from the
 // workspace.
-func newRunDoc(v *state.View, workspace, id string) *apitype.RunDoc {
+func NewRunDoc(v *state.View, workspace, id string) *apitype.RunDoc {
 	run, ok := FindVisibleRun(v, workspace, id)
 	if !ok {
 		return nil
@@ -104,10 +104,27 @@ func emptyRunDoc(v *state.View, run *state.Run) *apitype.RunDoc {
 
 func newStepDoc(v *state.View, run VisibleRun, s *state.Step, queueReasons reasons) *apitype.StepDoc {
 	doc := &apitype.StepDoc{
-		StepNumber: s.Number, Module: s.Module, Target: s.Target, ParentID: apitype.OrNil(s.Parent), Arguments: []*apitype.ValueDoc{}, Parameters: s.Signature.Names(),
-		CacheConfig: newCache(s.Cache), CacheKey: keyPrefix(s.CacheKey), MemoKey: keyPrefix(s.MemoKey), Retries: newRetries(s.Retries),
-		Timeout: s.Timeout, Requires: requiredTags(v, s.Requires), Recurrent: s.Recurrent, Durable: s.Durable, Items: s.Items, Item: newBatchItem(s), CreatedAt: s.CreatedAt,
-		Executions: map[string]*apitype.ExecutionDoc{}, Streams: map[string]apitype.StreamFacts{},
+		StepNumber: s.Number,
+		Module:     s.Module,
+		Target:     s.Target,
+		ParentID:   apitype.OrNil(s.Parent),
+		Arguments:  []*apitype.ValueDoc{},
+		Parameters: s.Signature.Names(),
+		CacheConfig: newCache(
+			s.Cache,
+		),
+		CacheKey:   keyPrefix(s.CacheKey),
+		MemoKey:    keyPrefix(s.MemoKey),
+		Retries:    newRetries(s.Retries),
+		Timeout:    s.Timeout,
+		Requires:   RequiredTags(v, s.Requires),
+		Recurrent:  s.Recurrent,
+		Durable:    s.Durable,
+		Items:      s.Items,
+		Item:       newBatchItem(s),
+		CreatedAt:  s.CreatedAt,
+		Executions: map[string]*apitype.ExecutionDoc{},
+		Streams:    map[string]apitype.StreamFacts{},
 	}
 	for i := range s.Arguments {
 		doc.Arguments = append(doc.Arguments, values.NewValueDoc(v, &s.Arguments[i]))

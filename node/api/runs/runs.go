@@ -47,7 +47,7 @@ func Run(s *base.Service, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	doc := newRunDoc(v, run.ViewedFrom, run.ID)
+	doc := NewRunDoc(v, run.ViewedFrom, run.ID)
 	addMetricDefinitions(s.Metrics.Definitions(r.Context(), run.ID), doc.Steps)
 	s.WriteReply(w, r, doc)
 	return nil

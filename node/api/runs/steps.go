@@ -125,8 +125,8 @@ func runPriority(run *state.Run) *int {
 	return &n
 }
 
-// stepDependencies returns the steps of the same run whose results or streams were passed to s.
-func stepDependencies(s *state.Step) (dependencies []int) {
+// StepDependencies returns the steps of the same run whose results or streams were passed to s.
+func StepDependencies(s *state.Step) (dependencies []int) {
 	add := func(id state.StepID) {
 		if id.Run == s.Run && len(dependencies) < maxDependencies && !slices.Contains(dependencies, id.Number) {
 			dependencies = append(dependencies, id.Number)
@@ -155,7 +155,15 @@ func stepDependencies(s *state.Step) (dependencies []int) {
 var streamHandle = regexp.MustCompile(`"type": ?"stream", ?"id": ?"([^"]+)"`)
 
 func newShortStep(v *state.View, run VisibleRun, s *state.Step, queueReasons reasons) apitype.ShortStep {
-	doc := apitype.ShortStep{Module: s.Module, Target: s.Target, Items: s.Items, Item: newBatchItem(s), Uses: stepDependencies(s), Attempts: []apitype.ShortAttempt{}, Streams: map[string]string{}}
+	doc := apitype.ShortStep{
+		Module:   s.Module,
+		Target:   s.Target,
+		Items:    s.Items,
+		Item:     newBatchItem(s),
+		Uses:     StepDependencies(s),
+		Attempts: []apitype.ShortAttempt{},
+		Streams:  map[string]string{},
+	}
 	if parent, ok := state.ParseExecutionID(s.Parent); ok {
 		doc.Parent, doc.Replaces = parent.Step, replacedStep(v, s, parent)
 		doc.Memoized = s.MemoKey != ""

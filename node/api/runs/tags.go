@@ -8,9 +8,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// requiredTags returns a step's required tags for display. For same_node=True, they identify the
+// RequiredTags returns a step's required tags for display. For same_node=True, they identify the
 // caller's node by the tag that every node provides.
-func requiredTags(v *state.View, required state.Tags) map[string][]string {
+func RequiredTags(v *state.View, required state.Tags) map[string][]string {
 	callerNode := required[core.SameNode]
 	if len(callerNode) == 0 {
 		return apitype.NormalizeTags(required)

@@ -1,4 +1,4 @@
-package runs
+package runs_test
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/base"
+	"github.com/coflux-mesh/coflux/node/api/runs"
 )
 
 // stalledState is a State whose reads block until the context is done.
@@ -24,7 +25,12 @@ func TestWaitTimeoutDuringReadIsNotAnError(t *testing.T) {
 		s := &base.Service{Config: base.Config{State: stalledState{}}}
 		ctx, cancel := context.WithTimeout(t.Context(), base.RecheckInterval+time.Millisecond)
 		defer cancel()
-		v, found, err := WaitUntil(ctx, s, state.New().View(), func(*state.View) (bool, error) { return false, nil })
+		v, found, err := runs.WaitUntil(
+			ctx,
+			s,
+			state.New().View(),
+			func(*state.View) (bool, error) { return false, nil },
+		)
 		if v == nil || found || err != nil {
 			t.Errorf("got view %p, found %t and error %v, want the last view", v, found, err)
 		}

@@ -42,7 +42,7 @@ func streamRun(s *base.Service, w http.ResponseWriter, r *http.Request, format r
 	defer done()
 	out := base.NewEventWriter(w)
 	start := time.Now()
-	watch := newRunWatch(run)
+	watch := NewRunWatch(run)
 	watch.ignoreChildren = format.omitsChildren
 	steps, changed := watch.Scan(v)
 	if format.send(ctx, s, out, v, run, steps, true) != nil {
@@ -145,7 +145,7 @@ type runWatch struct {
 	ignoreChildren bool
 }
 
-func newRunWatch(run VisibleRun) *runWatch {
+func NewRunWatch(run VisibleRun) *runWatch {
 	return &runWatch{run: run, seen: map[state.ExecutionID]*state.Execution{}, relatedCounts: map[state.ExecutionID]int{}, unresolved: map[state.ExecutionID]bool{},
 		reasons: map[state.ExecutionID]string{}}
 }

@@ -91,8 +91,8 @@ func newOnceKeyDoc(v *state.View, k *state.OnceKey) apitype.OnceKey {
 	return doc
 }
 
-// onceSampleSize is the length of apitype.OnceSummary.Sample.
-const onceSampleSize = 10
+// OnceSampleSize is the length of apitype.OnceSummary.Sample.
+const OnceSampleSize = 10
 
 // OnceSummary serves the preview for ForgetOnceKeys and SetOnceLifetime.
 func OnceSummary(s *base.Service, w http.ResponseWriter, r *http.Request, q *apitype.OnceSummaryQuery) (*apitype.OnceSummary, error) {
@@ -107,7 +107,7 @@ func OnceSummary(s *base.Service, w http.ResponseWriter, r *http.Request, q *api
 	for k := range v.OnceKeys(q.WorkspaceID, q.Prefix, "") {
 		switch {
 		case calls.IsForgettable(k, doc.Before):
-			if doc.Count++; doc.Count <= onceSampleSize {
+			if doc.Count++; doc.Count <= OnceSampleSize {
 				doc.Sample = append(doc.Sample, newOnceKeyDoc(v, k))
 			}
 		case k.UsedAt >= doc.Before, k.IsOpen():
@@ -137,7 +137,10 @@ func onceTemplates(v *state.View, workspace string) (templates []string) {
 }
 
 // How many keys one log entry and one HTTP request forget.
-const forgetBatchSize, forgetPageSize = 1000, 10_000
+const (
+	forgetBatchSize = 1000
+	ForgetPageSize  = 10_000
+)
 
 // ForgetOnceKeys selects the keys on this node, so that no decision has to scan them.
 func ForgetOnceKeys(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.ForgetOnceKeysRequest) (*apitype.ForgottenOnceKeys, error) {
@@ -155,7 +158,7 @@ func ForgetOnceKeys(s *base.Service, w http.ResponseWriter, r *http.Request, req
 		if !calls.IsForgettable(k, before) {
 			continue
 		}
-		if keys = append(keys, k.Key); len(keys) == forgetPageSize {
+		if keys = append(keys, k.Key); len(keys) == ForgetPageSize {
 			doc.Next = k.Key
 			break
 		}

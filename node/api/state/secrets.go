@@ -17,9 +17,9 @@ const (
 	// minSecretLength is the minimum length of a secret, in characters. Shorter strings are likely
 	// to occur in normal output, which would then be masked.
 	minSecretLength = 8
-	// maxSecretBytes is the maximum size of a secret: Linux limits an environment variable to 128
+	// MaxSecretBytes is the maximum size of a secret: Linux limits an environment variable to 128
 	// KiB, and the state is held in memory.
-	maxSecretBytes = 32 << 10
+	MaxSecretBytes = 32 << 10
 )
 
 func Secrets(s *base.Service, w http.ResponseWriter, r *http.Request) (map[string]apitype.Secret, error) {
@@ -87,8 +87,11 @@ func secretProblem(value string) string {
 	switch {
 	case utf8.RuneCountInString(value) < minSecretLength:
 		return fmt.Sprintf("a secret must be at least %d characters long: a shorter string may also occur in normal output, which would then be masked", minSecretLength)
-	case len(value) > maxSecretBytes:
-		return fmt.Sprintf("a secret can be at most %d KiB, because it becomes an environment variable", maxSecretBytes>>10)
+	case len(value) > MaxSecretBytes:
+		return fmt.Sprintf(
+			"a secret can be at most %d KiB, because it becomes an environment variable",
+			MaxSecretBytes>>10,
+		)
 	case strings.Contains(value, "\x00"):
 		return "a secret cannot contain a NUL character, because it becomes an environment variable"
 	}

@@ -1,10 +1,11 @@
-package state
+package state_test
 
 import (
 	"slices"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	stateapi "github.com/coflux-mesh/coflux/node/api/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/testkit"
 )
@@ -17,7 +18,13 @@ func TestMissingSecrets(t *testing.T) {
 		&state.Secret{Workspace: "B", Name: "INHERITED"}, &state.Secret{Workspace: "W", Name: "OWN"},
 		&state.Session{ID: "S1", Workspace: "W", Targets: targets}, &state.Session{ID: "S2", Workspace: "W", Targets: targets})
 	want := []apitype.MissingSecret{{Workspace: "w", Name: "KEY", Target: "m/a", Targets: 2}}
-	if got := AllMissingSecrets(store.View(), map[string]apitype.Workspace{"W": {}}); !slices.Equal(got, want) {
+	if got := stateapi.AllMissingSecrets(
+		store.View(),
+		map[string]apitype.Workspace{"W": {}},
+	); !slices.Equal(
+		got,
+		want,
+	) {
 		t.Errorf("missing secrets = %v, want %v", got, want)
 	}
 }

@@ -22,8 +22,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// maxFileName is the longest file name that file systems allow, in bytes.
-const maxFileName = 255
+// MaxFileName is the longest file name that file systems allow, in bytes.
+const MaxFileName = 255
 
 // UploadFile stores the body as an asset with one file.
 func UploadFile(s *base.Service, w http.ResponseWriter, r *http.Request) error {
@@ -33,8 +33,18 @@ func UploadFile(s *base.Service, w http.ResponseWriter, r *http.Request) error {
 	if err := s.CheckWorkspace(ctx, r, workspace); err != nil {
 		return err
 	}
-	if name == "" || name == "." || name == ".." || len(name) > maxFileName || !utf8.ValidString(name) || strings.Contains(name, "/") || strings.ContainsFunc(name, unicode.IsControl) {
-		return base.Invalid("name", "invalid", fmt.Sprintf("a file name must be 1 to %d bytes long, with no slashes or control characters: rename %s", maxFileName, fields.Quote(name)))
+	if name == "" || name == "." || name == ".." || len(name) > MaxFileName || !utf8.ValidString(name) ||
+		strings.Contains(name, "/") ||
+		strings.ContainsFunc(name, unicode.IsControl) {
+		return base.Invalid(
+			"name",
+			"invalid",
+			fmt.Sprintf(
+				"a file name must be 1 to %d bytes long, with no slashes or control characters: rename %s",
+				MaxFileName,
+				fields.Quote(name),
+			),
+		)
 	}
 	if r.ContentLength > apitype.MaxBlobSize {
 		return &apitype.Error{Code: core.CodeTooLarge, Message: fmt.Sprintf("%s is larger than %d GiB, which is the maximum file size", name, apitype.MaxBlobSize>>30)}

@@ -20,8 +20,8 @@ import (
 // maxAwaitedCalls is the maximum number of calls that one request can wait for.
 const maxAwaitedCalls = 5000
 
-// maxNestedRuns is the maximum number of nested runs that are listed for one call.
-const maxNestedRuns = 100
+// MaxNestedRuns is the maximum number of nested runs that are listed for one call.
+const MaxNestedRuns = 100
 
 // OpenConnection starts a run to which the client adds calls.
 func OpenConnection(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.OpenConnectionRequest) (*apitype.Connection, error) {
@@ -127,7 +127,7 @@ func AwaitCalls(s *base.Service, w http.ResponseWriter, r *http.Request, b *fiel
 				return false, err
 			}
 		}
-		doc = newAwaitedCallsDoc(v, req.WorkspaceID, req.ExecutionIDs)
+		doc = NewAwaitedCallsDoc(v, req.WorkspaceID, req.ExecutionIDs)
 		return len(doc.Calls) > 0, nil
 	})
 	if err != nil {
@@ -143,7 +143,7 @@ func AwaitCalls(s *base.Service, w http.ResponseWriter, r *http.Request, b *fiel
 	return doc, nil
 }
 
-func newAwaitedCallsDoc(v *state.View, workspace string, executions []string) *apitype.AwaitedCalls {
+func NewAwaitedCallsDoc(v *state.View, workspace string, executions []string) *apitype.AwaitedCalls {
 	doc := &apitype.AwaitedCalls{Calls: map[string]apitype.AwaitedRun{}, Started: []string{}, Runs: map[string]string{}, NestedRuns: map[string][]string{}, NestedRunTotals: map[string]int{}}
 	for _, name := range executions {
 		e := core.Visible(v, workspace, name)
@@ -160,8 +160,9 @@ func newAwaitedCallsDoc(v *state.View, workspace string, executions []string) *a
 			if run := doc.Runs[name]; run != "" {
 				step = state.StepID{Run: run, Number: 1}
 			}
-			if nested := nestedRuns(v, e.Workspace, step); len(nested) > maxNestedRuns {
-				doc.NestedRuns[name], doc.NestedRunTotals[name] = nested[:maxNestedRuns], len(nested)
+			if nested := nestedRuns(v, e.Workspace, step); len(nested) > MaxNestedRuns {
+				doc.NestedRuns[name] = nested[:MaxNestedRuns]
+				doc.NestedRunTotals[name] = len(nested)
 			} else if len(nested) > 0 {
 				doc.NestedRuns[name] = nested
 			}

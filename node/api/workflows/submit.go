@@ -32,7 +32,7 @@ type Submission struct {
 
 // SubmitWorkflow starts a run.
 func SubmitWorkflow(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SubmitWorkflowRequest) (*apitype.SubmitWorkflowResponse, error) {
-	sub, err := parseSubmission(b, req)
+	sub, err := ParseSubmission(b, req)
 	if err != nil {
 		return nil, err
 	}
@@ -119,8 +119,8 @@ func ReloadChanges(ctx context.Context, s *base.Service, sub *Submission) (stale
 	return staleWarning, nil
 }
 
-// parseSubmission validates a request without reading the state.
-func parseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*Submission, error) {
+// ParseSubmission validates a request without reading the state.
+func ParseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*Submission, error) {
 	if req.Workspace == "" && req.WorkspaceID == "" || b.Has("workspaceId") {
 		b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
 	}

@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	// maxSubmissions is the number of submissions in one request.
-	maxSubmissions = 1000
-	// maxGroupRuns and maxGroupBytes limit the submissions that are sent to the leader together, to
+	// MaxSubmissions is the number of submissions in one request.
+	MaxSubmissions = 1000
+	// MaxGroupRuns and maxGroupBytes limit the submissions that are sent to the leader together, to
 	// about one log entry.
-	maxGroupRuns  = 125
+	MaxGroupRuns  = 125
 	maxGroupBytes = 2 * state.BatchBytes
 	// submitTimeout is the time after which a request takes no further submissions, so that a slow
 	// node reports its progress before the client gives up.
@@ -50,8 +50,9 @@ func (item *bulkItem) request() *core.SubmitRun {
 // also affects all later ones, so that a retry keeps their order.
 func SubmitWorkflows(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SubmitWorkflowsRequest) (*apitype.SubmitWorkflowsResponse, error) {
 	var bodies []json.RawMessage
-	if b.Field("submissions", &bodies); len(bodies) > maxSubmissions {
-		b.Invalid("submissions", fmt.Sprintf("at most %d items: send the others in another request", maxSubmissions))
+	b.Field("submissions", &bodies)
+	if len(bodies) > MaxSubmissions {
+		b.Invalid("submissions", fmt.Sprintf("at most %d items: send the others in another request", MaxSubmissions))
 	}
 	if err := b.Err(); err != nil {
 		return nil, err
@@ -105,7 +106,9 @@ func submitItems(s *base.Service, w http.ResponseWriter, r *http.Request, worksp
 			item.err = err
 			continue
 		}
-		if group, size = append(group, item), size+len(body); len(group) == maxGroupRuns || size >= maxGroupBytes {
+		group = append(group, item)
+		size += len(body)
+		if len(group) == MaxGroupRuns || size >= maxGroupBytes {
 			if err := decideItems(s, w, r, group); err != nil {
 				return err
 			}
@@ -126,7 +129,7 @@ func prepareItem(s *base.Service, r *http.Request, workspace string, body json.R
 	if req.Workspace == "" {
 		req.WorkspaceID = cmp.Or(req.WorkspaceID, workspace)
 	}
-	if item.Submission, err = parseSubmission(b, &req.SubmitWorkflowRequest); err != nil {
+	if item.Submission, err = ParseSubmission(b, &req.SubmitWorkflowRequest); err != nil {
 		return err
 	}
 	if err := prepareSubmission(s, r, item.Submission, req.Workspace, reloads); err != nil {

@@ -150,7 +150,7 @@ func (o *CalendarsSetOptions) Run(ctx context.Context, a *cli.App, args []string
 	var days []client.CalendarDay
 	for i, text := range slices.Concat(o.nonWorking, o.working) {
 		dateText, name, _ := strings.Cut(text, "=")
-		dates, err := parseDates(dateText)
+		dates, err := ParseDates(dateText)
 		if err != nil {
 			return err
 		}
@@ -160,7 +160,7 @@ func (o *CalendarsSetOptions) Run(ctx context.Context, a *cli.App, args []string
 	}
 	var forget []string
 	for _, text := range o.forget {
-		dates, err := parseDates(text)
+		dates, err := ParseDates(text)
 		if err != nil {
 			dates = []string{text} // a file name
 		}
@@ -186,8 +186,8 @@ func (o *CalendarsSetOptions) Run(ctx context.Context, a *cli.App, args []string
 	return err
 }
 
-// parseDates expands a day or a range of days. A yearly range may span New Year.
-func parseDates(text string) (dates []string, err error) {
+// ParseDates expands a day or a range of days. A yearly range may span New Year.
+func ParseDates(text string) (dates []string, err error) {
 	first, last, _ := strings.Cut(strings.TrimSpace(text), "..")
 	layout, year := time.DateOnly, ""
 	if strings.Count(first, "-") == 1 {

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
@@ -22,13 +23,13 @@ func TestExitStatus(t *testing.T) {
 		want int
 	}{
 		{nil, 0},
-		{ErrQuiet, 1},
+		{cli.ErrQuiet, 1},
 		{context.Canceled, 1},
 		{&fs.PathError{Op: "write", Path: "f", Err: errors.New("disk full")}, 1},
 		{clierr.WithHint(clierr.Failed(errors.New("2 runs failed")), "run them again"), 1},
 		{&client.Error{Status: 500, Code: "internal"}, 1},
 		{errors.New("--memo and --no-memo are mutually exclusive"), 2},
-		{&UsageError{nil, "unknown flag"}, 2},
+		{&cli.UsageError{nil, "unknown flag"}, 2},
 		{missingErr, 2},
 		{unreadableErr, 1},
 		{fmt.Errorf("failed to submit workflow: %w", &client.Error{Status: 400, Code: client.CodeBadRequest}), 2},
@@ -36,9 +37,9 @@ func TestExitStatus(t *testing.T) {
 		{&client.Error{Status: 503, Code: client.CodeNoQuorum}, 3},
 		{clierr.WithHint(&client.SilentError{Base: "http://n1"}, "try another node"), 3},
 		{&client.LostError{Node: "http://n1", Err: errors.New("EOF")}, 3},
-		{&ExitError{7}, 7},
+		{&cli.ExitError{7}, 7},
 	} {
-		if got := ExitStatus(c.err); got != c.want {
+		if got := cli.ExitStatus(c.err); got != c.want {
 			t.Errorf("%v: status %d, want %d", c.err, got, c.want)
 		}
 	}

@@ -1,6 +1,10 @@
-package cli
+package cli_test
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
+)
 
 func TestBaseURL(t *testing.T) {
 	t.Parallel()
@@ -23,7 +27,7 @@ func TestBaseURL(t *testing.T) {
 		{"https://intranet/flows/", nil, "https://intranet:443/flows"}, {"http://intranet/a/b", nil, "http://intranet:80/a/b"},
 		{"ftp://x", nil, ""}, {"", nil, ""}, {"a b", nil, ""}, {"x:0", nil, ""}, {"x:y", nil, ""}, {"x/y", nil, ""}, {":7777", nil, ""},
 	} {
-		got, err := BaseURL(tt.host, tt.secure)
+		got, err := cli.BaseURL(tt.host, tt.secure)
 		if got != tt.want || (err != nil) != (tt.want == "") {
 			t.Errorf("baseURL(%q) = %q, %v; want %q", tt.host, got, err, tt.want)
 		}

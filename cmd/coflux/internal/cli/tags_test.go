@@ -1,9 +1,11 @@
-package cli
+package cli_test
 
 import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 )
 
 func TestParseTags(t *testing.T) {
@@ -17,7 +19,7 @@ func TestParseTags(t *testing.T) {
 		{[]string{"region:eu", " region:us;gpu ", ""}, map[string][]string{"region": {"eu", "us"}, "gpu": {"true"}}},
 		{[]string{":a", "b:"}, map[string][]string{"": {"a"}, "b": {""}}}, // left for the node to refuse
 	} {
-		if diff := cmp.Diff(tt.want, ParseTags(tt.items)); diff != "" {
+		if diff := cmp.Diff(tt.want, cli.ParseTags(tt.items)); diff != "" {
 			t.Errorf("%q: %s", tt.items, diff)
 		}
 	}

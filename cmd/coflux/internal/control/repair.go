@@ -114,7 +114,7 @@ func (o *RunsRepairOptions) Run(ctx context.Context, a *cli.App, args []string) 
 		return err
 	}
 	if len(r.Arguments) > 0 && step.StepNumber > 1 {
-		history, err := readHistory(ctx, c, workspace, step.Run, step.StepNumber)
+		history, err := ReadHistory(ctx, c, workspace, step.Run, step.StepNumber)
 		if err != nil {
 			return err
 		}
@@ -204,7 +204,7 @@ func (o *ContinueOptions) ConfirmReruns(ctx context.Context, a *cli.App, c *clie
 	dryRun.Check = true
 	_, err := c.RepairStep(reqCtx, workspace, dryRun)
 	if e, _ := runs.ParseExecution(r.Step); err == nil && !r.Alone {
-		history, err := readHistory(ctx, c, workspace, e.Run, 1)
+		history, err := ReadHistory(ctx, c, workspace, e.Run, 1)
 		if err != nil {
 			return err
 		}

@@ -116,7 +116,7 @@ func (o *RunsRerunOptions) Run(ctx context.Context, a *cli.App, args []string) e
 		return err
 	}
 	repeats := inspectBeforeRerun(ctx, a, c, workspace, e)
-	history, err := readHistory(ctx, c, workspace, e.Run, e.Step)
+	history, err := ReadHistory(ctx, c, workspace, e.Run, e.Step)
 	if err != nil {
 		return err
 	}
@@ -230,9 +230,9 @@ func inspectBeforeRerun(ctx context.Context, a *cli.App, c *client.Client, works
 	return false
 }
 
-// readHistory returns what decides whether a step's rerun needs a confirmation. It is empty if the
+// ReadHistory returns what decides whether a step's rerun needs a confirmation. It is empty if the
 // step is not found, which the rerun itself reports.
-func readHistory(
+func ReadHistory(
 	ctx context.Context, c *client.Client, workspace, run string, step int,
 ) (client.Document[client.StepObservations], error) {
 	history, err := c.StepObservations(ctx, workspace, run, strconv.Itoa(step))

@@ -1,4 +1,4 @@
-package control
+package control_test
 
 import (
 	"net/http"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/clitest"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/control"
 )
 
 func TestUnreadHistoryStopsARerun(t *testing.T) {
@@ -21,7 +22,7 @@ func TestUnreadHistoryStopsARerun(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := readHistory(t.Context(), c, "W1", "R1", 1); (err != nil) != stops {
+		if _, err := control.ReadHistory(t.Context(), c, "W1", "R1", 1); (err != nil) != stops {
 			t.Errorf("status %d: got %v", status, err)
 		}
 	}

@@ -1,8 +1,0 @@
-package automation
-
-const (
-	ArgumentsGracePeriod = argumentsGracePeriod
-	MaxUnverifiedBytes   = maxUnverifiedBytes
-)
-
-var WriteMessage = writeMessage

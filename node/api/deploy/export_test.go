@@ -1,6 +1,0 @@
-package deploy
-
-var (
-	ScheduleChanges = scheduleChanges
-	TriggerChanges  = triggerChanges
-)

@@ -1,6 +1,0 @@
-package api
-
-const (
-	CORSHeaders = corsHeaders
-	CORSMethods = corsMethods
-)

@@ -1,5 +1,0 @@
-package machines
-
-const NameReuseWindow = nameReuseWindow
-
-var AddStuckRuns = addStuckRuns

@@ -1,8 +1,0 @@
-package monitoring
-
-const MaxOverviewEntries = maxOverviewEntries
-
-var (
-	DayBefore        = dayBefore
-	NewUnknownEffect = newUnknownEffect
-)

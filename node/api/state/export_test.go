@@ -1,7 +1,0 @@
-package state
-
-const (
-	ForgetPageSize = forgetPageSize
-	MaxSecretBytes = maxSecretBytes
-	OnceSampleSize = onceSampleSize
-)
