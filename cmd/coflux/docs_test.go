@@ -84,6 +84,7 @@ func snippets(t *testing.T) (all []snippet) {
 func TestCommandsInDocs(t *testing.T) {
 	t.Parallel()
 	found := 0
+	valid := map[string]bool{} // most commands appear many times
 	for _, s := range snippets(t) {
 		code := s.code
 		switch s.language {
@@ -98,7 +99,13 @@ func TestCommandsInDocs(t *testing.T) {
 		}
 		for _, args := range commandsIn(code) {
 			found++
-			if err := checkCommand(args, s.inline); err != nil {
+			key := fmt.Sprintf("%t %q", s.inline, args)
+			if valid[key] {
+				continue
+			}
+			err := checkCommand(args, s.inline)
+			valid[key] = err == nil
+			if err != nil {
 				t.Errorf("%s: %q: %v", s.location, strings.Join(args, " "), err)
 			}
 		}
@@ -166,6 +173,9 @@ var commandPrefix = regexp.MustCompile(`(?m)^((\$|[\d*/,-]+( [\d*/,-]+){4}) +)?(
 // commandsIn returns the invocations of our programs in shell code. Text that is not valid shell
 // syntax, such as command output, yields none.
 func commandsIn(code string) (all [][]string) {
+	if !strings.Contains(code, "coflux") {
+		return nil // much faster than parsing it
+	}
 	expandConfig := &expand.Config{CmdSubst: func(w io.Writer, _ *syntax.CmdSubst) error { _, err := io.WriteString(w, "x"); return err }}
 	for line := range strings.Lines(strings.ReplaceAll(commandPrefix.ReplaceAllString(code, ""), "\\\n", " ")) {
 		file, err := syntax.NewParser().Parse(strings.NewReader(line), "")

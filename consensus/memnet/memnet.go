@@ -19,7 +19,7 @@ type Net struct {
 	listeners map[string]*listener
 	cuts      map[[2]string]bool
 	conns     map[*conn]struct{}
-	changed   chan struct{} // closed and replaced on every change relevant to a blocked dial, read or accept
+	changed   chan struct{} // closed and replaced on every change relevant to a blocked dial or accept
 	lastPort  int
 	writes    int
 }
@@ -64,6 +64,9 @@ func (n *Net) Cut(from, to string, cut bool) {
 	defer n.mu.Unlock()
 	n.cuts[[2]string{from, to}] = cut
 	n.broadcast()
+	for c := range n.conns {
+		c.readable.Broadcast()
+	}
 }
 
 // CutBoth cuts or heals both directions.
@@ -150,6 +153,8 @@ func (n *Net) pair(from, to, addr string) (clientConn, serverConn *conn) {
 	a := &conn{n: n, local: from, remote: to, addr: addr}
 	b := &conn{n: n, local: to, remote: from, addr: addr}
 	a.peer, b.peer = b, a
+	a.readable.L = &n.mu
+	b.readable.L = &n.mu
 	n.conns[a], n.conns[b] = struct{}{}, struct{}{}
 	return a, b
 }
@@ -209,6 +214,7 @@ type conn struct {
 	closed        bool
 	deadline      <-chan struct{} // read deadline; nil if none
 	stop          func()
+	readable      sync.Cond // wakes only the reads of this connection, which keeps simulations fast
 }
 
 // close closes one side of a connection. The other side reads the remaining data and then EOF.
@@ -219,7 +225,8 @@ func (n *Net) close(c *conn) {
 		if c.stop != nil {
 			c.stop()
 		}
-		n.broadcast()
+		c.readable.Broadcast()
+		c.peer.readable.Broadcast()
 	}
 }
 
@@ -246,9 +253,7 @@ func (c *conn) Read(b []byte) (int, error) {
 		case !cut && c.peer.closed:
 			return 0, io.EOF
 		}
-		if err := n.wait(c.deadline); err != nil {
-			return 0, err
-		}
+		c.readable.Wait()
 	}
 }
 
@@ -264,7 +269,7 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 	c.peer.in = append(c.peer.in, b...)
 	c.n.writes++
-	c.n.broadcast()
+	c.peer.readable.Broadcast()
 	return len(b), nil
 }
 
@@ -292,9 +297,14 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	if !t.IsZero() {
 		done := make(chan struct{})
 		c.deadline = done
-		timer := time.AfterFunc(time.Until(t), func() { close(done) })
+		timer := time.AfterFunc(time.Until(t), func() {
+			c.n.mu.Lock()
+			defer c.n.mu.Unlock()
+			close(done)
+			c.readable.Broadcast()
+		})
 		c.stop = func() { timer.Stop() }
 	}
-	c.n.broadcast() // a pending read uses the new deadline
+	c.readable.Broadcast() // a pending read uses the new deadline
 	return nil
 }

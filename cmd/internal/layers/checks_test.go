@@ -1,6 +1,7 @@
 package layers
 
 import (
+	"go/ast"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,19 +14,13 @@ import (
 func TestScriptPatternsMatchTests(t *testing.T) {
 	t.Parallel()
 	const root = "../../.."
-	var code []byte
-	for _, s := range sources(t) {
-		if s.isTest() {
-			data, err := os.ReadFile(filepath.Join(root, s.dir, s.name))
-			if err != nil {
-				t.Fatal(err)
-			}
-			code = append(code, data...)
-		}
-	}
 	var names []byte
-	for _, match := range regexp.MustCompile(`(?m)^func (Test\w+)`).FindAllSubmatch(code, -1) {
-		names = append(append(names, match[1]...), '\n')
+	for _, s := range sources(t) {
+		for _, d := range s.file.Decls {
+			if f, ok := d.(*ast.FuncDecl); ok && s.isTest() && strings.HasPrefix(f.Name.Name, "Test") {
+				names = append(names, f.Name.Name+"\n"...)
+			}
+		}
 	}
 	selector := regexp.MustCompile(` -run (?:'([^']+)'|([A-Z][a-z]\w+))`)
 	scripts, _ := filepath.Glob(filepath.Join(root, ".ci", "*"))

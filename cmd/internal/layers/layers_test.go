@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -29,12 +30,22 @@ func (s source) location(pos token.Pos) string {
 
 func (s source) isTest() bool { return strings.HasSuffix(s.name, "_test.go") }
 
-// sources parses every Go file in the repository.
+// sources returns every Go file in the repository. The tests share them, and must not modify them.
 func sources(t *testing.T) []source {
 	t.Helper()
+	all, err := sharedSources()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+var sharedSources = sync.OnceValues(parseSources)
+
+func parseSources() ([]source, error) {
 	root := filepath.Join("..", "..", "..")
 	if _, err := os.Stat(filepath.Join(root, "go.mod")); err != nil {
-		t.Fatal(err)
+		return nil, err
 	}
 	var all []source
 	err := filepath.WalkDir(root, func(file string, d fs.DirEntry, err error) error {
@@ -67,10 +78,7 @@ func sources(t *testing.T) []source {
 		all = append(all, source{strings.TrimSuffix(dir, "/"), name, strings.Count(string(data), "\n"), parsed, fset})
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return all
+	return all, err
 }
 
 func imports(s source) []string {
@@ -116,6 +124,19 @@ func TestNoInit(t *testing.T) {
 		for _, d := range s.file.Decls {
 			if f, ok := d.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name == "init" {
 				t.Errorf("%s: init() is not allowed: declare registries as slice literals", s.location(f.Pos()))
+			}
+		}
+	}
+}
+
+// A template calls methods by name, so the linker must keep every exported method of a program that
+// executes one. That adds a tenth to its size, and slows down every link.
+func TestNoTemplates(t *testing.T) {
+	t.Parallel()
+	for _, s := range sources(t) {
+		for _, p := range imports(s) {
+			if p == "html/template" || p == "text/template" {
+				t.Errorf("%s imports %s: see node/docs/layout.go for an alternative", s.location(s.file.Pos()), p)
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -62,6 +63,12 @@ func TestRequiredVersionsExist(t *testing.T) {
 	t.Parallel()
 	released, checked := releases(t), 0
 	required := regexp.MustCompile(`(?:Release: "|(?:requires?|to|runs?)\s+version\s+|older than )(\d+\.\d+\.\d+)`)
+	// Patterns that start with a literal are many times faster.
+	prefilters := []*regexp.Regexp{
+		regexp.MustCompile(`Release: "`),
+		regexp.MustCompile(`version\s+\d`),
+		regexp.MustCompile(`older than \d`),
+	}
 	err := fs.WalkDir(repository, ".", func(file string, entry fs.DirEntry, err error) error {
 		switch name := path.Base(file); {
 		case err != nil:
@@ -72,6 +79,9 @@ func TestRequiredVersionsExist(t *testing.T) {
 			return nil
 		}
 		text, err := fs.ReadFile(repository, file)
+		if !slices.ContainsFunc(prefilters, func(r *regexp.Regexp) bool { return r.Match(text) }) {
+			return err
+		}
 		for _, m := range required.FindAllSubmatch(text, -1) {
 			if checked++; !released[string(m[1])] && string(m[1]) != upcoming {
 				t.Errorf("%s asks for version %s, which is neither released nor the upcoming %s", file, m[1], upcoming)

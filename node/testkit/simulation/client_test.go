@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -92,6 +93,10 @@ func (c *simCluster) await(id state.ExecutionID, timeout time.Duration) *state.R
 	c.t.Helper()
 	var result *state.Result
 	c.eventually(fmt.Sprintf("execution %s has a result", id), timeout, func() bool {
+		hasResult := func(n *simNode) bool { return core.Outcome(n.store.View(), id) != nil }
+		if !slices.ContainsFunc(c.live(), hasResult) {
+			return false // finding the leader costs a round trip to a quorum, in each of thousands of polls
+		}
 		if l := c.leader(); l != nil {
 			result = core.Outcome(l.store.View(), id)
 		}
