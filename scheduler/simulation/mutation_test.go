@@ -32,10 +32,7 @@ func TestMutationsCompile(t *testing.T) {
 
 var mutationSuite = mutation.Suite{
 	Packages: []string{
-		"./scheduler", "./scheduler/core", "./scheduler/calls", "./scheduler/backlog", "./scheduler/placement",
-		"./scheduler/pools", "./scheduler/why", "./scheduler/schedules", "./scheduler/triggers", "./scheduler/auth",
-		"./scheduler/connections", "./scheduler/repair", "./scheduler/deployments", "./scheduler/membership",
-		"./scheduler/alerts", "./scheduler/packs", "./scheduler/workspaces",
+		"./scheduler", "./scheduler/tabletests", "./scheduler/calls",
 		"./scheduler/simulation",
 	},
 	DefaultTests: "(Simulator|" + directedTests + ")$",
