@@ -129,7 +129,13 @@ func TestDamagedPackage(t *testing.T) {
 			}
 		}
 		py := find()
-		cmd := exec.Command(py.argv[0], "-W", "error", "-c", "import coflux, coflux._runtime._executing._execute, coflux._runtime._discovery._discover, coflux._runtime._fork_server, coflux._assets")
+		cmd := exec.Command(
+			py.argv[0],
+			"-W",
+			"error",
+			"-c",
+			"import coflux, coflux._runtime._executing._execute, coflux._runtime._discovery._discover, coflux._runtime._fork_server, coflux._assets",
+		)
 		cmd.Env = append(os.Environ(), py.env...)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("%s: %v %s", pattern, err, out)

@@ -193,7 +193,8 @@ def dump_exact(
     """Returns the header and the lossless pickle of a value whose JSON is lossy, and its pickler."""
     out = io.BytesIO()
     pickler = _ExactPickler(out)
-    pickler.referred, pickler.classes = referred, []
+    pickler.referred = referred
+    pickler.classes = []
     try:
         pickler.dump(value)
     except Exception as exc:
