@@ -14,6 +14,14 @@ class LimitsTest(unittest.TestCase):
         self.assertEqual(_limits.parse({"memory": 1 << 30}), {"memory": 1 << 30})
         self.assertEqual(_limits.parse({"memory": "65536K"}), {"memory": 64 << 20})
 
+    def test_sizes_have_the_same_forms_as_in_flags(self):
+        for text in ("1.5G", "1.5 GiB", "1.50gb", "1536Mi", "1536MB", "1610612736", "1610612736B"):
+            with self.subTest(text):
+                self.assertEqual(_limits.parse({"memory": text}), {"memory": 3 << 29})
+        for text in ("", "G", ".G", "1.2.3G", "-1G", "1GG", "1610612736iB", "nan"):
+            with self.subTest(text), self.assertRaisesRegex(ValueError, "or a size such as"):
+                _limits.parse({"memory": text})
+
     def test_invalid_limits(self):
         for limits, pattern in (
             ({"disk": 1}, "unknown limit 'disk'"),
@@ -45,8 +53,8 @@ class LimitsTest(unittest.TestCase):
             ({"gpu": "1"}, "cannot be '1'"),
             ({"gpu": float("nan")}, "cannot be nan"),
             (
-                {"memory": "200MB"},
-                "needs: 'memory' cannot be '200MB'. Use an integer, or a size such as '200M'",
+                {"memory": "1,5G"},
+                "needs: 'memory' cannot be '1,5G'. Use an integer, or a size such as '200M'",
             ),
             ({"a b": 1}, "'a b' is not a valid resource name"),
             ({"": 1}, "'' is not a valid resource name"),

@@ -194,7 +194,14 @@ def apply(limits: dict[str, int]) -> None:
 
 
 def _bytes(text: str) -> int | None:
-    digits, shift = text, 0
-    if text[-1:] in _UNITS:
-        digits, shift = text[:-1], _UNITS[text[-1]]
-    return int(digits) << shift if digits.isascii() and digits.isdigit() else None
+    """Parses a size such as "1.5G" or "200 MiB", as node/text/bytesize does in Go."""
+    digits = text.strip().upper().removesuffix("B")
+    shift = _UNITS.get(digits.removesuffix("I")[-1:], 0)
+    if shift:
+        digits = digits.removesuffix("I")[:-1]
+    whole, _, fraction = digits.strip().partition(".")
+    digits = whole + fraction
+    if not digits.isascii() or not digits.isdigit():
+        return None
+    scale: int = 10 ** len(fraction)
+    return (int(digits) << shift) // scale
