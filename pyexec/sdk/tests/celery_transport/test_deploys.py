@@ -56,7 +56,8 @@ def test_a_rollback_moves_retrying_tasks(redis, tmp_path, monkeypatch):
         wait_for(
             lambda mesh=mesh: re.search(r"shop/receipt +1 +1 .*KeyError", mesh.cli("failures"))
         )
-        assert json.loads(mesh.cli("rollback", name, "-o", "json"))["started"]["movable"]
+        rollback = json.loads(mesh.cli("rollback", name, "--move-started=false", "-o", "json"))
+        assert rollback["started"]["movable"]
         mesh.cli("rollback", name, "--move-started")
         mesh.cli("failures", "retry", "--status", "retrying", "--yes")
         assert get(result) == "Thanks"
