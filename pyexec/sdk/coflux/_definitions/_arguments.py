@@ -100,11 +100,14 @@ def change(options: Options, changes: Mapping[str, object]) -> Options:
 
 # Each row with its parsed default, as a tuple because encode() runs for every call.
 _ENCODINGS = tuple((row.attribute, parse(row.name, row.default), row) for row in CALL_OPTIONS)
+_UNCHANGED = vars(Options(()))
 
 
 def encode(options: Options) -> dict[str, Any]:
     """Returns the enabled call options in the format of submissions and manifests."""
     out: dict[str, Any] = {}
+    if vars(options) | {"_parameters": ()} == _UNCHANGED:  # an ordinary call skips the table
+        return out
     for attribute, default, option in _ENCODINGS:
         value = getattr(options, attribute, default)
         if value is default:
