@@ -13,6 +13,9 @@ import (
 // bootClock continues during sleep on macOS. sdk/coflux/_base/_platform.py reads the same clock.
 const bootClock = unix.CLOCK_MONOTONIC
 
+// SetProcessName does nothing, because macOS cannot rename a process.
+func SetProcessName(string) {}
+
 // Executable returns the path of this program.
 func Executable() (string, error) { return executable() }
 

@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/coflux-mesh/coflux/pyexec/platform"
 )
 
 const programName = "coflux-node"
@@ -16,9 +18,7 @@ func IsProgramName(arg0 string) bool {
 
 // RunProgram runs this process as coflux-node and returns its exit status.
 func RunProgram() int {
-	// Linux names a process after its executable, which can be coflux, and ps and pgrep use that
-	// name. Other systems have no such file.
-	_ = os.WriteFile("/proc/self/comm", []byte(filepath.Base(os.Args[0])), 0)
+	platform.SetProcessName(filepath.Base(os.Args[0])) // its executable can be coflux
 	if isFirstRun(os.Args[1:], os.Environ(), isTerminal(os.Stdin) && isTerminal(os.Stdout)) {
 		execDevMesh()
 	}

@@ -52,7 +52,11 @@ func (f *format) checkValues() {
 	if f.hasSamePython() { // Cache(code=True) hashes bytecode
 		f.expectRun("109", "objects/code", "100")
 		f.expectRun("209", "objects/code", "200")
-		f.expectEffects("objects code ", "100", "200")
+		effects := []string{"100", "200"}
+		if f.number <= 8 && f.runs["python"] >= "cpython-314" { // those hashes had the line of the dataclass
+			effects = []string{"100", "100", "200"}
+		}
+		f.expectEffects("objects code ", effects...)
 	}
 
 	// The pickles of a library load within its major version, but any release may change their
