@@ -98,7 +98,8 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
 
 def _run_unmarked(command: list[str], options: dict[str, Any]) -> tuple[int, str]:
     """Runs a command in the execution's process group, because macOS has no marks."""
-    if not _context.active() or not _context.execution().owns_process:  # the latter under pytest
+    handles_signals = threading.current_thread() is threading.main_thread()  # not under pytest
+    if not _context.active() or not handles_signals:
         return subprocess.run(command, check=False, **options).returncode, ""
     # The command gets the same SIGTERM. Its output must still be read while it cleans up.
     cancelled = threading.Event()
