@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/periods"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
@@ -61,6 +62,8 @@ func Step(scratch *state.Scratch, in core.Input) core.Output {
 
 // hooks connects the core to the features that react to its decisions.
 var hooks = &core.Hooks{
+	BeginPeriod:     periods.BeginRun,
+	EndPeriod:       periods.EndRun,
 	FireTriggers:    triggers.FireCompletionTriggers,
 	KeepVersion:     deployments.KeepVersionOfFailedRun,
 	FollowMove:      backlog.FollowMove,

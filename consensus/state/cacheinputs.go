@@ -19,6 +19,8 @@ type CacheInputs struct {
 	// Partial reports that some files of the project are not listed, so that the result is valid only
 	// for Code.
 	Partial bool `codec:"p,omitempty"`
+	// Uses lists the cached results and periods that a cached step has used. Only the scheduler sets it.
+	Uses []Use `codec:"u,omitempty"`
 }
 
 // CacheCheck is an input with its keyed hash. Only the Python package interprets Method and Name.

@@ -135,6 +135,8 @@ type Execution struct {
 	Origin *CacheOrigin `codec:"~~~~~o,omitempty"`
 	// Unchecked lists the executions whose results it uses if its process finds their inputs unchanged.
 	Unchecked []string `codec:"~~~~~u,omitempty"`
+	// CodeHash is the DeclaredTarget.CodeHash of the last attempt of a run's workflow, once it has ended.
+	CodeHash string `codec:"ch,omitempty"`
 }
 
 // LeaseEnded is the Lease of an execution whose processes can no longer be alive.

@@ -26,6 +26,10 @@ var FeatureCacheChecks = Introduced.Gate("checking the inputs of a cached result
 // FeatureExistingItems makes the existing items of new_rows and new_mail wait for a choice.
 var FeatureExistingItems = Introduced.Gate("the --existing option")
 
+// FeaturePeriods records the periods of workflows, and the missing times of schedules. That happens without a
+// user's request, so it waits until the schema number is committed, and never rules out a downgrade.
+var FeaturePeriods = Introduced.Gate("periods")
+
 // Gate returns the version gate of a feature in the table.
 func (f Formats) Gate(feature string) Format {
 	for _, format := range f {

@@ -194,6 +194,32 @@ func versionRows() []Row {
 	}
 }
 
+// periodRows returns the rows for periods, which are part of schema 8.
+func periodRows() []Row {
+	key := PeriodKey{Time: 1, Unit: UnitDay, Arguments: `{"day":"2026-01-05"}`}
+	uses := []Use{{Kind: UseChild, Target: TargetHash("m", "t"), ID: key.ID(), Content: CallID("k")}}
+	return []Row{
+		&Period{
+			Workspace: "W1", Module: "m", Target: "t", PeriodKey: key, Run: "R1", Outcome: ResultError, Error: "e",
+			StartedAt: 2, EndedAt: 3, IsDismissed: true, IsWrapper: true, CodeHash: "h", Version: 4, Commit: "c+",
+			Call: EncodeCall([]Value{{Data: []byte("1")}}), Signature: "(day)", ScheduledAt: 5, Zone: "UTC",
+			Schedule: "s", Uses: uses, Content: 6, Change: &PeriodChange{At: 7, Caller: 8, OtherAt: 9},
+		},
+		&Series{
+			Workspace: "W1", Module: "m", Target: "t", Count: 1, IsTemporary: true, Schedules: []string{"s"},
+			Calls: []string{"m/a"}, Uncached: []string{"m/b"}, ChangedAt: 2,
+		},
+		&Replacement{Workspace: "W1", Module: "m", Target: "t", Call: 1, Arguments: "{}", Content: 2, Run: "R1", ChangedAt: 3},
+		&Run{ID: "R1", Period: &RunPeriod{Key: &key, Upstream: uses, Restates: true, IsOutdated: true, Backfill: "b"}},
+	}
+}
+
+func allGoldenRows() []Row {
+	return slices.Concat(
+		goldenRows(), schema2Rows(), schema3Rows(), schema4Rows(), schema5Rows(), versionRows(), periodRows(),
+	)
+}
+
 func golden(t *testing.T, name, got string) string {
 	t.Helper()
 	path := filepath.Join("testdata", name)
@@ -216,7 +242,7 @@ func TestGoldenRows(t *testing.T) {
 	t.Parallel()
 	var got strings.Builder
 	tables := map[Table]bool{TableMeta: true} // written only by Apply
-	for _, r := range slices.Concat(goldenRows(), schema2Rows(), schema3Rows(), schema4Rows(), schema5Rows(), versionRows()) {
+	for _, r := range allGoldenRows() {
 		body, err := encode(r)
 		if err != nil {
 			t.Fatal(err)
@@ -229,7 +255,7 @@ func TestGoldenRows(t *testing.T) {
 			t.Errorf("no golden row for %v", s.number)
 		}
 	}
-	rows := slices.Concat(goldenRows(), schema2Rows(), schema3Rows(), schema4Rows(), schema5Rows(), versionRows())
+	rows := allGoldenRows()
 	for i, line := range strings.Split(strings.TrimSpace(golden(t, "rows.golden", got.String())), "\n") {
 		body, _ := hex.DecodeString(strings.Fields(line)[2])
 		r, err := Effect{Table: rows[i].table(), Row: body}.row()

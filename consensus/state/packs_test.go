@@ -18,6 +18,7 @@ func TestEveryTableIsClassifiedForPacking(t *testing.T) {
 		TableSweeps: true, TableMembers: true, TableWorkflows: true, TablePacks: true, TableCachedValues: true, TableTallies: true, TableAssets: true, TableSecrets: true, TableTokens: true, TableJoinTokens: true, TableAlerts: true, TableNotifications: true,
 		TableDeskRuns: true, TableConnections: true, TableKeptLimits: true, TableEnvVersions: true, TableOnceKeys: true,
 		TablePools: true, TableLaunches: true, TablePoolUsage: true, TableOldVersions: true, TableOnceReleases: true, TableCodeMoves: true,
+		TablePeriods: true, TableSeries: true, TableReplacements: true,
 		TableWebhooks:  true,
 		TableVariables: true, TableVariableCounts: true, TableEvents: true, TableEventCounters: true,
 		TableCalendars: true, TableTriggers: true, TableTriggerEvents: true,

@@ -80,6 +80,8 @@ type Run struct {
 	SafeDefaults bool `codec:"sd,omitempty"`
 	// RollbackDecisions also apply to the runs that it calls.
 	RollbackDecisions []RollbackDecision `codec:"rd,omitempty"`
+	// Period is nil unless its outcome is recorded in a Period.
+	Period *RunPeriod `codec:"pe,omitempty"`
 }
 
 // Successor is a run that has succeeded after another has failed. The field names are part of the wire

@@ -53,6 +53,20 @@ type Schedule struct {
 	TimingChangedAt int64 `codec:"tc,omitempty"`
 	// FormerNames holds the first and the latest names that a declared schedule has had, in order.
 	FormerNames []FormerName `codec:"fn,omitempty"`
+	// ReadsTime reports that users' code has read the scheduled time of one of its runs, so that each due
+	// time is separate work. Gaps then lists the due times that have had no run, oldest first.
+	ReadsTime bool  `codec:"rt,omitempty"`
+	Gaps      []Gap `codec:"g,omitempty"`
+}
+
+// Gap is a range of consecutive due times that have had no run.
+type Gap struct {
+	First int64 `codec:"f"`
+	Last  int64 `codec:"l"`
+	// Reason is why the first of them was skipped.
+	Reason string `codec:"r"`
+	// IsDismissed reports that a user has decided to leave them without a run.
+	IsDismissed bool `codec:"d,omitempty"`
 }
 
 // FormerName is a name that a schedule had until a log time.

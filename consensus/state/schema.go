@@ -21,6 +21,13 @@ var Introduced = Formats{
 	{Schema: 8, Release: "0.7.0", Feature: "stopping at the results of a bad version"},
 	{Schema: 8, Release: "0.7.0", Feature: "checking the inputs of a cached result"},
 	{Schema: 8, Release: "0.7.0", Feature: "the --existing option", Request: "pause_trigger", Field: "Existing"},
+	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TablePeriods},
+	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableSeries},
+	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableReplacements},
+	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableRuns, Field: "Period"},
+	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableExecutions, Field: "CodeHash"},
+	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableSchedules, Field: "ReadsTime"},
+	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableSchedules, Field: "Gaps"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that the previous

@@ -58,6 +58,8 @@ type DeclaredTarget struct {
 	Signature Signature `codec:"~~~s,omitempty"`
 	// Once is the template of its once= key. It is only for warnings.
 	Once string `codec:"~~~~o,omitempty"`
+	// CodeHash covers the code of a workflow and all that it refers to. It is "" for a task, and if unknown.
+	CodeHash string `codec:"ch,omitempty"`
 }
 
 // DeclaredBytes returns about how much of a session's row the targets take.
@@ -86,6 +88,16 @@ func (s *Session) FilesDigest(c Class) string {
 	for i := range s.Targets {
 		if t := &s.Targets[i]; t.Name == c.Target && t.Class(s.Workspace) == c.Untagged() { // placement calls this for each free agent
 			return t.Files
+		}
+	}
+	return ""
+}
+
+// CodeHash returns the CodeHash that the session declares for a class, or "".
+func (s *Session) CodeHash(c Class) string {
+	for i := range s.Targets {
+		if t := &s.Targets[i]; t.Name == c.Target && t.Class(s.Workspace) == c.Untagged() {
+			return t.CodeHash
 		}
 	}
 	return ""

@@ -74,6 +74,9 @@ const (
 	TableOldVersions     Table = 66
 	TableOnceReleases    Table = 70
 	TableCodeMoves       Table = 71
+	TablePeriods         Table = 72
+	TableSeries          Table = 73
+	TableReplacements    Table = 74
 )
 
 // spec describes one table: its number, its name, a constructor for an empty row, and its secondary
@@ -320,6 +323,9 @@ var specs = []spec{
 	{TableOldVersions, "old_versions", func() Row { return &OldVersion{} }, []index{newIndex("code", (*OldVersion).codeKey)}, 0},
 	{TableOnceReleases, "once_releases", func() Row { return &OnceRelease{} }, nil, 0},
 	{TableCodeMoves, "code_moves", func() Row { return &CodeMove{} }, nil, 0},
+	{TablePeriods, "periods", func() Row { return &Period{} }, nil, 0},
+	{TableSeries, "series", func() Row { return &Series{} }, nil, 0},
+	{TableReplacements, "replacements", func() Row { return &Replacement{} }, nil, 0},
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".

@@ -130,7 +130,7 @@ func (d *Decision) findEntries(e *state.Execution) []cacheEntry {
 			hasChanged = true // so older results without inputs are probably stale too
 			continue
 		}
-		if d.isOutdated(e, entry.result.Link, entry.createdAt) {
+		if d.isOutdated(e, entry.result.Link, entry.createdAt) || d.isRestated(e, &entry) {
 			break
 		}
 		if usable = append(usable, entry); len(checks) == 0 || len(usable) == maxUncheckedEntries {

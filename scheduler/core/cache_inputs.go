@@ -83,7 +83,7 @@ func (d *Decision) withInputs(e *state.Execution, reported *state.CacheInputs) *
 		w.addCalls(e.ID().StepID())
 	}
 	updated := *e
-	updated.Inputs = w.inputs()
+	updated.Inputs = d.withUses(e, w.inputs())
 	return &updated
 }
 

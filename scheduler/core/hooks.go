@@ -5,8 +5,11 @@ import "github.com/coflux-mesh/coflux/consensus/state"
 // Hooks are the only calls from a lower package of the scheduler to a higher one. Each runs in the
 // transaction of its caller. None may be nil.
 type Hooks struct {
-	// FireTriggers and then KeepVersion are called when an execution ends without a next attempt.
-	FireTriggers, KeepVersion func(*Decision, *state.Execution)
+	// BeginPeriod is called once a run and its root step are written. It may write the run again.
+	BeginPeriod func(*Decision, *state.Run)
+	// EndPeriod, FireTriggers and KeepVersion are called in this order when an execution ends without a
+	// next attempt.
+	EndPeriod, FireTriggers, KeepVersion func(*Decision, *state.Execution)
 	// FollowMove is called before a new attempt is written, and may change its code.
 	FollowMove func(*Decision, *state.Execution)
 	// ReopenBackfill is called before the workflow of a scheduled run gets another attempt.

@@ -206,6 +206,9 @@ func (d *Decision) End(e *state.Execution, result *state.Result, next *state.Exe
 	if e.Session != "" {
 		d.updateTargetHistory(e, &done)
 	}
+	if e.Step == 1 && next == nil && state.FeaturePeriods.Committed(&d.View) {
+		done.CodeHash = d.codeHashOf(e)
+	}
 	d.DropKeptLimits(&done)
 	d.settleStreams(&done)
 	d.settleVariables(&done)
@@ -221,6 +224,8 @@ func (d *Decision) End(e *state.Execution, result *state.Result, next *state.Exe
 	if next != nil {
 		d.Enqueue(next, d.delayWithinWindow(&done, delay))
 	} else {
+		d.recordReplacement(&done)
+		d.Hooks.EndPeriod(d, &done)
 		d.Hooks.FireTriggers(d, &done)
 		d.recordCeleryCancellation(&done)
 		d.warnIfNotRefreshed(&done)

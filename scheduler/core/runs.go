@@ -85,6 +85,17 @@ const maxScheduleAhead = 100 * 365 * 24 * 60 * 60 * 1000
 
 // Start creates the run and queues its root. schedule is the schedule that starts the run, or nil.
 func (r *SubmitRun) Start(d *Decision, schedule *state.Schedule) (string, error) {
+	zone := ""
+	if schedule != nil {
+		zone = schedule.Plan.Zone
+	}
+	return r.StartPeriod(d, schedule, nil, zone)
+}
+
+// StartPeriod is like Start, for a trigger or backfill that may choose the run's period. zone is that of At.
+func (r *SubmitRun) StartPeriod(
+	d *Decision, schedule *state.Schedule, period *state.RunPeriod, zone string,
+) (string, error) {
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
 		return "", err
 	}
@@ -110,6 +121,8 @@ func (r *SubmitRun) Start(d *Decision, schedule *state.Schedule) (string, error)
 		Requires: o.Requires, Memo: o.Memo, Durable: o.Durable, CreatedBy: d.Creator(),
 		ScheduledAt: r.At, ForAlert: r.ForAlert, Labels: r.Labels.With(nil), Refresh: RefreshSince(r.Refresh, d.Now), Tenant: r.Tenant,
 	}
+	run.Period = period
+	run.Zone = zone
 	if r.IdempotencyKey != "" {
 		run.KeyHash = xxhash.Sum64String(r.IdempotencyKey)
 	}
@@ -119,7 +132,7 @@ func (r *SubmitRun) Start(d *Decision, schedule *state.Schedule) (string, error)
 		d.MarkDefaults(run, "")
 	}
 	if schedule != nil {
-		run.Schedule, run.Zone = schedule.Name, schedule.Plan.Zone
+		run.Schedule = schedule.Name
 	}
 	if o.Priority != nil {
 		run.Priority = *o.Priority - state.NormalPriority
@@ -142,6 +155,7 @@ func (r *SubmitRun) Start(d *Decision, schedule *state.Schedule) (string, error)
 	}
 	d.Put(run)
 	d.Put(step)
+	d.Hooks.BeginPeriod(d, run)
 	root := d.NewAttempt(step, run.Workspace, 1, state.TierRoot)
 	root.Order, root.Job.Expires = d.position, step.Expires
 	d.Enqueue(root, max(step.Delay, r.At-d.Now))

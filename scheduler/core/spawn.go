@@ -92,6 +92,7 @@ func (d *Decision) createCalledRun(caller *state.Run, e *state.Execution, call *
 	root.Edited = call.Edited && skipsArgument(call.Arguments) // Python fills in defaults only for edited and submitted steps
 	d.Put(run)
 	d.Put(root)
+	d.Hooks.BeginPeriod(d, run)
 	return d.NewAttempt(root, run.Workspace, 1, state.TierChild)
 }
 

@@ -1,0 +1,140 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// This file keeps the cache from giving a run a result that a restatement has made wrong
+// (../periods/DESIGN.md).
+
+// ReplacementOf returns the refresh that has given a cached call other content than its user got, or
+// nil. That user has run between two log times.
+func ReplacementOf(v *state.View, workspace string, use state.Use, startedAt, endedAt int64) *state.Replacement {
+	since := startedAt
+	if use.ID == 0 { // the user's own calls may be among the replacements
+		since = endedAt + 1
+	}
+	for w := range v.Lineage(workspace) {
+		for r := range v.Replacements(w.ID, use) {
+			if r.ChangedAt >= since && r.Content != use.Content && (use.ID == 0 || use.Content != 0) {
+				return r
+			}
+		}
+	}
+	return nil
+}
+
+// HasChangedFor reports whether a period has had other content since a log time than a workflow has
+// used. What that workflow's own later calls return does not count: they belong to other periods.
+func HasChangedFor(p *state.Period, use state.Use, user uint64, since int64) bool {
+	if p == nil || p.Change == nil || use.Content == 0 || p.Content == use.Content {
+		return false
+	}
+	if use.Kind == state.UseChild && p.Change.Caller == user {
+		return p.Change.OtherAt >= since
+	}
+	return p.Change.At >= since
+}
+
+// withUses returns the inputs of a cached execution that has succeeded, with what it has used.
+func (d *Decision) withUses(e *state.Execution, inputs *state.CacheInputs) *state.CacheInputs {
+	if e.CacheKey != "" && state.FeaturePeriods.Committed(&d.View) {
+		inputs.Uses = LineageOf(&d.View, e).Uses
+	}
+	return inputs
+}
+
+// recordReplacement records the value of a cached execution that has run in order to replace an entry.
+func (d *Decision) recordReplacement(e *state.Execution) {
+	if e.CacheKey == "" || e.Result.Type != state.ResultValue {
+		return
+	}
+	run := d.Run(e.Run)
+	if run == nil || !state.FeaturePeriods.Committed(&d.View) {
+		return
+	}
+	isRefreshed := run.Refresh != nil && (refreshes(run.Refresh, e.Module, e.Target) || len(callsOf(&d.View, e)) > 0)
+	isRestated := e.Step == 1 && run.Period != nil && run.Period.IsOutdated
+	if !isRefreshed && !isRestated {
+		return
+	}
+	use := state.Use{Target: state.TargetHash(e.Module, e.Target), ID: state.CallID(e.CacheKey)}
+	content := ContentOf(e.Result.Value)
+	for earlier := range d.Replacements(e.Workspace, use) {
+		if earlier.Content == content {
+			return
+		}
+	}
+	d.Put(&state.Replacement{
+		Workspace: e.Workspace,
+		Module:    e.Module,
+		Target:    e.Target,
+		Call:      use.ID,
+		Arguments: EncodeKeyArguments(KeyArguments(&d.View, e.Workspace, d.Step(e.ID().StepID()))),
+		Content:   content,
+		Run:       e.Run,
+		ChangedAt: d.Now,
+	})
+}
+
+// isRestated reports whether a restatement forbids e to use a cache entry.
+func (d *Decision) isRestated(e *state.Execution, entry *cacheEntry) bool {
+	return d.usesReplacedResult(e, entry) || d.isOverwritten(e, entry)
+}
+
+// usesReplacedResult reports whether something that a cache entry was computed from has changed.
+func (d *Decision) usesReplacedResult(e *state.Execution, entry *cacheEntry) bool {
+	if entry.inputs == nil {
+		return false
+	}
+	return slices.ContainsFunc(entry.inputs.Uses, func(use state.Use) bool {
+		if use.Kind == state.UseCached {
+			return ReplacementOf(&d.View, e.Workspace, use, entry.createdAt, entry.completedAt) != nil
+		}
+		user := state.TargetHash(e.Module, e.Target)
+		return HasChangedFor(d.Period(e.Workspace, use.Period()), use, user, entry.createdAt)
+	})
+}
+
+// isOverwritten reports whether e restates a period whose previous run may have overwritten what a
+// cache entry has written, because it is later and has not used that entry.
+func (d *Decision) isOverwritten(e *state.Execution, entry *cacheEntry) bool {
+	if entry.completedAt == 0 {
+		return false
+	}
+	run := d.Run(e.Run)
+	p := d.restatedPeriod(run)
+	if p == nil || p.Run == "" || entry.createdAt > min(p.EndedAt, run.CreatedAt-1) {
+		return false
+	}
+	if e.Step == 1 {
+		hasOtherCode := p.CodeHash != "" && p.CodeHash != CurrentCodeHash(&d.View, e.Workspace, e.Module, e.Target)
+		return run.Period.IsOutdated || (hasOtherCode && !ignoresCode(d.Step(e.ID().StepID())))
+	}
+	target := state.TargetHash(e.Module, e.Target)
+	id := state.CallID(e.CacheKey)
+	for _, use := range p.Uses {
+		if use.Kind == state.UseCached && use.Target == target && (use.ID == id || use.ID == 0) {
+			return use.ID == id && use.Content == 0
+		}
+	}
+	return p.Content != 0
+}
+
+// restatedPeriod returns the record that lists the earlier calls of a run that restates a period, or nil.
+func (d *Decision) restatedPeriod(run *state.Run) *state.Period {
+	for run != nil {
+		run = FirstRun(&d.View, run)
+		if run.Period == nil || !run.Period.Restates {
+			return nil
+		}
+		key := PeriodKeyOf(&d.View, run)
+		if run.Parent == "" || !key.IsZero() {
+			return d.Period(run.Workspace, state.PeriodRef{Target: state.TargetHash(run.Module, run.Target), ID: key.ID()})
+		}
+		run = d.Run(state.ExtractRunID(run.Parent))
+	}
+	return nil
+}

@@ -1,0 +1,137 @@
+package core
+
+import (
+	"bytes"
+	"encoding/json"
+	"strconv"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// maxKeyArgument is the size in bytes above which a period's key has the hash of an argument.
+const maxKeyArgument = 120
+
+// PeriodKeyOf returns the period of a run that has not continued another one.
+func PeriodKeyOf(v *state.View, run *state.Run) state.PeriodKey {
+	if run.Period != nil && run.Period.Key != nil {
+		return *run.Period.Key
+	}
+	var key state.PeriodKey
+	if root := v.Step(state.StepID{Run: run.ID, Number: 1}); root != nil {
+		key.Arguments = EncodeKeyArguments(KeyArguments(v, run.Workspace, root))
+	}
+	if run.Schedule == "" {
+		return key
+	}
+	// The times of a deleted schedule, and those of a backfill, are separate work.
+	if s := v.Schedule(run.Workspace, run.Schedule); s == nil || s.ReadsTime || s.Plan.Each != nil {
+		key.Time = run.ScheduledAt
+	}
+	return key
+}
+
+// KeyArguments returns the arguments that identify the work of a call, by name, as plain JSON. A date
+// equals its string, so that it does not matter whether Python or a user has passed it.
+func KeyArguments(v *state.View, workspace string, s *state.Step) map[string]json.RawMessage {
+	if len(s.Arguments) == 0 {
+		return nil
+	}
+	var definition struct {
+		Parameters []struct{ Name, Default string }
+	}
+	if w := v.Workflow(workspace, s.Module, s.Target); w != nil {
+		_ = json.Unmarshal(w.Definition, &definition) // the API has validated it
+	}
+	names := s.Signature.Names()
+	defaults := map[string]string{}
+	for _, p := range definition.Parameters {
+		defaults[p.Name] = p.Default
+		if !s.Signature.HasNames() {
+			names = append(names, p.Name)
+		}
+	}
+	arguments := map[string]json.RawMessage{}
+	for i := range s.Arguments {
+		name := strconv.Itoa(i + 1)
+		if i < len(names) {
+			name = names[i]
+		}
+		text := keyArgument(s.Arguments[i].ForDisplay())
+		isDefault := !IsGiven(s.Arguments, i) || bytes.Equal(text, plainJSON([]byte(defaults[name])))
+		if !isDefault && string(text) != "null" {
+			arguments[name] = text
+		}
+	}
+	return arguments
+}
+
+// EncodeKeyArguments returns arguments as state.PeriodKey.Arguments.
+func EncodeKeyArguments(arguments map[string]json.RawMessage) string {
+	if len(arguments) == 0 {
+		return ""
+	}
+	text, _ := json.Marshal(arguments) // they are valid JSON
+	return string(text)
+}
+
+// DecodeKeyArguments is the inverse of EncodeKeyArguments.
+func DecodeKeyArguments(text string) (arguments map[string]json.RawMessage) {
+	_ = json.Unmarshal([]byte(text), &arguments) // "" has none
+	return arguments
+}
+
+func keyArgument(v *state.Value) json.RawMessage {
+	if v.BlobKey == "" && len(v.References) == 0 {
+		if text := plainJSON(v.Data); text != nil && len(text) <= maxKeyArgument {
+			return text
+		}
+	}
+	return json.RawMessage(`{"#":"` + strconv.FormatUint(ContentOf(v), 36) + `"}`)
+}
+
+// plainJSON returns an encoded value without its types, or nil if it is not JSON.
+func plainJSON(data []byte) json.RawMessage {
+	var value any
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	if decoder.Decode(&value) != nil {
+		return nil
+	}
+	text, _ := json.Marshal(withoutTypes(value)) // it has just been decoded
+	return text
+}
+
+func withoutTypes(value any) any {
+	switch value := value.(type) {
+	case []any:
+		for i := range value {
+			value[i] = withoutTypes(value[i])
+		}
+	case map[string]any:
+		items, hasItems := value["items"].([]any)
+		switch {
+		case value["type"] == "dict" && hasItems:
+			return plainDict(items)
+		case value["type"] != nil && hasItems:
+			return withoutTypes(items)
+		case value["type"] != nil && value["value"] != nil:
+			return value["value"]
+		}
+	}
+	return value
+}
+
+// plainDict converts alternating keys and values to an object.
+func plainDict(items []any) map[string]any {
+	object := map[string]any{}
+	for i := 1; i < len(items); i += 2 {
+		key := withoutTypes(items[i-1])
+		name, isString := key.(string)
+		if !isString {
+			text, _ := json.Marshal(key) // it has been decoded
+			name = string(text)
+		}
+		object[name] = withoutTypes(items[i])
+	}
+	return object
+}

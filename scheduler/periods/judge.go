@@ -1,0 +1,121 @@
+package periods
+
+import (
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// CauseKind says what has outdated a period. The values are those of the API.
+type CauseKind string
+
+const (
+	// CauseRefresh is a refresh of a cached call that the run has used.
+	CauseRefresh CauseKind = "refresh"
+	// CauseUpstream is a new success of a workflow that the run has called or followed.
+	CauseUpstream CauseKind = "upstream"
+	// CauseCode is a change of the workflow's code, or of the code that it refers to.
+	CauseCode CauseKind = "code"
+)
+
+// Cause is a reason why a period is outdated. For CauseCode, it has only Kind.
+type Cause struct {
+	Kind CauseKind
+	// Module, Target and Key identify the call or period that has other content now.
+	Module, Target string
+	Key            state.PeriodKey
+	// Run has produced that content, at the log time At. For merged uses of a workflow, Key and Run are empty.
+	Run string
+	At  int64
+}
+
+// HasNewInputs reports whether more than the code has changed.
+func HasNewInputs(causes []Cause) bool { return len(causes) > 0 && causes[0].Kind != CauseCode }
+
+// Judge decides whether the periods of a workspace are outdated. It is valid for one view of the state.
+type Judge struct {
+	view      *state.View
+	workspace string
+	// derived holds the records of runs whose periods the state lacks.
+	derived    map[state.PeriodRef]*state.Period
+	codeHashes map[uint64]string
+	followed   map[uint64]bool
+}
+
+// NewJudge returns a judge of the periods in v.
+func NewJudge(v *state.View, workspace string) *Judge {
+	return &Judge{
+		view: v, workspace: workspace,
+		derived: map[state.PeriodRef]*state.Period{}, codeHashes: map[uint64]string{}, followed: map[uint64]bool{},
+	}
+}
+
+// Period returns the record of a period, or nil.
+func (j *Judge) Period(ref state.PeriodRef) *state.Period {
+	if p := j.derived[ref]; p != nil {
+		return p
+	}
+	return j.view.Period(j.workspace, ref)
+}
+
+// Causes returns what has changed since the latest run of a period. CauseCode comes last.
+func (j *Judge) Causes(p *state.Period) (causes []Cause) {
+	if p.Run == "" {
+		return nil
+	}
+	target := p.Ref().Target
+	if !p.IsWrapper || j.isFollowed(p, target) {
+		for _, use := range p.Uses {
+			if cause := j.causeOf(p, target, use); cause != nil {
+				causes = append(causes, *cause)
+			}
+		}
+	}
+	if current := j.codeHash(p, target); current != "" && p.CodeHash != "" && current != p.CodeHash {
+		causes = append(causes, Cause{Kind: CauseCode})
+	}
+	return causes
+}
+
+func (j *Judge) causeOf(p *state.Period, target uint64, use state.Use) *Cause {
+	if use.Kind == state.UseCached {
+		r := core.ReplacementOf(j.view, j.workspace, use, p.StartedAt, p.EndedAt)
+		if r == nil {
+			return nil
+		}
+		key := state.PeriodKey{Arguments: r.Arguments}
+		return &Cause{Kind: CauseRefresh, Module: r.Module, Target: r.Target, Key: key, Run: r.Run, At: r.ChangedAt}
+	}
+	if use.ID == 0 {
+		s := j.view.Series(j.workspace, use.Target)
+		if s == nil || s.ChangedAt <= p.EndedAt {
+			return nil
+		}
+		return &Cause{Kind: CauseUpstream, Module: s.Module, Target: s.Target, At: s.ChangedAt}
+	}
+	used := j.Period(use.Period())
+	if !core.HasChangedFor(used, use, target, p.StartedAt) {
+		return nil
+	}
+	return &Cause{
+		Kind: CauseUpstream, Module: used.Module, Target: used.Target, Key: used.PeriodKey,
+		Run: used.Run, At: used.Change.At,
+	}
+}
+
+func (j *Judge) codeHash(p *state.Period, target uint64) string {
+	hash, isKnown := j.codeHashes[target]
+	if !isKnown {
+		hash = core.CurrentCodeHash(j.view, j.workspace, p.Module, p.Target)
+		j.codeHashes[target] = hash
+	}
+	return hash
+}
+
+func (j *Judge) isFollowed(p *state.Period, target uint64) bool {
+	isFollowed, isKnown := j.followed[target]
+	if !isKnown {
+		isFollowed = IsFollowed(j.view, j.workspace, p.Module+"/"+p.Target)
+		j.followed[target] = isFollowed
+	}
+	return isFollowed
+}
