@@ -212,6 +212,8 @@ type Series struct {
 	Count int `codec:"n"`
 	// IsTemporary reports that only refreshes have periods, which are deleted with their runs.
 	IsTemporary bool `codec:"tm,omitempty"`
+	// RecordedSince is the log time after which all new runs are recorded, or 0 if IsTemporary is set.
+	RecordedSince int64 `codec:"rs,omitempty"`
 	// Schedules names the latest schedules that have started its runs or their callers.
 	Schedules []string `codec:"s,omitempty"`
 	// Calls lists the workflows that its runs have called, and Uncached the targets without a cache

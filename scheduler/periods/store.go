@@ -38,6 +38,9 @@ func put(d *core.Decision, p *state.Period, series *state.Series) {
 		}
 		series.Count++
 	}
+	if !series.IsTemporary && series.RecordedSince == 0 {
+		series.RecordedSince = d.Now
+	}
 	d.Put(p)
 	if old := d.Series(p.Workspace, p.Ref().Target); old == nil || !state.Equal(old, series) {
 		d.Put(series)
