@@ -1,0 +1,157 @@
+package workflows
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/base"
+	"github.com/coflux-mesh/coflux/node/api/runs"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/periods"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
+)
+
+const (
+	// maxJudgedRuns limits the runs without a record that are read of each workflow, newest first.
+	maxJudgedRuns = 2000
+	// sampledRuns is the number of runs that are read of any workflow, to learn which workflows it calls.
+	sampledRuns = 3
+	// planReadTimeout limits the time for which LoadBoard reads runs.
+	planReadTimeout = 20 * time.Second
+)
+
+var errStillReading = &apitype.Error{
+	Code:    core.CodeUnavailable,
+	Message: "the node is still reading the archived runs of this workspace",
+	Hint:    "try again in a moment",
+}
+
+// LoadBoard returns the periods of a workflow, named module/target, and of its upstream and downstream
+// workflows, with the view that they are judged in. Periods without a record are derived from the
+// newest runs that still exist. It fails if it cannot read those.
+func LoadBoard(ctx context.Context, s *base.Service, workspace, workflow string) (*periods.Board, *state.View, error) {
+	read, err := s.State.Read(ctx, false)
+	if err != nil {
+		return nil, nil, err
+	}
+	loader := newBoardLoader(ctx, s, read.View, workspace, planReadTimeout)
+	loader.load(workflow)
+	return loader.board, read.View, cmp.Or(ctx.Err(), loader.err)
+}
+
+// boardLoader adds the finished runs that have no record to a board.
+type boardLoader struct {
+	ctx      context.Context
+	archive  base.Archive
+	index    *runindex.Snapshot
+	deadline time.Time
+	board    *periods.Board
+	// cutoffs has a key for each loaded workflow. The value is the creation time of the newest run that
+	// was left out, or 0.
+	cutoffs map[string]int64
+	// err is the first reason, other than maxJudgedRuns, why runs were left out.
+	err error
+}
+
+func newBoardLoader(
+	ctx context.Context, s *base.Service, v *state.View, workspace string, timeout time.Duration,
+) *boardLoader {
+	deadline := time.Now().Add(timeout)
+	index := runs.IndexRuns(ctx, s, v, runindex.Query{Workspace: workspace, Deadline: deadline}).Snapshot
+	l := &boardLoader{
+		ctx:      ctx,
+		archive:  s.Archive,
+		index:    index,
+		deadline: deadline,
+		board:    schedules.NewBoard(v, workspace),
+		cutoffs:  map[string]int64{},
+		err:      index.Err,
+	}
+	if index.Incomplete {
+		l.err = errStillReading
+	}
+	return l
+}
+
+// load adds the runs of a workflow, of its downstream workflows, and of the upstream workflows of all those.
+func (l *boardLoader) load(workflow string) {
+	l.addSamples()
+	for {
+		graph := l.board.Graph()
+		names := slices.Concat([]string{workflow}, graph.Downstream(workflow))
+		for _, name := range slices.Clone(names) {
+			names = append(names, graph.Upstream(name)...)
+		}
+		loaded := len(l.cutoffs)
+		for _, name := range names {
+			if _, isLoaded := l.cutoffs[name]; !isLoaded {
+				l.cutoffs[name] = l.addRuns(name, maxJudgedRuns)
+			}
+		}
+		if len(l.cutoffs) == loaded {
+			return
+		}
+	}
+}
+
+// addSamples adds the latest runs of the workflows that have no records, because only those runs show
+// which workflows they call.
+func (l *boardLoader) addSamples() {
+	v := l.index.View
+	for w := range v.Workflows(l.index.Workspace) {
+		if l.recordedSince(w.Module, w.Name) == 0 {
+			l.addRuns(w.Module+"/"+w.Name, sampledRuns)
+		}
+	}
+}
+
+// addRuns adds up to limit runs of a workflow, and returns the creation time of the next one, or 0.
+func (l *boardLoader) addRuns(workflow string, limit int) (cutoff int64) {
+	module, target := periods.SplitName(workflow)
+	since := l.recordedSince(module, target)
+	matches := func(k *runindex.Kind) bool {
+		return k.Phase == runindex.Ended && k.Target == target && k.Module == module
+	}
+	repeated := map[string]bool{} // the schedules whose older runs have done the same work
+	for run := range l.index.NewestRuns(matches) {
+		if repeated[run.Schedule] || (since != 0 && run.CreatedAt > since) {
+			continue
+		}
+		if time.Now().After(l.deadline) || l.ctx.Err() != nil {
+			l.err = cmp.Or[error](l.err, errStillReading)
+			return run.CreatedAt
+		}
+		if limit == 0 {
+			return run.CreatedAt
+		}
+		limit--
+		l.addRun(run.ID())
+		s := l.index.View.Schedule(l.index.Workspace, run.Schedule)
+		repeated[run.Schedule] = s != nil && !s.ReadsTime && s.Plan.Each == nil
+	}
+	return 0
+}
+
+func (l *boardLoader) addRun(id string) {
+	v, err := l.archive.WithRelated(l.ctx, l.index.View, id)
+	if err != nil {
+		l.err = cmp.Or(l.err, err)
+		return
+	}
+	if run := v.Run(id); run != nil && run.Workspace == l.index.Workspace {
+		l.board.AddRun(v, run)
+	}
+}
+
+// recordedSince returns the log time after which all runs of a workflow have records, or 0.
+func (l *boardLoader) recordedSince(module, target string) int64 {
+	if s := l.index.View.Series(l.index.Workspace, state.TargetHash(module, target)); s != nil {
+		return s.RecordedSince
+	}
+	return 0
+}
