@@ -110,7 +110,7 @@ func placeOfTime(ms int64, unit, zone string) Place {
 
 func placeOfInstant(t time.Time) Place {
 	day := t.Format(time.DateOnly)
-	clock := strings.TrimSuffix(t.Format(time.TimeOnly), ":00")
+	clock := strings.TrimSuffix(t.Format("15:04:05"), ":00")
 	return Place{Day: day, Clock: clock, Label: day + " " + clock}
 }
 
@@ -127,7 +127,7 @@ func placeOfArgument(text string) Place {
 		return Place{Day: text + "-01", Unit: state.UnitMonth, Label: text}
 	}
 	if m := datetimePattern.FindStringSubmatch(text); m != nil {
-		if t, err := time.Parse(time.DateTime, m[1]+" "+m[2]+cmp.Or(m[3], ":00")); err == nil {
+		if t, err := time.Parse("2006-01-02 15:04:05", m[1]+" "+m[2]+cmp.Or(m[3], ":00")); err == nil {
 			return placeOfInstant(t)
 		}
 	}
