@@ -85,6 +85,7 @@ type Period struct {
 	// Change is nil until a success has had other content than the one before.
 	Change *PeriodChange `codec:"x,omitempty"`
 	// Upstream has the latest success of each workflow that the trigger follows, for this period.
+	// The one that has arrived last is at the end.
 	Upstream []UpstreamSuccess `codec:"up,omitempty"`
 }
 
@@ -96,12 +97,6 @@ type PeriodChange struct {
 	Caller uint64 `codec:"c,omitempty"`
 	// OtherAt is the log time of the latest change with another Caller, or 0.
 	OtherAt int64 `codec:"o,omitempty"`
-}
-
-// UpstreamSuccess is a successful run of a workflow that a finished() trigger follows.
-type UpstreamSuccess struct {
-	Period PeriodRef `codec:"p"`
-	Run    string    `codec:"r"`
 }
 
 // Use is a result that a run or a cached call has used.
@@ -147,6 +142,8 @@ type RunPeriod struct {
 	// Backfill names the backfill that starts the outdated downstream periods itself, so that the run's
 	// success must not. Runs that it calls inherit it.
 	Backfill string `codec:"b,omitempty"`
+	// OriginSchedule is the schedule whose time a trigger passes on.
+	OriginSchedule string `codec:"s,omitempty"`
 }
 
 // EncodeCall returns the value of Period.Call for arguments.

@@ -323,7 +323,9 @@ var specs = []spec{
 	{TableOldVersions, "old_versions", func() Row { return &OldVersion{} }, []index{newIndex("code", (*OldVersion).codeKey)}, 0},
 	{TableOnceReleases, "once_releases", func() Row { return &OnceRelease{} }, nil, 0},
 	{TableCodeMoves, "code_moves", func() Row { return &CodeMove{} }, nil, 0},
-	{TablePeriods, "periods", func() Row { return &Period{} }, nil, 0},
+	{TablePeriods, "periods", func() Row { return &Period{} }, []index{
+		newIndex("unmatched", func(p *Period) (string, bool) { return p.key(), p.isUnmatched() }),
+	}, 0},
 	{TableSeries, "series", func() Row { return &Series{} }, nil, 0},
 	{TableReplacements, "replacements", func() Row { return &Replacement{} }, nil, 0},
 }

@@ -62,8 +62,12 @@ type Trigger struct {
 	// state was not inherited.
 	PossiblePredecessor string `codec:"rs,omitempty"`
 	// Succeeded has the ID of the latest successful run of each upstream workflow since the previous
-	// event. Only a trigger with Source.All has any.
+	// event. Only a trigger with Source.All has any. Successes with a period are in Period.Upstream.
 	Succeeded map[string]string `codec:"sc,omitempty"`
+	// OpenRound is the period of the latest success, if that waits for another round of its period.
+	OpenRound *PeriodKey `codec:"or,omitempty"`
+	// DiscardUntil is a log time, while the unmatched successes up to it are being removed.
+	DiscardUntil int64 `codec:"du,omitempty"`
 }
 
 // LastPollCleared is the LastPoll of a trigger whose state a user has cleared.
@@ -232,6 +236,8 @@ type TriggerEvent struct {
 	ResultOf string `codec:"r,omitempty"`
 	// Description is a brief description of the event.
 	Description string `codec:"h,omitempty"`
+	// Upstream is what a finished() trigger passes on besides Argument.
+	Upstream *UpstreamContext `codec:"u,omitempty"`
 }
 
 func (*TriggerEvent) table() Table  { return TableTriggerEvents }

@@ -36,33 +36,46 @@ func KeyArguments(v *state.View, workspace string, s *state.Step) map[string]jso
 	if len(s.Arguments) == 0 {
 		return nil
 	}
-	var definition struct {
-		Parameters []struct{ Name, Default string }
-	}
-	if w := v.Workflow(workspace, s.Module, s.Target); w != nil {
-		_ = json.Unmarshal(w.Definition, &definition) // the API has validated it
-	}
-	names := s.Signature.Names()
-	defaults := map[string]string{}
-	for _, p := range definition.Parameters {
-		defaults[p.Name] = p.Default
-		if !s.Signature.HasNames() {
-			names = append(names, p.Name)
-		}
-	}
+	names := ArgumentNames(v, workspace, s)
+	defaults := ParameterDefaults(v, workspace, s.Module, s.Target)
 	arguments := map[string]json.RawMessage{}
 	for i := range s.Arguments {
 		name := strconv.Itoa(i + 1)
 		if i < len(names) {
 			name = names[i]
 		}
-		text := keyArgument(s.Arguments[i].ForDisplay())
-		isDefault := !IsGiven(s.Arguments, i) || bytes.Equal(text, plainJSON([]byte(defaults[name])))
+		text := KeyArgument(s.Arguments[i].ForDisplay())
+		isDefault := !IsGiven(s.Arguments, i) || bytes.Equal(text, plainJSON(defaults[name].Data))
 		if !isDefault && string(text) != "null" {
 			arguments[name] = text
 		}
 	}
 	return arguments
+}
+
+// ArgumentNames returns the parameters for which the arguments of a workflow's step were given.
+func ArgumentNames(v *state.View, workspace string, s *state.Step) []string {
+	if s.Signature.HasNames() {
+		return s.Signature.Names()
+	}
+	return RegisteredSignature(v, workspace, s.Module, s.Target).Names()
+}
+
+// ParameterDefaults returns the defaults of a workflow's parameters, as far as they have a JSON form.
+func ParameterDefaults(v *state.View, workspace, module, target string) map[string]state.Value {
+	var definition struct {
+		Parameters []struct{ Name, Default string }
+	}
+	if w := v.Workflow(workspace, module, target); w != nil {
+		_ = json.Unmarshal(w.Definition, &definition) // the API has validated it
+	}
+	defaults := map[string]state.Value{}
+	for _, p := range definition.Parameters {
+		if json.Valid([]byte(p.Default)) {
+			defaults[p.Name] = state.Value{Data: []byte(p.Default)}
+		}
+	}
+	return defaults
 }
 
 // EncodeKeyArguments returns arguments as state.PeriodKey.Arguments.
@@ -80,7 +93,8 @@ func DecodeKeyArguments(text string) (arguments map[string]json.RawMessage) {
 	return arguments
 }
 
-func keyArgument(v *state.Value) json.RawMessage {
+// KeyArgument returns the form that a value has in the key of a period.
+func KeyArgument(v *state.Value) json.RawMessage {
 	if v.BlobKey == "" && len(v.References) == 0 {
 		if text := plainJSON(v.Data); text != nil && len(text) <= maxKeyArgument {
 			return text

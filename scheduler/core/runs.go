@@ -123,6 +123,9 @@ func (r *SubmitRun) StartPeriod(
 	}
 	run.Period = period
 	run.Zone = zone
+	if period != nil {
+		run.OriginSchedule = period.OriginSchedule
+	}
 	if r.IdempotencyKey != "" {
 		run.KeyHash = xxhash.Sum64String(r.IdempotencyKey)
 	}

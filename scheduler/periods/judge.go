@@ -70,6 +70,7 @@ func (j *Judge) Causes(p *state.Period) (causes []Cause) {
 			}
 		}
 	}
+	causes = append(causes, j.restatedUpstreams(p)...)
 	if current := j.codeHash(p, target); current != "" && p.CodeHash != "" && current != p.CodeHash {
 		causes = append(causes, Cause{Kind: CauseCode})
 	}
@@ -100,6 +101,23 @@ func (j *Judge) causeOf(p *state.Period, target uint64, use state.Use) *Cause {
 		Kind: CauseUpstream, Module: used.Module, Target: used.Target, Key: used.PeriodKey,
 		Run: used.Run, At: used.Change.At,
 	}
+}
+
+// restatedUpstreams returns the changes of upstream periods that belong to p, but that its run has not
+// received, such as an earlier day of its week.
+func (j *Judge) restatedUpstreams(p *state.Period) (causes []Cause) {
+	for _, success := range p.Upstream {
+		if success.Restated == nil || success.RestatedAt <= p.StartedAt {
+			continue
+		}
+		if used := j.Period(success.Restated.Period()); used != nil {
+			causes = append(causes, Cause{
+				Kind: CauseUpstream, Module: used.Module, Target: used.Target, Key: used.PeriodKey,
+				Run: used.Run, At: success.RestatedAt,
+			})
+		}
+	}
+	return causes
 }
 
 func (j *Judge) codeHash(p *state.Period, target uint64) string {

@@ -47,6 +47,9 @@ func BeginRun(d *core.Decision, run *state.Run) {
 		marked.IsOutdated = HasNewInputs(causes)
 		isRepeated := p != nil && p.Run != "" && !key.IsZero() && (marked.Upstream != nil || isBackfill(&d.View, run))
 		marked.Restates = marked.Restates || len(causes) > 0 || isRepeated || run.Refresh != nil
+		if p != nil && marked.Upstream == nil {
+			marked.Upstream = p.UpstreamUses()
+		}
 		updated.Period = &marked
 	}
 	d.Put(&updated)
@@ -154,7 +157,7 @@ func adoptFirstRun(d *core.Decision, p *state.Period) {
 	}
 	moved := *first
 	moved.Time = first.ScheduledAt
-	remove(d, first)
+	Remove(d, first)
 	if d.Period(p.Workspace, moved.Ref()) == nil {
 		put(d, &moved, seriesOf(&d.View, &moved))
 	}
@@ -209,7 +212,7 @@ func describe(v *state.View, run *state.Run, root *state.Execution, lineage *cor
 		p.Version = version.Number
 		p.Commit = formatCommit(version.Git)
 	}
-	if call := state.EncodeCall(step.Arguments); len(call) <= maxCallBytes && !slices.ContainsFunc(step.Arguments, needsRun) {
+	if call := state.EncodeCall(step.Arguments); len(call) <= maxCallBytes && !slices.ContainsFunc(step.Arguments, NeedsRun) {
 		p.Call = call
 	}
 	return p
@@ -225,8 +228,8 @@ func formatCommit(git *state.GitCommit) string {
 	return git.Commit
 }
 
-// needsRun reports whether an argument must not outlive its run.
-func needsRun(v state.Value) bool {
+// NeedsRun reports whether an argument must not outlive its run.
+func NeedsRun(v state.Value) bool {
 	return v.BlobKey != "" || len(v.References) > 0 || v.Sealed != nil || v.Display != nil
 }
 

@@ -65,7 +65,8 @@ func evict(d *core.Decision, workspace string, target uint64) int {
 	return len(oldest)
 }
 
-func remove(d *core.Decision, p *state.Period) {
+// Remove deletes a period.
+func Remove(d *core.Decision, p *state.Period) {
 	d.Delete(p)
 	series := seriesOf(&d.View, p)
 	series.Count--

@@ -1,7 +1,7 @@
 package triggers
 
 import (
-	"encoding/json"
+	"cmp"
 	"errors"
 	"iter"
 	"maps"
@@ -119,55 +119,6 @@ func (r *NoteFound) updateState(d *core.Decision, t *state.Trigger) (err error) 
 	return nil
 }
 
-// FireCompletionTriggers creates events in the triggers that follow workflows, one for each run
-// that ends with the execution: the execution's own run, and the runs that were waiting for its
-// cached result.
-func FireCompletionTriggers(d *core.Decision, last *state.Execution) {
-	if last.Step != 1 || last.Result.Retry > 0 || !d.HasCompletionTriggers() || core.HasContinued(&d.View, last.Run) {
-		return
-	}
-	result := core.Outcome(&d.View, last.ID())
-	if result == nil || result.Type != state.ResultValue && !result.Type.Failed() {
-		return
-	}
-	for _, e := range slices.Collect(core.Chain(&d.View, last.ID())) {
-		if e.Step != 1 || e.ID() != last.ID() && e.Result.Type != state.ResultCached {
-			continue
-		}
-		workflow := e.Module + "/" + e.Target
-		for _, old := range slices.Collect(d.CompletionTriggers(e.Workspace)) {
-			if !slices.Contains(old.Source.What, workflow) || old.Source.Failed != result.Type.Failed() || TriggerCycle(&d.View, old) != "" {
-				continue
-			}
-			t := *old
-			if t.Source.All {
-				recordSuccess(&t, workflow, e.Run)
-			}
-			if len(AwaitedWorkflows(&t)) > 0 {
-				d.Put(&t)
-				continue
-			}
-			event := &state.TriggerEvent{Workspace: t.Workspace, Trigger: t.Name(), Number: t.Started + int64(t.Waiting), Description: e.Run}
-			switch {
-			case t.Source.All:
-				event.Argument = takeSuccesses(&t)
-			case t.Source.Failed:
-				event.Argument.Data, _ = json.Marshal(map[string]any{"type": "dict", "items": []string{"run", e.Run, "workflow", workflow, "error", core.FailureReason(result)}})
-			case result.Value == nil || t.Source.Bare:
-				event.Argument.Data = []byte("null")
-			case len(result.Value.Data)+128*len(result.Value.References) > maxCopiedResultBytes:
-				event.ResultOf = last.ID().String()
-			default:
-				event.Argument = *result.Value
-			}
-			t.Waiting++
-			recordEventTime(d, &t)
-			d.Put(event)
-			d.Put(&t)
-		}
-	}
-}
-
 // StartTriggeredRuns starts runs for pending trigger events while the batch has room. Triggers are
 // served round-robin.
 func StartTriggeredRuns(b *core.Batch) {
@@ -228,7 +179,8 @@ func startPendingEvents(d *core.Decision, t state.Trigger, limit int) error {
 		}
 	}
 	if t.Waiting == 0 {
-		t.HasOrphans = len(events) == limit
+		hasMoreSuccesses := discardUnmatched(d, &t, limit)
+		t.HasOrphans = len(events) == limit || hasMoreSuccesses
 	} else if len(events) == 0 {
 		panic("trigger " + t.Name() + " has pending events that do not exist")
 	}
@@ -244,9 +196,9 @@ func startPendingEvents(d *core.Decision, t state.Trigger, limit int) error {
 	return nil
 }
 
-// startTriggerEvent starts the run for an event. The run's labels record which trigger started it,
-// and for which file or after which run.
-func startTriggerEvent(d *core.Decision, t *state.Trigger, event *state.TriggerEvent) error {
+// submissionFor returns the request for the run of an event. The run's labels record which trigger
+// started it, and for which file or after which run.
+func submissionFor(d *core.Decision, t *state.Trigger, event *state.TriggerEvent) (*core.SubmitRun, error) {
 	r := &core.SubmitRun{Workspace: t.Workspace, Module: t.Module, Target: t.Target, Labels: state.Labels{"trigger": t.Source.Kind}}
 	if !t.Source.Bare {
 		r.Arguments = []state.Value{event.Argument}
@@ -254,7 +206,7 @@ func startTriggerEvent(d *core.Decision, t *state.Trigger, event *state.TriggerE
 	if id, ok := state.ParseExecutionID(event.ResultOf); ok && !t.Source.Bare {
 		result := core.Outcome(&d.View, id)
 		if result == nil || result.Value == nil {
-			return core.Refuse(core.CodeNotFound, "the large result of run %s has since been archived: start the downstream workflow manually, and clear the trigger's state with 'coflux triggers forget'", id.Run)
+			return nil, core.Refuse(core.CodeNotFound, "the large result of run %s has since been archived: start the downstream workflow manually, and clear the trigger's state with 'coflux triggers forget'", id.Run)
 		}
 		r.Arguments[0] = *result.Value
 	}
@@ -273,9 +225,28 @@ func startTriggerEvent(d *core.Decision, t *state.Trigger, event *state.TriggerE
 		maps.Copy(r.Requires, d.Options(t.Workspace, t.Module, t.Target, state.Options{}, nil).Requires)
 		r.Requires["node"] = []string{core.NodeTag(t.Source.Node)}
 	}
-	run, err := r.Start(d, nil)
+	if event.Upstream != nil {
+		r.At = min(event.Upstream.ScheduledAt, d.Now) // a later time would delay the run
+		r.Arguments = bindValues(&d.View, t, r.Arguments, event.Upstream.Values)
+	}
+	return r, nil
+}
+
+// startTriggerEvent starts the run for an event.
+func startTriggerEvent(d *core.Decision, t *state.Trigger, event *state.TriggerEvent) error {
+	r, err := submissionFor(d, t, event)
 	if err != nil {
 		return err
+	}
+	upstream := cmp.Or(event.Upstream, &state.UpstreamContext{})
+	run, err := r.StartPeriod(d, nil, upstream.Period, upstream.Zone)
+	if err != nil {
+		return err
+	}
+	if r.At != upstream.ScheduledAt {
+		early := *d.Run(run)
+		early.ScheduledAt = upstream.ScheduledAt
+		d.Put(&early)
 	}
 	t.Waiting--
 	t.Started++

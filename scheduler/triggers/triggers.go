@@ -129,6 +129,7 @@ func (r *ResetTrigger) Decide(d *core.Decision) (core.Response, error) {
 		invalidatePolls(t)
 		t.HasOrphans = t.HasOrphans || t.Waiting > 0
 		t.State, t.Succeeded, t.Waiting, t.LastPoll = nil, nil, 0, state.LastPollCleared
+		forgetSuccesses(d, t)
 		return nil
 	})
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// A trigger with Source.All collects one success of each upstream workflow for each event.
+// A trigger with Source.All collects one success of each upstream workflow for each event. This file
+// handles the successes that have no period, and join.go the others.
 
 // AwaitedWorkflows returns the upstream workflows that must still succeed before the next event.
 func AwaitedWorkflows(t *state.Trigger) []string {
@@ -26,13 +27,12 @@ func recordSuccess(t *state.Trigger, workflow, run string) {
 	t.Succeeded = succeeded
 }
 
-// takeSuccesses clears the successes, and returns them as a dict in the order of the source.
-func takeSuccesses(t *state.Trigger) state.Value {
+// runsArgument returns the run of each upstream workflow as a dict in the order of the source.
+func runsArgument(t *state.Trigger, runs map[string]string) state.Value {
 	var items []string
 	for _, workflow := range t.Source.What {
-		items = append(items, workflow, t.Succeeded[workflow])
+		items = append(items, workflow, runs[workflow])
 	}
-	t.Succeeded = nil
 	data, _ := json.Marshal(map[string]any{"type": "dict", "items": items}) // strings can be encoded
 	return state.Value{Data: data}
 }

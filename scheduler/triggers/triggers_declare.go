@@ -159,6 +159,7 @@ func (r *redeclaration) guessRenames() error {
 	predecessors := slices.Collect(maps.Values(r.from))
 	others := slices.DeleteFunc(slices.Collect(r.Triggers(r.workspace)), func(t *state.Trigger) bool {
 		stateless := len(t.State) == 0 && len(t.Succeeded) == 0 && !t.Paused && t.Waiting == 0
+		stateless = stateless && !hasUnmatched(&r.View, t)
 		return stateless || t.Successor != "" || slices.Contains(predecessors, t)
 	})
 	// Triggers that this registration removes come first, followed by those that have run most
@@ -375,6 +376,7 @@ func (h handover) complete(d *core.Decision, t *state.Trigger) {
 	t.State, t.LastPoll, t.Waiting, t.Started, t.History = from.State, from.LastPoll, from.Waiting, from.Started, from.History
 	t.Succeeded = from.Succeeded
 	dropUnwatchedSuccesses(t)
+	inheritUnmatched(d, from, t)
 	t.ExpectingSince, t.LastEventAt, t.Late = from.ExpectingSince, from.LastEventAt, from.Late
 	t.Paused, t.PausedBy, t.Reason = from.Paused, from.PausedBy, from.Reason
 	t.WasActive = from.WasActive

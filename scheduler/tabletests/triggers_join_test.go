@@ -1,0 +1,335 @@
+package tabletests
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/periods"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
+)
+
+// joinRig has workflows in module m, of which "down" follows others. It starts on Thursday, 2026-01-01.
+type joinRig struct {
+	*rig.Rig
+	w       string
+	seen    map[string]bool
+	results int
+}
+
+// joinFlow defines a workflow as in `a(day,region="eu")`, with an optional cron expression and zone.
+func joinFlow(text string, timing ...string) core.WorkflowDefinition {
+	name, list, _ := strings.Cut(strings.TrimSuffix(text, ")"), "(")
+	parameters := []map[string]string{}
+	for _, p := range strings.FieldsFunc(list, func(r rune) bool { return r == ',' }) {
+		name, fallback, hasDefault := strings.Cut(p, "=")
+		parameters = append(parameters, map[string]string{"name": name})
+		if hasDefault {
+			parameters[len(parameters)-1]["default"] = fallback
+		}
+	}
+	definition, _ := json.Marshal(map[string]any{"parameters": parameters, "timing": timing})
+	w := core.WorkflowDefinition{Name: name, Definition: definition}
+	if len(timing) > 0 {
+		w.Schedule = &state.Plan{Cron: timing[0], Zone: strings.Join(timing[1:], ""), Overlap: state.OverlapAllow}
+	}
+	return w
+}
+
+func joinAfter(text string, source state.Source, upstream ...string) core.WorkflowDefinition {
+	w := joinFlow(text)
+	source.Kind = state.SourceFinished
+	for _, name := range upstream {
+		source.What = append(source.What, "m/"+name)
+	}
+	w.Trigger = &source
+	return w
+}
+
+func joinAll(text string) core.WorkflowDefinition {
+	return joinAfter(text, state.Source{All: true, Name: "join"}, "a", "b")
+}
+
+func newOldJoinRig(t *testing.T, workflows ...core.WorkflowDefinition) *joinRig {
+	t.Parallel()
+	r := &joinRig{Rig: rig.New(t), seen: map[string]bool{}}
+	r.Now = time.Date(2026, 1, 1, 0, 0, 1, 0, time.UTC).UnixMilli()
+	r.w = r.Workspace()
+	r.OK(r.registration(workflows...))
+	return r
+}
+
+func newJoinRig(t *testing.T, workflows ...core.WorkflowDefinition) *joinRig {
+	r := newOldJoinRig(t, workflows...)
+	r.OK(core.RaiseSchemaNow())
+	return r
+}
+
+func (r *joinRig) registration(workflows ...core.WorkflowDefinition) core.Request {
+	return &deployments.RegisterManifests{Workspace: r.w, Modules: []core.ModuleManifest{{Module: "m", Workflows: workflows}}}
+}
+
+func (r *joinRig) submit(name string, arguments ...string) string {
+	r.Helper()
+	r.Now++
+	q := rig.SubmitRun(r.w, r.Now)
+	q.Target = name
+	for _, argument := range arguments {
+		q.Arguments = append(q.Arguments, state.Value{Data: []byte(argument)})
+	}
+	run := r.OK(q).RunID
+	r.seen[run] = true
+	return run
+}
+
+// finish gives a run a result that no other has.
+func (r *joinRig) finish(run string) string {
+	r.Helper()
+	r.Now++
+	r.results++
+	result := &state.Value{Data: fmt.Append(nil, r.results)}
+	r.OK(&repair.RepairStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.w, Step: run + ":1", Result: result, Repeat: true})
+	return run
+}
+
+func (r *joinRig) succeed(name string, arguments ...string) string {
+	r.Helper()
+	return r.finish(r.submit(name, arguments...))
+}
+
+// due advances to a time such as "2 03:00", and returns the run that a workflow's schedule starts then.
+func (r *joinRig) due(name, clock string) string {
+	r.Helper()
+	r.AdvanceTo(clock + ":00")
+	for run := range r.Store.View().RunsByTarget(r.w, "m", name, 0, "") {
+		if run.ScheduledAt == r.Now {
+			return run.ID
+		}
+	}
+	r.Fatalf("%s has no run at %s", name, clock)
+	return ""
+}
+
+// started finishes the new runs of a workflow, and compares their periods, times and arguments.
+func (r *joinRig) started(name string, want ...string) {
+	r.Helper()
+	v := r.Store.View()
+	var got []string
+	for run := range v.RunsByTarget(r.w, "m", name, 0, "") {
+		if r.seen[run.ID] {
+			continue
+		}
+		r.seen[run.ID] = true
+		text := describeJoinKey(core.PeriodKeyOf(v, run))
+		if run.ScheduledAt != 0 {
+			text += time.UnixMilli(run.ScheduledAt).UTC().Format(" at 2 15:04")
+		}
+		for _, argument := range v.Step(state.StepID{Run: run.ID, Number: 1}).Arguments {
+			if data := string(argument.Data); strings.Contains(data, `"m/a"`) {
+				text += " runs"
+			} else {
+				text += " " + data
+			}
+		}
+		got = append(got, strings.TrimSpace(text))
+		r.finish(run.ID)
+	}
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
+		r.Fatalf("%s has started %q, want %q", name, got, want)
+	}
+}
+
+func describeJoinKey(key state.PeriodKey) string {
+	if key.Unit == "" {
+		return key.Arguments
+	}
+	return key.Unit + time.UnixMilli(key.Time).UTC().Format(" Jan 2") + key.Arguments
+}
+
+func (r *joinRig) unmatched(want ...string) {
+	r.Helper()
+	v := r.Store.View()
+	var got []string
+	for t := range v.CompletionTriggers(r.w) {
+		for _, entry := range triggers.UnmatchedSuccesses(v, t, r.Now) {
+			got = append(got, fmt.Sprint(describeJoinKey(entry.Key), " ", entry.Awaited, " ", entry.IsOverdue))
+		}
+	}
+	if !slices.Equal(got, want) {
+		r.Fatalf("unmatched: %q, want %q", got, want)
+	}
+}
+
+func (r *joinRig) statuses(want ...periods.Status) []periods.Entry {
+	r.Helper()
+	entries := periods.NewBoard(r.Store.View(), r.w).Entries("m", "down")
+	var got []periods.Status
+	for _, entry := range entries {
+		got = append(got, entry.Status)
+	}
+	if !slices.Equal(got, want) {
+		r.Fatalf("the periods are %v, want %v", got, want)
+	}
+	return entries
+}
+
+func TestJoinOnSharedParameters(t *testing.T) {
+	r := newJoinRig(t, joinFlow("a(day,dry_run=false,x=1)"), joinFlow("b(dry_run=false,day=null)"), joinAll("down(day)"))
+	date := `{"type":"date","value":"2026-01-01"}`
+	r.succeed("a", date, "false", "7")
+	r.succeed("a", `"2026-01-02"`)
+	r.succeed("b", "false", `"2026-01-02"`)
+	r.started("down", `{"day":"2026-01-02"} "2026-01-02"`)
+	r.unmatched(`{"day":"2026-01-01"} [m/b] false`)
+	r.AdvanceTo("2 01:00:00")
+	r.unmatched(`{"day":"2026-01-01"} [m/b] true`)
+	r.succeed("b", "false", date)
+	r.started("down", `{"day":"2026-01-01"} `+date)
+	r.unmatched()
+
+	r.succeed("a", `"2026-01-02"`)
+	r.started("down", `{"day":"2026-01-02"} "2026-01-02"`)
+	r.succeed("down", `"2026-01-02"`)
+	if entries := r.statuses(periods.Done, periods.Done); len(entries[1].Uses) != 2 {
+		t.Errorf("a manual run has used %v, want both upstream periods", entries[1].Uses)
+	}
+}
+
+func TestJoinMatchesDefaultWithRequiredParameter(t *testing.T) {
+	r := newJoinRig(t, joinFlow(`a(region="eu")`), joinFlow("b(region)"), joinAll(`down(runs,other=1,region="us")`))
+	r.succeed("b", `"eu"`)
+	r.succeed("a")
+	r.started("down", `{"region":"eu"} runs {"type":"default"} "eu"`)
+}
+
+func TestJoinOnDayOfSchedules(t *testing.T) {
+	r := newJoinRig(t, joinFlow("a(day=null)", "0 1 * * *"), joinFlow("b(day=null)", "0 23 * * 1-5", "America/New_York"), joinAll("down(runs)"))
+	r.finish(r.due("a", "1 01:00"))
+	r.finish(r.due("a", "2 01:00"))
+	r.unmatched("day Jan 2 [m/b] false", "day Jan 1 [m/b] false")
+	late := r.due("b", "2 04:00")
+	r.finish(r.due("a", "3 01:00"))
+	r.finish(r.due("b", "3 04:00"))
+	r.started("down", "day Jan 2 at 2 01:00 runs")
+	r.unmatched("day Jan 1 [m/b] true") // b is not due on Saturday
+	r.finish(late)
+	r.started("down", "day Jan 1 at 1 01:00 runs")
+	r.statuses(periods.Done, periods.Done, periods.Dismissed)
+}
+
+func TestJoinCountsTimeOfScheduledArguments(t *testing.T) {
+	a := joinFlow("a(region)", "0 1 * * *")
+	b := joinFlow("b(region)", "0 3 * * *")
+	a.Schedule.Arguments = []state.Value{{Data: []byte(`"eu"`)}}
+	b.Schedule.Arguments = a.Schedule.Arguments
+	r := newJoinRig(t, a, b, joinAll("down(region)"))
+	r.finish(r.due("a", "1 01:00"))
+	r.finish(r.due("b", "1 03:00"))
+	r.started("down", `day Jan 1{"region":"eu"} at 1 01:00 "eu"`)
+	r.finish(r.due("a", "2 01:00"))
+	r.started("down")
+	r.succeed("b", `"eu"`)
+	r.started("down", `day Jan 2{"region":"eu"} at 2 01:00 "eu"`)
+}
+
+func TestJoinKeepsRoundsWithinDay(t *testing.T) {
+	r := newJoinRig(t, joinFlow("a()", "0 1,13 * * *"), joinFlow("b()", "0 3,15 * * *"), joinAll("down(runs)"))
+	r.finish(r.due("a", "1 01:00"))
+	r.finish(r.due("b", "1 03:00"))
+	r.started("down", "day Jan 1 at 1 01:00 runs")
+	r.finish(r.due("a", "1 13:00"))
+	r.started("down")
+	r.finish(r.due("b", "1 15:00"))
+	r.started("down", "day Jan 1 at 1 13:00 runs")
+	r.finish(r.due("a", "2 01:00"))
+	r.statuses(periods.Done, periods.Missing)
+}
+
+func TestJoinHourlyWithDaily(t *testing.T) {
+	r := newJoinRig(t, joinFlow("a()", "30 * * * *"), joinFlow("b()", "0 3 * * *"), joinAll("down(runs)"))
+	r.finish(r.due("a", "1 00:30"))
+	late := r.due("a", "1 01:30")
+	r.finish(r.due("a", "1 02:30"))
+	r.finish(r.due("b", "1 03:00"))
+	r.started("down", "day Jan 1 at 1 03:00 runs")
+	r.finish(r.due("a", "1 03:30"))
+	r.finish(r.due("a", "1 04:30"))
+	r.started("down")
+	r.statuses(periods.Done)
+	r.finish(late)
+	r.started("down", "day Jan 1 at 1 03:00 runs")
+	r.statuses(periods.Done)
+}
+
+func TestJoinWidensUnitUntilSchedulesMeet(t *testing.T) {
+	r := newJoinRig(t, joinFlow("a()", "0 1 * * 1-5"), joinFlow("b()", "0 1 * * 6,0"), joinAll("down(runs)"))
+	r.finish(r.due("a", "2 01:00"))
+	r.finish(r.due("b", "3 01:00"))
+	r.started("down", "week Dec 29 at 3 01:00 runs")
+}
+
+func TestJoinAfterTriggeredWorkflows(t *testing.T) {
+	r := newJoinRig(t, joinFlow("x(day)"), joinFlow("y(day)"),
+		joinAfter("a(result)", state.Source{}, "x"), joinAfter("b(result,day=null)", state.Source{}, "y"), joinAll("down(day)"))
+	r.succeed("x", "1")
+	r.started("a", `{"day":1} 1`)
+	r.succeed("y", "2")
+	r.started("b", `{"day":2} 3 2`)
+	r.started("down")
+	r.succeed("x", "2")
+	r.started("a", `{"day":2} 5`)
+	r.started("down", `{"day":2} 2`)
+}
+
+func TestFinishedPassesScheduledTime(t *testing.T) {
+	r := newJoinRig(t, joinFlow("a()", "0 1 * * *"), joinAfter("down(result)", state.Source{}, "a"))
+	r.OK(&triggers.PauseTrigger{Workspace: r.w, Name: "m/down"})
+	r.finish(r.due("a", "1 01:00"))
+	r.finish(r.due("a", "2 01:00"))
+	r.OK(&triggers.PauseTrigger{Workspace: r.w, Name: "m/down", Resume: true})
+	r.started("down", "at 1 01:00 1", "at 2 01:00 2")
+	for run := range r.Store.View().RunsByTarget(r.w, "m", "down", 0, "") {
+		if run.OriginSchedule != "m/a" || run.Period.Restates {
+			t.Errorf("the run has the schedule %q and the period %+v", run.OriginSchedule, run.Period)
+		}
+	}
+}
+
+func TestJoinAdoptsSuccessFromBeforeUpgrade(t *testing.T) {
+	r := newOldJoinRig(t, joinFlow("a(day)"), joinFlow("b(day)"), joinAll("down(day)"))
+	r.succeed("a", "1")
+	r.OK(core.RaiseSchemaNow())
+	r.succeed("b", "2")
+	r.started("down")
+	r.succeed("b", "1")
+	r.started("down", `{"day":1} 1`)
+}
+
+func TestJoinSurvivesRenameUntilForgotten(t *testing.T) {
+	r := newJoinRig(t, joinFlow("a(day)"), joinFlow("b(day)"), joinAll("old(day)"))
+	r.succeed("a", "1")
+	r.succeed("b", "1")
+	r.succeed("a", "2")
+	r.OK(r.registration(joinFlow("a(day)"), joinFlow("b(day)"), joinAll("down(day)")))
+	r.unmatched(`{"day":2} [m/b] false`)
+	r.succeed("b", "1")
+	r.started("down", `{"day":1} 1`)
+	for day := range 3 * triggers.TriggerEventChunk {
+		r.succeed("a", fmt.Sprint(day+3))
+	}
+	r.OK(&triggers.ResetTrigger{Workspace: r.w, Name: "m/down"})
+	r.Drain()
+	r.unmatched()
+	r.statuses(periods.Done)
+	r.succeed("b", "2")
+	r.started("down")
+}
