@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/cron"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
-	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
 // This file derives the hour, day, week or month on which a trigger joins from the upstream schedules.
@@ -16,7 +16,7 @@ import (
 const sampleSize = 17
 
 // sampleStart is fixed, so that the unit of a trigger depends only on the schedules.
-var sampleStart = time.Date(2026, time.January, 5, 0, 0, 0, 0, time.UTC).UnixMilli()
+const sampleStart = 1_767_571_200_000 // 2026-01-05
 
 // units lists the units with the longest interval that each is for, allowing for a change of the clocks.
 var units = []struct {
@@ -197,8 +197,7 @@ func (s *sourceTiming) dueIn(key state.PeriodKey) (first int64) {
 	for _, timetable := range s.timetables {
 		start := key.Time
 		if key.Unit != state.UnitHour {
-			year, month, day := time.UnixMilli(key.Time).UTC().Date()
-			start = time.Date(year, month, day, 0, 0, 0, 0, location(timetable.zone)).UnixMilli()
+			start = timetable.StartOfDate(key.Time)
 		}
 		if at := timetable.Next(start - 1); at != 0 && bucket(key.Unit, at, timetable.zone).Time == key.Time {
 			first = min(cmp.Or(first, at), at)
@@ -219,24 +218,15 @@ func (s *sourceTiming) dueAfter(after int64) (first int64) {
 
 // bucket returns the key of the local hour, day, week or month of a time. A week starts on Monday.
 func bucket(unit string, at int64, zone string) state.PeriodKey {
-	local := time.UnixMilli(at).In(location(zone))
-	year, month, day := local.Date()
+	clock := cron.LocalClock(at, zone)
+	date := clock.Truncate(24 * time.Hour)
 	switch unit {
 	case state.UnitHour:
-		elapsed := int64(local.Minute()*60+local.Second())*1000 + at%1000
-		return state.PeriodKey{Time: at - elapsed, Unit: unit}
+		return state.PeriodKey{Time: at - clock.UnixMilli()%time.Hour.Milliseconds(), Unit: unit}
 	case state.UnitWeek:
-		day -= (int(local.Weekday()) + 6) % 7
+		date = date.AddDate(0, 0, -(int(date.Weekday())+6)%7)
 	case state.UnitMonth:
-		day = 1
+		date = date.AddDate(0, 0, 1-date.Day())
 	}
-	return state.PeriodKey{Time: time.Date(year, month, day, 0, 0, 0, 0, time.UTC).UnixMilli(), Unit: unit}
-}
-
-func location(zone string) *time.Location {
-	loaded, err := timezones.Load(zone)
-	if err != nil { // its schedule has loaded it
-		return time.UTC
-	}
-	return loaded
+	return state.PeriodKey{Time: date.UnixMilli(), Unit: unit}
 }
