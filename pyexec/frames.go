@@ -75,6 +75,7 @@ var handlers = map[string]messageHandler{
 	"workspace":        {request: true, code: "workspace_error", handle: onWorkspace},
 	"reject_cached":    {request: true, code: "cache_error", handle: onRejectCached},
 	"keep_limits":      {request: true, code: "keep_limits_error", handle: onKeepLimits},
+	"read_time":        {request: true, code: "read_time_error", handle: onReadTime},
 	"claim_once":       {request: true, code: "once_error", handle: onClaimOnce},
 	"undo_once":        {request: true, code: "once_error", handle: onUndoOnce},
 	"state":            {request: true, code: "state_error", handle: onState},
@@ -331,6 +332,14 @@ func onKeepLimits(x *execution, id int64, params json.RawMessage) error {
 	slot := x.exec.replies.ordered(id, "keep_limits_error")
 	x.call(func(h Caller) {
 		h.KeepLimits(req.Keep, func(err error) { slot.reply(struct{}{}, err) })
+	})
+	return nil
+}
+
+func onReadTime(x *execution, id int64, _ json.RawMessage) error {
+	slot := x.exec.replies.unordered(id, "read_time_error")
+	x.call(func(h Caller) {
+		h.ReadTime(func() { slot.reply(struct{}{}, nil) })
 	})
 	return nil
 }

@@ -186,6 +186,8 @@ var kinds = []requestKind{
 	{218, "retry_now", new(repair.RetryNow), inWorkspace(core.RoleSubmit), ordinary},
 	{219, "withdraw_code", new(backlog.WithdrawCode), inWorkspace(core.RoleWorker), ordinary},
 	{230, "fail_deadlocked", new(placement.FailDeadlocked), inMesh(core.RoleAdmin), ordinary},
+	{236, "read_time", new(schedules.ReadTime), inMesh(core.RoleAdmin), ordinary},
+	{237, "dismiss_missing", new(schedules.DismissMissing), inWorkspace(core.RoleSubmit), ordinary},
 }
 
 func (k requestKind) NewRequest() core.Request {

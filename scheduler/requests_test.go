@@ -246,6 +246,8 @@ func samples() []core.Request {
 		&celery.Purge{Session: "S", Execution: "R:1:1", Workspace: "W", RequestID: "i", Queue: "q", Cursor: "c"},
 		&core.SubmitRuns{Runs: []*core.SubmitRun{{RequestID: "q", Workspace: "W", Module: "m", Target: "t"}}},
 		&placement.FailDeadlocked{Execution: "R:2:1", Limit: "db", Holder: "R:1:1"},
+		&schedules.ReadTime{Session: "S", Execution: "R:2:1"},
+		&schedules.DismissMissing{Workspace: "W", Name: "s", From: 1, To: 2},
 	}
 }
 

@@ -67,6 +67,22 @@ type Gap struct {
 	Reason string `codec:"r"`
 	// IsDismissed reports that a user has decided to leave them without a run.
 	IsDismissed bool `codec:"d,omitempty"`
+	// OpenedAt is the log time for which alerts report it, or 0 if it was split off another gap.
+	OpenedAt int64 `codec:"o,omitempty"`
+	// Timing is nil unless the schedule has had other due times since.
+	Timing *Timing `codec:"t,omitempty"`
+	// Merged is 0 unless it replaces several old gaps. It is then the number of their times, and other
+	// times in the range have had runs.
+	Merged int `codec:"m,omitempty"`
+}
+
+// Timing holds the fields of a Plan that determine its due times.
+type Timing struct {
+	Cron     string `codec:"c,omitempty"`
+	Every    int64  `codec:"e,omitempty"`
+	Zone     string `codec:"z,omitempty"`
+	Calendar string `codec:"k,omitempty"`
+	FreeDay  string `codec:"f,omitempty"`
 }
 
 // FormerName is a name that a schedule had until a log time.

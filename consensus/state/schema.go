@@ -31,6 +31,8 @@ var Introduced = Formats{
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableExecutions, Field: "CodeHash"},
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableSchedules, Field: "ReadsTime"},
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableSchedules, Field: "Gaps"},
+	{Schema: 8, Release: "0.7.0", Feature: "periods", Request: "read_time"},
+	{Schema: 8, Release: "0.7.0", Feature: "periods", Request: "dismiss_missing"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that the previous

@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 // Submit submits a call. An execution's requests are sent in order, without waiting for earlier
@@ -239,6 +240,14 @@ func (e *execution) Label(labels map[string]string, reply func(error)) {
 			}
 			reply(nil)
 		})
+	})
+}
+
+// ReadTime records that the function has read its scheduled time. A refusal means that the execution is
+// ending, which the function learns in another way.
+func (e *execution) ReadTime(reply func()) {
+	e.do(func() {
+		e.sendRequest(&schedules.ReadTime{Execution: e.id}, func(core.Reply) { reply() })
 	})
 }
 

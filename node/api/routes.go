@@ -57,6 +57,8 @@ var Sections = []section{
 			withNotes("A request without a cursor only counts the runs. Repeat it with the cursor of each reply until that is null. Any cursor can be used again, on any node, and no run is retried twice."),
 		action("/api/dismiss_outcome", base.PermSubmit, control.DismissOutcome,
 			"stop listing the unknown outcome of a step with restart=False"),
+		action("/api/dismiss_missing", base.PermSubmit, control.DismissMissing,
+			"stop listing the missing times of a schedule"),
 		get("/api/costs", base.PermRead, monitoring.Costs,
 			"the resource usage of runs, by workflow, task, user, label or node").
 			withQuery(apitype.CostsQuery{}),

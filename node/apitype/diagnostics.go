@@ -17,6 +17,8 @@ type Diagnostics struct {
 	Quotas  []Quota           `json:"quotas,omitzero"`
 	// Blocked lists up to 20 active schedules of each workspace that cannot start their runs.
 	Blocked []BlockedSchedule `json:"blocked,omitempty"`
+	// Gaps lists up to 20 schedules of each workspace that have missing times.
+	Gaps []ScheduleGaps `json:"gaps,omitempty"`
 	// Suspects lists up to 20 calls under which a node was lost for at least the second time in the
 	// last 24 hours, newest first. It has one call for each task.
 	Suspects []SuspectCall `json:"suspects,omitempty"`

@@ -29,6 +29,9 @@ type Failures struct {
 	RetryingTotal      int            `json:"retryingTotal,omitempty"` // number of runs with such calls
 	// Unknown is absent if no outcome is unknown. The other fields do not include it.
 	Unknown *UnknownEffects `json:"unknown,omitempty"`
+	// Missing has the oldest of the MissingCount ranges of missing times. The other fields do not include them.
+	Missing      []MissingTimes `json:"missing,omitempty"`
+	MissingCount int            `json:"missingCount,omitempty"`
 	// ArchiveError is set if some archived runs could not be read.
 	ArchiveError string `json:"archiveError,omitempty"`
 }

@@ -44,6 +44,10 @@ type Schedule struct {
 	Waiting []int64 `json:"waiting"`
 	// Past is the history: the outcomes of the latest due times, newest last.
 	Past []ScheduleOutcome `json:"past"`
+	// ReadsTime reports that a run has called scheduled_time(), so that each due time is separate work.
+	// Missing then lists the times without a run that nobody has dismissed, oldest first.
+	ReadsTime bool           `json:"readsTime,omitempty"`
+	Missing   []MissingTimes `json:"missing,omitempty"`
 	// Stranded is the latest run, if it is unschedulable because no node meets its requirements.
 	Stranded *StrandedRun `json:"stranded"`
 	// Each is the progress of a backfill, which has values instead of due times.

@@ -5,6 +5,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 // sendEvents sends the events of a committed entry to the agents. It never blocks: connections have
@@ -138,6 +139,7 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 	}
 	if run := view.Run(e.Run); run != nil {
 		a.SafeDefaults = run.SafeDefaults
+		a.ReportsTimeRead = schedules.AwaitsTimeRead(view, run)
 		a.RunDurable, a.ScheduledAt, a.Zone, a.Memo = run.Durable, run.ScheduledAt, run.Zone, run.Memo && !run.Durable
 	}
 	return &wire.Frame{Assign: a}

@@ -25,6 +25,8 @@ type Details struct {
 	// the time zone of its schedule, or "" for UTC.
 	ScheduledAt int64  `codec:"sa,omitempty" json:"scheduled_at,omitempty"`
 	Zone        string `codec:"z,omitempty" json:"zone,omitempty"`
+	// ReportsTimeRead indicates that the execution must report when users' code reads ScheduledAt.
+	ReportsTimeRead bool `codec:"tr,omitempty" json:"reports_time_read,omitempty"`
 	// Follows is the last thing that happened to a Celery task: "submission", "rerun", or how the
 	// attempt that ran it has ended, which is "crash" or a result type. Every workflow has one.
 	Follows string `codec:"fo,omitempty" json:"follows,omitempty"`

@@ -78,6 +78,7 @@ func EvaluateAlert(d *core.Decision, old *state.Alert, req *EvaluateAlerts, flus
 	for _, condition := range old.Reported {
 		w.addCondition(condition)
 	}
+	w.failedPeriods = map[string]bool{}
 	isMuted := d.Now < old.MutedUntil
 	w.Repeats = slices.Clone(old.Repeats)
 	w.selectPage(w.IsHandler() && !isMuted)
@@ -139,6 +140,8 @@ type alertEvaluator struct {
 	events         []AlertEvent
 	urgent         bool // skip the batch window, because a condition has already persisted for a while
 	scannedRuns    int  // number of finished runs scanned
+	// failedPeriods caches hasFailedPeriods by condition.
+	failedPeriods map[string]bool
 }
 
 // addCondition records that a condition is active. It returns false if that is already recorded, or
@@ -278,11 +281,11 @@ func (w *alertEvaluator) scanEndedRuns() {
 		}
 		event := w.event(AlertFailed, e)
 		event.Schedule = w.Run(submitted.Run).Schedule
-		condition := failingCondition(e) + " " + event.Schedule
+		condition := failingCondition(e) + " " + w.failingSeries(run)
 		if result.Type.Failed() {
 			event.Text = core.FailureReason(result)
 			w.addFailure(condition, event)
-		} else if !w.hasOtherBackfillFailures(e, event.Schedule) {
+		} else if !w.hasOtherBackfillFailures(e, event.Schedule) && !w.hasFailedPeriods(run, condition) {
 			event.Kind = AlertRecovered
 			w.addSuccess(condition, event, w.clearCondition(condition))
 		}
@@ -342,6 +345,10 @@ func (w *alertEvaluator) scanSchedules() {
 			continue
 		}
 		event := AlertEvent{Kind: AlertMissed, Workspace: w.workspaceName(s.Workspace), Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name}
+		if s.ReadsTime {
+			w.scanGaps(s, event)
+			continue
+		}
 		for _, o := range s.History {
 			mismatch, isMismatch := strings.CutPrefix(o.Skipped, schedules.SkippedMismatch)
 			if (o.Skipped == schedules.SkippedMissed || isMismatch) && o.DecidedAt >= w.MutedUntil && w.inPage(o.DecidedAt, "") {

@@ -95,8 +95,27 @@ func (r *DismissRun) Decide(d *core.Decision) (core.Response, error) {
 	case run.DismissedAttempt != root.Attempt:
 		run.DismissedAttempt = root.Attempt
 		d.Put(&run)
+		dismissPeriod(d, &run)
 	}
 	return core.Response{}, nil
+}
+
+// dismissPeriod marks the period of a failed run, unless a later run has replaced its record.
+func dismissPeriod(d *core.Decision, run *state.Run) {
+	if run.Period == nil {
+		return
+	}
+	key := core.PeriodKeyOf(&d.View, run)
+	target := state.TargetHash(run.Module, run.Target)
+	// The record has no time if the run has ended before its schedule first read it.
+	for _, id := range []uint64{key.ID(), state.PeriodKey{Arguments: key.Arguments}.ID()} {
+		p := d.Period(run.Workspace, state.PeriodRef{Target: target, ID: id})
+		if p != nil && p.Run == run.ID && !p.Succeeded() {
+			dismissed := *p
+			dismissed.IsDismissed = true
+			d.Put(&dismissed)
+		}
+	}
 }
 
 // RetryRun reruns the workflow of a run, like RerunStep. Nobody has looked at the run, so it is refused

@@ -122,6 +122,7 @@ func (f *firing) startValue(n int) error {
 	if err != nil {
 		return err
 	}
+	FillGap(f.Decision, f.Workspace, each.Schedule, r.At)
 	f.ValueRuns = append(f.ValueRuns, make([]string, max(0, n+1-len(f.ValueRuns)))...)
 	f.ValueRuns[n], f.RunIndexes, f.changed = run, append(f.RunIndexes, n), true
 	// A backfill in which the same value has failed follows this run, so that a retry does not repeat it.

@@ -264,6 +264,7 @@ func (f *firing) skip(at, before int64, reason string) {
 
 func (f *firing) recordOutcome(o state.Outcome) {
 	o.DecidedAt = f.Now
+	f.addGap(o)
 	f.History = append(f.History, o)
 	futureOutcomes := 0 // runs started before log time moved backward
 	for _, o := range f.History {

@@ -124,6 +124,9 @@ func savePlan(d *core.Decision, s, old *state.Schedule) error {
 // created later. Until then its schedule has no due time, which Blocked reports.
 func planTimes(d *core.Decision, s, old *state.Schedule) error {
 	p := &s.Plan
+	if old != nil && !sameTiming(old.Plan, *p) {
+		keepGapTimes(s, old.Plan)
+	}
 	timetable, err := NewTimetable(&d.View, *p)
 	if err != nil && s.Declared && core.AsError(err).Code == core.CodeNotFound {
 		s.Due, s.Local = 0, ""
@@ -218,7 +221,7 @@ func (r *PauseSchedule) Decide(d *core.Decision) (core.Response, error) {
 			local := max(f.Local, timetable.Local(last))
 			due := f.Due
 			f.advanceDue(timetable, last, local)
-			f.skip(due, f.Due, "paused")
+			f.skip(due, f.Due, skippedPaused)
 		}
 		d.Put(&f.Schedule)
 		return "", nil

@@ -233,12 +233,22 @@ func (h *scheduleHistory) entries(at int64) (entries []apitype.ScheduleEntry) {
 // explainAbsence returns the status of a due time that has no run, and the reason if it is known.
 func (h *scheduleHistory) explainAbsence(at int64) (status, detail string) {
 	s := h.row
+	for _, gap := range s.Gaps {
+		if gap.First <= at && at <= gap.Last && gap.IsDismissed {
+			return statusMissing, "dismissed"
+		}
+	}
 	for _, o := range s.History {
 		switch {
 		case o.At == at && o.Run != "":
 			return statusUnknown, "the record of run " + o.Run + " was removed"
 		case o.At == at || o.At < at && at < o.Before:
 			return statusMissing, "skipped: " + o.Skipped
+		}
+	}
+	for _, gap := range s.Gaps {
+		if gap.First <= at && at <= gap.Last && gap.Merged == 0 {
+			return statusMissing, "skipped: " + gap.Reason
 		}
 	}
 	switch isUndecided := s.Due > 0 && at >= s.Due; {

@@ -64,6 +64,8 @@ func NewScheduleDoc(v *state.View, s *state.Schedule, explainer *schedules.Sched
 	doc := apitype.Schedule{Module: p.Module, Target: p.Target, Arguments: []apitype.Value{}, Requires: apitype.NormalizeTags(p.Requires), Cron: apitype.OrNil(p.Cron), Every: base.TimeOrNil(p.Every),
 		Timezone: cmp.Or(p.Zone, "UTC"), Overlap: p.Overlap, CatchUp: json.RawMessage(strconv.FormatInt(p.CatchUp, 10)), Jitter: p.Jitter, Priority: p.Priority, Labels: p.Labels, Declared: s.Declared, Paused: s.Paused, Reason: apitype.OrNil(s.Reason), PausedAt: s.PausedAt, PausedBy: s.PausedBy,
 		Waiting: apitype.OrEmpty(s.Waiting), Past: []apitype.ScheduleOutcome{}, Each: newBackfillDoc(s), Note: schedules.TimingNote(p)}
+	doc.ReadsTime = s.ReadsTime
+	doc.Missing = base.MissingTimes(v, s)
 	if p.Each != nil {
 		doc.Waiting = []int64{} // for a backfill, these are not times
 	}

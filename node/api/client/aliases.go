@@ -21,6 +21,7 @@ type (
 	NodeSupport       = apitype.NodeSupport
 	StuckRun          = apitype.StuckRun
 	BlockedSchedule   = apitype.BlockedSchedule
+	ScheduleGaps      = apitype.ScheduleGaps
 	StalledSchedule   = apitype.StalledSchedule
 	Quota             = apitype.Quota
 	TruncatedList     = apitype.TruncatedList

@@ -42,6 +42,17 @@ func (c *Client) DismissOutcome(ctx context.Context, workspace, step string) err
 	return c.post(ctx, call{path: "/api/dismiss_outcome", body: body, idempotent: true}, nil)
 }
 
+// Missing times of schedules.
+type (
+	MissingTimes          = apitype.MissingTimes
+	DismissMissingRequest = apitype.DismissMissingRequest
+)
+
+// DismissMissing stops listing the missing times of a schedule.
+func (c *Client) DismissMissing(ctx context.Context, req DismissMissingRequest) error {
+	return c.post(ctx, call{path: "/api/dismiss_missing", body: req, idempotent: true}, nil)
+}
+
 // ChangeRuns counts the selected runs or, with a cursor, changes the next batch of them. It is safe to
 // repeat after any error.
 func (c *Client) ChangeRuns(ctx context.Context, req ChangeRunsRequest) (out ChangedRuns, err error) {

@@ -43,7 +43,15 @@ func addScheduleProblems(doc *apitype.Diagnostics, v *state.View, workspaces map
 		ws := workspaces[id]
 		var stalled []*state.Schedule
 		var blocked []apitype.BlockedSchedule
+		var gaps []apitype.ScheduleGaps
 		for s := range v.Schedules(id) {
+			if missing := base.MissingTimes(v, s); missing != nil && ws.State != state.WorkspaceArchived {
+				summary := apitype.ScheduleGaps{Workspace: ws.Name, Name: s.Name, Since: missing[0].First}
+				for _, m := range missing {
+					summary.Count += m.Count
+				}
+				gaps = append(gaps, summary)
+			}
 			if schedules.FindStall(v, s) != nil {
 				stalled = append(stalled, s)
 			}
@@ -59,6 +67,7 @@ func addScheduleProblems(doc *apitype.Diagnostics, v *state.View, workspaces map
 			doc.Stalled = append(doc.Stalled, apitype.StalledSchedule{Workspace: ws.Name, Name: s.Name, RunID: stall.Run.ID,
 				Since: stall.Run.CreatedAt, Text: explainer.Stalled(stall, now)})
 		}
+		doc.Gaps = append(doc.Gaps, firstProblems(doc, "gaps", ws.Name, gaps)...)
 		doc.Blocked = append(doc.Blocked, firstProblems(doc, "blocked", ws.Name, blocked)...)
 	}
 }

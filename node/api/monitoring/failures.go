@@ -3,7 +3,9 @@ package monitoring
 import (
 	"cmp"
 	"net/http"
+	"slices"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/runs"
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -37,6 +39,21 @@ func Failures(s *base.Service, w http.ResponseWriter, r *http.Request, params *a
 	}
 	isFiltered := params.Workflow != "" || params.Queue != ""
 	doc.Unknown = unknownEffects(indexed, matches, isFiltered, limit)
+	missing := missingTimes(indexed.View, filter.Workspace, matches)
+	doc.Missing = missing[:min(len(missing), limit)]
+	doc.MissingCount = len(missing)
 	doc.ArchiveError = indexed.ArchiveError()
 	return doc, nil
+}
+
+// missingTimes returns the missing times of the schedules whose runs would match, oldest first.
+func missingTimes(v *state.View, workspace string, matches func(*runindex.Kind) bool) (all []apitype.MissingTimes) {
+	for s := range v.Schedules(workspace) {
+		series := runindex.Series{Module: s.Plan.Module, Target: s.Plan.Target, Schedule: s.Name}
+		if len(s.Gaps) > 0 && matches(&runindex.Kind{Series: series}) {
+			all = append(all, base.MissingTimes(v, s)...)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b apitype.MissingTimes) int { return cmp.Compare(a.First, b.First) })
+	return all
 }

@@ -24,6 +24,10 @@ type Job struct {
 	KeyHash   uint64 `json:"keyHash,omitempty"`
 	Successor string `json:"successor,omitempty"`
 	OtherKey  bool   `json:"otherKey,omitempty"`
+	// Period is a hash of the workflow and its period. It is 0 if that is empty or not recorded.
+	// HasChosenPeriod reports that a trigger or a backfill has set it.
+	Period          uint64 `json:"period,omitempty"`
+	HasChosenPeriod bool   `json:"hasChosenPeriod,omitempty"`
 	// Retried is set under the same conditions as UnknownSteps.
 	Retried []RetriedAttempts `json:"retried,omitempty"`
 	// UnknownSteps is set only in files, and not in those of versions up to 0.5.0.
@@ -56,6 +60,12 @@ func NewJob(v *state.View, run *state.Run, root, last *state.Execution) Job {
 	hasEnded := last != nil && last.Result != nil
 	if step := v.Step(state.StepID{Run: run.ID, Number: 1}); step != nil && (hasEnded || len(job.Tries) > 1) {
 		job.ArgumentsHash = hashArguments(step.Arguments)
+	}
+	if run.Period != nil {
+		if key := core.PeriodKeyOf(v, run); !key.IsZero() {
+			job.Period = state.TargetHash(run.Module, run.Target) ^ key.ID()
+			job.HasChosenPeriod = run.Period.Key != nil
+		}
 	}
 	if !hasEnded {
 		return job

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"iter"
 	"maps"
+	"math"
 	"slices"
+
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 // mayBeOpen reports whether only a later success can resolve the failures.
@@ -49,11 +52,21 @@ func filter(runs iter.Seq[Run], keep func(Run) bool) iter.Seq[Run] {
 	}
 }
 
-// CaughtUp returns the schedules that skipped their latest due time, but have succeeded since.
+// CaughtUp returns the schedules that skipped their latest due time, but have succeeded since. For
+// one that reads its time, that time must no longer be missing.
 func (s *Snapshot) CaughtUp() (names []string) {
 	x := s.latestSuccesses()
 	for series, schedule := range x.schedules {
-		if n := len(schedule.History); n > 0 && schedule.History[n-1].Run == "" && x.bySeries.createdAt(series) > schedule.History[n-1].At {
+		n := len(schedule.History)
+		if n == 0 || schedule.History[n-1].Run != "" {
+			continue
+		}
+		at := schedule.History[n-1].At
+		hasCaughtUp := x.bySeries.createdAt(series) > at
+		if schedule.ReadsTime {
+			hasCaughtUp = !schedules.HasMissingTimes(schedule, at, math.MaxInt64)
+		}
+		if hasCaughtUp {
 			names = append(names, schedule.Name)
 		}
 	}

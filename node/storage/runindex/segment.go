@@ -59,10 +59,11 @@ type Kind struct {
 	// Backlog reports that it is Queued, and has not started since it was submitted or rerun.
 	Backlog bool
 
-	backfills string // the schedule for which a backfill has started it
-	rerun     bool
-	hasFile   bool
-	legacy    bool // a version before 0.5.0 has archived it
+	backfills       string // the schedule for which a backfill has started it
+	hasChosenPeriod bool
+	rerun           bool
+	hasFile         bool
+	legacy          bool // a version before 0.5.0 has archived it
 }
 
 // Failed reports whether the runs have a failure, open or not.
@@ -94,6 +95,7 @@ type segment struct {
 	// retried is only for archived runs too, and has its own kinds.
 	retried      []retriedRecord
 	retriedKinds []Kind
+	periods      map[uint32]uint64 // archive.Job.Period by idOffset, for the runs that have one
 }
 
 func (s *segment) idAt(offset uint32) string {
@@ -161,6 +163,12 @@ func (b *builder) add(run *archive.Run, phase Phase, idOffset int) {
 		r.job = xxhash.Sum64String(workflow) ^ run.ArgumentsHash
 	}
 	b.records = append(b.records, r)
+	if run.Period != 0 {
+		if b.periods == nil {
+			b.periods = map[uint32]uint64{}
+		}
+		b.periods[r.idOffset] = run.Period
+	}
 	for _, step := range run.UnknownSteps {
 		b.unknown = append(b.unknown, UnknownOutcome{UnknownStep: step, RunID: run.Run})
 	}
@@ -175,7 +183,7 @@ func (b *builder) add(run *archive.Run, phase Phase, idOffset int) {
 // finish returns the segment, without spare capacity.
 func (b *builder) finish(ids string, pack *state.Pack) *segment {
 	slices.SortFunc(b.records, func(x, y Record) int { return cmp.Compare(x.CreatedAt, y.CreatedAt) })
-	return &segment{pack, ids, slices.Clone(b.kinds), slices.Clone(b.records), slices.Clone(b.earlier), slices.Clone(b.unknown), slices.Clone(b.retried), slices.Clone(b.retriedKinds)}
+	return &segment{pack, ids, slices.Clone(b.kinds), slices.Clone(b.records), slices.Clone(b.earlier), slices.Clone(b.unknown), slices.Clone(b.retried), slices.Clone(b.retriedKinds), b.periods}
 }
 
 func kindOf(run *archive.Run, phase Phase) Kind {
@@ -184,6 +192,7 @@ func kindOf(run *archive.Run, phase Phase) Kind {
 	k.HasEqualSuccess, k.closed = run.OtherKey, run.IsDismissed() || run.Successor != "" && !run.OtherKey
 	k.hasSucceeded = k.Succeeded() || slices.ContainsFunc(run.Tries, func(try archive.Try) bool { return try.Result == state.ResultValue })
 	k.Backlog = phase == Queued && (len(run.Tries) == 1 || run.Tries[len(run.Tries)-2].EndedAt != 0)
+	k.hasChosenPeriod = run.HasChosenPeriod
 	k.New = phase != Ended && len(run.Tries) == 1 && run.Tries[0].StartedAt == 0
 	if run.Parent == "" {
 		k.Queue = run.Labels[core.QueueLabel]

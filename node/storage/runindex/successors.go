@@ -1,6 +1,7 @@
 package runindex
 
 import (
+	"cmp"
 	"iter"
 	"time"
 
@@ -22,8 +23,11 @@ type successes struct {
 	bySeries, clean, byWorkflow latest[Series]
 	byDueTime                   latest[dueTime]
 	// The others cover at least the jobs that have failed.
-	byJob, cleanByJob latest[keyedJob]
-	byArguments       latest[uint64]
+	byJob, cleanByJob       latest[keyedJob]
+	byArguments             latest[uint64]
+	byPeriod, cleanByPeriod latest[keyedJob]
+	// timed has a hash for each schedule that reads its time, by all of its names.
+	timed map[Series]uint64
 }
 
 // latest has the run that was created last for each key.
@@ -72,20 +76,26 @@ func (s *Snapshot) latestSuccesses() *successes {
 		return s.successes
 	}
 	x := &successes{max(time.Now().UnixMilli(), s.View.Time()) - reportWindow, map[Series]*state.Schedule{},
-		latest[Series]{}, latest[Series]{}, latest[Series]{}, latest[dueTime]{}, latest[keyedJob]{}, latest[keyedJob]{}, latest[uint64]{}}
+		latest[Series]{}, latest[Series]{}, latest[Series]{}, latest[dueTime]{}, latest[keyedJob]{}, latest[keyedJob]{}, latest[uint64]{},
+		latest[keyedJob]{}, latest[keyedJob]{}, map[Series]uint64{}}
 	for schedule := range s.View.Schedules(s.Workspace) {
+		if schedule.ReadsTime {
+			x.addTimedSchedule(schedule)
+		}
 		if !schedule.Removed && schedule.Plan.Each == nil { // each value of a backfill is separate work
 			x.schedules[Series{schedule.Plan.Module, schedule.Plan.Target, schedule.Name}] = schedule
 		}
 	}
 	failed := new(jobFilter)
 	for r := range s.Runs((*Kind).mayBeResolved) {
-		word, bits := failed.locate(r.job)
-		*word |= bits
+		failed.add(r.job)
+		failed.add(x.timeOf(r).hash())
+		failed.add(r.period().hash())
 	}
 	var previous *Kind
 	for r := range s.NewestRuns(func(k *Kind) bool { return k.hasSucceeded }) {
-		if word, bits := failed.locate(r.job); *word&bits == bits {
+		x.addPeriods(r, failed)
+		if failed.has(r.job) {
 			x.byArguments.add(r.job, r)
 			if x.byJob.add(keyedJob{r.job, r.key}, r); !r.Unhandled {
 				x.cleanByJob.add(keyedJob{r.job, r.key}, r)
@@ -114,6 +124,9 @@ func (k *Kind) mayBeResolved() bool { return k.mayBeOpen() || k.Unhandled && !k.
 // Successor returns the retained run that has succeeded at the work of a run with an open failure, or nil.
 func (s *Snapshot) Successor(r Run) *state.Successor {
 	x := s.latestSuccesses()
+	if period, ok := x.onlyPeriodOf(r); ok {
+		return x.byPeriod.after(period, r)
+	}
 	switch {
 	case r.Schedule != "" && x.schedules[r.Series] != nil:
 		if successor := x.bySeries.after(r.Series, r); successor != nil {
@@ -128,6 +141,9 @@ func (s *Snapshot) Successor(r Run) *state.Successor {
 	if successor := x.byJob.after(keyedJob{r.job, r.key}, r); successor != nil {
 		return successor
 	}
+	if successor := x.byPeriod.after(r.period(), r); successor != nil {
+		return successor
+	}
 	successor := x.byArguments.after(r.job, r)
 	if successor != nil {
 		successor.OtherKey = true
@@ -137,13 +153,17 @@ func (s *Snapshot) Successor(r Run) *state.Successor {
 
 // cleanSuccessor is like Successor, for a run with failed tasks that nothing waits for.
 func (s *Snapshot) cleanSuccessor(r Run) *state.Successor {
-	switch x := s.latestSuccesses(); {
+	x := s.latestSuccesses()
+	if period, ok := x.onlyPeriodOf(r); ok {
+		return x.cleanByPeriod.after(period, r)
+	}
+	switch {
 	case r.Source != Source{}:
 		return nil
 	case r.legacy || r.Phase != Ended || x.schedules[r.Series] != nil:
 		return x.clean.after(r.Series, r)
 	default:
-		return x.cleanByJob.after(keyedJob{r.job, r.key}, r)
+		return cmp.Or(x.cleanByJob.after(keyedJob{r.job, r.key}, r), x.cleanByPeriod.after(r.period(), r))
 	}
 }
 

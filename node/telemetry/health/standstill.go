@@ -31,6 +31,16 @@ func (c checker) schedules(r *CheckResult) {
 			fmt.Sprintf("fix the cause, then check 'coflux schedules inspect %s%s' for times without a run", s.Name, workspaceFlag(s.Workspace)),
 			"schedule %s cannot start: %s", s.Name, s.Reason)
 	}
+	for _, s := range c.Diagnostics.Gaps {
+		reason := fmt.Sprintf("has %d missing times", s.Count)
+		if s.Count == 1 {
+			reason = "has a missing time"
+		}
+		r.note(&Subject{Workspace: s.Workspace, Schedule: s.Name, Reason: reason, Since: s.Since},
+			fmt.Sprintf("backfill or dismiss each, as 'coflux failures%s' shows", workspaceFlag(s.Workspace)),
+			"schedule %s %s since %s", s.Name, reason, c.formatTime(s.Since))
+	}
+	c.noteTruncated(r, "gaps", "schedules with missing times", "failures")
 	c.noteTruncated(r, "stalled", "schedules that an unfinished run blocks", "schedules")
 	c.noteTruncated(r, "blocked", "schedules that cannot start", "schedules")
 }

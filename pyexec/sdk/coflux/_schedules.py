@@ -246,7 +246,19 @@ def scheduled_time() -> datetime | None:
     with 'coflux submit --at', it is in UTC.
 
     It stays the same if the run starts late, for example after an outage.
+
+    Once a run has called it, each time of its schedule is separate work: only the same time resolves
+    a failure, and a skipped time is listed as missing.
     """
+    context = _context.entered()
+    if context is not None and context.job.reports_time_read and _context.active():
+        context.request("read_time", {})
+        context.job.reports_time_read = False
+    return peek_scheduled_time()
+
+
+def peek_scheduled_time() -> datetime | None:
+    """Like scheduled_time(), but does not make each time of the schedule separate work."""
     context = _context.entered()
     job = recorded if context is None else context.job
     if job is None or job.scheduled_at is None:

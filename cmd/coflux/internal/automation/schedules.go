@@ -180,6 +180,13 @@ func InspectSchedule(ctx context.Context, a *cli.App, c *client.Client, workspac
 	if s.Stranded != nil {
 		rows = append(rows, []string{"Latest run", formatUnschedulable(s.Stranded)})
 	}
+	for _, m := range s.Missing {
+		text := m.From
+		if m.Count > 1 {
+			text = fmt.Sprintf("%d times from %s to %s", m.Count, m.From, m.To)
+		}
+		rows = append(rows, []string{"Missing", text + ": " + m.Reason})
+	}
 	if s.Note != "" {
 		rows = append(rows, []string{"Note", s.Note})
 	}

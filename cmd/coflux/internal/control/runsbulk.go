@@ -35,6 +35,9 @@ func (b *BulkOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVarP(&b.yes, "yes", "y", false, "do not prompt before changing multiple runs; required without a terminal")
 }
 
+// IsConfirmed reports whether the user has passed --yes.
+func (b *BulkOptions) IsConfirmed() bool { return b.yes }
+
 const (
 	// maxBulkListed is the maximum number of runs listed before the confirmation prompt.
 	maxBulkListed = 20

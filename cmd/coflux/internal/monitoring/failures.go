@@ -24,7 +24,8 @@ group has the runs of one workflow in which the same statement has raised the sa
 in which a call has failed and gets another attempt are counted as retrying.
 
 A key of once= or a step with restart=False whose outcome is unknown is listed too, whatever the status
-of its run, with the commands that resolve it.
+of its run, with the commands that resolve it. So are the missing times of a schedule whose runs call
+scheduled_time().
 
   coflux runs list --failure F3a9c01d2e4
   coflux failures retry F3a9c01d2e4
@@ -47,7 +48,7 @@ func (o *FailuresOptions) Run(ctx context.Context, a *cli.App, c *client.Client,
 		return fmt.Errorf("failed to list failures: %w", err)
 	}
 	failures := doc.Value
-	if control.WarnAboutArchive(a, failures.ArchiveError); failures.Total+failures.RetryingTotal == 0 && failures.Unknown == nil {
+	if control.WarnAboutArchive(a, failures.ArchiveError); failures.Total+failures.RetryingTotal == 0 && failures.Unknown == nil && failures.Missing == nil {
 		runs.WarnAboutUnknownWorkflow(ctx, a, o.workflow)
 	}
 	if a.JSON() {
@@ -55,6 +56,15 @@ func (o *FailuresOptions) Run(ctx context.Context, a *cli.App, c *client.Client,
 	}
 	if failures.Unhandled > 0 {
 		defer a.Logf("note: tasks that nothing waits for have failed in %s: see 'coflux runs list --failure unhandled'", human.Count(failures.Unhandled, "run"))
+	}
+	if len(failures.Missing) > 0 {
+		if err := printMissingTimes(a, failures); err != nil {
+			return err
+		}
+		if failures.Total+failures.RetryingTotal == 0 && failures.Unknown == nil {
+			return nil
+		}
+		fmt.Fprintln(a.Stdout)
 	}
 	if failures.Unknown != nil {
 		printUnknownEffects(a, failures.Unknown)
@@ -138,6 +148,9 @@ func (o *ChangeFailuresOptions) AddFlags(f *pflag.FlagSet) {
 func (o *ChangeFailuresOptions) Run(ctx context.Context, a *cli.App, args []string) error {
 	if err := runs.CheckNoEmptyFilter(o.flags); err != nil {
 		return err
+	}
+	if o.Action == "dismiss" && len(args) > 0 && args[0] == "missing" {
+		return o.dismissMissing(ctx, a, args[1:])
 	}
 	if o.Action == "dismiss" && slices.ContainsFunc(args, control.IsStepID) {
 		return o.dismissSteps(ctx, a, args)

@@ -18,6 +18,10 @@ workflow repeats it. A key of once= cannot be dismissed: record or forget it.
 
   coflux failures dismiss --until 7d
   coflux failures dismiss RUN:3
+
+The word missing, followed by any names of schedules, selects missing times instead of runs:
+
+  coflux failures dismiss missing etl/nightly --until 2027-01-04
 `
 
 // printUnknownEffects lists the unknown outcomes, each with the commands that resolve it.

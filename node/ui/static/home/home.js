@@ -102,7 +102,7 @@ export function Home({ workspace }) {
                 <p role="status">${text.split(/(?<=,) /).map((part) => html`<span>${part}</span>${" "}`)}</p>
                 ${overview && html`<${LastDay} overview=${overview} />`}
               </div>
-              ${(docs.failures?.total > 0 || items.keepFailing.length > 0 || unknown) && html`<a class="button" href=${href("failures")}>Review failures</a>`}
+              ${(docs.failures?.total > 0 || items.keepFailing.length > 0 || unknown || docs.failures?.missing) && html`<a class="button" href=${href("failures")}>Review failures</a>`}
             </div>
           `
       }

@@ -13,6 +13,7 @@ import { PageHeader } from "../page-header.js";
 import { RoleNote } from "../permissions.js";
 import { href } from "../router.js";
 import { html, useState } from "../view.js";
+import { MissingTimes } from "./missing-times.js";
 import { UnknownEffects } from "./unknown-effects.js";
 
 const PAGE_SIZE = 50;
@@ -29,7 +30,7 @@ function List({ workspace, workflow, queue }) {
   const scope = workflow ? { workflow } : {};
   const scopeText = `${workflow ? ` of ${workflow}` : ""}${queue ? ` in the queue ${queue}` : ""}`;
   const inQueue = queue ? { search: queueSearch(queue) } : {};
-  const { value, problem } = useCurrent(
+  const { value, problem, refresh } = useCurrent(
     withQuery("/api/failures", {
       workspaceId: workspace,
       limit,
@@ -64,7 +65,7 @@ function List({ workspace, workflow, queue }) {
       ${problem && html`<p class="problem">${problem}</p>`}
       ${value?.archiveError && html`<p class="problem">Some failures may be missing: ${value.archiveError}</p>`}
       ${cards}
-      ${value && groups.length === 0 && !value.unknown && !value.archiveError && html`<p>There are no open failures, and nothing is retrying.</p>`}
+      ${value && groups.length === 0 && !value.unknown && !value.missing && !value.archiveError && html`<p>There are no open failures, and nothing is retrying.</p>`}
       ${
         total > 0 &&
         html`
@@ -105,6 +106,7 @@ function List({ workspace, workflow, queue }) {
           </p>
         `
       }
+      ${value && html`<${MissingTimes} workspace=${workspace} failures=${value} refresh=${refresh} />`}
       ${
         value?.unknown &&
         html`

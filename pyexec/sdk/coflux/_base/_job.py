@@ -65,6 +65,7 @@ class Job:
     old_run = False  # it began with the defaults of version 0.6.0
 
     scheduled_at: int | None = None
+    reports_time_read = False
     zone: str | None = None
     zone_offset: int | None = 0
     memo = False

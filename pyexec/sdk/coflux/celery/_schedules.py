@@ -15,7 +15,7 @@ from celery.exceptions import ImproperlyConfigured
 
 from coflux._current import current
 from coflux._options import Retries
-from coflux._schedules import scheduled_time
+from coflux._schedules import peek_scheduled_time
 from coflux.celery import _internals, _messages
 
 # The message property that holds the idempotency key.
@@ -225,7 +225,7 @@ class _Sender(beat.Scheduler):  # type: ignore[misc]
 def _times(task: Any, options: dict[str, Any]) -> dict[str, Any]:
     """Returns the options that count from the scheduled time, because the sender may be late."""
     times: dict[str, Any] = {}
-    if (start := scheduled_time()) is not None:
+    if (start := peek_scheduled_time()) is not None:
         start = start.astimezone(timezone.utc)
         if isinstance(expires := options.get("expires", task.expires), (int, float)):
             times.update(expires=start + timedelta(seconds=expires))
