@@ -99,6 +99,8 @@ type Target struct {
 
 	// CodeHash covers the function and all that it refers to. Only Pool.HashTargets sets it.
 	CodeHash string `json:"code_hash,omitempty"`
+	// SourceHash covers the source of a workflow and of all that it refers to, or is "" if it is unknown.
+	SourceHash string `json:"source_hash,omitempty"`
 
 	ProjectSecrets []string `json:"-"` // the secrets that its project lists
 	KeepQueuedRuns bool     `json:"-"` // its project has queued-runs = "keep"

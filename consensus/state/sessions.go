@@ -73,6 +73,7 @@ func DeclaredBytes(targets []DeclaredTarget) (bytes int) {
 		}
 		const overhead = 20
 		bytes += overhead + len(t.Module) + len(t.Name) + len(t.Type) + len(t.Secrets) + len(t.ProjectSecrets) + len(t.Code) + len(t.Files) + len(t.Trigger) + len(t.Once)
+		bytes += len(t.CodeHash)
 	}
 	return bytes
 }

@@ -2,12 +2,16 @@ package modules
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
 	"slices"
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/code/definition"
+	"github.com/coflux-mesh/coflux/node/code/environment"
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
@@ -25,7 +29,7 @@ func DeclaredTargets(d pyexec.Discovery) (targets []state.DeclaredTarget) {
 	order := func(a, b state.DeclaredTarget) int {
 		return cmp.Or(strings.Compare(a.Module, b.Module), strings.Compare(a.Name, b.Name), strings.Compare(string(a.Type), string(b.Type)))
 	}
-	slices.SortFunc(targets, order)
+	slices.SortStableFunc(targets, order)
 	return slices.CompactFunc(targets, func(a, b state.DeclaredTarget) bool { return order(a, b) == 0 })
 }
 
@@ -37,5 +41,27 @@ func declaredTarget(t pyexec.Target, files string) state.DeclaredTarget {
 	declared := agent.Declaration(t)
 	return state.DeclaredTarget{Module: t.Module, Name: t.Name, Type: state.TargetType(t.Type),
 		Secrets: declared.Secrets, ProjectSecrets: strings.Join(t.ProjectSecrets, " "), Limits: declared.Limits, Resources: declared.Resources, SharedCalls: t.SharedCalls,
-		Requires: t.Requires, Files: files, Trigger: trigger, Once: t.Once, Signature: cmp.Or(state.Signature(t.Signature), state.OpaqueSignature)}
+		Requires: t.Requires, Files: files, Trigger: trigger, Once: t.Once, Signature: cmp.Or(state.Signature(t.Signature), state.OpaqueSignature),
+		CodeHash: t.SourceHash}
+}
+
+// packagesDigest returns a hash of the names and versions of the packages in an environment.Spec, or ""
+// if it has none. It is the same for all platforms.
+func packagesDigest(spec []byte) string {
+	var s environment.Spec
+	_ = json.Unmarshal(spec, &s) // code without packages has no spec
+	var packages []string
+	for _, wheel := range s.Names {
+		name, rest, _ := strings.Cut(strings.ToLower(wheel), "-")
+		version, _, _ := strings.Cut(rest, "-")
+		if name != "coflux" {
+			packages = append(packages, name+"-"+version)
+		}
+	}
+	if len(packages) == 0 {
+		return ""
+	}
+	slices.Sort(packages)
+	sum := sha256.Sum256([]byte(strings.Join(slices.Compact(packages), " ")))
+	return hex.EncodeToString(sum[:4])
 }

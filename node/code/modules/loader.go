@@ -233,8 +233,12 @@ func (c *deployedCode) targets(name string) []state.DeclaredTarget {
 	if len(c.discovery.Modules) == 0 {
 		targets = append(targets, state.PackagesOffer(name))
 	}
+	packages := packagesDigest(c.environment)
 	for _, t := range DeclaredTargets(c.discovery) {
 		t.Code, t.Files = name, "" // the code determines the files
+		if t.CodeHash != "" {
+			t.CodeHash += packages
+		}
 		targets = append(targets, t)
 	}
 	for i := range targets {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import os
 import pkgutil
@@ -21,6 +22,7 @@ from coflux._runtime._discovery import (
     _import_observer,
     _import_plan,
     _taken_names,
+    _workflow_hash,
 )
 from coflux._runtime._importing import _loader, _seeds
 from coflux._runtime._reporting import _error_hints, _install_hints, _traceback
@@ -105,6 +107,7 @@ def main(names: list[str]) -> int:
         files = {entry[0] for entry in recorder.modules.values()}
         files.update(error["file"] for error in errors if error.get("file"))
         manifest["files"] = sorted(files)
+        _add_source_hashes(recorder, manifest["targets"], [t for t in targets if not t.refusal])
     if os.environ.get("COFLUX_HASH_CODE"):
         _add_code_hashes(manifest["targets"], [target for target in targets if not target.refusal])
     warnings += _django_checks()
@@ -117,6 +120,24 @@ def main(names: list[str]) -> int:
     out.write(json.dumps(manifest) + "\n")
     out.flush()
     os._exit(0)  # do not wait for threads that a module has started
+
+
+def _add_source_hashes(
+    recorder: _snapshot.Recorder, descriptions: list[dict[str, Any]], targets: list[Any]
+) -> None:
+    gc.disable()  # syntax trees have no cycles, and the process is about to end
+    project = _workflow_hash.Project(recorder, any(map(_is_automated, descriptions)))
+    for description, target in zip(descriptions, targets):
+        fn = target.wrapped_task[1] if target.wrapped_task else target.fn
+        try:
+            if target.kind == "workflow" and not target.stub:
+                description["source_hash"] = project.hash(fn, target.module)
+        except Exception:  # without a hash, a change of its code outdates nothing
+            pass
+
+
+def _is_automated(description: dict[str, Any]) -> bool:
+    return any(description.get(key) for key in ("schedule", "schedules", "trigger"))
 
 
 def _add_code_hashes(descriptions: list[dict[str, Any]], targets: list[Any]) -> None:
