@@ -96,7 +96,7 @@ func viewCommands() []cli.Command {
 			Run: cli.InWorkspace(runs.ListObservations)},
 		{Name: "runs result", Args: "RUN[:STEP[:ATTEMPT]]", Short: "Show the result of a run, a step or an attempt", Min: 1, Max: 1, Long: values.ValuesHelp, Make: func() cli.Options { return &runs.RunsResultOptions{} }},
 		{Name: "workflows list", Short: "List the workflows, their latest outcomes, and when they run next", Run: cli.InWorkspace(workflows.ListWorkflows)},
-		{Name: "workflows inspect", Args: "MODULE/NAME", Short: "Show a workflow's description, parameters, schedules and latest runs", Min: 1, Max: 1,
+		{Name: "workflows inspect", Args: "MODULE/NAME", Short: "Show a workflow's description, parameters, schedules, periods and latest runs", Min: 1, Max: 1,
 			Run: workflows.InspectWorkflow},
 		{Name: "open", Args: "[RUN|MODULE/NAME]", Short: "Open a run or a workflow in the web UI", Max: 1, Long: cli.OpenHelp,
 			Run: cli.InWorkspace(runs.OpenWebUI)},

@@ -155,6 +155,10 @@ var Sections = []section{
 		get("/topics/workspaces/{workspace}/workflows/{module}/{target}/schedules", base.PermRead, automation.WorkflowSchedules,
 			"the number of schedules of a workflow, and the five that are due next").
 			withQuery(apitype.ReadQuery{}),
+		getQuery("/api/periods", base.PermRead, workflows.Periods,
+			"the periods of a workflow, such as its days: done, running, failed, missing or outdated, and why"),
+		getQuery("/api/period_calendar", base.PermRead, workflows.PeriodCalendar,
+			"the status of a workflow and of its upstream and downstream workflows, by hour, day, week or month"),
 		getQuery("/api/search", base.PermRead, workflows.Search,
 			"find modules, workflows and tasks by name"),
 		actionUnchecked("/api/register_manifests", base.PermSubmit, workflows.RegisterManifests,

@@ -75,8 +75,11 @@ func argumentNames(signature state.Signature, arguments map[string]json.RawMessa
 	return names
 }
 
-// argumentText returns a string without quotes, and any other value as JSON.
+// argumentText returns a string without quotes, the hash of a large value after "#", and other values as JSON.
 func argumentText(value json.RawMessage) string {
+	if hash, isHashed := strings.CutPrefix(string(value), `{"#":"`); isHashed {
+		return "#" + strings.TrimSuffix(hash, `"}`)
+	}
 	var text string
 	if json.Unmarshal(value, &text) == nil && text != "" && !strings.ContainsFunc(text, isControl) {
 		return text

@@ -105,6 +105,12 @@ type (
 	Observation       = apitype.Observation
 	OpenedLink        = apitype.OpenedLink
 	Parameter         = apitype.Parameter
+	Period            = apitype.Period
+	PeriodCause       = apitype.PeriodCause
+	PeriodCounts      = apitype.PeriodCounts
+	PeriodCoverage    = apitype.PeriodCoverage
+	Periods           = apitype.Periods
+	PeriodsQuery      = apitype.PeriodsQuery
 	QueueCounts       = apitype.QueueCounts
 	QueueTotals       = apitype.QueueTotals
 	Queued            = apitype.Queued

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -30,4 +31,10 @@ func (c *Client) Workflow(ctx context.Context, workspace, module, target string)
 // Workflows lists the registered workflows by MODULE/NAME, with the outcomes of their latest runs.
 func (c *Client) Workflows(ctx context.Context, workspace string) (Document[map[string]WorkflowSummary], error) {
 	return read[map[string]WorkflowSummary](ctx, c, topic("workspaces", workspace, "workflows"), nil)
+}
+
+// Periods lists the periods of a workflow, such as its days, with the status of each.
+func (c *Client) Periods(ctx context.Context, q PeriodsQuery) (Document[Periods], error) {
+	q.Limit = cmp.Or(q.Limit, 100)
+	return read[Periods](ctx, c, "/api/periods", q)
 }

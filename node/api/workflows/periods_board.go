@@ -3,6 +3,7 @@ package workflows
 import (
 	"cmp"
 	"context"
+	"iter"
 	"slices"
 	"time"
 
@@ -154,4 +155,55 @@ func (l *boardLoader) recordedSince(module, target string) int64 {
 		return s.RecordedSince
 	}
 	return 0
+}
+
+// coverage says which runs of a loaded workflow are on the board.
+func (l *boardLoader) coverage(workflow string) apitype.PeriodCoverage {
+	coverage := apitype.PeriodCoverage{
+		Recorded:    l.recordedSince(periods.SplitName(workflow)) != 0,
+		UnreadUntil: l.cutoffs[workflow],
+	}
+	if l.err != nil {
+		coverage.Incomplete = base.AsError(l.err).Message
+	}
+	return coverage
+}
+
+func (l *boardLoader) newestRuns(module, target string) iter.Seq[runindex.Run] {
+	return l.index.NewestRuns(func(k *runindex.Kind) bool { return k.Target == target && k.Module == module })
+}
+
+func (l *boardLoader) hasRuns(module, target string) bool {
+	for range l.newestRuns(module, target) {
+		return true
+	}
+	return false
+}
+
+// isOneOff reports whether a workflow has no records and no missing times, and none of its latest runs
+// has a date. It reads only those runs.
+func (l *boardLoader) isOneOff(workflow string) bool {
+	module, target := periods.SplitName(workflow)
+	if l.index.View.Series(l.index.Workspace, state.TargetHash(module, target)) != nil {
+		return false
+	}
+	for s := range l.index.View.Schedules(l.index.Workspace) {
+		if s.Plan.Module == module && s.Plan.Target == target {
+			return false
+		}
+	}
+	remaining := sampledRuns
+	for indexed := range l.newestRuns(module, target) {
+		v, _ := l.archive.WithRun(l.ctx, l.index.View, indexed.ID()) // without the run if it cannot be read
+		if run := v.Run(indexed.ID()); run != nil {
+			if periods.PlaceOf(&state.Period{PeriodKey: core.PeriodKeyOf(v, run)}).Day != "" {
+				return false
+			}
+		}
+		remaining--
+		if remaining == 0 {
+			break
+		}
+	}
+	return true
 }

@@ -87,8 +87,9 @@ func InspectWorkflow(ctx context.Context, a *cli.App, args []string) error {
 	if err != nil {
 		return fmt.Errorf("failed to get workflow: %w", err)
 	}
+	periodsQuery := client.PeriodsQuery{WorkspaceID: workspace, Workflow: module + "/" + target}
 	if a.JSON() {
-		return a.PrintJSON(doc.Raw)
+		return printWorkflowJSON(ctx, a, c, periodsQuery, doc.Raw)
 	}
 	schedules, err := c.Schedules(ctx, workspace)
 	if err != nil {
@@ -112,12 +113,18 @@ func InspectWorkflow(ctx context.Context, a *cli.App, args []string) error {
 	if err := Section(a, "Schedules", scheduleRows, "Name", "When", "Next run"); err != nil {
 		return err
 	}
+	hasPeriods, err := printPeriods(ctx, a, c, periodsQuery)
+	if err != nil {
+		return err
+	}
 	latest, err := c.Runs(ctx, workspace, client.RunQuery{Workflow: module + "/" + target, Limit: 10})
 	if err != nil {
 		return fmt.Errorf("failed to list runs: %w", err)
 	}
 	if len(latest.Value.Runs) == 0 {
-		a.Note("\nThis workflow has not run yet.")
+		if !hasPeriods {
+			a.Note("\nThis workflow has not run yet.")
+		}
 		return nil
 	}
 	rows := runs.RunRows(latest.Value.Runs)

@@ -6,6 +6,7 @@ import { Flow } from "../flow/flow.js";
 import { count, duration } from "../format.js";
 import { useLive } from "../live.js";
 import { withCodeSpans } from "../markdown.js";
+import { Periods } from "../periods/periods.js";
 import { href } from "../router.js";
 import { Table } from "../table.js";
 import { valueText } from "../values.js";
@@ -75,6 +76,7 @@ export function Workflow({ workspace, module, target, like, recurring }) {
       ${problem && html`<p class="problem">${problem}</p>`}
       ${text && html`<p class="prompt muted">${withCodeSpans(text)}</p>`}
       ${workflow && !like && !recurring && html`<${OpenFailures} workspace=${workspace} name=${name} />`}
+      ${workflow && !like && !recurring && html`<${Periods} key=${name} workspace=${workspace} workflow=${name} />`}
       ${
         workflow &&
         html`
