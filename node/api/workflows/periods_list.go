@@ -97,7 +97,7 @@ func (l *periodLister) unreachedTimes(workflow string, own []*listedPeriod) (unr
 	}
 	isCall := func(use state.Use) bool { return use.Target == target }
 	for _, caller := range l.scheduledCallers(workflow, series) {
-		lag, hasLag := commonLag(own)
+		lag, hasLag := commonLag(own, l.entriesOf(caller))
 		for _, entry := range l.entriesOf(caller) {
 			isOpen := entry.Time != 0 && !entry.Succeeded() && !reached[entry.ScheduledAt]
 			if !isOpen || slices.ContainsFunc(entry.Uses, isCall) {
@@ -125,10 +125,14 @@ func (l *periodLister) scheduledCallers(workflow string, series *state.Series) [
 }
 
 // commonLag returns how long before the date of its scheduled time the day of each period is, if that
-// never varies. A nightly schedule usually passes the previous day.
-func commonLag(own []*listedPeriod) (lag time.Duration, ok bool) {
+// never varies for the times of a caller. A nightly schedule usually passes the previous day.
+func commonLag(own []*listedPeriod, caller []periods.Entry) (lag time.Duration, ok bool) {
+	times := map[int64]bool{}
+	for _, entry := range caller {
+		times[entry.ScheduledAt] = true
+	}
 	for _, p := range own {
-		if p.ScheduledAt == 0 {
+		if p.ScheduledAt == 0 || !times[p.ScheduledAt] {
 			continue
 		}
 		due := periods.PlaceOf(&state.Period{PeriodKey: state.PeriodKey{Time: p.ScheduledAt}, Zone: p.Zone})

@@ -141,7 +141,7 @@ function Section({ workspace, workflow, calendar, refresh }) {
       ${problem && html`<p class="problem" role="alert">${problem}</p>`}
       ${action.started?.map(
         (name) =>
-          html`<p key=${name} role="status">Started the backfill <a class="inline" href=${scheduleURL(name)}>${name}</a>.</p>`,
+          html`<p key=${name} role="status">The backfill <a class="inline" href=${scheduleURL(name)}>${name}</a> has started.</p>`,
       )}
       ${
         selection

@@ -11,7 +11,7 @@ const PLAN_EXTRA_TIME = 20_000; // ms for which the node may read archived runs
 
 function leftOutText(plans) {
   const reasons = plans.flatMap((plan) => plan.leftOut ?? []);
-  return reasons.map((left) => `Left out: ${count(left.count, "period")}: ${left.reason}.`).join("\n");
+  return reasons.map((left) => `${count(left.count, "period")} left out: ${left.reason}`).join("\n");
 }
 
 function PlannedWorkflow({ module, target, periods, conditional, uncached }) {
@@ -38,6 +38,8 @@ export async function runPeriods(requests) {
   );
   const total = plans.reduce((sum, plan) => sum + plan.total, 0);
   if (total === 0) {
+    const running = plans.filter((plan) => plan.exists).map((plan) => plan.name);
+    if (running.length > 0) return running;
     showToast("Nothing to run", leftOutText(plans));
     return [];
   }
