@@ -65,7 +65,11 @@ func (b *Board) AddRun(v *state.View, run *state.Run) {
 	}
 	ref := state.PeriodRef{Target: state.TargetHash(run.Module, run.Target), ID: core.PeriodKeyOf(v, run).ID()}
 	known := b.Period(ref)
-	if known != nil && (known.Run == run.ID || known.EndedAt >= root.CompletedAt) {
+	if known != nil && known.Run == run.ID {
+		return
+	}
+	if known != nil && known.EndedAt >= root.CompletedAt {
+		b.addEarlierRun(known, v, root)
 		return
 	}
 	lineage := core.LineageOf(v, root)
@@ -84,6 +88,18 @@ func (b *Board) AddRun(v *state.View, run *state.Run) {
 	name := run.Module + "/" + run.Target
 	b.calls[name] = withNames(b.calls[name], lineage.Workflows...)
 	b.uncached[name] = withNames(b.uncached[name], lineage.Uncached...)
+}
+
+// addEarlierRun dates the change of a period whose first record has replaced an unrecorded success.
+func (b *Board) addEarlierRun(p *state.Period, v *state.View, root *state.Execution) {
+	if p.Change != nil || p.Content == 0 {
+		return
+	}
+	if content := core.LineageOf(v, root).Content; content != 0 && content != p.Content {
+		changed := *p
+		changed.Change = &state.PeriodChange{At: p.EndedAt}
+		b.derived[p.Ref()] = &changed
+	}
 }
 
 // AddSkipped adds a time at which a schedule has started no run. The key has that time.
@@ -109,7 +125,8 @@ func (b *Board) Entries(module, name string) []Entry {
 	}
 	for ref, p := range b.derived {
 		if ref.Target == target {
-			entries[ref.ID] = Entry{Period: p, IsDerived: true}
+			stored := entries[ref.ID].Period
+			entries[ref.ID] = Entry{Period: p, IsDerived: stored == nil || stored.Run != p.Run}
 		}
 	}
 	for key, run := range UnfinishedRuns(b.view, b.workspace, module, name) {
