@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 const (
@@ -45,6 +46,9 @@ func newPeriodDoc(v *state.View, workflow string, p *listedPeriod) apitype.Perio
 	}
 	for _, cause := range p.Causes[:min(len(p.Causes), maxPeriodCauses)] {
 		doc.Causes = append(doc.Causes, newCauseDoc(cause, p.Zone))
+	}
+	if p.Status == periods.Missing && p.Skipped == "" {
+		doc.Awaited = triggers.Awaited(v, p.Period)
 	}
 	if p.Status != periods.Running {
 		doc.Why = explainPeriod(p, &doc)

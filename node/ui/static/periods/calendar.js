@@ -75,7 +75,8 @@ export function Calendar({ calendar, selection, onSelect }) {
   const select = (y, cell, isExtended) => {
     const { workflow } = rows[y];
     const range = rangeOf(cell);
-    const canExtend = isExtended && range.from && selection?.from && selection.workflow === workflow;
+    const canExtend =
+      isExtended && range.from && selection?.from && selection.workflow === workflow;
     const anchor = canExtend ? selection.anchor : range;
     const [from] = [anchor.from, range.from].sort();
     const [, to] = [anchor.to, range.to].sort();

@@ -86,7 +86,9 @@ function Section({ workspace, workflow, calendar, refresh }) {
   const denied = useDeniedReason(ROLE);
   const own = calendar.rows.find((row) => row.relation === "self");
   const hasColumns = calendar.columns.length > 0;
-  const hasProblems = calendar.rows.some((row) => PROBLEMS.some((status) => row.counts[status] > 0));
+  const hasProblems = calendar.rows.some((row) =>
+    PROBLEMS.some((status) => row.counts[status] > 0),
+  );
 
   const undated = useUndated(workspace, workflow, own.undated.count > 0, POLL_INTERVAL);
   const query = selection && !selection.ids && rangeQuery(workspace, selection);

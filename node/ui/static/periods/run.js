@@ -11,11 +11,15 @@ const PLAN_EXTRA_TIME = 20_000; // ms for which the node may read archived runs
 
 function leftOutText(plans) {
   const reasons = plans.flatMap((plan) => plan.leftOut ?? []);
-  return reasons.map((left) => `${count(left.count, "period")} left out: ${left.reason}`).join("\n");
+  return reasons
+    .map((left) => `${count(left.count, "period")} left out: ${left.reason}`)
+    .join("\n");
 }
 
 function PlannedWorkflow({ module, target, periods, conditional, uncached }) {
-  const labels = periods.slice(0, MAX_PLANNED_LABELS).map((period) => period.label || "no arguments");
+  const labels = periods
+    .slice(0, MAX_PLANNED_LABELS)
+    .map((period) => period.label || "no arguments");
   if (periods.length > labels.length) labels.push(`and ${periods.length - labels.length} more`);
   return html`
     <li>

@@ -2,7 +2,14 @@
 
 import { html } from "../view.js";
 
-const SYMBOLS = { done: "✓", running: "▸", failed: "✕", missing: "?", outdated: "↻", dismissed: "–" };
+const SYMBOLS = {
+  done: "✓",
+  running: "▸",
+  failed: "✕",
+  missing: "?",
+  outdated: "↻",
+  dismissed: "–",
+};
 
 /** The statuses that a backfill fixes. */
 export const PROBLEMS = ["failed", "missing", "outdated"];
