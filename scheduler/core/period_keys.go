@@ -3,6 +3,7 @@ package core
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -100,7 +101,21 @@ func KeyArgument(v *state.Value) json.RawMessage {
 			return text
 		}
 	}
+	if isPickledSecret(v) {
+		return json.RawMessage(`"***"`) // as for a secret that a user has entered; its hash could be guessed
+	}
 	return json.RawMessage(`{"#":"` + strconv.FormatUint(ContentOf(v), 36) + `"}`)
+}
+
+// isPickledSecret reports whether a value is an object of one of pydantic's secret types.
+func isPickledSecret(v *state.Value) bool {
+	if len(v.References) != 1 {
+		return false
+	}
+	var data, metadata struct{ Type string }
+	_ = json.Unmarshal(v.Data, &data) // other data has no type
+	_ = json.Unmarshal(v.References[0].Metadata, &metadata)
+	return data.Type == "ref" && slices.Contains([]string{"SecretStr", "SecretBytes", "Secret"}, metadata.Type)
 }
 
 // plainJSON returns an encoded value without its types, or nil if it is not JSON.
