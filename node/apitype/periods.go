@@ -36,6 +36,10 @@ type Periods struct {
 type PeriodCoverage struct {
 	// Recorded reports that the periods outlive their runs. Otherwise they come from the runs that exist.
 	Recorded bool `json:"recorded"`
+	// ReadRuns is the number of finished runs without a record that were read, of all workflows.
+	ReadRuns int `json:"readRuns"`
+	// UnreadUnfinished is the number of unfinished runs that were left out, because there are too many.
+	UnreadUnfinished int `json:"unreadUnfinished,omitempty"`
 	// UnreadUntil is set if older runs without a record were not read. It is when the newest of those was created.
 	UnreadUntil int64 `json:"unreadUntil,omitempty"`
 	// Incomplete says why runs of this or a related workflow could not be read, if so.

@@ -42,6 +42,9 @@ type Entry struct {
 // that its user adds.
 type Board struct {
 	*Judge
+	// UnfinishedLimit, unless it is 0, restricts Entries to that many of a workflow's newest unfinished runs.
+	UnfinishedLimit int
+
 	skipped map[state.PeriodRef]Entry
 	calls   map[string][]string // the workflows that added runs have called, by caller
 	// uncached is like Series.Uncached for the added runs, by workflow.
@@ -129,7 +132,7 @@ func (b *Board) Entries(module, name string) []Entry {
 			entries[ref.ID] = Entry{Period: p, IsDerived: stored == nil || stored.Run != p.Run}
 		}
 	}
-	for key, run := range UnfinishedRuns(b.view, b.workspace, module, name) {
+	for key, run := range newestUnfinishedRuns(b.view, b.workspace, module, name, b.UnfinishedLimit) {
 		entry, isKnown := entries[key.ID()]
 		if !isKnown {
 			entry.Period = &state.Period{
@@ -171,7 +174,13 @@ func (j *Judge) Status(p *state.Period) (Status, []Cause) {
 
 // UnfinishedRuns returns the newest unfinished run of each period of a workflow.
 func UnfinishedRuns(v *state.View, workspace, module, target string) map[state.PeriodKey]*state.Run {
+	return newestUnfinishedRuns(v, workspace, module, target, 0)
+}
+
+// newestUnfinishedRuns stops after limit unfinished runs, unless that is 0.
+func newestUnfinishedRuns(v *state.View, workspace, module, target string, limit int) map[state.PeriodKey]*state.Run {
 	runs := map[state.PeriodKey]*state.Run{}
+	count := 0
 	for run := range v.RunsByTarget(workspace, module, target, 0, "") {
 		root := rootOf(v, run)
 		if root == nil || core.FirstRunID(run) != "" || core.Outcome(v, root.ID()) != nil {
@@ -179,6 +188,10 @@ func UnfinishedRuns(v *state.View, workspace, module, target string) map[state.P
 		}
 		if key := core.PeriodKeyOf(v, run); runs[key] == nil {
 			runs[key] = run
+		}
+		count++
+		if count == limit {
+			break
 		}
 	}
 	return runs

@@ -73,6 +73,7 @@ func openBoard(s *base.Service, w http.ResponseWriter, r *http.Request, workspac
 	}
 	v := read.View
 	loader := newBoardLoader(r.Context(), s, v, workspace, viewReadTimeout)
+	loader.board.UnfinishedLimit = maxJudgedRuns
 	isKnown := v.Workflow(workspace, module, target) != nil || v.Series(workspace, state.TargetHash(module, target)) != nil
 	if !isKnown && !loader.hasRuns(module, target) {
 		return nil, WorkflowNotFound(s, v, workspace, module, target)

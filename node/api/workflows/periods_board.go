@@ -55,6 +55,8 @@ type boardLoader struct {
 	// cutoffs has a key for each loaded workflow. The value is the creation time of the newest run that
 	// was left out, or 0.
 	cutoffs map[string]int64
+	// readRuns counts the runs that have been read.
+	readRuns int
 	// err is the first reason, other than maxJudgedRuns, why runs were left out.
 	err error
 }
@@ -131,6 +133,7 @@ func (l *boardLoader) addRuns(workflow string, limit int) (cutoff int64) {
 			return run.CreatedAt
 		}
 		limit--
+		l.readRuns++
 		l.addRun(run.ID())
 		s := l.index.View.Schedule(l.index.Workspace, run.Schedule)
 		repeated[run.Schedule] = s != nil && !s.ReadsTime && s.Plan.Each == nil
@@ -159,9 +162,18 @@ func (l *boardLoader) recordedSince(module, target string) int64 {
 
 // coverage says which runs of a loaded workflow are on the board.
 func (l *boardLoader) coverage(workflow string) apitype.PeriodCoverage {
+	module, target := periods.SplitName(workflow)
+	unfinished := 0
+	for run := range l.newestRuns(module, target) {
+		if run.Phase != runindex.Ended {
+			unfinished++
+		}
+	}
 	coverage := apitype.PeriodCoverage{
-		Recorded:    l.recordedSince(periods.SplitName(workflow)) != 0,
-		UnreadUntil: l.cutoffs[workflow],
+		Recorded:         l.recordedSince(module, target) != 0,
+		ReadRuns:         l.readRuns,
+		UnreadUntil:      l.cutoffs[workflow],
+		UnreadUnfinished: max(0, unfinished-l.board.UnfinishedLimit),
 	}
 	if l.err != nil {
 		coverage.Incomplete = base.AsError(l.err).Message

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/runs"
@@ -69,6 +70,9 @@ func printPeriods(ctx context.Context, a *cli.App, c *client.Client, q client.Pe
 		return false, nil // the latest run says it all
 	}
 	shown := doc.Periods
+	if !doc.Recorded && doc.Cursor != nil { // the first of many one-off jobs are of no interest
+		shown = slices.DeleteFunc(shown, func(p client.Period) bool { return p.Day == "" && !isProblem(p) })
+	}
 	problemCount := doc.Counts.Failed + doc.Counts.Missing + doc.Counts.Outdated
 	if problemCount > 0 && doc.Cursor != nil {
 		q.Status = strings.Join(problemStatuses, ",")
@@ -81,12 +85,14 @@ func printPeriods(ctx context.Context, a *cli.App, c *client.Client, q client.Pe
 		shown = append(shown, older.Value.Periods...)
 	}
 	a.Note("\nPeriods: %s", formatPeriodCounts(doc.Counts))
-	printPeriodTable(a, groupPeriods(shown))
+	if len(shown) > 0 {
+		printPeriodTable(a, groupPeriods(shown))
+	}
 	if len(shown) < doc.Total {
-		a.Note("Not shown: %d more. To list each period: coflux workflows inspect %s -o json", doc.Total-len(shown), q.Workflow)
+		a.Note("To list all %d: coflux workflows inspect %s -o json", doc.Total, q.Workflow)
 	}
 	printPeriodNotes(a, &doc)
-	printPeriodFix(a, a.Program(c), q.Workflow, shown)
+	printPeriodFix(a, fmt.Sprintf("%s backfill %s --outdated", a.Program(c), q.Workflow), shown, doc.Recorded)
 	return true, nil
 }
 
@@ -206,6 +212,9 @@ func printPeriodNotes(a *cli.App, doc *client.Periods) {
 	if doc.UnreadUntil != 0 {
 		a.Note("Runs from %s and earlier are not included.", human.FormatTime(doc.UnreadUntil))
 	}
+	if doc.UnreadUnfinished > 0 {
+		a.Note("Not included: %s.", human.Count(doc.UnreadUnfinished, "older unfinished run"))
+	}
 	if doc.Incomplete != "" {
 		a.Note("Some runs are not included: %s.", doc.Incomplete)
 	}
@@ -217,18 +226,18 @@ func printPeriodNotes(a *cli.App, doc *client.Periods) {
 	}
 }
 
-// printPeriodFix prints the commands that run the problems. A change of code alone needs a range.
-func printPeriodFix(a *cli.App, program, workflow string, periods []client.Period) {
+// printPeriodFix prints the commands that run the problems. A change of code alone needs a range, in
+// which a period without a date counts by its latest run. It is not suggested for one-off jobs.
+func printPeriodFix(a *cli.App, command string, periods []client.Period, isRecorded bool) {
 	var hasOthers bool
 	var days []string
 	for _, p := range periods {
 		isCodeOnly := p.Status == "outdated" && len(p.Causes) > 0 && p.Causes[0].Kind == "code"
-		if isCodeOnly && p.Day != "" {
-			days = append(days, p.Day)
+		if isCodeOnly && (p.Day != "" || isRecorded) {
+			days = append(days, cmp.Or(p.Day, time.UnixMilli(p.EndedAt).UTC().Format(time.DateOnly)))
 		}
 		hasOthers = hasOthers || (isProblem(p) && !isCodeOnly)
 	}
-	command := fmt.Sprintf("%s backfill %s --outdated", program, workflow)
 	if hasOthers {
 		a.Note("\nTo run what is failed, missing or outdated: %s", command)
 	}

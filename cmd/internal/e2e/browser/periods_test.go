@@ -141,7 +141,6 @@ func TestPeriodsInWebUI(t *testing.T) {
 	page.awaitText("shop/daily, 2026-01-08 to 2026-01-10", "Run 3 periods…", "ValueError: <img src=x")
 	check("periods")
 	m.Write("2026-01-09", "2")
-	//RUN
 
 	page.eval(`location.hash = "#/workflows/shop/daily?unit=month"`)
 	click("shop/daily, 2026-01: 6 periods, at worst failed", false)

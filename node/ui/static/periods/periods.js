@@ -13,9 +13,13 @@ import { runPeriods } from "./run.js";
 import { Counts, PROBLEMS } from "./status.js";
 import { Undated, usePeriods, useUndated } from "./undated.js";
 
-const POLL_INTERVAL = 5000;
 const COLUMN_WIDTH = 28; // px, as in periods.css
 const ROLE = "submit";
+
+/** Returns the polling interval, which is longer if the node has to read many runs. */
+function pollInterval(calendar) {
+  return 5000 * (1 + Math.floor((calendar?.readRuns ?? 0) / 200));
+}
 
 /** Returns the number of columns that fit in an element, or 0 before it is measured. */
 function useColumnCount(element) {
@@ -37,11 +41,11 @@ export function Periods({ workspace, workflow }) {
   const columns = useColumnCount(element);
   const { unit = "", to = "" } = route.value.query;
   const query = { workspaceId: workspace, workflow, columns, unit, to };
+  const latest = useRef(null); // keeps the focus while another range loads
   const { value, problem, refresh } = useLive(
     columns ? withQuery("/api/period_calendar", query) : "",
-    POLL_INTERVAL,
+    pollInterval(latest.current),
   );
-  const latest = useRef(null); // keeps the focus while another range loads
   latest.current = value ?? latest.current;
   const calendar = latest.current;
   return html`
@@ -90,9 +94,9 @@ function Section({ workspace, workflow, calendar, refresh }) {
     PROBLEMS.some((status) => row.counts[status] > 0),
   );
 
-  const undated = useUndated(workspace, workflow, own.undated.count > 0, POLL_INTERVAL);
+  const undated = useUndated(workspace, workflow, own.undated.count > 0, pollInterval(calendar));
   const query = selection && !selection.ids && rangeQuery(workspace, selection);
-  const inRange = usePeriods(query, MAX_EXPLAINED, POLL_INTERVAL);
+  const inRange = usePeriods(query, MAX_EXPLAINED, pollInterval(calendar));
   const ids = new Set(selection?.ids);
   const picked = (undated.periods ?? []).filter((period) => ids.has(period.id));
   const selected = query ? inRange : { periods: picked, total: picked.length };
@@ -139,6 +143,7 @@ function Section({ workspace, workflow, calendar, refresh }) {
         html`<${Undated} workflow=${workflow} ...${undated} selection=${selection} onSelect=${setSelection} />`
       }
       ${calendar.unreadUntil && html`<p class="muted">Runs from ${timestamp(calendar.unreadUntil)} and earlier are not included.</p>`}
+      ${calendar.unreadUnfinished && html`<p class="muted">Not included: ${count(calendar.unreadUnfinished, "older unfinished run")}.</p>`}
       ${calendar.incomplete && html`<p class="wait">Some runs are not included: ${calendar.incomplete}.</p>`}
       ${problem && html`<p class="problem" role="alert">${problem}</p>`}
       ${action.started?.map(
