@@ -48,7 +48,9 @@ func newPipelineServer(t *testing.T) (*api.Server, string) {
 				daily.Change = &state.PeriodChange{At: due(10).UnixMilli()}
 				monday := time.Date(2025, 12, 29, 0, 0, 0, 0, time.UTC)
 				weekly := success("weekly", state.PeriodKey{Time: monday.UnixMilli(), Unit: state.UnitWeek}, due(5))
-				weekly.Uses = []state.Use{{Kind: state.UseChild, Target: daily.Ref().Target, ID: daily.ID(), Content: 3}}
+				weekly.Uses = []state.Use{
+					{Kind: state.UseChild, Target: daily.Ref().Target, ID: daily.ID(), Content: 3},
+				}
 				tx.Put(weekly)
 			}
 			tx.Put(nightly)
@@ -62,7 +64,15 @@ func newPipelineServer(t *testing.T) (*api.Server, string) {
 		for _, caller := range []string{"nightly", "weekly"} {
 			tx.Put(&state.Series{Workspace: w, Module: "shop", Target: caller, Calls: []string{"shop/daily"}})
 		}
-		tx.Put(&state.Series{Workspace: w, Module: "shop", Target: "daily", Schedules: []string{"night"}, RecordedSince: 1})
+		tx.Put(
+			&state.Series{
+				Workspace:     w,
+				Module:        "shop",
+				Target:        "daily",
+				Schedules:     []string{"night"},
+				RecordedSince: 1,
+			},
+		)
 		return nil
 	})
 	if err != nil {
@@ -86,7 +96,9 @@ func getPeriodsDoc[T any](t *testing.T, s *api.Server, path string) (doc T) {
 func TestListPeriods(t *testing.T) {
 	t.Parallel()
 	s, query := newPipelineServer(t)
-	list := func(rest string) apitype.Periods { return getPeriodsDoc[apitype.Periods](t, s, "/api/periods"+query+rest) }
+	list := func(rest string) apitype.Periods {
+		return getPeriodsDoc[apitype.Periods](t, s, "/api/periods"+query+rest)
+	}
 	check := func(rest string, want ...string) {
 		t.Helper()
 		var got []string
@@ -100,7 +112,8 @@ func TestListPeriods(t *testing.T) {
 	check("daily&from=2026-01-06&to=2026-01-08",
 		"2026-01-08 failed shop/nightly has not called it for 2026-01-09 02:00: OSError",
 		"2026-01-07 done",
-		"2026-01-06 missing shop/nightly has not called it for 2026-01-07 02:00: schedule night skipped this time (overlap)")
+		"2026-01-06 missing shop/nightly has not called it for 2026-01-07 02:00: schedule night skipped this time (overlap)",
+	)
 	check("nightly&status=failed,outdated", "2026-01-09 02:00 failed OSError")
 	check("weekly&from=2026-01",
 		"week of 2025-12-29 outdated shop/daily for 2026-01-01 has a new result in run Rgone at 2026-01-10 02:00 UTC")
@@ -109,7 +122,8 @@ func TestListPeriods(t *testing.T) {
 
 	doc := list("daily&limit=1000")
 	rest := list("daily&limit=1000&cursor=" + *doc.Cursor)
-	if len(doc.Periods)+len(rest.Periods) != 5*365 || rest.Cursor != nil || rest.Periods[0].Day >= doc.Periods[999].Day {
+	if len(doc.Periods)+len(rest.Periods) != 5*365 || rest.Cursor != nil ||
+		rest.Periods[0].Day >= doc.Periods[999].Day {
 		t.Errorf("the pages have %d and %d periods", len(doc.Periods), len(rest.Periods))
 	}
 	want := apitype.PeriodCounts{Done: 5*365 - 3, Failed: 1, Missing: 2}

@@ -23,7 +23,12 @@ var worstFirst = []periods.Status{
 }
 
 // Periods lists the periods of a workflow.
-func Periods(s *base.Service, w http.ResponseWriter, r *http.Request, q *apitype.PeriodsQuery) (*apitype.Periods, error) {
+func Periods(
+	s *base.Service,
+	w http.ResponseWriter,
+	r *http.Request,
+	q *apitype.PeriodsQuery,
+) (*apitype.Periods, error) {
 	matches, err := parsePeriodFilter(q)
 	if err != nil {
 		return nil, err
@@ -62,7 +67,12 @@ func Periods(s *base.Service, w http.ResponseWriter, r *http.Request, q *apitype
 }
 
 // openBoard returns a loader for a workflow that is registered, or has periods or runs.
-func openBoard(s *base.Service, w http.ResponseWriter, r *http.Request, workspace, workflow string) (*boardLoader, error) {
+func openBoard(
+	s *base.Service,
+	w http.ResponseWriter,
+	r *http.Request,
+	workspace, workflow string,
+) (*boardLoader, error) {
 	module, target := periods.SplitName(workflow)
 	if module == "" || target == "" || strings.ContainsRune(workflow, 0) {
 		return nil, base.Invalid("workflow", "invalid", "parameter workflow must have the form MODULE/NAME")
@@ -74,7 +84,8 @@ func openBoard(s *base.Service, w http.ResponseWriter, r *http.Request, workspac
 	v := read.View
 	loader := newBoardLoader(r.Context(), s, v, workspace, viewReadTimeout)
 	loader.board.UnfinishedLimit = maxJudgedRuns
-	isKnown := v.Workflow(workspace, module, target) != nil || v.Series(workspace, state.TargetHash(module, target)) != nil
+	isKnown := v.Workflow(workspace, module, target) != nil ||
+		v.Series(workspace, state.TargetHash(module, target)) != nil
 	if !isKnown && !loader.hasRuns(module, target) {
 		return nil, WorkflowNotFound(s, v, workspace, module, target)
 	}

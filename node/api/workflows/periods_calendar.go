@@ -54,7 +54,11 @@ func PeriodCalendar(
 }
 
 // calendarRows returns a row for each related workflow that has periods, and those periods.
-func calendarRows(l *periodLister, workflow string, own []*listedPeriod) (rows []apitype.PeriodRow, lists [][]*listedPeriod) {
+func calendarRows(
+	l *periodLister,
+	workflow string,
+	own []*listedPeriod,
+) (rows []apitype.PeriodRow, lists [][]*listedPeriod) {
 	add := func(name, relation string, list []*listedPeriod) {
 		isListed := slices.ContainsFunc(rows, func(row apitype.PeriodRow) bool { return row.Workflow == name })
 		if len(list) > 0 && !isListed { // a workflow in a cycle is both upstream and downstream
@@ -148,7 +152,10 @@ func columnAt(unit string, t time.Time, offset int) apitype.PeriodColumn {
 		text = t.Add(time.Duration(offset) * time.Hour).Format(hourLayout)
 	case state.UnitWeek:
 		monday := t.AddDate(0, 0, 7*offset-(int(t.Weekday())+6)%7)
-		return apitype.PeriodColumn{From: monday.Format(time.DateOnly), To: monday.AddDate(0, 0, 6).Format(time.DateOnly)}
+		return apitype.PeriodColumn{
+			From: monday.Format(time.DateOnly),
+			To:   monday.AddDate(0, 0, 6).Format(time.DateOnly),
+		}
 	case state.UnitMonth:
 		text = t.AddDate(0, offset, 1-t.Day()).Format(monthLayout)
 	default:

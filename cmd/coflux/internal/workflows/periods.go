@@ -28,7 +28,11 @@ const (
 var problemStatuses = []string{"failed", "missing", "outdated"}
 
 // readPeriods returns a page of periods, which is empty if the node is too old to list them.
-func readPeriods(ctx context.Context, c *client.Client, q client.PeriodsQuery) (client.Document[client.Periods], error) {
+func readPeriods(
+	ctx context.Context,
+	c *client.Client,
+	q client.PeriodsQuery,
+) (client.Document[client.Periods], error) {
 	doc, err := c.Periods(ctx, q)
 	if err != nil && !client.IsCode(err, client.CodeNotFound) {
 		return doc, fmt.Errorf("failed to list periods: %w", err)
@@ -37,7 +41,13 @@ func readPeriods(ctx context.Context, c *client.Client, q client.PeriodsQuery) (
 }
 
 // printWorkflowJSON prints the document of a workflow, with the additional field "periods".
-func printWorkflowJSON(ctx context.Context, a *cli.App, c *client.Client, q client.PeriodsQuery, workflow []byte) error {
+func printWorkflowJSON(
+	ctx context.Context,
+	a *cli.App,
+	c *client.Client,
+	q client.PeriodsQuery,
+	workflow []byte,
+) error {
 	q.Limit = apitype.MaxListedPeriods
 	periods, err := readPeriods(ctx, c, q)
 	if err != nil {

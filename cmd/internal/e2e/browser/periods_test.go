@@ -19,7 +19,7 @@ import subprocess
 from datetime import date, timedelta
 from pathlib import Path
 
-from coflux import task, workflow
+from coflux import finished, task, workflow
 
 HERE = Path(__file__).parent
 
@@ -46,6 +46,18 @@ def daily(day: date):
 @workflow
 def weekly(monday: date):
     return sum(daily(monday + timedelta(n)) for n in range(3))
+
+
+@workflow
+def orders(day: date): ...
+
+
+@workflow
+def costs(day: date): ...
+
+
+@workflow(on=finished("shop.orders", "shop.costs", all=True))
+def margin(day: date): ...
 
 
 @workflow
@@ -90,6 +102,9 @@ func TestInspectPeriods(t *testing.T) {
 		t.Errorf("the periods of weekly are %+v", doc)
 	}
 
+	n.ExpectCLI("", "submit", "orders", "2026-01-05")
+	n.AwaitOutput(`2026-01-05 +missing .*\n  waiting for shop/costs\n`, "workflows", "inspect", "margin")
+
 	// A change of code outdates every day, and the list stays short.
 	n.ExpectCLI("30 of 30 done", "backfill", "daily", "--each", "day=2025-11-01..2025-11-30")
 	m.Write("shop.py", strings.Replace(pipelineModule, "return load(extract(day))", "return load(extract(day) + 1)", 1))
@@ -121,14 +136,19 @@ func TestPeriodsInWebUI(t *testing.T) {
 		t.Helper()
 		button := "document.querySelector(" + strconv.Quote(`.periods [aria-label="`+label+`"]`) + ")"
 		page.awaitEval("true", "Boolean("+button+")")
-		page.eval(fmt.Sprintf(`%[1]s.focus(); %[1]s.dispatchEvent(new MouseEvent("click", { shiftKey: %t }))`, button, shift))
+		page.eval(
+			fmt.Sprintf(`%[1]s.focus(); %[1]s.dispatchEvent(new MouseEvent("click", { shiftKey: %t }))`, button, shift),
+		)
 	}
 	check := func(name string) {
 		t.Helper()
 		page.checkLayouts(name)
 		for _, scheme := range []string{"dark", "light"} {
 			page.emulate(1280, 900, scheme)
-			page.awaitEval("", `axe.run(".periods").then((r) => r.violations.map((v) => v.help + v.nodes[0].html).join())`)
+			page.awaitEval(
+				"",
+				`axe.run(".periods").then((r) => r.violations.map((v) => v.help + v.nodes[0].html).join())`,
+			)
 		}
 	}
 
@@ -152,7 +172,9 @@ func TestPeriodsInWebUI(t *testing.T) {
 
 	page.eval(`location.hash = "#/workflows/shop/greet"`)
 	page.awaitText("Joe")
-	page.awaitEval("1 null", `performance.getEntriesByType("resource").some((r) => /period_calendar.*greet/.test(r.name)) * 1 +
+	page.awaitEval(
+		"1 null",
+		`performance.getEntriesByType("resource").some((r) => /period_calendar.*greet/.test(r.name)) * 1 +
 	  " " + document.querySelector(".periods")`)
 	if len(page.scriptErrors) > 0 {
 		t.Errorf("script errors: %s", page.scriptErrors)
