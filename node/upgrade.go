@@ -18,6 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/scheduler/migrate"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 // Upgrade describes what happens when this version of the program opens a node's data.
@@ -42,6 +43,8 @@ type Upgrade struct {
 	Schedules []ChangedSchedule
 	// Defaults describes the code whose defaults change.
 	Defaults ChangedDefaults
+	// Triggers has a sentence for each finished() trigger whose behavior changes.
+	Triggers []string
 }
 
 // ChangedSchedule is a schedule whose cron expression has a different meaning in this version.
@@ -118,6 +121,7 @@ func describeUpgrade(view *state.View, nodeID string) (u Upgrade) {
 	u.Version = describeVersion(view.Member(nodeID))
 	u.Schedules = changedSchedules(view)
 	u.Defaults = describeDefaults(view, time.Now())
+	u.Triggers = changedTriggers(view)
 	if oldest < state.SchemaHistory {
 		u.UnrecordedRuns = unfinishedDurableRuns(view)
 	}
@@ -157,4 +161,18 @@ func changedSchedules(view *state.View) (changed []ChangedSchedule) {
 		}
 	}
 	return changed
+}
+
+// changedTriggers describes the triggers that behave differently once the mesh records periods.
+func changedTriggers(view *state.View) (changes []string) {
+	if state.FeaturePeriods.Committed(view) {
+		return nil
+	}
+	for t := range view.AllTriggers() {
+		workspace := view.Workspace(t.Workspace) // the rows of a deleted one remain until they are swept
+		if change := triggers.DescribeChange(view, t); change != "" && workspace != nil {
+			changes = append(changes, fmt.Sprintf("%s (workspace %s) %s", t.Name(), workspace.Name, change))
+		}
+	}
+	return changes
 }

@@ -172,6 +172,7 @@ func samples() []core.Request {
 		},
 		&triggers.ResetTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t"},
 		&triggers.NotePollError{Workspace: "W", Name: "m/t", Trouble: "t"},
+		&triggers.AdoptSuccesses{Workspace: "W", Name: "m/t"},
 		&triggers.NoteFound{Files: 1, Session: "S", Name: "m/t", Look: "L", Version: 1, From: 2, Found: []triggers.Found{{Argument: value, What: "a"}}, Assets: []core.PersistAsset{{Name: "a", Count: 2, Size: 3, BlobKey: "l"}},
 			Last: true, Memory: []state.TriggerStatePart{{Name: "state", Value: value}}, Dropped: []string{"seen"}},
 		&schedules.SetCalendar{RequestID: "r", Name: "bank", Country: new("DE"), Weekend: []int{0}, NoWeekend: true, Forget: []string{"12-31"}, Days: []state.CalendarDay{{Date: "12-24"}},

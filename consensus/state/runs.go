@@ -174,3 +174,9 @@ func (v *View) RunsByWorkspace(workspace string, before int64, beforeID string) 
 func (v *View) RunsByTarget(workspace, module, target string, before int64, beforeID string) iter.Seq[*Run] {
 	return walkBack[*Run](v, TableRuns, "target", join(workspace, module, target), before, beforeID)
 }
+
+// KindRun is the kind of the handle by which an execution looks up another run, written `R/latest`.
+const KindRun = "run"
+
+// IsRunHandle reports whether a handle has the form of KindRun.
+func IsRunHandle(handle string) bool { return handle[len(ExtractRunID(handle)):] == "/latest" }

@@ -28,6 +28,7 @@ var Introduced = Formats{
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableTriggers, Field: "OpenRound"},
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableTriggers, Field: "DiscardUntil"},
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableTriggerEvents, Field: "Upstream"},
+	{Schema: 8, Release: "0.7.0", Feature: "periods", Request: "adopt_successes"},
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableExecutions, Field: "CodeHash"},
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableSchedules, Field: "ReadsTime"},
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableSchedules, Field: "Gaps"},

@@ -143,6 +143,9 @@ func cancelHandles(handles []pyexec.Handle) (ids []string) {
 func validHandle(h pyexec.Handle) bool {
 	_, isInput := state.ParseInputID(h.ID)
 	_, isExecution := state.ParseExecutionID(h.ID)
+	if h.Type == state.KindRun {
+		return state.IsRunHandle(h.ID)
+	}
 	return h.Type == "input" && isInput || h.Type == "execution" && isExecution || h.Type == state.KindLock && state.IsLockHandle(h.ID)
 }
 

@@ -32,8 +32,8 @@ type Trigger struct {
 	// Started is the total number of runs started, and Past lists the latest ones, newest last.
 	Started int64          `json:"started"`
 	Past    []TriggeredRun `json:"past"`
-	// ExpectedBy is the deadline of Source.Expect. Overdue reports that the deadline has passed, or
-	// cannot be determined.
+	// ExpectedBy is the deadline of Source.Expect. Overdue reports that the deadline has passed or
+	// cannot be determined, or that an upstream workflow is overdue for an unmatched period.
 	ExpectedBy int64  `json:"expectedBy,omitempty"`
 	Overdue    string `json:"overdue,omitempty"`
 	// Resembles names a trigger that appears to have been renamed to this one, but whose state this
@@ -41,6 +41,23 @@ type Trigger struct {
 	Resembles string `json:"resembles,omitempty"`
 	// Succeeds names the predecessor: the trigger whose state this one has inherited.
 	Succeeds string `json:"succeeds,omitempty"`
+	// Unmatched lists the latest periods for which only some upstream workflows of finished(all=True)
+	// have succeeded. UnmatchedCount is the number of all such periods.
+	Unmatched      []UnmatchedPeriod `json:"unmatched,omitempty"`
+	UnmatchedCount int               `json:"unmatchedCount,omitempty"`
+}
+
+// UnmatchedPeriod is a period of a trigger's workflow that waits for upstream workflows.
+type UnmatchedPeriod struct {
+	// Period names it by its time and arguments.
+	Period string `json:"period"`
+	// Runs has the successful run of each workflow that has one, and Awaited lists the other workflows.
+	Runs    map[string]string `json:"runs"`
+	Awaited []string          `json:"awaited"`
+	// Since is when it began to wait for those, in milliseconds.
+	Since int64 `json:"since"`
+	// Overdue reports that one of them should have succeeded by now.
+	Overdue bool `json:"overdue"`
 }
 
 // ExistingItems are the rows or emails that a trigger without existing= has found in its first poll.

@@ -465,6 +465,9 @@ func lookupOutcome(view *state.View, workspace, name string) *wire.Outcome {
 		}
 		return lockOutcome(name)
 	}
+	if state.IsRunHandle(name) {
+		return runOutcome(view, workspace, name)
+	}
 	if _, ok := state.ParseInputID(name); ok {
 		in := core.VisibleInput(view, workspace, name)
 		switch {

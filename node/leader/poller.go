@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -53,6 +54,8 @@ type pollState struct {
 	queued   bool
 	failures int    // consecutive
 	node     string // ID of the node that polled last
+	// adopted has the trigger's successes as of the last request to adopt them.
+	adopted map[string]string
 }
 
 // openPoll is a poll whose result has not arrived yet.
@@ -287,6 +290,7 @@ func (p *poller) finishPollLocked(t *state.Trigger, ps *pollState, result *wire.
 		delay = maxPollRetryDelay / failureThreshold // its module may be about to be registered
 	}
 	ps.At, ps.Node, ps.Last, ps.due = p.l.LogTime(), node, *result, p.l.Clock()+delay
+	p.adoptSuccessesLocked(t, ps)
 	// Keep the first error, because errors that differ each time would fill the log.
 	if t.LastError == "" && ps.failures >= failureThreshold || t.LastError != "" && ps.failures == 0 {
 		lastError := result.Error
@@ -297,6 +301,17 @@ func (p *poller) finishPollLocked(t *state.Trigger, ps *pollState, result *wire.
 			p.l.Log.Warn("trigger poll failed", "trigger", t.Name(), "reason", lastError)
 		}
 		_ = p.l.Enqueue(&triggers.NotePollError{Workspace: t.Workspace, Name: t.Name(), Trouble: lastError}, false, func(core.Reply, error) {}) // on failure, the next poll retries
+	}
+}
+
+// adoptSuccessesLocked asks once for the successes that wait in a trigger to be moved to their periods.
+func (p *poller) adoptSuccessesLocked(t *state.Trigger, ps *pollState) {
+	if maps.Equal(ps.adopted, t.Succeeded) || !triggers.MayAdoptSuccesses(p.l.Store.View(), t) {
+		return
+	}
+	request := &triggers.AdoptSuccesses{Workspace: t.Workspace, Name: t.Name()}
+	if p.l.Enqueue(request, false, func(core.Reply, error) {}) == nil { // on a later failure, the next leader retries
+		ps.adopted = t.Succeeded
 	}
 }
 

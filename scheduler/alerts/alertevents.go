@@ -200,6 +200,7 @@ func (w *alertEvaluator) collectEvents(includeConditions bool) {
 		find func(since int64, found map[string]AlertEvent)
 	}{
 		{AlertMissed, w.findPausedSchedules}, {AlertMissed, w.findUnschedulableRuns}, {AlertMissed, w.failingTriggers}, {AlertMissed, w.overdueTriggers},
+		{AlertMissed, w.unmatchedSuccesses},
 		{AlertQuestion, w.findUnansweredQuestions}, {AlertNode, w.findUnreachableNodes}, {AlertNode, w.findFaults}, {AlertDisk, w.findFullDisks},
 		{AlertSkipped, w.findStalledSchedules}, {AlertQuota, w.findUsedQuotas}, {AlertDiskForecast, w.findFillingDisks}, {AlertPool, w.findPoolProblems},
 		{AlertNotFinished, w.findHeldCalls}, {AlertRetrying, w.findFailingRetries},

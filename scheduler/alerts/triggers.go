@@ -3,6 +3,7 @@ package alerts
 import (
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
@@ -37,6 +38,31 @@ func (w *alertEvaluator) overdueTriggers(_ int64, found map[string]AlertEvent) {
 		}
 		found["overdue "+t.Workspace+" "+t.Name()+" "+strconv.FormatInt(deadline, 10)] = AlertEvent{Kind: AlertTrigger, At: w.Now,
 			Workspace: w.workspaceName(t.Workspace), Workflow: t.Name(), Text: core.TruncateLine("trigger " + t.Name() + ": " + problem)}
+	}
+}
+
+// unmatchedSuccesses finds the periods for which an upstream workflow of a trigger is overdue. Those
+// that have waited since the same hour are one event, so that a backfill does not send thousands.
+func (w *alertEvaluator) unmatchedSuccesses(_ int64, found map[string]AlertEvent) {
+	for t := range w.AllTriggers() {
+		if !t.Source.All || t.Successor != "" || w.Archived(t.Workspace) ||
+			!w.appliesTo(t.Workspace, t.Module, t.Target) {
+			continue
+		}
+		groups := map[string][]triggers.Unmatched{}
+		for _, entry := range triggers.UnmatchedSuccesses(&w.View, t, w.Now) {
+			hour := strconv.FormatInt(entry.Since/time.Hour.Milliseconds(), 10)
+			condition := "unmatched " + t.Workspace + " " + t.Name() + " " + hour
+			if entry.IsOverdue || w.reported[condition] { // a new attempt of the workflow must not repeat the alert
+				groups[condition] = append(groups[condition], entry)
+			}
+		}
+		for condition, group := range groups {
+			found[condition] = AlertEvent{
+				Kind: AlertTrigger, At: w.Now, Workspace: w.workspaceName(t.Workspace), Workflow: t.Name(),
+				Text: core.TruncateLine("trigger " + t.Name() + ": " + triggers.DescribeUnmatched(group)),
+			}
+		}
 	}
 }
 

@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
@@ -74,7 +76,10 @@ func newJoinRig(t *testing.T, workflows ...core.WorkflowDefinition) *joinRig {
 }
 
 func (r *joinRig) registration(workflows ...core.WorkflowDefinition) core.Request {
-	return &deployments.RegisterManifests{Workspace: r.w, Modules: []core.ModuleManifest{{Module: "m", Workflows: workflows}}}
+	return &deployments.RegisterManifests{
+		Workspace: r.w,
+		Modules:   []core.ModuleManifest{{Module: "m", Workflows: workflows}},
+	}
 }
 
 func (r *joinRig) submit(name string, arguments ...string) string {
@@ -96,7 +101,15 @@ func (r *joinRig) finish(run string) string {
 	r.Now++
 	r.results++
 	result := &state.Value{Data: fmt.Append(nil, r.results)}
-	r.OK(&repair.RepairStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.w, Step: run + ":1", Result: result, Repeat: true})
+	r.OK(
+		&repair.RepairStep{
+			RequestID: rig.ULIDAt(r.Now),
+			Workspace: r.w,
+			Step:      run + ":1",
+			Result:    result,
+			Repeat:    true,
+		},
+	)
 	return run
 }
 
@@ -161,7 +174,7 @@ func (r *joinRig) unmatched(want ...string) {
 	var got []string
 	for t := range v.CompletionTriggers(r.w) {
 		for _, entry := range triggers.UnmatchedSuccesses(v, t, r.Now) {
-			got = append(got, fmt.Sprint(describeJoinKey(entry.Key), " ", entry.Awaited, " ", entry.IsOverdue))
+			got = append(got, fmt.Sprint(describeJoinKey(entry.PeriodKey), " ", entry.Awaited, " ", entry.IsOverdue))
 		}
 	}
 	if !slices.Equal(got, want) {
@@ -183,7 +196,12 @@ func (r *joinRig) statuses(want ...periods.Status) []periods.Entry {
 }
 
 func TestJoinOnSharedParameters(t *testing.T) {
-	r := newJoinRig(t, joinFlow("a(day,dry_run=false,x=1)"), joinFlow("b(dry_run=false,day=null)"), joinAll("down(day)"))
+	r := newJoinRig(
+		t,
+		joinFlow("a(day,dry_run=false,x=1)"),
+		joinFlow("b(dry_run=false,day=null)"),
+		joinAll("down(day)"),
+	)
 	date := `{"type":"date","value":"2026-01-01"}`
 	r.succeed("a", date, "false", "7")
 	r.succeed("a", `"2026-01-02"`)
@@ -212,7 +230,12 @@ func TestJoinMatchesDefaultWithRequiredParameter(t *testing.T) {
 }
 
 func TestJoinOnDayOfSchedules(t *testing.T) {
-	r := newJoinRig(t, joinFlow("a(day=null)", "0 1 * * *"), joinFlow("b(day=null)", "0 23 * * 1-5", "America/New_York"), joinAll("down(runs)"))
+	r := newJoinRig(
+		t,
+		joinFlow("a(day=null)", "0 1 * * *"),
+		joinFlow("b(day=null)", "0 23 * * 1-5", "America/New_York"),
+		joinAll("down(runs)"),
+	)
 	r.finish(r.due("a", "1 01:00"))
 	r.finish(r.due("a", "2 01:00"))
 	r.unmatched("day Jan 2 [m/b] false", "day Jan 1 [m/b] false")
@@ -279,7 +302,14 @@ func TestJoinWidensUnitUntilSchedulesMeet(t *testing.T) {
 
 func TestJoinAfterTriggeredWorkflows(t *testing.T) {
 	r := newJoinRig(t, joinFlow("x(day)"), joinFlow("y(day)"),
-		joinAfter("a(result)", state.Source{}, "x"), joinAfter("b(result,day=null)", state.Source{}, "y"), joinAll("down(day)"))
+		joinAfter(
+			"a(result)",
+			state.Source{},
+			"x",
+		),
+		joinAfter("b(result,day=null)", state.Source{}, "y"),
+		joinAll("down(day)"),
+	)
 	r.succeed("x", "1")
 	r.started("a", `{"day":1} 1`)
 	r.succeed("y", "2")
@@ -332,4 +362,50 @@ func TestJoinSurvivesRenameUntilForgotten(t *testing.T) {
 	r.statuses(periods.Done)
 	r.succeed("b", "2")
 	r.started("down")
+}
+
+func TestJoinAdoptsArchivedSuccess(t *testing.T) {
+	r := newOldJoinRig(t, joinFlow("a(day)"), joinFlow("b(day)"), joinAll("down(day)"))
+	want := "joins only runs with equal values of day, and gets the upstream values of day"
+	if got := triggers.DescribeChange(r.Store.View(), r.Store.View().Trigger(r.w, "m/down")); got != want {
+		t.Errorf("the change is %q, want %q", got, want)
+	}
+	run := r.succeed("a", "1")
+	rows := r.RowsToPack(run)[run]
+	r.OK(r.PackRequest("P1", run))
+	r.OK(core.RaiseSchemaNow())
+	r.succeed("b", "1")
+	r.started("down")
+	adopt := &triggers.AdoptSuccesses{Workspace: r.w, Name: "m/down"}
+	r.Refused(core.CodePacked, adopt)
+	r.OK(
+		&packs.UnpackRuns{
+			Runs: []packs.UnpackedRun{{Run: run, Pack: "P1", Rows: rows, Digest: state.RowsDigest(rows)}},
+		},
+	)
+	r.OK(adopt)
+	r.started("down", `{"day":1} 1`)
+}
+
+func TestUnmatchedSuccessAlertsOnce(t *testing.T) {
+	r := newJoinRig(t, joinFlow("a()", "0 1 * * *"), joinFlow("b()", "0 3 * * 1-5"), joinAll("down(runs)"))
+	r.OK(&alerts.PutAlert{RequestID: rig.ULIDAt(r.Now), Name: "a", To: []byte("x"), On: []string{alerts.AlertMissed}})
+	expect := func(clock string, want ...string) {
+		t.Helper()
+		r.AdvanceTo(clock + ":00")
+		r.WantNotifications(r.Notifications(0), want...)
+	}
+	r.finish(r.due("a", "1 01:00"))
+	r.OK(&core.Cancel{Workspace: r.w, Execution: r.due("b", "1 03:00") + ":1:1"})
+	expect("1 03:30")
+	expect("1 04:01", "1 trigger m/down trigger m/down: 2026-01-01 waits for m/b")
+	retry := r.submit("b")
+	expect("1 04:10")
+	r.OK(&core.Cancel{Workspace: r.w, Execution: retry + ":1:1"})
+	expect("1 04:20")
+	r.finish(r.due("a", "2 01:00"))
+	r.finish(r.due("b", "2 03:00"))
+	r.finish(r.due("a", "3 01:00")) // a Saturday
+	r.finish(r.due("a", "4 01:00"))
+	expect("4 23:00")
 }

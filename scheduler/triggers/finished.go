@@ -187,7 +187,11 @@ func (j *join) eventFor(d *core.Decision, p *state.Period, latest *state.Upstrea
 		setResult(event, t, e)
 	}
 	event.Upstream = &state.UpstreamContext{
-		Period:      &state.RunPeriod{Key: new(p.PeriodKey), Upstream: p.UpstreamUses(), OriginSchedule: timed.Schedule},
+		Period: &state.RunPeriod{
+			Key:            new(p.PeriodKey),
+			Upstream:       p.UpstreamUses(),
+			OriginSchedule: timed.Schedule,
+		},
 		ScheduledAt: timed.ScheduledAt,
 		Zone:        timed.Zone,
 		Values:      values,

@@ -1,7 +1,6 @@
 package triggers
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -110,7 +109,10 @@ func (j *join) addWithoutKey(p *state.Period, run *upstreamRun) (isComplete bool
 		return false
 	}
 	for _, workflow := range t.Source.What {
-		success := state.UpstreamSuccess{Period: state.PeriodRef{Target: targetHash(workflow)}, Run: t.Succeeded[workflow]}
+		success := state.UpstreamSuccess{
+			Period: state.PeriodRef{Target: targetHash(workflow)},
+			Run:    t.Succeeded[workflow],
+		}
 		success.Period.ID = state.PeriodKey{}.ID()
 		if record := j.view.Period(t.Workspace, success.Period); record != nil && record.Run == success.Run {
 			success.Content = record.Content
@@ -141,7 +143,8 @@ func (j *join) addToRound(p *state.Period, run *upstreamRun) (isComplete bool) {
 		return false
 	}
 	isFirstRound := !wasJoined
-	isNewRound := isFirstRound || !slices.ContainsFunc(p.Upstream, func(s state.UpstreamSuccess) bool { return !s.IsPending })
+	isNewRound := isFirstRound ||
+		!slices.ContainsFunc(p.Upstream, func(s state.UpstreamSuccess) bool { return !s.IsPending })
 	for i := range p.Upstream {
 		s := &p.Upstream[i]
 		s.IsUnmatched = false
@@ -172,7 +175,12 @@ func belongsToEarlierRound(p *state.Period, old *state.UpstreamSuccess, run *ups
 
 // mergeSuccess returns the success that a period keeps of a workflow after another one. In an hour,
 // day, week or month, that is the one with the latest scheduled time. old may be nil.
-func mergeSuccess(p *state.Period, old *state.UpstreamSuccess, run *upstreamRun, isRestatement bool) state.UpstreamSuccess {
+func mergeSuccess(
+	p *state.Period,
+	old *state.UpstreamSuccess,
+	run *upstreamRun,
+	isRestatement bool,
+) state.UpstreamSuccess {
 	success := run.UpstreamSuccess
 	if old == nil {
 		return success
@@ -223,46 +231,17 @@ func successOf(p *state.Period, workflow string) *state.UpstreamSuccess {
 // watchedSuccesses returns a copy of a period's successes, without workflows that t no longer follows.
 func watchedSuccesses(t *state.Trigger, p *state.Period) []state.UpstreamSuccess {
 	return slices.DeleteFunc(slices.Clone(p.Upstream), func(s state.UpstreamSuccess) bool {
-		return !slices.ContainsFunc(t.Source.What, func(workflow string) bool { return targetHash(workflow) == s.Period.Target })
+		return !slices.ContainsFunc(
+			t.Source.What,
+			func(workflow string) bool { return targetHash(workflow) == s.Period.Target },
+		)
 	})
 }
 
 // missingWorkflows returns the upstream workflows of which a period has no success.
 func missingWorkflows(t *state.Trigger, p *state.Period) []string {
-	return slices.DeleteFunc(slices.Clone(t.Source.What), func(workflow string) bool { return successOf(p, workflow) != nil })
-}
-
-// adoptSuccesses moves the successes that wait in the trigger to their periods, if they have any. They
-// date from before an upgrade, or before the schedule of an upstream workflow was known.
-func (j *join) adoptSuccesses(d *core.Decision) {
-	t := j.trigger
-	for _, workflow := range slices.Sorted(maps.Keys(t.Succeeded)) {
-		run := findRun(&d.View, t.Workspace, t.Succeeded[workflow])
-		if run == nil {
-			continue
-		}
-		key, _ := j.keyFor(run)
-		if key.IsZero() {
-			continue
-		}
-		t.Succeeded = maps.Clone(t.Succeeded)
-		delete(t.Succeeded, workflow)
-		if successOf(j.period(d, key), workflow) != nil { // a later one
-			continue
-		}
-		if p, isComplete := j.add(d, run); isComplete {
-			j.fire(d, p, run)
-		}
-	}
-}
-
-// findRun describes an earlier success, or returns nil if the run is archived or deleted.
-func findRun(v *state.View, workspace, id string) *upstreamRun {
-	for e := range v.Attempts(state.StepID{Run: id, Number: 1}) {
-		result := core.Outcome(v, e.ID())
-		if e.Workspace == workspace && result != nil && result.Type == state.ResultValue {
-			return describeRun(v, e)
-		}
-	}
-	return nil
+	return slices.DeleteFunc(
+		slices.Clone(t.Source.What),
+		func(workflow string) bool { return successOf(p, workflow) != nil },
+	)
 }

@@ -18,12 +18,12 @@ import (
 // maxPassedValueBytes is the size above which a period does not store an upstream argument.
 const maxPassedValueBytes = 1024
 
-// SharedParameters returns the names that identify the work of each of the workflows, sorted.
-func SharedParameters(v *state.View, workspace string, workflows []string) []string {
+// sharedParameters returns the names that identify the work of each of the workflows, sorted.
+func sharedParameters(v *state.View, workspace string, workflows []string) []string {
 	return sharedNames(v, workspace, workflows, nil)
 }
 
-// sharedNames implements SharedParameters. path has the downstream workflows, which ends a cycle.
+// sharedNames implements sharedParameters. path has the downstream workflows, which ends a cycle.
 func sharedNames(v *state.View, workspace string, workflows, path []string) (shared []string) {
 	for i, workflow := range workflows {
 		names := periodNames(v, workspace, workflow, path)
@@ -101,7 +101,10 @@ func stepArguments(v *state.View, workspace string, s *state.Step) map[string]st
 
 // passedArguments returns the arguments of a run that identify the downstream period, as in its key,
 // and the values of all parameters that the workflows share.
-func (j *join) passedArguments(run *upstreamRun, workflows []string) (map[string]json.RawMessage, map[string]state.Value) {
+func (j *join) passedArguments(
+	run *upstreamRun,
+	workflows []string,
+) (map[string]json.RawMessage, map[string]state.Value) {
 	workspace := j.trigger.Workspace
 	own := core.DecodeKeyArguments(run.key.Arguments)
 	ownDefaults := defaultsOf(j.view, workspace, run.workflow)
@@ -110,7 +113,7 @@ func (j *join) passedArguments(run *upstreamRun, workflows []string) (map[string
 		maps.Copy(arguments, own)
 	}
 	values := map[string]state.Value{}
-	for _, name := range SharedParameters(j.view, workspace, workflows) {
+	for _, name := range sharedParameters(j.view, workspace, workflows) {
 		value, hasValue := run.arguments[name]
 		if !hasValue {
 			value, hasValue = ownDefaults[name]
@@ -153,7 +156,7 @@ func (j *join) downstreamArguments(upstream map[string]json.RawMessage, values m
 	t := j.trigger
 	arguments := maps.Clone(upstream)
 	defaults := defaultsOf(j.view, t.Workspace, t.Name())
-	for _, name := range ReceivingParameters(j.view, t) {
+	for _, name := range receivingParameters(j.view, t) {
 		value, isPassed := values[name]
 		if !isPassed || isNone(value) {
 			continue
@@ -166,9 +169,9 @@ func (j *join) downstreamArguments(upstream map[string]json.RawMessage, values m
 	return core.EncodeKeyArguments(arguments)
 }
 
-// ReceivingParameters returns the parameters of a trigger's workflow that get an upstream argument of
+// receivingParameters returns the parameters of a trigger's workflow that get an upstream argument of
 // the same name, if there is one. That excludes the parameter for the upstream result.
-func ReceivingParameters(v *state.View, t *state.Trigger) (names []string) {
+func receivingParameters(v *state.View, t *state.Trigger) (names []string) {
 	for i, p := range parametersOf(v, t.Workspace, t.Name()) {
 		if p.Stars == "" && (i > 0 || t.Source.All || t.Source.Bare) {
 			names = append(names, p.Name)
@@ -211,7 +214,7 @@ func storableValues(values map[string]state.Value) (stored []state.NamedValue, o
 // passedValues returns the values of a success for which the downstream workflow has parameters.
 func (j *join) passedValues(d *core.Decision, s *state.UpstreamSuccess) (values []state.NamedValue, err error) {
 	workspace := j.trigger.Workspace
-	for _, name := range ReceivingParameters(j.view, j.trigger) {
+	for _, name := range receivingParameters(j.view, j.trigger) {
 		if i := slices.IndexFunc(s.Values, func(v state.NamedValue) bool { return v.Name == name }); i >= 0 {
 			values = append(values, s.Values[i])
 		}

@@ -57,10 +57,6 @@ func (j *join) timing() *joinTiming {
 	return j.timings
 }
 
-// JoinUnit returns the unit of time on which a trigger with Source.All joins the runs that share no
-// arguments, or "" if an upstream workflow has no known schedule.
-func JoinUnit(v *state.View, t *state.Trigger) string { return newJoinTiming(v, t, nil).unit }
-
 // newJoinTiming returns the timing of a trigger. path has the downstream workflows, which ends a cycle.
 func newJoinTiming(v *state.View, t *state.Trigger, path []string) *joinTiming {
 	timing := &joinTiming{sources: map[string]*sourceTiming{}}
@@ -160,7 +156,10 @@ func (t *joinTiming) canMeet(unit string) bool {
 	}
 	for _, source := range t.sources {
 		for _, timetable := range source.timetables {
-			if slices.ContainsFunc(timetable.samples, func(at int64) bool { return areAllDue(bucket(unit, at, timetable.zone)) }) {
+			if slices.ContainsFunc(
+				timetable.samples,
+				func(at int64) bool { return areAllDue(bucket(unit, at, timetable.zone)) },
+			) {
 				return true
 			}
 		}

@@ -206,7 +206,11 @@ func submissionFor(d *core.Decision, t *state.Trigger, event *state.TriggerEvent
 	if id, ok := state.ParseExecutionID(event.ResultOf); ok && !t.Source.Bare {
 		result := core.Outcome(&d.View, id)
 		if result == nil || result.Value == nil {
-			return nil, core.Refuse(core.CodeNotFound, "the large result of run %s has since been archived: start the downstream workflow manually, and clear the trigger's state with 'coflux triggers forget'", id.Run)
+			return nil, core.Refuse(
+				core.CodeNotFound,
+				"the large result of run %s has since been archived: start the downstream workflow manually, and clear the trigger's state with 'coflux triggers forget'",
+				id.Run,
+			)
 		}
 		r.Arguments[0] = *result.Value
 	}

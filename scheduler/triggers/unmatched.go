@@ -2,7 +2,9 @@ package triggers
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -20,7 +22,7 @@ const (
 
 // Unmatched is a period for which only some upstream workflows have succeeded.
 type Unmatched struct {
-	Key state.PeriodKey
+	*state.Period
 	// Runs has the successful run of each workflow that has one, and Awaited lists the others.
 	Runs    map[string]string
 	Awaited []string
@@ -38,7 +40,7 @@ func UnmatchedSuccesses(v *state.View, t *state.Trigger, now int64) (list []Unma
 	j := newJoin(v, t)
 	gracePeriods := map[string]int64{}
 	for p := range v.UnmatchedPeriods(t) {
-		entry := Unmatched{Key: p.PeriodKey, Runs: map[string]string{}, Awaited: missingWorkflows(t, p)}
+		entry := Unmatched{Period: p, Runs: map[string]string{}, Awaited: missingWorkflows(t, p)}
 		for _, workflow := range t.Source.What {
 			if s := successOf(p, workflow); s != nil {
 				entry.Runs[workflow] = s.Run
@@ -56,9 +58,24 @@ func UnmatchedSuccesses(v *state.View, t *state.Trigger, now int64) (list []Unma
 		}
 	}
 	slices.SortFunc(list, func(a, b Unmatched) int {
-		return cmp.Or(cmp.Compare(b.Since, a.Since), cmp.Compare(b.Key.Time, a.Key.Time), cmp.Compare(b.Key.Arguments, a.Key.Arguments))
+		return cmp.Or(cmp.Compare(b.Since, a.Since), cmp.Compare(b.Time, a.Time), cmp.Compare(b.Arguments, a.Arguments))
 	})
 	return list
+}
+
+// Label returns the name of the period.
+func (u *Unmatched) Label() string { return periods.PlaceOf(u.Period).Label }
+
+// DescribeUnmatched summarizes a list of periods that is not empty.
+func DescribeUnmatched(list []Unmatched) string {
+	text := list[0].Label() + " waits for " + strings.Join(list[0].Awaited, ", ")
+	switch len(list) {
+	case 1:
+		return text
+	case 2:
+		return text + ", and 1 more period waits"
+	}
+	return fmt.Sprintf("%s, and %d more periods wait", text, len(list)-1)
 }
 
 // dueTime returns when a workflow should start for an unmatched period. Arguments do not tell which of
@@ -68,8 +85,8 @@ func (j *join) dueTime(workflow string, entry *Unmatched) int64 {
 	switch {
 	case source == nil:
 		return entry.Since
-	case entry.Key.Unit != "":
-		return max(source.dueIn(entry.Key), entry.Since)
+	case entry.Unit != "":
+		return max(source.dueIn(entry.PeriodKey), entry.Since)
 	}
 	return max(source.dueAfter(entry.Since), entry.Since)
 }

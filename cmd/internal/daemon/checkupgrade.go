@@ -92,6 +92,9 @@ func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
 			"To keep its results, annotate the parameter as str, or call get_secret_value() after the upgrade.\n",
 			p.Workflow, strings.Join(p.Parameters, ", "), p.Workspace)
 	}
+	for _, change := range u.Triggers {
+		fmt.Fprintf(out, "Once the upgrade is final, the finished() trigger of %s.\n", change)
+	}
 	printDefaults(out, u.Defaults)
 	if u.Prerequisite != nil {
 		fmt.Fprintf(out, "Before upgrading: %v\n", u.Prerequisite)

@@ -101,7 +101,7 @@ func (r Reporter) Expectations(triggers map[string]apitype.Trigger, readAlerts f
 		if t.Source.Expect == "" {
 			continue
 		}
-		if t.ExpectedBy == 0 && t.Overdue != "" {
+		if t.Source.Expect != "" && t.ExpectedBy == 0 && t.Overdue != "" {
 			r.warnf("trigger %s: %s", name, t.Overdue)
 		}
 		alerts, err := readAlerts()

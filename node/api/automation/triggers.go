@@ -3,6 +3,7 @@ package automation
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,9 +54,8 @@ func NewTriggerDocs(v *state.View, workspace, nameFilter string, polls map[strin
 		if t.Removed || nameFilter != "" && nameFilter != t.Name() {
 			continue
 		}
-		entry := NewTriggerDoc(t, polls[t.Name()])
+		entry := NewTriggerDoc(v, t, polls[t.Name()])
 		entry.Succeeds = predecessors[t.Name()]
-		entry.ExpectedBy, entry.Overdue = triggers.ExpectedBy(v, t, time.Now().UnixMilli())
 		doc[t.Name()] = entry
 	}
 	return doc
@@ -76,7 +76,8 @@ func addOutcome(ctx context.Context, s *base.Service, v *state.View, workspace s
 	}
 }
 
-func NewTriggerDoc(t *state.Trigger, status wire.PollStatus) apitype.Trigger {
+// NewTriggerDoc describes a trigger, without the outcomes of its runs.
+func NewTriggerDoc(v *state.View, t *state.Trigger, status wire.PollStatus) apitype.Trigger {
 	doc := apitype.Trigger{Module: t.Module, Target: t.Target, Source: apitype.Source(t.Source), Watches: DescribeSource(&t.Source), Paused: t.Paused, PausedBy: t.PausedBy,
 		Reason: t.Reason, Resembles: t.PossiblePredecessor, Trouble: t.LastError, Looking: status.Looking, Waiting: t.Waiting, Started: t.Started, Past: []apitype.TriggeredRun{}}
 	if count := t.ExistingWaiting(); count > 0 {
@@ -85,9 +86,13 @@ func NewTriggerDoc(t *state.Trigger, status wire.PollStatus) apitype.Trigger {
 	doc.Unpolled = t.AwaitsFirstPoll()
 	followsRuns := t.Source.Kind == state.SourceFinished
 	isBlocked := status.Last.Error != "" || status.Last.WaitingFor != ""
-	if awaited := triggers.AwaitedWorkflows(t); len(awaited) > 0 && !isBlocked {
-		status = wire.PollStatus{Last: wire.PollResult{WaitingFor: "waits for " + strings.Join(awaited, ", ")}}
+	now := time.Now().UnixMilli()
+	doc.ExpectedBy, doc.Overdue = triggers.ExpectedBy(v, t, now)
+	unmatched := triggers.UnmatchedSuccesses(v, t, now)
+	if t.Source.All && !isBlocked {
+		status = wire.PollStatus{Last: wire.PollResult{WaitingFor: describeWait(v, t, unmatched)}}
 	}
+	addUnmatched(&doc, unmatched)
 	if status.At > 0 && !followsRuns || status.Last.Error != "" || status.Last.WaitingFor != "" {
 		doc.Looked = newPollDoc(status)
 	}
@@ -98,6 +103,41 @@ func NewTriggerDoc(t *state.Trigger, status wire.PollStatus) apitype.Trigger {
 		doc.Past = append(doc.Past, apitype.TriggeredRun{At: p.At, RunID: p.Run, What: p.Description})
 	}
 	return doc
+}
+
+// describeWait says what a trigger with Source.All waits for.
+func describeWait(v *state.View, t *state.Trigger, unmatched []triggers.Unmatched) string {
+	if len(unmatched) > 0 {
+		return triggers.DescribeUnmatched(unmatched)
+	}
+	awaited := triggers.AwaitedInRound(v, t)
+	if len(awaited) == 0 {
+		awaited = triggers.AwaitedWorkflows(t)
+	}
+	if len(awaited) == 0 {
+		return ""
+	}
+	return "waits for " + strings.Join(awaited, ", ")
+}
+
+// maxListedUnmatched is the number of unmatched periods that a trigger's document lists.
+const maxListedUnmatched = 20
+
+func addUnmatched(doc *apitype.Trigger, unmatched []triggers.Unmatched) {
+	doc.UnmatchedCount = len(unmatched)
+	for _, entry := range unmatched[:min(len(unmatched), maxListedUnmatched)] {
+		doc.Unmatched = append(doc.Unmatched, apitype.UnmatchedPeriod{
+			Period:  entry.Label(),
+			Runs:    entry.Runs,
+			Awaited: entry.Awaited,
+			Since:   entry.Since,
+			Overdue: entry.IsOverdue,
+		})
+	}
+	overdue := slices.DeleteFunc(unmatched, func(entry triggers.Unmatched) bool { return !entry.IsOverdue })
+	if len(overdue) > 0 && doc.Overdue == "" {
+		doc.Overdue = triggers.DescribeUnmatched(overdue)
+	}
 }
 
 func newPollDoc(status wire.PollStatus) *apitype.Look {

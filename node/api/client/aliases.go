@@ -93,6 +93,7 @@ type (
 	LogPage           = apitype.LogPage
 	Look              = apitype.Look
 	ExistingItems     = apitype.ExistingItems
+	UnmatchedPeriod   = apitype.UnmatchedPeriod
 	DiskForecast      = apitype.DiskForecast
 	MachineUse        = apitype.MachineUse
 	MissingSecret     = apitype.MissingSecret

@@ -15,7 +15,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/health"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/core"
-	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 // Diagnostics serves the diagnostics of the nodes and the list of stuck runs. Only the stuck runs
@@ -148,9 +147,8 @@ func workspaceSnapshots(s *base.Service, w http.ResponseWriter, r *http.Request,
 			Deployments: deploy.NewDeploymentsDoc(s, v, id), Triggers: map[string]apitype.Trigger{}}
 		for t := range v.Triggers(id) {
 			if !t.Removed {
-				doc := automation.NewTriggerDoc(t, wire.PollStatus{}) // the checks do not use the leader's poll results
-				_, doc.Overdue = triggers.ExpectedBy(v, t, time.Now().UnixMilli())
-				snapshot.Triggers[t.Name()] = doc
+				// The checks do not use the leader's poll results.
+				snapshot.Triggers[t.Name()] = automation.NewTriggerDoc(v, t, wire.PollStatus{})
 			}
 		}
 		all = append(all, snapshot)

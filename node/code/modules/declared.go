@@ -41,8 +41,12 @@ func declaredTarget(t pyexec.Target, files string) state.DeclaredTarget {
 	declared := agent.Declaration(t)
 	return state.DeclaredTarget{Module: t.Module, Name: t.Name, Type: state.TargetType(t.Type),
 		Secrets: declared.Secrets, ProjectSecrets: strings.Join(t.ProjectSecrets, " "), Limits: declared.Limits, Resources: declared.Resources, SharedCalls: t.SharedCalls,
-		Requires: t.Requires, Files: files, Trigger: trigger, Once: t.Once, Signature: cmp.Or(state.Signature(t.Signature), state.OpaqueSignature),
-		CodeHash: t.SourceHash}
+		Requires:  t.Requires,
+		Files:     files,
+		Trigger:   trigger,
+		Once:      t.Once,
+		Signature: cmp.Or(state.Signature(t.Signature), state.OpaqueSignature),
+		CodeHash:  t.SourceHash}
 }
 
 // packagesDigest returns a hash of the names and versions of the packages in an environment.Spec, or ""

@@ -184,8 +184,10 @@ def finished(
     """Starts a workflow whenever a run of another workflow succeeds:
     `@workflow(on=finished("etl.load"))`.
 
-    The workflow's first parameter receives the result. `finished(a, b)` starts a run after either
-    workflow, so two runs if both succeed. To wait for both, pass `all=True`.
+    The workflow's first parameter receives the result. Its other parameters receive the upstream
+    arguments of the same names, and `scheduled_time()` is that of the upstream run.
+    `finished(a, b)` starts a run after either workflow, so two runs if both succeed. To wait for
+    both, pass `all=True`.
 
     If you rename the upstream workflow, update `finished(...)` in the same deployment. Runs that
     finish while the trigger is paused start their downstream runs when it is resumed, unless it has
@@ -193,11 +195,13 @@ def finished(
 
     workflows: the upstream workflows: the objects themselves, "module.name", or only the name if
         the module is the same.
-    all: start one run when each workflow has succeeded since the trigger last fired. The parameter
-        receives a dict from each "module/name" to the ID of its latest successful run.
+    all: start one run when each workflow has succeeded for the same period: with equal values of the
+        parameters that they share, or else in the same hour, day, week or month of their schedules.
+        Parameters with the shared names receive the values. Any other first parameter receives a
+        dict from each "module/name" to its run ID, for `Client().run(id).result()`.
     failed: start on runs that failed after all retries instead. The parameter receives a dict with
         `run`, `workflow` and `error`.
-    result: with False, no argument is passed.
+    result: with False, the first parameter is treated like the others.
     name: same as in `new_files`.
     expect: same as in `new_files`.
     """
@@ -341,11 +345,12 @@ def with_trigger(on: object, decorator: Decorator, calendar: dict[str, object]) 
                 f"{target.name} would start itself forever: use recurrent=True or a schedule"
                 " instead"
             )
-        _require_defaults(
-            f"{target.name} has a trigger",
-            target.parameters,
-            names if omits_argument else names[1:],
-        )
+        if not on.settings.get("all"):  # which passes the shared arguments by name
+            _require_defaults(
+                f"{target.name} has a trigger",
+                target.parameters,
+                names if omits_argument else names[1:],
+            )
         target.on = on
         if calendar:
             target.on = copy.copy(on)  # other workflows may share the source

@@ -33,6 +33,7 @@ const TriggersClearStateHelp = `Clears the trigger's record of the files or item
 for a run. At its next poll, everything that it finds starts a run again, even with existing=False.
 For new_mail and new_rows, it all counts as existing, and waits for a choice unless the code has
 existing=. Pause the trigger first, and use 'coflux triggers test' to see how many runs would start.
+For finished(all=True), it discards the successes that wait for other workflows.
 `
 
 // ListTriggers lists the triggers.
@@ -92,6 +93,8 @@ func triggerState(t client.Trigger) string {
 		return "failed " + t.Trouble
 	case t.Looked != nil && t.Looked.Warning != "":
 		return "warning: " + t.Looked.Warning + waiting
+	case t.UnmatchedCount > 0 && t.Overdue != "":
+		return "overdue" + strings.Replace(waiting, "; ", ": ", 1)
 	case t.Looked != nil && t.Looked.Waits != "":
 		return t.Looked.Waits + waiting
 	case t.Looked != nil && len(t.Looked.Notes) > 0 && t.Source.Kind == "function": // these are warnings
@@ -168,6 +171,9 @@ func InspectTrigger(ctx context.Context, a *cli.App, args []string) error {
 	if t.Looked != nil {
 		printOutput(a, *t.Looked)
 	}
+	if err := printUnmatched(a, name, t); err != nil {
+		return err
+	}
 	rows = nil
 	for _, p := range slices.Backward(t.Past) {
 		rows = append(rows, []string{human.FormatTime(p.At), p.RunID, cmp.Or(p.Status, "-"), p.What})
@@ -176,6 +182,32 @@ func InspectTrigger(ctx context.Context, a *cli.App, args []string) error {
 		return err
 	}
 	return printFailedRuns(ctx, a, c, workspace, name, t)
+}
+
+// printUnmatched lists the periods for which only some upstream workflows have succeeded.
+func printUnmatched(a *cli.App, name string, t client.Trigger) error {
+	var rows [][]string
+	for _, p := range t.Unmatched {
+		var succeeded []string
+		for _, workflow := range slices.Sorted(maps.Keys(p.Runs)) {
+			succeeded = append(succeeded, workflow+" ("+p.Runs[workflow]+")")
+		}
+		awaited := strings.Join(p.Awaited, ", ")
+		if p.Overdue {
+			awaited += " (overdue)"
+		}
+		rows = append(rows, []string{p.Period, human.FormatTime(p.Since), strings.Join(succeeded, ", "), awaited})
+	}
+	title := "Unmatched successes"
+	if t.UnmatchedCount > len(rows) {
+		title += fmt.Sprintf(
+			" (%d of %d periods; 'coflux workflows inspect %s' has all)",
+			len(rows),
+			t.UnmatchedCount,
+			name,
+		)
+	}
+	return workflows.Section(a, title, rows, "Period", "Since", "Succeeded", "Waits for")
 }
 
 // printFailedRuns lists the latest failed runs of a trigger. The trigger does not retry them.

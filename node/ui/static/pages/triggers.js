@@ -228,6 +228,12 @@ function Trigger({ workspace, name, trigger: t, failures, initiallyOpen, onChang
                 </div>
               `
             }
+            ${
+              t.unmatched &&
+              html`
+                <${Unmatched} trigger=${t} button=${button} onDiscard=${() => send("forget")} />
+              `
+            }
             <div>
               <h3>Latest runs</h3>
               ${!last && html`<p class="muted">No runs yet.</p>`}
@@ -267,6 +273,55 @@ function Trigger({ workspace, name, trigger: t, failures, initiallyOpen, onChang
           </div>
         `
       }
+    </div>
+  `;
+}
+
+/**
+ * The periods for which only some upstream workflows have succeeded.
+ * @param {Props<{ trigger: API["Trigger"] }>} props
+ */
+function Unmatched({ trigger: t, button, onDiscard }) {
+  const [confirming, setConfirming] = useState(false);
+  const discard = () => {
+    setConfirming(false);
+    onDiscard();
+  };
+  const pending = t.waiting > 0 ? ` and ${count(t.waiting, "pending run")}` : "";
+  return html`
+    <div>
+      <h3>Unmatched successes</h3>
+      ${t.unmatched.map(
+        (p) => html`
+          <p key=${p.period}>
+            <b>${escapeInvisible(p.period)}</b>${" "}
+            <span class=${p.overdue ? "bad" : "wait"}>waits for ${p.awaited.join(", ")}</span>, and
+            has${Object.entries(p.runs).map(
+              ([workflow, run]) => html`${" "}<a href=${href("run", [run])}>${workflow}</a>`,
+            )}
+          </p>
+        `,
+      )}
+      ${
+        t.unmatchedCount > t.unmatched.length &&
+        html`
+          <p class="muted">
+            ${t.unmatched.length} of ${t.unmatchedCount} periods.${" "}
+            <a href=${href("workflows", [t.module, t.target])}>The workflow's page</a> has all.
+          </p>
+        `
+      }
+      <p class="buttons">
+        ${
+          confirming
+            ? html`
+              <span role="alert">These successes${pending} will start no run.</span>
+              ${button("Discard them", "", discard)}${" "}
+              <button onClick=${() => setConfirming(false)}>Keep</button>
+            `
+            : button("Discard", "Forget the unmatched successes", () => setConfirming(true))
+        }
+      </p>
     </div>
   `;
 }

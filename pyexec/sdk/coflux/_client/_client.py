@@ -22,6 +22,7 @@ from coflux._client import (
     _django_tests,
     _errors,
     _outcome,
+    _own_runs,
     _stub_cache,
     _values,
 )
@@ -82,6 +83,8 @@ class Client(ScheduleMethods):
         settings, logins = _settings(), _credentials.logins()
         hosts = address or settings.get("host")
         others: list[str] = []
+        self._has_arguments = any((address, workspace, project, token))
+        self._has_address = bool(hosts or logins.get("current"))
         if not hosts:
             current = (logins.get("contexts") or {}).get(logins.get("current")) or {}
             hosts, *others = _credentials.login_node_urls(current) or ["localhost:7777"]
@@ -493,8 +496,14 @@ class Client(ScheduleMethods):
     def run(self, run_id: str) -> Run[Any]:
         """Returns an existing run.
 
+        Inside a run, `Client()` needs no address or token for the status and the result of a run in the
+        same workspace. It raises LookupError at once if that has no such run.
+
         run_id: its id.
         """
+        if _context.active() and not self._has_arguments:
+            if (run := _own_runs.find(self, str(run_id))) is not None:
+                return run
         return Run(self, str(run_id))  # another type would fail the poll for all runs
 
     def get_state(self, name: str, default: Any = None) -> Any:
