@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/periods"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
@@ -186,6 +187,8 @@ var kinds = []requestKind{
 	{218, "retry_now", new(repair.RetryNow), inWorkspace(core.RoleSubmit), ordinary},
 	{219, "withdraw_code", new(backlog.WithdrawCode), inWorkspace(core.RoleWorker), ordinary},
 	{230, "fail_deadlocked", new(placement.FailDeadlocked), inMesh(core.RoleAdmin), ordinary},
+	{231, "adopt_periods", new(periods.Adopt), inWorkspace(core.RoleSubmit), ordinary},
+	{232, "forget_periods", new(periods.Forget), inMesh(core.RoleAdmin), ordinary},
 	{236, "read_time", new(schedules.ReadTime), inMesh(core.RoleAdmin), ordinary},
 	{237, "dismiss_missing", new(schedules.DismissMissing), inWorkspace(core.RoleSubmit), ordinary},
 	{241, "adopt_successes", new(triggers.AdoptSuccesses), inMesh(core.RoleAdmin), ordinary},

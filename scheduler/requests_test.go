@@ -25,6 +25,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/periods"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
@@ -247,6 +248,13 @@ func samples() []core.Request {
 		&celery.Purge{Session: "S", Execution: "R:1:1", Workspace: "W", RequestID: "i", Queue: "q", Cursor: "c"},
 		&core.SubmitRuns{Runs: []*core.SubmitRun{{RequestID: "q", Workspace: "W", Module: "m", Target: "t"}}},
 		&placement.FailDeadlocked{Execution: "R:2:1", Limit: "db", Holder: "R:1:1"},
+		&periods.Adopt{Workspace: "W", Periods: []*state.Period{{Workspace: "W", Module: "m", Target: "t", Run: "R"}}},
+		&periods.Forget{
+			Workspace:    "W",
+			Periods:      []periods.Record{{PeriodRef: state.PeriodRef{Target: 1, ID: 2}, Run: "R"}},
+			Replacements: []periods.Record{{Run: "R"}},
+			Anonymized:   []periods.Record{{Run: "R"}},
+		},
 		&schedules.ReadTime{Session: "S", Execution: "R:2:1"},
 		&schedules.DismissMissing{Workspace: "W", Name: "s", From: 1, To: 2},
 	}

@@ -65,6 +65,7 @@ var hooks = &core.Hooks{
 	BeginPeriod:     periods.BeginRun,
 	EndPeriod:       periods.EndRun,
 	FireTriggers:    triggers.FireCompletionTriggers,
+	TriggeredRun:    triggers.PeriodRun,
 	KeepVersion:     deployments.KeepVersionOfFailedRun,
 	FollowMove:      backlog.FollowMove,
 	ReopenBackfill:  schedules.ReopenBackfillValue,

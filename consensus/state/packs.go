@@ -139,6 +139,11 @@ func (v *View) CachedValues(workspace, key string) iter.Seq[*CachedValue] {
 	return walkBack[*CachedValue](v, TableCachedValues, "id", join(workspace, key), 0, "")
 }
 
+// WorkspaceCachedValues walks the cached values of a workspace.
+func (v *View) WorkspaceCachedValues(workspace string) iter.Seq[*CachedValue] {
+	return walk[*CachedValue](v, TableCachedValues, "id", join(workspace), "")
+}
+
 // OldestCachedValues walks the cached values, oldest first.
 func (v *View) OldestCachedValues() iter.Seq[*CachedValue] {
 	return walk[*CachedValue](v, TableCachedValues, "age", "", "")

@@ -57,6 +57,8 @@ type Period struct {
 	// StartedAt and EndedAt are the log times of the run. Without a run, EndedAt is that of the row.
 	StartedAt int64 `codec:"s,omitempty"`
 	EndedAt   int64 `codec:"n,omitempty"`
+	// FirstStartedAt is the StartedAt of its first run, if there have been several.
+	FirstStartedAt int64 `codec:"f,omitempty"`
 	// IsDismissed reports that a user has decided to leave the period as it is, until its next run.
 	IsDismissed bool `codec:"d,omitempty"`
 	// IsWrapper reports that the run has only returned the result of one other workflow.
@@ -72,7 +74,8 @@ type Period struct {
 	// are large, secret or refer to other data, so that only the run has them.
 	Call      []byte    `codec:"a,omitempty"`
 	Signature Signature `codec:"g,omitempty"`
-	// ScheduledAt and Zone are those of the run, and Schedule has started it or its caller.
+	// Tenant, ScheduledAt and Zone are those of the run, and Schedule has started it or its caller.
+	Tenant      string `codec:"y,omitempty"`
 	ScheduledAt int64  `codec:"sa,omitempty"`
 	Zone        string `codec:"z,omitempty"`
 	Schedule    string `codec:"sc,omitempty"`
@@ -84,6 +87,12 @@ type Period struct {
 	Content uint64 `codec:"c,omitempty"`
 	// Change is nil until a success has had other content than the one before.
 	Change *PeriodChange `codec:"x,omitempty"`
+	// FailingSince is the start of the latest failures that have followed a success, and RecoveredAt the end
+	// of the success after them, or 0. In between, what the workflow writes may have been incomplete.
+	FailingSince int64 `codec:"fs,omitempty"`
+	RecoveredAt  int64 `codec:"ra,omitempty"`
+	// Refresh is what the failed runs since the latest success were to refresh, or nil.
+	Refresh *Refresh `codec:"rf,omitempty"`
 	// Upstream has the latest success of each workflow that the trigger follows, for this period.
 	// The one that has arrived last is at the end.
 	Upstream []UpstreamSuccess `codec:"up,omitempty"`
@@ -249,9 +258,12 @@ type Replacement struct {
 	ChangedAt int64  `codec:"x"`
 }
 
-func (*Replacement) table() Table { return TableReplacements }
-func (r *Replacement) key() string {
-	return PeriodRef{Target: TargetHash(r.Module, r.Target), ID: r.Call}.key(r.Workspace)
+func (*Replacement) table() Table  { return TableReplacements }
+func (r *Replacement) key() string { return r.Ref().key(r.Workspace) }
+
+// Ref returns the Target and the ID of the uses that the replacement applies to.
+func (r *Replacement) Ref() PeriodRef {
+	return PeriodRef{Target: TargetHash(r.Module, r.Target), ID: r.Call}
 }
 
 func (r *Replacement) intern(internString func(*string)) {

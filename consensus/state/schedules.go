@@ -158,7 +158,43 @@ type Backfill struct {
 	// Fingerprint identifies the request that selected the due times. A repeated request may select
 	// others, because some have succeeded since.
 	Fingerprint string `codec:",omitempty"`
+	// Periods is set if each value is only the label of a period, which may be of any workflow.
+	Periods []BackfillPeriod `codec:",omitempty"`
 }
+
+// BackfillLabel is the label that names the schedule for whose due time a backfill started a run. It
+// outlives the backfill.
+const BackfillLabel = "backfill-of"
+
+// BackfillPeriod is a period that a backfill runs, or may run. As in Plan, the field names must not change.
+type BackfillPeriod struct {
+	PeriodRef
+	When BackfillCondition `codec:"w,omitempty"`
+	// AppliesCode reports that a failed run with other code is replaced, and not resumed.
+	AppliesCode bool `codec:"c,omitempty"`
+	// Stage makes it wait for the runs of all periods with a lower one.
+	Stage int `codec:"s,omitempty"`
+	// Schedule and At are set for a due time that has had no run.
+	Schedule string `codec:"sc,omitempty"`
+	At       int64  `codec:"a,omitempty"`
+	// Problem is why no run could start, or "".
+	Problem string `codec:"p,omitempty"`
+}
+
+// BackfillCondition says whether a period gets a run when its turn comes. The values must never change.
+type BackfillCondition uint8
+
+const (
+	// RunUnlessDone runs a period that is still outdated, failed or missing.
+	RunUnlessDone BackfillCondition = iota
+	// RunIfInputsChange runs a period if something that it has used has other content by then.
+	RunIfInputsChange
+	// RunAlways runs a period that a user has named.
+	RunAlways
+	// RunTriggered stands for the periods of a workflow for which the backfill's runs have held back its
+	// trigger. They take its place when its turn comes.
+	RunTriggered
+)
 
 // CatchUpAll is the CatchUp that runs every missed time.
 const CatchUpAll = -1
@@ -202,7 +238,44 @@ func (s *Schedule) Active() bool { return !s.Paused && !s.Removed }
 // Startable reports whether a backfill may start a run now.
 func (s *Schedule) Startable() bool {
 	e := s.Plan.Each
-	return e != nil && s.Active() && len(s.Runs) < e.AtMost && (len(s.Waiting) > 0 || s.Started < len(e.Values))
+	if e == nil || !s.Active() || len(s.Runs) >= e.AtMost || s.NextValue() == len(e.Values) {
+		return false
+	}
+	isEarlier := func(n int) bool { return e.Periods[n].Stage < e.Periods[s.NextValue()].Stage }
+	return e.Periods == nil || !slices.ContainsFunc(s.RunIndexes, isEarlier)
+}
+
+// NextValue returns the index of the value that a backfill starts next, or their number if none is left.
+func (s *Schedule) NextValue() int {
+	if len(s.Waiting) > 0 {
+		return int(s.Waiting[0])
+	}
+	return s.Started
+}
+
+// IsFinishedBackfill reports whether s is a backfill whose values all have an outcome.
+func (s *Schedule) IsFinishedBackfill() bool {
+	return s.Plan.Each != nil && len(s.Runs) == 0 && s.NextValue() == len(s.Plan.Each.Values)
+}
+
+// PendingPeriod returns the item of a backfill that has yet to decide about a period, or nil. s may be nil.
+func (s *Schedule) PendingPeriod(ref PeriodRef) (pending *BackfillPeriod) {
+	if s == nil || s.Plan.Each == nil {
+		return nil
+	}
+	for n := range s.Plan.Each.Periods {
+		item := &s.Plan.Each.Periods[n]
+		if item.Target != ref.Target || (n < s.Started && !slices.Contains(s.Waiting, int64(n))) {
+			continue
+		}
+		if item.ID == ref.ID {
+			return item
+		}
+		if item.When == RunTriggered {
+			pending = item
+		}
+	}
+	return pending
 }
 
 // isWaiting reports whether the schedule is waiting for runs to finish, either to start another run

@@ -10,6 +10,9 @@ type Hooks struct {
 	// EndPeriod, FireTriggers and KeepVersion are called in this order when an execution ends without a
 	// next attempt.
 	EndPeriod, FireTriggers, KeepVersion func(*Decision, *state.Execution)
+	// TriggeredRun returns what a trigger would start for a period, and the zone of its time. The request is
+	// nil if no trigger starts the period, or if it still waits for an upstream workflow.
+	TriggeredRun func(*Decision, *state.Period) (r *SubmitRun, period *state.RunPeriod, zone string, err error)
 	// FollowMove is called before a new attempt is written, and may change its code.
 	FollowMove func(*Decision, *state.Execution)
 	// ReopenBackfill is called before the workflow of a scheduled run gets another attempt.

@@ -12,13 +12,15 @@ import (
 type Graph struct {
 	// inputs has the workflows whose results a workflow uses, because it calls or follows them.
 	inputs map[string][]string
+	// followed has the inputs that a workflow follows with a trigger.
+	followed map[string][]string
 	// uncached has the targets that a new run of a workflow calls again.
 	uncached map[string][]string
 }
 
 // Graph returns the dependencies that the triggers, the records and the added runs show.
 func (b *Board) Graph() *Graph {
-	g := &Graph{inputs: maps.Clone(b.calls), uncached: maps.Clone(b.uncached)}
+	g := &Graph{inputs: maps.Clone(b.calls), followed: map[string][]string{}, uncached: maps.Clone(b.uncached)}
 	for s := range b.view.AllSeries(b.workspace) {
 		name := s.Module + "/" + s.Target
 		g.inputs[name] = slices.Concat(g.inputs[name], s.Calls)
@@ -29,10 +31,20 @@ func (b *Board) Graph() *Graph {
 	for t := range b.view.Triggers(b.workspace) {
 		if t.Source.Kind == state.SourceFinished && !t.Source.Failed && !t.Removed {
 			g.inputs[t.Name()] = slices.Concat(g.inputs[t.Name()], t.Source.What)
+			g.followed[t.Name()] = t.Source.What
 		}
 	}
 	return g
 }
+
+// Workflows returns the workflows that call or follow others, sorted.
+func (g *Graph) Workflows() []string { return slices.Sorted(maps.Keys(g.inputs)) }
+
+// Inputs returns the workflows that a workflow calls or follows.
+func (g *Graph) Inputs(workflow string) []string { return g.inputs[workflow] }
+
+// Followed returns the workflows after whose successes a trigger starts a workflow.
+func (g *Graph) Followed(workflow string) []string { return g.followed[workflow] }
 
 // Uncached returns the tasks and workflows without a cache that a workflow calls.
 func (g *Graph) Uncached(workflow string) []string { return g.uncached[workflow] }

@@ -1,8 +1,11 @@
 package periods
 
 import (
+	"cmp"
+
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // CauseKind says what has outdated a period. The values are those of the API.
@@ -31,6 +34,11 @@ type Cause struct {
 // HasNewInputs reports whether more than the code has changed.
 func HasNewInputs(causes []Cause) bool { return len(causes) > 0 && causes[0].Kind != CauseCode }
 
+// IsTooOld reports whether the once= keys of a period's first run may have expired by a log time.
+func IsTooOld(v *state.View, p *state.Period, now int64) bool {
+	return now-cmp.Or(p.FirstStartedAt, p.StartedAt, p.EndedAt, p.Time) > once.OnceLifetime(v, p.Workspace)
+}
+
 // Judge decides whether the periods of a workspace are outdated. It is valid for one view of the state.
 type Judge struct {
 	view      *state.View
@@ -39,6 +47,8 @@ type Judge struct {
 	derived    map[state.PeriodRef]*state.Period
 	codeHashes map[uint64]string
 	followed   map[uint64]bool
+	// visiting has the wrappers that are being judged, which may have called each other.
+	visiting map[*state.Period]bool
 }
 
 // NewJudge returns a judge of the periods in v.
@@ -46,6 +56,7 @@ func NewJudge(v *state.View, workspace string) *Judge {
 	return &Judge{
 		view: v, workspace: workspace,
 		derived: map[state.PeriodRef]*state.Period{}, codeHashes: map[uint64]string{}, followed: map[uint64]bool{},
+		visiting: map[*state.Period]bool{},
 	}
 }
 
@@ -63,7 +74,7 @@ func (j *Judge) Causes(p *state.Period) (causes []Cause) {
 		return nil
 	}
 	target := p.Ref().Target
-	if !p.IsWrapper || j.isFollowed(p, target) {
+	if !j.IsWrapper(p) {
 		for _, use := range p.Uses {
 			if cause := j.causeOf(p, target, use); cause != nil {
 				causes = append(causes, *cause)
@@ -94,13 +105,32 @@ func (j *Judge) causeOf(p *state.Period, target uint64, use state.Use) *Cause {
 		return &Cause{Kind: CauseUpstream, Module: s.Module, Target: s.Target, At: s.ChangedAt}
 	}
 	used := j.Period(use.Period())
-	if !core.HasChangedFor(used, use, target, p.StartedAt) {
+	var at int64
+	switch {
+	case core.HasChangedFor(used, use, target, p.StartedAt):
+		at = used.Change.At
+	case used != nil && use.Kind == state.UseUpstream && p.EndedAt >= used.FailingSince && p.StartedAt < used.RecoveredAt:
+		at = used.RecoveredAt // p may have read what a failed run had left
+	default:
+		return j.causeBehindWrapper(used)
+	}
+	return &Cause{Kind: CauseUpstream, Module: used.Module, Target: used.Target, Key: used.PeriodKey, Run: used.Run, At: at}
+}
+
+// causeBehindWrapper returns what has changed in the workflow that a wrapper calls, or nil. The wrapper
+// has not run again for that, but its callers must. p may be nil, or no wrapper.
+func (j *Judge) causeBehindWrapper(p *state.Period) *Cause {
+	if p == nil || !j.IsWrapper(p) || j.visiting[p] {
 		return nil
 	}
-	return &Cause{
-		Kind: CauseUpstream, Module: used.Module, Target: used.Target, Key: used.PeriodKey,
-		Run: used.Run, At: used.Change.At,
+	j.visiting[p] = true
+	defer delete(j.visiting, p)
+	for _, use := range p.Uses {
+		if cause := j.causeOf(p, p.Ref().Target, use); cause != nil {
+			return cause
+		}
 	}
+	return nil
 }
 
 // restatedUpstreams returns the changes of upstream periods that belong to p, but that its run has not
@@ -129,11 +159,17 @@ func (j *Judge) codeHash(p *state.Period, target uint64) string {
 	return hash
 }
 
-func (j *Judge) isFollowed(p *state.Period, target uint64) bool {
+// IsWrapper reports whether a period has no work of its own, because it only passes on the result of
+// one call, and no trigger passes that result on.
+func (j *Judge) IsWrapper(p *state.Period) bool {
+	if !p.IsWrapper {
+		return false
+	}
+	target := p.Ref().Target
 	isFollowed, isKnown := j.followed[target]
 	if !isKnown {
 		isFollowed = IsFollowed(j.view, j.workspace, p.Module+"/"+p.Target)
 		j.followed[target] = isFollowed
 	}
-	return isFollowed
+	return !isFollowed
 }

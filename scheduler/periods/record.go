@@ -44,9 +44,12 @@ func BeginRun(d *core.Decision, run *state.Run) {
 		if p != nil && p.Content != 0 && !isRoutine(&d.View, run) {
 			causes = NewJudge(&d.View, run.Workspace).Causes(p)
 		}
+		if p != nil {
+			updated.Refresh = combinedRefresh(run.Refresh, p.Refresh)
+		}
 		marked.IsOutdated = HasNewInputs(causes)
 		isRepeated := p != nil && p.Run != "" && !key.IsZero() && (marked.Upstream != nil || isBackfill(&d.View, run))
-		marked.Restates = marked.Restates || len(causes) > 0 || isRepeated || run.Refresh != nil
+		marked.Restates = marked.Restates || len(causes) > 0 || isRepeated || updated.Refresh != nil
 		if p != nil && marked.Upstream == nil {
 			marked.Upstream = p.UpstreamUses()
 		}
@@ -195,11 +198,12 @@ func describe(v *state.View, run *state.Run, root *state.Execution, lineage *cor
 		Outcome:     last.Result.Type,
 		StartedAt:   run.CreatedAt,
 		EndedAt:     max(root.CompletedAt, last.CompletedAt),
-		CodeHash:    root.CodeHash,
+		CodeHash:    codeHashOf(v, run, root),
 		Signature:   step.Signature,
 		ScheduledAt: run.ScheduledAt,
 		Zone:        run.Zone,
-		Schedule:    cmp.Or(run.Schedule, run.OriginSchedule),
+		Tenant:      run.Tenant,
+		Schedule:    cmp.Or(run.Labels[state.BackfillLabel], run.Schedule, run.OriginSchedule),
 		Uses:        lineage.Uses,
 		Content:     lineage.Content,
 	}
@@ -207,6 +211,7 @@ func describe(v *state.View, run *state.Run, root *state.Execution, lineage *cor
 		p.IsWrapper = isWrapper(v, root)
 	} else {
 		p.Error = core.FailureReason(last.Result)
+		p.Refresh = run.Refresh
 	}
 	if _, version := core.ExecutedVersion(v, root); version != nil {
 		p.Version = version.Number
@@ -216,6 +221,21 @@ func describe(v *state.View, run *state.Run, root *state.Execution, lineage *cor
 		p.Call = call
 	}
 	return p
+}
+
+// mixedCode is the CodeHash of a period whose run has reused results of other code.
+const mixedCode = "mixed"
+
+func codeHashOf(v *state.View, run *state.Run, root *state.Execution) string {
+	if !run.Durable && !run.Memo {
+		return root.CodeHash
+	}
+	for earlier := range v.AttemptsBefore(root.ID()) {
+		if earlier.CodeHash != "" && root.CodeHash != "" && earlier.CodeHash != root.CodeHash {
+			return mixedCode
+		}
+	}
+	return root.CodeHash
 }
 
 func formatCommit(git *state.GitCommit) string {
@@ -235,11 +255,20 @@ func NeedsRun(v state.Value) bool {
 
 // isWrapper reports whether a workflow has made one call, of a workflow, and has returned its result.
 func isWrapper(v *state.View, root *state.Execution) bool {
-	if v.Run(root.Run).Steps != 2 {
-		return false
+	var call *state.Execution
+	for step := range v.Steps(root.Run) {
+		if step.Number == 1 {
+			continue
+		}
+		if call != nil && !isFailure(core.Outcome(v, call.ID())) { // a later attempt may repeat a failed call
+			return false
+		}
+		call = v.LatestAttempt(step.ID())
+		if call == nil || call.Type != state.TypeWorkflow {
+			return false
+		}
 	}
-	call := v.LatestAttempt(state.StepID{Run: root.Run, Number: 2})
-	if call == nil || call.Type != state.TypeWorkflow {
+	if call == nil {
 		return false
 	}
 	result := core.Outcome(v, call.ID())
@@ -249,18 +278,36 @@ func isWrapper(v *state.View, root *state.Execution) bool {
 	return core.ContentOf(result.Value) == core.ContentOf(core.Outcome(v, root.ID()).Value)
 }
 
+func isFailure(r *state.Result) bool { return r != nil && r.Type.Failed() }
+
 // follow carries over to p, the record of a run, what must outlast the previous record.
 func follow(v *state.View, run *state.Run, p, old *state.Period) {
 	p.Upstream = old.Upstream
 	p.Change = old.Change
+	if old.Run != p.Run || old.FirstStartedAt != 0 {
+		p.FirstStartedAt = cmp.Or(old.FirstStartedAt, old.StartedAt)
+	}
+	if s := v.Schedule(p.Workspace, p.Schedule); s == nil || s.Plan.Each != nil {
+		p.Schedule = cmp.Or(old.Schedule, p.Schedule)
+	}
 	if p.ScheduledAt == 0 {
 		p.ScheduledAt = old.ScheduledAt
 		p.Zone = old.Zone
 	}
+	p.FailingSince = old.FailingSince
+	p.RecoveredAt = old.RecoveredAt
 	if !p.Succeeded() {
 		p.Content = old.Content
 		p.Uses = usesAfterFailure(p.Uses, old.Uses)
+		p.Refresh = combinedRefresh(p.Refresh, old.Refresh)
+		if old.Succeeded() {
+			p.FailingSince = p.StartedAt
+			p.RecoveredAt = 0
+		}
 		return
+	}
+	if p.FailingSince != 0 && p.RecoveredAt == 0 {
+		p.RecoveredAt = p.EndedAt
 	}
 	if old.Content == 0 || old.Content == p.Content {
 		return
@@ -274,6 +321,18 @@ func follow(v *state.View, run *state.Run, p, old *state.Period) {
 	} else if old.Change != nil {
 		p.Change.OtherAt = old.Change.At
 	}
+}
+
+// combinedRefresh returns a refresh that includes a and b, which may be nil.
+func combinedRefresh(a, b *state.Refresh) *state.Refresh {
+	if a == nil || b == nil {
+		return cmp.Or(a, b)
+	}
+	combined := &state.Refresh{Since: max(a.Since, b.Since)}
+	if len(a.Tasks) > 0 && len(b.Tasks) > 0 {
+		combined.Tasks = withNames(a.Tasks, b.Tasks...)
+	}
+	return combined
 }
 
 // usesAfterFailure adds the earlier uses to those of a failed run. If that run has made a new call of a

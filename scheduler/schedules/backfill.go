@@ -14,9 +14,6 @@ const (
 	MaxBackfillValues = 1000
 	// backfillBatchSize is how many runs of a backfill one decision starts.
 	backfillBatchSize = 10
-	// BackfillLabel is the label that names the schedule for whose due time a backfill started a
-	// run. It outlives the backfill.
-	BackfillLabel = "backfill-of"
 )
 
 // checkBackfill validates a backfill.
@@ -24,10 +21,14 @@ func checkBackfill(p *state.Plan, now int64) error {
 	switch e := p.Each; {
 	case p.Cron != "" || p.Every != 0 || p.Calendar != "" || p.FreeDay != "":
 		return core.Refuse(core.CodeBadRequest, "a backfill takes values instead of times: omit cron, every and the calendar")
-	case len(e.Values) == 0 || len(e.Values) > MaxBackfillValues:
+	case len(e.Values) == 0 || (len(e.Values) > MaxBackfillValues && e.Periods == nil):
 		return core.Refuse(core.CodeBadRequest, "a backfill must have 1 to %d values, not %d", MaxBackfillValues, len(e.Values))
 	case e.AtMost < 1 || e.AtMost > maxTrackedRuns:
 		return core.Refuse(core.CodeBadRequest, "a backfill must allow 1 to %d concurrent runs, not %d", maxTrackedRuns, e.AtMost)
+	case e.Periods != nil:
+		if len(e.Periods) != len(e.Values) || len(e.Periods) > 2*MaxBackfillValues {
+			return core.Refuse(core.CodeBadRequest, "the backfill has too many periods, or lacks their labels")
+		}
 	case e.Schedule != "":
 		for n, value := range e.Values {
 			if at := BackfillTime(e, n); at <= 0 || at > now {
@@ -92,9 +93,11 @@ func (f *firing) advanceBackfill() error {
 		if !f.Startable() {
 			return nil
 		}
-		n := f.Started
-		if len(f.Waiting) > 0 {
-			n = int(f.Waiting[0])
+		n := f.NextValue()
+		f.changed = true
+		if items := f.Plan.Each.Periods; items != nil && items[n].When == state.RunTriggered {
+			f.expandTriggered(n)
+			continue
 		}
 		if err := f.startValue(n); err != nil {
 			return f.awaitRestore(err)
@@ -111,9 +114,12 @@ func (f *firing) advanceBackfill() error {
 // startValue starts or resumes a run for value n of a backfill.
 func (f *firing) startValue(n int) error {
 	each := f.Plan.Each
+	if each.Periods != nil {
+		return f.startPeriod(n)
+	}
 	r := f.newRun(BackfillTime(each, n))
 	if each.Schedule != "" {
-		r.Labels = r.Labels.With(state.Labels{BackfillLabel: each.Schedule})
+		r.Labels = r.Labels.With(state.Labels{state.BackfillLabel: each.Schedule})
 	} else {
 		r.Arguments = slices.Clone(r.Arguments)
 		r.Arguments[each.Index] = state.Value{Data: []byte(each.Values[n])}
@@ -122,9 +128,8 @@ func (f *firing) startValue(n int) error {
 	if err != nil {
 		return err
 	}
+	f.trackValue(n, run)
 	FillGap(f.Decision, f.Workspace, each.Schedule, r.At)
-	f.ValueRuns = append(f.ValueRuns, make([]string, max(0, n+1-len(f.ValueRuns)))...)
-	f.ValueRuns[n], f.RunIndexes, f.changed = run, append(f.RunIndexes, n), true
 	// A backfill in which the same value has failed follows this run, so that a retry does not repeat it.
 	for _, other := range otherBackfills(f.Decision, &f.Schedule) {
 		m := slices.Index(other.Plan.Each.Values, each.Values[n])
@@ -133,6 +138,13 @@ func (f *firing) startValue(n int) error {
 		}
 	}
 	return nil
+}
+
+// trackValue makes the latest of the backfill's Runs that of value n.
+func (f *firing) trackValue(n int, run string) {
+	f.ValueRuns = append(f.ValueRuns, make([]string, max(0, n+1-len(f.ValueRuns)))...)
+	f.ValueRuns[n] = run
+	f.RunIndexes = append(f.RunIndexes, n)
 }
 
 // otherBackfills returns the other backfills that make the same calls as s for the same values.
@@ -147,7 +159,7 @@ func otherBackfills(d *core.Decision, s *state.Schedule) (others []*state.Schedu
 
 // MakeSameCalls reports whether a is a backfill that differs from the backfill b only in its values.
 func MakeSameCalls(a, b *state.Plan) bool {
-	if a.Each == nil || a.Each.Schedule != b.Each.Schedule {
+	if a.Each == nil || a.Each.Schedule != b.Each.Schedule || a.Each.Periods != nil || b.Each.Periods != nil {
 		return false
 	}
 	if a.Each.Schedule != "" {
@@ -221,6 +233,7 @@ func (f *firing) retryFailed() error {
 			}
 		}
 	}
+	slices.Sort(f.Failed) // so that stages keep their order
 	for _, n := range f.Failed {
 		f.Waiting = append(f.Waiting, int64(n))
 	}

@@ -41,9 +41,15 @@ func (f *firing) resumeOrStart(n int, r *core.SubmitRun) (string, error) {
 	}
 	started, err := f.run(r)
 	if err == nil && obstacle != "" {
-		f.Warn(f.LatestAttempt(state.StepID{Run: started, Number: 1}), "This run starts from scratch, and may repeat calls of the failed run "+earlier+", which cannot be resumed: "+obstacle+".")
+		f.warnNotResumed(started, earlier, obstacle)
 	}
 	return started, err
+}
+
+func (f *firing) warnNotResumed(started, earlier, obstacle string) {
+	f.Warn(f.LatestAttempt(state.StepID{Run: started, Number: 1}),
+		"This run starts from scratch, and may repeat calls of the failed run "+earlier+
+			", which cannot be resumed: "+obstacle+".")
 }
 
 // canStandFor reports whether an earlier run does what r asks for.

@@ -122,6 +122,8 @@ type firing struct {
 	state.Schedule
 	batch   *core.Batch // nil in a request
 	changed bool
+	// unfinishedRuns caches periods.UnfinishedRuns, by the hash of the target.
+	unfinishedRuns map[uint64]map[state.PeriodKey]*state.Run
 }
 
 // newFiring begins a decision about a schedule, with a copy of everything that it may change.

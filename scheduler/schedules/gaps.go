@@ -89,7 +89,7 @@ func (f *firing) addEarlierGaps(reader *state.Run) {
 		}
 	}
 	for run := range f.RunsByTarget(f.Workspace, f.Plan.Module, f.Plan.Target, 0, "") {
-		if f.HadName(run.Labels[BackfillLabel], run.ScheduledAt) {
+		if f.HadName(run.Labels[state.BackfillLabel], run.ScheduledAt) {
 			f.fillGap(run.ScheduledAt)
 		}
 	}

@@ -30,7 +30,7 @@ func ScheduleOf(v *state.View, run *state.Run) *state.Schedule {
 	if name == "" || run.ScheduledAt == 0 {
 		return nil
 	}
-	s := Find(v, run.Workspace, cmp.Or(run.Labels[BackfillLabel], name), run.ScheduledAt)
+	s := Find(v, run.Workspace, cmp.Or(run.Labels[state.BackfillLabel], name), run.ScheduledAt)
 	if s != nil && s.Plan.Each != nil {
 		s = Find(v, run.Workspace, s.Plan.Each.Schedule, run.ScheduledAt)
 	}

@@ -51,7 +51,7 @@ func (r *PutSchedule) Decide(d *core.Decision) (core.Response, error) {
 			s.ValueRuns = r.FailedRuns
 		}
 		switch {
-		case r.Create && old != nil:
+		case r.Create && old != nil && !isFinishedPeriodBackfill(old):
 			return "", scheduleNameTaken(old, &r.Plan)
 		case r.Create:
 			if err := CheckScheduleName(r.Name); err != nil {

@@ -100,7 +100,7 @@ func followSuccess(d *core.Decision, t *state.Trigger, e *state.Execution) {
 	j.adoptSuccesses(d)
 	run := describeRun(&d.View, e)
 	p, isComplete := j.add(d, run)
-	if isComplete && !run.isBackfilled {
+	if isComplete && run.backfill.PendingPeriod(p.Ref()) == nil {
 		j.fire(d, p, run)
 	}
 }
@@ -117,14 +117,12 @@ func (j *join) fire(d *core.Decision, p *state.Period, run *upstreamRun) {
 }
 
 // PeriodRun returns the run that the trigger of a period's workflow would start for it now, as the
-// arguments of SubmitRun.StartPeriod. It refuses with core.CodePacked if it needs an archived run.
+// arguments of SubmitRun.StartPeriod. The request is nil if no trigger starts the period, or if it waits for an
+// upstream workflow. It refuses with core.CodePacked if it needs an archived run.
 func PeriodRun(d *core.Decision, p *state.Period) (_ *core.SubmitRun, _ *state.RunPeriod, zone string, _ error) {
 	t := d.Trigger(p.Workspace, p.Module+"/"+p.Target)
-	if !followsSuccesses(t) {
-		return nil, nil, "", core.Refuse(core.CodeNotFound, "%s/%s has no finished() trigger", p.Module, p.Target)
-	}
-	if awaited := Awaited(&d.View, p); len(awaited) > 0 {
-		return nil, nil, "", core.Refuse(core.CodeNotFound, "%s has not succeeded for this period", awaited[0])
+	if !followsSuccesses(t) || len(Awaited(&d.View, p)) > 0 {
+		return nil, nil, "", nil
 	}
 	current := *p
 	current.Upstream = watchedSuccesses(t, p)
@@ -228,8 +226,8 @@ type upstreamRun struct {
 	createdAt int64
 	// hasChanged reports that its period may have had other content before, or none.
 	hasChanged bool
-	// isBackfilled reports that a backfill starts the downstream runs itself.
-	isBackfilled bool
+	// backfill has started the run, and starts the downstream periods in its plan itself. It may be nil.
+	backfill *state.Schedule
 }
 
 // describeRun describes the run whose workflow has succeeded with an execution.
@@ -251,7 +249,7 @@ func describeRun(v *state.View, e *state.Execution) *upstreamRun {
 		Schedule:    cmp.Or(first.Schedule, first.OriginSchedule),
 	}
 	if first.Period != nil && first.Period.Backfill != "" {
-		run.isBackfilled = v.Schedule(e.Workspace, first.Period.Backfill) != nil
+		run.backfill = v.Schedule(e.Workspace, first.Period.Backfill)
 	}
 	record := v.Period(e.Workspace, run.Period)
 	if record == nil || record.Run != first.ID || first.Period == nil {

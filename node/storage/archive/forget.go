@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/periods"
 )
 
 const (
@@ -47,13 +48,19 @@ func (p *Archiver) forgetDeletedRuns(ctx context.Context) error {
 	return nil
 }
 
-// expireUnused deletes the invalid tokens and archived workspaces that no retained run can show.
+// expireUnused deletes the invalid tokens and archived workspaces that no retained run can show, and the
+// records of periods that do not outlive their runs.
 func (p *Archiver) expireUnused(ctx context.Context) error {
 	v, now := p.State.View(), p.LogTime()
 	if p.searchedAt <= now && now < p.searchedAt+unusedInterval {
 		return nil
 	}
 	p.searchedAt = now
+	for _, request := range periods.FindExpired(v) {
+		if err := p.request(ctx, request); err != nil {
+			return err
+		}
+	}
 	keep := int64(DefaultKeepAge)
 	for s := range v.SettingsWithPrefix(state.SettingKeepAge) {
 		keep = max(keep, s.Value)

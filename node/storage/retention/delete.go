@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/periods"
 )
 
 // deleteAttempts is how often Delete tries runs that have only just finished, or that have moved to
@@ -51,7 +52,24 @@ func (m *Manager) Delete(ctx context.Context, req *apitype.DeleteRunsRequest) (d
 	if req.DryRun {
 		return doc, nil
 	}
-	return doc, m.eraseOnceKeys(ctx, req, doc)
+	if err := m.eraseOnceKeys(ctx, req, doc); err != nil {
+		return doc, err
+	}
+	return doc, m.erasePeriods(ctx, req.WorkspaceID, doc.Deleted)
+}
+
+// erasePeriods erases what the deleted runs have recorded about their periods.
+func (m *Manager) erasePeriods(ctx context.Context, workspace string, runs []string) error {
+	for _, request := range periods.FindErased(m.State.View(), workspace, runs) {
+		reply, err := m.Do(ctx, request)
+		if err != nil {
+			return err
+		}
+		if reply.Err != nil {
+			return reply.Err
+		}
+	}
+	return nil
 }
 
 // eraseOnceKeys erases the results in the keys that the deleted runs have claimed, even if

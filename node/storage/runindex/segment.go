@@ -11,7 +11,6 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler/core"
-	"github.com/coflux-mesh/coflux/scheduler/schedules"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
@@ -198,7 +197,7 @@ func kindOf(run *archive.Run, phase Phase) Kind {
 		k.Queue = run.Labels[core.QueueLabel]
 	}
 	if run.Schedule != "" {
-		k.backfills = run.Labels[schedules.BackfillLabel]
+		k.backfills = run.Labels[state.BackfillLabel]
 	}
 	// Child runs inherit labels, and a run without arguments is not specific to its event.
 	if run.Parent == "" && run.Schedule == "" && run.Arguments != "" {

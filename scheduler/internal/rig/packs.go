@@ -43,4 +43,4 @@ func (r *Rig) PackOf(run string) string {
 }
 
 // EncodedRows is a cmp option for comparing encoded rows.
-var EncodedRows = cmpopts.IgnoreUnexported(state.Effect{}, core.RaiseSchema{})
+var EncodedRows = cmpopts.IgnoreUnexported(state.Effect{}, state.Period{}, core.RaiseSchema{})
