@@ -298,6 +298,9 @@ var Sections = []section{
 		call("/api/backfill_schedule", base.PermSubmit, automation.BackfillSchedule,
 			"run a schedule for its due times in a past range").
 			withNotes("It creates a backfill with the schedule's current arguments, timing and calendar. Times whose run is queued or in progress are left out. The range can have up to 1000 due times."),
+		call("/api/backfill_periods", base.PermSubmit, workflows.BackfillPeriods,
+			"run named periods of a workflow, or all that are outdated, failed or missing").
+			withNotes("It creates a backfill that runs upstream workflows first, and then the periods whose inputs have changed."),
 		getQuery("/api/schedule_runs", base.PermRead, automation.ScheduleRuns,
 			"the runs of a schedule and its missing times, or the values of a backfill"),
 		getQuery("/api/schedule_times", base.PermRead, automation.ScheduleTimes,

@@ -65,6 +65,8 @@ type Each struct {
 	Done     int               `json:"done"`              // number of values whose run succeeded
 	Failed   []json.RawMessage `json:"failed"`            // values whose run failed
 	Refresh  *Refresh          `json:"refresh,omitempty"` // set if its runs replace cached results
+	// Periods is set if the values name periods of several workflows. Done includes those that needed no run.
+	Periods bool `json:"periods,omitempty"`
 }
 
 // StrandedRun is a run that no node can execute.
@@ -211,7 +213,8 @@ type ScheduleEntry struct {
 	LastTime string `json:"lastTime,omitempty"`
 	RunID    string `json:"runId,omitempty"`
 	// Status is the status of the run, as in the list of runs. Otherwise it is pending if a run will
-	// start, missing if there is none, or unknown if the history does not cover the time.
+	// start, missing if there is none, unknown if the history does not cover the time, or skipped if
+	// a period of a backfill has needed no run.
 	Status   string `json:"status"`
 	Detail   string `json:"detail,omitempty"`   // the run's error, its warnings if it has succeeded in a backfill, or why there is no run
 	Manual   bool   `json:"manual,omitempty"`   // a user started the run through the schedule

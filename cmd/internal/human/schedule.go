@@ -12,6 +12,9 @@ func FormatSchedule(s client.Schedule) string {
 	if s.Each != nil && s.Each.Schedule != "" {
 		return fmt.Sprintf("%s of %s", Count(s.Each.Total, "past time"), s.Each.Schedule)
 	}
+	if s.Each != nil && s.Each.Periods {
+		return Count(s.Each.Total, "period")
+	}
 	if s.Each != nil {
 		return fmt.Sprintf("each %s, %d values", s.Each.Argument, s.Each.Total)
 	}

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,10 +20,6 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
-
-// overlappingBackfillRuns is the default number of concurrent runs in a backfill of a schedule that
-// allows overlap. The runs of other schedules may depend on running alone.
-const overlappingBackfillRuns = 4
 
 // BackfillSchedule creates a backfill whose values are past due times of a schedule.
 func BackfillSchedule(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.BackfillScheduleRequest) (*apitype.ScheduleBackfill, error) {
@@ -69,7 +64,7 @@ func BackfillSchedule(s *base.Service, w http.ResponseWriter, r *http.Request, r
 	if err != nil {
 		return nil, err
 	}
-	times, doc := h.selectTimes(times, req.SkipSucceeded, &q.Plan)
+	times, doc := h.selectTimes(v, times, req.SkipSucceeded, &q.Plan)
 	if q.Plan.Refresh != nil && doc.InProgress > 0 {
 		return nil, &apitype.Error{Code: core.CodeBadRequest,
 			Message: "cannot refresh this range: it has " + countTimes(doc.InProgress) + " with a run that is queued or in progress, and may use the old results",
@@ -86,9 +81,6 @@ func BackfillSchedule(s *base.Service, w http.ResponseWriter, r *http.Request, r
 	return doc, s.ChangeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-// nonNameCharacters matches what the name of a schedule in code can contain, but a backfill's cannot.
-var nonNameCharacters = regexp.MustCompile(`[^A-Za-z0-9_.-]`)
-
 // newScheduleBackfill returns the request that creates a backfill of a schedule, without its values.
 func newScheduleBackfill(row *state.Schedule, req *apitype.BackfillScheduleRequest, from, to int64) *schedules.PutSchedule {
 	p := row.Plan
@@ -96,7 +88,7 @@ func newScheduleBackfill(row *state.Schedule, req *apitype.BackfillScheduleReque
 	if req.AtMost != nil {
 		each.AtMost = *req.AtMost
 	} else if p.Overlap == state.OverlapAllow {
-		each.AtMost = overlappingBackfillRuns
+		each.AtMost = workflows.DefaultBackfillRuns
 	}
 	refresh := workflows.ParseRefresh(req.Refresh)
 	// After a change of the schedule, the same request is a new backfill.
@@ -107,7 +99,7 @@ func newScheduleBackfill(row *state.Schedule, req *apitype.BackfillScheduleReque
 	}
 	digest := sha256.Sum256(identity)
 	each.Fingerprint = fmt.Sprintf("%x", digest[:8])
-	stem := nonNameCharacters.ReplaceAllString(row.Name[strings.LastIndex(row.Name, "/")+1:], "_")
+	stem := workflows.NameStem(row.Name)
 	name := cmp.Or(req.Backfill, fmt.Sprintf("%.60s-%.10s-%.6s", stem, formatInZone(from, p.Zone), each.Fingerprint))
 	return &schedules.PutSchedule{RequestID: req.RequestID, Workspace: row.Workspace, Name: name, Create: true, Plan: state.Plan{
 		Module: p.Module, Target: p.Target, Arguments: p.Arguments, ByName: p.ByName, Parameters: p.Parameters, Signature: p.Signature, Requires: p.Requires, Zone: p.Zone,
@@ -166,11 +158,13 @@ func startOfDay(date time.Time, loc *time.Location) int64 {
 }
 
 // selectTimes returns the due times for which a backfill starts runs, and a report on the selection.
-func (h *scheduleHistory) selectTimes(times []int64, skipSucceeded bool, plan *state.Plan) (selected []int64, doc *apitype.ScheduleBackfill) {
+func (h *scheduleHistory) selectTimes(
+	v *state.View, times []int64, skipSucceeded bool, plan *state.Plan,
+) (selected []int64, doc *apitype.ScheduleBackfill) {
 	doc = &apitype.ScheduleBackfill{}
 	missing, skipped := 0, 0
 	for _, at := range times {
-		entries := h.entries(at)
+		entries := h.entriesOrRecord(v, at)
 		has := func(statuses ...string) bool {
 			return slices.ContainsFunc(entries, func(e apitype.ScheduleEntry) bool { return slices.Contains(statuses, e.Status) })
 		}
@@ -219,6 +213,25 @@ func (h *scheduleHistory) selectTimes(times []int64, skipSucceeded bool, plan *s
 	}
 	doc.Warning = strings.Join(warnings, " ")
 	return selected, doc
+}
+
+// entriesOrRecord is like entries, but knows the outcome of a time whose runs retention has removed.
+func (h *scheduleHistory) entriesOrRecord(v *state.View, at int64) []apitype.ScheduleEntry {
+	entries := h.entries(at)
+	if entries[0].Status != statusUnknown && entries[0].Status != statusMissing {
+		return entries
+	}
+	ref := state.PeriodRef{
+		Target: state.TargetHash(h.row.Plan.Module, h.row.Plan.Target),
+		ID:     schedules.PeriodKey(v, h.row, at).ID(),
+	}
+	switch p := v.Period(h.row.Workspace, ref); {
+	case p == nil:
+		return entries
+	case p.Succeeded():
+		return []apitype.ScheduleEntry{{Status: runs.StatusCompleted}}
+	}
+	return []apitype.ScheduleEntry{{Status: runs.StatusFailed}}
 }
 
 // failedRun returns the latest run for a time if it has ended without success, or "".

@@ -22,6 +22,9 @@ import (
 // Statuses of a due time or a backfill value that has no run.
 const statusPending, statusMissing, statusUnknown = "pending", "missing", "unknown"
 
+// statusSkipped is the status of a period that a backfill has found current, or still waiting.
+const statusSkipped = "skipped"
+
 // maxScannedTimes is the maximum number of due times that one page covers.
 const maxScannedTimes = 30_000
 
@@ -122,7 +125,7 @@ type scheduleHistory struct {
 func loadScheduleHistory(ctx context.Context, s *base.Service, v *state.View, row *state.Schedule, from, to int64) (*scheduleHistory, error) {
 	h := &scheduleHistory{row: row, runs: map[int64][]apitype.ScheduleEntry{}, pending: pendingTimes(v, row)}
 	belongs := func(schedule string, labels state.Labels, at int64) bool {
-		return row.HadName(schedule, at) || schedule != "" && row.HadName(labels[schedules.BackfillLabel], at)
+		return row.HadName(schedule, at) || schedule != "" && row.HadName(labels[state.BackfillLabel], at)
 	}
 	type scheduledRun struct {
 		apitype.RunSummary
@@ -291,6 +294,14 @@ func backfillEntries(ctx context.Context, s *base.Service, v *state.View, row *s
 			entry.RunID = row.Runs[i]
 		} else if slices.Contains(row.Failed, n) {
 			entry.Status = runs.StatusFailed
+			if each.Periods != nil && each.Periods[n].Problem != "" {
+				entry.RunID = ""
+				entry.Detail = each.Periods[n].Problem
+			}
+		} else if each.Periods != nil && entry.RunID == "" {
+			entry.Status = statusSkipped
+			entry.Detail = "it needed no run of its own"
+			continue
 		} else {
 			// Reading an archived run is slow, and the runs of a backfill usually have equal warnings.
 			withRun := v
@@ -315,7 +326,12 @@ func backfillEntries(ctx context.Context, s *base.Service, v *state.View, row *s
 	if len(archivedFailures) == 0 {
 		return entries, nil
 	}
-	for run, err := range s.Archive.Each(ctx, v, archive.Query{Workspace: row.Workspace, Module: row.Plan.Module, Target: row.Plan.Target, Since: row.CreatedAt}) {
+	q := archive.Query{Workspace: row.Workspace, Since: row.CreatedAt}
+	if each.Periods == nil {
+		q.Module = row.Plan.Module
+		q.Target = row.Plan.Target
+	}
+	for run, err := range s.Archive.Each(ctx, v, q) {
 		if err != nil {
 			return nil, err
 		}

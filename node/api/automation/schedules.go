@@ -30,6 +30,7 @@ func newBackfillDoc(s *state.Schedule) *apitype.Each {
 	for _, n := range s.Failed {
 		doc.Failed = append(doc.Failed, backfillValue(s, n))
 	}
+	doc.Periods = e.Periods != nil
 	doc.Done = s.Started - len(s.Waiting) - len(s.Runs) - len(s.Failed)
 	return doc
 }

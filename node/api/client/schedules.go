@@ -11,6 +11,11 @@ import (
 type (
 	BackfillScheduleRequest = apitype.BackfillScheduleRequest
 	ScheduleBackfill        = apitype.ScheduleBackfill
+	BackfillPeriodsRequest  = apitype.BackfillPeriodsRequest
+	BackfillPlan            = apitype.BackfillPlan
+	BackfillWorkflow        = apitype.BackfillWorkflow
+	PlannedPeriod           = apitype.PlannedPeriod
+	LeftOutPeriods          = apitype.LeftOutPeriods
 	ScheduleEntry           = apitype.ScheduleEntry
 	ScheduleRuns            = apitype.ScheduleRuns
 	ScheduleRunsQuery       = apitype.ScheduleRunsQuery
@@ -99,6 +104,13 @@ func (c *Client) ScheduleTimes(ctx context.Context, workspace, name string, coun
 // what it would start.
 func (c *Client) BackfillSchedule(ctx context.Context, r BackfillScheduleRequest) (out ScheduleBackfill, err error) {
 	err = c.change(ctx, "/api/backfill_schedule", r, &out)
+	return out, err
+}
+
+// BackfillPeriods runs named periods of a workflow, or those that are outdated, failed or missing. With
+// DryRun, it only returns the plan.
+func (c *Client) BackfillPeriods(ctx context.Context, r BackfillPeriodsRequest) (out BackfillPlan, err error) {
+	err = c.change(ctx, "/api/backfill_periods", r, &out)
 	return out, err
 }
 

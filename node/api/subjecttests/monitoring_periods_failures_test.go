@@ -47,13 +47,13 @@ func TestOnlyTheSamePeriodResolvesAFailure(t *testing.T) {
 			r.schedule = &state.Schedule{Name: "s"}
 			if isFix {
 				r.schedule.Name = "fix"
-				r.Labels = state.Labels{schedules.BackfillLabel: "s"}
+				r.Labels = state.Labels{state.BackfillLabel: "s"}
 			}
 		},
 		"backfills of a schedule": func(r *startPeriod, day int, _ bool) {
 			r.At = int64(day) * core.DayMillis
 			r.schedule = &state.Schedule{Name: "fix"}
-			r.Labels = state.Labels{schedules.BackfillLabel: "s"}
+			r.Labels = state.Labels{state.BackfillLabel: "s"}
 		},
 		"date and its string": func(r *startPeriod, day int, isFix bool) { r.Arguments = date(day, isFix) },
 		"trigger with arguments": func(r *startPeriod, day int, _ bool) {

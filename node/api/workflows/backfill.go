@@ -3,7 +3,9 @@ package workflows
 import (
 	"bytes"
 	"context"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/base"
@@ -13,6 +15,14 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
+
+// nonNameCharacters matches what the name of a schedule in code can contain, but a backfill's cannot.
+var nonNameCharacters = regexp.MustCompile(`[^A-Za-z0-9_.-]`)
+
+// NameStem returns the start of the name for a backfill of a schedule or workflow.
+func NameStem(name string) string {
+	return nonNameCharacters.ReplaceAllString(name[strings.LastIndex(name, "/")+1:], "_")
+}
 
 // BindBackfill parses the values of a backfill and checks that the workflow accepts each of them.
 // The first value is left in the submission's arguments.

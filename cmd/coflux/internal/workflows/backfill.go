@@ -21,12 +21,23 @@ import (
 )
 
 const BackfillHelp = `
-The mesh starts the runs, so the backfill continues after this command exits. The command shows the
-progress; repeat it to resume watching. If all runs have finished and some failed, it reruns the
-failed runs. A durable run resumes, as with 'coflux runs rerun'. The command leaves out the values that
-have succeeded or are unfinished in another backfill with the same arguments. --yes runs them again.
+Choose the runs in one of three ways:
 
   coflux backfill shop.flows/day --each day=2026-01-01..2026-01-31 --at-most 4
+  coflux backfill shop.flows/nightly --from 2026-03-01 --to 2026-03-07
+  coflux backfill shop.flows/day --outdated
+
+--each runs the workflow once for each value of an argument. --from and --to run it for the past times of
+its schedule. Both leave out what has succeeded in another backfill, or for that time; --yes runs it again.
+
+--outdated runs the periods that 'coflux workflows inspect' lists as outdated, failed or missing, in this
+workflow and in those upstream and downstream of it. Upstream workflows go first. The command shows its
+plan, with the steps that would repeat, and asks. If only the code has changed, it needs --from or --to.
+
+The mesh starts the runs, so the backfill continues after this command exits. The command shows the
+progress; repeat it to resume watching. If all runs have finished and some failed, it reruns the
+failed runs. A durable run resumes, as with 'coflux runs rerun'.
+
   coflux backfill shop.flows/report 2026 --each region=eu,us,asia
   coflux backfill shop.flows/refund --each order=@orders.txt
 
@@ -37,36 +48,52 @@ contains a separator.
 
 A range can span days, with or without hyphens (20260101..20260131), months (2026-01..2026-12) or
 integers, which keep their leading zeros (007..012). 'coflux schedules' also lists, pauses, resumes
-and deletes backfills. To run a schedule for its past times, use 'coflux schedules backfill'.
+and deletes backfills.
 `
 
-// BackfillOptions implements 'coflux backfill', which runs a workflow once for each of many values.
+// BackfillOptions implements 'coflux backfill'.
 type BackfillOptions struct {
-	each          []string
-	name          string
-	maxConcurrent int
-	named         []string
-	labels        []string
-	noWait, yes   bool
-	priority      int
-	refresh       RefreshFlags
-	flags         *pflag.FlagSet
+	backfillFlags
+	each, named []string
+	outdated    bool
 }
 
 func (o *BackfillOptions) AddFlags(f *pflag.FlagSet) {
-	o.flags = f
 	f.StringArrayVar(&o.each, "each", nil, "run once for each value of an argument, `NAME=VALUES`: a range, FIRST..LAST, a comma-separated list, @FILE, or - for stdin")
-	f.IntVar(&o.maxConcurrent, "at-most", 4, "allow at most `N` concurrent runs, up to 100")
-	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
-	f.StringVar(&o.name, "name", "", "name the backfill `NAME`; by default, the name is derived from the workflow and its arguments")
 	f.StringArrayVarP(&o.named, "arg", "a", nil, "pass another argument by name, as `NAME=VALUE` (repeatable)")
-	o.refresh.AddFlags(f)
-	cli.AddLabelFlag(f, &o.labels, "each run")
-	f.BoolVar(&o.noWait, "no-wait", false, "return immediately")
-	f.BoolVarP(&o.yes, "yes", "y", false, "also run the values that have succeeded in another backfill")
+	f.BoolVar(&o.outdated, "outdated", false, "run what is outdated, failed or missing, also in upstream and downstream workflows")
+	o.addFlags(f)
 }
 
 func (o *BackfillOptions) Run(ctx context.Context, a *cli.App, args []string) error {
+	hasRange := o.from != "" || o.to != ""
+	switch {
+	case !o.outdated && !hasRange:
+		return o.runEach(ctx, a, args)
+	case len(o.each) > 0:
+		return errors.New("--each names the values to run: omit --outdated, --from and --to")
+	case len(args) > 1 || len(o.named) > 0:
+		return errors.New("the runs keep the arguments of their schedule or period: pass arguments only with --each")
+	}
+	module, target, err := a.ResolveWorkflow(ctx, args[0])
+	if err != nil {
+		return err
+	}
+	if o.outdated {
+		return o.runOutdated(ctx, a, module, target)
+	}
+	schedule, err := scheduleOf(ctx, a, module, target)
+	if err != nil {
+		return err
+	}
+	return o.runTimes(ctx, a, schedule)
+}
+
+// runEach runs a workflow once for each value of an argument.
+func (o *BackfillOptions) runEach(ctx context.Context, a *cli.App, args []string) error {
+	if len(o.each) == 0 {
+		return errors.New("choose the runs with --each NAME=VALUES, with --from and --to, or with --outdated")
+	}
 	if len(o.each) > 1 {
 		return errors.New("--each can be used only once: list all values in it, as in --each region=eu,us, and pass other arguments with --arg")
 	}
@@ -122,7 +149,10 @@ func (o *BackfillOptions) Run(ctx context.Context, a *cli.App, args []string) er
 		return err
 	}
 	r.WorkspaceID, r.Name = workspace, o.name
-	each := map[string]any{"argument": argument, "values": encoded, "atMost": o.maxConcurrent}
+	each := map[string]any{"argument": argument, "values": encoded, "atMost": defaultConcurrency}
+	if o.flags.Changed("at-most") {
+		each["atMost"] = o.maxConcurrent
+	}
 	identity := []any{r.Module, r.Arguments, r.Named, given.identity}
 	if refresh != nil {
 		each["refresh"], identity = refresh, append(identity, slices.Sorted(slices.Values(refresh.Tasks)))
@@ -143,6 +173,11 @@ func (o *BackfillOptions) Run(ctx context.Context, a *cli.App, args []string) er
 	if err != nil {
 		return err
 	}
+	if o.dryRun {
+		a.Logf("The backfill has %s, of which other backfills have run %d.",
+			human.Count(len(encoded), "value"), repeats.count(encoded))
+		return nil
+	}
 	if repeats.own != nil {
 		each["values"] = repeats.existingValues(encoded, o.name == "")
 	} else if !o.yes {
@@ -150,11 +185,20 @@ func (o *BackfillOptions) Run(ctx context.Context, a *cli.App, args []string) er
 			return err
 		}
 	}
-	if err := startBackfill(ctx, a, c, r); err != nil || o.noWait {
+	err = startBackfill(ctx, a, c, r)
+	if errors.Is(err, errSucceeded) && refresh != nil {
+		each["values"] = encoded
+		if err = o.deleteForRefresh(ctx, a, c, r); err == nil {
+			err = startBackfill(ctx, a, c, r)
+		}
+	}
+	if err != nil || o.noWait {
 		return WithArgumentHint(err, append(o.named, argument+"="), parameters)
 	}
 	return WatchBackfill(ctx, a, c, r)
 }
+
+var errSucceeded = errors.New("has already succeeded")
 
 // startBackfill creates the backfill. If it already exists and has finished, its failed runs are
 // rerun.
@@ -180,7 +224,8 @@ func ContinueBackfill(ctx context.Context, a *cli.App, c *client.Client, r clien
 		return err
 	}
 	if len(progress.Failed) == 0 {
-		return clierr.WithHint(fmt.Errorf("backfill %s has already succeeded", r.Name), "to rerun it, delete it first: coflux schedules delete "+r.Name)
+		return clierr.WithHint(fmt.Errorf("backfill %s %w", r.Name, errSucceeded),
+			"--outdated runs what has changed since. To rerun all of it, delete it first: coflux schedules delete "+r.Name)
 	}
 	if _, err = c.RunSchedule(ctx, r.WorkspaceID, r.Name); err == nil {
 		a.Logf("Rerunning %s.", human.Count(len(progress.Failed), "failed run"))

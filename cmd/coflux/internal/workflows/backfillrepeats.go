@@ -56,6 +56,16 @@ func findRepeats(
 	return found, nil
 }
 
+// count returns how many of the values other backfills have run, or will run.
+func (r *repeats) count(values []json.RawMessage) (n int) {
+	for _, value := range values {
+		if r.backfills[canonicalJSON(value)] != "" {
+			n++
+		}
+	}
+	return n
+}
+
 // coveredStatuses are those of a value that a backfill has run with success, or has yet to finish.
 var coveredStatuses = []string{"completed", "pending", "queued", "running", "waiting"}
 

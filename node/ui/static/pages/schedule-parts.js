@@ -30,6 +30,7 @@ export function Timing({ schedule: s }) {
   if (s.each?.schedule) {
     return html`Backfill of <a href=${scheduleURL(s.each.schedule)}>${s.each.schedule}</a>`;
   }
+  if (s.each?.periods) return html`Backfill of periods`;
   if (s.each) return html`Backfill of each ${s.each.argument}`;
   return html`
     ${describeTiming(s)}

@@ -143,7 +143,7 @@ export function SchedulePage({ workspace, name }) {
         }
       </div>
       ${runs.value && entries.length === 0 && html`<p class="muted">${only ? "No value has failed." : "No runs yet."}</p>`}
-      <${Table} headings=${[s.each?.argument || `Time (${s.timezone})`, "Outcome", "Run"]} rows=${entries.map(row)} />
+      <${Table} headings=${[valueHeading(s), "Outcome", "Run"]} rows=${entries.map(row)} />
       <p class="buttons">
         ${before && html`<a href=${scheduleURL(name)}>Latest</a>`}
         ${runs.value?.cursor && html`<a href=${href("schedules", [], { name, before: runs.value.cursor })}>Older</a>`}
@@ -167,4 +167,10 @@ function LaterTimes({ workspace, name, zone }) {
   const path = withQuery("/api/schedule_times", { workspaceId: workspace, name, count: 5 });
   const times = useLive(path, 3000).value?.times ?? [];
   return times.slice(1).map((at) => html`<p key=${at}>${dueTime(Date.parse(at), zone)}</p>`);
+}
+
+/** @param {API["Schedule"]} s */
+function valueHeading(s) {
+  if (s.each?.periods) return "Period";
+  return s.each?.argument || `Time (${s.timezone})`;
 }

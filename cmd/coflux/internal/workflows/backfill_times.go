@@ -1,13 +1,16 @@
-package automation
+package workflows
 
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
-	"github.com/coflux-mesh/coflux/cmd/coflux/internal/workflows"
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
@@ -23,50 +26,60 @@ pass --yes. With --refresh, or if all times have succeeded, it asks before it ru
   coflux schedules backfill nightly --from 2026-03-01 --to 2026-03-07 --refresh
   coflux schedules backfill shop.flows/report --from 2026-01-01 --to 2026-03-31
 
-As with 'coflux backfill', the backfill continues after this command exits. Repeat the command to
-resume watching, or to rerun the failed runs once all have finished.
+This is 'coflux backfill --from --to' for a schedule that you name. The backfill continues after the
+command exits. Repeat it to resume watching, or to rerun the failed runs once all have finished.
 `
 
 // ScheduleBackfillOptions implements 'coflux schedules backfill'.
-type ScheduleBackfillOptions struct {
-	request                 client.BackfillScheduleRequest
-	maxConcurrent, priority int
-	labels                  []string
-	dryRun, noWait, yes     bool
-	refresh                 workflows.RefreshFlags
-	flags                   *pflag.FlagSet
-}
+type ScheduleBackfillOptions struct{ backfillFlags }
 
 func (o *ScheduleBackfillOptions) AddFlags(f *pflag.FlagSet) {
-	o.flags = f
-	f.StringVar(&o.request.From, "from", "", "start the range at this `DATE`, such as 2026-03-01 or '2026-03-01 18:30'")
-	f.StringVar(&o.request.To, "to", "", "end the range with this `DATE`; today's date means until now")
-	f.BoolVar(
-		&o.request.SkipSucceeded,
-		"skip-succeeded",
-		false,
-		"leave out the times whose latest run has succeeded, also with --refresh or --yes",
-	)
-	f.IntVar(&o.maxConcurrent, "at-most", 0, "allow at most `N` concurrent runs, up to 100; defaults to 1, or 4 if the schedule allows overlap")
-	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to the schedule's priority")
-	f.StringVar(&o.request.Backfill, "name", "", "name the backfill `NAME`; by default, the name is derived from the schedule and the range")
-	o.refresh.AddFlags(f)
-	cli.AddLabelFlag(f, &o.labels, "each run")
-	f.BoolVar(&o.dryRun, "dry-run", false, "only show how many runs would start")
-	f.BoolVarP(&o.yes, "yes", "y", false, "also run the times that have or may have succeeded")
-	f.BoolVar(&o.noWait, "no-wait", false, "return immediately")
+	o.addFlags(f)
+	f.BoolVar(&o.skipSucceeded, "skip-succeeded", false,
+		"leave out the times whose latest run has succeeded, also with --refresh or --yes")
 }
 
-func (o *ScheduleBackfillOptions) Run(ctx context.Context, a *cli.App, args []string) (err error) {
-	r := o.request
-	if r.From == "" || r.To == "" {
+func (o *ScheduleBackfillOptions) Run(ctx context.Context, a *cli.App, args []string) error {
+	return o.runTimes(ctx, a, args[0])
+}
+
+// scheduleOf returns the name of the only schedule of a workflow.
+func scheduleOf(ctx context.Context, a *cli.App, module, target string) (string, error) {
+	c, workspace, err := a.Workspace(ctx)
+	if err != nil {
+		return "", err
+	}
+	doc, err := c.Schedules(ctx, workspace)
+	if err != nil {
+		return "", fmt.Errorf("failed to get schedules: %w", err)
+	}
+	maps.DeleteFunc(doc.Value, func(_ string, s client.Schedule) bool {
+		return s.Each != nil || s.Module != module || s.Target != target
+	})
+	switch names := slices.Sorted(maps.Keys(doc.Value)); len(names) {
+	case 0:
+		return "", clierr.WithHint(fmt.Errorf("%s has no schedule, so it has no past times", target),
+			"pass the days as an argument with --each NAME=FIRST..LAST, or add --outdated")
+	case 1:
+		return names[0], nil
+	default:
+		return "", clierr.WithHint(fmt.Errorf("%s has %d schedules", target, len(names)),
+			"name one, as in 'coflux schedules backfill "+names[0]+"'")
+	}
+}
+
+// runTimes runs a schedule for its past times.
+func (o *backfillFlags) runTimes(ctx context.Context, a *cli.App, schedule string) (err error) {
+	if o.from == "" || o.to == "" {
 		return errors.New("specify the range with --from and --to, as in --from 2026-03-01 --to 2026-03-07")
 	}
-	if o.flags.Changed("at-most") {
-		r.AtMost = &o.maxConcurrent
-	}
-	if o.flags.Changed("priority") {
-		r.Priority = &o.priority
+	r := client.BackfillScheduleRequest{
+		From:          o.from,
+		To:            o.to,
+		SkipSucceeded: o.skipSucceeded,
+		Backfill:      o.name,
+		AtMost:        o.given("at-most", o.maxConcurrent),
+		Priority:      o.given("priority", o.priority),
 	}
 	if r.Refresh, err = o.refresh.Option(); err != nil {
 		return err
@@ -78,7 +91,8 @@ func (o *ScheduleBackfillOptions) Run(ctx context.Context, a *cli.App, args []st
 	if err != nil {
 		return err
 	}
-	r.WorkspaceID, r.Name = workspace, args[0]
+	r.WorkspaceID = workspace
+	r.Name = schedule
 	send := func(dryRun bool) (client.ScheduleBackfill, error) {
 		ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 		defer cancel()
@@ -108,7 +122,13 @@ func (o *ScheduleBackfillOptions) Run(ctx context.Context, a *cli.App, args []st
 	switch {
 	case o.dryRun:
 	case plan.Exists:
-		err = workflows.ContinueBackfill(ctx, a, c, backfill)
+		err = ContinueBackfill(ctx, a, c, backfill)
+		if errors.Is(err, errSucceeded) && r.Refresh != nil {
+			if err := o.deleteForRefresh(ctx, a, c, backfill); err != nil {
+				return err
+			}
+			return o.runTimes(ctx, a, schedule)
+		}
 	case plan.Runs > 0:
 		if err := o.confirm(a, plan); err != nil {
 			return err
@@ -121,7 +141,7 @@ func (o *ScheduleBackfillOptions) Run(ctx context.Context, a *cli.App, args []st
 	case err != nil:
 		return err
 	case !o.dryRun && !o.noWait && (plan.Runs > 0 || plan.Exists):
-		return workflows.WatchBackfill(ctx, a, c, backfill)
+		return WatchBackfill(ctx, a, c, backfill)
 	case a.JSON():
 		return a.PrintJSONValue(plan)
 	}
@@ -129,7 +149,7 @@ func (o *ScheduleBackfillOptions) Run(ctx context.Context, a *cli.App, args []st
 }
 
 // confirm asks before a backfill repeats work that may have succeeded.
-func (o *ScheduleBackfillOptions) confirm(a *cli.App, plan client.ScheduleBackfill) error {
+func (o *backfillFlags) confirm(a *cli.App, plan client.ScheduleBackfill) error {
 	if plan.Warning == "" || o.yes {
 		return nil
 	}
