@@ -12,6 +12,10 @@ import "embed"
 //go:embed compose/.dockerignore compose/.gitignore compose/Containerfile compose/README.md
 //go:embed compose/billing.py compose/compose.dev.yaml compose/compose.yaml compose/pyproject.toml
 //go:embed compose/requirements.txt compose/schema.sql compose/test_billing.py compose/web.py
+//go:embed data-pipeline/.gitignore data-pipeline/README.md data-pipeline/dbt_task.py
+//go:embed data-pipeline/sample_data.py data-pipeline/shop.py data-pipeline/warehouse/dbt_project.yml
+//go:embed data-pipeline/warehouse/profiles.yml data-pipeline/warehouse/models/margin.sql
+//go:embed data-pipeline/warehouse/models/revenue.sql data-pipeline/warehouse/models/schema.yml
 //go:embed django/.gitignore django/README.md django/manage.py django/mysite/__init__.py
 //go:embed django/mysite/settings.py django/mysite/urls.py django/pyproject.toml
 //go:embed django/shop/__init__.py django/shop/migrations/0001_initial.py

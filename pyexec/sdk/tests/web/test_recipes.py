@@ -3,7 +3,6 @@
 import gzip
 import http.server
 import json
-import subprocess
 import threading
 
 import pytest
@@ -91,25 +90,3 @@ def test_sentry(monitored_mesh, project, sentry):
     ]
     assert isinstance(client.submit("probes/fails_async").exception(), KeyError)
     assert [e["exception"]["values"][0]["type"] for e in events[3:]] == ["KeyError"]
-
-
-def test_dbt(mesh, project, tmp_path_factory):
-    database = tmp_path_factory.mktemp("duckdb") / "shop.duckdb"
-    copy_blocks(project, "recipes.md", "pipeline.py")
-    project.write("warehouse/dbt_project.yml", "{name: shop, profile: shop}")
-    project.write(
-        "warehouse/profiles.yml",
-        f"shop: {{target: live, outputs: {{live: {{type: duckdb, path: '{database}'}}}}}}",
-    )
-    project.write("warehouse/models/orders.sql", "select 7 as id")
-    project.write("warehouse/models/broken.sql", "select no_such_column")
-    deploy(mesh, project)
-    (deployed,) = {path.parent for path in mesh.directory.rglob("dbt_project.yml")}
-    files = set(deployed.rglob("*"))
-
-    client = coflux.Client()
-    assert client.submit("pipeline/build", "orders").result() == {"model.shop.orders": "success"}
-    failed = client.submit("pipeline/build")
-    assert isinstance(failed.exception(), subprocess.CalledProcessError)
-    wait_for(lambda: "no_such_column" in "".join(failed.logs()), "dbt's error in the log")
-    assert set(deployed.rglob("*")) == files

@@ -1,0 +1,6 @@
+shop:
+  target: live
+  outputs:
+    live:
+      type: duckdb
+      path: "{{ env_var('WAREHOUSE') }}"
