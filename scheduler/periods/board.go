@@ -68,14 +68,13 @@ func (b *Board) AddRun(v *state.View, run *state.Run) {
 	}
 	ref := state.PeriodRef{Target: state.TargetHash(run.Module, run.Target), ID: core.PeriodKeyOf(v, run).ID()}
 	known := b.Period(ref)
-	if known != nil && known.Run == run.ID {
-		return
-	}
-	if known != nil && known.EndedAt >= root.CompletedAt {
-		b.addEarlierRun(known, v, root)
-		return
-	}
 	lineage := core.LineageOf(v, root)
+	name := run.Module + "/" + run.Target
+	b.calls[name] = withNames(b.calls[name], lineage.Workflows...) // a backfill stores a run without them
+	if known != nil && (known.Run == run.ID || known.EndedAt >= root.CompletedAt) {
+		b.addEarlierContent(known, lineage.Content)
+		return
+	}
 	p := describe(v, run, root, &lineage)
 	if known != nil {
 		p.Upstream = known.Upstream
@@ -88,17 +87,12 @@ func (b *Board) AddRun(v *state.View, run *state.Run) {
 		p.Change = nil
 	}
 	b.derived[ref] = p
-	name := run.Module + "/" + run.Target
-	b.calls[name] = withNames(b.calls[name], lineage.Workflows...)
 	b.uncached[name] = withNames(b.uncached[name], lineage.Uncached...)
 }
 
-// addEarlierRun dates the change of a period whose first record has replaced an unrecorded success.
-func (b *Board) addEarlierRun(p *state.Period, v *state.View, root *state.Execution) {
-	if p.Change != nil || p.Content == 0 {
-		return
-	}
-	if content := core.LineageOf(v, root).Content; content != 0 && content != p.Content {
+// addEarlierContent dates the change of a period whose first record has replaced an unrecorded success.
+func (b *Board) addEarlierContent(p *state.Period, content uint64) {
+	if p.Change == nil && p.Content != 0 && content != 0 && content != p.Content {
 		changed := *p
 		changed.Change = &state.PeriodChange{At: p.EndedAt}
 		b.derived[p.Ref()] = &changed

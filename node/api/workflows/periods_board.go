@@ -102,12 +102,13 @@ func (l *boardLoader) load(workflow string) {
 	}
 }
 
-// addSamples adds the latest runs of the workflows that have no records, because only those runs show
-// which workflows they call.
+// addSamples adds the latest unrecorded runs of all workflows, because only those runs may show which
+// workflows they call.
 func (l *boardLoader) addSamples() {
 	v := l.index.View
 	for w := range v.Workflows(l.index.Workspace) {
-		if l.recordedSince(w.Module, w.Name) == 0 {
+		s := v.Series(l.index.Workspace, state.TargetHash(w.Module, w.Name))
+		if s == nil || s.IsTemporary || len(s.Calls) == 0 {
 			l.addRuns(w.Module+"/"+w.Name, sampledRuns)
 		}
 	}
