@@ -102,6 +102,7 @@ func TestDiscover(t *testing.T) {
 		Module: "good", Name: "w", Type: "workflow", Timeout: 1500, Instruction: "Doc.", Signature: "(a,b=,c=)",
 		Parameters: []Parameter{{Name: "a", Annotation: &annotation, Schema: json.RawMessage(`{"type": "integer"}`)}, {Name: "b", Default: &def}, {Name: "c", Optional: true}},
 	}
+	w.SourceHash = "55336fdda59caf40"
 	if diff := cmp.Diff([]Target{w}, d.Modules[0].Targets); diff != "" {
 		t.Error(diff)
 	}
