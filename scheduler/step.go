@@ -73,6 +73,8 @@ var hooks = &core.Hooks{
 	RecordWorkerEnd: pools.RecordWorkerEnd,
 	DeclareAlerts:   alerts.DeclareAlerts,
 
+	RecordScheduledRun: schedules.RecordScheduledRun,
+
 	AcceptLateResult:   repair.AcceptLateResult,
 	ContinueIfResolved: repair.ContinueIfResolved,
 

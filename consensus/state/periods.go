@@ -228,6 +228,28 @@ type Series struct {
 	Uncached []string `codec:"u,omitempty"`
 	// ChangedAt is the latest PeriodChange.At of its periods.
 	ChangedAt int64 `codec:"x,omitempty"`
+	// Latest has the finished runs for the latest time of each schedule, and for that of its trigger.
+	Latest []LatestRun `codec:"l,omitempty"`
+}
+
+// LatestRun is a finished run for the latest scheduled time of a workflow.
+type LatestRun struct {
+	// Schedule is "" if a trigger has passed the time on.
+	Schedule string `codec:"sc,omitempty"`
+	Run      string `codec:"r"`
+	// Arguments is a hash of PeriodKey.Arguments if there is no Schedule. Start is PeriodKey.Time if that
+	// has a Unit.
+	Arguments uint64 `codec:"a,omitempty"`
+	Start     int64  `codec:"s,omitempty"`
+	// ScheduledAt and Zone are those of the run.
+	ScheduledAt int64  `codec:"t"`
+	Zone        string `codec:"z,omitempty"`
+	// Success is Run if that has succeeded, and otherwise the previous success or "". SuccessAt is its
+	// scheduled time.
+	Success   string `codec:"o,omitempty"`
+	SuccessAt int64  `codec:"ot,omitempty"`
+	// CoversUntil is the latest scheduled time of that success and of the upstream runs that it has joined.
+	CoversUntil int64 `codec:"c,omitempty"`
 }
 
 func (*Series) table() Table  { return TableSeries }

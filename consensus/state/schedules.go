@@ -57,6 +57,8 @@ type Schedule struct {
 	// time is separate work. Gaps then lists the due times that have had no run, oldest first.
 	ReadsTime bool  `codec:"rt,omitempty"`
 	Gaps      []Gap `codec:"g,omitempty"`
+	// SucceededFor is the latest scheduled time for which one of its runs, or a backfill, has succeeded.
+	SucceededFor int64 `codec:"sf,omitempty"`
 }
 
 // Gap is a range of consecutive due times that have had no run.

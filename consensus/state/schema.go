@@ -37,6 +37,23 @@ var Introduced = Formats{
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableSchedules, Field: "Gaps"},
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Request: "read_time"},
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Request: "dismiss_missing"},
+	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableSchedules, Field: "SucceededFor"},
+	{
+		Schema: 8, Release: "0.7.0", Feature: "a deadline at a time of day",
+		Table: TableWorkflows, Field: "Alerting.DeadlineAt",
+	},
+	{
+		Schema: 8, Release: "0.7.0", Feature: "a deadline at a time of day",
+		Request: "register_manifests", Field: "Modules.Workflows.Watch.DeadlineAt",
+	},
+	{
+		Schema: 8, Release: "0.7.0", Feature: "a deadline at a time of day",
+		Request: "deploy", Field: "Modules.Workflows.Watch.DeadlineAt",
+	},
+	{
+		Schema: 8, Release: "0.7.0", Feature: "a deadline at a time of day",
+		Request: "redefine_code", Field: "Modules.Workflows.Watch.DeadlineAt",
+	},
 }
 
 // Format is something that nodes write to the log or send to each other, and that the previous

@@ -53,6 +53,8 @@ type AlertSettings struct {
 	Deadline  int64 `codec:",omitempty"`
 	// OnFailure is the workflow (module/target) that is run when a run has failed, "" for none.
 	OnFailure string `codec:",omitempty"`
+	// DeadlineAt is the time of day, such as 07:00, by which the work of each due time must have succeeded.
+	DeadlineAt string `codec:",omitempty"`
 }
 
 // Options define how a workflow is run. The field names match those of the HTTP API, apart from

@@ -386,6 +386,8 @@ var Sections = []section{
 			"start a run that belongs to the caller"),
 		getQuery("/api/desk/run", base.PermDesk, access.DeskRun,
 			"the status of one of the caller's runs, with its arguments and result"),
+		getQuery("/api/desk/latest", base.PermDesk, access.DeskLatest,
+			"the latest scheduled results of a workflow with share=\"GROUP:latest\""),
 		raw("GET", "/api/desk/file", base.PermDesk, access.DeskFile,
 			"a file in the arguments or result of one of the caller's runs").
 			withTraits(base.OpensDesk).

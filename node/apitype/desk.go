@@ -8,6 +8,8 @@ type Desk struct {
 	Who       string         `json:"who"` // name of the user; "" for a link or without a token
 	Workflows []DeskWorkflow `json:"workflows"`
 	Runs      []DeskRun      `json:"runs"` // newest first
+	// Reports lists the workflows whose latest scheduled result the user may view. They have no parameters.
+	Reports []DeskWorkflow `json:"reports,omitempty"`
 }
 
 // DeskWorkflow describes the form of a workflow.
@@ -41,6 +43,37 @@ type DeskResult struct {
 	CanMail    bool        `json:"canMail"`              // whether the workspace has a mail server
 	MailTo     string      `json:"mailTo,omitempty"`     // recipient of the email that is sent when the run finishes
 	MailFailed bool        `json:"mailFailed,omitempty"` // the email could not be delivered yet
+}
+
+// DeskLatestQuery is the query of GET /api/desk/latest.
+type DeskLatestQuery struct {
+	WorkspaceID string `json:"workspaceId"`
+	Module      string `json:"module"`
+	Target      string `json:"target"`
+}
+
+// DeskLatest has the latest scheduled results of a workflow.
+type DeskLatest struct {
+	// Reports has an entry for each schedule that has finished a run, and for each run that finished() has
+	// started for the latest time.
+	Reports []DeskReport `json:"reports"`
+}
+
+// DeskReport is the finished run for the latest time of a schedule.
+type DeskReport struct {
+	Name   string           `json:"name,omitempty"` // of the schedule, if a user has chosen one
+	Latest DeskScheduledRun `json:"latest"`
+	// Earlier is the previous success, if the latest run has not succeeded.
+	Earlier *DeskScheduledRun `json:"earlier,omitempty"`
+}
+
+// DeskScheduledRun is what the desk shows of a scheduled run.
+type DeskScheduledRun struct {
+	RunID        string     `json:"runId"`
+	Target       string     `json:"target"`
+	ScheduledFor string     `json:"scheduledFor"` // in the schedule's zone, in RFC 3339
+	Status       string     `json:"status"`       // as in GET /api/desk/run
+	Result       *DeskValue `json:"result"`
 }
 
 // DeskValue is an argument or a result.

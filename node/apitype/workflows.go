@@ -34,10 +34,10 @@ type Definition struct {
 	CommonOptions
 	Instruction *string           `json:"instruction"` // the workflow's docstring
 	Limits      *Limits           `json:"limits,omitempty"`
-	Share       []string          `json:"share,omitempty"`     // the groups that may start the workflow at the desk
+	Share       []string          `json:"share,omitempty"`     // the groups that may start the workflow at the desk or, as GROUP:latest, view its latest scheduled result
 	Schedule    json.RawMessage   `json:"schedule,omitempty"`  // when the workflow starts automatically: the fields of a schedule
 	Schedules   []json.RawMessage `json:"schedules,omitempty"` // several schedules, each with an optional name, and arguments as an object of JSON values
-	Watch       json.RawMessage   `json:"watch,omitempty"`     // the alert settings: lateAfter, deadline, onFailure
+	Watch       json.RawMessage   `json:"watch,omitempty"`     // the alert settings: lateAfter, deadline, deadlineAt, onFailure
 	Trigger     json.RawMessage   `json:"trigger,omitempty"`   // which events start the workflow automatically: the fields of a Source
 	// QueuedRuns is "latest" if its runs take the current code and variables until they start.
 	QueuedRuns string `json:"queuedRuns,omitempty"`
@@ -182,6 +182,8 @@ type WatchOptions struct {
 	LateAfter int64  `json:"lateAfter,omitempty" check:"millis"`       // ms after its due time by which a run must have started
 	Deadline  int64  `json:"deadline,omitempty" check:"millis"`        // ms after its due time by which a run must have finished
 	OnFailure string `json:"onFailure,omitempty" check:"workflow,200"` // the workflow to start when a run fails, as module/name
+	// DeadlineAt is the time of day, such as 07:00, by which the run of each due time must have succeeded.
+	DeadlineAt string `json:"deadlineAt,omitempty"`
 }
 
 // ArchiveModuleRequest is the body of POST /api/archive_module.

@@ -204,6 +204,7 @@ func (w *alertEvaluator) collectEvents(includeConditions bool) {
 		{AlertQuestion, w.findUnansweredQuestions}, {AlertNode, w.findUnreachableNodes}, {AlertNode, w.findFaults}, {AlertDisk, w.findFullDisks},
 		{AlertSkipped, w.findStalledSchedules}, {AlertQuota, w.findUsedQuotas}, {AlertDiskForecast, w.findFillingDisks}, {AlertPool, w.findPoolProblems},
 		{AlertNotFinished, w.findHeldCalls}, {AlertRetrying, w.findFailingRetries},
+		{AlertNotFinished, w.findOverduePeriods},
 	} {
 		if w.subscribesTo(finder.kind) {
 			finder.find(w.Now-cmp.Or(w.After, AlertKinds[finder.kind]), active)

@@ -43,6 +43,17 @@ func (p Principal) MayStart(module, target string, share []string) bool {
 	return p.Role == RoleLink+":"+module+"/"+target || p.Allows(RoleSubmit)
 }
 
+// MayViewLatest reports whether the role allows viewing the latest scheduled result of a workflow at the
+// desk. share is as for MayStart, and must have an entry GROUP:latest.
+func (p Principal) MayViewLatest(share []string) bool {
+	groups, isDesk := strings.CutPrefix(p.Role, RoleDesk+":")
+	return slices.ContainsFunc(share, func(entry string) bool {
+		group, isLatest := strings.CutSuffix(entry, ":latest")
+		isMember := isDesk && slices.Contains(strings.Split(groups, ","), group)
+		return isLatest && (isMember || p.Allows(RoleRead))
+	})
+}
+
 // Owner returns an ID that is the same for all requests of one user, even across logins, and
 // differs between the browsers in which a link was opened.
 func (p Principal) Owner() string {

@@ -13,6 +13,8 @@ type Hooks struct {
 	// TriggeredRun returns what a trigger would start for a period, and the zone of its time. The request is
 	// nil if no trigger starts the period, or if it still waits for an upstream workflow.
 	TriggeredRun func(*Decision, *state.Period) (r *SubmitRun, period *state.RunPeriod, zone string, err error)
+	// RecordScheduledRun is called once the period of a finished run is written.
+	RecordScheduledRun func(*Decision, *state.Run, *state.Period)
 	// FollowMove is called before a new attempt is written, and may change its code.
 	FollowMove func(*Decision, *state.Execution)
 	// ReopenBackfill is called before the workflow of a scheduled run gets another attempt.

@@ -137,6 +137,7 @@ func record(d *core.Decision, run *state.Run, root *state.Execution) {
 		series.ChangedAt = max(series.ChangedAt, p.Change.At)
 	}
 	put(d, p, series)
+	d.Hooks.RecordScheduledRun(d, run, p)
 }
 
 // isOneOff reports whether a run has a period only because it is a refresh.

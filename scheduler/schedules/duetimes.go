@@ -72,6 +72,11 @@ func DeclaredNotes(modules []core.ModuleManifest) (notes []string) {
 			}
 		}
 		for _, w := range m.Workflows {
+			hasTimes := w.Schedule != nil || w.Schedules != nil || w.Trigger != nil
+			if w.Watch != nil && w.Watch.DeadlineAt != "" && !hasTimes {
+				notes = append(notes, "deadline= of "+m.Module+"/"+w.Name+
+					": a time of day applies only to the schedules of a workflow, and its code declares none")
+			}
 			if w.Trigger == nil {
 				continue
 			}

@@ -46,6 +46,15 @@ func Desk(s *base.Service, w http.ResponseWriter, r *http.Request) (*apitype.Des
 				doc.Workflows = append(doc.Workflows, apitype.DeskWorkflow{WorkspaceID: workspace.ID, Workspace: workspace.Name, Module: row.Module, Target: row.Name,
 					Help: f.Instruction, Parameters: apitype.OrEmpty(f.Parameters)})
 			}
+			if mayViewLatest(access, v, workspace.ID, row.Module, row.Name) {
+				doc.Reports = append(doc.Reports, apitype.DeskWorkflow{
+					WorkspaceID: workspace.ID,
+					Workspace:   workspace.Name,
+					Module:      row.Module,
+					Target:      row.Name,
+					Parameters:  []apitype.Parameter{},
+				})
+			}
 		}
 	}
 	for _, row := range auth.ListDeskRuns(v, access.Principal.Owner()) {

@@ -137,13 +137,17 @@ func DeskRun(s *base.Service, w http.ResponseWriter, r *http.Request, params *ap
 	return &doc, nil
 }
 
-// DeskFile serves a blob that appears in the document of one of the caller's runs.
+// DeskFile serves a blob that appears in the document of one of the caller's runs, or in a shared result.
 func DeskFile(s *base.Service, w http.ResponseWriter, r *http.Request) error {
 	id, err := fields.RequiredParam(r.URL.Query(), "runId")
 	if err != nil {
 		return err
 	}
-	doc, err := loadDeskRun(s, w, r, id, false)
+	var doc apitype.DeskResult
+	doc.Result, err = sharedResult(s, w, r, id)
+	if err == nil && doc.Result == nil {
+		doc, err = loadDeskRun(s, w, r, id, false)
+	}
 	if err != nil {
 		return err
 	}

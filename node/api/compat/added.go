@@ -8,9 +8,12 @@ var Added = Table{
 		{Name: "changeKeys", Ignorable: true},
 		{Name: "needsDefaults", Flag: "the defaults of version 0.7.0"},
 	},
-	"POST /api/open_connection":    {{Name: "deployment", Ignorable: true}},
-	"POST /api/register_manifests": {{Name: "manifests.*.*.parameters.*.secretPaths", Ignorable: true}},
-	"POST /api/rerun_step":         {{Name: "repeatSteps", Flag: "--repeat-steps"}},
+	"POST /api/open_connection": {{Name: "deployment", Ignorable: true}},
+	"POST /api/register_manifests": {
+		{Name: "manifests.*.*.parameters.*.secretPaths", Ignorable: true},
+		{Name: "manifests.*.*.watch.deadlineAt", Flag: "a deadline at a time of day"},
+	},
+	"POST /api/rerun_step": {{Name: "repeatSteps", Flag: "--repeat-steps"}},
 	"POST /api/rollback": {
 		{Name: "changeKeys", Ignorable: true},
 		{Name: "moveStarted", Flag: "--move-started=false"},

@@ -3,6 +3,7 @@ package definition
 import (
 	"encoding/json"
 	"errors"
+	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -23,5 +24,10 @@ func parseWatch(raw json.RawMessage) (*state.AlertSettings, error) {
 	if in.Err() != nil {
 		return nil, errors.New("invalid watch settings: " + in.Message())
 	}
-	return &state.AlertSettings{LateAfter: o.LateAfter, Deadline: o.Deadline, OnFailure: o.OnFailure}, nil
+	if _, err := time.Parse("15:04", o.DeadlineAt); err != nil && o.DeadlineAt != "" {
+		return nil, errors.New("invalid watch settings: deadlineAt must be a time of day, such as 07:00")
+	}
+	return &state.AlertSettings{
+		LateAfter: o.LateAfter, Deadline: o.Deadline, DeadlineAt: o.DeadlineAt, OnFailure: o.OnFailure,
+	}, nil
 }

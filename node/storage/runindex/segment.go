@@ -182,7 +182,8 @@ func (b *builder) add(run *archive.Run, phase Phase, idOffset int) {
 // finish returns the segment, without spare capacity.
 func (b *builder) finish(ids string, pack *state.Pack) *segment {
 	slices.SortFunc(b.records, func(x, y Record) int { return cmp.Compare(x.CreatedAt, y.CreatedAt) })
-	return &segment{pack, ids, slices.Clone(b.kinds), slices.Clone(b.records), slices.Clone(b.earlier), slices.Clone(b.unknown), slices.Clone(b.retried), slices.Clone(b.retriedKinds), b.periods}
+	return &segment{pack, ids, slices.Clone(b.kinds), slices.Clone(b.records), slices.Clone(b.earlier),
+		slices.Clone(b.unknown), slices.Clone(b.retried), slices.Clone(b.retriedKinds), b.periods}
 }
 
 func kindOf(run *archive.Run, phase Phase) Kind {

@@ -76,8 +76,8 @@ func (s *Snapshot) latestSuccesses() *successes {
 		return s.successes
 	}
 	x := &successes{max(time.Now().UnixMilli(), s.View.Time()) - reportWindow, map[Series]*state.Schedule{},
-		latest[Series]{}, latest[Series]{}, latest[Series]{}, latest[dueTime]{}, latest[keyedJob]{}, latest[keyedJob]{}, latest[uint64]{},
-		latest[keyedJob]{}, latest[keyedJob]{}, map[Series]uint64{}}
+		latest[Series]{}, latest[Series]{}, latest[Series]{}, latest[dueTime]{}, latest[keyedJob]{}, latest[keyedJob]{},
+		latest[uint64]{}, latest[keyedJob]{}, latest[keyedJob]{}, map[Series]uint64{}}
 	for schedule := range s.View.Schedules(s.Workspace) {
 		if schedule.ReadsTime {
 			x.addTimedSchedule(schedule)

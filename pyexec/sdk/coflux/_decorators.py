@@ -340,12 +340,14 @@ def workflow(
     late_after: how long after its planned time a run must have started. Otherwise, 'not-started'
         alerts fire.
     deadline: how long after its planned time a run must have finished. Otherwise, 'not-finished'
-        alerts fire.
+        alerts fire. A time of day such as "07:00" is in the schedule's zone, and also fires if the
+        run has failed or has not started.
     on_failure: the workflow that is run when a run has failed after all retries: its name, or
         "module/name". Its argument is the notification that alerts send, a dict whose "events"
         list one or more failed runs with their arguments.
     share: the user groups that may start the workflow at the desk (self-service forms). A token
-        with the role desk:office is in the group "office".
+        with the role desk:office is in the group "office". "office:latest" lets that group view the
+        latest scheduled result instead.
     reuse_process: run consecutive calls in the same process, as for a task.
     share_process: run up to this many calls concurrently in one process, as for a task. Not allowed
         for durable workflows.

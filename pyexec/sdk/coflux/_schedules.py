@@ -220,6 +220,17 @@ def _check_strings(**options: object) -> None:
             raise TypeError(f"{name} must be a string, not {value!r}")
 
 
+def _time_of_day(text: str) -> str:
+    hour, _, minute = text.partition(":")
+    is_digits = text.isascii() and hour.isdigit() and minute.isdigit()
+    if not is_digits or len(minute) != 2 or int(hour) > 23 or int(minute) > 59:
+        raise ValueError(
+            "deadline must be a duration such as '2h', or a time of day from '00:00' to '23:59', not"
+            f" {text!r}"
+        )
+    return f"{int(hour):02}:{minute}"
+
+
 def alert_settings(
     late_after: object, deadline: object, on_failure: object, module: str
 ) -> dict[str, object] | None:
@@ -227,7 +238,9 @@ def alert_settings(
     out: dict[str, object] = {}
     if late_after is not None:
         out["lateAfter"] = milliseconds("late_after", late_after)
-    if deadline is not None:
+    if isinstance(deadline, str) and ":" in deadline:
+        out["deadlineAt"] = _time_of_day(deadline)
+    elif deadline is not None:
         out["deadline"] = milliseconds("deadline", deadline)
     if on_failure is not None:
         if not isinstance(on_failure, str):

@@ -351,6 +351,14 @@ def with_trigger(on: object, decorator: Decorator, calendar: dict[str, object]) 
                 target.parameters,
                 names if omits_argument else names[1:],
             )
+        has_times = on.settings["kind"] == "finished" and not on.settings.get("failed")
+        if "deadlineAt" in (target.watch or {}) and not (
+            has_times or target.schedule or target.schedules
+        ):
+            raise ValueError(
+                f"{target.name} has a time of day as its deadline, which needs a schedule, or"
+                " finished() after one. Use a duration such as '2h', or expect= on the trigger"
+            )
         target.on = on
         if calendar:
             target.on = copy.copy(on)  # other workflows may share the source

@@ -1,9 +1,12 @@
+import os
 import unittest
 from datetime import datetime, timedelta, timezone
+from unittest import mock
 
 import coflux
-from coflux import Schedule, workflow
+from coflux import Schedule, _schedules, workflow
 from coflux._base import _context
+from coflux._base._job import Job
 from fake_engine import new_context
 
 
@@ -59,6 +62,30 @@ class SchedulesTest(unittest.TestCase):
             nightly.definition["watch"],
             {"lateAfter": 600_000, "deadline": 7_200_000, "onFailure": f"{__name__}/page"},
         )
+
+    def test_deadline_at_a_time_of_day(self):
+        def nightly():
+            pass
+
+        target = workflow(schedule="@daily", deadline="7:05")(nightly)
+        self.assertEqual(target.definition["watch"], {"deadlineAt": "07:05"})
+        workflow(on=coflux.finished("load"), deadline="07:00")(nightly)
+        for text in ("24:00", "07:60", "7:5", "07:00:00", ":"):
+            with self.assertRaisesRegex(ValueError, "time of day from"):
+                workflow(schedule="@daily", deadline=text)(nightly)
+        with self.assertRaisesRegex(ValueError, "needs a schedule"):
+            workflow(on=coflux.finished("load", failed=True), deadline="07:00")(nightly)
+
+    def test_only_users_reads_of_the_time_are_reported(self):
+        context = mock.Mock()
+        context.job = Job({"scheduled_at": 1000, "reports_time_read": True})
+        context.channel.pid = os.getpid()
+        with mock.patch.object(_context, "_current", context):
+            _schedules.peek_scheduled_time()
+            context.request.assert_not_called()
+            coflux.scheduled_time()
+            coflux.scheduled_time()
+        context.request.assert_called_once_with("read_time", {})
 
     def test_invalid_options_are_reported(self):
         for options, pattern in (

@@ -27,6 +27,7 @@ const TokensHelp = `A token grants a user or a program access to the mesh. Its r
            repair steps, drain nodes, declare a machine lost
   admin    everything, including alerts, tokens, backups and mesh membership
   desk:GROUP  start the workflows with share="GROUP" at /do/, and view your own runs there;
+              view the latest scheduled results of those with share="GROUP:latest";
               desk:office,sales belongs to two groups
 
 A token can be restricted to workspaces: NAME matches one workspace, and PREFIX/* matches all

@@ -48,7 +48,8 @@ func (o *FailuresOptions) Run(ctx context.Context, a *cli.App, c *client.Client,
 		return fmt.Errorf("failed to list failures: %w", err)
 	}
 	failures := doc.Value
-	if control.WarnAboutArchive(a, failures.ArchiveError); failures.Total+failures.RetryingTotal == 0 && failures.Unknown == nil && failures.Missing == nil {
+	control.WarnAboutArchive(a, failures.ArchiveError)
+	if failures.Total+failures.RetryingTotal == 0 && failures.Unknown == nil && failures.Missing == nil {
 		runs.WarnAboutUnknownWorkflow(ctx, a, o.workflow)
 	}
 	if a.JSON() {

@@ -52,7 +52,10 @@ func (o *ChangeFailuresOptions) dismissMissing(ctx context.Context, a *cli.App, 
 	if err != nil {
 		return err
 	}
-	doc, err := c.Failures(ctx, client.FailuresQuery{WorkspaceID: workspace, Workflow: query.Workflow, Limit: maxMissingRanges})
+	doc, err := c.Failures(
+		ctx,
+		client.FailuresQuery{WorkspaceID: workspace, Workflow: query.Workflow, Limit: maxMissingRanges},
+	)
 	if err != nil {
 		return fmt.Errorf("failed to list missing times: %w", err)
 	}
@@ -65,7 +68,12 @@ func (o *ChangeFailuresOptions) dismissMissing(ctx context.Context, a *cli.App, 
 			continue
 		}
 		if m.Merged && (m.First < query.Since || m.Last > last) {
-			return fmt.Errorf("the times of %s from %s to %s can be dismissed only together", cli.Printable(m.Schedule), m.From, m.To)
+			return fmt.Errorf(
+				"the times of %s from %s to %s can be dismissed only together",
+				cli.Printable(m.Schedule),
+				m.From,
+				m.To,
+			)
 		}
 		if lastOf[m.Schedule] == 0 {
 			selected = append(selected, m.Schedule)
@@ -74,7 +82,10 @@ func (o *ChangeFailuresOptions) dismissMissing(ctx context.Context, a *cli.App, 
 	}
 	hasNone := func(name string) bool { return lastOf[name] == 0 }
 	if len(selected) == 0 || slices.ContainsFunc(names, hasNone) {
-		return clierr.WithHint(errors.New("no missing time matches"), "nothing was changed; 'coflux failures' lists them")
+		return clierr.WithHint(
+			errors.New("no missing time matches"),
+			"nothing was changed; 'coflux failures' lists them",
+		)
 	}
 	subject := "the missing times of " + human.Count(len(selected), "schedule")
 	if len(names) == 0 && !o.IsConfirmed() {
@@ -83,7 +94,12 @@ func (o *ChangeFailuresOptions) dismissMissing(ctx context.Context, a *cli.App, 
 		}
 	}
 	for _, name := range selected {
-		req := client.DismissMissingRequest{WorkspaceID: workspace, Schedule: name, First: query.Since, Last: lastOf[name]}
+		req := client.DismissMissingRequest{
+			WorkspaceID: workspace,
+			Schedule:    name,
+			First:       query.Since,
+			Last:        lastOf[name],
+		}
 		if err := c.DismissMissing(ctx, req); err != nil {
 			return fmt.Errorf("failed to dismiss the missing times of %s: %w", cli.Printable(name), err)
 		}

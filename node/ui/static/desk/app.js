@@ -6,9 +6,12 @@ import { Login, logOut } from "../login.js";
 import { Markdown } from "../markdown.js";
 import { html, render, useEffect, useRef } from "../view.js";
 import { Form } from "./form.js";
+import { Latest } from "./latest.js";
 import { Link, apiPath, openLink, route, usePolling, viaLink, viewURL } from "./router.js";
 import { Run } from "./run.js";
 import { STATUS_LABELS, formatTime, friendlyError, isFinished, slug, title } from "./text.js";
+
+const LATEST = { show: "latest" };
 
 const sameWorkflow = (a, b) =>
   a.workspaceId === b.workspaceId && a.module === b.module && a.target === b.target;
@@ -54,7 +57,7 @@ function Heading({ text, view }) {
 }
 
 /** @param {Props<{ matches: API["DeskWorkflow"][] }>} props */
-function WorkflowList({ all, matches }) {
+function WorkflowList({ all, matches, query = {} }) {
   const isAmbiguous = (w) => matches.some((other) => other !== w && other.target === w.target);
   return html`
     <ul class="rows">
@@ -62,7 +65,7 @@ function WorkflowList({ all, matches }) {
         (w) => html`
           <li key=${workflowURL(all, w)}>
             <span>
-              <${Link} to=${workflowURL(all, w)}>${title(w.target)}<//>
+              <${Link} to=${workflowURL(all, w, query)}>${title(w.target)}<//>
               ${isAmbiguous(w) && html` <span class="muted">(${w.module}, ${w.workspace})</span>`}
               <small>
                 ${
@@ -112,21 +115,30 @@ function RunList({ all, runs }) {
 }
 
 /** @param {Props<{ desk: API["Desk"] }>} props */
-function View({ desk: { workflows: all, runs } }) {
+function View({ desk: { workflows: all, runs, reports: allReports = [] } }) {
   const { name, query } = route.value;
   const run = query.get("run");
-  const matches = name ? matchWorkflows(all, name, query.get("workspace")) : all;
+  const select = (list) => (name ? matchWorkflows(list, name, query.get("workspace")) : list);
+  const matches = query.get("show") === LATEST.show ? [] : select(all);
+  const reports = select(allReports);
   const workflow = name && matches.length === 1 ? matches[0] : null;
+  if (name && !run && matches.length === 0 && reports.length === 1) {
+    return html`
+      <${Heading} text=${title(reports[0].target)} view="latest" />
+      <${Latest} key=${workflowURL(allReports, reports[0])} workflow=${reports[0]} />
+    `;
+  }
+  const report = workflow && allReports.find((other) => sameWorkflow(other, workflow));
   if (!workflow && !run) {
     return html`
       <${Heading} text=${name ? title(name) : "What would you like to do?"} />
       ${
-        matches.length === 0 &&
+        matches.length + reports.length === 0 &&
         html`
           <p>
             ${
               name
-                ? "You do not have access to a form with this name."
+                ? `You do not have access to a ${query.has("show") ? "report" : "form"} with this name.`
                 : "Nothing has been shared with you yet."
             }${" "}
             Ask the person who sent you the link.
@@ -134,6 +146,13 @@ function View({ desk: { workflows: all, runs } }) {
         `
       }
       <${WorkflowList} all=${all} matches=${matches} />
+      ${
+        reports.length > 0 &&
+        html`
+          <h2>Latest reports</h2>
+          <${WorkflowList} all=${allReports} matches=${reports} query=${LATEST} />
+        `
+      }
       ${!name && html`<${RunList} all=${all} runs=${runs} />`}
     `;
   }
@@ -151,6 +170,7 @@ function View({ desk: { workflows: all, runs } }) {
       html`
         <div key="form" hidden=${Boolean(run)}>
           ${help.text && html`<${Markdown} text=${help.text.replace(/^#+ (.*)/gm, "**$1**\n")} />`}
+          ${report && html`<p><${Link} to=${workflowURL(allReports, report, LATEST)}>Open the latest report<//></p>`}
           <${Form}
             key=${workflowURL(all, workflow)}
             workflow=${workflow}

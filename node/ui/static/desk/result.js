@@ -186,7 +186,7 @@ function ResultValue({ data, name, ...props }) {
     : html`<p class="lines">${toText(data, references)}</p>`;
 }
 
-/** @param {Props<{ run: API["DeskResult"] }>} props */
+/** @param {Props<{ run: API["DeskResult"] | API["DeskScheduledRun"] }>} props */
 export function Result({ run }) {
   const { data, key, size, references } = run.result;
   const [loaded, setLoaded] = useState(key ? {} : { data });

@@ -10,7 +10,9 @@ const localTime = (text) => text.slice(0, 19).replace("T", " ").replace(/:00$/, 
 
 /** @param {API["MissingTimes"]} range */
 const rangeText = ({ from, to, count: times }) =>
-  from === to ? localTime(from) : `${count(times, "time")} from ${localTime(from)} to ${localTime(to)}`;
+  from === to
+    ? localTime(from)
+    : `${count(times, "time")} from ${localTime(from)} to ${localTime(to)}`;
 
 /** @param {Props<{ failures: API["Failures"] }>} props */
 export function MissingTimes({ workspace, failures: { missing = [], missingCount = 0 }, refresh }) {

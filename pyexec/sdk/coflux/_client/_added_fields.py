@@ -7,6 +7,9 @@ ADDED: dict[str, list[str]] = {
     "POST /api/deploy": [
         "needsDefaults",
     ],
+    "POST /api/register_manifests": [
+        "manifests.*.*.watch.deadlineAt",
+    ],
     "POST /api/rerun_step": [
         "repeatSteps",
     ],
