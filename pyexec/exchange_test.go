@@ -108,7 +108,7 @@ func (h *scriptHost) ClaimOnce(_ OnceRequest, reply func(OnceReply, error)) {
 
 func (h *scriptHost) UndoOnce(_ UndoRequest, reply func(error)) { reply(nil) }
 
-func (h *scriptHost) ReadTime(reply func()) { reply() }
+func (h *scriptHost) ReadTime() {}
 
 func (h *scriptHost) KeepLimits(_ bool, reply func(error)) { reply(nil) }
 

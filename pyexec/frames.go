@@ -63,6 +63,7 @@ var handlers = map[string]messageHandler{
 	"log":              {handle: onLog},
 	"span_started":     {handle: onSpanStarted},
 	"spans_exported":   {handle: onSpansExported},
+	"read_time":        {handle: onReadTime},
 	"register_group":   {handle: onGroup},
 	"submit_execution": {request: true, code: "submit_error", handle: onSubmit},
 	"select":           {request: true, code: "select_error", handle: onSelect},
@@ -75,7 +76,6 @@ var handlers = map[string]messageHandler{
 	"workspace":        {request: true, code: "workspace_error", handle: onWorkspace},
 	"reject_cached":    {request: true, code: "cache_error", handle: onRejectCached},
 	"keep_limits":      {request: true, code: "keep_limits_error", handle: onKeepLimits},
-	"read_time":        {request: true, code: "read_time_error", handle: onReadTime},
 	"claim_once":       {request: true, code: "once_error", handle: onClaimOnce},
 	"undo_once":        {request: true, code: "once_error", handle: onUndoOnce},
 	"state":            {request: true, code: "state_error", handle: onState},
@@ -336,11 +336,8 @@ func onKeepLimits(x *execution, id int64, params json.RawMessage) error {
 	return nil
 }
 
-func onReadTime(x *execution, id int64, _ json.RawMessage) error {
-	slot := x.exec.replies.unordered(id, "read_time_error")
-	x.call(func(h Caller) {
-		h.ReadTime(func() { slot.reply(struct{}{}, nil) })
-	})
+func onReadTime(x *execution, _ int64, _ json.RawMessage) error {
+	x.call(Caller.ReadTime)
 	return nil
 }
 

@@ -35,7 +35,7 @@ type Caller interface {
 	KeepLimits(keep bool, reply func(error))                 // before the function starts, if it has the option
 	ClaimOnce(req OnceRequest, reply func(OnceReply, error)) // likewise
 	UndoOnce(req UndoRequest, reply func(error))
-	ReadTime(reply func()) // if the job has ReportsTimeRead
+	ReadTime() // if the job has ReportsTimeRead
 	// After a successful Cleanup, a timeout calls StartCleanup instead of ending the process.
 	Cleanup(req CleanupRequest, reply func(CleanupReply, error))
 	AwaitInterruption(reply func(Interruption))

@@ -368,7 +368,7 @@ func (h *testHost) ClaimOnce(_ OnceRequest, reply func(OnceReply, error)) {
 
 func (h *testHost) UndoOnce(_ UndoRequest, reply func(error)) { reply(nil) }
 
-func (h *testHost) ReadTime(reply func()) { reply() }
+func (h *testHost) ReadTime() {}
 
 func (h *testHost) KeepLimits(_ bool, reply func(error)) { reply(nil) }
 

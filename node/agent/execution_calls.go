@@ -243,12 +243,9 @@ func (e *execution) Label(labels map[string]string, reply func(error)) {
 	})
 }
 
-// ReadTime records that the function has read its scheduled time. A refusal means that the execution is
-// ending, which the function learns in another way.
-func (e *execution) ReadTime(reply func()) {
-	e.do(func() {
-		e.sendRequest(&schedules.ReadTime{Execution: e.id}, func(core.Reply) { reply() })
-	})
+// ReadTime records that the function has read its scheduled time. The request precedes its result.
+func (e *execution) ReadTime() {
+	e.do(func() { e.sendRequest(&schedules.ReadTime{Execution: e.id}, nil) })
 }
 
 // logStoreTimeout bounds the time to store the values of a log line.

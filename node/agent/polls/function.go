@@ -288,7 +288,7 @@ func (*functionPoll) ClaimOnce(_ pyexec.OnceRequest, reply func(pyexec.OnceReply
 	reply(pyexec.OnceReply{}, errNoRun)
 }
 func (*functionPoll) UndoOnce(_ pyexec.UndoRequest, reply func(error))   { reply(errNoRun) }
-func (*functionPoll) ReadTime(reply func())                              { reply() }
+func (*functionPoll) ReadTime()                                          {}
 func (*functionPoll) KeepLimits(_ bool, reply func(error))               { reply(errNoRun) }
 func (*functionPoll) Label(_ map[string]string, reply func(error))       { reply(errNoRun) }
 func (*functionPoll) Suspend(_ pyexec.SuspendRequest, reply func(error)) { reply(errNoRun) }

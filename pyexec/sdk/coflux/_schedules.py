@@ -265,7 +265,7 @@ def scheduled_time() -> datetime | None:
     """
     context = _context.entered()
     if context is not None and context.job.reports_time_read and _context.active():
-        context.request("read_time", {})
+        context.notify("read_time", {})
         context.job.reports_time_read = False
     return peek_scheduled_time()
 

@@ -82,10 +82,10 @@ class SchedulesTest(unittest.TestCase):
         context.channel.pid = os.getpid()
         with mock.patch.object(_context, "_current", context):
             _schedules.peek_scheduled_time()
-            context.request.assert_not_called()
+            context.notify.assert_not_called()
             coflux.scheduled_time()
             coflux.scheduled_time()
-        context.request.assert_called_once_with("read_time", {})
+        context.notify.assert_called_once_with("read_time", {})
 
     def test_invalid_options_are_reported(self):
         for options, pattern in (

@@ -43,7 +43,7 @@ _NOT_STRICT = (
 )
 # The requests on which no replay depends.
 _UNRECORDED = {
-    "flush", "label", "workspace", "keep_limits", "read_time", "suspend", "stream_register",
+    "flush", "label", "workspace", "keep_limits", "suspend", "stream_register",
     "upload_blob", "download_blob", "persist_asset", "get_asset",
 }  # fmt: skip
 
