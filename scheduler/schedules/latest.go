@@ -43,6 +43,9 @@ func RecordScheduledRun(d *core.Decision, run *state.Run, p *state.Period) {
 	series := *d.Series(p.Workspace, p.Ref().Target)
 	var siblings, others []state.LatestRun
 	for _, old := range series.Latest {
+		if old.ScheduledAt > d.Now { // log time has moved backward
+			continue
+		}
 		if old.Schedule == latest.Schedule || (isOwn && s.HadName(old.Schedule, old.ScheduledAt)) {
 			siblings = append(siblings, old)
 		} else {
