@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
 )
@@ -180,6 +181,14 @@ func TestMissingTimesAreListedUntilDismissed(t *testing.T) {
 		}
 		return ""
 	})
+	next := e2e.Document[failures](n, "failures").Missing[0]
+	from, err := time.Parse(time.RFC3339, next.From)
+	m.Must(err)
+	until := from.Add(time.Second).Format(time.RFC3339)
+	n.ExpectOutput(0, "Dismissed", "failures", "dismiss", "missing", "etl/nightly", "--until", until)
+	if doc := e2e.Document[failures](n, "failures"); doc.Missing[0].Count != next.Count-1 {
+		t.Errorf("the failures are %+v", doc)
+	}
 
 	page := openTab(t, "http://"+n.Host()+"/")
 	page.awaitText("missing times")
