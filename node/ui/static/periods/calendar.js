@@ -14,7 +14,7 @@ function headings(unit, { from }) {
 }
 
 /** Names the range of a selection. */
-export function rangeText({ from, to }) {
+export function rangeText({ from = "", to = "" }) {
   if (!from) return "no date";
   const format = (bound, minutes) => bound.replace(/T(..)/, ` $1:${minutes}`);
   return from === to ? format(from, "00") : `${format(from, "00")} to ${format(to, "59")}`;
