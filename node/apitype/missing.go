@@ -28,7 +28,7 @@ type ScheduleGaps struct {
 // DismissMissingRequest is the body of POST /api/dismiss_missing.
 type DismissMissingRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
-	Schedule    string `json:"schedule" check:"text"`
-	First       int64  `json:"first,omitempty"` // only the times from this one on, in ms
-	Last        int64  `json:"last,omitempty"`  // only the times up to and including this one
+	Name        string `json:"name" check:"text"` // of the schedule
+	First       int64  `json:"first,omitempty"`   // only the times from this one on, in ms
+	Last        int64  `json:"last,omitempty"`    // only the times up to and including this one
 }

@@ -35,6 +35,9 @@ func DeskLatest(
 	if err != nil {
 		return nil, err
 	}
+	if _, err := access.Workspace(v, params.WorkspaceID); err != nil {
+		return nil, err
+	}
 	if !mayViewLatest(access, v, params.WorkspaceID, params.Module, params.Target) {
 		return nil, &apitype.Error{
 			Code:    core.CodeNotFound,

@@ -65,6 +65,7 @@ func (m *MemoryNode) Populate(workspace, word string) FieldValues {
 	openSession(session, "n-"+workspace)
 	trigger := json.RawMessage(`{"kind":"function","what":["new_rows(` + word + `)"],"every":1000}`)
 	flow := apitype.Definition{Instruction: Ptr(word), Requires: tags, Trigger: trigger}
+	flow.Share = []string{"managers:latest"}
 	m.Register(w, module, map[string]apitype.Definition{word + "_flow": flow})
 
 	argument := stringValue("argument")

@@ -10,11 +10,11 @@ import (
 
 // DismissMissing stops listing the missing times of a schedule.
 func DismissMissing(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.DismissMissingRequest) error {
-	base.RequestAuditRecord(r).AddSubject("schedule", req.Schedule)
+	base.RequestAuditRecord(r).AddSubject("schedule", req.Name)
 	if _, err := s.ReadWorkspace(w, r, req.WorkspaceID); err != nil {
 		return err
 	}
-	q := &schedules.DismissMissing{Workspace: req.WorkspaceID, Name: req.Schedule, From: req.First, To: req.Last}
+	q := &schedules.DismissMissing{Workspace: req.WorkspaceID, Name: req.Name, From: req.First, To: req.Last}
 	if _, err := s.DecideAsCaller(w, r, q); err != nil {
 		return err
 	}

@@ -96,7 +96,7 @@ func (o *ChangeFailuresOptions) dismissMissing(ctx context.Context, a *cli.App, 
 	for _, name := range selected {
 		req := client.DismissMissingRequest{
 			WorkspaceID: workspace,
-			Schedule:    name,
+			Name:        name,
 			First:       query.Since,
 			Last:        lastOf[name],
 		}

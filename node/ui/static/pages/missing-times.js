@@ -20,7 +20,7 @@ export function MissingTimes({ workspace, failures: { missing = [], missingCount
   /** @param {API["MissingTimes"]} range */
   const dismiss = ({ schedule, first, last }) =>
     changes.run(async () => {
-      await post("/api/dismiss_missing", { workspaceId: workspace, schedule, first, last });
+      await post("/api/dismiss_missing", { workspaceId: workspace, name: schedule, first, last });
       return [`Dismissed missing times of ${schedule}.`];
     });
   return html`
