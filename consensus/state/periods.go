@@ -57,6 +57,8 @@ type Period struct {
 	// StartedAt and EndedAt are the log times of the run. Without a run, EndedAt is that of the row.
 	StartedAt int64 `codec:"s,omitempty"`
 	EndedAt   int64 `codec:"n,omitempty"`
+	// Idle is nil unless the run has failed, and was resumed.
+	Idle *Interval `codec:"i,omitempty"`
 	// FirstStartedAt is the StartedAt of its first run, if there have been several.
 	FirstStartedAt int64 `codec:"f,omitempty"`
 	// IsDismissed reports that a user has decided to leave the period as it is, until its next run.
@@ -96,6 +98,12 @@ type Period struct {
 	// Upstream has the latest success of each workflow that the trigger follows, for this period.
 	// The one that has arrived last is at the end.
 	Upstream []UpstreamSuccess `codec:"up,omitempty"`
+}
+
+// Interval is the time between two log times.
+type Interval struct {
+	From  int64 `codec:"f"`
+	Until int64 `codec:"u"`
 }
 
 // PeriodChange records when the content of a period has changed.

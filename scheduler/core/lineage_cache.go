@@ -81,7 +81,22 @@ func (d *Decision) recordReplacement(e *state.Execution) {
 
 // isRestated reports whether a restatement forbids e to use a cache entry.
 func (d *Decision) isRestated(e *state.Execution, entry *cacheEntry) bool {
-	return d.usesReplacedResult(e, entry) || d.isOverwritten(e, entry)
+	return d.usesReplacedResult(e, entry) || d.isOverwritten(e, entry) || d.followsOtherUpstream(e, entry)
+}
+
+// followsOtherUpstream reports whether e is a workflow that was started for other upstream content than
+// the run of a cache entry, which may be unfinished.
+func (d *Decision) followsOtherUpstream(e *state.Execution, entry *cacheEntry) bool {
+	own := d.Run(e.Run).Period
+	other := d.Run(state.ExtractRunID(entry.result.Link))
+	if e.Step != 1 || own == nil || other == nil || other.Period == nil {
+		return false
+	}
+	return slices.ContainsFunc(own.Upstream, func(a state.Use) bool {
+		return slices.ContainsFunc(other.Period.Upstream, func(b state.Use) bool {
+			return a.Target == b.Target && a.Content != b.Content
+		})
+	})
 }
 
 // usesReplacedResult reports whether something that a cache entry was computed from has changed.

@@ -109,12 +109,21 @@ func (j *Judge) causeOf(p *state.Period, target uint64, use state.Use) *Cause {
 	switch {
 	case core.HasChangedFor(used, use, target, p.StartedAt):
 		at = used.Change.At
-	case used != nil && use.Kind == state.UseUpstream && p.EndedAt >= used.FailingSince && p.StartedAt < used.RecoveredAt:
-		at = used.RecoveredAt // p may have read what a failed run had left
+	case used != nil && use.Kind == state.UseUpstream && ranDuringFailure(p, used):
+		at = used.RecoveredAt
 	default:
 		return j.causeBehindWrapper(used)
 	}
 	return &Cause{Kind: CauseUpstream, Module: used.Module, Target: used.Target, Key: used.PeriodKey, Run: used.Run, At: at}
+}
+
+// ranDuringFailure reports whether p may have read what a failed run of an upstream period had left, and
+// that period has succeeded since.
+func ranDuringFailure(p, upstream *state.Period) bool {
+	if p.Idle != nil && upstream.FailingSince > p.Idle.From && upstream.RecoveredAt <= p.Idle.Until {
+		return false
+	}
+	return p.EndedAt >= upstream.FailingSince && p.StartedAt < upstream.RecoveredAt
 }
 
 // causeBehindWrapper returns what has changed in the workflow that a wrapper calls, or nil. The wrapper

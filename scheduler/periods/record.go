@@ -118,6 +118,11 @@ func record(d *core.Decision, run *state.Run, root *state.Execution) {
 	lineage := core.LineageOf(&d.View, root)
 	p := describe(&d.View, run, root, &lineage)
 	p.EndedAt = d.Now
+	first := core.FirstAttempt(&d.View, root)
+	for earlier := range d.AttemptsBefore(first.ID()) {
+		p.Idle = &state.Interval{From: earlier.CompletedAt, Until: first.CreatedAt}
+		break
+	}
 	if p.Time != 0 {
 		adoptFirstRun(d, p)
 	}

@@ -117,6 +117,11 @@ func (p *pipeline) modelOutputs(reports []int) (warehouse, inputs map[string]str
 func (p *pipeline) checkBackfill(reports []int) {
 	warehouse, inputs := p.modelOutputs(reports)
 	before := maps.Clone(p.succeeded)
+	for day := 1; day <= p.today; day++ {
+		if p.hasFailedSource(day) { // marts may have read what that run has left
+			before[dayKey("marts", day)] = ""
+		}
+	}
 	for _, workflow := range pipelineWorkflows {
 		p.Logf("before, %s: %s", workflow, p.statuses(workflow))
 	}
