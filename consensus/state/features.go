@@ -27,7 +27,7 @@ var FeatureCacheChecks = Introduced.Gate("checking the inputs of a cached result
 var FeatureExistingItems = Introduced.Gate("the --existing option")
 
 // FeaturePeriods records the periods of workflows, and the missing times of schedules. That happens without a
-// user's request, so it waits until the schema number is committed, and never rules out a downgrade.
+// user's request, so it never rules out a downgrade: in an upgraded mesh, it waits for the schema number.
 var FeaturePeriods = Introduced.Gate("periods")
 
 // Gate returns the version gate of a feature in the table.

@@ -209,7 +209,16 @@ func periodRows() []Row {
 			Workspace: "W1", Module: "m", Target: "t", Count: 1, IsTemporary: true, Schedules: []string{"s"},
 			Calls: []string{"m/a"}, Uncached: []string{"m/b"}, ChangedAt: 2,
 		},
-		&Replacement{Workspace: "W1", Module: "m", Target: "t", Call: 1, Arguments: "{}", Content: 2, Run: "R1", ChangedAt: 3},
+		&Replacement{
+			Workspace: "W1",
+			Module:    "m",
+			Target:    "t",
+			Call:      1,
+			Arguments: "{}",
+			Content:   2,
+			Run:       "R1",
+			ChangedAt: 3,
+		},
 		&Run{ID: "R1", Period: &RunPeriod{Key: &key, Upstream: uses, Restates: true, IsOutdated: true, Backfill: "b"}},
 	}
 }

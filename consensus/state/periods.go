@@ -100,6 +100,9 @@ type Period struct {
 	Upstream []UpstreamSuccess `codec:"up,omitempty"`
 }
 
+// MixedCode is the CodeHash of a run whose code has changed since it started. It equals no other hash.
+const MixedCode = "mixed"
+
 // Interval is the time between two log times.
 type Interval struct {
 	From  int64 `codec:"f"`

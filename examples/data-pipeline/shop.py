@@ -85,7 +85,7 @@ def nightly_spend() -> int:
     return spend(yesterday())
 
 
-@workflow(schedule="0 6 * * mon", timezone=ZONE, deadline="07:00")
+@workflow(schedule="0 6 * * mon", timezone=ZONE, deadline="07:00", share="managers:latest")
 def report() -> dict[str, float]:
     """Last week's margin, in euros."""
     return weekly(yesterday())

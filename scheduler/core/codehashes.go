@@ -21,12 +21,18 @@ func CurrentCodeHash(v *state.View, workspace, module, target string) string {
 	return hash
 }
 
-// codeHashOf returns Execution.CodeHash for the workflow of a run, when it ends.
+// codeHashOf returns Execution.CodeHash for the workflow of a run that has just ended.
 func (d *Decision) codeHashOf(e *state.Execution) string {
-	if s := d.Session(e.Session); s != nil {
-		return s.CodeHash(e.Class())
+	if e.Session == "" && e.Result.Type != state.ResultCached {
+		return ""
 	}
-	if e.Code != d.CodeForModule(e.Workspace, e.Module) {
+	s := d.Session(e.Session)
+	switch {
+	case s != nil && e.Files != s.FilesDigest(e.Class()): // the node has reloaded its files since the start
+		return state.MixedCode
+	case s != nil:
+		return s.CodeHash(e.Class())
+	case e.Code != d.CodeForModule(e.Workspace, e.Module):
 		return ""
 	}
 	return CurrentCodeHash(&d.View, e.Workspace, e.Module, e.Target)

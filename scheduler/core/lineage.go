@@ -116,7 +116,10 @@ func MergeUses(uses []state.Use) []state.Use {
 		if counts[largest] == 1 {
 			break
 		}
-		uses = slices.DeleteFunc(uses, func(u state.Use) bool { return u.Kind == largest.Kind && u.Target == largest.Target })
+		uses = slices.DeleteFunc(
+			uses,
+			func(u state.Use) bool { return u.Kind == largest.Kind && u.Target == largest.Target },
+		)
 		uses = append(uses, largest)
 	}
 	slices.SortFunc(uses, compareUses)

@@ -147,7 +147,10 @@ func (d *Decision) restatedPeriod(run *state.Run) *state.Period {
 		}
 		key := PeriodKeyOf(&d.View, run)
 		if run.Parent == "" || !key.IsZero() {
-			return d.Period(run.Workspace, state.PeriodRef{Target: state.TargetHash(run.Module, run.Target), ID: key.ID()})
+			return d.Period(
+				run.Workspace,
+				state.PeriodRef{Target: state.TargetHash(run.Module, run.Target), ID: key.ID()},
+			)
 		}
 		run = d.Run(state.ExtractRunID(run.Parent))
 	}

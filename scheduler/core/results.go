@@ -206,8 +206,8 @@ func (d *Decision) End(e *state.Execution, result *state.Result, next *state.Exe
 	if e.Session != "" {
 		d.updateTargetHistory(e, &done)
 	}
-	if e.Step == 1 && next == nil && state.FeaturePeriods.Committed(&d.View) {
-		done.CodeHash = d.codeHashOf(e)
+	if e.Step == 1 && next == nil {
+		done.CodeHash = d.codeHashOf(&done)
 	}
 	d.DropKeptLimits(&done)
 	d.settleStreams(&done)

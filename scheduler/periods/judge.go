@@ -114,7 +114,14 @@ func (j *Judge) causeOf(p *state.Period, target uint64, use state.Use) *Cause {
 	default:
 		return j.causeBehindWrapper(used)
 	}
-	return &Cause{Kind: CauseUpstream, Module: used.Module, Target: used.Target, Key: used.PeriodKey, Run: used.Run, At: at}
+	return &Cause{
+		Kind:   CauseUpstream,
+		Module: used.Module,
+		Target: used.Target,
+		Key:    used.PeriodKey,
+		Run:    used.Run,
+		At:     at,
+	}
 }
 
 // ranDuringFailure reports whether p may have read what a failed run of an upstream period had left, and

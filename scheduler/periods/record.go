@@ -29,7 +29,7 @@ func BeginRun(d *core.Decision, run *state.Run) {
 	}
 	updated := *run
 	updated.Period = nil
-	if state.FeaturePeriods.Committed(&d.View) {
+	if enable(d) {
 		var marked state.RunPeriod
 		if run.Period != nil {
 			marked = *run.Period
@@ -56,6 +56,15 @@ func BeginRun(d *core.Decision, run *state.Run) {
 		updated.Period = &marked
 	}
 	d.Put(&updated)
+}
+
+// enable commits the format of periods unless that would rule out a downgrade, and reports whether it is
+// committed.
+func enable(d *core.Decision) bool {
+	if !state.FeaturePeriods.Committed(&d.View) && d.Downgrade().Possible {
+		return false
+	}
+	return d.Allow(state.FeaturePeriods) == nil
 }
 
 // isRecorded reports whether all runs of a run's workflow have periods, however they are started.
@@ -223,14 +232,14 @@ func describe(v *state.View, run *state.Run, root *state.Execution, lineage *cor
 		p.Version = version.Number
 		p.Commit = formatCommit(version.Git)
 	}
-	if call := state.EncodeCall(step.Arguments); len(call) <= maxCallBytes && !slices.ContainsFunc(step.Arguments, NeedsRun) {
+	if call := state.EncodeCall(
+		step.Arguments,
+	); len(call) <= maxCallBytes &&
+		!slices.ContainsFunc(step.Arguments, NeedsRun) {
 		p.Call = call
 	}
 	return p
 }
-
-// mixedCode is the CodeHash of a period whose run has reused results of other code.
-const mixedCode = "mixed"
 
 func codeHashOf(v *state.View, run *state.Run, root *state.Execution) string {
 	if !run.Durable && !run.Memo {
@@ -238,7 +247,7 @@ func codeHashOf(v *state.View, run *state.Run, root *state.Execution) string {
 	}
 	for earlier := range v.AttemptsBefore(root.ID()) {
 		if earlier.CodeHash != "" && root.CodeHash != "" && earlier.CodeHash != root.CodeHash {
-			return mixedCode
+			return state.MixedCode
 		}
 	}
 	return root.CodeHash

@@ -23,8 +23,14 @@ func (r *Adopt) Decide(d *core.Decision) (core.Response, error) {
 	}
 	for _, p := range r.Periods {
 		old := d.Period(r.Workspace, p.Ref())
-		if p.Workspace == r.Workspace && (old == nil || old.Run == "" || old.EndedAt < p.EndedAt) {
+		switch {
+		case p.Workspace != r.Workspace:
+		case old == nil || old.Run == "" || old.EndedAt < p.EndedAt:
 			Put(d, p)
+		case old.Run == p.Run && old.Change == nil: // it has replaced a success without a record
+			changed := *old
+			changed.Change = p.Change
+			Put(d, &changed)
 		}
 	}
 	return core.Response{}, nil

@@ -35,7 +35,10 @@ func (f *firing) expandTriggered(n int) {
 			continue
 		}
 		if f.needsRun(judge, p, state.RunIfInputsChange) {
-			items = append(items, state.BackfillPeriod{PeriodRef: p.Ref(), When: state.RunIfInputsChange, Stage: marker.Stage})
+			items = append(
+				items,
+				state.BackfillPeriod{PeriodRef: p.Ref(), When: state.RunIfInputsChange, Stage: marker.Stage},
+			)
 			values = append(values, PeriodValue(p))
 		}
 	}

@@ -143,8 +143,13 @@ func (p *pipeline) restartAgent() {
 	p.sessions++
 	p.session = "S" + strconv.Itoa(p.sessions)
 	open := &core.OpenSession{
-		Session: p.session, Project: "p", Workspace: "w", Node: "n", NodeName: "n", Boot: fmt.Sprintf("%05d", p.sessions),
-		Slots: 200, Schema: state.Introduced.MaxSchema(),
+		Session:   p.session,
+		Project:   "p",
+		Workspace: "w",
+		Node:      "n",
+		NodeName:  "n",
+		Boot:      fmt.Sprintf("%05d", p.sessions),
+		Slots:     200, Schema: state.Introduced.MaxSchema(),
 	}
 	manifest := core.ModuleManifest{Module: "m"}
 	for _, name := range pipelineTasks {
@@ -274,7 +279,10 @@ func (p *pipeline) advance(e *state.Execution) bool {
 }
 
 func (p *pipeline) hasFailedSource(day int) bool {
-	return slices.ContainsFunc(pipelineSources, func(source string) bool { return p.succeeded[dayKey(source, day)] == "" })
+	return slices.ContainsFunc(
+		pipelineSources,
+		func(source string) bool { return p.succeeded[dayKey(source, day)] == "" },
+	)
 }
 
 // run returns the result of the function, and a description of the data that it has processed.

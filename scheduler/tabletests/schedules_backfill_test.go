@@ -175,7 +175,9 @@ func TestBackfillOfDueTimes(t *testing.T) {
 	t.Parallel()
 	r, w := rig.NewScheduleRig(t, state.Plan{Zone: "Asia/Tokyo", Each: &state.Backfill{Schedule: "nightly", Values: []string{"1000", "2000"}, AtMost: 2}})
 	for n, id := range r.Store.View().Schedule(w, "s").ValueRuns {
-		if run := r.Store.View().Run(id); run.ScheduledAt != int64(n+1)*1000 || run.Zone != "Asia/Tokyo" || run.Labels[state.BackfillLabel] != "nightly" {
+		if run := r.Store.View().
+			Run(id); run.ScheduledAt != int64(n+1)*1000 || run.Zone != "Asia/Tokyo" ||
+			run.Labels[state.BackfillLabel] != "nightly" {
 			t.Errorf("value %d: %+v", n, run)
 		}
 	}

@@ -127,7 +127,14 @@ func TestScheduleHistory(t *testing.T) {
 	}
 	add("Rgood", "s", "value", day(3), day(3), archive.RunPreview{})
 	add("Rbad", "s", "error", day(4), day(4), archive.RunPreview{})
-	add("Rfixed", "deleted-backfill", "value", day(4), day(12), archive.RunPreview{Labels: state.Labels{state.BackfillLabel: "s"}})
+	add(
+		"Rfixed",
+		"deleted-backfill",
+		"value",
+		day(4),
+		day(12),
+		archive.RunPreview{Labels: state.Labels{state.BackfillLabel: "s"}},
+	)
 	add("Rmanual", "s", "value", day(5)+runs.Hour, day(5)+runs.Hour, archive.RunPreview{Manual: true})
 	add("Rother", "other", "value", day(6), day(6), archive.RunPreview{})
 	r.PutRow(&state.Pack{ID: "P1", Workspace: r.workspace, First: day(1), Last: day(10), Runs: state.JoinIDs("Rgood", "Rbad", "Rfixed", "Rmanual", "Rother"), Removed: "Rdeleted\nRold\n"})
@@ -168,7 +175,14 @@ func TestScheduleHistory(t *testing.T) {
 	if rest := r.backfill("2025-05-03", "2025-05-05", `,"skipSucceeded":true`); rest.Runs != 1 || rest.Warning != "" {
 		t.Errorf("without the successes: %+v", rest)
 	}
-	add("Rrefresh", "deleted-backfill", "error", day(3), day(12), archive.RunPreview{Labels: state.Labels{state.BackfillLabel: "s"}})
+	add(
+		"Rrefresh",
+		"deleted-backfill",
+		"error",
+		day(3),
+		day(12),
+		archive.RunPreview{Labels: state.Labels{state.BackfillLabel: "s"}},
+	)
 	if rest := r.backfill("2025-05-03", "2025-05-04", `,"skipSucceeded":true`); rest.Runs != 1 || !strings.Contains(rest.Warning, "1 scheduled time failed after an earlier success") {
 		t.Errorf("after a failure that followed a success: %+v", rest)
 	}
@@ -203,7 +217,13 @@ func TestBackfillResolvesScheduledFailure(t *testing.T) {
 	for at, want := range map[int64]bool{2000: true, 1000: false} {
 		r := newBackfillRig(t, state.Schedule{Plan: state.Plan{Cron: "@daily"}})
 		r.Archive.Runs = []archive.Run{failed, {Module: "m", Target: "t", CreatedAt: 3000, Outcome: "value",
-			RunPreview: archive.RunPreview{Schedule: "b", ScheduledAt: at, Labels: state.Labels{state.BackfillLabel: "s"}}}}
+			RunPreview: archive.RunPreview{
+				Schedule:    "b",
+				ScheduledAt: at,
+				Labels:      state.Labels{state.BackfillLabel: "s"},
+			},
+		},
+		}
 		r.PutPack(r.workspace)
 		if got := apitest.GetOverview(t, r.api, r.workspace).FailingCount == 0; got != want {
 			t.Errorf("after a backfill of %d: resolved = %t", at, got)

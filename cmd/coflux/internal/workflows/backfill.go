@@ -61,7 +61,12 @@ type BackfillOptions struct {
 func (o *BackfillOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringArrayVar(&o.each, "each", nil, "run once for each value of an argument, `NAME=VALUES`: a range, FIRST..LAST, a comma-separated list, @FILE, or - for stdin")
 	f.StringArrayVarP(&o.named, "arg", "a", nil, "pass another argument by name, as `NAME=VALUE` (repeatable)")
-	f.BoolVar(&o.outdated, "outdated", false, "run what is outdated, failed or missing, also in upstream and downstream workflows")
+	f.BoolVar(
+		&o.outdated,
+		"outdated",
+		false,
+		"run what is outdated, failed or missing, also in upstream and downstream workflows",
+	)
 	o.addFlags(f)
 }
 
@@ -225,7 +230,8 @@ func ContinueBackfill(ctx context.Context, a *cli.App, c *client.Client, r clien
 	}
 	if len(progress.Failed) == 0 {
 		return clierr.WithHint(fmt.Errorf("backfill %s %w", r.Name, errSucceeded),
-			"--outdated runs what has changed since. To rerun all of it, delete it first: coflux schedules delete "+r.Name)
+			"--outdated runs what has changed since. To rerun all of it, delete it first: coflux schedules delete "+r.Name,
+		)
 	}
 	if _, err = c.RunSchedule(ctx, r.WorkspaceID, r.Name); err == nil {
 		a.Logf("Rerunning %s.", human.Count(len(progress.Failed), "failed run"))

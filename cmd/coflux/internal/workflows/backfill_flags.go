@@ -49,7 +49,12 @@ func (o *backfillFlags) given(flag string, value int) *int {
 
 // deleteForRefresh deletes a backfill that has succeeded, so that the same command can refresh its
 // results again. It asks first.
-func (o *backfillFlags) deleteForRefresh(ctx context.Context, a *cli.App, c *client.Client, r client.ScheduleRequest) error {
+func (o *backfillFlags) deleteForRefresh(
+	ctx context.Context,
+	a *cli.App,
+	c *client.Client,
+	r client.ScheduleRequest,
+) error {
 	if !o.yes {
 		a.Logf("warning: backfill %s has already succeeded, and running it again repeats its side effects", r.Name)
 		if err := a.ConfirmAction("refresh these results again"); err != nil {
