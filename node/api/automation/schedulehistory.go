@@ -125,7 +125,7 @@ type scheduleHistory struct {
 func loadScheduleHistory(ctx context.Context, s *base.Service, v *state.View, row *state.Schedule, from, to int64) (*scheduleHistory, error) {
 	h := &scheduleHistory{row: row, runs: map[int64][]apitype.ScheduleEntry{}, pending: pendingTimes(v, row)}
 	belongs := func(schedule string, labels state.Labels, at int64) bool {
-		return row.HadName(schedule, at) || schedule != "" && row.HadName(labels[state.BackfillLabel], at)
+		return row.HadName(schedule, at) || (schedule != "" && row.HadName(labels[state.BackfillLabel], at))
 	}
 	type scheduledRun struct {
 		apitype.RunSummary

@@ -168,7 +168,7 @@ func TestPeriodsInWebUI(t *testing.T) {
 	page.awaitText("Run 2 periods?", "shop/daily: 2026-01-09", "shop/weekly: 2026-01-05", "run again: shop/load")
 	page.clickText(".confirmation button", "Start backfill")
 	page.awaitText("has started", "6 done")
-	page.awaitText("downstream")
+	click("shop/weekly, 2026-01: done", false)
 
 	page.eval(`location.hash = "#/workflows/shop/regional"`)
 	click("region=eu: done", false)
