@@ -153,6 +153,9 @@ func (r *SubmitRun) StartPeriod(
 	if err := SetOptions(step, o); err != nil {
 		return "", err
 	}
+	if err := d.keyDatesAsInPython(r.Workspace, step); err != nil {
+		return "", err
+	}
 	if o.Memo {
 		step.MemoKey = ArgumentsKey(CalleeKey(r.Module+":"+r.Target, r.Sent), "", Params{All: true}, r.Arguments)
 	}

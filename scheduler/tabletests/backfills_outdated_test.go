@@ -8,6 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/backfills"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
 )
 
@@ -186,6 +188,34 @@ func (p *pipeline) wantNoRecords() {
 	for _, table := range []state.Table{state.TablePeriods, state.TableSeries, state.TableReplacements} {
 		if n := p.Store.View().RowCount(table); n > 0 {
 			p.Errorf("%s has %d rows", table, n)
+		}
+	}
+}
+
+func TestSubmittedDayHasTheCacheKeyOfADate(t *testing.T) {
+	t.Parallel()
+	r := rig.New(t)
+	w := r.Workspace()
+	keyOf := func(schema, argument string) string {
+		flow := core.WorkflowDefinition{
+			Name:       "flow",
+			Definition: []byte(`{"parameters":[{"name":"day","schema":` + schema + `}]}`),
+			Options:    state.Options{Cache: &state.Cache{All: true}},
+		}
+		modules := []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{flow}}}
+		r.OK(&deployments.RegisterManifests{Workspace: w, Modules: modules})
+		request := rig.SubmitRun(w, r.Now)
+		request.Arguments = []state.Value{{Data: []byte(argument)}}
+		return r.Execution(r.OK(request).ExecutionID).CacheKey
+	}
+	for schema, isDate := range map[string]bool{
+		`{"type":"string","format":"date"}`:                               true,
+		`{"anyOf":[{"type":"string","format":"date"},{"type":"null"}]}`:   true,
+		`{"anyOf":[{"type":"string","format":"date"},{"type":"string"}]}`: false,
+		`{"type":"string"}`: false,
+	} {
+		if (keyOf(schema, `"2026-01-05"`) == keyOf(schema, `{"type":"date","value":"2026-01-05"}`)) != isDate {
+			t.Errorf("with the schema %s, the keys should be equal: %t", schema, isDate)
 		}
 	}
 }

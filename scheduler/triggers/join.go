@@ -204,7 +204,8 @@ func mergeSuccess(
 		success.Restated = new(run.Use())
 	}
 	wasReceived := slices.ContainsFunc(p.Uses, func(use state.Use) bool { return use.Period() == run.Period })
-	if isRestatement && run.hasChanged && !wasReceived {
+	isRepeated := old.Period == run.Period && old.Content == run.Content
+	if isRestatement && run.hasChanged && !wasReceived && !isRepeated {
 		success.Restated = new(run.Use())
 		success.RestatedAt = run.At
 	}

@@ -184,6 +184,7 @@ var RouteOverrides = map[string]FieldValues{
 	"POST /api/send_event":        {"workspaceId": nil},
 	"POST /api/create_schedule":   {"cron": "@daily", "name": "new"},
 	"POST /api/set_schedule":      {"cron": "@daily"},
+	"POST /api/backfill_periods":  {"outdated": true},
 	"POST /api/backfill_schedule": {"from": "1999-01-01", "to": "1999-01-02"},
 	"POST /api/delete_calendar":   {"name": "bank"},
 	"POST /api/set_concurrency":   {"limit": 1},

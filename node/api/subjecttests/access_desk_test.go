@@ -31,7 +31,7 @@ import (
 // they have started.
 var deskRoutes = map[string]int{
 	"GET /api/desk/latest": 404,
-	"GET /api/desk": 200, "PUT /api/upload_file": 200,
+	"GET /api/desk":        200, "PUT /api/upload_file": 200,
 	"POST /api/desk/start": 404, "GET /api/desk/run": 404, "GET /api/desk/file": 404, "POST /api/desk/stop": 404, "POST /api/desk/mail": 404,
 }
 

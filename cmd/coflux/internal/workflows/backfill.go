@@ -67,7 +67,7 @@ func (o *BackfillOptions) AddFlags(f *pflag.FlagSet) {
 		false,
 		"run what is outdated, failed or missing, also in upstream and downstream workflows",
 	)
-	o.addFlags(f)
+	o.addFlags(f, 4)
 }
 
 func (o *BackfillOptions) Run(ctx context.Context, a *cli.App, args []string) error {
@@ -154,10 +154,7 @@ func (o *BackfillOptions) runEach(ctx context.Context, a *cli.App, args []string
 		return err
 	}
 	r.WorkspaceID, r.Name = workspace, o.name
-	each := map[string]any{"argument": argument, "values": encoded, "atMost": defaultConcurrency}
-	if o.flags.Changed("at-most") {
-		each["atMost"] = o.maxConcurrent
-	}
+	each := map[string]any{"argument": argument, "values": encoded, "atMost": o.maxConcurrent}
 	identity := []any{r.Module, r.Arguments, r.Named, given.identity}
 	if refresh != nil {
 		each["refresh"], identity = refresh, append(identity, slices.Sorted(slices.Values(refresh.Tasks)))

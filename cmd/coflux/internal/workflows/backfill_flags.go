@@ -9,9 +9,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// defaultConcurrency is the default of --at-most for --each. The node chooses that of the others.
-const defaultConcurrency = 4
-
 // backfillFlags holds the flags that all spellings of a backfill share.
 type backfillFlags struct {
 	from, to, name                     string
@@ -22,12 +19,12 @@ type backfillFlags struct {
 	flags                              *pflag.FlagSet
 }
 
-func (o *backfillFlags) addFlags(f *pflag.FlagSet) {
+func (o *backfillFlags) addFlags(f *pflag.FlagSet, maxConcurrent int) {
 	o.flags = f
 	f.StringVar(&o.from, "from", "", "start the range at this `DATE`, such as 2026-03-01 or '2026-03-01 18:30'")
 	f.StringVar(&o.to, "to", "", "end the range with this `DATE`; today's date means until now")
-	f.IntVar(&o.maxConcurrent, "at-most", 0,
-		"allow at most `N` concurrent runs, up to 100; defaults to 4, or to 1 for a schedule that forbids overlap")
+	f.IntVar(&o.maxConcurrent, "at-most", maxConcurrent,
+		"allow at most `N` concurrent runs, up to 100; by default 1 for a schedule that forbids overlap, and otherwise 4")
 	f.IntVar(&o.priority, "priority", 0,
 		"`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to that of "+
 			"the schedule or workflow, or 5")

@@ -34,7 +34,7 @@ command exits. Repeat it to resume watching, or to rerun the failed runs once al
 type ScheduleBackfillOptions struct{ backfillFlags }
 
 func (o *ScheduleBackfillOptions) AddFlags(f *pflag.FlagSet) {
-	o.addFlags(f)
+	o.addFlags(f, 0)
 	f.BoolVar(&o.skipSucceeded, "skip-succeeded", false,
 		"leave out the times whose latest run has succeeded, also with --refresh or --yes")
 }

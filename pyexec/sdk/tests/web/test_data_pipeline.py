@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import sys
 import textwrap
+import time
 
 import pytest
 from harness import SDK, program
@@ -50,6 +51,7 @@ class Shop:
     def statuses(self, workflow):
         """Returns the periods that are not done, once none is running."""
         while True:
+            time.sleep(1)
             statuses = {p["label"]: p["status"] for p in self.periods(workflow)["periods"]}
             if "running" not in statuses.values():
                 return {label: status for label, status in statuses.items() if status != "done"}
@@ -62,6 +64,8 @@ def test_late_restated_and_changed_days(shop):
     shop.mesh.cli("backfill", "orders", "--each", "day=2026-01-05..2026-01-11")
     shop.fails("backfill", "spend", "--each", "day=2026-01-05..2026-01-11")
     assert shop.statuses("daily") == {"2026-01-11": "missing"}
+    runs = shop.mesh.cli("runs", "list", "--workflow", "shop/orders")
+    assert runs.count("shop/orders") == 7  # daily has reused what the backfill has loaded
 
     shop.deliver("spend", "2026-01-11", "2026-01-11", 2000)
     shop.mesh.cli("backfill", "daily", "--outdated", "--yes")
