@@ -152,6 +152,8 @@ func CallID(cacheKey string) uint64 { return xxhash.Sum64String(cacheKey) }
 type RunPeriod struct {
 	// Key is nil unless a trigger or a backfill has chosen the period.
 	Key *PeriodKey `codec:"k,omitempty"`
+	// Arguments is that of its key, so that readers need not compute it.
+	Arguments string `codec:"a,omitempty"`
 	// Upstream lists the successes for which a trigger has started the run.
 	Upstream []Use `codec:"u,omitempty"`
 	// Restates reports that the run does the work of a period again, so that it reuses only the cached
@@ -282,13 +284,16 @@ type Replacement struct {
 	Workspace string `codec:"w"`
 	Module    string `codec:"m"`
 	Target    string `codec:"t"`
-	// Call is the CallID, and Arguments is as in PeriodKey.
+	// Call is the CallID, or 0 for the calls of the target that did not fit in the table. Arguments is as
+	// in PeriodKey.
 	Call      uint64 `codec:"i"`
 	Arguments string `codec:"a,omitempty"`
 	// Content is a hash of the new result. Run has first computed it, at the log time ChangedAt.
 	Content   uint64 `codec:"c"`
 	Run       string `codec:"r"`
 	ChangedAt int64  `codec:"x"`
+	// RefreshedAt is the log time of the latest refresh, which may have had the same content.
+	RefreshedAt int64 `codec:"f,omitempty"`
 }
 
 func (*Replacement) table() Table  { return TableReplacements }
@@ -303,6 +308,11 @@ func (r *Replacement) intern(internString func(*string)) {
 	internString(&r.Workspace)
 	internString(&r.Module)
 	internString(&r.Target)
+}
+
+// Replacement returns the row with a Target and an ID, or nil.
+func (v *View) Replacement(workspace string, ref PeriodRef) *Replacement {
+	return getRow[*Replacement](v, TableReplacements, "id", ref.key(workspace))
 }
 
 // Replacements walks the replacements that apply to a use of the kind UseCached.

@@ -65,8 +65,8 @@ type Schedule struct {
 type Gap struct {
 	First int64 `codec:"f"`
 	Last  int64 `codec:"l"`
-	// Reason is why the first of them was skipped.
-	Reason string `codec:"r"`
+	// Skipped is the Outcome.Skipped of the first of them.
+	Skipped string `codec:"r"`
 	// IsDismissed reports that a user has decided to leave them without a run.
 	IsDismissed bool `codec:"d,omitempty"`
 	// OpenedAt is the log time for which alerts report it, or 0 if it was split off another gap.

@@ -66,6 +66,7 @@ func (w *lineageWalk) describe(e *state.Execution) Lineage {
 	if run := w.view.Run(e.Run); e.Step == 1 && run != nil && run.Period != nil {
 		w.addUses(run.Period.Upstream)
 	}
+	w.addContinuedRuns(e)
 	w.addBody(e)
 	lineage := Lineage{Workflows: slices.Sorted(maps.Keys(w.workflows)), Uncached: slices.Sorted(maps.Keys(w.uncached))}
 	for use, content := range w.contents {
@@ -78,6 +79,24 @@ func (w *lineageWalk) describe(e *state.Execution) Lineage {
 	}
 	lineage.Uses = MergeUses(lineage.Uses)
 	return lineage
+}
+
+// addContinuedRuns covers the runs before the last one, if e is the root of a run that has continued as new.
+func (w *lineageWalk) addContinuedRuns(e *state.Execution) {
+	if e.Step != 1 || !HasContinued(w.view, e.Run) {
+		return
+	}
+	for earlier := range w.view.AttemptsBefore(e.ID()) {
+		if earlier.Result != nil && earlier.Result.Type == state.ResultRecurred {
+			w.addBody(earlier)
+		}
+	}
+	for run := range w.view.CalledRuns(e.Run) {
+		root := w.view.LatestAttempt(state.StepID{Run: run.ID, Number: 1})
+		if FirstRunID(run) == e.Run && root != nil && len(w.visited) < maxLineageSteps {
+			w.addBody(root)
+		}
+	}
 }
 
 // outcome is like Outcome, but e need not be stored yet.

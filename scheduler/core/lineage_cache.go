@@ -9,18 +9,23 @@ import (
 // This file keeps the cache from giving a run a result that a restatement has made wrong
 // (../periods/DESIGN.md).
 
+// maxReplacements limits the refreshed calls that are recorded one by one.
+const maxReplacements = 100_000
+
 // ReplacementOf returns the refresh that has given a cached call other content than its user got, or
 // nil. That user has run between two log times.
 func ReplacementOf(v *state.View, workspace string, use state.Use, startedAt, endedAt int64) *state.Replacement {
-	since := startedAt
-	if use.ID == 0 { // the user's own calls may be among the replacements
-		since = endedAt + 1
-	}
 	for w := range v.Lineage(workspace) {
 		for r := range v.Replacements(w.ID, use) {
-			if r.ChangedAt >= since && r.Content != use.Content && (use.ID == 0 || use.Content != 0) {
+			if use.ID == 0 && r.ChangedAt > endedAt { // the user's own calls may be among the earlier ones
 				return r
 			}
+			if use.Content != 0 && use.Content != r.Content && max(r.ChangedAt, r.RefreshedAt) >= startedAt {
+				return r
+			}
+		}
+		if r := v.Replacement(w.ID, state.PeriodRef{Target: use.Target}); r != nil && r.ChangedAt > endedAt {
+			return r
 		}
 	}
 	return nil
@@ -60,23 +65,20 @@ func (d *Decision) recordReplacement(e *state.Execution) {
 	if !isRefreshed && !isRestated {
 		return
 	}
-	use := state.Use{Target: state.TargetHash(e.Module, e.Target), ID: state.CallID(e.CacheKey)}
-	content := ContentOf(e.Result.Value)
-	for earlier := range d.Replacements(e.Workspace, use) {
-		if earlier.Content == content {
-			return
-		}
+	r := &state.Replacement{
+		Workspace: e.Workspace, Module: e.Module, Target: e.Target, Call: state.CallID(e.CacheKey),
+		Content: ContentOf(e.Result.Value), Run: e.Run, ChangedAt: d.Now,
 	}
-	d.Put(&state.Replacement{
-		Workspace: e.Workspace,
-		Module:    e.Module,
-		Target:    e.Target,
-		Call:      use.ID,
-		Arguments: EncodeKeyArguments(KeyArguments(&d.View, e.Workspace, d.Step(e.ID().StepID()))),
-		Content:   content,
-		Run:       e.Run,
-		ChangedAt: d.Now,
-	})
+	switch earlier := d.Replacement(e.Workspace, r.Ref()); {
+	case earlier != nil && earlier.Content == r.Content:
+		r = new(*earlier)
+		r.RefreshedAt = d.Now
+	case earlier == nil && d.RowCount(state.TableReplacements) >= maxReplacements:
+		r.Call = 0
+	default:
+		r.Arguments = EncodeKeyArguments(KeyArguments(&d.View, e.Workspace, d.Step(e.ID().StepID())))
+	}
+	d.Put(r)
 }
 
 // isRestated reports whether a restatement forbids e to use a cache entry.
@@ -120,11 +122,19 @@ func (d *Decision) isOverwritten(e *state.Execution, entry *cacheEntry) bool {
 		return false
 	}
 	run := d.Run(e.Run)
+	if id, isCalled := state.ParseExecutionID(run.Parent); isCalled && e.Step == 1 && id.Step > 1 {
+		if call := d.Execution(id); call != nil && d.Run(id.Run) != nil && d.isOverwritten(call, entry) {
+			return true
+		}
+	}
 	p := d.restatedPeriod(run)
 	if p == nil || p.Run == "" || entry.createdAt > min(p.EndedAt, run.CreatedAt-1) {
 		return false
 	}
 	if e.Step == 1 {
+		if p.Module != e.Module || p.Target != e.Target { // it has no period of its own
+			return false
+		}
 		hasOtherCode := p.CodeHash != "" && p.CodeHash != CurrentCodeHash(&d.View, e.Workspace, e.Module, e.Target)
 		return run.Period.IsOutdated || (hasOtherCode && !ignoresCode(d.Step(e.ID().StepID())))
 	}

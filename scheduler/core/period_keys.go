@@ -18,7 +18,10 @@ func PeriodKeyOf(v *state.View, run *state.Run) state.PeriodKey {
 		return *run.Period.Key
 	}
 	var key state.PeriodKey
-	if root := v.Step(state.StepID{Run: run.ID, Number: 1}); root != nil {
+	root := v.Step(state.StepID{Run: run.ID, Number: 1})
+	if run.Period != nil && run.Period.Arguments != "" && root != nil && !root.Edited {
+		key.Arguments = run.Period.Arguments
+	} else if root != nil {
 		key.Arguments = EncodeKeyArguments(KeyArguments(v, run.Workspace, root))
 	}
 	if run.Schedule == "" {

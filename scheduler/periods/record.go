@@ -39,6 +39,7 @@ func BeginRun(d *core.Decision, run *state.Run) {
 			marked.Backfill = caller.Period.Backfill
 		}
 		key := core.PeriodKeyOf(&d.View, run)
+		marked.Arguments = key.Arguments
 		p := d.Period(run.Workspace, state.PeriodRef{Target: target, ID: key.ID()})
 		var causes []Cause
 		if p != nil && p.Content != 0 && !isRoutine(&d.View, run) {
@@ -146,6 +147,8 @@ func record(d *core.Decision, run *state.Run, root *state.Execution) {
 	series.Calls = withNames(series.Calls, lineage.Workflows...)
 	if p.Succeeded() && root.Result.Type != state.ResultCached {
 		series.Uncached = withNames(nil, lineage.Uncached...)
+	} else if !p.Succeeded() {
+		series.Uncached = withNames(series.Uncached, lineage.Uncached...)
 	}
 	if p.Change != nil {
 		series.ChangedAt = max(series.ChangedAt, p.Change.At)

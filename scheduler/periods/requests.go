@@ -71,10 +71,9 @@ func (r *Forget) Decide(d *core.Decision) (core.Response, error) {
 
 func (r *Forget) find(v *state.View, records []Record) (found []*state.Replacement) {
 	for _, record := range records {
-		for replacement := range v.Replacements(r.Workspace, state.Use{Target: record.Target, ID: record.ID}) {
-			if replacement.Run == record.Run {
-				found = append(found, replacement)
-			}
+		replacement := v.Replacement(r.Workspace, record.PeriodRef)
+		if replacement != nil && replacement.Run == record.Run {
+			found = append(found, replacement)
 		}
 	}
 	return found

@@ -72,7 +72,13 @@ func (f *firing) startPeriod(n int) error {
 	if p == nil { // a user has deleted it
 		return nil
 	}
-	run, err := f.runForPeriod(p, item)
+	run := p.Run
+	var err error
+	// A caller in the backfill may have run the period already, unless a user is retrying it.
+	hasJustFailed := p.Run != "" && !p.Succeeded() && p.EndedAt > f.CreatedAt && n >= f.Started
+	if !hasJustFailed {
+		run, err = f.runForPeriod(p, item)
+	}
 	if refusal := core.AsError(err); refusal != nil && slices.Contains(periodProblems, refusal.Code) {
 		f.failPeriod(n, refusal.Message)
 		return nil
@@ -252,6 +258,9 @@ func (f *firing) startNewRun(p *state.Period, hasSameInputs bool) (string, error
 			return "", err
 		}
 		period = &state.RunPeriod{Key: new(p.PeriodKey)}
+		if r.Labels[state.BackfillLabel] == "" && p.ScheduledAt != 0 {
+			period.OriginSchedule = p.Schedule
+		}
 		zone = p.Zone
 	}
 	period.Backfill = f.Name

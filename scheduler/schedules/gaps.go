@@ -33,7 +33,7 @@ func (f *firing) addGap(o state.Outcome) {
 	if err != nil {
 		timetable = nil // the first time is still recorded
 	}
-	gap := state.Gap{First: o.At, Last: o.At, Reason: core.TruncateLine(o.Skipped), OpenedAt: o.DecidedAt}
+	gap := state.Gap{First: o.At, Last: o.At, Skipped: core.TruncateLine(o.Skipped), OpenedAt: o.DecidedAt}
 	if timetable != nil && o.Before > o.At {
 		gap.Last = timetable.Latest(o.At, o.Before-1)
 	}

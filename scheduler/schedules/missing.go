@@ -49,10 +49,10 @@ func CountGap(v *state.View, s *state.Schedule, gap state.Gap) int {
 
 // GapReason returns why the first time of a gap has had no run.
 func GapReason(gap state.Gap) string {
-	if gap.Reason == SkippedMissed {
+	if gap.Skipped == SkippedMissed {
 		return "the mesh was down or paused"
 	}
-	return strings.TrimPrefix(gap.Reason, SkippedMismatch)
+	return strings.TrimPrefix(gap.Skipped, SkippedMismatch)
 }
 
 // HasMissingTimes reports whether a schedule has a gap in [from, to] that nobody has dismissed.
@@ -80,7 +80,7 @@ func NewBoard(v *state.View, workspace string) *periods.Board {
 		key := PeriodKey(v, s, 0)
 		for _, gap := range s.Gaps {
 			for key.Time = range GapTimes(v, s, gap) {
-				board.AddSkipped(s, key, gap.Reason, gap.IsDismissed)
+				board.AddSkipped(s, key, gap.Skipped, gap.IsDismissed)
 			}
 		}
 	}

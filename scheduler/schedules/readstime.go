@@ -32,7 +32,7 @@ func ScheduleOf(v *state.View, run *state.Run) *state.Schedule {
 	}
 	s := Find(v, run.Workspace, cmp.Or(run.Labels[state.BackfillLabel], name), run.ScheduledAt)
 	if s != nil && s.Plan.Each != nil {
-		s = Find(v, run.Workspace, s.Plan.Each.Schedule, run.ScheduledAt)
+		s = Find(v, run.Workspace, cmp.Or(s.Plan.Each.Schedule, run.OriginSchedule), run.ScheduledAt)
 	}
 	if s == nil || s.Plan.Each != nil {
 		return nil

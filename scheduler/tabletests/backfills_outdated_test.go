@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 // newWeek returns a pipeline with three days and their report.
@@ -68,10 +69,10 @@ func TestRecomputedEntryOutdatesNothing(t *testing.T) {
 }
 
 func TestWithdrawnRestatementIsLoaded(t *testing.T) {
-	for _, failsInBetween := range []bool{false, true} {
+	for variant := range 4 {
 		t.Run("", func(t *testing.T) {
-			p := newWeek(t, pipelineShape{})
-			p.failing[dayKey("costs", 2)] = failsInBetween
+			p := newWeek(t, pipelineShape{loadsAreWorkflows: variant&1 != 0})
+			p.failing[dayKey("costs", 2)] = variant&2 != 0
 			p.restate("costs", 2, "B")
 			clear(p.failing)
 			p.restate("costs", 2, "A")
@@ -117,6 +118,44 @@ func TestDownstreamRunDuringFailureIsRepeated(t *testing.T) {
 	p.backfillOutdated("marts")
 	if got := p.warehouse[dayKey("marts", 2)]; got != "A0A00" {
 		t.Errorf("the warehouse has %s", got)
+	}
+}
+
+func TestDayThatHasNeverSucceededRunsOnce(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t, pipelineShape{}, 1)
+	p.failing[dayKey("load_costs", 1)] = true
+	p.nextDay(false)
+	for _, stillFails := range []bool{true, false} {
+		p.failing[dayKey("load_costs", 1)] = stillFails
+		clear(p.executed)
+		p.backfillOutdated("marts")
+		if n := p.executed[dayKey("costs", 1)]; n != 1 {
+			t.Errorf("costs has run %d times", n)
+		}
+	}
+	p.wantStatuses("marts", "")
+}
+
+func TestRefreshBackToEarlierContentOutdates(t *testing.T) {
+	p := newWeek(t, pipelineShape{reportsExtracts: true})
+	p.restate("costs", 2, "B")
+	p.deleteRuns()
+	p.sources[dayKey("costs", 2)] = "C"
+	p.backfillOutdated("report")
+	p.restate("costs", 2, "B")
+	p.wantStatuses("report", "2026-01-03 outdated by refresh")
+}
+
+func TestBackfilledDownstreamRunIsTheLatest(t *testing.T) {
+	p := newWeek(t, pipelineShape{})
+	p.failing[dayKey("build", 4)] = true
+	p.nextDay(false)
+	clear(p.failing)
+	p.backfillOutdated("marts")
+	latest := schedules.LatestRuns(p.Store.View(), p.workspace, "m", "marts")
+	if len(latest) != 1 || latest[0].Success != latest[0].Run {
+		t.Errorf("the latest runs are %+v", latest)
 	}
 }
 

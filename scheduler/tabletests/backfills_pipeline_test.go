@@ -62,6 +62,8 @@ type pipelineShape struct {
 	cachesDays, cachesMarts, isDurable bool
 	// reportsExtracts makes total call the extracts instead of the workflows.
 	reportsExtracts bool
+	// loadsAreWorkflows makes the loads cached workflows instead of tasks.
+	loadsAreWorkflows bool
 }
 
 var pipelineSources = []string{"orders", "costs"}
@@ -113,6 +115,11 @@ func textOf(v *state.Value) (text string) {
 	return text
 }
 
+func (p *pipeline) isTask(target string) bool {
+	isWorkflow := p.shape.loadsAreWorkflows && strings.HasPrefix(target, "load_")
+	return slices.Contains(pipelineTasks, target) && !isWorkflow
+}
+
 func (p *pipeline) codeOf(target string) (code string) {
 	for _, task := range pipelineCode[target] {
 		if target != "report" || task == "publish" || !p.shape.reportsExtracts {
@@ -152,10 +159,11 @@ func (p *pipeline) restartAgent() {
 		Slots:     200, Schema: state.Introduced.MaxSchema(),
 	}
 	manifest := core.ModuleManifest{Module: "m"}
-	for _, name := range pipelineTasks {
-		open.Targets = append(open.Targets, state.DeclaredTarget{Module: "m", Name: name, Type: state.TypeTask})
-	}
-	for _, name := range pipelineWorkflows {
+	for _, name := range slices.Concat(pipelineTasks, pipelineWorkflows) {
+		if p.isTask(name) {
+			open.Targets = append(open.Targets, state.DeclaredTarget{Module: "m", Name: name, Type: state.TypeTask})
+			continue
+		}
 		definition := p.definitionOf(name)
 		manifest.Workflows = append(manifest.Workflows, definition)
 		target := state.DeclaredTarget{Module: "m", Name: name, Type: state.TypeWorkflow, CodeHash: p.codeOf(name)}
@@ -180,6 +188,8 @@ func (p *pipeline) definitionOf(name string) core.WorkflowDefinition {
 	case "nightly_costs":
 		parameters = ""
 		w.Schedule = &state.Plan{Cron: "0 3 * * *"}
+	case "load_orders", "load_costs":
+		parameters += `,{"name":"rows"}`
 	case "marts":
 		w.Trigger = &state.Source{Kind: state.SourceFinished, What: []string{"m/orders", "m/costs"}, All: true}
 	}
@@ -340,7 +350,7 @@ func (b *body) call(target string, day int, more ...string) string {
 			Session: b.session, Parent: parent.String(), Number: b.calls, Module: "m", Target: target,
 			Type: state.TypeWorkflow, Arguments: []state.Value{dayValue(day)},
 		}
-		if slices.Contains(pipelineTasks, target) {
+		if b.isTask(target) {
 			call.Type = state.TypeTask
 			call.Cache = b.cacheOf(target)
 		}

@@ -246,7 +246,7 @@ func describeRun(v *state.View, e *state.Execution) *upstreamRun {
 		Attempt:     e.Attempt,
 		ScheduledAt: first.ScheduledAt,
 		Zone:        first.Zone,
-		Schedule:    cmp.Or(first.Schedule, first.OriginSchedule),
+		Schedule:    cmp.Or(first.Labels[state.BackfillLabel], first.OriginSchedule, first.Schedule),
 	}
 	if first.Period != nil && first.Period.Backfill != "" {
 		run.backfill = v.Schedule(e.Workspace, first.Period.Backfill)

@@ -251,7 +251,7 @@ func (h *scheduleHistory) explainAbsence(at int64) (status, detail string) {
 	}
 	for _, gap := range s.Gaps {
 		if gap.First <= at && at <= gap.Last && gap.Merged == 0 {
-			return statusMissing, "skipped: " + gap.Reason
+			return statusMissing, "skipped: " + gap.Skipped
 		}
 	}
 	switch isUndecided := s.Due > 0 && at >= s.Due; {

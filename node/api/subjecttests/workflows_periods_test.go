@@ -59,7 +59,7 @@ func newPipelineServer(t *testing.T) (*api.Server, string) {
 		tx.Put(&state.Schedule{
 			Workspace: w, Name: "night", ReadsTime: true,
 			Plan: state.Plan{Module: "shop", Target: "nightly", Cron: "0 2 * * *"},
-			Gaps: []state.Gap{{First: due(6).UnixMilli(), Last: due(7).UnixMilli(), Reason: "overlap"}},
+			Gaps: []state.Gap{{First: due(6).UnixMilli(), Last: due(7).UnixMilli(), Skipped: "overlap"}},
 		})
 		for _, caller := range []string{"nightly", "weekly"} {
 			tx.Put(&state.Series{Workspace: w, Module: "shop", Target: caller, Calls: []string{"shop/daily"}})
