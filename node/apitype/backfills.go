@@ -55,7 +55,7 @@ type PlannedPeriod struct {
 
 // LeftOutPeriods counts the periods that are not done, and that a backfill leaves out for the same reason.
 type LeftOutPeriods struct {
-	Code   string `json:"code"`   // dismissed, too_old, needs_range, running, waiting, unregistered or too_many
+	Code   string `json:"code"`   // dismissed, too_old, needs_range, running, paused, waiting, unregistered or too_many
 	Reason string `json:"reason"` // the same for people, with the remedy
 	Count  int    `json:"count"`
 }

@@ -40,6 +40,8 @@ const (
 	// ReasonNeedsRange applies if only the code has changed, which outdates all of the past.
 	ReasonNeedsRange Reason = "needs_range"
 	ReasonRunning    Reason = "running"
+	// ReasonPaused applies to a period that a paused trigger starts.
+	ReasonPaused Reason = "paused"
 	// ReasonWaiting applies to a period that lacks the success of an upstream workflow.
 	ReasonWaiting      Reason = "waiting"
 	ReasonUnregistered Reason = "unregistered"
@@ -61,6 +63,8 @@ type Plan struct {
 	// Items is sorted by stage and workflow.
 	Items   []Item
 	LeftOut map[Reason]int
+	// PausedTriggers names the triggers of the periods with ReasonPaused, sorted.
+	PausedTriggers []string
 	// Adopted has the records that the backfill needs, and that only the board has.
 	Adopted []*state.Period
 	// Unknown has the named IDs that belong to no period.
@@ -77,6 +81,8 @@ type planner struct {
 	entries map[string][]periods.Entry // by workflow
 	items   map[state.PeriodRef]*Item
 	leftOut map[state.PeriodRef]Reason
+	// queued has the periods of the loaded workflows for which a trigger has an event.
+	queued map[state.PeriodRef]bool
 }
 
 // NewPlan returns the plan for a selection. The board must be that of v.
@@ -89,6 +95,7 @@ func NewPlan(v *state.View, board *periods.Board, selection Selection) *Plan {
 		entries:   map[string][]periods.Entry{},
 		items:     map[state.PeriodRef]*Item{},
 		leftOut:   map[state.PeriodRef]Reason{},
+		queued:    map[state.PeriodRef]bool{},
 	}
 	named := map[uint64]bool{}
 	for _, id := range p.Named {
@@ -112,7 +119,11 @@ func NewPlan(v *state.View, board *periods.Board, selection Selection) *Plan {
 
 func (p *planner) entriesOf(workflow string) []periods.Entry {
 	if _, isLoaded := p.entries[workflow]; !isLoaded {
-		p.entries[workflow] = p.board.Entries(periods.SplitName(workflow))
+		module, target := periods.SplitName(workflow)
+		p.entries[workflow] = p.board.Entries(module, target)
+		for key := range triggers.QueuedPeriods(p.view, p.view.Trigger(p.Workspace, workflow)) {
+			p.queued[state.PeriodRef{Target: state.TargetHash(module, target), ID: key.ID()}] = true
+		}
 	}
 	return p.entries[workflow]
 }
@@ -167,10 +178,18 @@ func (p *planner) obstacle(entry periods.Entry) Reason {
 		return ReasonDismissed
 	case p.view.Workflow(p.Workspace, entry.Module, entry.Target) == nil:
 		return ReasonUnregistered
+	case len(entry.Upstream) > 0 && p.hasPausedTrigger(workflowOf(entry.Period)):
+		return ReasonPaused
+	case p.queued[entry.Ref()]:
+		return ReasonRunning
 	case periods.IsTooOld(p.view, entry.Period, p.Now):
 		return ReasonTooOld
 	}
 	return ""
+}
+
+func (p *planner) hasPausedTrigger(workflow string) bool {
+	return len(p.graph.Followed(workflow)) > 0 && p.view.Trigger(p.Workspace, workflow).Paused
 }
 
 func (p *planner) add(entry periods.Entry, when state.BackfillCondition) {
@@ -269,12 +288,15 @@ func (p *planner) finish(affected map[state.PeriodRef]bool) *Plan {
 				item.Stage = stages.of(workflow)
 				plan.Items = append(plan.Items, *item)
 			}
+			if p.leftOut[entry.Ref()] == ReasonPaused && !slices.Contains(plan.PausedTriggers, workflow) {
+				plan.PausedTriggers = append(plan.PausedTriggers, workflow)
+			}
 		}
 	}
 	slices.SortStableFunc(plan.Items, func(a, b Item) int { return cmp.Compare(a.Stage, b.Stage) })
 	plan.limit()
 	for _, workflow := range p.dependentWorkflows() {
-		if len(plan.Items) > 0 && len(p.graph.Followed(workflow)) > 0 {
+		if len(plan.Items) > 0 && len(p.graph.Followed(workflow)) > 0 && !p.hasPausedTrigger(workflow) {
 			module, target := periods.SplitName(workflow)
 			entry := periods.Entry{Period: &state.Period{Module: module, Target: target}}
 			plan.followers = append(plan.followers, Item{Entry: entry, Stage: stages.of(workflow)})

@@ -3,6 +3,7 @@ package triggers
 import (
 	"cmp"
 	"encoding/json"
+	"iter"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -118,11 +119,18 @@ func (j *join) fire(d *core.Decision, p *state.Period, run *upstreamRun) {
 
 // PeriodRun returns the run that the trigger of a period's workflow would start for it now, as the
 // arguments of SubmitRun.StartPeriod. The request is nil if no trigger starts the period, or if it waits for an
-// upstream workflow. It refuses with core.CodePacked if it needs an archived run.
+// upstream workflow. It refuses with core.CodePacked if it needs an archived run, and with
+// core.CodeBadRequest if the run is left to the trigger. A paused trigger gets an event for the successes
+// that the period has not run for, because a backfill may have held that back.
 func PeriodRun(d *core.Decision, p *state.Period) (_ *core.SubmitRun, _ *state.RunPeriod, zone string, _ error) {
 	t := d.Trigger(p.Workspace, p.Module+"/"+p.Target)
 	if !followsSuccesses(t) || len(Awaited(&d.View, p)) > 0 {
 		return nil, nil, "", nil
+	}
+	for key := range QueuedPeriods(&d.View, t) {
+		if key == p.PeriodKey {
+			return nil, nil, "", leftToTrigger(t)
+		}
 	}
 	current := *p
 	current.Upstream = watchedSuccesses(t, p)
@@ -130,8 +138,39 @@ func PeriodRun(d *core.Decision, p *state.Period) (_ *core.SubmitRun, _ *state.R
 	if err != nil {
 		return nil, nil, "", err
 	}
+	isNew := func(s state.UpstreamSuccess) bool { return max(s.At, s.RestatedAt) > p.StartedAt }
+	if t.Paused && slices.ContainsFunc(current.Upstream, isNew) {
+		paused := *t
+		addEvent(d, &paused, event)
+		d.Put(&paused)
+		return nil, nil, "", leftToTrigger(t)
+	}
 	r, err := submissionFor(d, t, event)
 	return r, event.Upstream.Period, event.Upstream.Zone, err
+}
+
+func leftToTrigger(t *state.Trigger) error {
+	if t.Paused {
+		return core.Refuse(core.CodeBadRequest, "trigger %s is paused, and starts the run when it is resumed", t.Name())
+	}
+	return core.Refuse(core.CodeBadRequest, "trigger %s is about to start the run", t.Name())
+}
+
+// QueuedPeriods yields the period of each event that a trigger has yet to start. t may be nil.
+func QueuedPeriods(v *state.View, t *state.Trigger) iter.Seq[state.PeriodKey] {
+	return func(yield func(state.PeriodKey) bool) {
+		if !followsSuccesses(t) {
+			return
+		}
+		for event := range v.TriggerEvents(t) {
+			if event.Number >= t.Started+int64(t.Waiting) { // the rest are discarded
+				return
+			}
+			if event.Upstream != nil && event.Upstream.Period != nil && !yield(*event.Upstream.Period.Key) {
+				return
+			}
+		}
+	}
 }
 
 // Awaited returns the upstream workflows that must succeed before a period can run. Without

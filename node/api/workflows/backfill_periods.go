@@ -33,6 +33,7 @@ var leftOutReasons = map[backfills.Reason]string{
 	backfills.ReasonTooOld:       "older than the lifetime of once= keys, so they run only if you name them",
 	backfills.ReasonNeedsRange:   "only their code has changed, so they run only if you give a range of dates",
 	backfills.ReasonRunning:      "running",
+	backfills.ReasonPaused:       "their trigger is paused, so they wait until you resume it",
 	backfills.ReasonWaiting:      "waiting for an upstream workflow to succeed",
 	backfills.ReasonUnregistered: "their workflow is no longer registered",
 	backfills.ReasonTooMany:      "too many for one backfill, so repeat it when it has finished",
@@ -215,6 +216,9 @@ func describePlan(doc *apitype.BackfillPlan, plan *backfills.Plan, graph *period
 	}
 	for _, code := range slices.Sorted(maps.Keys(plan.LeftOut)) {
 		leftOut := apitype.LeftOutPeriods{Code: string(code), Reason: leftOutReasons[code], Count: plan.LeftOut[code]}
+		if code == backfills.ReasonPaused {
+			leftOut.Reason += " (" + strings.Join(plan.PausedTriggers, ", ") + ")"
+		}
 		doc.LeftOut = append(doc.LeftOut, leftOut)
 	}
 }
