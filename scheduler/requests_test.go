@@ -254,6 +254,7 @@ func samples() []core.Request {
 			Periods:      []periods.Record{{PeriodRef: state.PeriodRef{Target: 1, ID: 2}, Run: "R"}},
 			Replacements: []periods.Record{{Run: "R"}},
 			Anonymized:   []periods.Record{{Run: "R"}},
+			Successes:    []periods.Record{{Run: "R"}},
 		},
 		&schedules.ReadTime{Session: "S", Execution: "R:2:1"},
 		&schedules.DismissMissing{Workspace: "W", Name: "s", From: 1, To: 2},

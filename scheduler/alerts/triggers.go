@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -41,27 +42,41 @@ func (w *alertEvaluator) overdueTriggers(_ int64, found map[string]AlertEvent) {
 	}
 }
 
-// unmatchedSuccesses finds the periods for which an upstream workflow of a trigger is overdue. Those
-// that have waited since the same hour are one event, so that a backfill does not send thousands.
+// unmatchedPrefix is the prefix of the one condition of a trigger with overdue periods. It is followed by
+// the workspace, the trigger, and the Since of the period that was reported last.
+const unmatchedPrefix = "unmatched "
+
+// unmatchedSuccesses finds the triggers for which an upstream workflow is overdue. Later periods are a new
+// event only if that workflow has succeeded in between, and not within the same hour.
 func (w *alertEvaluator) unmatchedSuccesses(_ int64, found map[string]AlertEvent) {
+	reportedSince := map[string]int64{}
+	for condition := range w.reported {
+		if strings.HasPrefix(condition, unmatchedPrefix) {
+			subject, since, _ := strings.CutLast(condition, " ")
+			reportedSince[subject], _ = strconv.ParseInt(since, 10, 64) // it was formatted below
+		}
+	}
 	for t := range w.AllTriggers() {
 		if !t.Source.All || t.Successor != "" || w.Archived(t.Workspace) ||
 			!w.appliesTo(t.Workspace, t.Module, t.Target) {
 			continue
 		}
-		groups := map[string][]triggers.Unmatched{}
-		for _, entry := range triggers.UnmatchedSuccesses(&w.View, t, w.Now) {
-			hour := strconv.FormatInt(entry.Since/time.Hour.Milliseconds(), 10)
-			condition := "unmatched " + t.Workspace + " " + t.Name() + " " + hour
-			if entry.IsOverdue || w.reported[condition] { // a new attempt of the workflow must not repeat the alert
-				groups[condition] = append(groups[condition], entry)
-			}
+		subject := unmatchedPrefix + t.Workspace + " " + t.Name()
+		since := reportedSince[subject]
+		overdue := slices.DeleteFunc(triggers.UnmatchedSuccesses(&w.View, t, w.Now), func(u triggers.Unmatched) bool {
+			return !u.IsOverdue && u.Since > since // a new attempt of the workflow must not repeat the alert
+		})
+		if len(overdue) == 0 {
+			continue
 		}
-		for condition, group := range groups {
-			found[condition] = AlertEvent{
-				Kind: AlertTrigger, At: w.Now, Workspace: w.workspaceName(t.Workspace), Workflow: t.Name(),
-				Text: core.TruncateLine("trigger " + t.Name() + ": " + triggers.DescribeUnmatched(group)),
-			}
+		latest := &overdue[0]
+		isLaterHour := latest.Since/time.Hour.Milliseconds() > since/time.Hour.Milliseconds()
+		if since == 0 || (isLaterHour && latest.HadSuccessSince(&w.View, since)) {
+			since = latest.Since
+		}
+		found[subject+" "+strconv.FormatInt(since, 10)] = AlertEvent{
+			Kind: AlertTrigger, At: w.Now, Workspace: w.workspaceName(t.Workspace), Workflow: t.Name(),
+			Text: core.TruncateLine("trigger " + t.Name() + ": " + triggers.DescribeUnmatched(overdue)),
 		}
 	}
 }

@@ -171,6 +171,11 @@ func UnfinishedRuns(v *state.View, workspace, module, target string) map[state.P
 	return newestUnfinishedRuns(v, workspace, module, target, 0)
 }
 
+// HasUnfinishedRun reports whether a workflow has a run without an outcome.
+func HasUnfinishedRun(v *state.View, workspace, module, target string) bool {
+	return len(newestUnfinishedRuns(v, workspace, module, target, 1)) > 0
+}
+
 // newestUnfinishedRuns stops after limit unfinished runs, unless that is 0.
 func newestUnfinishedRuns(v *state.View, workspace, module, target string, limit int) map[state.PeriodKey]*state.Run {
 	runs := map[state.PeriodKey]*state.Run{}

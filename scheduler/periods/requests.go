@@ -7,8 +7,12 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// forgetBatchSize is the number of rows in one Forget.
-const forgetBatchSize = 200
+const (
+	// forgetBatchSize is the number of rows in one Forget.
+	forgetBatchSize = 200
+	// successBatchSize is the number of successes in one Forget, each of which rewrites a whole period.
+	successBatchSize = 20
+)
 
 // Adopt stores the records that a node has derived from runs, before a backfill runs their periods.
 // It is idempotent.
@@ -43,6 +47,8 @@ type Forget struct {
 	Periods   []Record
 	// Replacements are deleted, and Anonymized lose their run and arguments.
 	Replacements, Anonymized []Record
+	// Successes has periods with the upstream run whose success they lose.
+	Successes []Record
 }
 
 // Record identifies a row of a period or replacement, as a run has written it.
@@ -55,6 +61,11 @@ func (r *Forget) Decide(d *core.Decision) (core.Response, error) {
 	for _, record := range r.Periods {
 		if p := d.Period(r.Workspace, record.PeriodRef); p != nil && p.Run == record.Run {
 			Remove(d, p)
+		}
+	}
+	for _, record := range r.Successes {
+		if p := d.Period(r.Workspace, record.PeriodRef); p != nil {
+			RemoveSuccesses(d, p, func(s state.UpstreamSuccess) bool { return s.Run == record.Run })
 		}
 	}
 	for _, replacement := range r.find(&d.View, r.Replacements) {
@@ -90,6 +101,11 @@ func FindErased(v *state.View, workspace string, runs []string) []*Forget {
 	for p := range v.WorkspacePeriods(workspace) {
 		if isDeleted[p.Run] {
 			all.Periods = append(all.Periods, Record{p.Ref(), p.Run})
+		}
+		for _, success := range p.Upstream {
+			if isDeleted[success.Run] {
+				all.Successes = append(all.Successes, Record{p.Ref(), success.Run})
+			}
 		}
 	}
 	for r := range v.WorkspaceReplacements(workspace) {
@@ -139,6 +155,9 @@ func FindExpired(v *state.View) (requests []*Forget) {
 func (r *Forget) split() (requests []*Forget) {
 	for records := range slices.Chunk(r.Periods, forgetBatchSize) {
 		requests = append(requests, &Forget{Workspace: r.Workspace, Periods: records})
+	}
+	for records := range slices.Chunk(r.Successes, successBatchSize) {
+		requests = append(requests, &Forget{Workspace: r.Workspace, Successes: records})
 	}
 	for records := range slices.Chunk(r.Replacements, forgetBatchSize) {
 		requests = append(requests, &Forget{Workspace: r.Workspace, Replacements: records})

@@ -76,3 +76,15 @@ func Remove(d *core.Decision, p *state.Period) {
 		d.Delete(series)
 	}
 }
+
+// RemoveSuccesses removes some upstream successes of a period, and the period if it then has neither a
+// success nor a run.
+func RemoveSuccesses(d *core.Decision, stored *state.Period, isRemoved func(state.UpstreamSuccess) bool) {
+	p := *stored
+	p.Upstream = slices.DeleteFunc(slices.Clone(p.Upstream), isRemoved)
+	if len(p.Upstream) == 0 && p.Run == "" {
+		Remove(d, stored)
+	} else {
+		Put(d, &p)
+	}
+}

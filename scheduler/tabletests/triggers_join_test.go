@@ -16,6 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/packs"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
@@ -60,11 +61,13 @@ func joinAll(text string) core.WorkflowDefinition {
 	return joinAfter(text, state.Source{All: true, Name: "join"}, "a", "b")
 }
 
+// newOldJoinRig returns a mesh that can still be downgraded, so that it records no periods.
 func newOldJoinRig(t *testing.T, workflows ...core.WorkflowDefinition) *joinRig {
 	t.Parallel()
 	r := &joinRig{Rig: rig.New(t), seen: map[string]bool{}}
 	r.Now = time.Date(2026, 1, 1, 0, 0, 1, 0, time.UTC).UnixMilli()
 	r.w = r.Workspace()
+	r.Write(&state.Setting{Name: state.SettingPreviousSchema, Value: state.Baseline})
 	r.OK(r.registration(workflows...))
 	return r
 }
@@ -337,6 +340,7 @@ func TestFinishedPassesScheduledTime(t *testing.T) {
 func TestJoinAdoptsSuccessFromBeforeUpgrade(t *testing.T) {
 	r := newOldJoinRig(t, joinFlow("a(day)"), joinFlow("b(day)"), joinAll("down(day)"))
 	r.succeed("a", "1")
+	r.statuses()
 	r.OK(core.RaiseSchemaNow())
 	r.succeed("b", "2")
 	r.started("down")
@@ -408,4 +412,142 @@ func TestUnmatchedSuccessAlertsOnce(t *testing.T) {
 	r.finish(r.due("a", "3 01:00")) // a Saturday
 	r.finish(r.due("a", "4 01:00"))
 	expect("4 23:00")
+}
+
+func (r *joinRig) cancel(run string) {
+	r.Helper()
+	r.OK(&core.Cancel{Workspace: r.w, Execution: run + ":1:1"})
+}
+
+func TestConsecutiveUnmatchedPeriodsAlertOnce(t *testing.T) {
+	r := newJoinRig(t, joinFlow("a()", "10 * * * *"), joinFlow("b()", "20 * * * *"), joinAll("down(runs)"))
+	r.OK(&alerts.PutAlert{RequestID: rig.ULIDAt(r.Now), Name: "a", To: []byte("x"), On: []string{alerts.AlertMissed}})
+	var alerted []int
+	for hour := range 16 {
+		r.finish(r.due("a", fmt.Sprintf("1 %02d:10", hour)))
+		if run := r.due("b", fmt.Sprintf("1 %02d:20", hour)); hour == 8 || hour == 9 {
+			r.finish(run)
+		} else {
+			r.cancel(run)
+		}
+		r.AdvanceTo(fmt.Sprintf("1 %02d:30:00", hour))
+		if len(r.Notifications(0)) > 0 {
+			alerted = append(alerted, hour)
+		}
+		if reported := r.Store.View().Alert("", "a").Reported; len(reported) > 1 {
+			t.Fatalf("the rule tracks %q, want one condition", reported)
+		}
+	}
+	if want := []int{1, 11}; !slices.Equal(alerted, want) {
+		t.Errorf("alerts in the hours %v, want %v", alerted, want)
+	}
+}
+
+func TestSharedFirstParameterKeepsDefault(t *testing.T) {
+	r := newJoinRig(t, joinFlow("a(limit=10)"), joinFlow("b(limit=20)"), joinAll("down(limit=5)"))
+	r.succeed("a")
+	r.succeed("b")
+	r.started("down", "")
+	r.succeed("a", "7")
+	r.succeed("b", "7")
+	r.started("down", `{"limit":7} 7`)
+}
+
+func TestDeletedRunLeavesDownstreamPeriods(t *testing.T) {
+	r := newJoinRig(t, joinFlow("a(customer)"), joinFlow("b(customer)"), joinAll("down(customer)"))
+	joined := r.succeed("a", "1")
+	r.succeed("b", "1")
+	r.started("down", `{"customer":1} 1`)
+	waiting := r.succeed("a", "2")
+	r.succeed("a", "3")
+	for _, request := range periods.FindErased(r.Store.View(), r.w, []string{joined, waiting}) {
+		r.OK(request)
+		r.OK(request)
+	}
+	r.unmatched(`{"customer":3} [m/b] false`)
+	if entries := r.statuses(periods.Done, periods.Missing); len(entries[0].Upstream) != 1 {
+		t.Errorf("the joined period has the successes %+v, want only that of b", entries[0].Upstream)
+	}
+	r.succeed("b", "1")
+	r.succeed("b", "2")
+	r.started("down")
+	r.succeed("a", "1")
+	r.started("down", `{"customer":1} 1`)
+}
+
+func TestFailurePassesScheduledTime(t *testing.T) {
+	down := joinAfter("down(failure)", state.Source{Failed: true}, "a")
+	r := newJoinRig(t, joinFlow("a()", "0 1 * * *", "Europe/Berlin"), down)
+	targets := []state.DeclaredTarget{{Module: "m", Name: "a", Type: state.TypeWorkflow}}
+	r.OK(&core.OpenSession{
+		Session: "S1", Project: "p", Workspace: "w", Node: "n", NodeName: "n", Boot: "1", Slots: 1,
+		Schema: state.Introduced.MaxSchema(), Targets: targets,
+	})
+	class := targets[0].Class(r.w)
+	r.Soft.Sessions["S1"] = core.SoftSession{Serves: map[state.Class]bool{class: true}}
+	failed := r.due("a", "2 00:00")
+	due := r.Now
+	r.AdvanceTo("2 05:00:00")
+	r.OK(rig.Failure(failed+":1:1", "late"))
+	runs := slices.Collect(r.Store.View().RunsByTarget(r.w, "m", "down", 0, ""))
+	if len(runs) != 1 || runs[0].ScheduledAt != due || runs[0].Zone != "Europe/Berlin" {
+		t.Errorf("got the runs %+v, want one for %d in Europe/Berlin", runs, due)
+	}
+}
+
+func TestDeadlineAfterJoin(t *testing.T) {
+	down := joinAll("down(runs)")
+	down.Watch = &state.AlertSettings{DeadlineAt: "07:00"}
+	r := newJoinRig(t, joinFlow("a()", "0 1 * * *"), joinFlow("b()", "0 3 * * 1-5"), down)
+	r.OK(&alerts.PutAlert{Name: "a", To: []byte("x"), On: []string{alerts.AlertNotFinished}})
+	r.finish(r.due("a", "1 01:00"))
+	r.finish(r.due("b", "1 03:00"))
+	r.started("down", "day Jan 1 at 1 01:00 runs")
+	wantAlertsAt(r.Rig, "1 07:00:00")
+
+	r.finish(r.due("a", "2 01:00"))
+	late := r.due("b", "2 03:00")
+	wantAlertsAt(r.Rig, "2 06:59:59")
+	wantAlertsAt(r.Rig, "2 07:00:00", "1 not-finished m/down no run for 2026-01-02 01:00 UTC has succeeded by 07:00")
+	r.finish(late)
+	r.started("down", "day Jan 2 at 2 01:00 runs")
+	wantAlertsAt(r.Rig, "2 09:00:00")
+
+	r.finish(r.due("a", "3 01:00"))
+	wantAlertsAt(r.Rig, "3 07:00:00") // b is not due on Saturday
+	r.finish(r.due("a", "4 01:00"))
+	wantAlertsAt(r.Rig, "4 07:00:00")
+	r.finish(r.due("a", "5 01:00"))
+	r.finish(r.due("b", "5 03:00"))
+	r.started("down", "day Jan 5 at 5 01:00 runs")
+	wantAlertsAt(r.Rig, "5 07:00:00")
+}
+
+// scheduleCustomers gives each customer a daily schedule of a and of b, at a number of different times.
+func (r *joinRig) scheduleCustomers(customers, timings int) {
+	for n := range customers {
+		for _, name := range []string{"a", "b"} {
+			plan := state.Plan{Module: "m", Target: name, Cron: fmt.Sprintf("%d %d * * *", n%timings%60, 1+n%timings/60)}
+			plan.Arguments = []state.Value{textValue(fmt.Sprint("c", n))}
+			r.OK(&schedules.PutSchedule{Workspace: r.w, Name: fmt.Sprint(name, n), Create: true, Plan: plan})
+		}
+	}
+}
+
+func TestJoinDoesNotParseEachSchedule(t *testing.T) {
+	r := &joinRig{Rig: rig.New(t), seen: map[string]bool{}} // AllocsPerRun cannot run in parallel
+	r.Now = time.Date(2026, 1, 1, 0, 0, 1, 0, time.UTC).UnixMilli()
+	r.w = r.Workspace()
+	r.OK(r.registration(joinFlow("a(customer)"), joinFlow("b(customer)"), joinAll("down(customer)")))
+	const customers = 500
+	r.scheduleCustomers(customers, 2)
+	allocations := testing.AllocsPerRun(3, func() { r.succeed("a", `"c99"`) })
+	if allocations > 10*customers {
+		t.Errorf("a success takes %.0f allocations with %d customers", allocations, customers)
+	}
+	r.succeed("b", `"c\u00399"`)
+	r.started("down", `day Jan 1{"customer":"c99"} "c\u00399"`)
+	r.succeed("a", `"new"`)
+	r.succeed("b", `"new"`)
+	r.started("down", `{"customer":"new"} "new"`)
 }

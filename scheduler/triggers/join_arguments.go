@@ -180,18 +180,62 @@ func receivingParameters(v *state.View, t *state.Trigger) (names []string) {
 	return names
 }
 
+// sharesFirstParameter reports whether the first parameter of an all=True workflow has a shared name, so
+// that it never gets the run IDs.
+func sharesFirstParameter(v *state.View, t *state.Trigger) bool {
+	if !t.Source.All || t.Source.Bare {
+		return false
+	}
+	parameters := parametersOf(v, t.Workspace, t.Name())
+	if len(parameters) == 0 || parameters[0].Stars != "" {
+		return false
+	}
+	return slices.Contains(sharedParameters(v, t.Workspace, t.Source.What), parameters[0].Name)
+}
+
 // areAllScheduledWith reports whether each upstream workflow has a schedule that passes these shared
 // arguments. They are then the same at each time, so they do not identify the work.
 func (j *join) areAllScheduledWith(arguments map[string]json.RawMessage) bool {
 	t := j.trigger
 	wanted := core.EncodeKeyArguments(arguments)
 	for _, workflow := range t.Source.What {
+		literals := j.requiredLiterals(workflow, arguments)
 		passesThem := func(s *state.Schedule) bool {
+			if !mayContainAll(s.Plan.Arguments, literals) {
+				return false
+			}
 			run := &upstreamRun{workflow: workflow, key: schedules.PeriodKey(j.view, s, 0)}
 			scheduled, _ := j.passedArguments(run, t.Source.What)
 			return core.EncodeKeyArguments(scheduled) == wanted
 		}
 		if !slices.ContainsFunc(directSchedules(j.view, t.Workspace, workflow), passesThem) {
+			return false
+		}
+	}
+	return true
+}
+
+// requiredLiterals returns the JSON strings, numbers and booleans that a schedule of a workflow must
+// contain to pass the arguments. There may be a schedule for each customer, and these rule out most of
+// them without parsing.
+func (j *join) requiredLiterals(workflow string, arguments map[string]json.RawMessage) (literals [][]byte) {
+	defaults := defaultsOf(j.view, j.trigger.Workspace, workflow)
+	for name, text := range arguments {
+		isLiteral := !bytes.ContainsAny(text, `{[\*`) // not a container, a hash, an escape or a masked secret
+		if isLiteral && !bytes.Equal(text, core.KeyArgument(new(defaults[name]))) {
+			literals = append(literals, text)
+		}
+	}
+	return literals
+}
+
+// mayContainAll reports whether each literal is in one of the values, or may be there in an escaped form.
+func mayContainAll(values []state.Value, literals [][]byte) bool {
+	for _, literal := range literals {
+		mayContain := func(v state.Value) bool {
+			return bytes.Contains(v.Data, literal) || bytes.IndexByte(v.Data, '\\') >= 0
+		}
+		if !slices.ContainsFunc(values, mayContain) {
 			return false
 		}
 	}

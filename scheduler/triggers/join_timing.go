@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/cron"
+	"github.com/coflux-mesh/coflux/scheduler/periods"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
@@ -94,13 +95,23 @@ func newSourceTiming(v *state.View, workspace, workflow string, path []string) *
 	}
 	if series := v.Series(workspace, targetHash(workflow)); series != nil {
 		for _, name := range series.Schedules {
-			if s := v.Schedule(workspace, name); s != nil && !s.Removed && !slices.Contains(found, s) {
+			if s := v.Schedule(workspace, name); s != nil && !s.Removed {
 				found = append(found, s)
 			}
 		}
 	}
 	source := &sourceTiming{}
+	type timing struct {
+		cron, zone, calendar, freeDay string
+		every                         int64
+	}
+	isSampled := map[timing]bool{}
 	for _, s := range found {
+		key := timing{s.Plan.Cron, s.Plan.Zone, s.Plan.Calendar, s.Plan.FreeDay, s.Plan.Every}
+		if isSampled[key] {
+			continue
+		}
+		isSampled[key] = true
 		timetable, err := schedules.NewTimetable(v, s.Plan)
 		if err != nil { // the schedule starts no runs
 			continue
@@ -120,8 +131,9 @@ func newSourceTiming(v *state.View, workspace, workflow string, path []string) *
 
 // directSchedules returns the schedules of a workflow, without its backfills.
 func directSchedules(v *state.View, workspace, workflow string) (found []*state.Schedule) {
+	module, target := periods.SplitName(workflow)
 	for s := range v.Schedules(workspace) {
-		if !s.Removed && s.Plan.Each == nil && s.Plan.Module+"/"+s.Plan.Target == workflow {
+		if s.Plan.Target == target && s.Plan.Module == module && !s.Removed && s.Plan.Each == nil {
 			found = append(found, s)
 		}
 	}

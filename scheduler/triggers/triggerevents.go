@@ -231,6 +231,9 @@ func submissionFor(d *core.Decision, t *state.Trigger, event *state.TriggerEvent
 	}
 	if event.Upstream != nil {
 		r.At = min(event.Upstream.ScheduledAt, d.Now) // a later time would delay the run
+		if sharesFirstParameter(&d.View, t) {
+			r.Arguments[0] = core.DefaultArgument
+		}
 		r.Arguments = bindValues(&d.View, t, r.Arguments, event.Upstream.Values)
 	}
 	return r, nil

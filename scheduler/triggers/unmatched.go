@@ -66,6 +66,19 @@ func UnmatchedSuccesses(v *state.View, t *state.Trigger, now int64) (list []Unma
 // Label returns the name of the period.
 func (u *Unmatched) Label() string { return periods.PlaceOf(u.Period).Label }
 
+// HadSuccessSince reports whether a workflow that the period awaits has succeeded for another period
+// between a log time and u.Since.
+func (u *Unmatched) HadSuccessSince(v *state.View, since int64) bool {
+	for p := range v.Periods(u.Workspace, u.Ref().Target) {
+		for _, workflow := range u.Awaited {
+			if s := successOf(p, workflow); s != nil && s.At >= since && s.At <= u.Since {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // DescribeUnmatched summarizes a list of periods that is not empty.
 func DescribeUnmatched(list []Unmatched) string {
 	text := list[0].Label() + " waits for " + strings.Join(list[0].Awaited, ", ")
@@ -94,7 +107,7 @@ func (j *join) dueTime(workflow string, entry *Unmatched) int64 {
 func (j *join) gracePeriod(workflow string) time.Duration {
 	source := j.timing().sources[workflow]
 	module, target := periods.SplitName(workflow)
-	if source == nil || len(periods.UnfinishedRuns(j.view, j.trigger.Workspace, module, target)) > 0 {
+	if source == nil || periods.HasUnfinishedRun(j.view, j.trigger.Workspace, module, target) {
 		return longGracePeriod
 	}
 	return min(max(time.Duration(source.interval)*time.Millisecond, shortestGracePeriod), longestGracePeriod)
@@ -153,7 +166,7 @@ func discardUnmatched(d *core.Decision, t *state.Trigger, limit int) (hasMore bo
 		return false
 	}
 	isForgotten := func(s state.UpstreamSuccess) bool { return s.IsUnmatched && s.At <= t.DiscardUntil }
-	var found []state.Period
+	var found []*state.Period
 	for p := range d.UnmatchedPeriods(t) {
 		if !slices.ContainsFunc(p.Upstream, isForgotten) {
 			continue
@@ -162,15 +175,10 @@ func discardUnmatched(d *core.Decision, t *state.Trigger, limit int) (hasMore bo
 		if hasMore {
 			break
 		}
-		found = append(found, *p)
+		found = append(found, p)
 	}
 	for _, p := range found {
-		p.Upstream = slices.DeleteFunc(slices.Clone(p.Upstream), isForgotten)
-		if len(p.Upstream) == 0 && p.Run == "" {
-			periods.Remove(d, &p)
-		} else {
-			periods.Put(d, &p)
-		}
+		periods.RemoveSuccesses(d, p, isForgotten)
 	}
 	if !hasMore {
 		t.DiscardUntil = 0
