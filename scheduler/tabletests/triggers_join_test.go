@@ -425,7 +425,8 @@ func TestConsecutiveUnmatchedPeriodsAlertOnce(t *testing.T) {
 	var alerted []int
 	for hour := range 16 {
 		r.finish(r.due("a", fmt.Sprintf("1 %02d:10", hour)))
-		if run := r.due("b", fmt.Sprintf("1 %02d:20", hour)); hour == 8 || hour == 9 {
+		run := r.due("b", fmt.Sprintf("1 %02d:20", hour))
+		if hour == 8 || hour == 9 {
 			r.finish(run)
 		} else {
 			r.cancel(run)
@@ -523,11 +524,11 @@ func TestDeadlineAfterJoin(t *testing.T) {
 	wantAlertsAt(r.Rig, "5 07:00:00")
 }
 
-// scheduleCustomers gives each customer a daily schedule of a and of b, at a number of different times.
-func (r *joinRig) scheduleCustomers(customers, timings int) {
+// scheduleCustomers gives each customer a daily schedule of a and of b.
+func (r *joinRig) scheduleCustomers(customers int) {
 	for n := range customers {
 		for _, name := range []string{"a", "b"} {
-			plan := state.Plan{Module: "m", Target: name, Cron: fmt.Sprintf("%d %d * * *", n%timings%60, 1+n%timings/60)}
+			plan := state.Plan{Module: "m", Target: name, Cron: fmt.Sprintf("%d 1 * * *", n%2)}
 			plan.Arguments = []state.Value{textValue(fmt.Sprint("c", n))}
 			r.OK(&schedules.PutSchedule{Workspace: r.w, Name: fmt.Sprint(name, n), Create: true, Plan: plan})
 		}
@@ -540,7 +541,7 @@ func TestJoinDoesNotParseEachSchedule(t *testing.T) {
 	r.w = r.Workspace()
 	r.OK(r.registration(joinFlow("a(customer)"), joinFlow("b(customer)"), joinAll("down(customer)")))
 	const customers = 500
-	r.scheduleCustomers(customers, 2)
+	r.scheduleCustomers(customers)
 	allocations := testing.AllocsPerRun(3, func() { r.succeed("a", `"c99"`) })
 	if allocations > 10*customers {
 		t.Errorf("a success takes %.0f allocations with %d customers", allocations, customers)
