@@ -34,7 +34,9 @@ func (d *Decision) keyDatesAsInPython(workspace string, s *state.Step) (err erro
 			continue
 		}
 		if day, err := time.Parse(`"2006-01-02"`, string(s.Arguments[i].Data)); err == nil {
-			typed.Arguments[i] = state.Value{Data: []byte(`{"type":"date","value":"` + day.Format(time.DateOnly) + `"}`)}
+			typed.Arguments[i] = state.Value{
+				Data: []byte(`{"type":"date","value":"` + day.Format(time.DateOnly) + `"}`),
+			}
 		}
 	}
 	s.CacheKey, err = cacheKey(&typed)
@@ -50,6 +52,9 @@ type parameterSchema struct {
 
 // isDate reports whether the schema is that of a date, or of an optional one.
 func (s parameterSchema) isDate() bool {
-	options := slices.DeleteFunc(slices.Clone(s.AnyOf), func(option parameterSchema) bool { return option.Type == "null" })
+	options := slices.DeleteFunc(
+		slices.Clone(s.AnyOf),
+		func(option parameterSchema) bool { return option.Type == "null" },
+	)
 	return s.Format == "date" || (len(options) == 1 && options[0].isDate())
 }

@@ -42,7 +42,11 @@ func TestPeriodsOfAWorkflowAreBounded(t *testing.T) {
 	if len(entries) != count || count > periods.MaxPeriods || count < periods.MaxPeriods-100 {
 		t.Errorf("there are %d periods, counted as %d", len(entries), count)
 	}
-	if last := periods.PlaceOf(entries[len(entries)-1].Period).Day; last != textOf(new(dayValue(periods.MaxPeriods+149))) {
+	if last := periods.PlaceOf(
+		entries[len(entries)-1].Period,
+	).Day; last != textOf(
+		new(dayValue(periods.MaxPeriods+149)),
+	) {
 		t.Errorf("the last day is %s", last)
 	}
 }

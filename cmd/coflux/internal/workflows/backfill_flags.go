@@ -24,7 +24,8 @@ func (o *backfillFlags) addFlags(f *pflag.FlagSet, maxConcurrent int) {
 	f.StringVar(&o.from, "from", "", "start the range at this `DATE`, such as 2026-03-01 or '2026-03-01 18:30'")
 	f.StringVar(&o.to, "to", "", "end the range with this `DATE`; today's date means until now")
 	f.IntVar(&o.maxConcurrent, "at-most", maxConcurrent,
-		"allow at most `N` concurrent runs, up to 100; by default 1 for a schedule that forbids overlap, and otherwise 4")
+		"allow at most `N` concurrent runs, up to 100; by default 1 for a schedule that forbids overlap, and otherwise 4",
+	)
 	f.IntVar(&o.priority, "priority", 0,
 		"`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to that of "+
 			"the schedule or workflow, or 5")
