@@ -12,7 +12,7 @@ import "embed"
 //go:embed compose/.dockerignore compose/.gitignore compose/Containerfile compose/README.md
 //go:embed compose/billing.py compose/compose.dev.yaml compose/compose.yaml compose/pyproject.toml
 //go:embed compose/requirements.txt compose/schema.sql compose/test_billing.py compose/web.py
-//go:embed data-pipeline/.gitignore data-pipeline/README.md data-pipeline/dbt_task.py
+//go:embed data-pipeline/README.md data-pipeline/dbt_task.py
 //go:embed data-pipeline/sample_data.py data-pipeline/shop.py data-pipeline/warehouse/dbt_project.yml
 //go:embed data-pipeline/warehouse/profiles.yml data-pipeline/warehouse/models/margin.sql
 //go:embed data-pipeline/warehouse/models/revenue.sql data-pipeline/warehouse/models/schema.yml

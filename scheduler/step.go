@@ -62,16 +62,17 @@ func Step(scratch *state.Scratch, in core.Input) core.Output {
 
 // hooks connects the core to the features that react to its decisions.
 var hooks = &core.Hooks{
-	BeginPeriod:     periods.BeginRun,
-	EndPeriod:       periods.EndRun,
-	FireTriggers:    triggers.FireCompletionTriggers,
-	TriggeredRun:    triggers.PeriodRun,
-	KeepVersion:     deployments.KeepVersionOfFailedRun,
-	FollowMove:      backlog.FollowMove,
-	ReopenBackfill:  schedules.ReopenBackfillValue,
-	AdmitWorker:     pools.AdmitWorker,
-	RecordWorkerEnd: pools.RecordWorkerEnd,
-	DeclareAlerts:   alerts.DeclareAlerts,
+	BeginPeriod:      periods.BeginRun,
+	EndPeriod:        periods.EndRun,
+	FireTriggers:     triggers.FireCompletionTriggers,
+	TriggeredRun:     triggers.PeriodRun,
+	ReplaceFailedRun: schedules.ReplaceFailedRun,
+	KeepVersion:      deployments.KeepVersionOfFailedRun,
+	FollowMove:       backlog.FollowMove,
+	ReopenBackfill:   schedules.ReopenBackfillValue,
+	AdmitWorker:      pools.AdmitWorker,
+	RecordWorkerEnd:  pools.RecordWorkerEnd,
+	DeclareAlerts:    alerts.DeclareAlerts,
 
 	RecordScheduledRun: schedules.RecordScheduledRun,
 

@@ -140,6 +140,9 @@ const (
 	UseChild
 	// UseUpstream is a success that has started the run through finished().
 	UseUpstream
+	// UseCachedPeriod names the period of a workflow that is also a UseCached. It has no content, and only
+	// tells a plan what a new run may compute.
+	UseCachedPeriod
 )
 
 // Period returns the period of a use that is not of the kind UseCached.

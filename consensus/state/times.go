@@ -10,6 +10,7 @@ var eventTimeFields = map[string]bool{
 	"LimitedAt": true, "RejectedAt": true, "RepeatedAt": true, "QueuedAt": true, "ValuesExpiredAt": true, "RemovedAt": true, "TimingChangedAt": true, "Schema4At": true,
 	"ChangedAt": true, "RenewedAt": true, "ListedAt": true, "ListFailedAt": true, "FailedAt": true, "StartedAt": true, "ConnectedAt": true, "ClosedAt": true, "EndedAt": true, "UnneededSince": true,
 	"UnusedSince": true, "ForgottenUntil": true, "FirstTryAt": true, "FailingSince": true,
+	"FirstStartedAt": true, "RecoveredAt": true, "RefreshedAt": true,
 	"RecordedSince": true, "SucceededFor": true, "DiscardUntil": true,
 }
 

@@ -112,6 +112,7 @@ func NewPlan(v *state.View, board *periods.Board, selection Selection) *Plan {
 			p.addUnfinishedWork(workflow)
 		}
 	}
+	p.addCalledPeriods()
 	plan := p.finish(p.addDependents())
 	plan.Unknown = slices.Sorted(maps.Keys(named))
 	return plan
@@ -197,6 +198,36 @@ func (p *planner) add(entry periods.Entry, when state.BackfillCondition) {
 	delete(p.leftOut, entry.Ref())
 }
 
+// addCalledPeriods adds the periods that the items would run by calling them, so that the plan shows them.
+// New code has other cache keys, so a report with it recomputes its days, also outside of the range.
+func (p *planner) addCalledPeriods() {
+	queue := slices.Collect(maps.Values(p.items))
+	for ; len(queue) > 0; queue = queue[1:] {
+		for _, entry := range p.unplannedCalls(queue[0].Period) {
+			p.add(entry, state.RunUnlessDone)
+			p.items[entry.Ref()].AppliesCode = true
+			queue = append(queue, p.items[entry.Ref()])
+		}
+	}
+}
+
+// unplannedCalls returns the periods with changed code that a period has called, and that are not in the plan.
+func (p *planner) unplannedCalls(caller *state.Period) (entries []periods.Entry) {
+	for _, use := range caller.Uses {
+		called := p.board.Period(use.Period())
+		isCall := use.Kind == state.UseChild || use.Kind == state.UseCachedPeriod
+		if !isCall || called == nil || p.items[use.Period()] != nil {
+			continue
+		}
+		status, causes := p.board.Status(called)
+		if slices.Contains(causes, periods.Cause{Kind: periods.CauseCode}) && status != periods.Dismissed {
+			p.entriesOf(workflowOf(called))
+			entries = append(entries, periods.Entry{Period: called, Status: status, Causes: causes})
+		}
+	}
+	return entries
+}
+
 // addDependents adds the periods that the runs of the items may outdate. It returns all periods that
 // may get a run, also as a child of another.
 func (p *planner) addDependents() map[state.PeriodRef]bool {
@@ -217,7 +248,7 @@ func (p *planner) addDependents() map[state.PeriodRef]bool {
 			case p.board.IsWrapper(user.Period):
 				wrappers[user.Ref()] = true
 				candidates = slices.Concat(candidates, users[user.Ref()])
-			case p.items[user.Ref()] == nil && p.obstacle(user) == "":
+			case p.items[user.Ref()] == nil && p.obstacle(user) == "" && len(p.unplannedCalls(user.Period)) == 0:
 				p.add(user, state.RunIfInputsChange)
 				queue = append(queue, user.Ref())
 			}

@@ -48,7 +48,7 @@ func (p Principal) MayStart(module, target string, share []string) bool {
 func (p Principal) MayViewLatest(share []string) bool {
 	groups, isDesk := strings.CutPrefix(p.Role, RoleDesk+":")
 	return slices.ContainsFunc(share, func(entry string) bool {
-		group, isLatest := strings.CutSuffix(entry, ":latest")
+		group, isLatest := strings.CutSuffix(entry, LatestSuffix)
 		isMember := isDesk && slices.Contains(strings.Split(groups, ","), group)
 		return isLatest && (isMember || p.Allows(RoleRead))
 	})
@@ -60,3 +60,6 @@ func (p Principal) Owner() string {
 	sum := sha256.Sum256([]byte(p.Issuer + "\n" + p.Visitor + "\n" + p.Creator()))
 	return hex.EncodeToString(sum[:16])
 }
+
+// LatestSuffix ends the entries of share= that let a group view the latest scheduled result.
+const LatestSuffix = ":latest"

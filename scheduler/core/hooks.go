@@ -15,6 +15,8 @@ type Hooks struct {
 	TriggeredRun func(*Decision, *state.Period) (r *SubmitRun, period *state.RunPeriod, zone string, err error)
 	// RecordScheduledRun is called once the period of a finished run is written.
 	RecordScheduledRun func(*Decision, *state.Run, *state.Period)
+	// ReplaceFailedRun is called when another run than a failed one has ended for its period.
+	ReplaceFailedRun func(d *Decision, failed string, p *state.Period)
 	// FollowMove is called before a new attempt is written, and may change its code.
 	FollowMove func(*Decision, *state.Execution)
 	// ReopenBackfill is called before the workflow of a scheduled run gets another attempt.

@@ -214,11 +214,19 @@ func (w *lineageWalk) addCall(e *state.Execution) {
 			use.Content = ContentOf(result.Value)
 		}
 		w.add(use)
+		w.addCachedPeriod(e, step)
 		w.cachedDepth++
 		w.addBody(e)
 		w.cachedDepth--
 	} else if !w.addChild(e, use) {
 		w.addBody(e)
+	}
+}
+
+func (w *lineageWalk) addCachedPeriod(e *state.Execution, step *state.Step) {
+	if e.Type == state.TypeWorkflow {
+		key := state.PeriodKey{Arguments: EncodeKeyArguments(KeyArguments(w.view, e.Workspace, step))}
+		w.add(state.Use{Kind: state.UseCachedPeriod, Target: state.TargetHash(e.Module, e.Target), ID: key.ID()})
 	}
 }
 

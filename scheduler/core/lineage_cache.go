@@ -83,7 +83,27 @@ func (d *Decision) recordReplacement(e *state.Execution) {
 
 // isRestated reports whether a restatement forbids e to use a cache entry.
 func (d *Decision) isRestated(e *state.Execution, entry *cacheEntry) bool {
-	return d.usesReplacedResult(e, entry) || d.isOverwritten(e, entry) || d.followsOtherUpstream(e, entry)
+	return d.isReplaced(e, entry) || d.usesReplacedResult(e, entry) ||
+		d.isOverwritten(e, entry) || d.followsOtherUpstream(e, entry)
+}
+
+// isReplaced reports whether a refresh has replaced an entry. The new one may have been deleted since.
+func (d *Decision) isReplaced(e *state.Execution, entry *cacheEntry) bool {
+	if entry.completedAt == 0 || d.RowCount(state.TableReplacements) == 0 {
+		return false
+	}
+	r := d.Replacement(
+		e.Workspace,
+		state.PeriodRef{Target: state.TargetHash(e.Module, e.Target), ID: state.CallID(e.CacheKey)},
+	)
+	return r != nil && entry.completedAt < r.ChangedAt
+}
+
+// IsCalledHit reports whether e is the workflow of a called run, and has turned out to be a cache hit. That is
+// no new success: most such calls get their hit without a run.
+func IsCalledHit(v *state.View, e *state.Execution) bool {
+	run := v.Run(e.Run)
+	return e.Result.Type == state.ResultCached && run != nil && run.Parent != "" && FirstRunID(run) == ""
 }
 
 // followsOtherUpstream reports whether e is a workflow that was started for other upstream content than

@@ -2,6 +2,9 @@ package periods
 
 import (
 	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -89,6 +92,9 @@ func (j *Judge) Causes(p *state.Period) (causes []Cause) {
 }
 
 func (j *Judge) causeOf(p *state.Period, target uint64, use state.Use) *Cause {
+	if use.Kind == state.UseCachedPeriod {
+		return nil
+	}
 	if use.Kind == state.UseCached {
 		r := core.ReplacementOf(j.view, j.workspace, use, p.StartedAt, p.EndedAt)
 		if r == nil {
@@ -176,7 +182,7 @@ func (j *Judge) codeHash(p *state.Period, target uint64) string {
 }
 
 // IsWrapper reports whether a period has no work of its own, because it only passes on the result of
-// one call, and no trigger passes that result on.
+// one call, and neither a trigger nor the desk passes that result on.
 func (j *Judge) IsWrapper(p *state.Period) bool {
 	if !p.IsWrapper {
 		return false
@@ -184,8 +190,21 @@ func (j *Judge) IsWrapper(p *state.Period) bool {
 	target := p.Ref().Target
 	isFollowed, isKnown := j.followed[target]
 	if !isKnown {
-		isFollowed = IsFollowed(j.view, j.workspace, p.Module+"/"+p.Target)
+		isFollowed = IsFollowed(j.view, j.workspace, p.Module+"/"+p.Target) ||
+			sharesLatest(j.view.Workflow(j.workspace, p.Module, p.Target))
 		j.followed[target] = isFollowed
 	}
 	return !isFollowed
+}
+
+// sharesLatest reports whether the desk shows the latest result of a workflow, which may be nil.
+func sharesLatest(w *state.Workflow) bool {
+	var definition struct{ Share []string }
+	if w != nil {
+		_ = json.Unmarshal(w.Definition, &definition) // the API has validated it
+	}
+	return slices.ContainsFunc(
+		definition.Share,
+		func(group string) bool { return strings.HasSuffix(group, core.LatestSuffix) },
+	)
 }

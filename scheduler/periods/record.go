@@ -45,8 +45,8 @@ func BeginRun(d *core.Decision, run *state.Run) {
 		if p != nil && p.Content != 0 && !isRoutine(&d.View, run) {
 			causes = NewJudge(&d.View, run.Workspace).Causes(p)
 		}
-		if p != nil {
-			updated.Refresh = combinedRefresh(run.Refresh, p.Refresh)
+		if p != nil && p.Refresh != nil { // the source may have changed again since that failure
+			updated.Refresh = combinedRefresh(run.Refresh, &state.Refresh{Tasks: p.Refresh.Tasks, Since: d.Now})
 		}
 		marked.IsOutdated = HasNewInputs(causes)
 		isRepeated := p != nil && p.Run != "" && !key.IsZero() && (marked.Upstream != nil || isBackfill(&d.View, run))
@@ -118,7 +118,7 @@ func EndRun(d *core.Decision, last *state.Execution) {
 	for _, e := range slices.Collect(core.Chain(&d.View, last.ID())) {
 		run := d.Run(e.Run)
 		isEnd := e.Step == 1 && e.Result.Retry == 0 && e.Result.Type != state.ResultDeferred
-		if isEnd && run != nil && run.Period != nil && run.Workspace == e.Workspace {
+		if isEnd && run != nil && !core.IsCalledHit(&d.View, e) && run.Period != nil && run.Workspace == e.Workspace {
 			record(d, run, e)
 		}
 	}
@@ -138,6 +138,9 @@ func record(d *core.Decision, run *state.Run, root *state.Execution) {
 	}
 	if old := d.Period(p.Workspace, p.Ref()); old != nil {
 		follow(&d.View, run, p, old)
+		if old.Run != "" && old.Run != p.Run && !old.Succeeded() {
+			d.Hooks.ReplaceFailedRun(d, old.Run, p)
+		}
 	}
 	series := seriesOf(&d.View, p)
 	series.IsTemporary = series.IsTemporary && isOneOff(&d.View, run)
@@ -362,7 +365,7 @@ func usesAfterFailure(own, earlier []state.Use) []state.Use {
 	overwritten := map[uint64]bool{}
 	for _, use := range own {
 		i := slices.IndexFunc(earlier, isSame(use))
-		if i < 0 || earlier[i].Content == 0 {
+		if use.Kind != state.UseCachedPeriod && (i < 0 || earlier[i].Content == 0) {
 			overwritten[use.Target] = true
 		}
 	}

@@ -137,13 +137,18 @@ func FindExpired(v *state.View) (requests []*Forget) {
 				addNeeded(p.Uses, p.StartedAt, p.EndedAt)
 			}
 		}
+		oldestEntries := map[uint64]int64{}
 		for k := range v.WorkspaceCachedValues(w.ID) {
+			if call := state.CallID(k.Key); oldestEntries[call] == 0 {
+				oldestEntries[call] = k.CompletedAt
+			}
 			if k.Inputs != nil {
 				addNeeded(k.Inputs.Uses, k.CreatedAt, k.CompletedAt)
 			}
 		}
 		for r := range v.WorkspaceReplacements(w.ID) {
-			if !w.Live() || (!needed[r] && (r.Run == "" || core.IsDeleted(v, r.Run))) {
+			hidesEntry := oldestEntries[r.Call] != 0 && oldestEntries[r.Call] < r.ChangedAt
+			if !w.Live() || (!needed[r] && !hidesEntry && (r.Run == "" || core.IsDeleted(v, r.Run))) {
 				all.Replacements = append(all.Replacements, Record{r.Ref(), r.Run})
 			}
 		}

@@ -218,6 +218,23 @@ func ReopenBackfillValue(d *core.Decision, run *state.Run) {
 	}
 }
 
+// ReplaceFailedRun makes the latest run of a period that of the backfills in which an earlier one has
+// failed. Otherwise they would stay failed, and a retry would repeat work that is done.
+func ReplaceFailedRun(d *core.Decision, failed string, p *state.Period) {
+	for _, b := range slices.Collect(d.Schedules(p.Workspace)) {
+		n := slices.Index(b.ValueRuns, failed)
+		if n < 0 || !slices.Contains(b.Failed, n) {
+			continue
+		}
+		f := newFiring(d, b)
+		f.ValueRuns[n] = p.Run
+		if p.Succeeded() {
+			f.Failed = slices.DeleteFunc(f.Failed, func(i int) bool { return i == n })
+		}
+		d.Put(&f.Schedule)
+	}
+}
+
 // retryFailed queues each value whose run has failed, unless another backfill has
 // yet to finish that value.
 func (f *firing) retryFailed() error {

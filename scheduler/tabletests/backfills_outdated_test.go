@@ -159,6 +159,84 @@ func TestBackfilledDownstreamRunIsTheLatest(t *testing.T) {
 	}
 }
 
+func TestPlanListsTheDaysThatAReportRecomputes(t *testing.T) {
+	p := newWeek(t, pipelineShape{cachesDays: true})
+	p.deploy("load_costs", 1)
+	v := p.Store.View()
+	for workflow, want := range map[string]int{"report": 3, "costs": 1} {
+		plan := backfills.NewPlan(v, periods.NewBoard(v, p.workspace), backfills.Selection{
+			Workspace: p.workspace, Workflow: "m/" + workflow, Outdated: true, Now: p.Now,
+			InRange: func(e periods.Entry) bool {
+				return e.Target == workflow && periods.PlaceOf(e.Period).Day == "2026-01-03"
+			},
+		})
+		days := slices.DeleteFunc(plan.Items, func(item backfills.Item) bool { return item.Target != "costs" })
+		if len(days) != want {
+			t.Errorf("the plan for %s has %d days of costs, want %d", workflow, len(days), want)
+		}
+	}
+}
+
+func TestDeletedRefreshDoesNotRestoreTheOldResult(t *testing.T) {
+	p := newWeek(t, pipelineShape{})
+	earlier := slices.Collect(p.Store.View().RunsByWorkspace(p.workspace, 0, ""))
+	p.restate("costs", 2, "B")
+	var runs []string
+	for run := range p.Store.View().RunsByWorkspace(p.workspace, 0, "") {
+		if !slices.ContainsFunc(earlier, func(r *state.Run) bool { return r.ID == run.ID }) {
+			runs = append(runs, run.ID)
+		}
+	}
+	p.delete(runs)
+	for _, request := range periods.FindErased(p.Store.View(), p.workspace, runs) {
+		p.OK(request)
+	}
+	p.submit("costs", 2, nil, false)
+	if got := p.succeeded[dayKey("costs", 2)]; got != "v0B0" {
+		t.Errorf("costs has processed %s", got)
+	}
+}
+
+func TestLaterSuccessResolvesAFailedBackfill(t *testing.T) {
+	p := newWeek(t, pipelineShape{})
+	p.failing[dayKey("publish", 3)] = true
+	p.submit("report", 3, nil, true)
+	p.submit("report", 3, nil, false)
+	clear(p.failing)
+	p.backfillOutdated("report")
+	for s := range p.Store.View().Schedules(p.workspace) {
+		if len(s.Failed) > 0 {
+			t.Errorf("%s has failed values", s.Name)
+		}
+	}
+}
+
+func TestCallingAnUpstreamWorkflowDoesNotLoop(t *testing.T) {
+	for _, fails := range []bool{false, true} {
+		t.Run("", func(t *testing.T) {
+			t.Parallel()
+			p := newPipeline(t, pipelineShape{martsCallsSources: true}, 1)
+			p.failing[dayKey("build", 1)] = fails
+			p.nextDay(false)
+			if n := p.executed[dayKey("build", 1)]; n != 1 {
+				t.Errorf("build has run %d times", n)
+			}
+			if !fails {
+				p.wantStatuses("marts", "")
+			}
+		})
+	}
+}
+
+func TestSharedWrapperIsOutdatedByItsCall(t *testing.T) {
+	p := newWeek(t, pipelineShape{sharesNightly: true})
+	p.restate("costs", 2, "B")
+	p.wantStatuses("nightly_costs", "2026-01-02 03:00 outdated by upstream")
+	clear(p.executed)
+	p.backfillOutdated("nightly_costs")
+	p.wantStatuses("nightly_costs", "")
+}
+
 func TestChangedCodeNeedsRange(t *testing.T) {
 	p := newWeek(t, pipelineShape{})
 	p.deploy("build", 1)

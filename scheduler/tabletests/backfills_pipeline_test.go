@@ -64,6 +64,8 @@ type pipelineShape struct {
 	reportsExtracts bool
 	// loadsAreWorkflows makes the loads cached workflows instead of tasks.
 	loadsAreWorkflows bool
+	// martsCallsSources makes marts call the workflows that it follows. sharesNightly shows all results on the desk.
+	martsCallsSources, sharesNightly bool
 }
 
 var pipelineSources = []string{"orders", "costs"}
@@ -193,7 +195,17 @@ func (p *pipeline) definitionOf(name string) core.WorkflowDefinition {
 	case "marts":
 		w.Trigger = &state.Source{Kind: state.SourceFinished, What: []string{"m/orders", "m/costs"}, All: true}
 	}
-	w.Definition = fmt.Appendf(nil, `{"parameters":[%s],"instruction":%q}`, parameters, p.codeOf(name))
+	share := ""
+	if p.shape.sharesNightly {
+		share = `"managers:latest"`
+	}
+	w.Definition = fmt.Appendf(
+		nil,
+		`{"parameters":[%s],"instruction":%q,"share":[%s]}`,
+		parameters,
+		p.codeOf(name),
+		share,
+	)
 	return w
 }
 
@@ -315,6 +327,10 @@ func (b *body) run(arguments []state.Value) (result, inputs string) {
 		b.warehouse[dayKey(source, b.day)] = textOf(&arguments[1]) + strconv.Itoa(b.versions["load_"+source])
 		return b.warehouse[dayKey(source, b.day)], ""
 	case "marts":
+		if b.shape.martsCallsSources {
+			b.call("orders", b.day)
+			b.call("costs", b.day)
+		}
 		return "", b.call("build", b.day)
 	case "build":
 		result = b.warehouse[dayKey("orders", b.day)] + b.warehouse[dayKey("costs", b.day)]
@@ -434,15 +450,19 @@ func (p *pipeline) deleteRuns() {
 	for run := range p.Store.View().RunsByWorkspace(p.workspace, 0, "") {
 		runs = append(runs, run.ID)
 	}
+	p.delete(runs)
+	for _, request := range periods.FindExpired(p.Store.View()) {
+		p.OK(request)
+	}
+}
+
+func (p *pipeline) delete(runs []string) {
 	p.Now += 60 * rig.Minute
 	p.hasLostCache = true
 	pack := fmt.Sprint("P", p.Now)
 	p.OK(p.PackRequest(pack, runs...))
 	p.OK(&packs.DeletePackedRuns{Pack: pack, Runs: runs})
 	p.Drain()
-	for _, request := range periods.FindExpired(p.Store.View()) {
-		p.OK(request)
-	}
 }
 
 func (p *pipeline) plan(workflow string, hasRange bool) *backfills.Plan {

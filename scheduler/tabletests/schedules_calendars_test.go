@@ -96,7 +96,7 @@ func TestCalendarRefusals(t *testing.T) {
 
 func TestCalendarExamplesInDocs(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../node/docs/schedules.md")
+	text, err := os.ReadFile("../../node/docs/reference-schedules.md")
 	rows := regexp.MustCompile("(?m)^\\| `(.*working day.*)` \\| (\\w+ \\d+) \\|$").FindAllStringSubmatch(string(text), -1)
 	if len(rows) == 0 {
 		t.Fatal("the documentation has no examples", err)

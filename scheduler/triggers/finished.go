@@ -25,7 +25,7 @@ func FireCompletionTriggers(d *core.Decision, last *state.Execution) {
 		return
 	}
 	for _, e := range slices.Collect(core.Chain(&d.View, last.ID())) {
-		if e.Step != 1 || (e.ID() != last.ID() && e.Result.Type != state.ResultCached) {
+		if e.Step != 1 || (e.ID() != last.ID() && e.Result.Type != state.ResultCached) || core.IsCalledHit(&d.View, e) {
 			continue
 		}
 		for _, old := range slices.Collect(d.CompletionTriggers(e.Workspace)) {
@@ -101,9 +101,28 @@ func followSuccess(d *core.Decision, t *state.Trigger, e *state.Execution) {
 	j.adoptSuccesses(d)
 	run := describeRun(&d.View, e)
 	p, isComplete := j.add(d, run)
-	if isComplete && run.backfill.PendingPeriod(p.Ref()) == nil {
+	caller := downstreamCaller(&d.View, t, e.Run)
+	switch {
+	case caller != nil && caller.Period != nil && core.PeriodKeyOf(&d.View, caller) == p.PeriodKey:
+		updated := *caller
+		updated.Period = new(*caller.Period)
+		updated.Period.Upstream = p.UpstreamUses()
+		d.Put(&updated)
+	case caller == nil && isComplete && run.backfill.PendingPeriod(p.Ref()) == nil:
 		j.fire(d, p, run)
 	}
+}
+
+// downstreamCaller returns the run of a trigger's workflow that has called a run, directly or not, or nil.
+// Such a success must not start that workflow again, or it would never end.
+func downstreamCaller(v *state.View, t *state.Trigger, id string) *state.Run {
+	for run := v.Run(id); run != nil && run.Parent != ""; {
+		run = v.Run(state.ExtractRunID(run.Parent))
+		if run != nil && run.Module == t.Module && run.Target == t.Target {
+			return core.FirstRun(v, run)
+		}
+	}
+	return nil
 }
 
 // fire creates the event for a period that a run has completed.
