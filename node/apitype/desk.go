@@ -74,6 +74,7 @@ type DeskScheduledRun struct {
 	ScheduledFor string     `json:"scheduledFor"` // in the schedule's zone, in RFC 3339
 	Status       string     `json:"status"`       // as in GET /api/desk/run
 	Result       *DeskValue `json:"result"`
+	Outdated     bool       `json:"outdated,omitempty"` // an input of the result was replaced since
 }
 
 // DeskValue is an argument or a result.

@@ -79,6 +79,8 @@ type Period struct {
 	Causes  []PeriodCause `json:"causes,omitempty"`  // what has changed since the latest finished run; at most 20
 	Skipped string        `json:"skipped,omitempty"` // why a schedule has started no run
 	Awaited []string      `json:"awaited,omitempty"` // the upstream workflows that must still succeed
+
+	AwaitedDismissed []string `json:"awaitedDismissed,omitempty"` // those whose own period was dismissed
 }
 
 // PeriodCause is a change that outdates a period.

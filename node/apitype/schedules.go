@@ -67,6 +67,8 @@ type Each struct {
 	Refresh  *Refresh          `json:"refresh,omitempty"` // set if its runs replace cached results
 	// Periods is set if the values name periods of several workflows. Done includes those that needed no run.
 	Periods bool `json:"periods,omitempty"`
+	// MayGrow is set while it has yet to look for downstream periods, which Total does not include.
+	MayGrow bool `json:"mayGrow,omitempty"`
 }
 
 // StrandedRun is a run that no node can execute.

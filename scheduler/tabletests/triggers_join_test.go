@@ -364,8 +364,32 @@ func TestJoinSurvivesRenameUntilForgotten(t *testing.T) {
 	r.Drain()
 	r.unmatched()
 	r.statuses(periods.Done)
-	r.succeed("b", "2")
+	r.succeed("b", "2") // the record of a still counts
+	r.started("down", `{"day":2} 2`)
+}
+
+func TestJoinNamesDismissedUpstream(t *testing.T) {
+	r := newJoinRig(t, joinFlow("a(day)"), joinFlow("b(day)"), joinAll("down(day)"))
+	key := state.PeriodKey{Arguments: `{"day":1}`}
+	r.Write(&state.Period{Workspace: r.w, Module: "m", Target: "a", PeriodKey: key, IsDismissed: true})
+	r.succeed("b", "1")
 	r.started("down")
+	v := r.Store.View()
+	p := v.Period(r.w, state.PeriodRef{Target: state.TargetHash("m", "down"), ID: key.ID()})
+	if got := triggers.AwaitedDismissed(v, p); !slices.Equal(got, []string{"m/a"}) {
+		t.Errorf("the dismissed workflows are %v, want m/a", got)
+	}
+}
+
+func TestJoinUsesSuccessBeforeTrigger(t *testing.T) {
+	other := joinAfter("other()", state.Source{Bare: true, Name: "other"}, "a")
+	r := newJoinRig(t, joinFlow("a(day)"), joinFlow("b(day)"), other)
+	r.succeed("a", "1")
+	r.OK(r.registration(joinFlow("a(day)"), joinFlow("b(day)"), other, joinAll("down(day)")))
+	r.succeed("b", "2")
+	r.succeed("b", "1")
+	r.started("down", `{"day":1} 1`)
+	r.unmatched(`{"day":2} [m/a] false`)
 }
 
 func TestJoinAdoptsArchivedSuccess(t *testing.T) {

@@ -1,6 +1,9 @@
 package triggers
 
 import (
+	"bytes"
+	"encoding/json"
+	"maps"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -59,6 +62,9 @@ func (j *join) add(d *core.Decision, run *upstreamRun) (_ *state.Period, isCompl
 			return p, false
 		}
 	default:
+		if key.Time == 0 {
+			j.addRecordedSuccesses(p, run)
+		}
 		isComplete = j.addToRound(p, run)
 	}
 	if p.Run == "" {
@@ -98,6 +104,38 @@ func predecessorSuccesses(v *state.View, t *state.Trigger, key state.PeriodKey) 
 		}
 	}
 	return nil
+}
+
+// addRecordedSuccesses gives a period that is joined on arguments the successes that it lacks, from the
+// records of the other workflows. They may be older than the trigger.
+func (j *join) addRecordedSuccesses(p *state.Period, run *upstreamRun) {
+	t := j.trigger
+	shared, _ := j.passedArguments(run, t.Source.What)
+	own := successOf(p, run.workflow)
+	isFirstRound := own == nil || own.IsPending
+	for _, workflow := range missingWorkflows(t, p) {
+		record := j.recordOf(workflow, state.PeriodKey{}, shared)
+		if workflow == run.workflow || record == nil || !record.Succeeded() {
+			continue
+		}
+		putSuccess(p, state.UpstreamSuccess{
+			Period: record.Ref(), Run: record.Run, Content: record.Content, At: run.At,
+			ScheduledAt: record.ScheduledAt, Zone: record.Zone, Schedule: record.Schedule,
+			Values: run.Values, Omitted: run.Omitted, IsPending: isFirstRound, IsUnmatched: true,
+		})
+	}
+}
+
+// recordOf returns the record of an upstream workflow for the time in key and for arguments, or nil.
+func (j *join) recordOf(workflow string, key state.PeriodKey, arguments map[string]json.RawMessage) *state.Period {
+	arguments = maps.Clone(arguments)
+	for name, fallback := range defaultsOf(j.view, j.trigger.Workspace, workflow) {
+		if bytes.Equal(arguments[name], core.KeyArgument(&fallback)) {
+			delete(arguments, name)
+		}
+	}
+	key.Arguments = core.EncodeKeyArguments(arguments)
+	return j.view.Period(j.trigger.Workspace, state.PeriodRef{Target: targetHash(workflow), ID: key.ID()})
 }
 
 // addWithoutKey counts a success that has neither shared arguments nor a time. Such successes wait

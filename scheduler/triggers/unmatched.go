@@ -91,6 +91,28 @@ func DescribeUnmatched(list []Unmatched) string {
 	return fmt.Sprintf("%s, and %d more periods wait", text, len(list)-1)
 }
 
+// AwaitedDismissed returns the workflows that a period awaits, and whose own period a user has dismissed.
+func AwaitedDismissed(v *state.View, p *state.Period) (workflows []string) {
+	t := v.Trigger(p.Workspace, p.Module+"/"+p.Target)
+	if t == nil {
+		return nil
+	}
+	j := newJoin(v, t)
+	arguments := core.DecodeKeyArguments(p.Arguments)
+	for _, workflow := range Awaited(v, p) {
+		record := j.recordOf(workflow, p.PeriodKey, arguments)
+		if record == nil && p.Unit != "" {
+			if source := j.timing().sources[workflow]; source != nil {
+				record = j.recordOf(workflow, state.PeriodKey{Time: source.dueIn(p.PeriodKey)}, arguments)
+			}
+		}
+		if record != nil && record.IsDismissed {
+			workflows = append(workflows, workflow)
+		}
+	}
+	return workflows
+}
+
 // dueTime returns when a workflow should start for an unmatched period. Arguments do not tell which of
 // its times that is, so it is the next one.
 func (j *join) dueTime(workflow string, entry *Unmatched) int64 {

@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/periods"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
@@ -85,6 +86,7 @@ func loadReport(
 	load := func(run string, at int64) (apitype.DeskScheduledRun, error) {
 		row.Run = run
 		doc, err := loadScheduledRun(ctx, s, v, &row)
+		doc.Outdated = doc.Status == runs.StatusCompleted && hasNewInputs(v, &row)
 		doc.ScheduledFor = time.UnixMilli(at).In(zone).Format(time.RFC3339)
 		return doc, err
 	}
@@ -97,6 +99,16 @@ func loadReport(
 		report.Earlier = &earlier
 	}
 	return report, err
+}
+
+// hasNewInputs reports whether something that a run has used was replaced since.
+func hasNewInputs(v *state.View, row *state.DeskRun) bool {
+	for p := range v.Periods(row.Workspace, state.TargetHash(row.Module, row.Target)) {
+		if p.Run == row.Run {
+			return periods.HasNewInputs(periods.NewJudge(v, row.Workspace).Causes(p))
+		}
+	}
+	return false
 }
 
 func loadScheduledRun(

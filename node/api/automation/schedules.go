@@ -31,6 +31,12 @@ func newBackfillDoc(s *state.Schedule) *apitype.Each {
 		doc.Failed = append(doc.Failed, backfillValue(s, n))
 	}
 	doc.Periods = e.Periods != nil
+	for _, item := range e.Periods {
+		if item.When == state.RunTriggered {
+			doc.Total--
+			doc.MayGrow = true
+		}
+	}
 	doc.Done = s.Started - len(s.Waiting) - len(s.Runs) - len(s.Failed)
 	return doc
 }

@@ -116,7 +116,7 @@ func TestListPeriods(t *testing.T) {
 	)
 	check("nightly&status=failed,outdated", "2026-01-09 02:00 failed OSError")
 	check("weekly&from=2026-01",
-		"week of 2025-12-29 outdated shop/daily for 2026-01-01 has a new result in run Rgone at 2026-01-10 02:00 UTC")
+		"week of 2025-12-29 outdated shop/daily for 2026-01-01 has a new result in run Rgone")
 	check("daily&dated=false")
 	check("idle")
 

@@ -3,13 +3,11 @@ package workflows
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
-	"github.com/coflux-mesh/coflux/scheduler/timezones"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
@@ -49,6 +47,7 @@ func newPeriodDoc(v *state.View, workflow string, p *listedPeriod) apitype.Perio
 	}
 	if p.Status == periods.Missing && p.Skipped == "" {
 		doc.Awaited = triggers.Awaited(v, p.Period)
+		doc.AwaitedDismissed = triggers.AwaitedDismissed(v, p.Period)
 	}
 	if p.Status != periods.Running {
 		doc.Why = explainPeriod(p, &doc)
@@ -81,13 +80,16 @@ func explainPeriod(p *listedPeriod, doc *apitype.Period) string {
 	if len(doc.Awaited) > 0 {
 		reasons = append(reasons, "waiting for "+strings.Join(doc.Awaited, ", "))
 	}
+	if len(doc.AwaitedDismissed) > 0 {
+		reasons = append(reasons, "this period was dismissed for "+strings.Join(doc.AwaitedDismissed, ", "))
+	}
 	changes := len(p.Causes)
 	hasNewCode := changes > 0 && p.Causes[changes-1].Kind == periods.CauseCode
 	if hasNewCode {
 		changes--
 	}
 	for _, cause := range doc.Causes[:min(changes, maxExplainedCauses)] {
-		reasons = append(reasons, explainCause(cause, p.Zone))
+		reasons = append(reasons, explainCause(cause))
 	}
 	if changes > maxExplainedCauses {
 		reasons = append(reasons, fmt.Sprintf("%d of its inputs have changed in all", changes))
@@ -101,7 +103,7 @@ func explainPeriod(p *listedPeriod, doc *apitype.Period) string {
 	return strings.Join(reasons, "; ")
 }
 
-func explainCause(cause apitype.PeriodCause, zone string) string {
+func explainCause(cause apitype.PeriodCause) string {
 	text := cause.Target
 	if cause.Label != "" {
 		text += " for " + cause.Label
@@ -114,9 +116,5 @@ func explainCause(cause apitype.PeriodCause, zone string) string {
 	if cause.RunID != "" {
 		text += " in run " + cause.RunID
 	}
-	at := time.UnixMilli(cause.At).UTC()
-	if location, err := timezones.Load(zone); err == nil {
-		at = at.In(location)
-	}
-	return text + at.Format(" at 2006-01-02 15:04 MST")
+	return text
 }

@@ -265,7 +265,8 @@ func WatchBackfill(ctx context.Context, a *cli.App, c *client.Client, r client.S
 		if err != nil {
 			return err
 		}
-		text, finished := formatBackfill(progress), progress.Done+len(progress.Failed) == progress.Total
+		text := formatBackfill(progress)
+		finished := !progress.MayGrow && progress.Done+len(progress.Failed) == progress.Total
 		if finished {
 			defer printBackfillWarnings(ctx, a, c, r)
 		}

@@ -246,7 +246,7 @@ func printPeriodFix(a *cli.App, command string, periods []client.Period, isRecor
 		if isCodeOnly && (p.Day != "" || isRecorded) {
 			days = append(days, cmp.Or(p.Day, time.UnixMilli(p.EndedAt).UTC().Format(time.DateOnly)))
 		}
-		hasOthers = hasOthers || (isProblem(p) && !isCodeOnly)
+		hasOthers = hasOthers || (isProblem(p) && !isCodeOnly && len(p.AwaitedDismissed) == 0)
 	}
 	if hasOthers {
 		a.Note("\nTo run what is failed, missing or outdated: %s", command)

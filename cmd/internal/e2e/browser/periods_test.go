@@ -95,7 +95,7 @@ func TestInspectPeriods(t *testing.T) {
 	})
 	n.ExpectCLI(`(?s)Periods: 5 done, 1 failed\n.*2026-01-09 +failed .*\n  ValueError.*2026-01-05 +done .*`+
 		`Downstream: shop/weekly.*backfill shop/daily --outdated\n.*Latest runs`, "workflows", "inspect", "daily")
-	n.ExpectCLI(`(?s)2026-01-05 +outdated .*\n  shop/daily for 2026-01-06 has a new result in run R\w+ at 20`,
+	n.ExpectCLI(`(?s)2026-01-05 +outdated .*\n  shop/daily for 2026-01-06 has a new result in run R\w+\n`,
 		"workflows", "inspect", "weekly")
 	doc := e2e.Document[struct{ Periods client.Periods }](n, "workflows", "inspect", "weekly").Periods
 	if doc.Recorded || doc.Counts.Outdated != 1 || doc.Periods[0].Arguments["monday"] != "2026-01-05" {

@@ -5,6 +5,8 @@ import { Result } from "./result.js";
 import { apiPath, usePolling } from "./router.js";
 import { STATUS_LABELS, friendlyError, isFinished, title } from "./text.js";
 
+const CORRECTED = "The data has been corrected since this report was made, so its figures may be wrong.";
+
 /** Formats a time as it reads in the schedule's zone, so that everyone sees the same day. */
 const scheduledTime = (text) =>
   new Date(`${text.slice(0, 19)}Z`).toLocaleString(undefined, {
@@ -15,6 +17,7 @@ const scheduledTime = (text) =>
 
 /** @param {Props<{ run: API["DeskScheduledRun"] }>} props */
 function Explanation({ run }) {
+  if (run.outdated) return html`<p>${CORRECTED}</p>`;
   if (run.status === "completed") return null;
   if (run.status === "gone") return html`<p>This report has expired, and has been deleted.</p>`;
   if (!isFinished(run.status)) return html`<p>This report is being prepared again.</p>`;
@@ -29,10 +32,11 @@ function Explanation({ run }) {
 /** @param {Props<{ report: API["DeskReport"] }>} props */
 function Report({ report: { name, latest, earlier }, isNamed }) {
   const shown = earlier ?? latest;
+  const label = latest.outdated ? "Out of date" : STATUS_LABELS[latest.status];
   return html`
     <section>
-      <div class=${`state ${latest.status}`} role="status">
-        <h2>${isNamed && name && `${title(name)}: `}${STATUS_LABELS[latest.status]}</h2>
+      <div class=${`state ${latest.outdated ? "warnings" : latest.status}`} role="status">
+        <h2>${isNamed && name && `${title(name)}: `}${label}</h2>
         <p>For ${scheduledTime(latest.scheduledFor)}</p>
         <${Explanation} run=${latest} />
       </div>
@@ -42,6 +46,7 @@ function Report({ report: { name, latest, earlier }, isNamed }) {
           <div class="state warnings">
             <h2>An older report</h2>
             <p>What follows was made earlier, for ${scheduledTime(earlier.scheduledFor)}.</p>
+            <${Explanation} run=${earlier} />
           </div>
         `
       }
