@@ -67,9 +67,6 @@ func (c *Command) flagError(flags *pflag.FlagSet, err error) error {
 	if !errors.As(err, &unknown) || !takesArguments || strings.HasPrefix(usagePrefix, "[") {
 		return &UsageError{c, explained.Error()}
 	}
-	if name := unknown.GetSpecifiedName(); c.Name == "backfill" && (name == "from" || name == "to") {
-		return clierr.WithHint(explained, "to run a schedule for past dates, use 'coflux schedules backfill'. For a workflow's argument, use --each NAME=FIRST..LAST")
-	}
 	if name := unknown.GetSpecifiedName(); unknown.GetSpecifiedShortnames() == "" && flags.Lookup("arg") != nil {
 		return clierr.WithHint(explained, fmt.Sprintf("if it is a workflow argument, use --arg %s=VALUE. 'coflux help %s' lists the flags", name, c.Name))
 	}
