@@ -275,7 +275,8 @@ func (h *scheduleHistory) explainAbsence(at int64) (status, detail string) {
 // the backfill's row, which outlives the runs.
 func backfillEntries(ctx context.Context, s *base.Service, v *state.View, row *state.Schedule) ([]apitype.ScheduleEntry, error) {
 	each, waiting := row.Plan.Each, runs.NewWaitingRuns(v, row.Workspace)
-	entries, archivedFailures := make([]apitype.ScheduleEntry, 0, len(each.Values)), map[string]*apitype.ScheduleEntry{}
+	entries := make([]apitype.ScheduleEntry, 0, len(each.Values))
+	archivedFailures := map[string]*apitype.ScheduleEntry{}
 	for n := range each.Values {
 		if each.Periods != nil && each.Periods[n].When == state.RunTriggered {
 			continue

@@ -200,3 +200,42 @@ func TestMissingTimesAreListedUntilDismissed(t *testing.T) {
 		t.Errorf("the failures are %+v", doc)
 	}
 }
+
+const boardModule = `
+import os
+
+from coflux import task, workflow
+
+
+@task(cache=True)
+def figure():
+    return os.urandom(4).hex()
+
+
+@workflow
+def sales():
+    return figure()
+
+
+@workflow(schedule="@yearly", share="managers:latest")
+def board():
+    return {"sales": figure()}
+`
+
+func TestDeskSaysThatAResultIsOutOfDate(t *testing.T) {
+	t.Parallel()
+	chromium(t)
+	m := e2e.NewMesh(t)
+	m.Write("reports.py", boardModule)
+	n := m.Add("--repo", "reports")
+	m.Ready()
+	n.ExpectOutput(0, "1 of 1 done", "backfill", "board", "--from", "2026-01-01", "--to", "2026-01-01")
+	n.ExpectOutput(2, "sales has no schedule", "backfill", "sales", "--from", "2026-01-01", "--to", "2026-01-01")
+	n.ExpectOutput(0, "", "submit", "sales", "--refresh")
+	page := openTab(t, "http://"+n.Host()+"/do/board?show=latest")
+	page.awaitText("Out of date", "The data has been corrected")
+
+	n.ExpectOutput(0, "1 of 1 done", "backfill", "board", "--outdated", "--yes")
+	page.eval("location.reload()")
+	page.awaitText("Done")
+}

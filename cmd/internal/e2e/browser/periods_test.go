@@ -180,7 +180,7 @@ func TestPeriodsInWebUI(t *testing.T) {
 	page.clickText(".confirmation button", "Start backfill")
 	page.awaitText("has started", "of 5 runs")
 
-	page.eval(`location.hash = "#/workflows/shop/greet"`)
+	page.eval(`performance.clearResourceTimings(); location.hash = "#/workflows/shop/greet"`) // it keeps only 250
 	page.awaitText("Joe")
 	page.awaitEval(
 		"1 null",
