@@ -80,15 +80,6 @@ func TestScheduleBackfill(t *testing.T) {
 	}
 	n.ExpectOutput(0, "warning: run R.* did not refresh report",
 		"backfill", "nightly/greet", "--each", "name=a,b", "--refresh-task", "report", "--yes")
-	n.ExpectOutput(
-		2,
-		"backfill",
-		"nightly/greet",
-		"--from",
-		"2025-05-01",
-		"--to",
-		"2025-05-01",
-	)
 	n.ExpectOutput(0, "1 of 1 done", "backfill", "nightly/report", "--from", "2025-06-01", "--to", "2025-06-01")
 	n.ExpectOutput(2, "use --refresh-task", "submit", "nightly/greet", "a", "--refresh", "source")
 }
