@@ -198,7 +198,8 @@ func (w *lineageWalk) addCall(e *state.Execution) {
 	if e.Type == state.TypeWorkflow {
 		w.workflows[name] = true
 	}
-	if step.Cache == nil && w.cachedDepth == 0 {
+	isProtected := e.Type == state.TypeTask && usesOnceKey(w.view, e)
+	if step.Cache == nil && w.cachedDepth == 0 && !isProtected {
 		w.uncached[name] = true
 	}
 	if len(w.visited) >= maxLineageSteps {

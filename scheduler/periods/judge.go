@@ -84,6 +84,9 @@ func (j *Judge) Causes(p *state.Period) (causes []Cause) {
 			}
 		}
 	}
+	if p.IsWrapper && !j.IsWrapper(p) && len(causes) == 0 {
+		causes = j.newInputsOfCall(p)
+	}
 	causes = append(causes, j.restatedUpstreams(p)...)
 	if current := j.codeHash(p, target); current != "" && p.CodeHash != "" && current != p.CodeHash {
 		causes = append(causes, Cause{Kind: CauseCode})
@@ -153,6 +156,21 @@ func (j *Judge) causeBehindWrapper(p *state.Period) *Cause {
 		}
 	}
 	return nil
+}
+
+// newInputsOfCall returns what has outdated the period whose result a wrapper has returned, besides code.
+func (j *Judge) newInputsOfCall(p *state.Period) (causes []Cause) {
+	if j.visiting[p] {
+		return nil
+	}
+	j.visiting[p] = true
+	defer delete(j.visiting, p)
+	for _, use := range p.Uses {
+		if called := j.Period(use.Period()); use.Kind == state.UseChild && called != nil {
+			causes = append(causes, j.Causes(called)...)
+		}
+	}
+	return slices.DeleteFunc(causes, func(cause Cause) bool { return cause.Kind == CauseCode })
 }
 
 // restatedUpstreams returns the changes of upstream periods that belong to p, but that its run has not

@@ -237,6 +237,17 @@ func TestSharedWrapperIsOutdatedByItsCall(t *testing.T) {
 	p.wantStatuses("nightly_costs", "")
 }
 
+func TestSharedWrapperIsOutdatedWithItsCall(t *testing.T) {
+	p := newWeek(t, pipelineShape{sharesNightly: true, reportsExtracts: true})
+	p.sources[dayKey("costs", 2)] = "B"
+	p.submit("report", 3, &state.Refresh{Tasks: []string{"extract_costs"}}, false)
+	p.wantStatuses("nightly_costs", "2026-01-02 03:00 outdated by refresh")
+	clear(p.executed)
+	p.backfillOutdated("nightly_costs")
+	p.wantStatuses("nightly_costs", "")
+	p.wantExecuted("build 2", "costs 2", "load_costs 2", "marts 2", "nightly_costs 2")
+}
+
 func TestChangedCodeNeedsRange(t *testing.T) {
 	p := newWeek(t, pipelineShape{})
 	p.deploy("build", 1)

@@ -16,7 +16,7 @@ func FormatSchedule(s client.Schedule) string {
 		return Count(s.Each.Total, "period")
 	}
 	if s.Each != nil {
-		return fmt.Sprintf("each %s, %d values", s.Each.Argument, s.Each.Total)
+		return fmt.Sprintf("each %s, %s", s.Each.Argument, Count(s.Each.Total, "value"))
 	}
 	if s.Cron == nil {
 		return "every " + durations.Format(*s.Every) + calendarSuffix(s)

@@ -34,7 +34,7 @@ var leftOutReasons = map[backfills.Reason]string{
 	backfills.ReasonNeedsRange:   "only their code has changed, so they run only if you give a range of dates",
 	backfills.ReasonRunning:      "running",
 	backfills.ReasonPaused:       "their trigger is paused, so they wait until you resume it",
-	backfills.ReasonWaiting:      "waiting for an upstream workflow to succeed",
+	backfills.ReasonWaiting:      "waiting for an upstream workflow, so they run once that has succeeded",
 	backfills.ReasonUnregistered: "their workflow is no longer registered",
 	backfills.ReasonTooMany:      "too many for one backfill, so repeat it when it has finished",
 }
