@@ -5,7 +5,8 @@ import { Result } from "./result.js";
 import { apiPath, usePolling } from "./router.js";
 import { STATUS_LABELS, friendlyError, isFinished, title } from "./text.js";
 
-const CORRECTED = "The data has been corrected since this report was made, so its figures may be wrong.";
+const CORRECTED =
+  "The data has been corrected since this report was made, so its figures may be wrong.";
 
 /** Formats a time as it reads in the schedule's zone, so that everyone sees the same day. */
 const scheduledTime = (text) =>
