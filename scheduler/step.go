@@ -75,6 +75,7 @@ var hooks = &core.Hooks{
 	DeclareAlerts:    alerts.DeclareAlerts,
 
 	RecordScheduledRun: schedules.RecordScheduledRun,
+	ApplyProjectAlerts: alerts.ApplyProjectAlerts,
 
 	AcceptLateResult:   repair.AcceptLateResult,
 	ContinueIfResolved: repair.ContinueIfResolved,

@@ -40,7 +40,15 @@ type Alert struct {
 	Resume *AlertPosition `codec:"~r,omitempty"`
 	// ToWorkflow reports that To is a workflow, which the scheduler cannot see for itself.
 	ToWorkflow bool `codec:"~w,omitempty"`
+	// Deployment names the deployment that declares the rule, or is "". Instead of To, such a rule has
+	// a Handler (module/target), or ToSecret, the name of the secret that holds its destination.
+	Deployment string `codec:"dp,omitempty"`
+	Handler    string `codec:"hd,omitempty"`
+	ToSecret   string `codec:"ts,omitempty"`
 }
+
+// MutedIndefinitely is the MutedUntil of a rule that is muted until it is unmuted: the end of the year 9999.
+const MutedIndefinitely = 253402214400000
 
 // IsHandler reports whether the rule runs a workflow, which must get every failure.
 func (a *Alert) IsHandler() bool { return a.FailureHandler != "" || a.ToWorkflow }

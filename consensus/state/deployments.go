@@ -30,6 +30,8 @@ type Deployment struct {
 	// comparing them with the current version, and may be nil or outdated.
 	BadVersions []BadVersion `codec:"bv,omitempty"`
 	Digests     *CodeDigests `codec:"dg,omitempty"`
+	// Adoptions covers the settings of the current version that were once made by hand, oldest first.
+	Adoptions []Adoption `codec:"ad,omitempty"`
 }
 
 // Active reports whether new runs may need the current version. They do not once other deployments
@@ -68,6 +70,8 @@ type DeployedVersion struct {
 	StoresSignatures bool `codec:"~u,omitempty"`
 	// SafeDefaults reports that the version is known to have the current defaults. See View.HasOldDefaults.
 	SafeDefaults bool `codec:"sd,omitempty"`
+	// Settings is nil if the version declares none.
+	Settings *ProjectSettings `codec:"ps,omitempty"`
 }
 
 // GitCommit is the commit that was checked out when code was deployed. The field names are part of

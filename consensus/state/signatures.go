@@ -104,3 +104,9 @@ func (s Signature) Positions(other Signature) []int {
 	}
 	return positions
 }
+
+// TakesOneArgument reports whether the function can be called with exactly one argument.
+func (s Signature) TakesOneArgument() bool {
+	parameters := s.Parameters()
+	return len(parameters) > 0 && !slices.ContainsFunc(parameters[1:], Parameter.Required)
+}

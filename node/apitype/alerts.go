@@ -15,7 +15,9 @@ type Alert struct {
 	// Trouble is the delivery error of the latest notification, or null if it was delivered.
 	Trouble    *string `json:"trouble"`
 	RemindMs   int64   `json:"remindMs,omitempty"`   // the time between reminders of a repeated failure
-	MutedUntil int64   `json:"mutedUntil,omitempty"` // ms; absent unless it is muted
+	MutedUntil int64   `json:"mutedUntil,omitempty"` // ms; absent unless it is muted. In the year 9999 if it has no end
+	// Deployment names the deployment that declares the alert in its pyproject.toml, if any.
+	Deployment string `json:"deployment,omitempty"`
 }
 
 // Tested is the outcome of a test notification.

@@ -11,6 +11,15 @@ type Limit struct {
 	Set      *SetLimit       `json:"set"`      // limit set by a user, which overrides the declared ones
 	Running  []RunningLimit  `json:"running"`
 	Waiting  int             `json:"waiting"` // queued executions subject to the limit; a name with braces counts those whose own name is not listed
+	// Project is the limit in the pyproject.toml of a deployment. It overrides declared, and set overrides it.
+	Project *DeploymentLimit `json:"project,omitempty"`
+}
+
+// DeploymentLimit is a limit that a deployment declares in its settings.
+type DeploymentLimit struct {
+	Deployment string  `json:"deployment"`
+	Limit      *int    `json:"limit"`
+	Rate       *string `json:"rate"`
 }
 
 // DeclaredLimit is the limit or rate that a target declares. The other field is nil.

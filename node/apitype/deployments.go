@@ -23,6 +23,8 @@ type Deployed struct {
 	Notes *[]string `json:"notes,omitempty"`
 	// Resumed is set only in the response to a deploy or a rollback that has resumed something.
 	Resumed *Resumed `json:"resumed,omitempty"`
+	// Settings is set only in the response to a deploy or a rollback that changes declared settings.
+	Settings *[]SettingChange `json:"settings,omitempty"`
 	// Queued is set only in the response to a deploy or a rollback that concerns queued runs.
 	Queued *QueuedRuns `json:"queued,omitempty"`
 	// From is the version that a rollback has restored, and Withdrawn the one that it has replaced.
@@ -153,6 +155,8 @@ type DeploymentVersion struct {
 	Executions  int             `json:"executions"`       // number of unfinished executions that use this version
 	Repair      bool            `json:"repair,omitempty"` // created by 'coflux fix'
 	Git         *GitCommit      `json:"git,omitempty"`    // the commit that it was deployed from, if any
+	// Settings are the variables, alerts and limits that the version declares.
+	Settings *ProjectSettings `json:"settings,omitempty"`
 	// ImportErrors has the reasons why nodes and workers cannot import an old version that queued
 	// executions need, by their names.
 	ImportErrors map[string]string `json:"importErrors,omitempty"`
@@ -164,6 +168,8 @@ type DeploymentCode struct {
 	Imports            []string
 	// Environment is as in state.DeployedVersion.
 	Environment []byte
+	// Variables is set for a trial import that needs other variables than the workspace has now.
+	Variables map[string]string
 }
 
 // DeploymentHost is a node that serves deployments. ImportError is the error from importing the
@@ -199,6 +205,9 @@ type DeployRequest struct {
 	// ChangeKeys names the functions, as MODULE/NAME, whose once= option may change, although their
 	// recorded effects can then repeat. Other such changes are refused with keys_changed.
 	ChangeKeys []string `json:"changeKeys,omitempty"`
+	// Settings replaces the variables, alerts and limits that the deployment declares. Without it, it
+	// declares none. A name that is set otherwise is refused with setting_conflict.
+	Settings *ProjectSettings `json:"settings,omitempty"`
 	RenameOptions
 	Idempotent
 }
@@ -222,8 +231,11 @@ type RollbackRequest struct {
 	MoveStarted *bool `json:"moveStarted,omitempty"`
 	// ChangeKeys names the functions, as MODULE/NAME, whose once= option may change, although their
 	// recorded effects can then repeat. Other such changes are refused with keys_changed.
-	ChangeKeys    []string `json:"changeKeys,omitempty"`
-	RenameOptions `check:"deferred"`
+	ChangeKeys []string `json:"changeKeys,omitempty"`
+	// ChangeVariables lets the rollback restore the variables that the older version declares. Otherwise,
+	// one that would change any is refused with variables_changed.
+	ChangeVariables bool `json:"changeVariables,omitempty"`
+	RenameOptions   `check:"deferred"`
 	Idempotent
 }
 

@@ -11,6 +11,8 @@ type EnvVar struct {
 	WorkspaceID string  `json:"workspaceId"`
 	SetAt       int64   `json:"setAt"`
 	SetBy       *string `json:"setBy"`
+	// Deployment names the deployment that declares the variable in its pyproject.toml, if any.
+	Deployment string `json:"deployment,omitempty"`
 }
 
 // ChangeEnvRequest is the body of POST /api/change_env.

@@ -43,6 +43,9 @@ const (
 	// CodeKeysChanged means that a version would give other once= keys than those that are recorded.
 	// The details map each function to its change.
 	CodeKeysChanged = "keys_changed"
+	// CodeVariablesChanged means that a rollback would change variables. The details map each name to
+	// its change.
+	CodeVariablesChanged = "variables_changed"
 	// CodeRunFailed means that the run that a webhook waited for has no result. The details include
 	// its id.
 	CodeRunFailed = "run_failed"

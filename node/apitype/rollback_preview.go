@@ -11,6 +11,7 @@ type PreviewRollbackRequest struct {
 type RollbackPreview struct {
 	Schedules []DeclarationChange `json:"schedules"`
 	Triggers  []DeclarationChange `json:"triggers"`
+	Settings  []SettingChange     `json:"settings"`
 }
 
 // DeclarationChange is a schedule or trigger that differs. One with a new name is listed under both.

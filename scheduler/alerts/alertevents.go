@@ -87,7 +87,7 @@ func EvaluateAlert(d *core.Decision, old *state.Alert, req *EvaluateAlerts, flus
 		w.events, w.Repeats = nil, nil
 	}
 	w.addDueReminders()
-	if w.subscribesTo(AlertAlive) && !flush {
+	if w.subscribesTo(AlertAlive) && !flush && !isMuted {
 		w.addHeartbeat(old)
 	}
 	if len(w.events) > 0 && !flush && !isPaging && (!w.urgent && d.Now-w.firstEventAt() < AlertBatchWindow || notifiedRecently(d, old)) {

@@ -115,7 +115,7 @@ func (r *MuteAlert) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, core.Refuse(core.CodeBadRequest, "an alert can be muted for at most 366 days")
 	case old.FailureHandler != "":
 		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
-	case slices.Contains(old.On, AlertAlive):
+	case slices.Contains(old.On, AlertAlive) && (r.For > 0 || old.MutedUntil == 0): // in a preview, it starts muted
 		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "without its heartbeat, the monitor would report an outage", Hint: "pause the check at the monitor instead"}
 	}
 	if err := EvaluateAlert(d, old, nil, true); err != nil { // earlier events belong to the earlier setting

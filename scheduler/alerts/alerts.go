@@ -90,7 +90,9 @@ func (r *PutAlert) Decide(d *core.Decision) (core.Response, error) {
 	if err := r.Check(); err != nil {
 		return core.Response{}, err
 	}
-	if d.Alert(r.Workspace, r.Name) != nil {
+	if old := d.Alert(r.Workspace, r.Name); old != nil && old.Deployment != "" {
+		return core.Response{}, core.DeclaredSetting("alert", r.Name, old.Deployment)
+	} else if old != nil {
 		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "an alert named " + r.Name + " is already defined", Hint: "delete it first, or choose another name", Details: map[string]string{"name": "exists"}}
 	}
 	d.Put(&state.Alert{Workspace: r.Workspace, Name: r.Name, Workflow: r.Workflow, On: r.On, After: r.After, To: r.To, ToWorkflow: r.ToWorkflow, Remind: r.Remind, CreatedAt: d.Now, EvaluatedUntil: d.Now})
@@ -135,6 +137,9 @@ func (r *DeleteAlert) Decide(d *core.Decision) (core.Response, error) {
 	}
 	if old.FailureHandler != "" {
 		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
+	}
+	if old.Deployment != "" {
+		return core.Response{}, core.DeclaredSetting("alert", r.Name, old.Deployment)
 	}
 	RemoveAlert(d, old)
 	return core.Response{}, nil

@@ -2,6 +2,7 @@ package backlog
 
 import (
 	"bytes"
+	"maps"
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -158,10 +159,21 @@ func putWithCode(d *core.Decision, e *state.Execution, code string, cacheChanged
 
 // setCode changes an execution that the caller writes. cacheChanged keeps its result out of the cache.
 func setCode(d *core.Decision, e *state.Execution, code string, cacheChanged bool) {
+	if declaresOtherVariables(&d.View, e.Workspace, e.Code, code) {
+		e.EnvRevision = d.EnvRevision(e.Workspace)
+	}
 	e.Code, e.BlockedBy = code, "" // the other code declares its own limits
 	if e.CacheKey != "" && cacheChanged {
 		dropCacheKey(d, e)
 	}
+}
+
+// declaresOtherVariables reports whether two versions declare different variables. The code of one may
+// then not work with the variables of the other.
+func declaresOtherVariables(v *state.View, workspace, from, to string) bool {
+	_, before := v.DeploymentByCode(workspace, from)
+	_, after := v.DeploymentByCode(workspace, to)
+	return before != nil && after != nil && !maps.Equal(before.Settings.OrEmpty().Env, after.Settings.OrEmpty().Env)
 }
 
 // useCurrentCode is like UseCurrentCode, for a root that may have the cache key of its old code.

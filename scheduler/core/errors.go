@@ -71,6 +71,8 @@ const (
 	// CodeModuleServed means that the module is served by another deployment, or directly by a
 	// node.
 	CodeModuleServed = "module_served"
+	// CodeSettingConflict means that a variable, alert or limit would be both declared and set otherwise.
+	CodeSettingConflict = "setting_conflict"
 	// CodeNotQueued means that an execution has started.
 	CodeNotQueued = "not_queued"
 	// CodeRateLimited means that a webhook has reached its limit of runs per minute, or that the

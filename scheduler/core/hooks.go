@@ -32,6 +32,8 @@ type Hooks struct {
 	ContinueIfResolved func(d *Decision, root *state.Execution) error
 	// DeclareAlerts is called when the newest version of a module is registered.
 	DeclareAlerts func(d *Decision, workspace string, m ModuleManifest)
+	// ApplyProjectAlerts is called when the settings that a workspace's deployments declare have changed.
+	ApplyProjectAlerts func(d *Decision, workspace string) error
 	// DiscardsHandledFailure and Compensated read the history of the workflow that owns a once= key.
 	// The first decides whether another call may resume it, and the second whether that gets a warning.
 	DiscardsHandledFailure, Compensated func(*state.View, *state.Execution) bool

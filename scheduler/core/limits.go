@@ -3,6 +3,7 @@ package core
 import (
 	"cmp"
 	"encoding/json"
+	"iter"
 	"math"
 	"regexp"
 	"slices"
@@ -24,6 +25,8 @@ type DeclaredLimits struct {
 	// Declared holds the limits of all targets, by workspace.
 	Declared map[string][]state.DeclaredLimit
 	bounds   map[LimitKey]*Bound // cache, filled on demand
+	// projectLimits caches the limits that deployments declare, by workspace.
+	projectLimits map[string][]*state.Limit
 	// signatures holds the signatures that the positions in the limits of each target refer to.
 	signatures map[state.Class]state.Signature
 }
@@ -109,7 +112,7 @@ func (l *DeclaredLimits) addResourceNeed(c state.Class, resource string) {
 func (l *DeclaredLimits) Targets() map[state.Class][]state.DeclaredLimit { return l.targets }
 
 // Bound returns the effective limit for a name: the one that a user has set for the name or for a
-// matching template, or else the lowest that any target declares.
+// matching template, or else that of a project's settings, or else the lowest that any target declares.
 func (l *DeclaredLimits) Bound(workspace, name string) *Bound {
 	key := LimitKey{workspace, name}
 	if _, cached := l.bounds[key]; !cached {
@@ -119,7 +122,7 @@ func (l *DeclaredLimits) Bound(workspace, name string) *Bound {
 }
 
 func (l *DeclaredLimits) computeBound(workspace, name string) *Bound {
-	declared, configured := &Bound{MaxConcurrency: math.MaxInt}, &Bound{MaxConcurrency: math.MaxInt}
+	declared := &Bound{MaxConcurrency: math.MaxInt}
 	for _, d := range l.Declared[workspace] {
 		if Covers(d.Name, name) {
 			declared.lower(DeclaredConcurrency(d), d.Rate)
@@ -130,15 +133,38 @@ func (l *DeclaredLimits) computeBound(workspace, name string) *Bound {
 			declared.lower(d.Max, nil)
 		}
 	}
-	for s := range l.view.Limits(workspace) {
-		if s.Name != name && Covers(s.Name, name) {
-			configured.lower(ConfiguredConcurrency(s), s.Rate)
+	project := configuredBound(slices.Values(l.ProjectLimits(workspace)), name)
+	return configuredBound(l.view.Limits(workspace), name).or(project).or(declared)
+}
+
+// configuredBound returns the limit for exactly a name, or else the lowest of the matching templates.
+func configuredBound(limits iter.Seq[*state.Limit], name string) *Bound {
+	exact := &Bound{MaxConcurrency: math.MaxInt}
+	templates := &Bound{MaxConcurrency: math.MaxInt}
+	for s := range limits {
+		if s.Name == name {
+			exact.lower(ConfiguredConcurrency(s), s.Rate)
+		} else if Covers(s.Name, name) {
+			templates.lower(ConfiguredConcurrency(s), s.Rate)
 		}
 	}
-	if exact := l.view.Limit(workspace, name); exact != nil {
-		configured = (&Bound{ConfiguredConcurrency(exact), exact.Rate}).or(configured)
+	return exact.or(templates)
+}
+
+// ProjectLimits returns the limits that the deployments of a workspace declare in their settings.
+func (l *DeclaredLimits) ProjectLimits(workspace string) []*state.Limit {
+	limits, isCached := l.projectLimits[workspace]
+	if isCached {
+		return limits
 	}
-	return configured.or(declared)
+	for limit := range l.view.ProjectLimits(workspace) {
+		limits = append(limits, limit)
+	}
+	if l.projectLimits == nil {
+		l.projectLimits = map[string][]*state.Limit{}
+	}
+	l.projectLimits[workspace] = limits
+	return limits
 }
 
 // or returns a copy of b with its unset fields taken from other.
@@ -313,6 +339,11 @@ func (r *SetLimit) Decide(d *Decision) (Response, error) {
 	case old != nil:
 		d.Delete(old)
 	case !wasPaused:
+		for limit, deployment := range d.ProjectLimits(r.Workspace) {
+			if limit.Name == r.Name {
+				return Response{}, DeclaredSetting("limit", r.Name, deployment)
+			}
+		}
 		return Response{}, Refuse(CodeNotFound, "no limit was set for %s in this workspace, so there is nothing to clear", r.Name)
 	}
 	d.StoreResponse(r.RequestID, r.Workspace)

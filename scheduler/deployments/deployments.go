@@ -72,6 +72,8 @@ type Deploy struct {
 	Digests []state.CodeDigests `codec:",omitempty"`
 	// MovesStarted reports that a backlog.WithdrawCode will follow a rollback, once the code has been compared.
 	MovesStarted bool `codec:",omitempty"`
+	// Settings are the variables, alerts and limits that the version declares, or nil for none.
+	Settings *state.ProjectSettings `codec:",omitempty"`
 }
 
 // HasSchedules reports whether the version would activate any schedule or trigger.
@@ -108,12 +110,12 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 	next.Script = (old == nil || old.Script) && (r.Script || r.From != 0)
 	version := state.DeployedVersion{Number: r.Expects + 1, Code: state.CodeID(r.Name, r.BlobKey, r.Imports, r.Environment), BlobKey: r.BlobKey, Size: r.Size,
 		Imports: r.Imports, Environment: r.Environment, Files: files, At: d.Now, By: r.By, From: r.From, Repair: r.Repair, Git: r.Git,
-		StoresSignatures: true, SafeDefaults: r.hasSafeDefaults(&d.View, old)}
+		StoresSignatures: true, SafeDefaults: r.hasSafeDefaults(&d.View, old), Settings: r.Settings}
 	for _, m := range r.Modules {
 		version.Modules = append(version.Modules, m.Module)
 	}
 	r.updateBadVersions(d, &next, version.Code)
-	if old != nil && old.Script == next.Script && old.Current().Code == version.Code && !slices.ContainsFunc(version.Modules, func(m string) bool { return !slices.Contains(old.ServedModules, m) }) {
+	if old != nil && old.Script == next.Script && isInEffect(old, version) {
 		if current := cmp.Or(old.Current().Git, &state.GitCommit{}); r.Git != nil && !r.Git.Dirty && r.Git.Time >= max(current.Time, 1) {
 			next.Versions = slices.Clone(next.Versions) // a later commit has the same files, as after a revert
 			next.Versions[len(next.Versions)-1].Git = r.Git
@@ -127,11 +129,15 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{Version: r.Expects}, nil // nothing would change, and it would evict an older version
 	}
 	if r.From == 0 && !r.Repair { // urgent changes must not fail because of an old mistake
-		if err := CheckFailureHandlers(r.Modules); err != nil {
+		if err := cmp.Or(CheckFailureHandlers(r.Modules), r.checkAlertWorkflows(&d.View)); err != nil {
 			return core.Response{}, err
 		}
 	}
+	settings := workspaceSettings(&d.View, r.Workspace)
 	if err := claimModules(d, &next, version.Modules, r.Replace); err != nil {
+		return core.Response{}, err
+	}
+	if err := r.claimSettings(d, &next, settings); err != nil {
 		return core.Response{}, err
 	}
 	removed := slices.DeleteFunc(slices.Clone(next.ServedModules), func(m string) bool { return slices.Contains(version.Modules, m) })
@@ -141,7 +147,11 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 	}
 	withdrawn := slices.Sorted(maps.Keys(backlog.PassedVersions(&d.View, &next, r.From)))
 	pruneVersions(d, &next)
-	next.EnvRevision = d.EnvRevision(r.Workspace)
+	PutDeployment(d, &next)
+	if err := applySettings(d, r.Workspace, settings, r.released(old)); err != nil {
+		return core.Response{}, err
+	}
+	next.EnvRevision = d.EnvRevision(r.Workspace) // the import has seen the new variables
 	PutDeployment(d, &next)
 	d.ResetEstimatesForVersion(r.Workspace, version)
 	modules := slices.Clone(r.Modules)
@@ -157,6 +167,13 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 	backlog.MoveBacklog(d, &next, withdrawn, r.KeepQueued)
 	d.StoreResponse(r.RequestID, strconv.Itoa(version.Number))
 	return core.Response{Version: version.Number}, nil
+}
+
+// isInEffect reports whether a deployment already has the code, modules and settings of a version.
+func isInEffect(d *state.Deployment, version state.DeployedVersion) bool {
+	isLost := func(module string) bool { return !slices.Contains(d.ServedModules, module) }
+	return d.Current().Code == version.Code && !slices.ContainsFunc(version.Modules, isLost) &&
+		d.Settings().Equal(version.Settings.OrEmpty())
 }
 
 // hasSafeDefaults reports whether the version, or the one that it rolls back to, has the current defaults.
@@ -175,15 +192,25 @@ func (r *Deploy) hasSafeDefaults(v *state.View, old *state.Deployment) bool {
 // CheckUpToDate returns an error if the request would be refused because another version is
 // current, so that no node imports the new version needlessly.
 func (r *Deploy) CheckUpToDate(v *state.View) error {
-	if r.RequestID != "" && v.Request(state.RequestULID, "", r.RequestID) != nil {
-		return nil // a retry of a decided request
+	if r.IsDecided(v) {
+		return nil
 	}
 	return r.checkExpectedVersion(v, v.Deployment(r.Workspace, r.Name))
 }
 
+// IsDecided reports whether the request is a retry of one that has succeeded.
+func (r *Deploy) IsDecided(v *state.View) bool {
+	return r.RequestID != "" && v.Request(state.RequestULID, "", r.RequestID) != nil
+}
+
 // check validates the request itself, and returns the blobs that the environment needs.
 func (r *Deploy) check() (files []state.DeployedFile, err error) {
+	if err := CheckSettings(r.Settings.OrEmpty()); err != nil {
+		return nil, err
+	}
 	switch {
+	case r.Script && r.Settings != nil:
+		return nil, core.Refuse(core.CodeBadRequest, "a script cannot declare settings: deploy it as a project")
 	case !ValidDeployment(r.Name):
 		return nil, core.Refuse(core.CodeBadRequest, "%q is not a valid deployment name: use at most 63 letters, digits, dots, _ and -", r.Name)
 	case (len(r.Imports) == 0 || len(r.Modules) == 0) && (!r.PackagesOnly || r.Environment == nil):

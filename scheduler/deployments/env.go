@@ -36,10 +36,39 @@ func (r *ChangeEnv) Decide(d *core.Decision) (core.Response, error) {
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
 		return core.Response{}, err
 	}
+	if err := r.checkNotDeclared(&d.View); err != nil {
+		return core.Response{}, err
+	}
+	if err := r.write(d); err != nil {
+		return core.Response{}, err
+	}
+	d.StoreResponse(r.RequestID, r.Workspace)
+	return core.Response{WorkspaceID: r.Workspace}, nil
+}
+
+// checkNotDeclared refuses to change a variable that a deployment declares.
+func (r *ChangeEnv) checkNotDeclared(v *state.View) error {
+	current := ownVariables(v, r.Workspace)
+	changed := slices.Clone(r.Delete)
+	for _, variable := range r.Set {
+		if current[variable.Name] != variable.Value {
+			changed = append(changed, variable.Name)
+		}
+	}
+	for _, name := range changed {
+		if owner := v.VariableOwner(r.Workspace, name); owner != "" {
+			return core.DeclaredSetting(KindVariable, name, owner)
+		}
+	}
+	return nil
+}
+
+// write stores the variables after the change as a new version, if they differ.
+func (r *ChangeEnv) write(d *core.Decision) error {
 	latest := d.LatestEnv(r.Workspace)
 	vars, err := r.apply(d, latest.Vars)
 	if err != nil {
-		return core.Response{}, err
+		return err
 	}
 	if !slices.Equal(vars, latest.Vars) {
 		revision := d.Setting(state.SettingEnvRevision, 0) + 1
@@ -51,8 +80,7 @@ func (r *ChangeEnv) Decide(d *core.Decision) (core.Response, error) {
 		}
 		pruneEnv(d, r.Workspace)
 	}
-	d.StoreResponse(r.RequestID, r.Workspace)
-	return core.Response{WorkspaceID: r.Workspace}, nil
+	return nil
 }
 
 // apply returns the variables after the change.

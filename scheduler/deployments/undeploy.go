@@ -65,7 +65,11 @@ func undeploy(d *core.Decision, old *state.Deployment) error {
 	for _, m := range old.ServedModules {
 		modules = append(modules, core.ModuleManifest{Module: m})
 	}
+	settings := workspaceSettings(&d.View, old.Workspace)
 	d.Delete(old)
+	if err := applySettings(d, old.Workspace, settings, state.ProjectSettings{}); err != nil {
+		return err
+	}
 	for version := range d.OldVersions(old.Workspace, old.Name) {
 		d.Delete(version)
 	}

@@ -42,6 +42,9 @@ func (l *Limits) Fingerprint(c state.Class) int64 {
 	for s := range l.view.Limits(c.Workspace) {
 		add("set ", s.Name, s.Max, s.Rate)
 	}
+	for _, s := range l.ProjectLimits(c.Workspace) {
+		add("project ", s.Name, s.Max, s.Rate)
+	}
 	l.fingerprints[c] = int64(sum >> 2)
 	return l.fingerprints[c]
 }

@@ -184,6 +184,10 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	if err := cmp.Or(p.checkNameConflict(current), p.checkKeepsModules(current)); err != nil && !deployer.Replace {
 		return nil, err
 	}
+	declared, err := p.DeclaredSettings(ctx, c, workspace)
+	if err != nil {
+		return nil, err
+	}
 	result := &Result{Deployed: client.Deployed{Name: p.Name, Version: current.Version}, Bundle: p.Bundle.Key, Files: len(p.Bundle.Files), Size: p.Bundle.Size, Modules: p.Modules}
 	result.Warnings, result.Notes = slices.Concat(p.readWarnings, p.layoutWarnings), keptNames
 	if p.settings.WorkingDirectory != "" {
@@ -203,7 +207,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	version := FindVersion(current, current.Version)
 	isOtherCommit := git != nil && !git.Dirty && (version.Git == nil || *version.Git != *git)
 	recordsCommit := isOtherCommit && !deployer.Script && p.describeNewerCommit(ctx, git, version) == ""
-	if !p.isCurrent(current, spec) || current.Script && !deployer.Script || recordsCommit {
+	if !p.isCurrent(current, spec, declared) || current.Script && !deployer.Script || recordsCommit {
 		if err := seen.checkSuperseded(workspace, p.Name, current, deployer.Now()); err != nil {
 			return nil, err
 		}
@@ -230,7 +234,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 				result.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
 					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script,
 					Repair: deployer.Repair, Edition: p.edition, NeedsDefaults: p.edition == "",
-					Git: git, Renames: renames, ChangeKeys: changeKeys})
+					Git: git, Renames: renames, ChangeKeys: changeKeys, Settings: declared})
 				warning := p.skipFailedModules(err, current)
 				if warning == "" {
 					return result.Deployed, err
@@ -240,7 +244,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		}
 		result.Changes, err = deployer.Activate(send)
 		result.Changed, result.Modules = result.Version != current.Version, p.Modules
-		if conflicting := conflictingDeployment(ctx, c, workspace, p.Name, err); p.isCurrent(conflicting, spec) {
+		if conflicting := conflictingDeployment(ctx, c, workspace, p.Name, err); p.isCurrent(conflicting, spec, declared) {
 			result.Deployed, result.Changed, err = client.Deployed{Name: p.Name, Version: conflicting.Version}, false, nil
 		}
 		if err != nil {

@@ -19,12 +19,17 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
+	"github.com/coflux-mesh/coflux/node/code/settings"
+	"github.com/coflux-mesh/coflux/node/text/suggest"
 	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
-// isCurrent reports whether the project, with the given environment, is the current version of a
-// deployment, and no other deployment has taken over any of its modules.
-func (p *Project) isCurrent(d client.Deployment, spec json.RawMessage) bool {
+// isCurrent reports whether the project, with the given environment and settings, is the current version
+// of a deployment, and no other deployment has taken over any of its modules.
+func (p *Project) isCurrent(d client.Deployment, spec json.RawMessage, declared *client.ProjectSettings) bool {
+	if !settings.Equal(FindVersion(d, d.Version).Settings, declared) {
+		return false
+	}
 	i := slices.IndexFunc(d.Versions, func(v client.DeploymentVersion) bool { return v.Version == d.Version })
 	return i >= 0 && !d.TakenOver && d.Versions[i].Bundle == p.Bundle.Key && sameJSON(d.Versions[i].Environment, spec) && slices.Equal(slices.Sorted(slices.Values(d.Versions[i].Modules)), slices.Sorted(slices.Values(p.Modules)))
 }
@@ -55,6 +60,7 @@ type Project struct {
 	optional []string
 
 	settings                     project.Settings
+	scopes                       project.Scopes
 	declared                     *layout.Project // nil for a single file
 	layout                       bundle.Layout
 	metadata                     map[string]string // the generated .dist-info files
@@ -72,13 +78,14 @@ type Project struct {
 // Settings holds a project's settings from pyproject.toml.
 type Settings struct {
 	Import  project.Settings `toml:"-"` // the settings that nodes read
+	Scopes  project.Scopes   `toml:"-"`
 	Project struct{ Name string }
 	Tool    struct{ Coflux project.DeploySettings }
 }
 
 // include returns the patterns of the files to pack even if they are ignored.
 func (s Settings) include() []string {
-	if s.Import.Dir != "" { // the nodes read it
+	if s.Import.Dir != "" || len(s.Scopes) > 0 { // the nodes read it, and so does 'coflux fix'
 		return append(slices.Clone(s.Tool.Coflux.Include), project.FileName)
 	}
 	return s.Tool.Coflux.Include
@@ -108,13 +115,20 @@ func ReadSettings(dir string) (s Settings, err error) {
 	} else if err != nil {
 		return s, fmt.Errorf("read %s: %w", file, err)
 	}
+	known := slices.Concat(project.Keys, project.ScopeKeys, []string{project.WorkspacesKey})
 	for _, key := range meta.Undecoded() {
-		if len(key) == 3 && key[0] == "tool" && key[1] == "coflux" && !slices.Contains(project.Keys, key[2]) {
+		if len(key) >= 3 && key[0] == "tool" && key[1] == "coflux" && !slices.Contains(known, key[2]) {
+			if closest := suggest.Closest(key[2], known); closest != "" {
+				return s, fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: did you mean %s?", file, key[2], closest)
+			}
 			const valid = "name, modules, include, packages, requirements, exclude-packages, setup, secrets, " +
-				"import-calls, queued-runs, release-waiting and working-directory"
+				"import-calls, queued-runs, release-waiting, working-directory, env, alerts, limits and workspaces"
 			const format = "%s has an unknown setting %s in [tool.coflux]: valid settings are %s"
 			return s, fmt.Errorf(format, file, key[2], valid)
 		}
+	}
+	if s.Scopes, err = readScopes(declared); err != nil {
+		return s, err
 	}
 	s.Import, err = project.Read(dir)
 	return s, err
@@ -142,6 +156,7 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	}
 	p := &Project{Dir: dir, Name: name, Modules: s.Tool.Coflux.Modules, listsModules: len(s.Tool.Coflux.Modules) > 0,
 		secrets: s.Import.Secrets}
+	p.scopes = s.Scopes
 	if s.Import.HasEdition() {
 		p.edition = project.Edition
 	}

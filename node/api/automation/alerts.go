@@ -1,6 +1,7 @@
 package automation
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"time"
@@ -33,6 +34,7 @@ func NewAlertDocs(s *base.Service, r *http.Request, v *state.View, workspace str
 		}
 		doc := apitype.Alert{WorkspaceID: apitype.OrNil(a.Workspace), Name: a.Name, Workflow: apitype.OrNil(a.Workflow), On: a.On, After: base.TimeOrNil(a.After),
 			To: displayDestination(s, a), CreatedAt: a.CreatedAt, SentAt: base.TimeOrNil(a.SentAt), Trouble: apitype.OrNil(a.LastError), RemindMs: a.Remind}
+		doc.Deployment = a.Deployment
 		if a.MutedUntil > base.MeshTime(v) {
 			doc.MutedUntil = a.MutedUntil
 		}
@@ -42,8 +44,11 @@ func NewAlertDocs(s *base.Service, r *http.Request, v *state.View, workspace str
 }
 
 func displayDestination(s *base.Service, a *state.Alert) string {
-	if a.FailureHandler != "" {
-		return "workflow:" + a.FailureHandler
+	if handler := cmp.Or(a.FailureHandler, a.Handler); handler != "" {
+		return "workflow:" + handler
+	}
+	if a.ToSecret != "" {
+		return "secret " + a.ToSecret
 	}
 	plaintext, err := s.Secrets.Open(a.Workspace, AlertSecret(a.Name), a.To)
 	if err != nil {

@@ -42,7 +42,7 @@ func checkAlertTargets(ctx context.Context, s *base.Service, q *alerts.PutAlert,
 		}
 		return missing
 	}
-	if !takesOneArgument(v.Workflow(workspace, to.Module, to.Target).Signature()) {
+	if !v.Workflow(workspace, to.Module, to.Target).Signature().TakesOneArgument() {
 		return &apitype.Error{
 			Code:    core.CodeBadRequest,
 			Message: "cannot send notifications to " + to.String() + ": it cannot be called with one argument",
@@ -50,11 +50,6 @@ func checkAlertTargets(ctx context.Context, s *base.Service, q *alerts.PutAlert,
 		}
 	}
 	return checkLocalHandler(ctx, s, v, workspace, to)
-}
-
-func takesOneArgument(signature state.Signature) bool {
-	parameters := signature.Parameters()
-	return len(parameters) > 0 && !slices.ContainsFunc(parameters[1:], state.Parameter.Required)
 }
 
 // findWorkflow returns the workspace in which an alert finds a workflow. For an alert of all

@@ -37,7 +37,17 @@ type Deploy struct {
 	// ChangeKeys names the functions, as MODULE/NAME, whose once= option may change, although their
 	// recorded effects can then repeat. Other such changes are refused with CodeKeysChanged.
 	ChangeKeys []string `json:"changeKeys,omitempty"`
+	// Settings are the variables, alerts and limits that the version declares, or nil for none.
+	Settings *ProjectSettings `json:"settings,omitempty"`
 }
+
+// The documents of declared settings.
+type (
+	ProjectSettings = apitype.ProjectSettings
+	ProjectAlert    = apitype.ProjectAlert
+	ProjectLimit    = apitype.ProjectLimit
+	SettingChange   = apitype.SettingChange
+)
 
 // Renames controls what happens if a trigger in a new version appears to be an existing trigger
 // under another name. By default it starts without state, unless the rename is clear.
@@ -59,6 +69,8 @@ const (
 	CodeImportFailed      = "import_failed"      // the node that received the request cannot import the modules
 	CodeKeysChanged       = "keys_changed"       // see Deploy.ChangeKeys
 	CodeTriggerRenamed    = "trigger_renamed"    // see Renames
+	CodeSettingConflict   = "setting_conflict"   // a name would be both declared and set otherwise
+	CodeVariablesChanged  = "variables_changed"  // see RollbackOptions.ChangeVariables
 )
 
 // Deploy makes a new version the current one, after a node has imported it. That may take as long
@@ -68,6 +80,7 @@ func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out De
 		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair,
 		Edition: d.Edition, NeedsDefaults: d.NeedsDefaults, Git: d.Git, RenameOptions: d.Renames.options()}
 	req.ChangeKeys = d.ChangeKeys
+	req.Settings = d.Settings
 	err = c.changeWith(ctx, importCall("/api/deploy"), req, &out)
 	return out, err
 }
@@ -94,12 +107,15 @@ type RollbackOptions struct {
 	KeepStarted bool
 	// ChangeKeys names the functions, as MODULE/NAME, whose once= option may change.
 	ChangeKeys []string
+	// ChangeVariables allows the rollback to change the variables that the deployment declares.
+	ChangeVariables bool
 }
 
 // RollbackWithOptions is like Rollback, with all options.
 func (c *Client) RollbackWithOptions(ctx context.Context, workspace, name string, o RollbackOptions) (out Deployed, err error) {
 	req := apitype.RollbackRequest{WorkspaceID: workspace, Name: name, Version: o.Version, Expects: o.Expects, KeepQueued: o.KeepQueued, RenameOptions: o.Renames.options()}
 	req.ChangeKeys = o.ChangeKeys
+	req.ChangeVariables = o.ChangeVariables
 	if o.KeepStarted && !o.KeepQueued {
 		req.MoveStarted = new(false)
 	}

@@ -7,6 +7,7 @@ var Added = Table{
 	"POST /api/deploy": {
 		{Name: "changeKeys", Ignorable: true},
 		{Name: "needsDefaults", Flag: "the defaults of version 0.7.0"},
+		{Name: "settings", Flag: "declaring variables, alerts or limits in pyproject.toml"},
 	},
 	"POST /api/open_connection": {{Name: "deployment", Ignorable: true}},
 	"POST /api/register_manifests": {
@@ -16,6 +17,7 @@ var Added = Table{
 	"POST /api/rerun_step": {{Name: "repeatSteps", Flag: "--repeat-steps"}},
 	"POST /api/rollback": {
 		{Name: "changeKeys", Ignorable: true},
+		{Name: "changeVariables", Ignorable: true},
 		{Name: "moveStarted", Flag: "--move-started=false"},
 	},
 }

@@ -16,6 +16,7 @@ import (
 	stateapi "github.com/coflux-mesh/coflux/node/api/state"
 	"github.com/coflux-mesh/coflux/node/api/workflows"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/settings"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -74,6 +75,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 	for version := range v.Versions(d) {
 		entry := apitype.DeploymentVersion{Version: version.Number, Bundle: version.BlobKey, Size: version.Size, Modules: apitype.OrEmpty(version.Modules),
 			Environment: json.RawMessage("null"), CreatedAt: version.At, CreatedBy: apitype.OrNil(version.By), Executions: executionCounts[version.Code], Repair: version.Repair, Git: (*apitype.GitCommit)(version.Git)}
+		entry.Settings = settings.Document(version.Settings)
 		if version.Environment != nil {
 			entry.Environment = version.Environment
 		}
@@ -138,6 +140,10 @@ func Deploy(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.O
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
+	var err error
+	if q.Settings, err = settings.Parse(req.Settings); err != nil {
+		return nil, err
+	}
 	return deployVersion(s, w, r, q, req.ChangeKeys)
 }
 
@@ -173,10 +179,16 @@ func Rollback(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields
 	}
 	q.From, q.BlobKey, q.Imports, q.Environment = version.Number, version.BlobKey, version.Imports, version.Environment
 	q.Git = version.Git
+	q.Settings = version.Settings
 	if b.Decode(&req.RenameOptions); b.Err() != nil {
 		return nil, b.Err()
 	}
 	q.ConfirmRenames, q.CarryOver = req.ConfirmRenames, req.CarryOver
+	if !req.ChangeVariables && !q.IsDecided(snap.View) {
+		if err := checkSameVariables(snap.View, q); err != nil {
+			return nil, err
+		}
+	}
 	deployed, err := deployVersion(s, w, r, q, req.ChangeKeys)
 	if err != nil {
 		return nil, err
@@ -216,7 +228,7 @@ func deployVersion(
 		return nil, err
 	}
 	defer done()
-	modules, size, release, err := s.Modules.TryCode(ctx, snap.View.Workspace(q.Workspace), apitype.DeploymentCode{Deployment: q.Name, Bundle: q.BlobKey, Imports: q.Imports, Environment: q.Environment})
+	modules, size, release, err := s.Modules.TryCode(ctx, snap.View.Workspace(q.Workspace), trialCode(snap.View, q))
 	if err == nil {
 		q.Digests = codeDigests(ctx, s, snap.View, q)
 	}
@@ -249,6 +261,9 @@ func deployVersion(
 	if after, err := s.State.Read(r.Context(), true); err == nil {
 		deployed.Resumed = resumedBetween(snap.View, after.View, q.Workspace)
 		deployed.Queued = queuedRuns(before.View, after.View, q.Workspace, q.Name)
+		if changes := deployments.SettingChanges(before.View, after.View, q.Workspace); len(changes) > 0 {
+			deployed.Settings = new(settings.ChangeDocuments(changes))
+		}
 		deployed.Notes = defaultsNotes(before.View, after.View, q)
 		// A repeated request has derived q.From from the state after the rollback.
 		if d := after.View.Deployment(q.Workspace, q.Name); q.From != 0 && d != nil && d.Current().Number == reply.Version {

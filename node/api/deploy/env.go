@@ -23,7 +23,8 @@ func Env(s *base.Service, w http.ResponseWriter, r *http.Request) (map[string]ap
 	for workspace := range snap.View.Lineage(id) {
 		for _, v := range snap.View.LatestEnv(workspace.ID).Vars {
 			if _, overridden := doc[v.Name]; !overridden {
-				doc[v.Name] = apitype.EnvVar{Value: v.Value, WorkspaceID: workspace.ID, SetAt: v.SetAt, SetBy: apitype.OrNil(v.SetBy)}
+				doc[v.Name] = apitype.EnvVar{Value: v.Value, WorkspaceID: workspace.ID, SetAt: v.SetAt, SetBy: apitype.OrNil(v.SetBy),
+					Deployment: snap.View.VariableOwner(workspace.ID, v.Name)}
 			}
 		}
 	}

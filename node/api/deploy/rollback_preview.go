@@ -13,7 +13,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/runs"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/settings"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
@@ -36,7 +38,16 @@ func PreviewRollback(s *base.Service, w http.ResponseWriter, r *http.Request, re
 		return nil, err
 	}
 	defer done()
-	modules, _, release, err := s.Modules.TryCode(ctx, snap.View.Workspace(d.Workspace), codeOf(d, version))
+	rollback := &deployments.Deploy{
+		Workspace:   d.Workspace,
+		Name:        d.Name,
+		From:        version.Number,
+		BlobKey:     version.BlobKey,
+		Imports:     version.Imports,
+		Environment: version.Environment,
+		Settings:    version.Settings,
+	}
+	modules, _, release, err := s.Modules.TryCode(ctx, snap.View.Workspace(d.Workspace), trialCode(snap.View, rollback))
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(base.ReplyTimeout))
 	if err != nil {
 		return nil, err
@@ -48,6 +59,7 @@ func PreviewRollback(s *base.Service, w http.ResponseWriter, r *http.Request, re
 	return &apitype.RollbackPreview{
 		Schedules: ScheduleChanges(snap.View, d, modules),
 		Triggers:  TriggerChanges(snap.View, d, modules),
+		Settings:  settings.ChangeDocuments(rollback.SettingChanges(snap.View)),
 	}, nil
 }
 

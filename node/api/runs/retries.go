@@ -128,10 +128,11 @@ func ErrorLine(result *state.Result) string {
 }
 
 // OlderVersion returns the older version of a deployment with the given number or, if number is 0,
-// the newest version whose code differs from the current one.
+// the newest version whose code or settings differ from the current one.
 func OlderVersion(view *state.View, d *state.Deployment, number int) *state.DeployedVersion {
 	for v := range view.Versions(d) {
-		if v.Number == number && v != d.Current() || number == 0 && v.Code != d.Current().Code {
+		differs := v.Code != d.Current().Code || !v.Settings.OrEmpty().Equal(d.Current().Settings.OrEmpty())
+		if (v.Number == number && v != d.Current()) || (number == 0 && differs) {
 			return v
 		}
 	}

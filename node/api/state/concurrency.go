@@ -51,6 +51,13 @@ func NewLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 	for _, l := range core.QueueLimits(v, workspace) {
 		entryFor(l.Name).Declared = []apitype.DeclaredLimit{{Module: core.CeleryModule, Target: "queue_concurrency", Limit: &l.Max}}
 	}
+	for l, deployment := range v.ProjectLimits(workspace) {
+		entryFor(l.Name).Project = &apitype.DeploymentLimit{
+			Deployment: deployment,
+			Limit:      LimitOrNil(core.ConfiguredConcurrency(l)),
+			Rate:       apitype.OrNil(core.FormatRate(l.Rate)),
+		}
+	}
 	for l := range v.Limits(workspace) {
 		entryFor(l.Name).Set = &apitype.SetLimit{Limit: LimitOrNil(core.ConfiguredConcurrency(l)), Rate: apitype.OrNil(core.FormatRate(l.Rate)), SetAt: l.SetAt, SetBy: apitype.OrNil(l.SetBy)}
 	}

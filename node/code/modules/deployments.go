@@ -18,6 +18,7 @@ type deploymentSet struct {
 	mods    *Modules
 	guard   *importGuard
 	endWait atomic.Pointer[context.CancelFunc] // starts the next pass of reconcileLoop
+	trials  trialVariables
 }
 
 // reconcileLoop serves the code that the workspace needs: the current versions, and older ones that

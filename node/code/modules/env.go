@@ -54,7 +54,9 @@ func (mods *Modules) readEnv(ctx context.Context, code string, names []string) (
 	}
 	v := mods.Store.View()
 	workspace := mods.ServedWorkspace(v)
-	vars = v.ImportEnv(workspace, code)
+	if vars = mods.deployments.trials.of(code); vars == nil {
+		vars = v.ImportEnv(workspace, code)
+	}
 	for _, name := range names {
 		secret := mods.ResolveSecret(v, workspace, name)
 		if workspace == "" {

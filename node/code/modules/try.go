@@ -24,7 +24,7 @@ func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, co
 	if err := mods.checkCanServe(workspace, code.Environment); err != nil {
 		return nil, 0, nil, err
 	}
-	c, release, err := mods.deployments.acquire(ctx, code)
+	c, release, err := mods.deployments.acquireTrial(ctx, code)
 	if err != nil {
 		var importErr *pyexec.ImportError
 		if errors.As(err, &importErr) {

@@ -3,8 +3,10 @@
 package alerting
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent/values"
@@ -84,14 +86,37 @@ func (n *Notifier) Deliver(ctx context.Context, notification *state.Notification
 }
 
 func (n *Notifier) alertDestination(a *state.Alert) (notify.Address, error) {
-	if a.FailureHandler != "" {
-		return notify.Workflow(a.FailureHandler)
+	if handler := cmp.Or(a.FailureHandler, a.Handler); handler != "" {
+		return notify.Workflow(handler)
+	}
+	if a.ToSecret != "" {
+		return n.secretDestination(a.Workspace, a.ToSecret)
 	}
 	text, err := n.cfg.Vault.Open(a.Workspace, n.cfg.SecretName(a.Name), a.To)
 	if err != nil {
 		return notify.Address{}, fmt.Errorf("cannot read the alert's destination: %w", err)
 	}
 	return notify.Parse(text)
+}
+
+// secretDestination returns the destination in a secret that the workspace's code could read too. It
+// never comes from the environment of the leader, which may serve another workspace.
+func (n *Notifier) secretDestination(workspace, name string) (notify.Address, error) {
+	secret := n.cfg.Store.View().InheritedSecret(workspace, name)
+	if secret == nil {
+		const format = "the workspace has no secret %s: set it with 'coflux secrets set %[1]s'"
+		return notify.Address{}, fmt.Errorf(format, name)
+	}
+	text, err := n.cfg.Vault.Open(secret.Workspace, name, secret.Sealed)
+	if err != nil {
+		return notify.Address{}, fmt.Errorf("cannot read the secret %s: %w", name, err)
+	}
+	destination, err := notify.Parse(strings.TrimSpace(text))
+	if err != nil || destination.Module != "" { // the error could quote a part of the secret
+		const format = "the secret %s is not a valid URL or mail server: 'coflux help alerts create' has examples"
+		return notify.Address{}, fmt.Errorf(format, name)
+	}
+	return destination, nil
 }
 
 // UnmarkedHandlers returns the encrypted destinations that are workflows, for the alerts that do not

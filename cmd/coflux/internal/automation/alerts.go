@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/durations"
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
@@ -280,7 +281,12 @@ func alertRows(alerts []client.Alert, workspace string) [][]string {
 		if alert.RemindMs != 0 {
 			on += "; reminders every " + durations.Format(alert.RemindMs)
 		}
-		if alert.MutedUntil != 0 {
+		if alert.Deployment != "" {
+			scope += " (pyproject.toml of " + alert.Deployment + ")"
+		}
+		if alert.MutedUntil == state.MutedIndefinitely {
+			lastNotification = "muted"
+		} else if alert.MutedUntil != 0 {
 			lastNotification = "muted until " + human.FormatTime(alert.MutedUntil)
 		}
 		rows = append(rows, []string{alert.Name, scope, workflow, on, alert.To, lastNotification})

@@ -65,8 +65,18 @@ func (o *activationOptions) activate(
 	if err != nil {
 		return deploy.Changes{}, err
 	}
+	if deployed.Settings != nil {
+		printSettingChanges(a, *deployed.Settings)
+	}
 	resumed := *cmp.Or(deployed.Resumed, &client.Resumed{})
 	return automation.ReportActivation(ctx, a, c, workspace, before.Value, oldSchedules.Value, resumed), nil
+}
+
+// printSettingChanges lists the variables, alerts and limits that a version adds, changes and removes.
+func printSettingChanges(a *cli.App, changes []client.SettingChange) {
+	for _, change := range changes {
+		a.Logf("%s", cli.Printable(deploy.DescribeSettingChange(change)))
+	}
 }
 
 // refusalDetails returns the details of err if it is a refusal with the given code, or nil.

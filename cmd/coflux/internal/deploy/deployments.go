@@ -159,6 +159,7 @@ func versionRow(name string, d client.Deployment, v client.DeploymentVersion) []
 type RollbackOptions struct {
 	to                      int
 	keepQueued, moveStarted bool
+	changeVariables         bool
 	flags                   *pflag.FlagSet
 	activationOptions
 }
@@ -167,6 +168,7 @@ func (o *RollbackOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.to, "to", 0, "roll back to this `VERSION`; defaults to the newest version whose code differs from the current one")
 	f.BoolVar(&o.keepQueued, "keep-queued", false, "leave all runs on their version, even the queued ones")
 	f.BoolVar(&o.moveStarted, "move-started", true, "give the restored code to started runs; =false opts out")
+	f.BoolVar(&o.changeVariables, "change-variables", false, "do not ask before restoring the variables in pyproject.toml")
 	o.flags = f
 	o.activationOptions.AddFlags(f)
 }
@@ -268,14 +270,23 @@ func (o *RollbackOptions) rollBack(ctx context.Context, a *cli.App, c *client.Cl
 	}
 	var deployed client.Deployed
 	send := func(renames client.Renames, changeKeys []string) (_ client.Deployed, err error) {
-		deployed, err = c.RollbackWithOptions(ctx, id, name, client.RollbackOptions{
-			Version:     o.to,
-			Expects:     d.Version,
-			Renames:     renames,
-			KeepQueued:  o.keepQueued,
-			KeepStarted: !o.moveStarted,
-			ChangeKeys:  changeKeys,
-		})
+		options := client.RollbackOptions{
+			Version:         o.to,
+			Expects:         d.Version,
+			Renames:         renames,
+			KeepQueued:      o.keepQueued,
+			KeepStarted:     !o.moveStarted,
+			ChangeKeys:      changeKeys,
+			ChangeVariables: o.changeVariables,
+		}
+		deployed, err = c.RollbackWithOptions(ctx, id, name, options)
+		if changed := refusalDetails(err, client.CodeVariablesChanged); changed != nil {
+			if err := o.confirmVariables(a, changed); err != nil {
+				return deployed, err
+			}
+			options.ChangeVariables = true
+			deployed, err = c.RollbackWithOptions(ctx, id, name, options)
+		}
 		return deployed, err
 	}
 	changes, err := o.activate(ctx, a, c, id, send)
@@ -306,6 +317,16 @@ func (o *RollbackOptions) rollBack(ctx context.Context, a *cli.App, c *client.Cl
 		reportQueued(a, queued)
 	}
 	return rolledBack{Deployed: deployed, Changes: changes}, nil
+}
+
+// confirmVariables asks before a rollback changes variables. changed describes them by name.
+func (o *RollbackOptions) confirmVariables(a *cli.App, changed map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(changed)) {
+		a.Logf("warning: the rollback changes the variable %s %s", name, cli.Printable(changed[name]))
+	}
+	err := a.ConfirmWithFlag("change these variables", "--change-variables", false)
+	o.changeVariables = err == nil
+	return err
 }
 
 // RemoveDeployment removes a deployment.

@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/automation"
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/dotenv"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -49,7 +50,7 @@ func (o *EnvSetOptions) Run(ctx context.Context, a *cli.App, args []string) erro
 		}
 	}
 	credentials := slices.DeleteFunc(slices.Sorted(maps.Keys(vars)), func(name string) bool {
-		return !isLikelySecret(name, vars[name])
+		return !dotenv.IsLikelySecret(name, vars[name])
 	})
 	if len(credentials) > 0 && !o.yes {
 		const action = "let everyone who can read the workspace read %s ('coflux secrets set' hides a password)"
@@ -161,6 +162,9 @@ func ListEnv(ctx context.Context, a *cli.App, c *client.Client, workspace string
 		v, by := doc.Value[name], "-"
 		if v.SetBy != nil {
 			by = *v.SetBy
+		}
+		if v.Deployment != "" {
+			by = "pyproject.toml of " + v.Deployment
 		}
 		rows = append(rows, []string{name, v.Value, human.FormatTime(v.SetAt), by, workspaces.Value[v.WorkspaceID].Name})
 	}

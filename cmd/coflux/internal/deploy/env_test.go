@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
+	"github.com/coflux-mesh/coflux/cmd/internal/dotenv"
 )
 
 func TestParseEnvArguments(t *testing.T) {
@@ -49,9 +50,9 @@ func TestClassifyVariables(t *testing.T) {
 		for _, variable := range variables {
 			name, value, _ := strings.Cut(variable, "=")
 			got := "harmless"
-			if isLikelySecret(name, value) {
+			if dotenv.IsLikelySecret(name, value) {
 				got = "likely"
-			} else if mayBeSecret(name, value) {
+			} else if dotenv.MayBeSecret(name, value) {
 				got = "possible"
 			}
 			if got != want {

@@ -32,9 +32,6 @@ The file must be UTF-8, and may use quotes and ${NAME}. A password of fewer than
 be a secret, so you must decide about it with a flag. So must you if a possible secret is already a
 variable of the workspace.`
 
-// minSecretLength is the length of the shortest secret that nodes accept.
-const minSecretLength = 8
-
 // EnvImportOptions implements 'coflux env import'.
 type EnvImportOptions struct {
 	secrets, variables, skip []string
@@ -77,7 +74,7 @@ func (o *EnvImportOptions) Run(ctx context.Context, a *cli.App, args []string) e
 		switch {
 		case slices.Contains(o.secrets, name), slices.Contains(o.variables, name):
 			isSecret = slices.Contains(o.secrets, name)
-		case isSecret || !mayBeSecret(name, values[name]):
+		case isSecret || !dotenv.MayBeSecret(name, values[name]):
 		case isVariable: // as a secret, it would leave code that does not declare it with the old value
 			undecided = append(undecided, name)
 			continue
@@ -87,14 +84,14 @@ func (o *EnvImportOptions) Run(ctx context.Context, a *cli.App, args []string) e
 		switch {
 		case !isSecret:
 			variables[name] = values[name]
-		case len(values[name]) < minSecretLength:
+		case len(values[name]) < dotenv.MinSecretLength:
 			tooShort = append(tooShort, name)
 		default:
 			secrets = append(secrets, name)
 		}
 	}
 	if names := strings.Join(tooShort, ","); names != "" {
-		return clierr.WithHint(fmt.Errorf("%s cannot be imported as secrets: a value of fewer than %d characters is too short to mask it in logs. Nothing was imported", names, minSecretLength),
+		return clierr.WithHint(fmt.Errorf("%s cannot be imported as secrets: a value of fewer than %d characters is too short to mask it in logs. Nothing was imported", names, dotenv.MinSecretLength),
 			fmt.Sprintf("choose longer values, or leave them out with --skip %s. With --variable %[1]s, everyone who can read the workspace can read them", names))
 	}
 	if names := cli.Printable(strings.Join(undecided, ",")); names != "" {

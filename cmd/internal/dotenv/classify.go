@@ -1,10 +1,13 @@
-package deploy
+package dotenv
 
 import (
 	"regexp"
 
 	"github.com/coflux-mesh/coflux/node/secret/mask"
 )
+
+// MinSecretLength is the length of the shortest secret that nodes accept.
+const MinSecretLength = 8
 
 var (
 	passwordName = regexp.MustCompile(`(?i)((^|_)(PASS|PWD|PW|SECRET|TOKEN|(SECRET|API|ACCESS|PRIVATE)_?KEY)|` +
@@ -14,8 +17,8 @@ var (
 	switchValue = regexp.MustCompile(`(?i)^(true|false|yes|no|on|off|none|[01]?)$`)
 )
 
-// isLikelySecret reports whether a variable is rarely anything but a credential.
-func isLikelySecret(name, value string) bool {
+// IsLikelySecret reports whether a variable is rarely anything but a credential.
+func IsLikelySecret(name, value string) bool {
 	if switchValue.MatchString(value) {
 		return false
 	}
@@ -31,12 +34,12 @@ var (
 		`\b(bearer|basic|token) \S{8,}$`)
 )
 
-// mayBeSecret reports whether a variable is a credential or could be one.
-func mayBeSecret(name, value string) bool {
-	if isLikelySecret(name, value) || (shortCredentialName.MatchString(name) && !switchValue.MatchString(value)) {
+// MayBeSecret reports whether a variable is a credential or could be one.
+func MayBeSecret(name, value string) bool {
+	if IsLikelySecret(name, value) || (shortCredentialName.MatchString(name) && !switchValue.MatchString(value)) {
 		return true
 	}
-	if len(value) < minSecretLength {
+	if len(value) < MinSecretLength {
 		return false
 	}
 	return possibleCredentialName.MatchString(name) || possibleCredentialValue.MatchString(value) ||

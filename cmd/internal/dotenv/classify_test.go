@@ -1,4 +1,4 @@
-package deploy
+package dotenv
 
 import (
 	"strings"
@@ -13,7 +13,7 @@ func TestImportedValuesThatMayBeSecret(t *testing.T) {
 		"ORA=app/hunter22@db:1521/shop": true,
 		"DB_PASS=":                      false, "DB_HOST=db.example.com": false, "CACHE_KEY=v2": false, "KEYBOARD=english-us": false,
 	} {
-		if name, value, _ := strings.Cut(line, "="); mayBeSecret(name, value) != want {
+		if name, value, _ := strings.Cut(line, "="); MayBeSecret(name, value) != want {
 			t.Errorf("%s: want %t", line, want)
 		}
 	}
