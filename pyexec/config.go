@@ -13,6 +13,9 @@ import (
 type Config struct {
 	Adapter []string // argv prefix of a third-party adapter; empty means Python with the SDK
 	Python  string   // interpreter; if empty, findPython searches for one
+	// Workspace selects the variables in pyproject.toml that Modules get. With "", they get only those
+	// for all workspaces.
+	Workspace string
 	// Environments maps individual Modules to an interpreter or a virtual environment directory.
 	// Other modules use Python.
 	Environments map[string]string

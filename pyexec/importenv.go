@@ -6,8 +6,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
+
+	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 // ImportEnv holds the environment variables with which a project's modules are imported.
@@ -69,7 +72,8 @@ func (p *Pool) redact(env ImportEnv, text string) string {
 // takeImportEnv sets the environment of an execution's import, to which it moves the secrets that
 // the project lists. The pool's mu must be held.
 func (x *execution) takeImportEnv(c *codebase) error {
-	py := c.pythonOf(cmp.Or(c.code.byModule[x.job.Module], x.job.Module))
+	module := cmp.Or(c.code.byModule[x.job.Module], x.job.Module)
+	py := c.pythonOf(module)
 	secrets := py.project.Secrets
 	switch {
 	case py.thirdParty && len(x.job.Vars) > 0:
@@ -78,7 +82,7 @@ func (x *execution) takeImportEnv(c *codebase) error {
 	case x.pool.envSource == nil, x.job.Sent != nil && x.job.Code == "": // such sent code belongs to no project
 		secrets = nil
 	}
-	x.env = ImportEnv{Vars: x.job.Vars}
+	x.env = ImportEnv{Vars: withDefaults(x.job.Vars, c.envs[module].declared)}
 	x.keepRunDefaults(py)
 	if len(secrets) > 0 {
 		x.env.Secrets, x.job.Secrets = map[string]string{}, maps.Clone(x.job.Secrets)
@@ -98,7 +102,32 @@ func (x *execution) takeImportEnv(c *codebase) error {
 // moduleEnv is the environment of a module's latest import, or the reason why there is none.
 type moduleEnv struct {
 	ImportEnv
-	err string
+	declared map[string]string // as from declaredEnv; Vars includes them
+	err      string
+}
+
+// withDefaults returns vars with the defaults that it does not override.
+func withDefaults(vars, defaults map[string]string) map[string]string {
+	if len(defaults) == 0 {
+		return vars
+	}
+	merged := maps.Clone(defaults)
+	maps.Copy(merged, vars)
+	return merged
+}
+
+// declaredEnv returns the variables in the pyproject.toml of one of the pool's own modules, except those
+// that this process has. Deployed code gets its variables from the workspace instead.
+func (p *Pool) declaredEnv(c *codebase, module string) (map[string]string, error) {
+	if c.name != "" {
+		return nil, nil
+	}
+	env, err := project.FindEnv(project.ModuleDirs(module, c.pythonOf(module).path), []string{p.cfg.Workspace})
+	maps.DeleteFunc(env, func(name, _ string) bool {
+		_, isSet := os.LookupEnv(name)
+		return isSet
+	})
+	return env, err
 }
 
 // currentEnv returns the environment with which a configured module would be imported now.
@@ -111,7 +140,12 @@ func (p *Pool) currentEnv(ctx context.Context, c *codebase, module string) modul
 	if err != nil {
 		return moduleEnv{err: err.Error()}
 	}
-	return moduleEnv{ImportEnv: env}
+	declared, err := p.declaredEnv(c, module)
+	if err != nil {
+		return moduleEnv{err: err.Error()}
+	}
+	env.Vars = withDefaults(env.Vars, declared)
+	return moduleEnv{ImportEnv: env, declared: declared}
 }
 
 // useEnv records the environment of a module's import and of its fork server.

@@ -13,6 +13,9 @@ type EnvVar struct {
 	SetBy       *string `json:"setBy"`
 	// Deployment names the deployment that declares the variable in its pyproject.toml, if any.
 	Deployment string `json:"deployment,omitempty"`
+	// BaseSource is set if the workspace overrides an inherited variable. It names the deployment that declares
+	// that one, or is "" if it was set by hand.
+	BaseSource *string `json:"baseSource,omitempty"`
 }
 
 // ChangeEnvRequest is the body of POST /api/change_env.

@@ -8,6 +8,8 @@ type Workspace struct {
 	// PausedAt is when the workspace was paused, in ms, and PausedBy is who paused it, if known.
 	PausedAt int64  `json:"pausedAt,omitempty"`
 	PausedBy string `json:"pausedBy,omitempty"`
+	// Bases has the names of its base, the base of that, and so on. It is absent without a base.
+	Bases *[]string `json:"bases,omitempty"`
 }
 
 // CreateWorkspaceRequest is the body of POST /api/create_workspace.

@@ -3,6 +3,7 @@ package project
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -153,4 +154,23 @@ func CheckKeys(t Table, header string, valid []string) error {
 		return fmt.Errorf("%s has an unknown key %s: valid keys are %s", header, key, strings.Join(valid, ", "))
 	}
 	return nil
+}
+
+// FindEnv returns the variables that the first of the directories with any scope declares for a lineage.
+func FindEnv(dirs, lineage []string) (map[string]string, error) {
+	for _, dir := range Candidates(dirs...) {
+		p, _ := Load(dir) // Read reports a file that cannot be parsed
+		scopes, err := p.Scopes()
+		if err != nil {
+			return nil, err
+		}
+		if len(scopes) > 0 {
+			env := map[string]string{}
+			for _, s := range scopes.For(lineage...) {
+				maps.Copy(env, s.Env)
+			}
+			return env, nil
+		}
+	}
+	return nil, nil
 }

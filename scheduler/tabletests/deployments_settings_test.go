@@ -234,5 +234,5 @@ func TestDeclaredAlertsStartMutedInPreviews(t *testing.T) {
 	r.OK(&alerts.MuteAlert{Workspace: r.w, Name: "ops"})
 	heartbeat.Env = map[string]string{"A": "1"}
 	r.deploy(r.version("2", heartbeat), "added A")
-	r.WantNotifications(r.Notifications(alerts.AlertBatchWindow), "1 alive the mesh is working")
+	r.WantNotifications(r.Notifications(alerts.AlertBatchWindow), "1 alive  the mesh is working")
 }

@@ -140,28 +140,26 @@ func (p *Project) DeclaredSettings(
 	if err != nil {
 		return nil, fmt.Errorf("failed to list the workspaces: %w", err)
 	}
-	var lineage []string
-	for id := &workspaceID; id != nil; id = workspaces.Value[*id].BaseID {
-		w, isListed := workspaces.Value[*id]
-		if !isListed {
-			return nil, errors.New("the settings of a derived workspace depend on its bases: use a token that can read them")
-		}
-		lineage = append(lineage, w.Name)
+	env, err := c.Env(ctx, workspaceID)
+	if err != nil {
+		return nil, fmt.Errorf("failed to list the variables: %w", err)
 	}
-	var inherited map[string]client.EnvVar
-	if base := workspaces.Value[workspaceID].BaseID; base != nil {
-		doc, err := c.Env(ctx, *base)
-		if err != nil {
-			return nil, fmt.Errorf("failed to read the variables of workspace %s: %w", lineage[1], err)
+	inherited := map[string]string{}
+	for name, variable := range env.Value {
+		if variable.WorkspaceID != workspaceID {
+			inherited[name] = variable.Deployment
+		} else if variable.BaseSource != nil {
+			inherited[name] = *variable.BaseSource
 		}
-		inherited = doc.Value
 	}
-	return p.SettingsFor(lineage, inherited)
+	w := workspaces.Value[workspaceID]
+	return p.SettingsFor(append([]string{w.Name}, *cmp.Or(w.Bases, &[]string{})...), inherited)
 }
 
 // SettingsFor is like DeclaredSettings, for a workspace that need not exist. lineage has the names of
-// the workspace, its base, and so on, and inherited has the variables of that base.
-func (p *Project) SettingsFor(lineage []string, inherited map[string]client.EnvVar) (*client.ProjectSettings, error) {
+// the workspace, its base, and so on. inherited maps each variable of that base to the deployment that
+// declares it, or to "".
+func (p *Project) SettingsFor(lineage []string, inherited map[string]string) (*client.ProjectSettings, error) {
 	merged := newSettings()
 	own := p.scopes.For(lineage[0])
 	for _, scope := range p.scopes.For(lineage...) {
@@ -172,7 +170,7 @@ func (p *Project) SettingsFor(lineage []string, inherited map[string]client.EnvV
 		isOwn := slices.ContainsFunc(own, func(other project.Scope) bool { return other.Pattern == scope.Pattern })
 		for name, value := range s.Env {
 			// What was set otherwise in a base is more specific than what the base gets from this project.
-			if base, isSet := inherited[name]; !isSet || base.Deployment == p.Name || (isOwn && !scope.IsGeneral()) {
+			if owner, isSet := inherited[name]; !isSet || owner == p.Name || (isOwn && !scope.IsGeneral()) {
 				merged.Env[name] = value
 			}
 		}

@@ -22,10 +22,15 @@ func Env(s *base.Service, w http.ResponseWriter, r *http.Request) (map[string]ap
 	doc := map[string]apitype.EnvVar{}
 	for workspace := range snap.View.Lineage(id) {
 		for _, v := range snap.View.LatestEnv(workspace.ID).Vars {
-			if _, overridden := doc[v.Name]; !overridden {
-				doc[v.Name] = apitype.EnvVar{Value: v.Value, WorkspaceID: workspace.ID, SetAt: v.SetAt, SetBy: apitype.OrNil(v.SetBy),
-					Deployment: snap.View.VariableOwner(workspace.ID, v.Name)}
+			owner := snap.View.VariableOwner(workspace.ID, v.Name)
+			entry, overridden := doc[v.Name]
+			if !overridden {
+				entry = apitype.EnvVar{Value: v.Value, WorkspaceID: workspace.ID, SetAt: v.SetAt, SetBy: apitype.OrNil(v.SetBy)}
+				entry.Deployment = owner
+			} else if entry.WorkspaceID == id && entry.BaseSource == nil {
+				entry.BaseSource = &owner
 			}
+			doc[v.Name] = entry
 		}
 	}
 	return doc, nil

@@ -26,10 +26,22 @@ func WorkspacesDoc(v *state.View, access base.Scope) map[string]apitype.Workspac
 	doc := map[string]apitype.Workspace{}
 	for ws := range v.AllWorkspaces(access.Project) {
 		if access.Principal.CanAccess(ws.Project, ws.Name) {
-			doc[ws.ID] = apitype.Workspace{Name: ws.Name, BaseID: apitype.OrNil(ws.Base), State: ws.State, PausedAt: ws.PausedAt, PausedBy: ws.PausedBy}
+			doc[ws.ID] = apitype.Workspace{Name: ws.Name, BaseID: apitype.OrNil(ws.Base), State: ws.State, PausedAt: ws.PausedAt, PausedBy: ws.PausedBy,
+				Bases: baseNames(v, ws)}
 		}
 	}
 	return doc
+}
+
+func baseNames(v *state.View, ws *state.Workspace) *[]string {
+	if ws.Base == "" {
+		return nil
+	}
+	var names []string
+	for ancestor := range v.Lineage(ws.Base) {
+		names = append(names, ancestor.Name)
+	}
+	return &names
 }
 
 func CreateWorkspace(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.CreateWorkspaceRequest) (*apitype.IDResponse, error) {

@@ -67,7 +67,20 @@ func (c Settings) newPool(cache *dircache.Cache, dir string, diskReserve int64, 
 		Adapter: c.Adapter, Python: c.Python, Path: c.Path, Modules: modules, Environments: environments,
 		Warm: min(c.Concurrency, 4), MaxIdle: c.Concurrency, Executor: c.Executor, User: user, Limits: limits, Reserves: reserves, KillGrace: c.KillGrace, Linger: c.Linger,
 		Check: recoverCheck(log, CheckTarget), Scratch: scratch, Cache: cache, BootID: boot, Node: c.Name, Logger: log.Named("python"), OnJobSent: onJobSent,
+		Workspace: c.declaredWorkspace(),
 	})
+}
+
+// DevVariable is set for the nodes of 'coflux dev'.
+const DevVariable = "COFLUX_DEV"
+
+// declaredWorkspace returns the workspace whose variables in pyproject.toml apply to the node's own modules.
+// That of 'coflux dev' often has the name of production, but must not get its values.
+func (c Settings) declaredWorkspace() string {
+	if os.Getenv(DevVariable) != "" {
+		return ""
+	}
+	return c.Workspace
 }
 
 // restrictDataDir lets a user traverse the data directory to the scratch directory, and access

@@ -153,3 +153,6 @@ export function runName(run) {
 export function userName(name) {
   return name === "first" ? "administrator" : name;
 }
+
+/** Returns " until TIME", or "" for the year 9999, which stands for no end. */
+export const untilText = (ms) => (ms >= Date.UTC(9999, 0) ? "" : ` until ${timestamp(ms)}`);

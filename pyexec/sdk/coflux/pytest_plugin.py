@@ -1,11 +1,12 @@
 """The pytest plugin, which provides the coflux_mesh fixture.
 
-pytest loads it in every project that has the package installed, so it imports and starts nothing
-until a test uses the fixture.
+pytest loads it in every project that has the package installed, so it starts nothing until a test
+uses the fixture. Before that, it only sets the variables in [tool.coflux.env].
 """
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
@@ -39,6 +40,19 @@ else:
 
 _node: Node | None = None
 _mesh: Mesh | None = None  # the running test's mesh
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    """Sets the project's variables for all workspaces, before any of its modules is imported."""
+    from coflux._base import _project_file
+
+    try:
+        _, declared = _project_file.setting(str(early_config.rootpath / "conftest.py"), "env")
+    except ValueError:
+        return  # pytest or a deploy reports an invalid file
+    for name, value in declared.items() if isinstance(declared, dict) else ():
+        os.environ.setdefault(name, str(value).lower() if isinstance(value, bool) else str(value))
 
 
 @pytest.fixture

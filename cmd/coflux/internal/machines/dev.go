@@ -32,6 +32,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/localmesh"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
@@ -206,7 +207,7 @@ func (o *DevOptions) start(a *cli.App, defaultPorts bool) (*localmesh.Mesh, erro
 	if o.module != "" && !slices.Contains(repos, o.module) {
 		repos = append(append([]string{}, repos...), o.module)
 	}
-	env := []string{"COFLUX_REPLAY_CHECK=1"}
+	env := []string{"COFLUX_REPLAY_CHECK=1", modules.DevVariable + "=1"}
 	if o.debugger != nil {
 		env = append(env, o.debugger.Environment()...)
 	}

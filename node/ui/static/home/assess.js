@@ -1,7 +1,7 @@
 // Decides what needs attention in a workspace, and summarizes it in one line.
 
 import { groupError } from "../failures/groups.js";
-import { count, dueTime, duration, runName, timestamp, userName } from "../format.js";
+import { count, dueTime, duration, runName, untilText, userName } from "../format.js";
 import { stripColors } from "../log/ansi.js";
 import { leftBehind, versionsText } from "../pages/started-text.js";
 import { unhandledText } from "../run/unhandled-text.js";
@@ -220,7 +220,7 @@ export function assess(docs, workspace, now) {
     .map(({ name, mutedUntil }) => ({
       name,
       note: "alert",
-      text: `Muted until ${timestamp(mutedUntil)}`,
+      text: `Muted${untilText(mutedUntil)}`,
       link: { view: "alerts" },
     }));
   const retrying = docs.failures?.retrying ?? [];

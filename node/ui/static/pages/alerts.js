@@ -3,11 +3,11 @@
 import { errorMessage, post, postIdempotent, topic } from "../api.js";
 import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../changes.js";
 import { confirmAction, showDialog } from "../dialog.js";
-import { interval, timestamp } from "../format.js";
+import { interval, timestamp, untilText } from "../format.js";
 import { useLive } from "../live.js";
 import { parseDuration } from "../units.js";
 import { html } from "../view.js";
-import { SettingsList } from "./settings-list.js";
+import { SettingsList, declaredText } from "./settings-list.js";
 
 const EVENTS = {
   failed: "a run failed, after all retries",
@@ -53,7 +53,7 @@ export function Alerts({ workspace }) {
     html`
       ${a.on.join(", ")}
       <div class="muted">${optionsText(a)}</div>
-      ${a.mutedUntil && html`<b class="wait">muted until ${timestamp(a.mutedUntil)}</b>`}
+      ${a.mutedUntil && html`<b class="wait">muted${untilText(a.mutedUntil)}</b>`}
     `,
     a.to,
     a.trouble // the last error
@@ -73,7 +73,7 @@ export function Alerts({ workspace }) {
       actions=${(_, a) => [
         button("Test", a, testAlert),
         a.mutedUntil ? button("Unmute", a, unmuteAlert) : button("Mute", a, muteAlert),
-        button("Delete", a, deleteAlert),
+        !a.deployment && button("Delete", a, deleteAlert),
       ]}
       emptyText="No alerts are configured."
     >
@@ -117,12 +117,13 @@ export function Alerts({ workspace }) {
 }
 
 /** @param {API["Alert"]} alert */
-function optionsText({ workflow, workspaceId, after, remindMs }) {
+function optionsText({ workflow, workspaceId, after, remindMs, deployment }) {
   return [
     workflow && `in ${workflow}`,
     !workspaceId && "in all workspaces",
     after && `after ${interval(after)}`,
     remindMs && `with reminders every ${interval(remindMs)}`,
+    deployment && declaredText(deployment),
   ]
     .filter(Boolean)
     .join(", ");

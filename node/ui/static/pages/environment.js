@@ -36,7 +36,9 @@ export function Environment({ workspace }) {
     const value = unedited ? original : fields.value.value;
     const current = list.value?.[name];
     const replaces =
-      current?.workspaceId === workspace && ![original, value].includes(current.value);
+      current?.workspaceId === workspace &&
+      !current.deployment &&
+      ![original, value].includes(current.value);
     if (
       replaces &&
       !(await confirmAction(
@@ -66,7 +68,10 @@ export function Environment({ workspace }) {
   const remove = async (name) =>
     (await confirmAction("Delete", `Delete the variable ${name}?`)) &&
     change(`Deleted ${name}`, { delete: [name] });
-  const actions = (name, { value, workspaceId }) => html`
+  const actions = (name, { value, workspaceId, deployment }) =>
+    deployment && workspaceId === workspace
+      ? null
+      : html`
     <${ItemButton} changes=${changes} label="Change" name=${name} onClick=${() => setPrefill({ name, value })} />
     ${
       workspaceId === workspace &&

@@ -7,7 +7,7 @@ import { count } from "../format.js";
 import { useLive } from "../live.js";
 import { parseCount } from "../units.js";
 import { html, useState } from "../view.js";
-import { SettingsList, changedText } from "./settings-list.js";
+import { SettingsList, changedText, declaredText } from "./settings-list.js";
 
 const MAX_SUGGESTIONS = 10;
 
@@ -45,7 +45,10 @@ export function Limits({ workspace }) {
     l.rate ?? "unlimited",
     l.running.length.toLocaleString("en"),
     l.waiting.toLocaleString("en"),
-    [...new Set(l.declared.map(boundText))].join(", ") || "none",
+    [
+      ...(l.project ? [`${boundText(l.project)} (${declaredText(l.project.deployment)})`] : []),
+      ...new Set(l.declared.map(boundText)),
+    ].join(", ") || "none",
     l.set ? `${boundText(l.set)}, set ${changedText(l.set.setAt, l.set.setBy)}` : "none",
   ];
   const actions = (name, l) => html`

@@ -46,6 +46,7 @@ export async function rollBack({ workspace, name, version, expects }, showProgre
     `New runs use version ${deployed.version} of ${name}, which restores the code of version ${version}.`,
     ...queuedReport(workspace, queued),
     ...(moved?.before ? movedReport(moved, "restored") : startedReport(deployed.started)),
+    ...(deployed.settings ?? []).map(settingLine),
     ...(deployed.warnings ?? []).map(warning),
     ...(lines.length > 0 ? lines : ["No schedule or trigger was added or removed."]),
   ];
@@ -56,6 +57,16 @@ async function sendRollback(request, renames) {
   try {
     return await postIdempotent("/api/rollback", { ...request, ...renames }, IMPORT_TIMEOUT);
   } catch (error) {
+    if (error.code === "variables_changed") {
+      const confirmed = await showDialog({
+        action: "Change the variables",
+        question: "Roll back the variables in pyproject.toml too?",
+        details: Object.entries(error.details)
+          .map(([name, change]) => `${name} changes ${change}.`)
+          .join("\n\n"),
+      });
+      return confirmed ? sendRollback({ ...request, changeVariables: true }, renames) : null;
+    }
     if (error.code === "keys_changed") {
       const confirmed = await showDialog({
         action: "Change the keys",
@@ -95,7 +106,7 @@ function Comparison({ workspace, name, version }) {
 }
 
 /** @param {API["RollbackPreview"]} preview */
-export function comparisonLines({ schedules, triggers }) {
+export function comparisonLines({ schedules, triggers, settings = [] }) {
   /** @type {(kind: string, change: API["DeclarationChange"]) => string} */
   const describe = (kind, { name, before, after }) => {
     if (!before) return `Adds ${kind} ${name}: ${after}.`;
@@ -107,7 +118,18 @@ export function comparisonLines({ schedules, triggers }) {
     ...schedules.map((change) => describe("schedule", change)),
     ...triggers.map((change) => describe("trigger", change)),
   ];
-  return lines.length > 0 ? lines : ["No schedule or trigger changes."];
+  return [
+    ...(lines.length > 0 ? lines : ["No schedule or trigger changes."]),
+    ...settings.map(settingLine),
+  ];
+}
+
+/** @param {API["SettingChange"]} change */
+function settingLine({ kind, name, before, after }) {
+  const show = (value) =>
+    value === null ? "not set" : kind === "variable" ? JSON.stringify(value) : value;
+  if (before === after) return `The ${kind} ${name} stays ${show(after)}.`;
+  return `The ${kind} ${name}: ${show(before)} → ${show(after)}.`;
 }
 
 /** renamed maps the new names of triggers to their old ones. */

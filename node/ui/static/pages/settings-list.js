@@ -64,6 +64,10 @@ export function ChangeCommands({ role, commands }) {
 export const changedText = (at, by) => timestamp(at) + (by ? ` by ${userName(by)}` : "");
 
 /** Describes when and where a secret or a variable was set. */
-export function originText({ setAt, setBy, workspaceId }, workspace) {
-  return changedText(setAt, setBy) + (workspaceId === workspace ? "" : " in a base workspace");
+export function originText({ setAt, setBy, workspaceId, deployment = "" }, workspace) {
+  const text =
+    changedText(setAt, setBy) + (workspaceId === workspace ? "" : " in a base workspace");
+  return deployment ? `${text}, ${declaredText(deployment)}` : text;
 }
+
+export const declaredText = (deployment) => `declared in the pyproject.toml of ${deployment}`;
