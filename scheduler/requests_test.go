@@ -151,6 +151,13 @@ func samples() []core.Request {
 		&deployments.Deploy{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Expects: 1,
 			PackagesOnly: true, KeepQueued: true, Edition: "2027", NeedsDefaults: true, From: 2, MovesStarted: true,
 			Digests: []state.CodeDigests{{Code: "n@1", Functions: state.FunctionDigests{1}}},
+			Settings: &state.ProjectSettings{
+				Env: map[string]string{"A": "1"},
+				Alerts: map[string]state.ProjectAlert{
+					"a": {Workflow: "m/f", On: []string{"failed"}, After: 1, Remind: 2, Handler: "m/h", ToSecret: "S"},
+				},
+				Limits: map[string]state.ProjectLimit{"l": {Max: 1, Rate: &state.Rate{Count: 1, Period: 2}}},
+			},
 			BlobKey: "ab", Size: 3, Imports: []string{"m"},
 			Modules: []core.ModuleManifest{{Module: "m"}}, Environment: []byte("{}"), Replace: true, By: "who", Script: true, Repair: true, ConfirmRenames: true, PauseSchedules: true, CarryOver: true,
 			Git: &state.GitCommit{Commit: "c0ffee", Dirty: true}},

@@ -257,6 +257,7 @@ func deployVersion(
 	}
 	deployed := &apitype.Deployed{Name: q.Name, Version: reply.Version}
 	warnings := slices.Concat(s.Modules.ImportWarnings(code), keyWarnings, schedules.DeclaredNotes(q.Modules))
+	warnings = append(warnings, alertWarnings(before.View, q)...)
 	// The version is current, so a failed read must not fail the request.
 	if after, err := s.State.Read(r.Context(), true); err == nil {
 		deployed.Resumed = resumedBetween(snap.View, after.View, q.Workspace)

@@ -22,6 +22,18 @@ func trialCode(v *state.View, q *deployments.Deploy) apitype.DeploymentCode {
 	return code
 }
 
+// alertWarnings names the declared alerts that cannot send, because their secret is not set.
+func alertWarnings(v *state.View, q *deployments.Deploy) (warnings []string) {
+	alerts := q.Settings.OrEmpty().Alerts
+	for _, name := range slices.Sorted(maps.Keys(alerts)) {
+		if secret := alerts[name].ToSecret; secret != "" && v.InheritedSecret(q.Workspace, secret) == nil {
+			const format = "alert %s cannot send notifications until you set its secret: run 'coflux secrets set %s'"
+			warnings = append(warnings, fmt.Sprintf(format, name, secret))
+		}
+	}
+	return warnings
+}
+
 // checkSameVariables refuses a rollback that would change what new runs find in their environment.
 func checkSameVariables(v *state.View, q *deployments.Deploy) error {
 	before, _ := v.Env(q.Workspace, v.EnvRevision(q.Workspace)) // the current revision is retained

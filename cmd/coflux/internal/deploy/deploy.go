@@ -43,6 +43,16 @@ pyproject.toml lists them:
   requirements = "base.txt"    # the file that lists the packages
   exclude-packages = ["uwsgi"] # packages that the tasks do not need
 
+It can also declare variables, alerts and limits, which a deploy adds, changes and removes:
+
+  [tool.coflux.env]
+  LAKE = "/tmp/lake"
+
+  [tool.coflux.workspaces.default]        # only in this workspace; 'pr/*' is a pattern
+  env.LAKE = "/srv/lake"
+  limits.warehouse = 8
+  alerts.ops = { to-secret = "SLACK_URL", remind = "1h" }
+
 If the project has uv.lock, requirements.txt or dependencies in pyproject.toml, or declares its
 packages for Poetry, pipenv or setuptools, the command resolves and downloads them for the platforms
 and Python versions of all nodes. The nodes install them offline. This requires uv on your machine.

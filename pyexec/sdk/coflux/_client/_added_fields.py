@@ -6,6 +6,7 @@ Generated from node/api/compat/added.go by 'go test ./node/api -run TestOpenAPI 
 ADDED: dict[str, list[str]] = {
     "POST /api/deploy": [
         "needsDefaults",
+        "settings",
     ],
     "POST /api/register_manifests": [
         "manifests.*.*.watch.deadlineAt",
