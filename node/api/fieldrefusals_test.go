@@ -192,6 +192,8 @@ var nestedExamples = apitest.FieldValues{
 	"jobs[0].state":      "running",
 	"spec.timeLimitMs":   60_000,
 	"spec.idleTimeoutMs": 1000,
+	"*.toSecret":         "URL",
+	"*.limit":            1,
 
 	"code.program":     `{"data":null}`,
 	"call.code":        apitest.SentCall(state.TypeWorkflow)["code"],
