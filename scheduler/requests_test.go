@@ -153,10 +153,10 @@ func samples() []core.Request {
 			Digests: []state.CodeDigests{{Code: "n@1", Functions: state.FunctionDigests{1}}},
 			Settings: &state.ProjectSettings{
 				Env: map[string]string{"A": "1"},
-				Alerts: map[string]state.ProjectAlert{
+				Alerts: map[string]*state.ProjectAlert{
 					"a": {Workflow: "m/f", On: []string{"failed"}, After: 1, Remind: 2, Handler: "m/h", ToSecret: "S"},
 				},
-				Limits: map[string]state.ProjectLimit{"l": {Max: 1, Rate: &state.Rate{Count: 1, Period: 2}}},
+				Limits: map[string]*state.ProjectLimit{"l": {Max: 1, Rate: &state.Rate{Count: 1, Period: 2}}},
 			},
 			BlobKey: "ab", Size: 3, Imports: []string{"m"},
 			Modules: []core.ModuleManifest{{Module: "m"}}, Environment: []byte("{}"), Replace: true, By: "who", Script: true, Repair: true, ConfirmRenames: true, PauseSchedules: true, CarryOver: true,

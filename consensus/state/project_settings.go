@@ -9,10 +9,13 @@ import (
 
 // ProjectSettings are the variables, alerts and limits that a version of a deployment declares for
 // its workspace, each by name. The field names are also part of the wire format of a deploy.
+//
+// The maps hold pointers, because the codec would decode all struct values of a map into one variable,
+// so that each would inherit the omitted fields of the one before it.
 type ProjectSettings struct {
-	Env    map[string]string       `codec:",omitempty"`
-	Alerts map[string]ProjectAlert `codec:",omitempty"`
-	Limits map[string]ProjectLimit `codec:",omitempty"`
+	Env    map[string]string        `codec:",omitempty"`
+	Alerts map[string]*ProjectAlert `codec:",omitempty"`
+	Limits map[string]*ProjectLimit `codec:",omitempty"`
 }
 
 // ProjectAlert declares an Alert. It has exactly one of Handler and ToSecret.
@@ -31,7 +34,7 @@ type ProjectAlert struct {
 }
 
 // Equal reports whether two declarations are the same.
-func (a ProjectAlert) Equal(other ProjectAlert) bool { return reflect.DeepEqual(a, other) }
+func (a *ProjectAlert) Equal(other *ProjectAlert) bool { return reflect.DeepEqual(a, other) }
 
 // ProjectLimit overrides the limits that targets declare, and is overridden by a Limit.
 type ProjectLimit struct {
@@ -41,7 +44,7 @@ type ProjectLimit struct {
 }
 
 // Equal reports whether two declarations are the same.
-func (l ProjectLimit) Equal(other ProjectLimit) bool { return reflect.DeepEqual(l, other) }
+func (l *ProjectLimit) Equal(other *ProjectLimit) bool { return reflect.DeepEqual(l, other) }
 
 // IsEmpty reports whether nothing is declared.
 func (s ProjectSettings) IsEmpty() bool { return len(s.Env)+len(s.Alerts)+len(s.Limits) == 0 }
@@ -49,8 +52,8 @@ func (s ProjectSettings) IsEmpty() bool { return len(s.Env)+len(s.Alerts)+len(s.
 // Equal reports whether two versions declare the same.
 func (s ProjectSettings) Equal(other ProjectSettings) bool {
 	return maps.Equal(s.Env, other.Env) &&
-		maps.EqualFunc(s.Alerts, other.Alerts, ProjectAlert.Equal) &&
-		maps.EqualFunc(s.Limits, other.Limits, ProjectLimit.Equal)
+		maps.EqualFunc(s.Alerts, other.Alerts, (*ProjectAlert).Equal) &&
+		maps.EqualFunc(s.Limits, other.Limits, (*ProjectLimit).Equal)
 }
 
 // OrEmpty returns the settings, or the zero value if s is nil.

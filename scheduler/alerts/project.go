@@ -14,7 +14,7 @@ import (
 const MaxProjectAlerts = 50
 
 // CheckProjectAlerts validates the alerts that a version declares.
-func CheckProjectAlerts(declared map[string]state.ProjectAlert) error {
+func CheckProjectAlerts(declared map[string]*state.ProjectAlert) error {
 	if len(declared) > MaxProjectAlerts {
 		const format = "the project declares %d alerts, but the maximum is %d: let one alert cover several workflows"
 		return core.Refuse(core.CodeTooLarge, format, len(declared), MaxProjectAlerts)
@@ -37,7 +37,7 @@ func CheckProjectAlerts(declared map[string]state.ProjectAlert) error {
 	return nil
 }
 
-func eventsOf(a state.ProjectAlert) []string {
+func eventsOf(a *state.ProjectAlert) []string {
 	if len(a.On) == 0 {
 		return DefaultKinds(a.Workflow)
 	}
@@ -98,7 +98,7 @@ func applyProjectAlert(d *core.Decision, deployment *state.Deployment, name stri
 	return nil
 }
 
-func withDeclaration(a state.Alert, deployment string, declared state.ProjectAlert) *state.Alert {
+func withDeclaration(a state.Alert, deployment string, declared *state.ProjectAlert) *state.Alert {
 	a.Deployment = deployment
 	a.Workflow = declared.Workflow
 	a.On = eventsOf(declared)

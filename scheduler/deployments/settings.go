@@ -55,8 +55,8 @@ func workspaceSettings(v *state.View, workspace string) state.ProjectSettings {
 func newSettings() state.ProjectSettings {
 	return state.ProjectSettings{
 		Env:    map[string]string{},
-		Alerts: map[string]state.ProjectAlert{},
-		Limits: map[string]state.ProjectLimit{},
+		Alerts: map[string]*state.ProjectAlert{},
+		Limits: map[string]*state.ProjectLimit{},
 	}
 }
 
@@ -118,7 +118,7 @@ func (r *Deploy) released(old *state.Deployment) state.ProjectSettings {
 	}
 	declared := r.Settings.OrEmpty()
 	maps.DeleteFunc(released.Env, func(name, _ string) bool { return has(declared.Env, name) })
-	maps.DeleteFunc(released.Limits, func(name string, _ state.ProjectLimit) bool { return has(declared.Limits, name) })
+	maps.DeleteFunc(released.Limits, func(name string, _ *state.ProjectLimit) bool { return has(declared.Limits, name) })
 	return released
 }
 
@@ -185,7 +185,7 @@ func (r *Deploy) adoptLimits(d *core.Decision, before, adopted state.ProjectSett
 		if !isDeclared || has(before.Limits, manual.Name) {
 			continue
 		}
-		if limit.Equal(state.ProjectLimit{Max: manual.Max, Rate: manual.Rate}) {
+		if limit.Equal(&state.ProjectLimit{Max: manual.Max, Rate: manual.Rate}) {
 			adopted.Limits[manual.Name] = limit
 			d.Delete(manual)
 		} else if r.From == 0 {
@@ -202,7 +202,7 @@ func keptAdoptions(all []state.Adoption, declared, adopted state.ProjectSettings
 		rest := newSettings()
 		addSettings(rest, adoption.Settings)
 		maps.DeleteFunc(rest.Env, func(name, _ string) bool { return !has(declared.Env, name) || has(adopted.Env, name) })
-		maps.DeleteFunc(rest.Limits, func(name string, _ state.ProjectLimit) bool {
+		maps.DeleteFunc(rest.Limits, func(name string, _ *state.ProjectLimit) bool {
 			return !has(declared.Limits, name) || has(adopted.Limits, name)
 		})
 		if !rest.IsEmpty() {

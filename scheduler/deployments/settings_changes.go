@@ -71,7 +71,7 @@ func describeWorkspace(v *state.View, workspace string) map[settingKey]setting {
 		all[settingKey{KindVariable, name}] = setting{value: value}
 	}
 	for l := range v.Limits(workspace) {
-		all[settingKey{KindLimit, l.Name}] = setting{value: describeLimit(state.ProjectLimit{Max: l.Max, Rate: l.Rate})}
+		all[settingKey{KindLimit, l.Name}] = setting{value: describeLimit(&state.ProjectLimit{Max: l.Max, Rate: l.Rate})}
 	}
 	maps.Copy(all, describeSettings(workspaceSettings(v, workspace)))
 	return all
@@ -91,7 +91,7 @@ func describeSettings(s state.ProjectSettings) map[settingKey]setting {
 	return all
 }
 
-func describeLimit(l state.ProjectLimit) string {
+func describeLimit(l *state.ProjectLimit) string {
 	switch {
 	case l.Rate == nil:
 		return strconv.Itoa(l.Max)
@@ -101,7 +101,7 @@ func describeLimit(l state.ProjectLimit) string {
 	return fmt.Sprintf("%d and %s", l.Max, core.FormatRate(l.Rate))
 }
 
-func describeAlert(a state.ProjectAlert) string {
+func describeAlert(a *state.ProjectAlert) string {
 	text := "to secret " + a.ToSecret
 	if a.Handler != "" {
 		text = "to workflow:" + a.Handler

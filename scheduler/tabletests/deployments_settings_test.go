@@ -89,11 +89,11 @@ func declareEnv(pairs ...string) state.ProjectSettings {
 }
 
 func declareLimit(name string, limit int) state.ProjectSettings {
-	return state.ProjectSettings{Limits: map[string]state.ProjectLimit{name: {Max: limit}}}
+	return state.ProjectSettings{Limits: map[string]*state.ProjectLimit{name: {Max: limit}}}
 }
 
 func declareAlert(a state.ProjectAlert) state.ProjectSettings {
-	return state.ProjectSettings{Alerts: map[string]state.ProjectAlert{"ops": a}}
+	return state.ProjectSettings{Alerts: map[string]*state.ProjectAlert{"ops": &a}}
 }
 
 func TestDeployAppliesSettings(t *testing.T) {
@@ -235,4 +235,20 @@ func TestDeclaredAlertsStartMutedInPreviews(t *testing.T) {
 	heartbeat.Env = map[string]string{"A": "1"}
 	r.deploy(r.version("2", heartbeat), "added A")
 	r.WantNotifications(r.Notifications(alerts.AlertBatchWindow), "1 alive  the mesh is working")
+}
+
+func TestStoredSettingsDoNotShareFields(t *testing.T) {
+	t.Parallel()
+	r := newSettingsRig(t)
+	declared := state.ProjectSettings{
+		Alerts: map[string]*state.ProjectAlert{
+			"a": {ToSecret: "A", Workflow: "m/flow", On: []string{"failed"}, Remind: 60_000},
+			"b": {ToSecret: "B", On: []string{"missed"}},
+		},
+		Limits: map[string]*state.ProjectLimit{"a": {Max: 1, Rate: &state.Rate{Count: 1, Period: 1000}}, "b": {Max: 2}},
+	}
+	r.OK(r.version("1", declared))
+	if !r.Store.View().Deployment(r.w, "shop").Settings().Equal(declared) {
+		t.Error("the stored settings differ")
+	}
 }

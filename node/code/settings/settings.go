@@ -25,8 +25,8 @@ func Parse(doc *apitype.ProjectSettings) (*state.ProjectSettings, error) {
 	}
 	s := state.ProjectSettings{
 		Env:    doc.Env,
-		Alerts: map[string]state.ProjectAlert{},
-		Limits: map[string]state.ProjectLimit{},
+		Alerts: map[string]*state.ProjectAlert{},
+		Limits: map[string]*state.ProjectLimit{},
 	}
 	var err error
 	for _, name := range slices.Sorted(maps.Keys(doc.Alerts)) {
@@ -46,9 +46,9 @@ func Parse(doc *apitype.ProjectSettings) (*state.ProjectSettings, error) {
 }
 
 // parseAlert accepts no URL: the leader connects to it, so the choice needs the role that sets secrets.
-func parseAlert(name string, doc apitype.ProjectAlert) (state.ProjectAlert, error) {
+func parseAlert(name string, doc apitype.ProjectAlert) (*state.ProjectAlert, error) {
 	handler, isHandler := strings.CutPrefix(doc.To, handlerPrefix)
-	a := state.ProjectAlert{
+	a := &state.ProjectAlert{
 		Workflow: doc.Workflow,
 		On:       slices.Compact(slices.Sorted(slices.Values(doc.On))),
 		After:    doc.After,
@@ -70,11 +70,11 @@ func parseAlert(name string, doc apitype.ProjectAlert) (state.ProjectAlert, erro
 	default:
 		return a, nil
 	}
-	return a, core.Refuse(core.CodeBadRequest, "alert %s %s", name, problem)
+	return nil, core.Refuse(core.CodeBadRequest, "alert %s %s", name, problem)
 }
 
-func parseLimit(name string, doc apitype.ProjectLimit) (l state.ProjectLimit, err error) {
-	l.Max = state.MaxNotSet
+func parseLimit(name string, doc apitype.ProjectLimit) (l *state.ProjectLimit, err error) {
+	l = &state.ProjectLimit{Max: state.MaxNotSet}
 	if doc.Limit != nil {
 		l.Max = *doc.Limit
 	}
@@ -109,7 +109,7 @@ func Document(s *state.ProjectSettings) *apitype.ProjectSettings {
 	for name, l := range s.Limits {
 		limit := apitype.ProjectLimit{Rate: core.FormatRate(l.Rate)}
 		if l.Max != state.MaxNotSet {
-			limit.Limit = &l.Max
+			limit.Limit = new(l.Max)
 		}
 		doc.Limits[name] = limit
 	}

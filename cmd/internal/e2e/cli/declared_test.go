@@ -47,7 +47,14 @@ func settingsExample(t *testing.T) string {
 	_, section, _ := strings.Cut(string(page), "## Settings in pyproject.toml")
 	_, block, _ := strings.Cut(section, "```toml\n")
 	example, _, _ := strings.Cut(block, "```")
-	return "[tool.coflux]\nname = 'shop'\n" + example
+	return "[tool.coflux]\nname = 'shop'\nmodules = ['shop']\n" + example
+}
+
+func expectLake(n *e2e.Node, want, workspace string) {
+	n.Mesh.T.Helper()
+	run := e2e.SubmitNoWait(n, "shop/lake", "-w", workspace)
+	n.ExpectCLI("", "runs", "inspect", "--wait", run, "-w", workspace)
+	n.ExpectCLI(want, "runs", "result", run, "-w", workspace)
 }
 
 func TestDeployCarriesSettings(t *testing.T) {
@@ -62,7 +69,7 @@ func TestDeployCarriesSettings(t *testing.T) {
 	const added = `(?s)variable LAKE: added \("/srv/lake"\).*alert ops: added.*limit warehouse: added \(8\).*set SLACK_URL`
 	n.ExpectOutput(0, added, "deploy", m.Code)
 	n.ExpectCLI("already deployed", "deploy", m.Code)
-	n.ExpectCLI("/srv/lake", "submit", "shop/lake")
+	expectLake(n, "/srv/lake", "default")
 	for _, list := range []string{"env", "alerts", "concurrency"} {
 		n.ExpectCLI("pyproject.toml of shop", list, "list")
 	}
@@ -76,10 +83,10 @@ func TestDeployCarriesSettings(t *testing.T) {
 	}))
 	defer receiver.Close()
 	setSecret(n, "SLACK_URL", receiver.URL)
-	n.ExpectFailure("no store", "submit", "shop/fails")
+	n.AwaitFailure(e2e.SubmitNoWait(n, "shop/fails"), "no store")
 
 	first := e2e.SubmitNoWait(n, "shop/cached")
-	m.AwaitValue(n, first)
+	n.ExpectCLI("", "runs", "inspect", "--wait", first)
 	cached := n.ExpectCLI("eu", "runs", "result", first)
 	m.Write("pyproject.toml", strings.Replace(example, "/srv/lake", "broken", 1))
 	n.ExpectFailure("Nothing was changed", "deploy", m.Code)
@@ -87,13 +94,13 @@ func TestDeployCarriesSettings(t *testing.T) {
 	n.ExpectCLI("", "concurrency", "set", "warehouse", "1")
 	m.Write("pyproject.toml", strings.Replace(example, "/srv/lake", "/srv/new", 1))
 	n.ExpectOutput(0, `variable LAKE: changed \("/srv/lake" → "/srv/new"\)`, "deploy", m.Code)
-	n.ExpectCLI("/srv/new", "submit", "shop/lake")
+	expectLake(n, "/srv/new", "default")
 	n.ExpectResult(e2e.SubmitNoWait(n, "shop/cached"), cached)
 	n.ExpectCLI(`warehouse\W+1\b`, "concurrency", "list")
 
 	n.ExpectOutput(2, `(?s)LAKE from "/srv/new" to "/srv/lake".*--change-variables`, "rollback", "shop")
 	n.ExpectOutput(0, "variable LAKE: changed", "rollback", "shop", "--change-variables")
-	n.ExpectCLI("/srv/lake", "submit", "shop/lake")
+	expectLake(n, "/srv/lake", "default")
 
 	select {
 	case body := <-received:
@@ -129,11 +136,11 @@ func TestSameCodeWithOtherVariables(t *testing.T) {
 	run("muted", "alerts", "list")
 	run("", "workspaces", "update", "--base", "bad")
 	n.ExpectFailure("Nothing was changed", "deploy", m.Code, "-w", "pr/7")
-	run("/srv/staging", "submit", "shop/lake")
+	expectLake(n, "/srv/staging", "pr/7")
 
 	n.ExpectCLI("", "env", "set", "LAKE=/by/hand", "-w", "bad")
 	run("LAKE: removed", "deploy", m.Code)
-	run("/by/hand", "submit", "shop/lake")
+	expectLake(n, "/by/hand", "pr/7")
 }
 
 func TestLocalCodeGetsDeclaredVariables(t *testing.T) {
@@ -142,7 +149,8 @@ func TestLocalCodeGetsDeclaredVariables(t *testing.T) {
 	m.Write("shop.py", lakeModule)
 	m.Write("pyproject.toml", settingsExample(t))
 	n := m.Add("--repo", "shop")
-	awaitCLI(n, "/srv/lake", "submit", "shop/lake")
+	awaitCLI(n, "lake", "workflows", "list")
+	expectLake(n, "/srv/lake", "default")
 	n.ExpectCLI("", "env", "set", "LAKE=/by/hand")
-	n.ExpectCLI("/by/hand", "submit", "shop/lake")
+	expectLake(n, "/by/hand", "default")
 }
