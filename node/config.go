@@ -29,6 +29,10 @@ import (
 // and are not part of it.
 type Config struct {
 	modules.Settings
+	// SecondaryWorkspaces has the names and patterns of the workspaces that the node serves besides
+	// Workspace. SecondaryRunAs is their user, or "" for the default.
+	SecondaryWorkspaces []string
+	SecondaryRunAs      string
 	// Flags holds the value of each flag, and RecentLog the end of the node's log, for support
 	// bundles. Both may be nil.
 	Flags     map[string]string
@@ -154,6 +158,9 @@ func (c Config) Validate() error {
 		return err
 	}
 	if err := c.Settings.Validate(); err != nil {
+		return err
+	}
+	if err := c.checkSecondaries(); err != nil {
 		return err
 	}
 	for _, o := range c.AllowOrigins {

@@ -16,7 +16,6 @@ import (
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/consensus/transport"
-	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/leader"
@@ -161,7 +160,7 @@ func (n *Node) openLeader() {
 		Local:        n.local,
 		Blobs:        n.blobs.Mesh,
 		Jobs:         n.blobJobs,
-		Agent:        func() *agent.Agent { return n.agent },
+		Agents:       agents{n},
 		DrainContext: n.drainContext,
 		Halt:         n.halt,
 		CopyLogs: func(ctx context.Context) error {
@@ -269,17 +268,17 @@ func (n *Node) useKeys(s transport.Secrets) error {
 // other nodes if this node dies. They declare that no process of the current session is alive. A
 // report names the session, because a delayed report must not end the next session.
 func (n *Node) updateSupervisorPeers() {
-	if n.pool == nil {
-		return
-	}
-	var reports []supervisor.DeathReport
-	for _, m := range n.gossip.Members() {
-		if m.State == gossip.Alive && !m.Self {
-			reports = append(reports, supervisor.DeathReport{Network: "tcp", Address: m.PeerAddr,
-				Data: n.keys.Current().Presign(m.ID, peers.SessionDeadRequest(m.ID, n.agent.Session(), n.cfg.Name)), ReplyPrefix: peers.SessionDeadResponsePrefix})
+	for _, mods := range n.workspaces() {
+		var reports []supervisor.DeathReport
+		for _, m := range n.gossip.Members() {
+			if m.State == gossip.Alive && !m.Self {
+				request := peers.SessionDeadRequest(m.ID, mods.Agent.Session(), n.cfg.Name)
+				reports = append(reports, supervisor.DeathReport{Network: "tcp", Address: m.PeerAddr,
+					Data: n.keys.Current().Presign(m.ID, request), ReplyPrefix: peers.SessionDeadResponsePrefix})
+			}
 		}
+		mods.Pool.SetPeers(reports)
 	}
-	n.pool.SetPeers(reports)
 }
 
 // advertisedAddr returns the address that this node advertises to other nodes.
@@ -300,8 +299,10 @@ func (n *Node) fetchManifest(ctx context.Context, from gossip.Member, hash strin
 
 // load returns this node's current load.
 func (n *Node) load() (l wire.Load) {
-	if n.agent != nil {
-		l.Used, l.Slots = n.agent.SlotUsage()
+	for _, mods := range n.workspaces() {
+		used, slots := mods.Agent.SlotUsage()
+		l.Used += used
+		l.Slots = max(l.Slots, slots)
 	}
 	l.Full, l.Divided, l.Copying = n.disk.CheckSpace(false) != nil, n.host.Diverged(), n.blobJobs.NeedsRepair()
 	l.Append, _ = n.host.AppendLatency()

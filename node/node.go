@@ -99,7 +99,6 @@ func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
 	if err := n.openAgent(); err != nil {
 		return nil, err
 	}
-	n.modules = n.newModules()
 	n.openServers()
 	if n.pool == nil {
 		return n, nil
@@ -161,6 +160,10 @@ func (n *Node) Start(ctx context.Context) error {
 		}
 		n.wg.Go(func() { n.modules.Follow(lifetime) })
 	}
+	if secondaries := n.modules.Secondaries; secondaries != nil {
+		n.wg.Go(func() { n.createSecondaries(lifetime) })
+		n.wg.Go(func() { secondaries.Run(lifetime) })
+	}
 	n.log.Info("node is up", "name", n.cfg.Name, "id", n.dir.Identity().NodeID, "http", n.httpLn.Addr(), "peer", n.peerLn.Addr(),
 		"gossip", n.GossipAddress(), "announced", n.advertisedAddr(), "version", n.cfg.Version)
 	if n.cfg.OnStarted != nil {
@@ -193,12 +196,9 @@ func (n *Node) halt(err error) {
 // member (RULES.md 9). Both ctx and DrainTimeout bound the drain.
 func (n *Node) Stop(ctx context.Context) error {
 	n.stopping.Store(true)
-	if n.agent != nil {
-		n.modules.MarkCleanShutdown()
-		drainCtx, cancel := n.drainContext(ctx)
-		n.agent.Drain(drainCtx, true)
-		cancel()
-	}
+	drainCtx, cancel := n.drainContext(ctx)
+	agents{n}.Drain(drainCtx, true)
+	cancel()
 	if _, _, isLeader := n.host.Leader(); isLeader {
 		transferCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		if err := n.host.TransferLeadership(transferCtx); err != nil {
@@ -223,6 +223,7 @@ func (n *Node) shutdown(ctx context.Context) {
 				n.log.Warn("Python processes did not exit", "error", err)
 			}
 		}
+		n.modules.Secondaries.Wait()
 		n.logs.Stop()
 		n.metrics.Stop()
 		n.coord.Stop()

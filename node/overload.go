@@ -17,23 +17,27 @@ func (n *Node) newStallMonitor() *stalls.Monitor {
 }
 
 func (n *Node) heaviestRun(resource confine.Resource) string {
-	if n.pool == nil {
-		return ""
+	for _, mods := range n.workspaces() {
+		if run := mods.Pool.Heaviest(resource); run != "" {
+			return run
+		}
 	}
-	return n.pool.Heaviest(resource)
+	return ""
 }
 
-func (n *Node) pausedTasks() int {
-	if n.pool == nil {
-		return 0
+func (n *Node) pausedTasks() (total int) {
+	for _, mods := range n.workspaces() {
+		total += len(mods.Pool.Paused())
 	}
-	return len(n.pool.Paused())
+	return total
 }
 
 func (n *Node) reportStall(s apitype.Stall) {
 	n.log.Warn("this node has stalled", "for", time.Duration(s.DurationMs)*time.Millisecond, "cause", s.Cause, "run", s.RunID)
 	if s.RunID != "" && n.lifetimeCtx.Err() == nil {
-		n.agent.WarnRun(s.RunID, s.DescribeUTC(n.cfg.Name))
+		for _, mods := range n.workspaces() {
+			mods.Agent.WarnRun(s.RunID, s.DescribeUTC(n.cfg.Name))
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -20,12 +21,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// python holds the components of a node that run executions. pool and agent are nil on a machine
-// without Python.
+// python holds the components of a node that run the executions of its first workspace. pool and agent
+// are nil on a machine without Python.
 type python struct {
 	pool    *pyexec.Pool
 	agent   *agent.Agent
 	modules *modules.Modules
+	// deliverLeftovers starts to deliver the results from before a restart, once.
+	deliverLeftovers func() (done <-chan struct{})
 }
 
 // bootTag returns the identifier that marks the processes started since this node booted.
@@ -34,25 +37,23 @@ func (n *Node) bootTag() string { id := n.dir.Identity(); return id.NodeID + "/"
 // hashSeed returns the PYTHONHASHSEED of the mesh, or 0 until the node has joined one.
 func (n *Node) hashSeed() uint32 { return pyexec.DeriveHashSeed(n.host.ClusterID()) }
 
-// newModules creates the component that serves code. Without Python, it only reads the manifests of
-// other nodes.
-func (n *Node) newModules() *modules.Modules {
+// newModules creates the component that serves the code of a workspace. Without Python, it only reads the
+// manifests of other nodes.
+func (n *Node) newModules(lifetime context.Context, settings modules.Settings, dir string) *modules.Modules {
 	return &modules.Modules{
-		Settings:      n.cfg.Settings,
+		Settings:      settings,
 		Self:          n.dir.Identity().NodeID,
-		Dir:           n.dir.Path(),
+		Dir:           dir,
 		Store:         n.store,
 		Gossip:        n.gossip,
 		Members:       n.members,
-		Pool:          n.pool,
-		Agent:         n.agent,
 		Blobs:         n.blobs,
 		Disk:          n.disk,
 		Leader:        n.router,
 		ResolveSecret: n.resolveSecret,
 		Log:           n.log,
 		Halt:          n.halt,
-		Lifetime:      n.lifetimeCtx,
+		Lifetime:      lifetime,
 	}
 }
 
@@ -64,11 +65,12 @@ func (n *Node) resolveSecret(v *state.View, workspace, name string) wire.Secret 
 // openAgent creates the components that run Python. If the machine has no Python, a node with no
 // modules of its own continues without it.
 func (n *Node) openAgent() (err error) {
+	n.modules = n.newModules(n.lifetimeCtx, n.cfg.Settings, n.dir.Path())
 	if n.cfg.testClock != nil {
 		return nil // each test has its own agent
 	}
 	pool, err := n.cfg.Pool(n.dir.Path(), n.disk.Reserve, n.bootTag(), n.log, func(execution string) { n.trace.Record(execution, "execute_written") })
-	if err != nil && len(n.cfg.Repos) == 0 {
+	if err != nil && len(n.cfg.Repos)+len(n.cfg.SecondaryWorkspaces) == 0 {
 		level := hclog.Info
 		if n.cfg.Python != "" || n.cfg.RunAs != "" || len(n.cfg.Adapter) > 0 { // these settings imply Python
 			level = hclog.Warn
@@ -80,48 +82,74 @@ func (n *Node) openAgent() (err error) {
 		return err
 	}
 	n.pool = pool
-	id := n.dir.Identity()
-	session, gpus, err := n.cfg.Session(id.NodeID, id.Boot)
-	if err != nil {
-		return err
-	}
-	session.Schema = n.store.Formats().MaxSchema()
+	n.modules.Pool = pool
 	results, err := agent.OpenResults(filepath.Join(n.dir.Path(), "results"), n.log)
 	if err != nil {
 		return err
 	}
-	n.agent = agent.New(agent.Config{
+	n.deliverLeftovers = sync.OnceValue(func() <-chan struct{} {
+		done := make(chan struct{})
+		n.wg.Go(func() {
+			defer close(done)
+			results.Deliver(n.lifetimeCtx, n.blobs, n.reportLeftoverResult)
+		})
+		return done
+	})
+	cfg, err := n.agentConfig(n.modules)
+	if err != nil {
+		return err
+	}
+	cfg.Results = results
+	cfg.ReceivedPath = receivedPath(n.dir.Identity().NodeID)
+	n.agent = agent.New(cfg)
+	n.modules.Agent = n.agent
+	return n.openSecondaries()
+}
+
+// agentConfig returns the configuration of the agent that runs the executions of mods in its pool.
+func (n *Node) agentConfig(mods *modules.Modules) (agent.Config, error) {
+	id, pool := n.dir.Identity(), mods.Pool
+	session, gpus, err := mods.Session(id.NodeID, id.Boot)
+	session.Schema = n.store.Formats().MaxSchema()
+	return agent.Config{
 		Open:               session,
-		Runner:             n.pool,
-		OnDrained:          n.pool.FlushIdle,
-		UseHashSeed:        func(seed uint32) { n.pool.SetHashSeed(cmp.Or(seed, n.hashSeed())) },
+		Runner:             pool,
+		OnDrained:          pool.FlushIdle,
+		UseHashSeed:        func(seed uint32) { pool.SetHashSeed(cmp.Or(seed, n.hashSeed())) },
 		GPUs:               gpus,
+		Getenv:             mods.Getenv,
 		RunURL:             n.runURL,
-		OutdatedWarning:    func(module string) string { return n.modules.OutdatedWarning(module) },
-		LoadCode:           func(ctx context.Context, code string) (func(), error) { return n.modules.LoadCode(ctx, code) },
-		OnCodeRefused:      func() { n.modules.Republish() },
+		OutdatedWarning:    mods.OutdatedWarning,
+		LoadCode:           mods.LoadCode,
+		OnCodeRefused:      mods.Republish,
 		Saturated:          new(machine.Saturation).Saturated,
 		LowMemory:          new(confine.MemoryPressure).LowMemory,
 		Pressure:           n.pressure,
 		RecentStall:        n.stalls.DescribeRecent,
 		OnShortage:         n.stalls.RecordStop,
 		IsDiskFull:         n.isDiskFull,
-		Values:             values.Store{Blobs: n.blobs, Inline: n.cfg.Threshold(), User: n.pool.User()},
+		Values:             values.Store{Blobs: n.blobs, Inline: n.cfg.Threshold(), User: pool.User()},
 		Lines:              n.logs,
 		Points:             n.metrics,
-		Log:                n.log.Named("agent"),
+		Log:                mods.Log.Named("agent"),
 		Clock:              clock.Boot,
 		Trace:              n.trace,
 		Dial:               n.router.Open,
 		Streams:            n.streams(),
 		Announce:           n.updateSupervisorPeers,
-		Results:            results,
-		ReceivedPath:       receivedPath(id.NodeID),
 		PauseSchedules:     n.cfg.PauseSchedules,
 		NoLeaderPossible:   func() bool { return len(n.members.LivePeers()) == 0 && !n.host.IsSoleVoter() },
-		BeforeFirstSession: func(ctx context.Context) { results.Deliver(ctx, n.blobs, n.reportLeftoverResult) },
-	})
-	return nil
+		BeforeFirstSession: n.awaitLeftoverResults,
+	}, err
+}
+
+// awaitLeftoverResults waits until the results from before a restart are delivered. The first session of
+// any workspace may end the sessions that they belong to.
+func (n *Node) awaitLeftoverResults(ctx context.Context) {
+	select {
+	case <-n.deliverLeftovers():
+	case <-ctx.Done():
+	}
 }
 
 // reportLeftoverResult delivers a result left over from before a restart. A refusal by the leader
@@ -132,7 +160,7 @@ func (n *Node) reportLeftoverResult(ctx context.Context, q core.Request) error {
 }
 
 func (n *Node) fenceFrom(at time.Duration) {
-	if n.agent != nil {
-		n.agent.FenceFrom(at)
+	for _, mods := range n.workspaces() {
+		mods.Agent.FenceFrom(at)
 	}
 }

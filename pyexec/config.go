@@ -41,6 +41,10 @@ type Config struct {
 	// User is the user that runs all Python processes. Nil means the user of this program.
 	User *confine.User
 
+	// Secondary marks a pool that runs beside the main pool of this program. Its processes get only
+	// confine.SafeEnviron.
+	Secondary bool
+
 	// Limits apply to every execution and discovery. A target's own limits can only be tighter.
 	Limits confine.Limits
 	// Reserves are what executions, imports and commands must leave to this program.

@@ -201,6 +201,9 @@ func (p *Pool) Start(ctx context.Context) error {
 		p.log.Warn("subprocesses that leave their execution's process group may outlive it: cannot set the file lock limit that identifies them", "reason", err)
 	}
 	p.null, p.temp, p.temps.root = null, temp, temp.Path
+	if until := p.aliveUntil.Load(); until != 0 { // after Suspend
+		sup.AliveUntil(until)
+	}
 	p.useSupervisor(sup)
 	return nil
 }
@@ -222,7 +225,7 @@ func (p *Pool) DeferWarm() (release func()) {
 
 func (p *Pool) startSupervisor() (*supervisor.Client, error) {
 	return supervisor.Start(supervisor.Settings{Boot: p.cfg.BootID, Scratch: p.cfg.Scratch, Limits: p.cfg.Limits, User: p.cfg.User, Groups: p.groups, Grace: p.cfg.KillGrace, Reserves: p.cfg.Reserves,
-		PauseLimit: p.pauseLimit, OnSIGTERM: p.noteSIGTERM})
+		PauseLimit: p.pauseLimit, OnSIGTERM: p.noteSIGTERM, Secondary: p.cfg.Secondary})
 }
 
 // clean removes the files that executors from an earlier boot left in the scratch directory.
@@ -265,6 +268,22 @@ func (p *Pool) useSupervisor(sup *supervisor.Client) {
 // everything with it. The supervisor sends no death report, because the node is alive and can
 // report its own state.
 func (p *Pool) Stop(ctx context.Context) error {
+	defer p.writes.close()
+	return p.stop(ctx)
+}
+
+// Suspend is like Stop, but Start can be called again. It must not run concurrently with either.
+func (p *Pool) Suspend(ctx context.Context) error {
+	err := p.stop(ctx)
+	p.temps.drop()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.state = stateNew
+	p.paused = false
+	return err
+}
+
+func (p *Pool) stop(ctx context.Context) error {
 	p.mu.Lock()
 	prevState, sup := p.state, p.supervisor
 	p.state = stateStopped
@@ -290,7 +309,6 @@ func (p *Pool) Stop(ctx context.Context) error {
 		err = fmt.Errorf("the executors did not exit in time and were killed along with their supervisor: %w", ctx.Err())
 	}
 	p.null.Close()
-	p.writes.close()
 	p.dirs.drop()
 	p.temp.Remove()
 	return err

@@ -71,6 +71,11 @@ func (v *View) CodeDemand(workspace string) map[string]CodeDemand {
 	return all
 }
 
+// HasQueued reports whether a workspace has a queued execution.
+func (v *View) HasQueued(workspace string) bool {
+	return firstRow[*Execution](v, TableExecutions, "queue", join(workspace)) != nil
+}
+
 // queueHeads yields one queued execution for each target and code, at one seek each.
 func (v *View) queueHeads(workspace string) iter.Seq[*Execution] {
 	return func(yield func(*Execution) bool) {

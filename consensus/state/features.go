@@ -30,6 +30,10 @@ var FeatureExistingItems = Introduced.Gate("the --existing option")
 // user's request, so it never rules out a downgrade: in an upgraded mesh, it waits for the schema number.
 var FeaturePeriods = Introduced.Gate("periods")
 
+// FeatureSecondaryWorkspaces lets a node have a session for each of several workspaces. An older leader would
+// take each for a restart of the node, and end the others.
+var FeatureSecondaryWorkspaces = Introduced.Gate("serving several workspaces")
+
 // Gate returns the version gate of a feature in the table.
 func (f Formats) Gate(feature string) Format {
 	for _, format := range f {

@@ -145,7 +145,13 @@ type Session struct {
 	Report *CodeReport `codec:"~~~r,omitempty"`
 	// FullDisk is set while a worker lacks disk space.
 	FullDisk *FullDisk `codec:"~~~~f,omitempty"`
+	// NodeSlots is 0 unless the workspace is a secondary one of its node. The node's sessions then share
+	// NodeSlots and Resources, and its secondary sessions also share Slots.
+	NodeSlots int `codec:"~~~~n,omitempty"`
 }
+
+// IsSecondary reports whether the session serves a workspace other than the first of its node.
+func (s *Session) IsSecondary() bool { return s.NodeSlots > 0 }
 
 // FullDisk describes the disk of a worker that takes no work. The field names are part of the wire
 // format of scheduler requests and must not change.

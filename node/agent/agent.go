@@ -227,6 +227,7 @@ func New(cfg Config) *Agent {
 		a.attached = &workerStreams{a: a, pending: map[uint64]*pendingRead{}}
 		a.Streams = a.attached
 	}
+	a.workspace = cfg.Open.WorkspaceID
 	a.requests = map[uint64]*pendingRequest{}
 	a.poller = a.newPoller()
 	a.reset()

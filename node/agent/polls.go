@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent/polls"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
@@ -20,11 +21,22 @@ func (a *Agent) newPoller() *polls.Poller {
 		Store:     a.Values,
 		Vault:     a.vault.Load,
 		Getenv:    a.Getenv,
-		Runner:    a.Runner,
+		Runner:    loadingRunner{a.Runner, a},
+		Secondary: a.Open.NodeSlots > 0,
 		OnFenced:  a.runnerFenced,
 		Transfers: &a.wg,
 		Log:       a.Log,
 	}
+}
+
+// loadingRunner imports the code of a job if it has been unloaded.
+type loadingRunner struct {
+	Runner
+	agent *Agent
+}
+
+func (r loadingRunner) Run(job pyexec.Job, host pyexec.Caller) error {
+	return r.agent.runLoading(r.agent.Ctx, job, host)
 }
 
 // poll runs the poll that the leader requested, and replies once its findings are committed.

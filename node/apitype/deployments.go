@@ -179,6 +179,7 @@ type DeploymentHost struct {
 	Python                string // the release of its interpreter, such as 3.12
 	Slots                 int
 	IsSuspect             bool // it has not responded for a few seconds
+	OnDemand              bool // it imports the code only when it has work for it
 }
 
 // DeployRequest is the body of POST /api/deploy.

@@ -95,6 +95,17 @@ const RoleOther = "other mesh"
 // contact.
 func (n Node) IsWorker() bool { return strings.HasPrefix(n.ID, "worker-") }
 
+// Serves reports whether the node serves the workspace with the given name.
+func (n Node) Serves(workspace string) bool {
+	for _, pattern := range n.SecondaryWorkspaces {
+		prefix, isPattern := strings.CutSuffix(pattern, "*")
+		if pattern == workspace || (isPattern && strings.HasPrefix(workspace, prefix)) {
+			return true
+		}
+	}
+	return n.Workspace == workspace
+}
+
 // Node is one member of the mesh.
 type Node struct {
 	ID      string `json:"id"`
@@ -154,6 +165,9 @@ type Node struct {
 	// Workspace is the workspace that the node serves, and Provides holds its tags.
 	Workspace string              `json:"workspace,omitempty"`
 	Provides  map[string][]string `json:"provides,omitempty"`
+	// SecondaryWorkspaces has the names and patterns, such as pr/*, of the workspaces that the node also
+	// serves, on demand. Those that the caller has no access to are omitted.
+	SecondaryWorkspaces []string `json:"secondaryWorkspaces,omitempty"`
 	// Importing lists the modules that the node is still importing for the first time.
 	Importing []string `json:"importing,omitempty"`
 	// Hidden indicates that the node serves a workspace that the caller may not see, so its modules

@@ -69,6 +69,16 @@ func (u *User) MakeDir(dir string) error {
 	return errors.Join(err, os.Chmod(parent, 0o755))
 }
 
+// Reserve lets only the user's primary group traverse a directory that this program owns.
+func (u *User) Reserve(dir string) error {
+	// An owner may choose among its own groups without CAP_CHOWN.
+	err := withFileIDs(os.Geteuid(), u.GID, nil, func() error { return os.Chown(dir, -1, u.GID) })
+	if err != nil {
+		return fmt.Errorf("cannot reserve %s for user %s: %w", dir, u.Name, err)
+	}
+	return os.Chmod(dir, 0o710)
+}
+
 // Remove removes a directory that may contain files owned by the user.
 func (u *User) Remove(dir string) error { return RemoveTree(dir) }
 

@@ -50,6 +50,9 @@ func Main() {
 func (u *User) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append(Environ(), u.Environment()...)
+	if u != nil && u.SafeEnv {
+		cmd.Env = append(SafeEnviron(), u.Environment()...)
+	}
 	if u != nil {
 		cmd.Path, cmd.Args = RunAs{User: u, Files: 3}.Command(append([]string{program}, args...))
 	}

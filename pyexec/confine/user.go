@@ -14,6 +14,8 @@ type User struct {
 	UID    int    `json:"uid"`
 	GID    int    `json:"gid"`
 	Groups []int  `json:"groups"`
+	// SafeEnv limits the environment of its commands to SafeEnviron. Its other processes could read theirs.
+	SafeEnv bool `json:"-"`
 }
 
 // Environment returns the environment variables that override those of this program's user.

@@ -35,6 +35,8 @@ type Settings struct {
 	PauseLimit time.Duration
 	// Reserves are what its processes must leave to the node.
 	Reserves confine.Reserves
+	// Secondary is as in pyexec.Config.
+	Secondary bool `json:"-"`
 
 	// OnSIGTERM, if set, is called when every process of the job has got SIGTERM.
 	OnSIGTERM func() `json:"-"`
@@ -67,7 +69,12 @@ func Start(s Settings) (*Client, error) {
 	if err := checkSystem(); err != nil {
 		return nil, err
 	}
-	s.Groups.Sweep()
+	env := confine.Environ()
+	if s.Secondary {
+		env = confine.SafeEnviron()
+	} else {
+		s.Groups.Sweep() // it would remove the new cgroups of another supervisor
+	}
 	settings, err := json.Marshal(s)
 	if err != nil {
 		return nil, fmt.Errorf("cannot encode the supervisor settings: %w", err)
@@ -95,7 +102,7 @@ func Start(s Settings) (*Client, error) {
 	defer log.Close()
 	cmd := &exec.Cmd{
 		Path: program, Args: []string{processName}, Stderr: log, ExtraFiles: []*os.File{childEnd},
-		Env: append(confine.Environ(), bootEnv+"="+s.Boot, settingsEnv+"="+string(settings)),
+		Env: append(env, bootEnv+"="+s.Boot, settingsEnv+"="+string(settings)),
 		// Use a separate session, so that Ctrl-C in the node's terminal does not reach it.
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}

@@ -42,6 +42,8 @@ type OpenSession struct {
 	Schema int
 	// Previous is the session that the node had when it crashed, if its executions are known.
 	Previous *PreviousSession `codec:",omitempty"`
+	// NodeSlots is as in state.Session. If it is set, the session serves WorkspaceID or nothing.
+	NodeSlots int `codec:",omitempty"`
 }
 
 func (r *OpenSession) Decide(d *Decision) (Response, error) {
@@ -66,8 +68,10 @@ func (r *OpenSession) Decide(d *Decision) (Response, error) {
 		}
 	}
 	for s := range d.SessionsByNode(r.Node) {
-		d.unassignUnreceived(s, r.Previous)
-		d.LoseSession(s, "node "+s.NodeName+" was restarted")
+		if r.replaces(s) {
+			d.unassignUnreceived(s, r.Previous)
+			d.LoseSession(s, "node "+s.NodeName+" was restarted")
+		}
 	}
 	if err := r.CheckVersion(&d.View); err != nil {
 		return Response{}, err
@@ -83,14 +87,29 @@ func (r *OpenSession) Decide(d *Decision) (Response, error) {
 	d.PutOpen(state.Session{
 		ID: r.Session, Workspace: w.ID, Node: r.Node, NodeName: r.NodeName, Boot: r.Boot, Slots: r.Slots,
 		Targets: r.Targets, OpenedAt: d.Now, Provides: withNodeTag(r.Provides, r.NodeName), Accepts: r.Accepts, Schema: r.Schema, Resources: r.Resources,
-		Lease: d.Setting(state.SettingShortLease, ShortLease),
+		Lease: d.Setting(state.SettingShortLease, ShortLease), NodeSlots: r.NodeSlots,
 	})
 	return Response{WorkspaceID: w.ID}, nil
+}
+
+// replaces reports whether the new session ends an earlier one of its node. A secondary session leaves
+// that of the first workspace to its successor, which knows what it has received.
+func (r *OpenSession) replaces(s *state.Session) bool {
+	switch {
+	case !s.IsSecondary():
+		return r.NodeSlots == 0
+	case s.Boot != r.Boot:
+		return true
+	}
+	return r.NodeSlots > 0 && s.Workspace == r.WorkspaceID
 }
 
 // resolveWorkspace returns the workspace that the session serves.
 func (r *OpenSession) resolveWorkspace(d *Decision) (*state.Workspace, error) {
 	previous := d.Workspace(r.WorkspaceID)
+	if r.NodeSlots > 0 && (previous == nil || !previous.Live()) {
+		return nil, Refuse(CodeNotFound, "workspace %s was archived", r.Workspace)
+	}
 	if previous == nil || previous.Project != r.Project {
 		return d.ensureWorkspace(r.Project, r.Workspace)
 	}

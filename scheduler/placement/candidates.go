@@ -31,9 +31,12 @@ type candidate struct {
 	slotAwaited, rootAwaited bool
 	started                  map[core.Sharing]bool
 	waiting                  *waitingRoots // nil until needed
+	node                     *sharedNode   // nil unless its node has secondary sessions
 }
 
-func (c *candidate) free() bool { return c.soft.Running < c.session.Slots }
+func (c *candidate) free() bool {
+	return c.soft.Running < c.session.Slots && (c.node == nil || c.node.hasSlotFor(c.session))
+}
 
 func (c *candidate) isDraining() bool { return c.session.State == state.SessionDraining }
 

@@ -81,7 +81,7 @@ type capacity struct {
 	now  int64
 	// waitCache caches the results of waitsForQueue, by execution.
 	waitCache map[string]bool
-	// reserved maps a session to the overdue execution for which its memory is reserved. It is nil
+	// reserved maps a node to the overdue execution for which its memory is reserved. It is nil
 	// until needed.
 	reserved map[string]*state.Execution
 }
@@ -130,7 +130,7 @@ func (r *capacity) forecasts(m demand) (result []memoryForecast) {
 				}
 			case m.awaited:
 				forecast.eventuallyFree -= h.Memory()
-				blockedAllocations.add(h)
+				blockedAllocations.addTo(s.ID, h)
 			default:
 				forecast.contended = forecast.contended || h.Memory() > allocatableMemory(s)/10
 			}
@@ -183,7 +183,7 @@ func (r *capacity) reservedForOther(s *state.Session, m demand) *state.Execution
 	if r.reserved == nil {
 		r.findOverdue()
 	}
-	if e := r.reserved[s.ID]; e != nil && e.ID() != m.ID() {
+	if e := r.reserved[s.Node]; e != nil && e.ID() != m.ID() {
 		return e
 	}
 	return nil
@@ -230,8 +230,8 @@ func (r *capacity) reserveFor(m demand) {
 		forecasts = slices.DeleteFunc(withMostMemory(forecasts), func(o memoryForecast) bool { return o.longRunningBytes > allocatableMemory(o.session)/10 })
 	}
 	for _, o := range forecasts {
-		if !o.contended && o.activeBytes > o.longRunningBytes && r.reserved[o.session.ID] == nil {
-			r.reserved[o.session.ID] = m.Execution
+		if !o.contended && o.activeBytes > o.longRunningBytes && r.reserved[o.session.Node] == nil {
+			r.reserved[o.session.Node] = m.Execution
 			return
 		}
 	}

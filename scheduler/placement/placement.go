@@ -130,7 +130,7 @@ type placer struct {
 	limits     *Limits
 	capacity   *capacity // nil until something needs a resource or is expected to use much memory
 	queue      fairQueue
-	free       int        // the number of candidates that have room
+	free       int        // at least the number of candidates that have room
 	unplaced   []unplaced // the first unplaced execution of each demand kind
 	more       bool       // work remains for the next batch
 	// gates holds the pending changes to the gates that were checked. gated reports that more gates
@@ -175,11 +175,16 @@ func NewPlacer(v *state.View, soft core.Soft, now int64) *placer {
 			c := &candidate{view: v, session: s, soft: soft.Sessions[id], needs: core.ResourceNeeds(s), sentNeeds: sentNeeds, shared: core.SharedTargetsOf(s)}
 			c.soft.Shared = maps.Clone(c.soft.Shared)
 			p.candidates[s.Workspace] = append(p.candidates[s.Workspace], c)
-			if c.hasRoom() {
-				p.free++
-			}
 			if c.needs != nil && p.capacity == nil {
 				p.capacity = newCapacity(v, now)
+			}
+		}
+	}
+	p.shareNodes()
+	for _, candidates := range p.candidates {
+		for _, c := range candidates {
+			if c.hasRoom() {
+				p.free++
 			}
 		}
 	}
@@ -187,7 +192,9 @@ func NewPlacer(v *state.View, soft core.Soft, now int64) *placer {
 		p.open = p.openWorkspaces()
 	}
 	if len(p.open) > 0 {
-		p.limits = NewLimits(v, now)
+		if p.limits == nil {
+			p.limits = NewLimits(v, now)
+		}
 		if p.limits.Resources != nil && p.capacity == nil { // for sent code
 			p.capacity = newCapacity(v, now)
 		}
@@ -436,7 +443,12 @@ func (p *placer) recordMove(m move) {
 		c.soft.Prefetch--
 	}
 	before := c.soft.Running + c.soft.Roots
-	if c.soft.Count(m.sharing, 1, roots); !c.hasRoom() {
+	runningBefore := c.soft.Running
+	c.soft.Count(m.sharing, 1, roots)
+	if c.node != nil {
+		c.node.addRunning(c.session, c.soft.Running-runningBefore)
+	}
+	if !c.hasRoom() {
 		p.free--
 	}
 	if m.sharing.Calls > 0 && c.soft.Running+c.soft.Roots > before {

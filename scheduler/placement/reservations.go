@@ -96,7 +96,7 @@ func (r *capacity) closestSession(e *state.Execution, usable func(*state.Session
 		}
 		for _, h := range r.holds(s.ID) {
 			if len(h.Resources) > 0 && r.mayNotRelease(h) {
-				retained.add(h)
+				retained.addTo(s.ID, h)
 			}
 		}
 		if _, ok := retained.findGrant(s, needs); ok {
@@ -109,7 +109,7 @@ func (r *capacity) closestSession(e *state.Execution, usable func(*state.Session
 // reservations is the sum of the reservations of the executions that rank ahead.
 type reservations struct {
 	permits, tokens map[core.LimitKey]int
-	needs           map[string]state.Amounts // by session
+	needs           map[string]state.Amounts // by node
 	targets         map[state.Class]bool     // each has at most one reservation
 }
 
@@ -126,16 +126,16 @@ func (r *reservations) add(plan *reservation) {
 		r.tokens[core.LimitKey{Workspace: e.Workspace, Name: name}]++
 	}
 	for name, n := range plan.needs {
-		if r.needs[plan.session.ID] == nil {
-			r.needs[plan.session.ID] = state.Amounts{}
+		if r.needs[plan.session.Node] == nil {
+			r.needs[plan.session.Node] = state.Amounts{}
 		}
-		r.needs[plan.session.ID][name] += n
+		r.needs[plan.session.Node][name] += n
 	}
 }
 
 // blocks reports whether a session lacks the given resources once the reserved ones are set aside.
 func (r *reservations) blocks(used Allocations, s *state.Session, needs state.Amounts) bool {
-	for name, reserved := range r.needs[s.ID] {
+	for name, reserved := range r.needs[s.Node] {
 		if n := needs[name]; n > 0 && used.Used(s.ID, name)+reserved+n > s.Resources[name] {
 			return true
 		}

@@ -8,7 +8,7 @@ import (
 
 // Allocations tracks the node resources held by executions that may be alive. It is valid for a
 // single state.
-type Allocations map[string]*sessionAllocation // by session
+type Allocations map[string]*sessionAllocation // by session; the sessions of a node share one
 
 // sessionAllocation is the resources held by the executions of a session.
 type sessionAllocation struct {
@@ -37,20 +37,39 @@ func (g grant) hold(e *state.Execution, session string, names []string) *state.H
 // NewAllocations returns the resources that are in use in v.
 func NewAllocations(v *state.View) Allocations {
 	s := Allocations{}
+	for session := range v.Sessions() {
+		if session.IsSecondary() && s[session.ID] == nil {
+			shared := newSessionAllocation()
+			for sibling := range v.SessionsByNode(session.Node) {
+				s[sibling.ID] = shared
+			}
+		}
+	}
 	for h := range v.Holds() {
 		s.add(h)
 	}
 	return s
 }
 
+func newSessionAllocation() *sessionAllocation {
+	return &sessionAllocation{amounts: state.Amounts{}, gpus: map[int]int64{}}
+}
+
 func (s Allocations) add(h *state.Hold) {
-	if h == nil || len(h.Resources) == 0 && h.ExpectedMemory == 0 {
+	if h != nil {
+		s.addTo(h.Session, h)
+	}
+}
+
+// addTo counts a hold for a session of the hold's node.
+func (s Allocations) addTo(session string, h *state.Hold) {
+	if len(h.Resources) == 0 && h.ExpectedMemory == 0 {
 		return
 	}
-	used := s[h.Session]
+	used := s[session]
 	if used == nil {
-		used = &sessionAllocation{amounts: state.Amounts{}, gpus: map[int]int64{}}
-		s[h.Session] = used
+		used = newSessionAllocation()
+		s[session] = used
 	}
 	for name, n := range h.Resources {
 		used.amounts[name] += n

@@ -30,6 +30,8 @@ type settings struct {
 	config        string
 	help, version bool
 	printTokens   bool
+	workspaces    []string // the values of --workspace
+	users         []string // the values of --run-as
 	groups        []group
 	provided      map[string]bool // the flags that are set, by any means
 }
@@ -51,7 +53,10 @@ func newSettings() *settings {
 	f.StringVar(&c.Python, "python", c.Python, "run this `INTERPRETER`; "+interpreter.Help)
 	f.StringSliceVar(&c.Adapter, "adapter", c.Adapter, "run this `COMMAND` (comma-separated arguments), which speaks the adapter protocol, instead of Python")
 	f.StringVar(&c.Executor, "executor", c.Executor, "the `METHOD` used to start an execution's process: fork, from a process that has imported its module, or spawn, a new interpreter; defaults to fork, or spawn with --adapter. macOS has only spawn")
-	f.StringVar(&c.RunAs, "run-as", c.RunAs, "run Python as this `USER`, who can read neither the data directory nor the data passed to other executions; the node must be root, or a service with the capabilities CAP_SETUID, CAP_SETGID and CAP_KILL. Defaults to the node's user")
+	f.StringSliceVar(&s.users, "run-as", nil, "run Python as this `USER`, who can read neither the data directory "+
+		"nor the data passed to other executions; the node must be root, or a service with the capabilities "+
+		"CAP_SETUID, CAP_SETGID and CAP_KILL. Defaults to the node's user. A second one is for the workspaces "+
+		"after the first, and defaults to USER-secondary if that user exists")
 	f.StringSliceVar(&c.Limits, "limit", c.Limits, "set a resource limit for each process of an execution, `NAME=VALUE`: memory=2G, cpu=60 (seconds of CPU time), files=1024 (repeatable or comma-separated). A task can set tighter limits")
 	f.IntVar(&c.BlobThreshold, "blob-threshold", c.BlobThreshold, "store values of up to this many `BYTES` in the replicated state, and larger values as blobs; 0 means 4096, or 100 with --adapter")
 	f.StringVar(&c.MemoryReserve, "memory-reserve", "", "kill the largest execution when less than this `SIZE` of memory is available, such as 256M, before the kernel kills the whole container; defaults to 128M, or a tenth of a small machine's memory")
@@ -77,7 +82,9 @@ func newSettings() *settings {
 	f.IntVar(&c.BootstrapExpect, "bootstrap-expect", c.BootstrapExpect, "create the mesh as soon as `N` nodes with the same secret and no state have found each other")
 	human.DurationVar(f, &c.ArchiveAfter, "archive-after", c.ArchiveAfter, "archive finished runs after `TIME`. Only the node that creates the mesh uses this; 'coflux history set' changes it later")
 	f.IntVar(&c.Voters, "voters", c.Voters, "use `N` voting nodes in the mesh. Only the node that creates the mesh uses this")
-	f.StringVar(&c.Workspace, "workspace", c.Workspace, "serve this `WORKSPACE`")
+	f.StringSliceVar(&s.workspaces, "workspace", []string{c.Workspace}, "serve this `WORKSPACE` (repeatable). Those "+
+		"after the first may be patterns such as 'pr/*'. They run deployed code on demand, in at most half of the "+
+		"slots, without the credentials in the node's environment")
 	f.StringVar(&c.Project, "project", c.Project, "use the project `ID` for requests that do not specify one")
 
 	f = s.group("Network")
@@ -139,6 +146,30 @@ func (s *settings) values() map[string]string {
 // parse reads the settings. Flags take precedence over the environment, then the configuration
 // file, then the defaults.
 func (s *settings) parse(args []string, env func(string) (string, bool)) error {
+	if err := s.parseSources(args, env); err != nil {
+		return err
+	}
+	if len(s.users) > 2 {
+		return errors.New("--run-as has more than two users: name one for the first workspace, and one for all others")
+	}
+	users := append(s.users, "", "")
+	s.cfg.RunAs = users[0]
+	s.cfg.SecondaryRunAs = users[1]
+	if len(s.workspaces) == 0 {
+		return errors.New("--workspace is empty: name a workspace, such as default")
+	}
+	s.cfg.Workspace = s.workspaces[0]
+	if strings.HasSuffix(s.cfg.Workspace, "*") {
+		const format = "the first --workspace cannot be a pattern: write --workspace default --workspace '%s'"
+		return fmt.Errorf(format, s.cfg.Workspace)
+	}
+	if len(s.workspaces) > 1 {
+		s.cfg.SecondaryWorkspaces = s.workspaces[1:]
+	}
+	return nil
+}
+
+func (s *settings) parseSources(args []string, env func(string) (string, bool)) error {
 	flagSet := pflag.NewFlagSet("node", pflag.ContinueOnError)
 	flagSet.SetOutput(io.Discard)
 	flagSet.Usage = func() {}

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy/resolve"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/environment"
-	"github.com/coflux-mesh/coflux/node/text/escape"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // listMachines returns the nodes, workers and pools that run the deployments of a workspace.
@@ -23,7 +23,7 @@ func listMachines(ctx context.Context, c *client.Client, workspaceID, workspace 
 	machines := servingNodes(nodes.Value.Nodes, workspace)
 	if len(machines) == 0 {
 		return nil, clierr.WithHint(fmt.Errorf("no node with Python serves workspace %s, so nothing can run the code", workspace),
-			fmt.Sprintf("start one on a machine that has Python: coflux-node --join HOST:7946 --workspace %s", escape.ShellQuote(workspace)))
+			core.ServeAdvice(workspace))
 	}
 	add := func(name, python, platform string) {
 		usual := machines[0].Pythons[0] // for a pool that declares neither, and has had no worker
@@ -53,7 +53,7 @@ func listMachines(ctx context.Context, c *client.Client, workspaceID, workspace 
 // servingNodes returns the nodes that need the packages of a workspace's deployments.
 func servingNodes(nodes []client.Node, workspace string) (machines []resolve.Machine) {
 	for _, n := range nodes {
-		if n.Python != "" && n.State != "gone" && n.Workspace == workspace && !n.IsWorker() {
+		if n.Python != "" && n.State != "gone" && n.Serves(workspace) && !n.IsWorker() {
 			machines = append(machines, resolve.Machine{Name: "node " + n.Name, Pythons: environment.Targets(n.Pythons, n.Python, n.Platform), Finds: len(n.Pythons) > 0})
 		}
 	}

@@ -150,7 +150,11 @@ func (f *filesPoll) bucket(location string) (*s3.Bucket, string, error) {
 	if cached, ok := f.poller.filePolls.buckets.Load(id); ok {
 		return cached.(*s3.Bucket), key, nil
 	}
-	bucket, err := s3.OpenWith(name, "", f.secrets)
+	open := s3.OpenWith
+	if f.poller.Secondary {
+		open = s3.OpenIsolated
+	}
+	bucket, err := open(name, "", f.secrets)
 	if err == nil {
 		f.poller.filePolls.buckets.Store(id, bucket)
 	}

@@ -27,6 +27,8 @@ type Poller struct {
 	// Getenv looks up the secrets that the mesh does not have. Nil means os.Getenv.
 	Getenv func(name string) string
 	Runner Runner
+	// Secondary denies the triggers this machine's S3 credentials.
+	Secondary bool
 	// OnFenced is called when Runner refuses a job with pyexec.ErrFenced.
 	OnFenced func()
 	// Transfers tracks the uploads and downloads of functions, so that the agent can wait for them.

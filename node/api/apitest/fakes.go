@@ -85,9 +85,9 @@ type fakeModules struct {
 	staleReason string                             // the reason why outdated code is running
 }
 
-func (m *fakeModules) CompareCode(_, _ string) []state.FunctionChange { return nil }
+func (m *fakeModules) CompareCode(_, _, _ string) []state.FunctionChange { return nil }
 
-func (m *fakeModules) CodeDigests(context.Context, apitype.DeploymentCode) (state.CodeDigests, error) {
+func (m *fakeModules) CodeDigests(context.Context, string, apitype.DeploymentCode) (state.CodeDigests, error) {
 	return state.CodeDigests{}, nil
 }
 
@@ -107,7 +107,7 @@ func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.D
 	return modules, 7, func() {}, nil
 }
 
-func (m *fakeModules) ImportWarnings(string) []string { return nil }
+func (m *fakeModules) ImportWarnings(_, _ string) []string { return nil }
 
 func (m *fakeModules) CompareKeys(*state.View, string, string, string) (map[string]string, []string) {
 	return nil, nil

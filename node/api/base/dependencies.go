@@ -39,16 +39,16 @@ type Modules interface {
 	// other nodes run the workspace's code, the error names one of them.
 	TryCode(ctx context.Context, workspace *state.Workspace, code apitype.DeploymentCode) (modules []core.ModuleManifest, size int64, release func(), err error)
 	// ImportWarnings returns the warnings from this node's import of the given code.
-	ImportWarnings(code string) []string
+	ImportWarnings(workspace, code string) []string
 	// CompareKeys compares imported code for a deployment with the current code. changes describes, by
 	// function, the once= options whose recorded keys would no longer apply. warnings describes the new
 	// once= options and the moved parameters.
 	CompareKeys(v *state.View, workspace, deployment, code string) (changes map[string]string, warnings []string)
 	// CompareCode returns the functions that are declared differently in the code to. TryCode must
 	// hold both.
-	CompareCode(from, to string) []state.FunctionChange
+	CompareCode(workspace, from, to string) []state.FunctionChange
 	// CodeDigests imports code, and hashes its functions. The result has the code ID even with an error.
-	CodeDigests(ctx context.Context, code apitype.DeploymentCode) (state.CodeDigests, error)
+	CodeDigests(ctx context.Context, workspace string, code apitype.DeploymentCode) (state.CodeDigests, error)
 	// CodeHosts returns the live nodes that serve a workspace's deployments, each with the error,
 	// if any, that prevents it from serving the given code.
 	CodeHosts(workspace *state.Workspace, code string) []apitype.DeploymentHost

@@ -36,7 +36,7 @@ func codeDigests(ctx context.Context, s *base.Service, v *state.View, q *deploym
 		}
 	}
 	for _, version := range versions {
-		digests, err := s.Modules.CodeDigests(ctx, codeOf(d, version))
+		digests, err := s.Modules.CodeDigests(ctx, q.Workspace, codeOf(d, version))
 		if err != nil {
 			s.Logger.Warn("failed to hash the functions of a version", "code", digests.Code, "error", err)
 			continue

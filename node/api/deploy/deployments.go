@@ -93,6 +93,9 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 	doc.MissingSecrets = stateapi.MissingSecrets(v, d.Workspace, current.Code)
 	for _, host := range hosts {
 		doc.Nodes[host.Name] = cmp.Or(host.ImportError, apitype.WorkerImporting)
+		if host.OnDemand {
+			doc.Nodes[host.Name] = host.ImportError
+		}
 		if host.IsSuspect {
 			doc.Nodes[host.Name] = cmp.Or(host.ImportError, "it is not responding")
 		}
@@ -100,7 +103,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 			continue
 		}
 		for s := range v.SessionsByNode(host.ID) {
-			if s.State != state.SessionLost && s.HasCode(current.Code) {
+			if s.State != state.SessionLost && s.Workspace == d.Workspace && s.HasCode(current.Code) {
 				doc.Nodes[host.Name] = ""
 			}
 		}
@@ -256,7 +259,7 @@ func deployVersion(
 		return nil, err
 	}
 	deployed := &apitype.Deployed{Name: q.Name, Version: reply.Version}
-	warnings := slices.Concat(s.Modules.ImportWarnings(code), keyWarnings, schedules.DeclaredNotes(q.Modules))
+	warnings := slices.Concat(s.Modules.ImportWarnings(q.Workspace, code), keyWarnings, schedules.DeclaredNotes(q.Modules))
 	warnings = append(warnings, alertWarnings(before.View, q)...)
 	// The version is current, so a failed read must not fail the request.
 	if after, err := s.State.Read(r.Context(), true); err == nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/runs"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // Nodes serves this node's local view, without a quorum. Every caller sees the machines, but a
@@ -25,6 +26,11 @@ func Nodes(s *base.Service, w http.ResponseWriter, r *http.Request) (*apitype.No
 	for i := range doc.Nodes {
 		n := &doc.Nodes[i]
 		n.Modules = apitype.OrEmpty(n.Modules)
+		n.SecondaryWorkspaces = slices.DeleteFunc(slices.Clone(n.SecondaryWorkspaces), func(pattern string) bool {
+			isCovered := func(own string) bool { return core.CoversPattern(pattern, own) }
+			overlaps := access.Principal.CanAccess(n.Project, pattern) || slices.ContainsFunc(access.Principal.Workspaces, isCovered)
+			return n.Project != access.Project || !overlaps
+		})
 		if n.Project != access.Project || !access.Principal.CanAccess(n.Project, n.Workspace) {
 			n.Hidden = n.Project != "" // otherwise the node has reported nothing
 			n.Modules, n.Importing, n.Workspace, n.Provides = []apitype.NodeModule{}, nil, "", nil

@@ -68,7 +68,7 @@ func findRuntime(s *base.Service, w http.ResponseWriter, r *http.Request, worksp
 // runtimeHosts returns the nodes that have a runtime, or an error that explains why no node has it.
 func runtimeHosts(s *base.Service, v *state.View, workspace *state.Workspace, runtime state.Runtime) (*apitype.RuntimeHosts, error) {
 	doc := &apitype.RuntimeHosts{Skipped: map[string]string{}}
-	hint := "start a node with --workspace " + workspace.Name + " on a machine that has Python, or use another workspace"
+	hint := core.ServeAdvice(workspace.Name) + ", or use another workspace"
 	hosts := s.Modules.CodeHosts(workspace, runtime.Code)
 	hosts = slices.DeleteFunc(hosts, func(host apitype.DeploymentHost) bool { return host.IsSuspect })
 	for worker := range DeployedWorkers(v, workspace.ID) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -14,13 +15,17 @@ import (
 )
 
 // CompareCode implements base.Modules.
-func (mods *Modules) CompareCode(from, to string) []state.FunctionChange {
+func (mods *Modules) CompareCode(workspace, from, to string) []state.FunctionChange {
+	mods = mods.forWorkspace(workspace)
 	return compareTargets(mods.importedTargets(from), mods.importedTargets(to))
 }
 
 // CodeDigests implements base.Modules.
-func (mods *Modules) CodeDigests(ctx context.Context, code apitype.DeploymentCode) (state.CodeDigests, error) {
+func (mods *Modules) CodeDigests(ctx context.Context, workspace string, code apitype.DeploymentCode) (state.CodeDigests, error) {
 	digests := state.CodeDigests{Code: state.CodeID(code.Deployment, code.Bundle, code.Imports, code.Environment)}
+	if mods = mods.forWorkspace(workspace); mods.ServedWorkspace(mods.Store.View()) != workspace {
+		return digests, errors.New("this node no longer serves the workspace")
+	}
 	_, release, err := mods.deployments.acquire(ctx, code)
 	if err != nil {
 		return digests, err

@@ -35,7 +35,11 @@ func (d *deploymentSet) reconcileLoop(ctx context.Context) {
 		if d.mods.ServedWorkspace(view) != "" {
 			needs, dropped := d.unloadUnused(func() Needs {
 				view = d.mods.Store.View().Watching() // a request that just ended may have made its code current
-				return needsOf(view, d.mods.ServedWorkspace(view))
+				needs := needsOf(view, d.mods.ServedWorkspace(view))
+				if d.mods.isSecondary() {
+					return needs.onDemand()
+				}
+				return needs
 			})
 			interval = d.fetchNeeded(ctx, d.mods.Store.View(), d.mods.ServedWorkspace(view))
 			if d.guard.drop(needs.has); dropped {
@@ -61,7 +65,8 @@ func (d *deploymentSet) hasNewCode() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, version := range v.CurrentVersions(workspace) {
-		if d.codes[version.Code] == nil && d.loadErrors[version.Code] == nil {
+		isUnloaded := d.mods.isSecondary() && d.old[version.Code] != nil
+		if d.codes[version.Code] == nil && d.loadErrors[version.Code] == nil && !isUnloaded {
 			return true
 		}
 	}
@@ -106,6 +111,34 @@ func needsOf(v *state.View, workspace string) Needs {
 		needs.Current[version.Code] = codeOf(deployment, version)
 	}
 	return needs
+}
+
+// onDemand returns needs in which current code is treated like old code that has queued executions: it is
+// imported once to learn its targets, and unloaded while it is idle.
+func (n Needs) onDemand() Needs {
+	for name, code := range n.Current {
+		n.Old[name] = state.CodeDemand{Queued: true}
+		if code.Environment != nil {
+			n.keptEnvironments = append(n.keptEnvironments, code.Environment)
+		}
+	}
+	n.Current = nil
+	return n
+}
+
+// forgetUnloaded makes a secondary workspace import its idle code again, because the environment has changed.
+func (d *deploymentSet) forgetUnloaded() {
+	if !d.mods.isSecondary() {
+		return
+	}
+	defer d.wake()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for name, old := range d.old {
+		if d.codes[name] == nil {
+			old.targets = nil
+		}
+	}
 }
 
 func codeOf(d *state.Deployment, v *state.DeployedVersion) apitype.DeploymentCode {

@@ -64,7 +64,8 @@ func (mods *Modules) readEnv(ctx context.Context, code string, names []string) (
 		}
 		secrets = append(secrets, secret)
 	}
-	return vars, secrets, nil
+	_, err = wire.SecretValues(secrets, mods.Getenv) // ImportEnv would fall back to the node's environment
+	return vars, secrets, err
 }
 
 // catchUp closes caughtUp once the node's state is current. It does not wait forever for a node that
@@ -123,6 +124,7 @@ func (mods *Modules) followEnv(ctx context.Context) {
 		workspace := mods.ServedWorkspace(view)
 		if fingerprint := view.EnvFingerprint(workspace); fingerprint != mods.envFingerprint {
 			mods.envFingerprint = fingerprint
+			mods.deployments.forgetUnloaded()
 			if mods.deployments.endBackoff() {
 				mods.deployments.fetchNeeded(ctx, mods.Store.View(), workspace)
 			}
@@ -191,7 +193,7 @@ func (mods *Modules) AwaitEnv(ctx context.Context, workspace string) (warnings [
 	return warnings
 }
 
-// awaitRemoteEnv is AwaitEnv for a workspace that only other nodes serve. A deployment records the
+// awaitRemoteEnv is AwaitEnv for a workspace other than the node's first. A deployment records the
 // variables with which its workflows were defined. Modules on the nodes' own disks do not.
 func (mods *Modules) awaitRemoteEnv(ctx context.Context, workspace *state.Workspace) (warnings []string) {
 	if workspace == nil {

@@ -287,12 +287,15 @@ func (d *deploymentSet) mustPostpone(v *state.View, workspace, code string) (rea
 		return suspectReason, true
 	}
 	row := v.Workspace(workspace)
-	if row == nil || !isNew(v, workspace, code) || d.guard.hasServed(code) {
+	// The nodes of a secondary workspace import on demand, so one that is ahead may never take its turn.
+	if row == nil || d.mods.isSecondary() || !isNew(v, workspace, code) || d.guard.hasServed(code) {
 		return "", false
 	}
 	alive := map[string]servingNode{}
 	for member, m := range d.mods.workspaceNodes(row) { // including unresponsive ones
-		alive[member.ID] = servingNode{member.Name, m.Errors[code] == "" && !hasImported(v, member.ID, code)}
+		if !m.onDemand {
+			alive[member.ID] = servingNode{member.Name, m.Errors[code] == "" && !hasImported(v, member.ID, code)}
+		}
 	}
 	myTurn, lost := d.guard.isNext(code, d.mods.Self, alive, d.mods.Members.Removed, time.Now())
 	if lost != "" {
@@ -314,6 +317,9 @@ func (d *deploymentSet) suspectReasonFor(code string) string {
 	manifests := d.mods.Gossip.Manifests()
 	for _, member := range d.mods.Gossip.Members() {
 		m, err := decodeManifest(manifests[member.ID])
+		if d.mods.isSecondary() {
+			m = m.Secondary[d.mods.Agent.Open.WorkspaceID]
+		}
 		if until, suspected := m.Suspects[code]; err == nil && suspected && until.After(time.Now()) {
 			return "node " + member.Name + crashMessage + "that node to retry"
 		}

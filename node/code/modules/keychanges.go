@@ -16,6 +16,7 @@ const maxKeyWarnings = 20
 
 // CompareKeys implements base.Modules.
 func (mods *Modules) CompareKeys(v *state.View, workspace, deployment, code string) (map[string]string, []string) {
+	mods = mods.forWorkspace(workspace)
 	now := mods.importedTargets(code)
 	before := mods.replacedTargets(v, workspace, deployment, now)
 	hasKeys := func(prefix string) bool {

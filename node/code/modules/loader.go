@@ -62,6 +62,8 @@ type Needs struct {
 	Current  map[string]apitype.DeploymentCode
 	Old      map[string]state.CodeDemand
 	isStored func(name string) bool // nil on a worker
+	// keptEnvironments stay on disk even if their code is not loaded.
+	keptEnvironments []json.RawMessage
 }
 
 func (n Needs) has(name string) bool {

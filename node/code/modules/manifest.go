@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // manifest describes what a node can run. It is spread by gossip and is for display only: work is
@@ -35,6 +36,25 @@ type manifest struct {
 	// Suspects maps deployed code that was being imported when the node died to the time until
 	// which other nodes should not import it.
 	Suspects map[string]time.Time `json:"suspects,omitempty"`
+	// Patterns names the secondary workspaces. Secondary has the state of the code of some, by ID.
+	Patterns  []string            `json:"patterns,omitempty"`
+	Secondary map[string]manifest `json:"secondary,omitempty"`
+
+	onDemand bool // it describes a secondary workspace
+}
+
+// forWorkspace returns the manifest of a node for one workspace, and whether the node serves it.
+func (m manifest) forWorkspace(w *state.Workspace) (manifest, bool) {
+	if m.Project != w.Project || m.Workspace == w.Name {
+		return m, m.Project == w.Project
+	}
+	own := m.Secondary[w.ID]
+	own.Python = m.Python
+	own.Platform = m.Platform
+	own.Pythons = m.Pythons
+	own.Slots = secondarySlots(m.Slots)
+	own.onDemand = true
+	return own, core.MatchesAnyPattern(m.Patterns, w.Name)
 }
 
 // manifestModule is one module. If Error is set, it serves the Targets of its last good code, if
@@ -119,6 +139,7 @@ func Describe(content []byte, node *apitype.Node) {
 	if man, err := decodeManifest(content); err == nil {
 		node.Project, node.Workspace, node.Python, node.Platform = man.Project, man.Workspace, man.Python, man.Platform
 		node.Pythons, node.Importing = man.Pythons, man.Importing
+		node.SecondaryWorkspaces = man.Patterns
 		for _, mod := range man.Modules {
 			doc := apitype.NodeModule{Name: mod.Name, Targets: len(mod.Targets), Error: apitype.OrNil(mod.Error), Serving: len(mod.Targets) > 0, Refused: mod.Refused, Provides: provided(mod.Name, mod.Targets)}
 			if !doc.Serving {

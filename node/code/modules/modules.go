@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -40,12 +41,17 @@ type Modules struct {
 	Log           hclog.Logger
 	Halt          func(error)     // stops the node
 	Lifetime      context.Context // the node's lifetime
+	// Secondaries is nil unless the node serves further workspaces.
+	Secondaries *Secondaries
 
+	primary     *Modules // nil unless it serves a secondary workspace
 	deployments *deploymentSet
 	work        sync.WaitGroup
+	hasDeclared atomic.Bool // it has declared deployed or sent code
 
-	startMu sync.Mutex // serializes the start of Pool and Agent; guards started
-	started struct{ pool, agent bool }
+	startMu    sync.Mutex // serializes the start of Pool and Agent; guards the two fields below
+	started    struct{ pool, agent bool }
+	poolUsedAt time.Time
 
 	caughtUp       chan struct{} // closed once the state has been current
 	envFingerprint string        // only followEnv uses it
@@ -92,7 +98,9 @@ func (mods *Modules) Open() error {
 	d.loader = &loader{Pool: mods.Pool, Blobs: mods.Blobs, Disk: mods.Disk, Log: mods.Log, Lifetime: mods.Lifetime, scratch: filepath.Join(mods.Dir, "scratch"),
 		work: &mods.work, startPool: mods.startPool, declare: mods.declare, admit: d.guardImport, wake: d.requestPass, describe: mods.describeCode,
 		old: map[string]*oldCode{}, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
-	if mods.Pool != nil && mods.Pool.Interpreter().Executable != "" {
+	if mods.primary != nil {
+		d.inventory = mods.primary.deployments.inventory
+	} else if mods.Pool != nil && mods.Pool.Interpreter().Executable != "" {
 		d.inventory = interpreter.NewInventory(mods.Pool.Interpreter(), mods.Pool.User().Command)
 		scanOnce(d.inventory)
 	}
@@ -126,9 +134,12 @@ const stopTimeout = 5 * time.Second
 
 // Stop stops the agent and Python. Lifetime is already done, so nothing starts afterwards.
 func (mods *Modules) Stop(ctx context.Context) error {
-	mods.startMu.Lock()
-	defer mods.startMu.Unlock()
-	mods.Agent.Stop()
+	mods.startMu.Lock() // waits for a start in progress
+	isStarted := mods.started.agent
+	mods.startMu.Unlock()
+	if isStarted {
+		mods.Agent.Stop()
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	return mods.Pool.Stop(ctx)
@@ -167,6 +178,7 @@ func (mods *Modules) serving() Serving {
 func (mods *Modules) startPool(ctx context.Context) error {
 	mods.startMu.Lock()
 	defer mods.startMu.Unlock()
+	mods.poolUsedAt = time.Now()
 	if mods.started.pool || mods.Lifetime.Err() != nil {
 		return mods.Lifetime.Err()
 	}
@@ -210,6 +222,7 @@ func (mods *Modules) declareLocked() {
 	mods.acked = mods.Agent.Declare(append(DeclaredTargets(mods.localModules), deployed...), mods.registered)
 	mods.publish()
 	if len(deployed) > 0 {
+		mods.hasDeclared.Store(true)
 		mods.startAgent()
 	}
 }
@@ -236,6 +249,11 @@ func (mods *Modules) publish() {
 	}
 	m.Pythons = mods.pythons()
 	mods.announcedPythons = m.Pythons
+	if mods.primary != nil {
+		mods.primary.Secondaries.publish(mods.Agent.Open.WorkspaceID, m)
+		return
+	}
+	mods.Secondaries.addToManifest(&m)
 	content, err := m.encode()
 	if err == nil {
 		err = mods.Gossip.SetManifest(content)

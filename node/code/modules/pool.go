@@ -44,11 +44,19 @@ func (c Settings) newPool(cache *dircache.Cache, dir string, diskReserve int64, 
 		reserves.Disk, reserves.Dir = diskReserve, dir
 		confine.ReserveThreads(runtime.GOMAXPROCS(0) + blockedThreads)
 	}
+	warm := min(c.Concurrency, 4)
+	if c.isSecondary() {
+		warm = 1
+		// Each pool stops only its own executions, so those of the first workspace must be the last.
+		reserves.Memory += reserves.Memory / 2
+		reserves.Disk += reserves.Disk / 2
+	}
 	var user *confine.User
 	if c.RunAs != "" {
 		if user, err = confine.FindUser(c.RunAs); err != nil {
 			return nil, fmt.Errorf("--run-as: %w", err)
 		}
+		user.SafeEnv = c.isSecondary()
 		if err := restrictDataDir(user, dir); err != nil {
 			return nil, fmt.Errorf("--run-as: %w", err)
 		}
@@ -65,7 +73,8 @@ func (c Settings) newPool(cache *dircache.Cache, dir string, diskReserve int64, 
 	}
 	return pyexec.New(pyexec.Config{
 		Adapter: c.Adapter, Python: c.Python, Path: c.Path, Modules: modules, Environments: environments,
-		Warm: min(c.Concurrency, 4), MaxIdle: c.Concurrency, Executor: c.Executor, User: user, Limits: limits, Reserves: reserves, KillGrace: c.KillGrace, Linger: c.Linger,
+		Secondary: c.isSecondary(),
+		Warm:      warm, MaxIdle: c.Concurrency, Executor: c.Executor, User: user, Limits: limits, Reserves: reserves, KillGrace: c.KillGrace, Linger: c.Linger,
 		Check: recoverCheck(log, CheckTarget), Scratch: scratch, Cache: cache, BootID: boot, Node: c.Name, Logger: log.Named("python"), OnJobSent: onJobSent,
 		Workspace: c.declaredWorkspace(),
 	})

@@ -3,6 +3,7 @@ package modules
 import (
 	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 	"time"
@@ -69,6 +70,19 @@ type Settings struct {
 	PauseSchedules bool
 	// Reload watches the files of the repos.
 	Reload bool
+	// nodeSlots is 0 except in the settings of a secondary workspace, where it is the node's Concurrency.
+	nodeSlots int
+}
+
+// isSecondary reports whether these are the settings of a workspace other than the node's first.
+func (c Settings) isSecondary() bool { return c.nodeSlots > 0 }
+
+// Getenv looks up a secret that the mesh does not have.
+func (c Settings) Getenv(name string) string {
+	if c.isSecondary() {
+		return ""
+	}
+	return os.Getenv(name)
 }
 
 // DefaultKillGrace is the default KillGrace. It is long enough for a client such as docker run to
@@ -180,6 +194,7 @@ func (c Settings) names() (names []string, environments map[string]string) {
 // machine's GPUs.
 func (c Settings) Session(node, boot string) (open core.OpenSession, gpus []string, err error) {
 	open = core.OpenSession{Project: c.Project, Workspace: c.Workspace, Node: node, NodeName: c.Name, Boot: boot, Slots: c.Concurrency}
+	open.NodeSlots = c.nodeSlots
 	if open.Provides, err = core.ParseTags(c.Provides); err != nil {
 		return open, nil, fmt.Errorf("--provides: %w", err)
 	}

@@ -24,6 +24,15 @@ func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, co
 	if err := mods.checkCanServe(workspace, code.Environment); err != nil {
 		return nil, 0, nil, err
 	}
+	if mods.Secondaries.serves(workspace) {
+		return mods.Secondaries.tryCode(ctx, workspace, code)
+	}
+	return mods.tryCode(ctx, code)
+}
+
+func (mods *Modules) tryCode(
+	ctx context.Context, code apitype.DeploymentCode,
+) (modules []core.ModuleManifest, size int64, release func(), err error) {
 	c, release, err := mods.deployments.acquireTrial(ctx, code)
 	if err != nil {
 		var importErr *pyexec.ImportError
@@ -41,8 +50,8 @@ func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, co
 }
 
 // ImportWarnings implements base.Modules.
-func (mods *Modules) ImportWarnings(code string) []string {
-	d := mods.deployments
+func (mods *Modules) ImportWarnings(workspace, code string) []string {
+	d := mods.forWorkspace(workspace).deployments
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if c := d.codes[code]; c != nil && c.isReady() {
@@ -62,7 +71,7 @@ func (mods *Modules) CurrentWarnings() []string {
 	v := mods.Store.View()
 	for d := range v.Deployments(mods.ServedWorkspace(v)) {
 		if d.Active() {
-			for _, warning := range mods.ImportWarnings(d.Current().Code) {
+			for _, warning := range mods.ImportWarnings(d.Workspace, d.Current().Code) {
 				warnings = append(warnings, "deployment "+d.Name+": "+warning)
 			}
 		}
@@ -76,7 +85,8 @@ func (mods *Modules) CurrentWarnings() []string {
 // checkCanServe refuses code that this node would not serve. The error names a node that would
 // serve it, if there is one.
 func (mods *Modules) checkCanServe(workspace *state.Workspace, spec json.RawMessage) error {
-	serves := mods.Pool != nil && mods.Pool.Interpreter().Executable != "" && mods.Project == workspace.Project && mods.Workspace == workspace.Name
+	isFirst := mods.Project == workspace.Project && mods.Workspace == workspace.Name
+	serves := mods.Pool != nil && mods.Pool.Interpreter().Executable != "" && (isFirst || mods.Secondaries.serves(workspace))
 	if serves {
 		own := manifest{Platform: mods.Pool.Interpreter().Platform, Pythons: mods.pythons()}
 		if _, canInstall := pythonFor(spec, own); canInstall {
@@ -96,7 +106,7 @@ func (mods *Modules) checkCanServe(workspace *state.Workspace, spec json.RawMess
 		return nil // the import will report why the environment cannot be built
 	}
 	return &apitype.Error{Code: apitype.CodeImportFailed, Message: "no node is running code for workspace " + workspace.Name + " right now, so the code cannot be tested",
-		Hint: "start a node with --workspace " + workspace.Name + " on a machine that has Python, or deploy to another workspace"}
+		Hint: core.ServeAdvice(workspace.Name) + ", or deploy to another workspace"}
 }
 
 // servingNodes returns the live nodes with Python that serve a workspace.
@@ -117,7 +127,8 @@ func (mods *Modules) workspaceNodes(workspace *state.Workspace) iter.Seq2[gossip
 		manifests := mods.Gossip.Manifests()
 		for _, member := range mods.Gossip.Members() {
 			m, err := decodeManifest(manifests[member.ID])
-			if err == nil && member.State != gossip.Gone && m.Python != "" && m.Project == workspace.Project && m.Workspace == workspace.Name && !yield(member, m) {
+			m, serves := m.forWorkspace(workspace)
+			if err == nil && serves && member.State != gossip.Gone && m.Python != "" && !yield(member, m) {
 				return
 			}
 		}
@@ -166,6 +177,7 @@ func (mods *Modules) CodeHosts(workspace *state.Workspace, code string) (hosts [
 		hosts = append(hosts, apitype.DeploymentHost{
 			ID: member.ID, Name: member.Name, ImportError: m.Errors[code],
 			Python: environment.Release(python.Python), Slots: m.Slots, IsSuspect: member.State != gossip.Alive,
+			OnDemand: m.onDemand,
 		})
 	}
 	return hosts

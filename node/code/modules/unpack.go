@@ -117,7 +117,7 @@ func (l *loader) sweep() {
 	defer l.envMu.Unlock()
 	bases := slices.Clone(l.interpreters())
 	l.mu.Lock()
-	used := slices.Clone(l.spare)
+	used := slices.Concat(l.spare, l.needs.keptEnvironments)
 	for _, c := range l.codes {
 		if c.environment != nil {
 			used, bases = append(used, c.environment), append(bases, c.base) // it may have been upgraded since

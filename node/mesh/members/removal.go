@@ -66,7 +66,7 @@ type Removal struct {
 	Local  *blob.Local
 	Blobs  *blob.Mesh
 	Jobs   *maintenance.Jobs
-	Agent  func() *agent.Agent // nil on a machine without Python
+	Agents Agents
 	// DrainContext returns a context that limits how long the node waits for its executions.
 	DrainContext func(context.Context) (context.Context, context.CancelFunc)
 	// CopyLogs copies log lines and metrics to other nodes.
@@ -318,8 +318,8 @@ func (rm *Removal) pendingWorkFor(leavingID string) pendingWork {
 	if leavingID == rm.Self {
 		d := rm.departure.Load()
 		work.ReplicatingLogs = d == nil || !d.logsCopied.Load()
-		if a := rm.Agent(); a != nil && (d == nil || !d.drained.Load()) {
-			work.Running = max(a.NumExecutions(), 1)
+		if d == nil || !d.drained.Load() {
+			work.Running = max(rm.Agents.NumExecutions(), 1)
 		}
 	}
 	return work
@@ -348,19 +348,15 @@ func (rm *Removal) handleOwnRemoval(ctx context.Context, view *state.View) {
 		rm.Log.Info("removal of this node was cancelled: accepting work again")
 		d.abort(agent.ErrRemovalCancelled)
 		rm.departure.Store(nil)
-		if a := rm.Agent(); a != nil {
-			a.Resume()
-		}
+		rm.Agents.Resume()
 	}
 }
 
 // prepare waits for the local executions to finish, and copies log lines to other nodes.
 func (rm *Removal) prepare(ctx context.Context, d *departure) {
-	if a := rm.Agent(); a != nil {
-		drainCtx, cancel := rm.DrainContext(ctx)
-		a.Drain(drainCtx, false)
-		cancel()
-	}
+	drainCtx, cancel := rm.DrainContext(ctx)
+	rm.Agents.Drain(drainCtx, false)
+	cancel()
 	d.drained.Store(true)
 	lastLogged := ""
 	for delay := time.Duration(0); clock.Sleep(ctx, delay); delay = time.Second {
@@ -374,4 +370,11 @@ func (rm *Removal) prepare(ctx context.Context, d *departure) {
 			lastLogged = message
 		}
 	}
+}
+
+// Agents has the methods of agent.Agent, for all agents of this node.
+type Agents interface {
+	Drain(ctx context.Context, stopping bool)
+	Resume()
+	NumExecutions() int
 }

@@ -25,6 +25,16 @@ func Open(bucket, prefix string) (*Bucket, error) { return OpenWith(bucket, pref
 
 // OpenWith is like Open, but the variables in overrides take precedence over the environment.
 func OpenWith(bucket, prefix string, overrides map[string]string) (*Bucket, error) {
+	return connect(&credentials.IAM{Client: &http.Client{Timeout: metadataTimeout}}, bucket, prefix, overrides)
+}
+
+// OpenIsolated is like OpenWith, but never uses this machine's credentials. Requests are unsigned unless
+// overrides has a key.
+func OpenIsolated(bucket, prefix string, overrides map[string]string) (*Bucket, error) {
+	return connect(nil, bucket, prefix, overrides)
+}
+
+func connect(cloud credentials.Provider, bucket, prefix string, overrides map[string]string) (*Bucket, error) {
 	rawURL := firstNonEmpty(overrides["AWS_ENDPOINT_URL_S3"], overrides["AWS_ENDPOINT_URL"], os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com")
 	endpoint, err := url.Parse(rawURL)
 	if err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" {
@@ -34,15 +44,15 @@ func OpenWith(bucket, prefix string, overrides map[string]string) (*Bucket, erro
 	if err != nil {
 		return nil, fmt.Errorf("cannot reach S3 at %s: %w", endpoint.Host, err)
 	}
-	return open(endpoint, transport, &credentials.IAM{Client: &http.Client{Timeout: metadataTimeout}}, bucket, prefix, overrides)
+	return open(endpoint, transport, cloud, bucket, prefix, overrides)
 }
 
 // open is like Open, with an explicit transport and an explicit provider of this machine's cloud
-// credentials.
+// credentials. If that is nil, no credentials of this machine are used.
 func open(endpoint *url.URL, transport http.RoundTripper, cloud credentials.Provider, bucket, prefix string, overrides map[string]string) (*Bucket, error) {
 	creds := credentials.New(&credentialChain{Chain: credentials.Chain{Providers: []credentials.Provider{
 		&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}, cloud}}})
-	if id := overrides["AWS_ACCESS_KEY_ID"]; id != "" {
+	if id := overrides["AWS_ACCESS_KEY_ID"]; id != "" || cloud == nil {
 		creds = credentials.NewStaticV4(id, overrides["AWS_SECRET_ACCESS_KEY"], overrides["AWS_SESSION_TOKEN"])
 	}
 	// Some providers show an endpoint URL that ends with the bucket. The bucket name is appended
