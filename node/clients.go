@@ -135,7 +135,7 @@ func (n *Node) notifyStreamRead(stream string, item int64) (done func(), err err
 // poller returns the leader, or an error if this node is not the leader.
 func (n *Node) poller() (base.Poller, error) {
 	if l := n.coord.Leader(); l != nil {
-		return l, nil
+		return wakingPoller{l, n}, nil
 	}
 	return nil, n.lagError()
 }
@@ -146,6 +146,7 @@ func (n *Node) checkRun(ctx context.Context, q scheduler.RunCheck) (*apitype.Run
 	if l == nil {
 		return nil, n.lagError()
 	}
+	n.wakeWorkspace(ctx, q.Workspace)
 	report, node, err := l.CheckRun(ctx, q)
 	if err != nil {
 		return nil, err

@@ -136,7 +136,11 @@ func withResources(view *state.View, nodes []apitype.Node) []apitype.Node {
 	for i := range nodes {
 		for s := range view.SessionsByNode(nodes[i].ID) {
 			if s.State != state.SessionLost {
-				nodes[i].Resources, nodes[i].Provides, nodes[i].Draining = machines.SessionResources(s, allocations), s.Provides, s.State == state.SessionDraining && !s.Drained
+				nodes[i].Resources = machines.SessionResources(s, allocations)
+				nodes[i].Provides = s.Provides
+				if !s.IsSecondary() { // that also drains when it is idle
+					nodes[i].Draining = s.State == state.SessionDraining && !s.Drained
+				}
 				nodes[i].BlockingWorkflows += blocking[s.ID]
 			}
 		}

@@ -20,6 +20,7 @@ const (
 	pathSupport     = "/v1/support"     // GET this node's settings and recent log
 	pathLogUsage    = "/v1/log-usage"   // GET the size of each run's logs on this node
 	pathAlias       = "/v1/alias"       // POST a joined.Alias
+	pathWake        = "/v1/wake"        // POST the ID of a secondary workspace, to start it
 )
 
 func (n *Node) routes() peers.Routes {
@@ -39,6 +40,7 @@ func (n *Node) routes() peers.Routes {
 		"GET " + pathDiagnostics: peers.GetJSONHandler(func(r *http.Request) (any, error) { return n.localDiagnostics(r.Context()), nil }),
 		"GET " + pathSupport:     peers.GetJSONHandler(func(r *http.Request) (any, error) { return n.localSupport(r.Context()), nil }),
 		"POST " + pathAlias:      peers.PostJSONHandler(func(_ context.Context, a joined.Alias) (any, error) { return struct{}{}, n.pickles.Add(a) }),
+		"POST " + pathWake:       peers.PostJSONHandler(n.serveWake),
 		"GET " + pathLogUsage:    n.serveLogUsage,
 		// Client requests forwarded by another node, which has already checked their Host header.
 		"/": func(w http.ResponseWriter, r *http.Request) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent"
+	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/wire"
@@ -127,6 +128,31 @@ func (n *Node) createSecondaries(ctx context.Context) {
 			}
 		}
 	}
+}
+
+func (n *Node) serveWake(ctx context.Context, workspace string) (any, error) {
+	return struct{}{}, n.modules.Wake(ctx, workspace)
+}
+
+// wakeWorkspace gives an idle secondary workspace sessions, to which the leader can send a replay or a poll.
+func (n *Node) wakeWorkspace(ctx context.Context, workspace string) {
+	n.modules.AwaitSessions(ctx, workspace, func(ctx context.Context, node string) error {
+		if node == n.members.Self {
+			return n.modules.Wake(ctx, workspace)
+		}
+		return n.peers.PostJSON(ctx, node, pathWake, workspace, &struct{}{})
+	})
+}
+
+// wakingPoller wakes the workspace of a trigger for a test, because a paused trigger does not keep it running.
+type wakingPoller struct {
+	base.Poller
+	node *Node
+}
+
+func (p wakingPoller) TestPoll(ctx context.Context, t *state.Trigger) (wire.PollStatus, error) {
+	p.node.wakeWorkspace(ctx, t.Workspace)
+	return p.Poller.TestPoll(ctx, t)
 }
 
 // workspaces returns the Modules of the workspaces that have an agent, beginning with the first.

@@ -17,6 +17,18 @@ func (v *View) CurrentVersions(workspace string) iter.Seq2[*Deployment, *Deploye
 	}
 }
 
+// HasIdleCode reports whether no agent has imported one of a workspace's current versions. That is normal for
+// a secondary workspace that has had no work for a while.
+func (v *View) HasIdleCode(workspace string) bool {
+	sessions := slices.Collect(v.SessionsByWorkspace(workspace))
+	for _, version := range v.CurrentVersions(workspace) {
+		if !slices.ContainsFunc(sessions, func(s *Session) bool { return s.State != SessionLost && s.HasCode(version.Code) }) {
+			return true
+		}
+	}
+	return false
+}
+
 // IsOldCode reports whether deployed code is retained although new runs do not use it. Agents import
 // such code on demand.
 func (v *View) IsOldCode(workspace, code string) bool {

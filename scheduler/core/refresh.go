@@ -33,6 +33,9 @@ func (d *Decision) CheckRefresh(workspace string, r *state.Refresh) error {
 }
 
 func (d *Decision) hasTarget(workspace, name string) bool {
+	if d.HasIdleCode(workspace) { // its tasks are unknown; the run warns if it never calls this one
+		return true
+	}
 	for s := range d.SessionsByWorkspace(workspace) {
 		if slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool { return namesTarget(name, t.Module, t.Name) }) {
 			return true

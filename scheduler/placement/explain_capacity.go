@@ -134,6 +134,11 @@ func (ex *QueueExplainer) demand(e *state.Execution) demand {
 
 // SlotAdvice names the options that would let an execution that waits for a slot start sooner.
 func (ex *QueueExplainer) SlotAdvice(e *state.Execution) string {
+	for s := range ex.view.SessionsByWorkspace(e.Workspace) {
+		if s.IsSecondary() {
+			return "The workspaces after a node's first share half of its slots. To run more at once, raise its --concurrency."
+		}
+	}
 	switch {
 	case ex.Limits.Shared[e.Class().Untagged()] == 0:
 		return "To run more at once, raise the node's --concurrency, or set share_process= on async functions that mostly wait."

@@ -91,7 +91,9 @@ func checkLocalHandler(ctx context.Context, s *base.Service, v *state.View, work
 		return &apitype.Error{Code: core.CodeNotFound, Message: message, Hint: hint}
 	}
 	for name := range strings.FieldsSeq(handler.Secrets) {
-		if _, inEnvironment := os.LookupEnv(name); !inEnvironment && v.InheritedSecret(workspace, name) == nil {
+		_, inEnvironment := os.LookupEnv(name)
+		inEnvironment = inEnvironment && !hasSecondarySession(v, workspace, nodes[self].ID)
+		if !inEnvironment && v.InheritedSecret(workspace, name) == nil {
 			return refuse("its secret "+name+" is not set", "set it with 'coflux secrets set "+name+"'")
 		}
 	}
@@ -102,6 +104,16 @@ func checkLocalHandler(ctx context.Context, s *base.Service, v *state.View, work
 		}
 	}
 	return nil
+}
+
+// hasSecondarySession reports whether a node serves a workspace without the secrets in its environment.
+func hasSecondarySession(v *state.View, workspace, node string) bool {
+	for session := range v.SessionsByNode(node) {
+		if session.Workspace == workspace && session.IsSecondary() {
+			return true
+		}
+	}
+	return false
 }
 
 // declaredHandler returns the workflow of a destination as a node serves it. It reports false if the

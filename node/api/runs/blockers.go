@@ -89,7 +89,7 @@ func newCauseDoc(ctx context.Context, s *base.Service, v *state.View, c why.Caus
 		msg += " In the queue, " + c.Order + "."
 	}
 	if c.Kind == why.CauseQueued {
-		msg += importErrors(ctx, s, c.Execution)
+		msg += importErrors(ctx, s, c.Execution) + servingNote(s, v, c.Execution)
 	}
 	if len(c.Holders) > 0 {
 		var names []string
@@ -129,4 +129,23 @@ func importErrors(ctx context.Context, s *base.Service, e *state.Execution) (tex
 		}
 	}
 	return text
+}
+
+// servingNote explains why deployed code waits in a workspace that has no agent, or returns "".
+func servingNote(s *base.Service, v *state.View, e *state.Execution) string {
+	w := v.Workspace(e.Workspace)
+	for range v.SessionsByWorkspace(e.Workspace) {
+		return ""
+	}
+	if w == nil || w.State != state.WorkspaceActive || e.Code == "" {
+		return ""
+	}
+	hosts := s.Modules.CodeHosts(w, e.Code)
+	switch {
+	case len(hosts) == 0:
+		return " No node serves workspace " + w.Name + ": " + core.ServeAdvice(w.Name) + "."
+	case hosts[0].OnDemand:
+		return " The workspace was idle, and its nodes are starting it."
+	}
+	return ""
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
 	"github.com/coflux-mesh/coflux/node/text/escape"
 	"github.com/coflux-mesh/coflux/node/text/truncate"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // The statuses of a check.
@@ -267,6 +268,10 @@ func (c checker) modules(r *CheckResult) {
 				}
 			}
 			nodes := w.Deployments[name].Nodes
+			if d := w.Deployments[name]; len(d.Modules) > 0 && len(nodes)+len(d.Workers)+len(w.Sessions) == 0 {
+				r.note(&Subject{Workspace: w.Name, Deployment: name}, core.ServeAdvice(w.Name),
+					"no node serves workspace %s, which has deployment %s", w.Name, name)
+			}
 			for _, node := range slices.Sorted(maps.Keys(nodes)) {
 				if nodes[node] != "" {
 					r.addFor(&Subject{Workspace: w.Name, Deployment: name},

@@ -26,14 +26,43 @@ type GlobalOptions struct {
 	flagToken                                       string // from --token, which is refused
 	Secure                                          *bool  // nil = depends on the host
 	WorkspaceSet                                    bool   // by a flag, the environment or the config file
+	hasSeveralWorkspaces                            bool   // --workspace was repeated with another name
 	Help, Version                                   bool
+}
+
+// workspaceFlag is a string flag that records whether it gets different values.
+type workspaceFlag struct {
+	options *GlobalOptions
+	isSet   bool
+}
+
+func (f *workspaceFlag) String() string { return f.options.Workspace }
+func (f *workspaceFlag) Type() string   { return "string" }
+
+func (f *workspaceFlag) Set(name string) error {
+	if f.isSet && name != f.options.Workspace {
+		f.options.hasSeveralWorkspaces = true
+	}
+	f.isSet = true
+	f.options.Workspace = name
+	return nil
+}
+
+// CheckOneWorkspace refuses a repeated --workspace for a command that serves code, because coflux-node
+// would serve them all.
+func (g *GlobalOptions) CheckOneWorkspace(command string) error {
+	if !g.hasSeveralWorkspaces {
+		return nil
+	}
+	return fmt.Errorf("'coflux %s' serves one workspace, but --workspace is repeated: start one for each, or use coflux-node", command)
 }
 
 func (g *GlobalOptions) Flags() *pflag.FlagSet {
 	f := NewFlagSet("coflux")
 	f.StringVarP(&g.Config, "config", "c", "coflux.toml", "read settings from this `FILE`")
 	f.StringVar(&g.Host, "host", "localhost:7777", "connect to this node, `NAME[:PORT]`; any node of the mesh can be used. With a comma-separated list, the next node is tried if one does not respond. Defaults to the node saved by 'coflux login'")
-	f.StringVarP(&g.Workspace, "workspace", "w", "default", "use the workspace `NAME`")
+	g.Workspace = "default"
+	f.VarP(&workspaceFlag{options: g}, "workspace", "w", "use the workspace `NAME`")
 	f.StringVarP(&g.output, "output", "o", "", "print a single `json` document to stdout")
 	f.StringVar(&g.Project, "project", "", "use the project `ID`")
 	f.StringVar(&g.RetryKey, "retry-key", "", "safely repeat a command whose outcome is unknown, with the `KEY` from its error")

@@ -88,6 +88,9 @@ func (o *DevOptions) AddFlags(f *pflag.FlagSet) {
 }
 
 func (o *DevOptions) Run(ctx context.Context, a *cli.App, args []string) error {
+	if err := a.Opts.CheckOneWorkspace("dev"); err != nil {
+		return err
+	}
 	target, arguments, err := o.validateArgs(args)
 	if err != nil {
 		return err

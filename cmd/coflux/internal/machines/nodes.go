@@ -183,6 +183,11 @@ func printMeshStatus(a *cli.App, doc client.Nodes) {
 			a.Note("\n%s is being removed, waiting: %s", n.Name, n.Leaving)
 		}
 	}
+	for _, n := range doc.Nodes {
+		if len(n.SecondaryWorkspaces) > 0 {
+			a.Note("\n%s also serves %s, on demand.", n.Name, cli.Printable(strings.Join(n.SecondaryWorkspaces, ", ")))
+		}
+	}
 	for _, n := range slices.Concat(doc.Nodes, doc.Workers) {
 		if n.BlockingWorkflows > 0 {
 			a.Note("\n%s is full: %d waiting workflows hold processes there, so new runs are queued although it has free slots. "+

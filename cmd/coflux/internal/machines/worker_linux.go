@@ -120,6 +120,9 @@ func (o *WorkerOptions) AddFlags(f *pflag.FlagSet) {
 }
 
 func (o *WorkerOptions) Run(ctx context.Context, a *cli.App, args []string) error {
+	if err := a.Opts.CheckOneWorkspace("worker"); err != nil {
+		return err
+	}
 	cfg, err := o.config(a, args)
 	if err != nil {
 		return err

@@ -4,10 +4,13 @@ set -e
 if ! getent passwd coflux >/dev/null; then
 	useradd --system --user-group --home-dir /var/lib/coflux --no-create-home --shell /usr/sbin/nologin coflux
 fi
-if ! getent passwd coflux-run >/dev/null; then
-	useradd --system --user-group --home-dir /var/lib/coflux-run --create-home --shell /usr/sbin/nologin coflux-run
-	chmod 0700 /var/lib/coflux-run
-fi
+# A node finds the second user by its name, and uses it only for the workspaces after its first.
+for user in coflux-run coflux-run-secondary; do
+	if ! getent passwd $user >/dev/null; then
+		useradd --system --user-group --home-dir /var/lib/$user --create-home --shell /usr/sbin/nologin $user
+		chmod 0700 /var/lib/$user
+	fi
+done
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	# deb-systemd-invoke honors the local policy (policy-rc.d). Only Debian-based systems have it.
