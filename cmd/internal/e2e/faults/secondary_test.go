@@ -204,7 +204,7 @@ func TestSecondaryWorkspacesShareSlots(t *testing.T) {
 	awaitStarted(t, gates, "preview", 2)
 	awaitStarted(t, gates, "", 4)
 	n.Signal(t, syscall.SIGTERM)
-	n.AwaitLog(`will stop when these executions finish.*workspace=pr/1`)
+	n.AwaitLog(`(will stop when these executions finish).*workspace=pr/1`)
 	m.Must(os.WriteFile(filepath.Join(gates, "open"), nil, 0o600))
 	n.Wait(t, e2e.WaitTimeout)
 	n.Start()
@@ -274,7 +274,7 @@ func TestSecondaryWorkspaceIsolation(t *testing.T) {
 		}
 	}
 	n := m.Add(append(args, "--run-as", "nobody", "--run-as", "daemon")...)
-	m.Token = n.AwaitLog(`cflx_\w+`)
+	m.Token = n.AwaitLog(`(cflx_[\w-]+)`)
 	n.AwaitOutput(`staging`, "workspaces", "list")
 	deployTo(n, "default", "main")
 	deployTo(n, "staging", "branch")
