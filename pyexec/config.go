@@ -44,6 +44,8 @@ type Config struct {
 	// Secondary marks a pool that runs beside the main pool of this program. Its processes get only
 	// confine.SafeEnviron.
 	Secondary bool
+	// SDKDir is where the SDK is unpacked and compiled, so that pools can share it. The default is Scratch.
+	SDKDir string
 
 	// Limits apply to every execution and discovery. A target's own limits can only be tighter.
 	Limits confine.Limits

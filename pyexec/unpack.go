@@ -2,6 +2,7 @@ package pyexec
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"sync"
 
 	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
@@ -32,9 +34,13 @@ func (p *Pool) Cache() *dircache.Cache { return p.cfg.Cache }
 
 // installSDK unpacks and compiles the package, and returns the directory for the search path.
 func installSDK(cfg Config, scratchArea area, p interpreter.Probe) (dir string, err error) {
+	if cfg.SDKDir != "" {
+		sharedSDKMu.Lock()
+		defer sharedSDKMu.Unlock()
+	}
 	missed, err := restoreSDK(cfg, p)
 	if err == nil {
-		dir, err = unpackSDK(cfg.Scratch)
+		dir, err = unpackSDK(cmp.Or(cfg.SDKDir, cfg.Scratch))
 	}
 	if err == nil {
 		err = compileSDK(scratchArea, dir, p)
@@ -211,3 +217,6 @@ func unpackSDK(scratch string) (string, error) {
 func replaceFile(file string, content []byte) error {
 	return atomicfile.Write(file, content, atomicfile.Options{Perm: 0o644, IgnoreUmask: true})
 }
+
+// sharedSDKMu serializes the installations in a Config.SDKDir.
+var sharedSDKMu sync.Mutex

@@ -34,7 +34,9 @@ func (ex *QueueExplainer) SlotWaitReason(e *state.Execution) (reason string, hol
 		return "it will start when a slot is free on " + names[0] + ", the only node that retries it, because it was filling the disk there", ex.running(eligible), ex.countAhead(e, eligible)
 	}
 	slices.Sort(names)
-	return "it will start when a slot is free on " + strings.Join(slices.Compact(names), " or ") + core.SameNodeSuffix(e.Requires) + core.UnfitWorkersSuffix(ex.view, e.Class()), ex.running(eligible), ex.countAhead(e, eligible)
+	reason = "it will start when a slot is free on " + strings.Join(slices.Compact(names), " or ")
+	reason += ex.sharedSlotsSuffix(eligible) + core.SameNodeSuffix(e.Requires) + core.UnfitWorkersSuffix(ex.view, e.Class())
+	return reason, ex.running(eligible), ex.countAhead(e, eligible)
 }
 
 // hasRoom reports whether a session has the resources for an execution now.
@@ -134,11 +136,6 @@ func (ex *QueueExplainer) demand(e *state.Execution) demand {
 
 // SlotAdvice names the options that would let an execution that waits for a slot start sooner.
 func (ex *QueueExplainer) SlotAdvice(e *state.Execution) string {
-	for s := range ex.view.SessionsByWorkspace(e.Workspace) {
-		if s.IsSecondary() {
-			return "The workspaces after a node's first share half of its slots. To run more at once, raise its --concurrency."
-		}
-	}
 	switch {
 	case ex.Limits.Shared[e.Class().Untagged()] == 0:
 		return "To run more at once, raise the node's --concurrency, or set share_process= on async functions that mostly wait."

@@ -1,6 +1,8 @@
 package placement
 
 import (
+	"strconv"
+
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
@@ -114,4 +116,24 @@ func (p *placer) lacksResourcesOrLimits(s *state.Session, c state.Class) bool {
 	}
 	_, isFree := NewAllocations(p.view).findGrant(s, needs)
 	return !isFree || p.limits.Closed(c)
+}
+
+// sharedSlotsSuffix returns a note for the reason why an execution waits for a slot of the sessions, if other
+// workspaces take part in that.
+func (ex *QueueExplainer) sharedSlotsSuffix(sessions []*state.Session) string {
+	var others []*state.Session
+	for _, s := range sessions {
+		if s.IsSecondary() {
+			return ", where the workspaces after the first share half of the slots"
+		}
+		for sibling := range ex.view.SessionsByNode(s.Node) {
+			if sibling.IsSecondary() {
+				others = append(others, sibling)
+			}
+		}
+	}
+	if used := len(ex.running(others)); used > 0 {
+		return ", where other workspaces use " + strconv.Itoa(used)
+	}
+	return ""
 }

@@ -45,7 +45,9 @@ func (c Settings) newPool(cache *dircache.Cache, dir string, diskReserve int64, 
 		confine.ReserveThreads(runtime.GOMAXPROCS(0) + blockedThreads)
 	}
 	warm := min(c.Concurrency, 4)
+	sdkDir := ""
 	if c.isSecondary() {
+		sdkDir = filepath.Join(filepath.Dir(dir), sharedSDKDir)
 		warm = 1
 		// Each pool stops only its own executions, so those of the first workspace must be the last.
 		reserves.Memory += reserves.Memory / 2
@@ -73,8 +75,8 @@ func (c Settings) newPool(cache *dircache.Cache, dir string, diskReserve int64, 
 	}
 	return pyexec.New(pyexec.Config{
 		Adapter: c.Adapter, Python: c.Python, Path: c.Path, Modules: modules, Environments: environments,
-		Secondary: c.isSecondary(),
-		Warm:      warm, MaxIdle: c.Concurrency, Executor: c.Executor, User: user, Limits: limits, Reserves: reserves, KillGrace: c.KillGrace, Linger: c.Linger,
+		Secondary: c.isSecondary(), SDKDir: sdkDir,
+		Warm: warm, MaxIdle: c.Concurrency, Executor: c.Executor, User: user, Limits: limits, Reserves: reserves, KillGrace: c.KillGrace, Linger: c.Linger,
 		Check: recoverCheck(log, CheckTarget), Scratch: scratch, Cache: cache, BootID: boot, Node: c.Name, Logger: log.Named("python"), OnJobSent: onJobSent,
 		Workspace: c.declaredWorkspace(),
 	})

@@ -19,8 +19,12 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// SecondaryDir is the part of a node's data directory that has a directory for each secondary workspace.
-const SecondaryDir = "workspaces"
+// secondaryDir is the part of a node's data directory that has a directory for each secondary workspace, and
+// sharedSDKDir for all of them.
+const (
+	secondaryDir = "workspaces"
+	sharedSDKDir = "sdk"
+)
 
 const (
 	// coldStartDelay is how long a node that has none of a workspace's files leaves its work to those that do.
@@ -87,7 +91,7 @@ func (s *Secondaries) Open() error {
 }
 
 func (s *Secondaries) dir(workspace string) string {
-	return filepath.Join(s.Primary.Dir, SecondaryDir, workspace)
+	return filepath.Join(s.Primary.Dir, secondaryDir, workspace)
 }
 
 // serves reports whether w, which may be nil, is a secondary workspace of this node.
@@ -295,7 +299,7 @@ func (s *Secondaries) removeUnserved() (isDone bool) {
 	entries, _ := os.ReadDir(s.dir("")) // the next pass tries again
 	for _, entry := range entries {
 		id := entry.Name()
-		if s.serves(s.Primary.Store.View().Workspace(id)) {
+		if id == sharedSDKDir || s.serves(s.Primary.Store.View().Workspace(id)) {
 			continue
 		}
 		s.mu.Lock()

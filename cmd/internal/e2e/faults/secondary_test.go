@@ -82,6 +82,14 @@ func submitIn(n *e2e.Node, workspace string, args ...string) string {
 	return e2e.SubmitNoWait(n, append([]string{"-w", workspace}, args...)...)
 }
 
+// expectRun runs a workflow, and returns its result, which must match want.
+func expectRun(n *e2e.Node, workspace, want string, args ...string) string {
+	n.Mesh.T.Helper()
+	run := submitIn(n, workspace, args...)
+	n.CLI("-w", workspace, "runs", "inspect", "--wait", run)
+	return n.ExpectCLI(want, "-w", workspace, "runs", "result", run)
+}
+
 // workspaceID returns the ID of a live workspace.
 func workspaceID(n *e2e.Node, name string) string {
 	n.Mesh.T.Helper()
@@ -145,11 +153,11 @@ func TestSecondaryWorkspaces(t *testing.T) {
 	if dirs, _ := filepath.Glob(filepath.Join(m.Dir, "n*", "workspaces", id)); len(dirs) != 1 {
 		t.Errorf("the deploy was installed in %v, want one node", dirs)
 	}
-	n.ExpectCLI(`branch on n1`, "-w", "pr/1", "submit", "app/hello")
-	n.ExpectCLI(`main on n`, "submit", "app/hello")
+	expectRun(n, "pr/1", `branch on n1`, "app/hello")
+	expectRun(n, "default", `main on n`, "app/hello")
 	deployTo(n, "pr/1", "second")
 	n.ExpectCLI(``, "-w", "pr/1", "rollback", "app")
-	n.ExpectCLI(`branch on n`, "-w", "pr/1", "submit", "app/hello")
+	expectRun(n, "pr/1", `branch on n`, "app/hello")
 
 	gates := t.TempDir()
 	run := submitIn(n, "pr/1", "app/hold", gates, "a")
@@ -166,6 +174,7 @@ func TestSecondaryWorkspaces(t *testing.T) {
 	m.Must(os.WriteFile(filepath.Join(gates, "open"), nil, 0o600))
 	n = m.Running()[0]
 	n.AwaitOutput(`^"a"`, "-w", "pr/1", "runs", "result", run)
+	t.Log(n.CLI("-w", "pr/1", "runs", "inspect", run)) // TEMP
 	crashed.Start()
 
 	n.ExpectCLI(``, "-w", "pr/1", "workspaces", "archive")
@@ -176,7 +185,7 @@ func TestSecondaryWorkspaces(t *testing.T) {
 		}
 		return ""
 	})
-	n.ExpectCLI(`main on n`, "submit", "app/hello")
+	expectRun(n, "default", `main on n`, "app/hello")
 }
 
 // The secondary workspaces together get half of the slots, and a stopping node waits for them.
@@ -199,7 +208,7 @@ func TestSecondaryWorkspacesShareSlots(t *testing.T) {
 		submitIn(n, "default", "app/hold", gates, fmt.Sprint("main", i))
 	}
 	awaitStarted(t, gates, "main", 2)
-	n.AwaitMention("share half of its slots", "-w", "pr/2", "why", runs[3])
+	n.AwaitMention("share half of the slots", "-w", "pr/2", "why", runs[3])
 	n.ExpectCLI(`n1 .* 4/4 `, "nodes")
 	awaitStarted(t, gates, "preview", 2)
 	awaitStarted(t, gates, "", 4)
@@ -216,7 +225,7 @@ func TestSecondaryWorkspacesShareSlots(t *testing.T) {
 func TestIdleSecondaryWorkspace(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)
-	n := m.Add("--workspace", "default", "--workspace", "pr/*", "--temporary")
+	n := m.Add("--workspace", "default", "--workspace", "pr/*")
 	m.Ready()
 	for _, name := range []string{"pr/idle", "pr/stuck"} {
 		n.ExpectCLI(``, "workspaces", "create", name)
@@ -239,10 +248,9 @@ func TestIdleSecondaryWorkspace(t *testing.T) {
 		t.Errorf("the doctor reports the idle workspace:\n%s", out)
 	}
 	n.ExpectCLI(`matches`, "-w", "pr/idle", "runs", "check", paused, "-o", "json")
-	n.ExpectCLI(`branch on n1`, "-w", "pr/stuck", "submit", "app/hello") // the same session, with new processes
+	expectRun(n, "pr/stuck", `branch on n1`, "app/hello") // the same session, with new processes
 
 	n.GracefulStop()
-	n.Args = slices.DeleteFunc(n.Args, func(arg string) bool { return arg == "--temporary" })
 	n.Args[slices.Index(n.Args, "pr/*")] = "default"
 	n.Start()
 	n.AwaitMention("add --workspace 'pr/*' to a node", "-w", "pr/stuck", "why", unmet)
@@ -285,14 +293,12 @@ func TestSecondaryWorkspaceIsolation(t *testing.T) {
 	}
 	var production, staging identity
 	for workspace, result := range map[string]*identity{"default": &production, "staging": &staging} {
-		run := submitIn(n, workspace, "app/identity")
-		n.CLI("-w", workspace, "runs", "inspect", "--wait", run)
-		m.Must(json.Unmarshal([]byte(n.ExpectCLI(``, "-w", workspace, "runs", "result", run)), result))
+		m.Must(json.Unmarshal([]byte(expectRun(n, workspace, `uid`, "app/identity")), result))
 	}
 	if production.Variable == "" || staging.Variable != "" || fmt.Sprint(staging.UID) != second.Uid {
 		t.Errorf("production runs as %+v, and staging as %+v", production, staging)
 	}
-	n.ExpectCLI(`13`, "submit", "app/password")
+	expectRun(n, "default", `13`, "app/password")
 	n.ExpectFailure(`secrets set LAKE_PASSWORD`, "-w", "staging", "submit", "app/password")
 
 	var paths []string
@@ -307,15 +313,13 @@ func TestSecondaryWorkspaceIsolation(t *testing.T) {
 		t.Errorf("the files of the node do not include production's code %s", production.File)
 	}
 	list, _ := json.Marshal(append(paths, staging.File))
-	run := submitIn(n, "staging", "app/accessible", string(list))
-	n.CLI("-w", "staging", "runs", "inspect", "--wait", run)
-	if got := e2e.Compact(n.ExpectCLI(``, "-w", "staging", "runs", "result", run)); got != `["`+staging.File+`"]` {
+	if got := e2e.Compact(expectRun(n, "staging", ``, "app/accessible", string(list))); got != `["`+staging.File+`"]` {
 		t.Errorf("staging has access to %s, want only its own code", got)
 	}
 
 	n.ExpectCLI(``, "-w", "staging", "workspaces", "archive")
 	e2e.Await(t, e2e.WaitTimeout, func() string {
-		if entries, _ := os.ReadDir(filepath.Join(n.Dir, "workspaces")); len(entries) > 0 {
+		if dirs, _ := filepath.Glob(filepath.Join(n.Dir, "workspaces", "*", "scratch")); len(dirs) > 0 {
 			return "the archived workspace still has files"
 		}
 		return ""
