@@ -17,6 +17,9 @@
 // A worker uses the same loader, with the list of needed code from a node (remote.go). That
 // list has only the code that the worker has work for (scheduler/deployments/wanted.go).
 //
+// A node may serve further workspaces. Each gets its own Modules while it is in demand (secondaries.go),
+// in which all code is loaded like old code, and whose pool stops while none is loaded (secondary.go).
+//
 // Code is imported again when its environment variables or secrets change (env.go).
 //
 // A session declares its targets with the name of their code, and an execution's queue has that

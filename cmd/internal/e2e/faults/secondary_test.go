@@ -174,7 +174,6 @@ func TestSecondaryWorkspaces(t *testing.T) {
 	m.Must(os.WriteFile(filepath.Join(gates, "open"), nil, 0o600))
 	n = m.Running()[0]
 	n.AwaitOutput(`^"a"`, "-w", "pr/1", "runs", "result", run)
-	t.Log(n.CLI("-w", "pr/1", "runs", "inspect", run)) // TEMP
 	crashed.Start()
 
 	n.ExpectCLI(``, "-w", "pr/1", "workspaces", "archive")
@@ -201,7 +200,7 @@ func TestSecondaryWorkspacesShareSlots(t *testing.T) {
 		n.ExpectCLI(``, "workspaces", "create", name)
 		deployTo(n, name, "branch")
 		for j := range 2 {
-			runs = append(runs, submitIn(n, name, "app/hold", gates, fmt.Sprint("preview", i, j)))
+			runs = append(runs, submitIn(n, name, "app/hold", gates, fmt.Sprintf("preview%d%d", i, j)))
 		}
 	}
 	for i := range 3 {
