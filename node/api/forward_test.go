@@ -2,9 +2,14 @@ package api_test
 
 import (
 	"context"
+	"io"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/api/apitest"
@@ -44,6 +49,38 @@ func TestLaggingNodeForwardsRequests(t *testing.T) {
 	if refused.Header().Get("Retry-After") == "" {
 		t.Error("no Retry-After")
 	}
+}
+
+// The reply to a slow request, such as a deploy, arrives after the usual write deadline has passed.
+func TestForwardingOutlastsWriteDeadline(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		follower := apitest.NewMemoryNode(t)
+		follower.Behind = true
+		follower.Nodes.OldLeader = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			time.Sleep(10 * base.ReplyTimeout)
+			_, _ = io.WriteString(w, "done")
+		})
+		lagging := follower.Serve(base.Config{Logger: hclog.NewNullLogger()})
+		w := &deadlineWriter{ResponseRecorder: httptest.NewRecorder()}
+		lagging.Handler().ServeHTTP(w, httptest.NewRequest("GET", "http://localhost:7777/topics/workspaces", nil))
+		if w.Body.String() != "done" || w.hasExpired || w.deadline.IsZero() {
+			t.Errorf("got %q; expired: %v; deadline: %v", w.Body, w.hasExpired, w.deadline)
+		}
+	})
+}
+
+// deadlineWriter records whether its write deadline has ever passed, which ends an HTTP/2 stream.
+type deadlineWriter struct {
+	*httptest.ResponseRecorder
+	deadline   time.Time
+	hasExpired bool
+}
+
+func (w *deadlineWriter) SetWriteDeadline(deadline time.Time) error {
+	w.hasExpired = w.hasExpired || (!w.deadline.IsZero() && time.Now().After(w.deadline))
+	w.deadline = deadline
+	return nil
 }
 
 // A client cannot make a node drop its token during forwarding, nor mark its own request as

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"strings"
+	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/compat"
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -78,7 +79,12 @@ func (s *Service) Forward(w http.ResponseWriter, r *http.Request, cause error) e
 		r.Header.Set(AnonymousHeader, "1")
 	}
 	target := AsError(cause).ForwardTo
-	if err := s.Nodes.Forward(idleTimeoutResponse{w, http.NewResponseController(w)}, r, target); err != nil {
+	control := http.NewResponseController(w)
+	// The other node limits its own work. An HTTP/2 stream cannot be revived once its deadline has passed.
+	_ = control.SetWriteDeadline(time.Time{}) // some test writers do not support deadlines
+	err = s.Nodes.Forward(idleTimeoutResponse{w, control}, r, target)
+	_ = control.SetWriteDeadline(time.Now().Add(ReplyTimeout)) // for an error, or the end of the response
+	if err != nil {
 		if unsupported, ok := errors.AsType[*compat.Error](err); ok {
 			return UpgradeNeeded("the request was forwarded to "+s.nodeName(ctx, target)+", which", unsupported)
 		}
