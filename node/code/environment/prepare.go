@@ -152,6 +152,9 @@ func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, run
 		if err := fetch(ctx, s.Blobs[index], file); err != nil {
 			return "", fmt.Errorf("fetch %s: %w", name, err)
 		}
+		if err := removeRepeatedDirectories(file); err != nil {
+			return "", fmt.Errorf("repack %s: %w", name, err)
+		}
 		return file, os.Chmod(file, 0o644)
 	}
 	tool, err := fetchWheel(t.Tool)
