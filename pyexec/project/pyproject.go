@@ -94,7 +94,9 @@ type DeploySettings struct {
 	Modules, Include stringList
 	Packages         *bool // false if the nodes already have the packages
 	Requirements     string
-	Exclude          []string `toml:"exclude-packages"`
+	Exclude          []string   `toml:"exclude-packages"`
+	Extras           stringList // the optional dependencies to deploy
+	ExcludeExtras    stringList `toml:"exclude-extras"`
 }
 
 // UsesNodePackages reports whether the project has packages = false.

@@ -196,6 +196,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	if result.Environment, err = p.prepare(ctx, c, workspace, deployer.WorkspaceName, current, progress); err != nil {
 		return nil, err
 	}
+	result.Bundle = p.Bundle.Key // it may now have compiled modules
 	warnings, notes := p.packageMessages()
 	result.Warnings, result.Notes = append(result.Warnings, warnings...), append(result.Notes, notes...)
 	var spec json.RawMessage

@@ -31,8 +31,10 @@ var (
 	requirementsFile = regexp.MustCompile(`(^|/)([^/]*requirements[^/]*\.(txt|in)|requirements/[^/]+\.txt|(uv|poetry|pdm|Pipfile)\.lock)$`)
 	dataFile         = regexp.MustCompile(`\.(csv|tsv|jsonl?|ya?ml|toml|ini|cfg|conf|sql|xml|xlsx|parquet|j2)$`)
 	// developmentFile matches the files of tests, documentation and tools.
-	developmentFile = regexp.MustCompile(`(^|[/_-])(tests?|docs?|dev)[/._-]|(^|/)(\.[^/]*$|\.(git\w+|vscode|idea|devcontainer|circleci)/|` +
-		`(pyproject|setup|tox|pytest|mypy|ruff|uv|hatch|pdm|poetry|pylock|mkdocs|(docker-)?compose|package(-lock)?|tsconfig|coflux)\.[^/]+$)`)
+	developmentFile = regexp.MustCompile(
+		`(^|[/_-])(tests?|docs?|dev)[/._-]|(^|/)(\.[^/]*$|\.(git\w+|vscode|idea|devcontainer|circleci)/|` +
+			`(pyproject|Cargo|setup|tox|pytest|mypy|ruff|uv|hatch|pdm|poetry|pylock|mkdocs|(docker-)?compose|package(-lock)?|tsconfig|coflux)\.[^/]+$)`,
+	)
 )
 
 func (p *Project) filesLike(pattern *regexp.Regexp) []string {
@@ -57,7 +59,8 @@ func (p *Project) optionalPackagesNotes() []string {
 	if len(lists) == 0 {
 		return nil
 	}
-	return []string{"optional packages are not deployed by default: " + strings.Join(lists, ", ") + ". Copy those that the code needs to the project's dependencies"}
+	return []string{"optional packages are not deployed by default: " + strings.Join(lists, ", ") +
+		". List an extra in [tool.coflux] extras, or copy the packages that the code needs to the project's dependencies"}
 }
 
 // dataFileNotes says that relative paths do not find the project's files. It skips those in packages,

@@ -31,6 +31,10 @@ func (p *Project) pack(sources bundle.Layout) error {
 	p.layout.LeftOut = p.declared.LeftOut(p.layout, p.Bundle.Files)
 	generated := maps.Clone(p.metadata)
 	p.declared.RemoveUnusedMetadata(generated, p.Bundle.Files, p.Modules)
+	if p.built != nil {
+		maps.Copy(generated, p.built.files)
+		p.layout.Built = p.built.describe()
+	}
 	p.layout.Commands = p.declared.Commands(generated)
 	p.layout.Annotations = bundle.AnnotationsRevision
 	generated[bundle.LayoutFile] = layout.Encode(p.layout)

@@ -15,8 +15,17 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
+// DjangoSetup is the setup function of a Django project.
+const DjangoSetup = "coflux.django:setup"
+
 // DjangoHint is the advice for a Django project without a setup.
-const DjangoHint = `this is a Django project. To set up Django before its modules are imported, add to pyproject.toml: [tool.coflux] setup = "coflux.django:setup"`
+const DjangoHint = `this is a Django project. To set up Django before its modules are imported, add to pyproject.toml: [tool.coflux] setup = "` + DjangoSetup + `"`
+
+// NeedsDjangoSetup reports whether dir has a Django project without a setup.
+func NeedsDjangoSetup(dir string) bool {
+	s, err := project.Read(dir)
+	return err == nil && s.Setup == "" && isDjango(dir)
+}
 
 // isDjango reports whether a project has Django's manage.py.
 func isDjango(dir string) bool {
@@ -39,7 +48,10 @@ func (p *Project) findModules(s project.Settings) error {
 	if err != nil {
 		return err
 	}
-	p.Misnamed = misnamed
+	p.Misnamed = slices.DeleteFunc(
+		slices.Clone(misnamed),
+		func(m bundle.MisnamedFile) bool { return !m.UsesDecorators },
+	)
 	django := isDjango(p.Dir) || s.SetupModule() == "coflux.django"
 	for _, m := range found {
 		loadedByDjango := django && isDjangoModule(m.Name) && !m.UsesDecorators
@@ -70,6 +82,22 @@ func (p *Project) findModules(s project.Settings) error {
 		hint = DjangoHint
 	}
 	return clierr.WithHint(fmt.Errorf("no module in %s imports coflux, so there is nothing to run", p.Dir), hint)
+}
+
+// checkMisnamed refuses a project whose schedules or triggers would never run, because their file cannot
+// be imported. Another such file may be a script that is run by hand.
+func (p *Project) checkMisnamed() error {
+	for _, m := range p.Misnamed {
+		if m.StartsRuns {
+			const problem = "the schedules and triggers in %s would never run: its name is not a valid Python module name"
+			const hint = `rename it to %s. To deploy without it, list the modules in pyproject.toml: [tool.coflux] modules = ["%s"]`
+			return clierr.WithHint(
+				fmt.Errorf(problem, m.File),
+				fmt.Sprintf(hint, m.Suggested, strings.Join(p.Modules, `", "`)),
+			)
+		}
+	}
+	return nil
 }
 
 // checkKeepsModules refuses to replace a version that has modules with one that has only packages.

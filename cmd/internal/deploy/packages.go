@@ -47,6 +47,9 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 	spec := &environment.Spec{}
 	hasSpec := json.Unmarshal(deployed, spec) == nil && spec.From != ""
 	if p.Edited != nil && !slices.ContainsFunc(p.Edited, func(name string) bool { return source.DependsOn(p.Dir, name) }) {
+		if err := p.compileForNodes(ctx, c, workspaceID, workspace, current, spec.Targets, progress); err != nil {
+			return nil, err
+		}
 		if !hasSpec {
 			return nil, nil
 		}
@@ -62,7 +65,10 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 			machines, _ := listMachines(ctx, c, workspaceID, workspace) // the deploy reports what matters of the error
 			p.compareMachines(python, machines)
 		}
-		return nil, nil
+		if err := p.checkExtras(); err != nil {
+			return nil, err
+		}
+		return nil, p.compileForNodes(ctx, c, workspaceID, workspace, current, nil, progress)
 	}
 	machines, err := listMachines(ctx, c, workspaceID, workspace)
 	if err != nil {
@@ -104,6 +110,12 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 	isUnchanged := len(added) == 0 && spec.Python == selected && slices.Equal(spec.Lacking, lacking)
 	spec.Python, spec.Lacking = selected, lacking
 	p.resolved = *spec
+	if err := p.checkExtras(); err != nil {
+		return nil, err
+	}
+	if err := p.compileForNodes(ctx, c, workspaceID, workspace, current, spec.Targets, progress); err != nil {
+		return nil, err
+	}
 	packages := &Packages{spec: deployed, From: source.From, Packages: spec.Packages()}
 	if slices.ContainsFunc(targets, func(t environment.Target) bool { return t.Release() == selected }) {
 		packages.Python = selected
@@ -118,15 +130,20 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 	return packages, err
 }
 
+// checkExtras refuses a project whose environment has an extra that it neither deploys nor excludes.
+func (p *Project) checkExtras() error {
+	if p.singleFile {
+		return nil
+	}
+	return p.venv.CheckExtras(p.Dir, p.declared.OwnMetadata(p.metadata), p.resolved)
+}
+
 // packageMessages describes how the packages differ from those of the project's own tool. They are
 // part of a Result, and may also explain why a deploy has failed.
 func (p *Project) packageMessages() (warnings, notes []string) {
 	if p.Edited == nil && !p.singleFile {
 		warnings, notes = p.packages.UnusedLocks(p.Dir)
 		warnings = append(warnings, p.unusedRequirements()...)
-		if p.declared.HasExtensions() && !p.usesNodePackages {
-			notes = append(notes, "the project's own extension modules are not compiled for the nodes. If a task needs them, move the workflows to a directory that lists a wheel of the project in its requirements.txt, and deploy that")
-		}
 	}
 	if note := p.venv.UndeployedNote(); note != "" && p.packages == nil && !p.usesNodePackages && len(warnings) == 0 {
 		notes = append(notes, note)

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -65,6 +66,9 @@ type Project struct {
 	layout                       bundle.Layout
 	metadata                     map[string]string // the generated .dist-info files
 	usesNodePackages             bool              // packages = false
+	include                      []string          // the patterns in [tool.coflux]
+	compiles                     bool              // the project has extension modules to build
+	built                        *builtFiles       // nil until they are built
 	isNew                        bool              // the workspace has no version of it yet
 	importFailed                 bool              // a node has refused it for that reason
 	shortNames                   bool              // the modules cannot be imported under their long names
@@ -119,10 +123,16 @@ func ReadSettings(dir string) (s Settings, err error) {
 	for _, key := range meta.Undecoded() {
 		if len(key) >= 3 && key[0] == "tool" && key[1] == "coflux" && !slices.Contains(known, key[2]) {
 			if closest := suggest.Closest(key[2], known); closest != "" {
-				return s, fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: did you mean %s?", file, key[2], closest)
+				return s, fmt.Errorf(
+					"%s has an unknown setting %s in [tool.coflux]: did you mean %s?",
+					file,
+					key[2],
+					closest,
+				)
 			}
-			const valid = "name, modules, include, packages, requirements, exclude-packages, setup, secrets, " +
-				"import-calls, queued-runs, release-waiting, working-directory, env, alerts, limits and workspaces"
+			const valid = "name, modules, include, packages, requirements, exclude-packages, extras, exclude-extras, " +
+				"setup, secrets, import-calls, queued-runs, release-waiting, working-directory, " +
+				"env, alerts, limits and workspaces"
 			const format = "%s has an unknown setting %s in [tool.coflux]: valid settings are %s"
 			return s, fmt.Errorf(format, file, key[2], valid)
 		}
@@ -176,6 +186,8 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 		}
 	}
 	p.settings, p.declared = s.Import, layout.Read(dir)
+	p.usesNodePackages = s.Tool.Coflux.UsesNodePackages()
+	p.declared.IsBuilt = !p.usesNodePackages && p.declared.Compiles(nil) && !p.excludesItself(s.Tool.Coflux.Exclude)
 	p.metadata, p.readWarnings = p.declared.Metadata(context.Background(), nil) // it may write the version files
 	if p.Bundle, err = bundle.Select(dir, bundle.Options{Include: slices.Concat(s.include(), p.declared.VersionFiles()), MaxSize: maxSize}); err != nil {
 		var tooLarge *bundle.TooLargeError
@@ -191,14 +203,20 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 		}
 		return nil, err
 	}
-	p.usesNodePackages = s.Tool.Coflux.UsesNodePackages()
+	if p.packages != nil {
+		p.packages.Metadata = p.declared.OwnMetadata(p.metadata)
+	}
+	p.compiles = !p.usesNodePackages && p.declared.Compiles(p.Bundle.Files) && !p.excludesItself(s.Tool.Coflux.Exclude)
+	p.include = s.Tool.Coflux.Include
+	p.declared.IsBuilt = p.compiles
+	p.shortNames = p.compiles // compiled modules have the names that the build gives them
 	p.declared.HasWheels = p.packages != nil && (p.packages.From == "uv.lock" || p.packages.From == project.FileName)
-	p.NeedsDjangoSetup = s.Import.Setup == "" && isDjango(dir)
+	p.NeedsDjangoSetup = NeedsDjangoSetup(dir)
 	sources, _ := p.declared.Sources(p.Bundle.Files, p.Modules)
 	if err := p.pack(sources); err != nil {
 		return nil, err
 	}
-	if err := p.leaveOutCredentials(s.include()); err != nil {
+	if err := cmp.Or(p.checkMisnamed(), p.leaveOutCredentials(s.include())); err != nil {
 		return nil, err
 	}
 	return p, nil

@@ -27,7 +27,6 @@ func (deployer *Deployer) reportSettings(ctx context.Context, p *Project, result
 	})
 	warnings, notes := p.settingsMessages(readEnv)
 	if !p.singleFile {
-		warnings = append(warnings, p.lineEndingWarnings()...)
 		if warnings = append(warnings, p.variableWarnings(readEnv)...); p.isNew {
 			notes = append(notes, p.dataFileNotes()...)
 		}

@@ -1,4 +1,4 @@
-// Package scaffold writes the files of 'coflux init'. It never replaces a file's content.
+// Package scaffold writes the files of 'coflux init'. It never removes anything from a file.
 package scaffold
 
 import (

@@ -41,9 +41,6 @@ type Bundle struct {
 	Size    int64 // total size of the files before packing, in bytes
 	Skipped []Link
 
-	CRLFScripts []string // executable files whose "#!" line ends with CRLF; set by Pack
-	BOMScripts  []string // executable files with a byte order mark before "#!"; set by Pack
-
 	dir      string
 	goos     string          // the system that packs
 	modes    Modes           // see Options
@@ -124,7 +121,6 @@ func (b *Bundle) Pack(generated map[string]string) error {
 	}
 	tw := tar.NewWriter(compressor)
 	isExecutable := newExecutableRule(b.dir, b.goos, b.modes)
-	b.CRLFScripts, b.BOMScripts = nil, nil
 	for _, name := range b.Files {
 		if _, replaced := generated[name]; replaced {
 			continue
@@ -134,7 +130,11 @@ func (b *Bundle) Pack(generated map[string]string) error {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(generated)) {
-		if err := writeFile(tw, name, []byte(generated[name]), 0o644); err != nil {
+		mode := int64(0o644)
+		if IsMachineCode(generated[name]) {
+			mode = 0o755
+		}
+		if err := writeFile(tw, name, []byte(generated[name]), mode); err != nil {
 			return err
 		}
 	}
@@ -225,13 +225,7 @@ func (b *Bundle) add(tw *tar.Writer, root *os.Root, name string, isExecutable ex
 	if !isExecutable(name, info.Mode(), content) {
 		return writeFile(tw, name, content, 0o644)
 	}
-	if isCRLFScript(content) {
-		b.CRLFScripts = append(b.CRLFScripts, name)
-	}
-	if isBOMScript(content) {
-		b.BOMScripts = append(b.BOMScripts, name)
-	}
-	return writeFile(tw, name, content, 0o755)
+	return writeFile(tw, name, runnableScript(content), 0o755)
 }
 
 func writeFile(tw *tar.Writer, name string, content []byte, mode int64) error {

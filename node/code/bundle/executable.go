@@ -57,3 +57,25 @@ func isCRLFScript(content []byte) bool {
 	line, _, _ := bytes.Cut(content, []byte("\n"))
 	return bytes.HasSuffix(line, []byte("\r"))
 }
+
+// runnableScript returns an executable file in a form that Linux can start: without a byte order mark
+// before its "#!" line, and with LF line endings if that line has CRLF. A shell would fail on the other
+// lines too. Binary content after the script, as in a zipapp, is kept as it is.
+func runnableScript(content []byte) []byte {
+	if isBOMScript(content) {
+		content = bytes.TrimPrefix(content, []byte("\ufeff"))
+	}
+	if !isCRLFScript(content) {
+		return content
+	}
+	lines := -1
+	if bytes.IndexByte(content, 0) >= 0 {
+		lines = 1
+	}
+	return bytes.Replace(content, []byte("\r\n"), []byte("\n"), lines)
+}
+
+// IsMachineCode reports whether a file is a program or a shared library for Linux or macOS.
+func IsMachineCode(content string) bool {
+	return strings.HasPrefix(content, "\x7fELF") || strings.HasPrefix(content, "\xcf\xfa\xed\xfe")
+}

@@ -20,23 +20,20 @@ func TestExecutableBit(t *testing.T) {
 	if err := os.Chmod(filepath.Join(dir, "by mode"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	expect := func(goos, executables, crlf string) {
+	expect := func(goos, executables string) {
 		t.Helper()
 		b := packOn(t, goos, dir, Options{})
 		if got := executablesIn(t, b); got != executables {
 			t.Errorf("%s: got the executables %s, want %s", goos, got, executables)
 		}
-		if got := strings.Join(b.CRLFScripts, ","); got != crlf {
-			t.Errorf("%s: got CRLF in %s, want %s", goos, got, crlf)
-		}
 	}
-	expect("windows", "by mode,crlf.sh,lf.sh", "by mode,crlf.sh")
+	expect("windows", "by mode,crlf.sh,lf.sh")
 	git(t, repository, "init")
 	git(t, repository, "add", ".")
 	git(t, repository, "update-index", "--chmod=+x", "app/bin/by git")
-	expect("windows", "bin/by git,by mode,crlf.sh,lf.sh", "by mode,crlf.sh")
-	expect("linux", "by mode", "by mode")
-	expect("darwin", "by mode", "by mode")
+	expect("windows", "bin/by git,by mode,crlf.sh,lf.sh")
+	expect("linux", "by mode")
+	expect("darwin", "by mode")
 }
 
 func packOn(t *testing.T, goos, dir string, o Options) *Bundle {
@@ -73,11 +70,22 @@ func TestUnpackedBundleKeepsItsModesOnWindows(t *testing.T) {
 	}
 }
 
-func TestScriptWithByteOrderMark(t *testing.T) {
-	dir := project(t, map[string]string{"bom.sh": "\ufeff#!/bin/sh\n", "text": "\ufeffa"})
-	b := packOn(t, "windows", dir, Options{})
-	if executablesIn(t, b) != "bom.sh" || strings.Join(b.BOMScripts, ",") != "bom.sh" {
-		t.Errorf("got the executables %s, and a byte order mark in %v", executablesIn(t, b), b.BOMScripts)
+func TestScriptsFromWindowsRunOnTheNodes(t *testing.T) {
+	const script = "#!/bin/sh\r\nif true; then\r\n  echo ok\r\nfi\r\n"
+	dir := project(t, map[string]string{
+		"crlf.sh": script, "bom.sh": "\ufeff" + script, "text": "\ufeffa\r\n", "app.pyz": "#!/bin/sh\r\nPK\x00\r\n",
+	})
+	unpacked := filepath.Join(t.TempDir(), "code")
+	if err := Unpack(bytes.NewReader(packOn(t, "windows", dir, Options{}).Content), unpacked); err != nil {
+		t.Fatal(err)
+	}
+	const runnable = "#!/bin/sh\nif true; then\n  echo ok\nfi\n"
+	for name, want := range map[string]string{
+		"crlf.sh": runnable, "bom.sh": runnable, "text": "\ufeffa\r\n", "app.pyz": "#!/bin/sh\nPK\x00\r\n",
+	} {
+		if got, err := os.ReadFile(filepath.Join(unpacked, name)); string(got) != want {
+			t.Errorf("%s: got %q, %v, want %q", name, got, err, want)
+		}
 	}
 }
 

@@ -35,6 +35,18 @@ type Layout struct {
 	// code that was deployed with version 0.5.0 or earlier. See _signatures/_revision.py. From
 	// project.Revision on, it also selects the current defaults.
 	Annotations int `json:"annotations,omitempty"`
+	// Built describes the output of the project's own build, if it has extension modules.
+	Built *Built `json:"built,omitempty"`
+}
+
+// Built describes the files that the client has compiled or generated for a bundle.
+type Built struct {
+	Files   []string `json:"files"`
+	Targets []string `json:"targets"` // the interpreters and platforms, for messages
+	// Inputs is a hash of what they were built from. The next deploy reuses them if it is the same.
+	Inputs string `json:"inputs"`
+	// Code is a hash of their machine code, which is part of the code hash of cached tasks.
+	Code string `json:"code"`
 }
 
 // AnnotationsRevision is the Layout.Annotations of new bundles.

@@ -13,6 +13,7 @@ import (
 var (
 	importsCoflux    = regexp.MustCompile(`(?m)^\s*(from\s+coflux(\.\w+)*\s+import|import\s+(\w[\w. ]*,\s*)*coflux)\b`)
 	usesDecorators   = regexp.MustCompile(`@[\w.]*\b(task|workflow)\b|\b(task|workflow)\s*\(|\bcoflux[\w.]*\s+import\s+(\([^)]*|.*)(\b(task|workflow)\b|\*)`)
+	startsRuns       = regexp.MustCompile(`\bworkflow\s*\((?:[^()]|\([^()]*\))*\b(schedules?|on)\s*=`)
 	usesClient       = regexp.MustCompile(`\b[Cc]lient\b`)
 	identifier       = regexp.MustCompile(`^[\p{L}_][\p{L}\p{N}_]*$`)
 	invalidNameChars = regexp.MustCompile(`[^\p{L}\p{N}_]+`)
@@ -21,8 +22,10 @@ var (
 
 // MisnamedFile is a file that imports coflux but whose path is not a valid module name.
 type MisnamedFile struct {
-	File      string
-	Suggested string // a valid path to rename it to
+	File           string
+	Suggested      string // a valid path to rename it to
+	UsesDecorators bool   // its source mentions the decorator task or workflow
+	StartsRuns     bool   // it gives a workflow a schedule or a trigger
 }
 
 // Module is a module whose source imports coflux.
@@ -47,7 +50,12 @@ func (l Layout) Modules(dir string, files []string) (modules []Module, misnamed 
 		switch source = []byte(cleanSource(source)); {
 		case !importsCoflux.Match(source):
 		case slices.ContainsFunc(parts, func(part string) bool { return !identifier.MatchString(part) }):
-			misnamed = append(misnamed, MisnamedFile{file, prefix + importablePath(file[len(prefix):])})
+			misnamed = append(misnamed, MisnamedFile{
+				File:           file,
+				Suggested:      prefix + importablePath(file[len(prefix):]),
+				UsesDecorators: usesDecorators.Match(source),
+				StartsRuns:     startsRuns.Match(stringOrComment.ReplaceAll(source, nil)),
+			})
 		default:
 			modules = append(modules, Module{strings.Join(parts, "."), path.Base(file) == "__init__.py", usesDecorators.Match(source), usesClient.Match(source)})
 		}
@@ -55,6 +63,9 @@ func (l Layout) Modules(dir string, files []string) (modules []Module, misnamed 
 	slices.SortStableFunc(modules, func(a, b Module) int { return strings.Compare(a.Name, b.Name) })
 	return slices.CompactFunc(modules, func(a, b Module) bool { return a.Name == b.Name }), misnamed, nil
 }
+
+// ImportsCoflux reports whether the source of a module imports coflux.
+func ImportsCoflux(source []byte) bool { return importsCoflux.MatchString(cleanSource(source)) }
 
 // MayBeServed reports whether a file is a Python module other than a test or an entry point.
 func MayBeServed(file string) bool {

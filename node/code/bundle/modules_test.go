@@ -25,7 +25,11 @@ func TestModulesThatImportCoflux(t *testing.T) {
 	if want := []string{"a", "b", "c", "shop", "shop.flows", "within"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%v %v, want %v", got, err, want)
 	}
-	if want := []MisnamedFile{{"my-script.py", "my_script.py"}, {"old-jobs/2024 a.py", "old_jobs/_2024_a.py"}}; !slices.Equal(misnamed, want) {
+	want := []MisnamedFile{
+		{File: "my-script.py", Suggested: "my_script.py"},
+		{File: "old-jobs/2024 a.py", Suggested: "old_jobs/_2024_a.py"},
+	}
+	if !slices.Equal(misnamed, want) {
 		t.Errorf("%v, want %v", misnamed, want)
 	}
 	if path := SearchPath(dir); !slices.Equal(path, []string{dir, filepath.Join(dir, "src")}) {

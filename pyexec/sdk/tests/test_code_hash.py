@@ -8,11 +8,12 @@ import subprocess
 import sys
 import tempfile
 import unittest
+import unittest.mock
 from types import CodeType
 
 import coflux
 import coflux as cf
-from coflux._code import _hash
+from coflux._code import _hash, _layout
 
 FLOWS = """
 import contextlib, enum, functools, json, re
@@ -429,3 +430,13 @@ class CodeHashTest(unittest.TestCase):
 
 def _function():
     pass
+
+
+class CompiledCodeTest(unittest.TestCase):
+    def test_changed_machine_code_changes_the_hash(self) -> None:
+        digests = []
+        for code in ("a", "a", "b"):
+            with unittest.mock.patch.dict(_layout.built, code=code):
+                digests.append(_hash.Hasher().digest(len))
+        self.assertEqual(digests[0], digests[1])
+        self.assertNotEqual(digests[0], digests[2])

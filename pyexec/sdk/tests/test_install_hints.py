@@ -8,6 +8,7 @@ import unittest.mock
 from importlib.metadata import PackageNotFoundError
 from pathlib import Path
 
+from coflux._code import _layout
 from coflux._runtime._discovery import _discover
 from coflux._runtime._reporting import _error_hints, _install_hints
 
@@ -29,6 +30,25 @@ class InstallHintsTest(unittest.TestCase):
                 COFLUX_PYTHON_REASON="it was specified explicitly",
             ):
                 self.assertRegex(_install_hints.hint(ModuleNotFoundError(name=module)), pattern)
+
+    def test_shared_libraries(self) -> None:
+        for error, text in {
+            ImportError("libpq.so.5: cannot open shared object file: No such file or directory"): (
+                "lacks the shared library libpq.so.5."
+            ),
+            OSError("Error loading shared library libgeos.so: No such file"): "library libgeos.so.",
+            ImportError("/lib/libstdc++.so.6: version `GLIBCXX_3.4.32' not found"): (
+                "has an older libstdc++.so.6"
+            ),
+        }.items():
+            self.assertIn(text, _discover._describe_error("flows", error)["hint"])
+            self.assertIn(text, _error_hints.hint(error, "/code/flows.py", "/node"))
+
+    def test_module_compiled_for_other_nodes(self) -> None:
+        built = {"files": ["src/shop/_fast.abi3.so"], "targets": ["Python 3.12 on arm64 macos 15"]}
+        with unittest.mock.patch.dict(_layout.built, built):
+            hint = _install_hints.hint(ModuleNotFoundError(name="shop._fast"))
+        self.assertIn("compiled for Python 3.12 on arm64 macos 15", hint)
 
     def test_project_files(self):
         with (

@@ -42,6 +42,8 @@ pyproject.toml lists them:
   secrets = ["DATABASE_URL"]   # secrets that the modules read when they are imported
   requirements = "base.txt"    # the file that lists the packages
   exclude-packages = ["uwsgi"] # packages that the tasks do not need
+  extras = ["pdf"]             # the project's extras to deploy
+  exclude-extras = ["gui"]     # extras of your environment to leave out
 
 It can also declare variables, alerts and limits, which a deploy adds, changes and removes:
 
@@ -56,9 +58,11 @@ It can also declare variables, alerts and limits, which a deploy adds, changes a
 If the project has uv.lock, requirements.txt or dependencies in pyproject.toml, or declares its
 packages for Poetry, pipenv or setuptools, the command resolves and downloads them for the platforms
 and Python versions of all nodes. The nodes install them offline. This requires uv on your machine.
-A package that has no wheel is built if it is pure Python, and refused otherwise. Without such a file,
-the modules run with each node's own Python. A project with packages needs no modules, if it is only
-for notebooks and scripts.
+Without such a file, the modules run with each node's own Python. A project with packages needs no
+modules, if it is only for notebooks and scripts.
+
+Your machine builds the packages that have no wheel, and the project's own extension modules. To
+compile them, it needs the platform and the Python version of the nodes.
 
 The lock files of uv, Poetry, PDM, Hatch and pipenv determine the versions, also from the root of a uv
 workspace. The command names a lock file that is unused or outdated, and never changes one. Other

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -16,14 +17,15 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/cmd/internal/scaffold"
 	"github.com/coflux-mesh/coflux/node/text/escape"
+	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 const InitHelp = `
 Creates a project in DIR, or in the current directory: a pyproject.toml, a durable workflow, its
 tests, and an AGENTS.md for coding agents.
 
-It changes no existing file, and adds the sample only if no module imports coflux. It is safe to
-repeat.
+It adds the sample only if no module imports coflux. In a Django project, it adds the setup line to
+pyproject.toml. It changes nothing else in an existing file, and is safe to repeat.
 `
 
 // InitOptions implements 'coflux init', which creates a project.
@@ -38,6 +40,7 @@ func (*InitOptions) AddFlags(f *pflag.FlagSet) {
 type initResult struct {
 	Directory string   `json:"directory"`
 	Created   []string `json:"created"`
+	Changed   []string `json:"changed,omitempty"`
 }
 
 func (*InitOptions) Run(_ context.Context, a *cli.App, args []string) error {
@@ -60,6 +63,11 @@ func (*InitOptions) Run(_ context.Context, a *cli.App, args []string) error {
 	if err != nil {
 		return clierr.Failed(err)
 	}
+	if deploy.NeedsDjangoSetup(dir) {
+		if err := result.addDjangoSetup(); err != nil {
+			return clierr.WithHint(clierr.Failed(err), deploy.DjangoHint)
+		}
+	}
 	return a.Report(result, "%s\n%s", result.summary(), nextCommands(args, hasSample))
 }
 
@@ -80,11 +88,24 @@ func (r *initResult) write(wantsSample bool) (hasSample bool, err error) {
 	return len(sample) > 0, err
 }
 
-func (r *initResult) summary() string {
-	if len(r.Created) == 0 {
-		return fmt.Sprintf("%s already has a project.\n", cli.Printable(r.Directory))
+func (r *initResult) addDjangoSetup() error {
+	isNew, err := scaffold.AddSetup(r.Directory, deploy.DjangoSetup)
+	if isNew {
+		r.Created = append(r.Created, project.FileName)
+	} else {
+		r.Changed = append(r.Changed, project.FileName)
 	}
-	return fmt.Sprintf("Created %s in %s\n", strings.Join(r.Created, ", "), cli.Printable(r.Directory))
+	return err
+}
+
+func (r *initResult) summary() (text string) {
+	if len(r.Created) > 0 {
+		text = fmt.Sprintf("Created %s in %s\n", strings.Join(r.Created, ", "), cli.Printable(r.Directory))
+	}
+	if len(r.Changed) > 0 {
+		text += fmt.Sprintf("Added setup = %q to %s\n", deploy.DjangoSetup, project.FileName)
+	}
+	return cmp.Or(text, fmt.Sprintf("%s already has a project.\n", cli.Printable(r.Directory)))
 }
 
 // nextCommands returns the commands to try in the project.

@@ -51,6 +51,9 @@ func (p *Project) Metadata(ctx context.Context, installed []string) (files map[s
 			data, err = m.builtMetadata(ctx)
 		}
 		name := nameField.FindStringSubmatch(data.core)
+		if name == nil && m.rel == "." && p.IsBuilt { // its wheel has the metadata
+			continue
+		}
 		if name == nil {
 			warnings = append(warnings, fmt.Sprintf("importlib.metadata will not find %s, because its build backend has not provided the metadata: %v. 'uv build --wheel' shows the details. To do without the backend, set a static version in %s",
 				cmp.Or(m.name(), "the project"), cmp.Or(err, errors.New("it has no name")), path.Join(m.rel, "pyproject.toml")))
@@ -63,6 +66,37 @@ func (p *Project) Metadata(ctx context.Context, installed []string) (files map[s
 		files[dir+"METADATA"], files[dir+"entry_points.txt"] = data.core, data.entryPoints
 	}
 	return files, warnings
+}
+
+// OwnMetadata returns the core metadata of the project itself, or "". It is in a result of Metadata, or
+// 'coflux fix' has fetched it with the code.
+func (p *Project) OwnMetadata(generated map[string]string) string {
+	m := p.members[0]
+	if m.name() == "" && len(p.members) > 1 {
+		return ""
+	}
+	pattern := cmp.Or(fileName(m.name()), "*") + ".dist-info/METADATA" // only its backend may know its name
+	for file, text := range generated {
+		if isOwn, _ := path.Match(pattern, file); isOwn {
+			return text
+		}
+	}
+	if fetched, _ := fs.Glob(os.DirFS(p.dir), pattern); len(fetched) == 1 {
+		return m.read(fetched[0])
+	}
+	return ""
+}
+
+// Identity returns the name and the version of the project, each "" if it is unknown.
+func (p *Project) Identity(generated map[string]string) (name, version string) {
+	name = p.members[0].name()
+	if match := nameField.FindStringSubmatch(p.OwnMetadata(generated)); match != nil {
+		name = match[1]
+	}
+	if match := versionField.FindStringSubmatch(p.OwnMetadata(generated)); match != nil {
+		version = match[1]
+	}
+	return name, version
 }
 
 // Commands returns the console scripts in a result of Metadata, and in the metadata that 'coflux fix'

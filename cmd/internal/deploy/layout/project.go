@@ -21,6 +21,8 @@ import (
 type Project struct {
 	// HasWheels means that the members on which others depend are also installed, from wheels.
 	HasWheels bool
+	// IsBuilt means that the output of the project's own build is deployed next to its sources.
+	IsBuilt bool
 
 	listed  []string // the only modules to serve, or nil
 	dir     string
@@ -49,9 +51,11 @@ func Read(dir string) *Project {
 }
 
 var (
-	usesSetuptools   = regexp.MustCompile(`(?m)^\s*(from|import)\s+(setuptools|distutils)\b|^\[(options|metadata)\]`)
+	usesSetuptools = regexp.MustCompile(
+		`(?m)^\s*(from|import)\s+(setuptools|distutils|skbuild)\b|^\[(options|metadata)\]`,
+	)
 	installsItself   = regexp.MustCompile(`(?m)^\s*((-e|--editable)[\s=]*)?\./?(\[.*\])?\s*$|\bpath\s*=\s*"\./?"`)
-	extensions       = regexp.MustCompile(`ext_modules|cffi_modules|rust_extensions|cmdclass`)
+	extensions       = regexp.MustCompile(`ext_modules|cffi_modules|rust_extensions|cmdclass|skbuild`)
 	extensionModules = regexp.MustCompile(`\b(ext_modules|cffi_modules|rust_extensions)\b`)
 	compilingBackend = regexp.MustCompile(`^(maturin|mesonpy|scikit_build_core)`)
 	pureBackend      = regexp.MustCompile(`^($|setuptools\.|hatchling\.|poetry\.|pdm\.|flit(_core|_scm)?\b|uv_build$)`)
@@ -109,11 +113,17 @@ func (m member) needsBuild() bool {
 		slices.ContainsFunc(keys, func(key string) bool { return t.Get(key) != nil })
 }
 
-// HasExtensions reports whether the project's own build compiles modules, which a deploy does not do.
-func (p *Project) HasExtensions() bool {
+var nativeSource = regexp.MustCompile(`\.(c|cc|cpp|cxx|pyx|rs|f|f90|F90|zig)$`)
+
+// Compiles reports whether the project's own build compiles modules. files are those that are deployed.
+func (p *Project) Compiles(files []string) bool {
 	m := p.members[0]
-	return extensionModules.MatchString(m.setup) || m.pyproject.Get("tool.setuptools.ext-modules") != nil ||
+	if !m.isPackage() {
+		return false
+	}
+	isDeclared := extensionModules.MatchString(m.setup) || m.pyproject.Get("tool.setuptools.ext-modules") != nil ||
 		compilingBackend.MatchString(m.pyproject.Text("build-system.build-backend"))
+	return isDeclared || (m.needsBuild() && slices.ContainsFunc(files, nativeSource.MatchString))
 }
 
 // source is a directory of top-level modules or, if pkg is set, the directory of that package.
@@ -135,7 +145,7 @@ func (m member) sources() (all []source) {
 		}
 	}
 	tool := m.pyproject.Sub("tool")
-	for _, key := range []string{"setuptools.packages.find.where", "pdm.build.package-dir", "uv.build-backend.module-root"} {
+	for _, key := range []string{"setuptools.packages.find.where", "pdm.build.package-dir", "uv.build-backend.module-root", "maturin.python-source"} {
 		for _, dir := range tool.Texts(key) {
 			add(dir, "")
 		}
@@ -161,6 +171,12 @@ func (m member) sources() (all []source) {
 	}
 	for _, pkg := range tool.Tables("poetry.packages") {
 		add(pkg.Text("from"), "")
+	}
+	for _, dir := range tool.Texts("scikit-build.wheel.packages") {
+		add(path.Dir(path.Clean(dir)), "")
+	}
+	if len(all) == 0 && m.needsBuild() && m.has(path.Join("python", fileName(m.name()), "__init__.py")) {
+		add("python", "")
 	}
 	switch { // every backend has these defaults, and flit has no others
 	case len(all) > 0:

@@ -20,7 +20,7 @@ func (p *Project) Sources(files, served []string) (l bundle.Layout, notes []stri
 	var sources []source
 	used := p.usedMembers(files, served)
 	for i, m := range p.members {
-		if i == 0 && m.needsBuild() {
+		if i == 0 && m.needsBuild() && !p.IsBuilt {
 			continue
 		}
 		for _, s := range m.sources() {

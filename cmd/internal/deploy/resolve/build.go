@@ -14,6 +14,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Local package directories are workspace members and requirements given by path. They are built
@@ -44,10 +45,13 @@ func absPath(dir, name string) string {
 }
 
 // withWheels replaces the directories in requirements.txt-style text with wheels built from them.
-// The wheels are written to outDir.
-func (t uvTool) withWheels(ctx context.Context, text []byte, outDir string) ([]byte, error) {
+func (r *request) withWheels(ctx context.Context, t uvTool, text []byte) ([]byte, error) {
 	for _, pkgDir := range localDirs(t.dir, text) {
-		wheel, err := t.build(ctx, pkgDir, outDir)
+		built, err := r.builder.fromDirectory(ctx, r.target, pkgDir)
+		if err != nil {
+			return nil, fmt.Errorf("folder %s: %w", pkgDir, err)
+		}
+		wheel, err := writeTemp(r.workDir, built.Name, string(built.content))
 		if err != nil {
 			return nil, err
 		}
@@ -76,50 +80,105 @@ func shouldCopy(name string, size, copied int64) bool {
 	return size <= maxSource && (copied <= maxCopied || slices.Contains(sourceExts, filepath.Ext(name)))
 }
 
-// build builds a wheel from a directory and returns its path. It builds from a copy, because build
-// tools leave files next to the source.
+// build builds a wheel from a directory and returns its path.
 func (t uvTool) build(ctx context.Context, pkgDir, outDir string) (string, error) {
-	sourceDir, err := os.MkdirTemp(outDir, "source-*")
-	if err != nil {
-		return "", err
-	}
-	out, err := os.MkdirTemp(outDir, "wheel-*")
-	if err != nil {
-		return "", err
-	}
+	var files []string
 	size := int64(0)
-	err = walk(pkgDir, func(name string, info fs.FileInfo) error {
-		if pkgDir == filepath.Clean(t.dir) && !shouldCopy(name, info.Size(), size) {
-			return nil
+	err := walk(pkgDir, func(name string, info fs.FileInfo) error {
+		if pkgDir != filepath.Clean(t.dir) || shouldCopy(name, info.Size(), size) {
+			files = append(files, name)
+			size += info.Size()
 		}
-		size += info.Size()
-		content, err := os.ReadFile(filepath.Join(pkgDir, name))
-		if err == nil {
-			err = os.MkdirAll(filepath.Dir(filepath.Join(sourceDir, name)), 0o755)
-		}
-		if err == nil {
-			err = os.WriteFile(filepath.Join(sourceDir, name), content, info.Mode().Perm()|0o600)
-		}
-		return err
+		return nil
 	})
-	if _, statErr := os.Stat(filepath.Join(sourceDir, "pyproject.toml")); err == nil && statErr != nil { // also support projects with only setup.cfg
-		err = os.WriteFile(filepath.Join(sourceDir, "pyproject.toml"), []byte("[build-system]\nrequires = [\"setuptools\"]\nbuild-backend = \"setuptools.build_meta:__legacy__\"\n"), 0o600)
-	}
-	var wheel string
-	if err == nil {
-		t.noTags = true
-		wheel, err = t.buildWheel(ctx, sourceDir, out)
-	}
 	if err != nil {
-		return "", fmt.Errorf("cannot build a wheel from folder %s (run 'uv build --wheel' there for details): %w", pkgDir, err)
+		return "", err
 	}
-	return wheel, nil
+	t.version = unknownVersion
+	return t.buildCopy(ctx, pkgDir, files, outDir)
+}
+
+// buildDirectory matches the files in the directories that setuptools, scikit-build and Cargo reuse.
+var buildDirectory = regexp.MustCompile(
+	`(^|/)(build/(lib|temp|bdist)[./]|build/cp3\d|_skbuild/|target/(debug|release|maturin)/|[^/]+\.egg-info/)`,
+)
+
+// IsBuildOutput reports whether a slash-separated path is in the output directory of a build tool.
+func IsBuildOutput(name string) bool { return buildDirectory.MatchString(name) }
+
+// sourceAge returns how old a copied file appears to be. Build tools skip an output that is newer than its
+// source, so a file that may be generated must be older than any that it may be generated from.
+func sourceAge(name string) time.Duration {
+	switch filepath.Ext(name) {
+	case ".o", ".a", ".so", ".dylib", ".pyd":
+		return 2 * time.Hour
+	case ".c", ".cc", ".cpp", ".cxx":
+		return time.Hour
+	}
+	return 0
+}
+
+// buildCopy builds a wheel from some files of a directory, and returns its path. It builds a copy,
+// because build tools leave files next to the source, and reuse those of earlier builds.
+func (t uvTool) buildCopy(ctx context.Context, pkgDir string, files []string, outDir string) (string, error) {
+	parent, err := os.MkdirTemp(outDir, "build-*")
+	if err != nil {
+		return "", err
+	}
+	sourceDir := filepath.Join(parent, "source")
+	now := time.Now()
+	for _, name := range files {
+		if IsBuildOutput(filepath.ToSlash(name)) {
+			continue
+		}
+		if err := copyFile(
+			filepath.Join(pkgDir, name),
+			filepath.Join(sourceDir, name),
+			now.Add(-sourceAge(name)),
+		); err != nil {
+			return "", err
+		}
+	}
+	if file := filepath.Join(sourceDir, "pyproject.toml"); !exists(file) { // also support projects with only setup.cfg
+		const legacy = "[build-system]\nrequires = [\"setuptools\"]\nbuild-backend = \"setuptools.build_meta:__legacy__\"\n"
+		if err := os.WriteFile(file, []byte(legacy), 0o600); err != nil {
+			return "", err
+		}
+	}
+	return t.buildWheel(ctx, sourceDir, filepath.Join(parent, "wheel"))
+}
+
+// copyFile copies a file, or a symlink that does not lead to one.
+func copyFile(source, target string, modified time.Time) error {
+	if err := os.MkdirAll(filepath.Dir(target), 0o755); err != nil {
+		return err
+	}
+	info, err := os.Stat(source)
+	if err != nil || info.IsDir() {
+		link, err := os.Readlink(source)
+		if err != nil {
+			return err
+		}
+		return os.Symlink(link, target)
+	}
+	content, err := os.ReadFile(source)
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(target, content, info.Mode().Perm()|0o600); err != nil {
+		return err
+	}
+	return os.Chtimes(target, modified, modified)
 }
 
 // buildWheel builds a directory or a source distribution into out, and returns the wheel's path.
 func (t uvTool) buildWheel(ctx context.Context, source, out string) (string, error) {
-	if _, err := t.run(ctx, "", "build", "--wheel", "--no-python-downloads", "--out-dir", out, source); err != nil {
-		return "", err
+	args := []string{"build", "--wheel", "--no-python-downloads", "--out-dir", out, source}
+	if t.python != "" {
+		args = append(args, "--python", t.python)
+	}
+	if _, err := t.run(ctx, "", args...); err != nil {
+		return "", errors.New(shortenLog(err.Error()))
 	}
 	wheels, err := filepath.Glob(filepath.Join(out, "*.whl"))
 	if err == nil && len(wheels) != 1 {
@@ -129,6 +188,31 @@ func (t uvTool) buildWheel(ctx context.Context, source, out string) (string, err
 		return "", err
 	}
 	return wheels[0], nil
+}
+
+// maxLogLines limits each of the two parts of a failed build's output that its error has.
+const maxLogLines = 25
+
+var (
+	// uvSummary matches what uv prints after the output of a backend that has failed.
+	uvSummary = regexp.MustCompile(`(?s)\nerror: Failed to build [^\n]*\s+[cC]ause[^\n]*backend returned an error.*`)
+	errorLine = regexp.MustCompile(`(?i)\berror(\[\w+\])?:`)
+)
+
+// shortenLog returns the output of a failed build from its first error, and its end.
+func shortenLog(output string) string {
+	lines := strings.Split(strings.TrimSpace(uvSummary.ReplaceAllString(output, "")), "\n")
+	end := max(len(lines)-maxLogLines, 0)
+	first := slices.IndexFunc(lines[:end], errorLine.MatchString)
+	if first < 0 {
+		first = end
+	}
+	shown := slices.Concat(lines[first:min(first+maxLogLines, end)], lines[end:])
+	if len(shown) < len(lines) {
+		const format = "(%d of %d lines of output: 'uv build --wheel' or 'uv pip install -v' shows all)"
+		shown = append(shown, fmt.Sprintf(format, len(shown), len(lines)))
+	}
+	return "\n  " + strings.Join(shown, "\n  ")
 }
 
 // walk visits the files of a directory that may be part of a package, skipping hidden directories
@@ -145,7 +229,8 @@ func walk(dir string, visit func(name string, info fs.FileInfo) error) error {
 		if e.IsDir() {
 			_, statErr := os.Stat(filepath.Join(path, "pyvenv.cfg"))
 			isOutput := slices.Contains([]string{"__pycache__", "build", "dist", "node_modules"}, e.Name()) && !exists(filepath.Join(path, "__init__.py"))
-			if e.Name()[0] == '.' || statErr == nil || isOutput || strings.HasSuffix(name, ".egg-info") {
+			isCache := exists(filepath.Join(path, "CACHEDIR.TAG")) // such as Cargo's target
+			if e.Name()[0] == '.' || isCache || statErr == nil || isOutput || strings.HasSuffix(name, ".egg-info") {
 				return fs.SkipDir
 			}
 			return nil

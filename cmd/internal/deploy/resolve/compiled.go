@@ -2,7 +2,6 @@ package resolve
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -15,15 +14,23 @@ import (
 // comparedReleases are the releases for which the registries are asked for wheels.
 var comparedReleases = []string{"3.8", "3.10", "3.11", "3.12", "3.13", "3.14", "3.15"}
 
-// explainCompiled returns an error if a package without a usable wheel has compiled code. Its wheels
-// for other systems show that, whereas a build may take an hour and would be of no use to the nodes.
-// refusal is the error of uv that names the package.
-func (t uvTool) explainCompiled(ctx context.Context, kind environment.Target, r request, name, refusal string) error {
-	requirement := name
+// rejectedRequirement returns the versions of a package that an error of uv names.
+func rejectedRequirement(name, refusal string) string {
 	rejected := regexp.MustCompile(`(?:^|\s)(` + regexp.QuoteMeta(name) + `[<>=!]\S*)\s+ha(?:s|ve)\s+no\s+usable\s+wheels`)
 	if match := rejected.FindStringSubmatch(refusal); match != nil {
-		requirement = match[1]
+		return match[1]
 	}
+	return name
+}
+
+// describeWheels names the Python versions and the release for which a package without a usable wheel
+// has compiled ones. It returns "" if it has none for any system, so that it may be pure Python.
+func (t uvTool) describeWheels(
+	ctx context.Context,
+	kind environment.Target,
+	r request,
+	name, requirement string,
+) string {
 	platform, _ := uvPlatform(kind.Platform) // the caller has checked it
 	query := func(requirement, python, platform string, args ...string) (found pylockPackage) {
 		args = slices.Concat(r.settings, args, []string{"--no-deps", "--python-version", python, "--python-platform", platform})
@@ -55,14 +62,14 @@ func (t uvTool) explainCompiled(ctx context.Context, kind environment.Target, r 
 		}
 	}
 	if version == "" {
-		return nil
+		return ""
 	}
-	text := fmt.Sprintf("%s %s is not pure Python, and has no wheel for that", name, version)
+	text := fmt.Sprintf("%s %s is not pure Python, and has no wheel for the nodes", name, version)
 	if len(releases) > 0 && !slices.Contains(releases, kind.Release()) {
 		text += ". It has wheels for Python " + strings.Join(releases, ", ") + ": select one in " + versionFile
 	}
 	if newer := query(name+">"+version, kind.Python, platform, "--resolution", "lowest"); newer.Version != "" {
 		text += fmt.Sprintf(". Its first release with a wheel for Python %s is %s", environment.Release(kind.Python), newer.Version)
 	}
-	return errors.New(text)
+	return text
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/BurntSushi/toml"
@@ -22,14 +23,18 @@ func (s *Source) addDeclarations(ctx context.Context, t uvTool, r *request) (err
 	case formatPoetry:
 		err = s.addPoetry(ctx, t, r)
 	case formatBuild:
-		if r.projectWheel, err = t.build(ctx, s.dir, r.workDir); err != nil {
+		if r.projectWheel, err = s.buildMetadata(ctx, r); err != nil {
 			return fmt.Errorf("the packages can be determined only by building the project: %w; or list them in requirements.txt", err)
 		}
 		r.text = filepath.ToSlash(r.projectWheel)
+		if extras := s.projects[0].Tool.Coflux.Extras; len(extras) > 0 {
+			r.text += "[" + strings.Join(extras, ",") + "]"
+		}
 	default:
 		for _, p := range s.projects {
 			err = errors.Join(err, r.addProject(p))
 		}
+		r.args = append(r.args, s.projects[0].extraOptions()...)
 	}
 	p := s.projects[0]
 	for _, group := range p.deployedGroups() {
@@ -40,6 +45,21 @@ func (s *Source) addDeclarations(ctx context.Context, t uvTool, r *request) (err
 	}
 	r.addPoetrySources(p)
 	return r.addPDMSettings(p)
+}
+
+// buildMetadata builds the project, and returns the path of its wheel. Only the requirements in it are
+// used, so it is named like one for any platform.
+func (s *Source) buildMetadata(ctx context.Context, r *request) (string, error) {
+	tools, err := r.builder.toolchain(ctx, r.target)
+	if err != nil {
+		return "", err
+	}
+	file, err := uvTool{dir: s.dir, python: tools.tool.python}.build(ctx, s.dir, r.workDir)
+	if err != nil {
+		return "", err
+	}
+	renamed := filepath.Join(filepath.Dir(file), parseTags(filepath.Base(file)).stem+"-py3-none-any.whl")
+	return renamed, os.Rename(file, renamed)
 }
 
 // addPoetrySources adds the registries in which Poetry may look for any package.
@@ -67,7 +87,7 @@ func (r *request) addProject(p pyproject) (err error) {
 	if strings.Contains(fmt.Sprint(p.Project.Dependencies, p.Project.Extras), hatchRoot) {
 		file, err = writeTemp(r.workDir, "pyproject.toml", strings.ReplaceAll(string(readOptional(file)), hatchRoot, fileURL(p.Dir)))
 	}
-	if len(p.Project.Dependencies) > 0 || p.IsDynamic() {
+	if len(p.Project.Dependencies)+len(p.Tool.Coflux.Extras) > 0 || p.IsDynamic() {
 		r.args = append(r.args, file)
 	}
 	return err
@@ -102,13 +122,17 @@ const poetryScript = `import json, pathlib, sys
 from poetry.core.factory import Factory
 package = Factory().create_poetry(pathlib.Path(sys.argv[1])).package
 main = package.dependency_group("main")
-requires = [{"line": dep.to_pep_508(), "source": dep.source_name}
-            for dep in getattr(main, "dependencies_for_locking", main.dependencies) if not dep.is_optional()]
+selected = {dep.name for extra in sys.argv[2:] for dep in package.extras.get(extra, ())}
+requires = [{"line": dep.to_pep_508(with_extras=False), "source": dep.source_name}
+            for dep in getattr(main, "dependencies_for_locking", main.dependencies)
+            if not dep.is_optional() or dep.name in selected]
 print(json.dumps({"requires": requires}))`
 
 // addPoetry adds the dependencies in Poetry's own syntax.
 func (s *Source) addPoetry(ctx context.Context, t uvTool, r *request) error {
-	out, err := t.run(ctx, "", "run", "--no-project", "--isolated", "--no-python-downloads", "--with", "poetry-core", "python", "-I", "-c", poetryScript, s.dir)
+	extras, _ := s.projects[0].deployedExtras("")
+	args := []string{"run", "--no-project", "--isolated", "--no-python-downloads", "--with", "poetry-core"}
+	out, err := t.run(ctx, "", slices.Concat(args, []string{"python", "-I", "-c", poetryScript, s.dir}, extras)...)
 	if err != nil {
 		return err
 	}

@@ -21,12 +21,7 @@ func (s *Source) Differences(spec environment.Spec, venv Venv) (warnings, notes 
 		warnings = append(warnings, warning)
 	}
 	if spec.From != "" && len(s.projects) > 0 {
-		deployed := Versions(spec)
-		warnings = append(warnings, s.compare(deployed, venv)...)
-		if extras := strings.Join(s.installedExtras(deployed, venv), ","); extras != "" {
-			notes = append(notes, fmt.Sprintf(`%s has the extras [%s], which are not deployed. If a task needs one, copy its packages to the project's dependencies, or add ".[%[2]s]" to a requirements file`,
-				venv.name, extras))
-		}
+		warnings = append(warnings, s.compare(Versions(spec), venv)...)
 	}
 	if s.format == formatPipenv && !s.lock.hasProject && setupFile(s.dir) != "" {
 		notes = append(notes, fmt.Sprintf("as in 'pipenv run', the packages in %s are not installed. To add them, run 'pipenv install -e .'", setupFile(s.dir)))
@@ -76,27 +71,6 @@ func (s *Source) compare(deployed map[string][]string, venv Venv) (warnings []st
 	return warnings
 }
 
-// developmentExtra matches the names of the extras that jobs do not need.
-var developmentExtra = regexp.MustCompile(`(?i)^(all|dev|develop|development|docs?|lint|tests?|testing|types|typing)$`)
-
-// installedExtras returns the project's extras whose packages are all installed, but not all deployed.
-func (s *Source) installedExtras(deployed map[string][]string, venv Venv) (extras []string) {
-	declared := s.projects[0].Sub("project.optional-dependencies")
-	for _, extra := range declared.Keys() {
-		var names []string
-		for _, line := range project.ListOf[string](declared[extra]) {
-			if !strings.Contains(line, ";") {
-				names = append(names, project.RequirementName(line))
-			}
-		}
-		isDeployed := !slices.ContainsFunc(names, func(name string) bool { return deployed[name] == nil })
-		if venv.hasAll(names) && !isDeployed && !developmentExtra.MatchString(extra) {
-			extras = append(extras, extra)
-		}
-	}
-	return extras
-}
-
 func splitWheelName(file string) (name, version string) {
 	name, rest, _ := strings.Cut(file, "-")
 	version, _, _ = strings.Cut(rest, "-")
@@ -131,7 +105,7 @@ func (s *Source) lockWarning(spec environment.Spec) string {
 		return fmt.Sprintf("%s is outdated, and is deployed without the changes to Pipfile. %s", name, remedy)
 	case len(changes) > 0:
 		return fmt.Sprintf("%s is outdated, so the deployment has %s. %s", name, strings.Join(changes, ", "), remedy)
-	case l.state == lockOutdated:
+	case l.state == lockOutdated && spec.From == "": // it may be why the resolution has failed
 		return fmt.Sprintf("%s is outdated. Its versions are kept where they fit the declared dependencies. %s", name, remedy)
 	}
 	return ""

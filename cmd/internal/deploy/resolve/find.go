@@ -19,8 +19,11 @@ import (
 
 // Source is the file that lists a project's dependencies.
 type Source struct {
-	From           string // the path of the file, relative to the deployed directory
-	Lock           string // the SHA-256 of everything that determines the packages
+	From string // the path of the file, relative to the deployed directory
+	Lock string // the SHA-256 of everything that determines the packages
+	// Metadata is the core metadata of the project, if the caller has it. It may reveal the extras.
+	Metadata string
+
 	file           string // From, as an absolute path
 	dir            string // the directory of the project that the file belongs to
 	format         format
@@ -62,6 +65,7 @@ func (e *UnsupportedFileError) Error() string {
 var (
 	packageName     = regexp.MustCompile(`^[A-Za-z0-9][\w.-]*$`)
 	installRequires = regexp.MustCompile(`(?m)^[^#\n]*\binstall_requires\s*=`)
+	extrasRequire   = regexp.MustCompile(`(?m)^[^#\n]*\bextras_require\b`)
 )
 
 // Find locates the file that lists the dependencies of the project in dir, an absolute path. It
@@ -88,6 +92,9 @@ func Find(dir string) (*Source, error) {
 	}
 	if s.setLock(text); len(s.excluded) > 0 {
 		s.Lock = hashOf([]byte(s.Lock + strings.Join(s.excluded, "\n")))
+	}
+	if extras, lines := p.deployedExtras(""); len(extras) > 0 {
+		s.Lock = hashOf(fmt.Append(nil, s.Lock, extras, lines))
 	}
 	return s, nil
 }
@@ -122,12 +129,28 @@ func (s *Source) choose() (string, error) {
 		return relPath(s.dir, uvFile), nil
 	case hasOwn:
 		return uvLock, nil
-	case exists(filepath.Join(s.dir, "requirements.txt")):
-		return "requirements.txt", nil
+	case requirementsFile(s.dir) != "":
+		return requirementsFile(s.dir), nil
 	case exists(uvFile) && p.hasDependencies():
 		return relPath(s.dir, uvFile), nil
 	}
 	return s.chooseDeclarations()
+}
+
+// requirementsFile returns the name of the requirements.txt in dir, or "". Its case does not matter,
+// as on Windows and macOS.
+func requirementsFile(dir string) string {
+	const usual = "requirements.txt"
+	if exists(filepath.Join(dir, usual)) {
+		return usual
+	}
+	entries, _ := os.ReadDir(dir) // packing the code reports the error
+	for _, e := range entries {
+		if strings.EqualFold(e.Name(), usual) {
+			return e.Name()
+		}
+	}
+	return ""
 }
 
 // chooseDeclarations returns the file that declares the dependencies, or the lock file that a tool
@@ -150,6 +173,9 @@ func (s *Source) chooseDeclarations() (string, error) {
 		return cmp.Or(fallback, "pyproject.toml"), nil
 	}
 	setup := setupFile(s.dir)
+	if setup == "" && len(s.projects[0].Tool.Coflux.Extras) > 0 {
+		setup = setupFileWith(s.dir, extrasRequire)
+	}
 	if has(pipenvLock) && (setup == "" || pipenvErr == nil && pipenv.state != lockOutdated && len(pipenv.packages) > 0) {
 		return pipenvLock, nil
 	}
@@ -165,9 +191,11 @@ func (s *Source) chooseDeclarations() (string, error) {
 }
 
 // setupFile returns the name of the file that declares dependencies for setuptools, or "".
-func setupFile(dir string) string {
+func setupFile(dir string) string { return setupFileWith(dir, installRequires) }
+
+func setupFileWith(dir string, option *regexp.Regexp) string {
 	for _, name := range []string{"setup.py", "setup.cfg"} {
-		if installRequires.Match(readOptional(filepath.Join(dir, name))) {
+		if option.Match(readOptional(filepath.Join(dir, name))) {
 			return name
 		}
 	}

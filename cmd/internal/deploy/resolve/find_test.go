@@ -210,7 +210,8 @@ print(*(m.__file__.split("/")[-2] for m in (a, b, c, sitecustomize)))`)
 func TestLockThatIsDeployedAsItIsAllowsNoOtherFile(t *testing.T) {
 	t.Parallel()
 	s := mustFind(t, projectDir(t, files{"Pipfile.lock": `{"default": {"six": {"version": "==1", "hashes": ["sha256:good"]}}}`}))
-	if r, err := s.request(t.Context(), uvTool{dir: s.dir}, t.TempDir()); err != nil || r.hashes.verify("six", "1+local", Wheel{Key: "bad"}) == nil {
+	r, err := s.request(t.Context(), uvTool{dir: s.dir}, newSourceBuilder(uvTool{}, t.TempDir()), environment.Target{})
+	if err != nil || r.hashes.verify("six", "1+local", Wheel{Key: "bad"}) == nil {
 		t.Errorf("another file passes: %v", err)
 	}
 }

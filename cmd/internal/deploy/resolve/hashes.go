@@ -61,9 +61,25 @@ func (c hashCheck) verify(name, version string, file Wheel) error {
 		if i < 0 || len(c.lock.packages[i].keys()) == 0 {
 			return nil
 		}
-		if files := c.lock.packages[i].files; files != nil && !slices.Contains(files, file.Name) {
+		if files := c.lock.packages[i].files; isStandardLock(c.lock.name) && !slices.Contains(files, file.Name) {
 			return fmt.Errorf(`%s lacks %s, so it is for another platform or Python. Lock for the nodes too, as 'uv pip compile --universal' does, or set requirements = "pyproject.toml" in [tool.coflux]`, c.from, file.Name)
 		}
 	}
 	return fmt.Errorf("%s does not match the SHA-256 in %s: regenerate the lock file, or find out who replaced the package", file.Name, c.from)
+}
+
+// sourceOptions returns the options that make uv select the source archives of the packages whose
+// wheels are all unknown to the lock file, as when they were published later.
+func (c hashCheck) sourceOptions(packages []pylockPackage) (args []string) {
+	for _, p := range packages {
+		isKnown := func(file distribution) bool {
+			w, ok := file.download()
+			// A wheel that is listed with another hash has been replaced, which must be reported.
+			return !ok || c.verify(p.Name, p.Version, w) == nil || c.lock.listsFile(w.Name)
+		}
+		if len(p.Wheels) > 0 && !slices.ContainsFunc(p.Wheels, isKnown) {
+			args = append(args, "--no-binary", p.Name)
+		}
+	}
+	return args
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/BurntSushi/toml"
 
+	"github.com/coflux-mesh/coflux/node/code/environment"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 	"github.com/coflux-mesh/coflux/pyexec/project"
 )
@@ -24,6 +25,8 @@ const (
 	standardLock = "pylock.toml" // PEP 751
 	pipenvLock   = "Pipfile.lock"
 )
+
+const pypiFiles = "https://files.pythonhosted.org/"
 
 var lockNames = []string{uvLock, poetryLock, pdmLock, standardLock, pipenvLock}
 
@@ -50,7 +53,8 @@ type lockedPackage struct {
 	name, version, marker string
 	specifier             string   // Pipfile.lock: the constraint as it is written, which may be "*"
 	hashes                []string // each with the prefix of its algorithm
-	files                 []string // pylock.toml: the names of its files
+	files                 []string // the names of its files, if known
+	ownFiles              []string // pylock.toml: the URLs of its files, if no known registry has them
 	path                  string   // the absolute path of a local package
 	url                   string   // of an archive
 	index                 string   // the URL of its registry, if known
@@ -101,7 +105,45 @@ func (l *lockFile) versions(name string) (versions []string) {
 	return versions
 }
 
-type lockedFile struct{ Hash string }
+// listsFile reports whether a package has a file of that name. The lock file may be nil.
+func (l *lockFile) listsFile(name string) bool {
+	return l != nil &&
+		slices.ContainsFunc(l.packages, func(p lockedPackage) bool { return slices.Contains(p.files, name) })
+}
+
+// fileFor returns the best of ownFiles for a target: a compiled wheel, a pure one, or the source. If
+// none fits, it returns the first, which uv refuses unless the package's marker excludes the target.
+func (p lockedPackage) fileFor(target environment.Target) string {
+	rank := func(location string) int {
+		switch name := baseName(location); {
+		case !strings.HasSuffix(name, ".whl"):
+			return 1
+		case !parseTags(name).fits(target):
+			return 0
+		case isPure(name):
+			return 2
+		}
+		return 3
+	}
+	return slices.MaxFunc(p.ownFiles, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
+}
+
+// baseName returns the name of the file at a URL or a slash-separated path.
+func baseName(location string) string {
+	if parsed, err := url.Parse(location); err == nil {
+		location = parsed.Path
+	}
+	return path.Base(location)
+}
+
+type lockedFile struct{ Hash, File, URL, Path string }
+
+func namesOf(files []lockedFile) (names []string) {
+	for _, f := range files {
+		names = append(names, baseName(cmp.Or(f.File, f.URL, f.Path)))
+	}
+	return names
+}
 
 func hashesOf(files []lockedFile) (hashes []string) {
 	for _, f := range files {
@@ -148,7 +190,7 @@ func (l *lockFile) parseUV(text string) error {
 	l.tool = "uv"
 	for _, p := range lock.Package {
 		l.add(lockedPackage{name: p.Name, version: p.Version, hashes: hashesOf(append(p.Wheels, p.Sdist)), path: cmp.Or(p.Source.Editable, p.Source.Directory, p.Source.Path),
-			index: p.Source.Registry, git: parseUVGit(p.Source.Git)})
+			files: namesOf(p.Wheels), index: p.Source.Registry, git: parseUVGit(p.Source.Git)})
 		if strings.HasPrefix(p.Source.Registry, "http") {
 			l.addIndex("", p.Source.Registry)
 		}
@@ -178,7 +220,7 @@ func (l *lockFile) parsePoetry(text string) error {
 		if len(p.Groups) > 0 && !slices.Contains(p.Groups, "main") {
 			continue
 		}
-		locked := lockedPackage{name: p.Name, version: p.Version, hashes: hashesOf(p.Files)}
+		locked := lockedPackage{name: p.Name, version: p.Version, hashes: hashesOf(p.Files), files: namesOf(p.Files)}
 		if byGroup, ok := p.Markers.(map[string]any); ok {
 			p.Markers = byGroup["main"]
 		}
@@ -210,7 +252,10 @@ func (l *lockFile) parsePDM(text string) error {
 	_, err := toml.Decode(text, &lock)
 	l.tool, l.state = "pdm", stateOf(strings.TrimPrefix(lock.Metadata.Hash, "sha256:"), pdmHashes(l.dir))
 	for _, p := range lock.Package {
-		l.add(lockedPackage{name: p.Name, version: p.Version, marker: p.Marker, hashes: hashesOf(p.Files), path: p.Path, git: gitSource{p.Git, p.Subdirectory, p.Ref, p.Revision}})
+		l.add(lockedPackage{
+			name: p.Name, version: p.Version, marker: p.Marker, hashes: hashesOf(p.Files), files: namesOf(p.Files),
+			path: p.Path, git: gitSource{p.Git, p.Subdirectory, p.Ref, p.Revision},
+		})
 	}
 	return err
 }
@@ -219,9 +264,11 @@ func (l *lockFile) parseStandard(text string) error {
 	var lock pylock
 	_, err := toml.Decode(text, &lock)
 	l.hasDev = slices.Contains(lock.DefaultGroups, "dev")
+	owner, _ := readPyproject(l.dir) // Find reports the error
+	extras, _ := owner.deployedExtras("")
 	for _, p := range lock.Packages {
 		locked := lockedPackage{
-			name: p.Name, version: p.Version, marker: withoutSelections(p.Marker, lock.DefaultGroups),
+			name: p.Name, version: p.Version, marker: withoutSelections(p.Marker, lock.DefaultGroups, extras),
 			path: cmp.Or(p.Directory.Path, p.Archive.Path), url: p.Archive.URL, index: p.Index, git: p.VCS,
 		}
 		if strings.HasPrefix(p.Index, "http") {
@@ -229,8 +276,14 @@ func (l *lockFile) parseStandard(text string) error {
 		}
 		for _, file := range append(p.Wheels, p.Sdist, p.Archive) {
 			locked.hashes = append(locked.hashes, "sha256:"+file.Hashes.SHA256)
-			name, _ := url.PathUnescape(path.Base(cmp.Or(file.URL, file.Path))) // it only affects an error's text
-			locked.files = append(locked.files, name)
+			locked.files = append(locked.files, baseName(cmp.Or(file.URL, file.Path)))
+			// The files of a registry are left to uv's settings, which may name a mirror.
+			isInRegistry := strings.HasPrefix(p.Index, "http") || strings.HasPrefix(file.URL, pypiFiles)
+			if file.Path != "" {
+				locked.ownFiles = append(locked.ownFiles, fileURL(absPath(l.dir, file.Path)))
+			} else if file.URL != "" && !isInRegistry {
+				locked.ownFiles = append(locked.ownFiles, file.URL)
+			}
 		}
 		l.add(locked)
 	}
@@ -240,13 +293,16 @@ func (l *lockFile) parseStandard(text string) error {
 // selectionMarker matches a condition on the extras and groups that an installer is asked for.
 var selectionMarker = regexp.MustCompile(`["']([\w.-]+)["']\s+(not\s+)?in\s+(extras|dependency_groups)\b`)
 
-// withoutSelections replaces such conditions with ones that a requirement may have. A deploy selects no
-// extra, and the default groups other than dev.
-func withoutSelections(marker string, defaultGroups []string) string {
+// withoutSelections replaces such conditions with ones that a requirement may have. A deploy selects
+// the given extras, and the default groups other than dev.
+func withoutSelections(marker string, defaultGroups, extras []string) string {
 	return selectionMarker.ReplaceAllStringFunc(marker, func(condition string) string {
 		parts := selectionMarker.FindStringSubmatch(condition)
 		isDefault := slices.ContainsFunc(defaultGroups, func(group string) bool { return project.Normalize(group) == project.Normalize(parts[1]) })
 		isSelected := parts[3] == "dependency_groups" && parts[1] != "dev" && isDefault
+		if parts[3] == "extras" {
+			isSelected = slices.Contains(extras, project.Normalize(parts[1]))
+		}
 		if isSelected == (parts[2] == "") {
 			return "python_version >= '3'"
 		}

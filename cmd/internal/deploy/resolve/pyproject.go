@@ -71,7 +71,11 @@ func (p pyproject) usesPoetrySyntax() bool {
 }
 
 func (p pyproject) hasDependencies() bool {
-	return len(p.Project.Dependencies) > 0 || p.IsDynamic() || p.usesPoetrySyntax() || len(p.deployedGroups()) > 0
+	listed := len(p.Project.Dependencies) + len(p.deployedGroups())
+	if p.Project.Name != "" { // otherwise the extras are in a file of setuptools
+		listed += len(p.Tool.Coflux.Extras)
+	}
+	return listed > 0 || p.IsDynamic() || p.usesPoetrySyntax()
 }
 
 // defaultGroups returns the dependency groups that 'uv run' installs.

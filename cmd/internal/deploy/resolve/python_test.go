@@ -78,7 +78,6 @@ func TestComparisonWithDeclaredAndInstalledPackages(t *testing.T) {
 		"same":             {files{"pyproject.toml": needsSix, installed + "six-1.16.0.dist-info/METADATA": ""}, "six-1.16.0", "^$"},
 		"other version":    {files{"pyproject.toml": needsSix, installed + "Six-1.15.0.dist-info/METADATA": ""}, "six-1.16.0", `than .venv: six 1.16.0 \(installed: 1.15.0\)`},
 		"editable":         {files{"pyproject.toml": needsSix, installed + "six-1.15.0.dist-info/direct_url.json": ""}, "six-1.16.0", "^$"},
-		"extra":            {files{"pyproject.toml": needsSix + "optional-dependencies = {xls = ['xlrd'], pdf = ['xlrd', 'pypdf'], dev = ['xlrd']}", installed + "xlrd-2.dist-info/METADATA": ""}, "six-1.16.0", `^.venv has the extras \[xls\]`},
 		"only tools":       {files{"pyproject.toml": needsSix, "requirements.txt": "pytest"}, "pytest-9", "^requirements.txt is deployed instead .* lacks six"},
 		"conflict":         {files{"pyproject.toml": needsSix, "requirements.txt": "six"}, "six-2.1", `gives six 2.1 \(required: >=1.15.0,<2.0.0\)`},
 		"chosen subset":    {files{"pyproject.toml": needsSix + "[tool.coflux]\nrequirements = 'jobs.txt'", "jobs.txt": "idna"}, "idna-3", "^$"},

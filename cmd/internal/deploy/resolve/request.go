@@ -13,20 +13,23 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/node/code/environment"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 // request is the input of 'uv pip compile', to which every Source is translated.
 type request struct {
-	text                string   // in the format of requirements.txt
-	args                []string // further files, and options
-	settings            []string // the options that select uv's settings and interpreter
-	preferred           string   // the packages of a pylock.toml, with the versions to keep if they fit
-	registryOptions     string   // the lines of a requirements file that name registries
-	isLocalFreeThreaded bool     // whether uv would find such an interpreter first
+	text                string            // in the format of requirements.txt
+	args                []string          // further files, and options
+	settings            []string          // the options that select uv's settings and interpreter
+	preferred           string            // the packages of a pylock.toml, with the versions to keep if they fit
+	mayBeBuilt          map[string]string // the installed versions to keep even if they have no wheel
+	registryOptions     string            // the lines of a requirements file that name registries
+	isLocalFreeThreaded bool              // whether uv would find such an interpreter first
 	indexes             []namedIndex
 	hashes              hashCheck
+	target              environment.Target
 	workDir             string         // for generated inputs, and the wheels built for the deployment
 	projectWheel        string         // omitted, because the project's code is sent anyway
 	builder             *sourceBuilder // nil if only wheels may be selected
@@ -84,9 +87,15 @@ func (r *request) addLockedIndexes(l *lockFile) {
 	}
 }
 
-// request returns the packages to choose wheels for.
-func (s *Source) request(ctx context.Context, t uvTool, workDir string) (r request, err error) {
-	if r.workDir = workDir; s.lock != nil {
+// request returns the packages to choose wheels for on a target.
+func (s *Source) request(
+	ctx context.Context,
+	t uvTool,
+	builder *sourceBuilder,
+	target environment.Target,
+) (r request, err error) {
+	r = request{target: target, workDir: builder.dir, builder: builder}
+	if s.lock != nil {
 		r.hashes = lockHashes(s.From, s.lock)
 	}
 	switch {
@@ -104,6 +113,10 @@ func (s *Source) request(ctx context.Context, t uvTool, workDir string) (r reque
 		if err = s.addDeclarations(ctx, t, &r); err == nil && s.lock != nil {
 			err = s.addPins(&r)
 		}
+	}
+	if s.format == formatRequirements || s.format == formatPipenv { // these files have no extras
+		_, lines := s.projects[0].deployedExtras(s.Metadata)
+		r.text = strings.Join(append([]string{r.text}, lines...), "\n")
 	}
 	if err == nil {
 		err = r.addList("--excludes", s.excluded)
@@ -134,7 +147,7 @@ func (s *Source) addRequirements(ctx context.Context, t uvTool, r *request) erro
 		r.args = append(r.args, s.From)
 		return err
 	}
-	text, err = t.withWheels(ctx, rebaseIncludes(text, path.Dir(s.From)), r.workDir)
+	text, err = r.withWheels(ctx, t, rebaseIncludes(text, path.Dir(s.From)))
 	r.text = string(text)
 	return err
 }
@@ -149,7 +162,7 @@ func (s *Source) addUVLock(ctx context.Context, t uvTool, r *request) error {
 	}
 	var text []byte
 	for _, p := range s.projects {
-		out, err := uvTool{dir: p.Dir}.run(ctx, "", args...)
+		out, err := uvTool{dir: p.Dir}.run(ctx, "", slices.Concat(args, p.extraOptions())...)
 		if err != nil {
 			return err
 		}
@@ -179,6 +192,8 @@ func (s *Source) addLockedPackages(ctx context.Context, t uvTool, r *request) er
 			line = "./" + relPath(s.dir, p.path)
 		case p.url != "":
 			line = p.name + " @ " + p.url
+		case len(p.ownFiles) > 0:
+			line = p.name + " @ " + p.fileFor(r.target)
 		case p.git.URL != "":
 			line = p.name + " @ " + p.git.requirement()
 		case p.specifier == "*":
@@ -195,7 +210,7 @@ func (s *Source) addLockedPackages(ctx context.Context, t uvTool, r *request) er
 func (s *Source) addComplete(ctx context.Context, t uvTool, r *request, text []byte) error {
 	r.hashes.complete = true
 	r.addLockedIndexes(s.lock)
-	text, err := t.withWheels(ctx, text, r.workDir)
+	text, err := r.withWheels(ctx, t, text)
 	r.text, r.args = string(text)+r.text, append(r.args, "--no-deps")
 	return err
 }

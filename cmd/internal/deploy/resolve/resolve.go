@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -57,21 +58,32 @@ func (s *Source) Resolve(ctx context.Context, goal Goal) (*environment.Spec, []W
 	}
 	defer os.RemoveAll(workDir)
 	s.CheckLock(ctx)
-	packages, err := s.request(ctx, t, realPath(workDir))
-	if err != nil {
-		return nil, nil, fmt.Errorf("read %s: %w", s.From, err)
-	}
-	packages.prefer(goal.Venv.preferences(goal.Deployed), s.lock)
-	packages.isLocalFreeThreaded = strings.HasSuffix(goal.Venv.python, "t") || strings.HasSuffix(goal.Python.Release, "t")
 	settings, err := s.withoutPipSettings(workDir)
 	if err != nil {
 		return nil, nil, err
 	}
-	if s.lock != nil {
-		packages.settings = settings
+	builder := newSourceBuilder(t, realPath(workDir))
+	preferred := goal.Venv.preferences(goal.Deployed)
+	requests := make([]request, len(targets))
+	for i, target := range targets {
+		if !s.allowsPython(target) {
+			continue
+		}
+		r, err := s.request(ctx, t, builder, target)
+		if err != nil {
+			return nil, nil, fmt.Errorf("read %s: %w", s.From, err)
+		}
+		r.prefer(preferred, s.lock)
+		r.isLocalFreeThreaded = strings.HasSuffix(goal.Venv.python, "t") || strings.HasSuffix(goal.Python.Release, "t")
+		if s.lock != nil {
+			r.settings = settings
+		} else if goal.Venv.python == target.Release() {
+			r.mayBeBuilt = maps.Clone(goal.Venv.mayBeBuilt)
+			maps.DeleteFunc(r.mayBeBuilt, func(name, version string) bool { return preferred[name] != version })
+		}
+		requests[i] = r
+		builder.creds = s.credentials(t, r.indexes) // they are the same for all targets
 	}
-	creds := s.credentials(t, packages.indexes)
-	packages.builder = &sourceBuilder{tool: uvTool{dir: s.dir, noCompilers: true}, dir: workDir, creds: creds, built: map[string]Wheel{}}
 	selected := make([][]Wheel, len(targets)) // uv comes first; empty for a target that requires-python excludes
 	group, ctx := errgroup.WithContext(ctx)
 	for i, target := range targets {
@@ -79,13 +91,24 @@ func (s *Source) Resolve(ctx context.Context, goal Goal) (*environment.Spec, []W
 			if !s.allowsPython(target) {
 				return nil
 			}
-			installer, err := t.selectInstaller(ctx, target, request{text: "uv==" + versionFields[1], settings: settings, workDir: packages.workDir})
+			installer, err := t.selectInstaller(
+				ctx,
+				target,
+				request{text: "uv==" + versionFields[1], settings: settings, workDir: builder.dir},
+			)
 			if err != nil {
 				return fmt.Errorf("uv cannot be installed for %s: %w", target, err)
 			}
-			wheels, err := t.selectForBuild(ctx, target, packages)
+			wheels, err := t.selectForBuild(ctx, target, requests[i])
 			if err != nil {
-				return fmt.Errorf("%s cannot be installed for %s: %w%s\n%s", s.From, target, err, s.exclusionHint(targets), remedyHint)
+				return fmt.Errorf(
+					"%s cannot be installed for %s: %w%s\n%s",
+					s.From,
+					target,
+					err,
+					s.exclusionHint(targets),
+					remedyHint(err),
+				)
 			}
 			selected[i] = append([]Wheel{installer}, wheels...)
 			return nil
@@ -96,11 +119,11 @@ func (s *Source) Resolve(ctx context.Context, goal Goal) (*environment.Spec, []W
 	}
 	spec, all := s.spec(targets, selected)
 	for i := range all {
-		all[i].creds = creds
+		all[i].creds = builder.creds
 	}
 	// Lock does not cover a directory that only the resolution has revealed, so an edit there would
 	// go unnoticed if the Spec were reused.
-	if slices.ContainsFunc(packages.builder.dirs, func(dir string) bool { return !slices.Contains(s.inputs, dir) }) {
+	if slices.ContainsFunc(builder.dirs, func(dir string) bool { return !slices.Contains(s.inputs, dir) }) {
 		spec.Lock = hashOf([]byte(s.Lock + "incomplete"))
 	}
 	return spec, all, nil

@@ -26,11 +26,11 @@ import (
 type uvTool struct {
 	dir     string
 	indexes []namedIndex // in addition to the user's
-	// noTags supplies a version to builds that would take it from Git. It would also override that
-	// of a source distribution.
-	noTags bool
-	// noCompilers makes a build fail instead of compiling.
-	noCompilers bool
+	// version is supplied to builds that would take theirs from Git. It would also override that of a
+	// source distribution.
+	version string
+	python  string   // the interpreter for builds, or "" for uv's choice
+	env     []string // additional environment variables
 	// macOS is the nodes' major version of macOS, if they run on it.
 	macOS string
 }
@@ -40,16 +40,22 @@ const (
 	unknownVersion = "0+unknown"
 )
 
+// versionVariables are the variables from which build backends take a version instead of asking Git.
+var versionVariables = []string{
+	"SETUPTOOLS_SCM_PRETEND_VERSION", "PDM_BUILD_SCM_VERSION",
+	"POETRY_DYNAMIC_VERSIONING_BYPASS", "UV_DYNAMIC_VERSIONING_BYPASS",
+}
+
 func (t uvTool) run(ctx context.Context, input string, args ...string) ([]byte, error) {
 	cmd := uv.Command(ctx, args...)
 	cmd.Dir, cmd.Stdin = t.dir, strings.NewReader(input)
 	cmd.Env = append([]string{"SOURCE_DATE_EPOCH=315532800"}, cmd.Environ()...) // makes wheels reproducible
-	if t.noTags {
-		cmd.Env = slices.Insert(cmd.Env, 0, "SETUPTOOLS_SCM_PRETEND_VERSION="+unknownVersion)
+	if t.version != "" {
+		for _, name := range versionVariables {
+			cmd.Env = slices.Insert(cmd.Env, 0, name+"="+t.version)
+		}
 	}
-	if t.noCompilers {
-		cmd.Env = append(cmd.Env, "CC=false", "CXX=false", "FC=false", "RUSTC=false", "CARGO=false")
-	}
+	cmd.Env = append(cmd.Env, t.env...)
 	if t.macOS != "" { // uv's name for the platform has no version
 		cmd.Env = append(cmd.Env, "MACOSX_DEPLOYMENT_TARGET="+t.macOS+".0")
 	}
@@ -84,6 +90,9 @@ func (t uvTool) selectWheels(ctx context.Context, kind environment.Target, r req
 	if err != nil {
 		return nil, err
 	}
+	if r.builder != nil {
+		lock, base = t.preferSources(ctx, r, args, lock, base)
+	}
 	var wheels []Wheel
 	for _, p := range lock.Packages {
 		if p.Directory.Path != "" {
@@ -101,6 +110,11 @@ func (t uvTool) selectWheels(ctx context.Context, kind environment.Target, r req
 			continue
 		}
 		w, err := r.wheelOf(ctx, p)
+		if errors.As(err, new(buildError)) && p.Sdist.URL != "" {
+			if wheels := t.describeWheels(ctx, kind, r, p.Name, p.Name+"=="+p.Version); wheels != "" {
+				err = fmt.Errorf("%w\n%s", err, wheels)
+			}
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -187,11 +201,12 @@ func (r request) wheelOf(ctx context.Context, p pylockPackage) (Wheel, error) {
 		if err := r.hashes.verify(p.Name, p.Version, source); err != nil {
 			return Wheel{}, err
 		}
-		return r.builder.fromArchive(ctx, source)
+		return r.builder.fromArchive(ctx, r.target, p.Name, source)
 	case p.Directory.Path != "":
-		return r.builder.fromDirectory(ctx, p.Directory.Path)
+		r.builder.noteDirectory(p.Directory.Path)
+		return r.builder.fromDirectory(ctx, r.target, p.Directory.Path)
 	case p.VCS.Commit != "":
-		return r.builder.fromGit(ctx, p.Name, p.VCS)
+		return r.builder.fromGit(ctx, r.target, p.Name, p.VCS)
 	}
 	return Wheel{}, fmt.Errorf("no registry has a wheel for %s: build one with 'uv build', list its folder in UV_FIND_LINKS, and require the package by name", strings.TrimSpace(p.Name+" "+p.Version))
 }

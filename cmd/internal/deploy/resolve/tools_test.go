@@ -115,7 +115,7 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 		}
 	}
 	writeSdist("pure", "py3-none-any")
-	writeSdist("compiled", "py3-none-linux_x86_64")
+	writeSdist("compiled", "py3-none-win_amd64")
 	for _, files := range []map[string]string{
 		{"requirements.txt": "pure\n"},
 		{"requirements.txt": "alpha\ncompiled\nmissing\n", "pyproject.toml": "[tool.coflux]\nexclude-packages = ['Compiled', 'missing']"},
@@ -126,7 +126,7 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 		}
 	}
 	for want, files := range map[string]map[string]string{
-		"is not pure Python":         {"requirements.txt": "compiled\n"},
+		"which is not for Python":    {"requirements.txt": "compiled\n"},
 		"exclude-packages":           {"requirements.txt": "missing\n"},
 		"beta":                       {"requirements.txt": "alpha==1.0\nbeta==1.0\n"},
 		"gamma":                      {"requirements.txt": "gamma\n"},
@@ -137,14 +137,17 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 			t.Errorf("%v: %v, want %q", files, err, want)
 		}
 	}
-	// It has wheels for other releases, so its source is never built.
+	// It has wheels for other releases, so its source is not built for another platform.
 	writeSdist("native", "py3-none-any")
 	wheels.Write(t, links, "native", "1.0", "cp38-cp38-manylinux_2_17_x86_64", "native.py", nil)
 	wheels.Write(t, links, "native", "1.0", "cp315-cp315-manylinux_2_17_x86_64", "native.py", nil)
 	wheels.Write(t, links, "native", "2.0", "py3-none-any", "native.py", nil)
 	wheels.Write(t, links, "native", "3.0", "py3-none-any", "native.py", nil)
-	_, _, err = resolve(map[string]string{"requirements.txt": "native<2"})
-	if !regexp.MustCompile(`native 1.0 is not pure Python.* wheels for Python 3.15: .* first release .* is 2.0`).MatchString(fmt.Sprint(err)) {
+	foreign := environment.Target{Python: "3.12.1", Platform: "x86_64 musl"}
+	wheels.Write(t, links, "native", "1.0", "cp315-cp315-musllinux_1_2_x86_64", "native.py", nil)
+	_, _, err = resolve(map[string]string{"requirements.txt": "native<2"}, foreign)
+	if !regexp.MustCompile(`native 1.0 is not pure Python.* wheels for Python 3.15: .* first release .* is 2.0.* nodes have x86_64 musl`).
+		MatchString(fmt.Sprint(err)) {
 		t.Errorf("a compiled package: %v", err)
 	}
 	const installed = ".venv/lib/python3.12/site-packages/native-"

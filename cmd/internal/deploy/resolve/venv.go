@@ -29,6 +29,8 @@ type Venv struct {
 	name     string            // for messages
 	python   string            // its release, such as 3.11 or 3.14t
 	packages map[string]string // the versions of those from a registry, by name
+	// mayBeBuilt holds those of the packages whose wheels may have been built on this machine.
+	mayBeBuilt map[string]string
 }
 
 // FindVenv returns the virtual environment of the project in dir. The Source may be nil.
@@ -90,6 +92,7 @@ func toolVenv(ctx context.Context, p project.Pyproject) string {
 
 var (
 	libRelease    = regexp.MustCompile(`^lib/python(3\.(?:[5-9]|\d\d)t?)/`)
+	localTag      = regexp.MustCompile(`(?m)^Tag: \S+-(any|linux_\w+)\s*$`)
 	configRelease = regexp.MustCompile(`(?m)^version(?:_info)?\s*=\s*(\d+\.\d+)`)
 )
 
@@ -112,6 +115,7 @@ func readVenv(projectDir, dir string) (v Venv) {
 		}
 	}
 	v.name, v.packages = dir, map[string]string{}
+	v.mayBeBuilt = map[string]string{}
 	if isInside(projectDir, dir) {
 		v.name = relPath(projectDir, dir)
 	}
@@ -120,6 +124,9 @@ func readVenv(projectDir, dir string) (v Venv) {
 		if !exists(filepath.Join(dir, info, "direct_url.json")) || exists(filepath.Join(dir, "conda-meta")) {
 			name, version := splitWheelName(strings.TrimSuffix(path.Base(info), ".dist-info"))
 			v.packages[name] = version
+			if localTag.Match(readOptional(filepath.Join(dir, info, "WHEEL"))) {
+				v.mayBeBuilt[name] = version
+			}
 		}
 	}
 	return v

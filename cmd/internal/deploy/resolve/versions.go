@@ -72,7 +72,8 @@ func satisfies(version, operator, bound string, isPrefix bool) bool {
 // deploy leaves out.
 func (s *Source) unconditional() (lines []string) {
 	p := s.projects[0]
-	lines = slices.Clone(p.Project.Dependencies)
+	_, extras := p.deployedExtras("")
+	lines = slices.Concat(p.Project.Dependencies, extras)
 	for name, constraint := range p.Sub("tool.poetry.dependencies").Pairs() {
 		if name != "python" {
 			lines = append(lines, strings.TrimSuffix(name+" "+constraint, " *"))

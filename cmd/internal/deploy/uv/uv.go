@@ -11,7 +11,11 @@ import (
 // uv has started are killed with it. They stay in this process group, so that SSH can ask for a
 // passphrase on the terminal.
 func Command(ctx context.Context, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "uv", append([]string{"--quiet", "--color", "never"}, args...)...)
+	options := []string{"--quiet", "--color", "never"}
+	if len(args) > 0 && args[0] == "build" { // --quiet would hide why a build has failed
+		options[0] = "--no-progress"
+	}
+	cmd := exec.CommandContext(ctx, "uv", append(options, args...)...)
 	cmd.WaitDelay = time.Second
 	cmd.Cancel = func() error { return killTree(cmd.Process.Pid) }
 	return cmd

@@ -121,6 +121,8 @@ class Hasher:
 
         self.visit(fn)
         self.placeholders(fn)
+        if _layout.built:  # any function may reach the project's compiled code, as through ctypes
+            self.lines.append(_layout.built["code"])
         text = "\n".join(self.lines)
         return hashlib.sha256(text.encode("utf-8", "surrogatepass")).hexdigest()[:16]
 

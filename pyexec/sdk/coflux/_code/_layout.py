@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 left_out: dict[str, str] = {}  # the files of modules that were not deployed
+built: dict[str, Any] = {}  # describes the output of the project's own build
 warnings: list[str] = []
 _finder: _Finder | None = None
 
@@ -32,6 +33,7 @@ def install(path: str) -> None:
     with open(path, "rb") as file:
         layout = _json.loads(file.read())
     left_out.update(layout.get("leftOut", {}))
+    built.update(layout.get("built", {}))
     if _finder is None and ("neighbors" in layout or "packages" in layout):
         _finder = _Finder(os.path.dirname(path), layout)
         sys.meta_path.insert(0, _finder)

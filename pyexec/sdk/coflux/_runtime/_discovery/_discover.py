@@ -254,6 +254,8 @@ def _describe_error(name: str, exc: BaseException) -> dict[str, Any]:
     }
     if isinstance(exc, ModuleNotFoundError) and description["message"] == str(exc):
         description["hint"] = _install_hints.hint(exc)
+    elif hint := _install_hints.for_shared_library(exc):
+        description["hint"] = hint
     if isinstance(exc, SyntaxError) and exc.filename:
         description["file"] = os.path.abspath(exc.filename)
     return description

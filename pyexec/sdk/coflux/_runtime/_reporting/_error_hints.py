@@ -52,6 +52,11 @@ def hint(exc: BaseException | None, file: str, node_dir: str) -> str:
             from coflux._runtime._reporting import _install_hints
 
             return _install_hints.hint(exc)
+        if isinstance(exc, (ImportError, OSError)):
+            from coflux._runtime._reporting import _install_hints
+
+            if found := _install_hints.for_shared_library(exc):
+                return found
         if type(exc) is ValueError and str(exc).startswith("Invalid backend: coflux"):
             return (
                 'The joblib backend "coflux" is not registered. Call coflux.register_joblib() at the'

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 
 from coflux._code import _layout
@@ -29,6 +30,12 @@ _REMOVED = dict.fromkeys("asynchat asyncore distutils imp smtpd".split(), 12) | 
     13,
 )
 
+# The errors of the dynamic loaders of glibc, and of musl and macOS.
+_MISSING_LIBRARY = (
+    r"(\S+): cannot open shared object file: No such file"
+    r"|(?:Error loading shared library|Library not loaded:) '?([^\s:']+)"
+)
+
 
 def hint(exc: ModuleNotFoundError) -> str:
     """Returns how to install the missing module, or "" for a submodule of an installed package."""
@@ -40,6 +47,8 @@ def hint(exc: ModuleNotFoundError) -> str:
             " pyproject.toml has that name, a version and a [build-system], and it runs through"
             " 'coflux deploy' or 'coflux dev'."
         )
+    if cause := _for_compiled_module(exc.name):
+        return cause
     if (cause := for_project_file(exc.name)) or "." in exc.name:
         return cause or _for_submodule(exc.name)
     if (removal := _REMOVED.get(exc.name)) and sys.version_info >= (3, removal):
@@ -68,6 +77,35 @@ def hint(exc: ModuleNotFoundError) -> str:
     return (
         f"Tasks run with {sys.executable}{explanation}. If {exc.name} is a package, install it there"
         f" with: {install} {package}"
+    )
+
+
+def for_shared_library(exc: BaseException) -> str:
+    """Returns a hint if compiled code needs a library that this machine lacks, or ""."""
+    if not isinstance(exc, (ImportError, OSError)):
+        return ""
+    where = f"This machine ({os.uname().nodename})"
+    if found := re.search(_MISSING_LIBRARY, str(exc)):
+        return (
+            f"{where} lacks the shared library {found[1] or found[2]}. Install the system package"
+            " that provides it on every node and worker."
+        )
+    if found := re.search(r"([^\s/]+): version `(\S+)' not found", str(exc)):
+        return (
+            f"{where} has an older {found[1]} than the one that the code was compiled with, which"
+            f" has {found[2]}. Upgrade it, or build on a machine like this one."
+        )
+    return ""
+
+
+def _for_compiled_module(module: str) -> str:
+    """Returns a hint for a module that the deploy has compiled for other nodes, or ""."""
+    prefix = f"/{module.rpartition('.')[2]}."
+    if not any(prefix in f"/{n}" and n.endswith(".so") for n in _layout.built.get("files", ())):
+        return ""
+    return (
+        f"{module} was compiled for {' and '.join(_layout.built['targets'])}. Deploy the project"
+        " again while this node or worker is up."
     )
 
 
@@ -112,6 +150,13 @@ def _for_submodule(module: str) -> str:
         return ""
     if directory.endswith(".py"):
         return ""
+    for suffix in (".c", ".cc", ".cpp", ".pyx"):
+        if os.path.exists(os.path.join(deployed, directory, name + suffix)):
+            return (
+                f"{directory}/{name}{suffix} was not compiled. A deploy compiles the extension"
+                " modules that the project's build declares, unless [tool.coflux] has packages ="
+                " false, or the project's name in exclude-packages."
+            )
     return (
         f"The deployment does not contain {directory}/{name}.py. If Git ignores it, list it in"
         f' pyproject.toml: [tool.coflux] include = ["{directory}/{name}.py"].'

@@ -1,0 +1,130 @@
+package deploy
+
+import (
+	"bytes"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/code/environment"
+	"github.com/coflux-mesh/coflux/pyexec/interpreter"
+)
+
+// compilingBackend compiles fast.c with debug information, unless it finds a result.
+const compilingBackend = `import glob, os, subprocess, zipfile
+def build_wheel(to, *_):
+    module = "src/shop/fast.abi3.so"
+    if not os.path.exists(module):
+        subprocess.check_call([os.environ.get("CC", "cc"), "-g", "-shared", "-o", module, "src/shop/fast.c"])
+    file = f"shop-1-py3-none-linux_{os.uname().machine}.whl"
+    with zipfile.ZipFile(f"{to}/{file}", "w") as wheel:
+        for name in glob.glob("src/shop/*"):
+            wheel.write(name, name.removeprefix("src/"))
+        wheel.writestr("shop/generated.py", "")
+        wheel.writestr("shop-1.dist-info/METADATA", "Metadata-Version: 2.1\nName: shop\nVersion: 1\n")
+    return file
+`
+
+func TestOwnExtensionsWithRealTools(t *testing.T) {
+	tools := os.Getenv("COFLUX_TEST_TOOLS")
+	if _, err := exec.LookPath("cc"); tools == "" || err != nil {
+		t.Skip("requires a C compiler and uv: set COFLUX_TEST_TOOLS to its directory")
+	}
+	base, _, err := interpreter.Choose(exec.CommandContext, os.Getenv("COFLUX_TEST_PYTHON"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", tools+":"+filepath.Dir(base.Executable)+":"+os.Getenv("PATH"))
+	dir := t.TempDir()
+	write := func(name, text string) {
+		file := filepath.Join(dir, name)
+		if err := errors.Join(
+			os.MkdirAll(filepath.Dir(file), 0o700),
+			os.WriteFile(file, []byte(text), 0o600),
+		); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const pyproject = "[project]\nname = 'shop'\nversion = '1'\n" +
+		"[build-system]\nrequires = []\nbuild-backend = 'backend'\nbackend-path = ['.']\n"
+	write("pyproject.toml", pyproject)
+	write("backend.py", compilingBackend)
+	write("src/shop/__init__.py", "")
+	write("src/shop/flows.py", "import coflux")
+	write("src/shop/fast.c", "int f(void) { return 1; }")
+	write("src/shop/fast.abi3.so", "a leftover")
+
+	var last *Project
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = w.Write(last.Bundle.Content)
+	}))
+	defer server.Close()
+	c := &client.Client{Base: server.URL}
+	targets := []environment.Target{environment.TargetOf(base)}
+	deploy := func() (hasCompiled bool, err error) {
+		p, err := ReadProject(dir, "", 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var current client.Deployment
+		if last != nil {
+			current.Versions = []client.DeploymentVersion{{Bundle: last.Bundle.Key}}
+		}
+		if err = p.compileForNodes(
+			t.Context(),
+			c,
+			"",
+			"",
+			current,
+			targets,
+			func(string) { hasCompiled = true },
+		); err == nil {
+			last = p
+		}
+		return hasCompiled, err
+	}
+	expect := func(change string, wantsBuild, wantsNewCode bool) {
+		t.Helper()
+		before := last.layout.Built.Code
+		hasCompiled, err := deploy()
+		if isNew := last.layout.Built.Code != before; err != nil || hasCompiled != wantsBuild || isNew != wantsNewCode {
+			t.Fatalf("%s: compiled: %v, new code: %v, %v", change, hasCompiled, isNew, err)
+		}
+	}
+	if _, err := deploy(); err != nil {
+		t.Fatal(err)
+	}
+	files, err := bundleFiles(bytes.NewReader(last.Bundle.Content))
+	want := []string{"src/shop/fast.abi3.so", "src/shop/generated.py"}
+	if err != nil || !slices.Equal(last.layout.Built.Files, want) || files[want[0]] == "a leftover" {
+		t.Fatalf("built %v, %v", last.layout.Built.Files, err)
+	}
+	first := last.Bundle.Key
+	write("src/shop/fast.abi3.so", "another leftover")
+	expect("a leftover", false, false)
+	if last.Bundle.Key != first {
+		t.Error("an unchanged project has another bundle")
+	}
+	write("src/shop/flows.py", "import coflux  # edited")
+	expect("a workflow", false, false)
+	write("README.md", "")
+	expect("another file", true, false)
+	write("src/shop/fast.c", "int f(void) { return 2; }")
+	expect("the C file", true, true)
+
+	write("src/shop/fast.c", "int f(void) { return undeclared; }")
+	if _, err := deploy(); err == nil || !strings.Contains(err.Error(), "undeclared") {
+		t.Errorf("invalid C: %v", err)
+	}
+	write("pyproject.toml", pyproject+"[tool.coflux]\nexclude-packages = ['shop']")
+	if hasCompiled, err := deploy(); hasCompiled || err != nil {
+		t.Errorf("excluded: compiled: %v, %v", hasCompiled, err)
+	}
+}
