@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy/resolve"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/pyexec/project"
@@ -48,10 +49,9 @@ func (p *Project) findModules(s project.Settings) error {
 	if err != nil {
 		return err
 	}
-	p.Misnamed = slices.DeleteFunc(
-		slices.Clone(misnamed),
-		func(m bundle.MisnamedFile) bool { return !m.UsesDecorators },
-	)
+	p.Misnamed = slices.DeleteFunc(slices.Clone(misnamed), func(m bundle.MisnamedFile) bool {
+		return !m.UsesDecorators || resolve.IsBuildOutput(m.File)
+	})
 	django := isDjango(p.Dir) || s.SetupModule() == "coflux.django"
 	for _, m := range found {
 		loadedByDjango := django && isDjangoModule(m.Name) && !m.UsesDecorators
@@ -84,9 +84,9 @@ func (p *Project) findModules(s project.Settings) error {
 	return clierr.WithHint(fmt.Errorf("no module in %s imports coflux, so there is nothing to run", p.Dir), hint)
 }
 
-// checkMisnamed refuses a project whose schedules or triggers would never run, because their file cannot
+// CheckMisnamed refuses a project whose schedules or triggers would never run, because their file cannot
 // be imported. Another such file may be a script that is run by hand.
-func (p *Project) checkMisnamed() error {
+func (p *Project) CheckMisnamed() error {
 	for _, m := range p.Misnamed {
 		if m.StartsRuns {
 			const problem = "the schedules and triggers in %s would never run: its name is not a valid Python module name"

@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -216,7 +215,7 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	if err := p.pack(sources); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(p.checkMisnamed(), p.leaveOutCredentials(s.include())); err != nil {
+	if err := p.leaveOutCredentials(s.include()); err != nil {
 		return nil, err
 	}
 	return p, nil

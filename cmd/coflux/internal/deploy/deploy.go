@@ -159,6 +159,9 @@ func (o *DeployOptions) deployOnce(ctx context.Context, a *cli.App, dir string) 
 	if err != nil {
 		return err
 	}
+	if err := p.CheckMisnamed(); err != nil {
+		return err
+	}
 	for _, link := range p.Bundle.Skipped {
 		a.Logf("skipped %s: %s", link.Path, link.Reason)
 	}

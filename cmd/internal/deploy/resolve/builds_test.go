@@ -139,6 +139,12 @@ func TestCompiledDependenciesWithRealTools(t *testing.T) {
 	tools.expect(fast, environment.Target{Python: "3.99.0", Platform: tools.self.Platform}, `uv python install 3\.99`)
 	tools.expect(files{"requirements.txt": "broken"}, tools.self, `broken cannot be built.*lost\.c: No such file`)
 
+	// The remedy for another platform works.
+	wheels.Write(t, tools.links, "elsewhere", "1.0", "py3-none-macosx_11_0_arm64", "fast.py", nil)
+	const prebuilt = "elsewhere-1.0-py3-none-macosx_11_0_arm64.whl"
+	vendored := files{"requirements.txt": "elsewhere\n./" + prebuilt, prebuilt: tools.read(prebuilt)}
+	tools.expect(vendored, on("arm64 macos 15"), "^"+prebuilt)
+
 	// A version with a wheel is preferred, unless the environment has built another.
 	wheels.Write(t, tools.links, "fast", "0.9", "py3-none-any", "fast.py", nil)
 	tools.expect(fast, tools.self, `^fast-0.9`)
@@ -232,4 +238,22 @@ func TestExtrasWithRealTools(t *testing.T) {
 	tools.expect(files{"pyproject.toml": pyproject}, tools.self, `^xlrd\S+$`)
 	tools.expect(files{"pyproject.toml": pyproject, "requirements.txt": "base"}, tools.self, `^base\S+ xlrd\S+$`)
 	tools.expect(files{"pyproject.toml": pyproject, "pylock.toml": lock}, tools.self, `^xlrd\S+$`)
+}
+
+func TestRepeatedDirectoryWithRealTools(t *testing.T) {
+	tools := useRealTools(t)
+	var wheel strings.Builder
+	archive := zip.NewWriter(&wheel)
+	for _, name := range []string{"a/", "a/", "a-1.dist-info/METADATA"} {
+		w, err := archive.Create(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = fmt.Fprint(w, "Metadata-Version: 2.1\nName: a\nVersion: 1\n") // a directory takes no content
+	}
+	if err := archive.Close(); err != nil {
+		t.Fatal(err)
+	}
+	const name = "a-1-py3-none-any.whl"
+	tools.expect(files{"requirements.txt": "./" + name, name: wheel.String()}, tools.self, "^"+name)
 }

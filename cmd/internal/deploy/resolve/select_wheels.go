@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -123,6 +124,8 @@ func (t uvTool) selectWheels(ctx context.Context, kind environment.Target, r req
 	return wheels, nil
 }
 
+var repeatedEntry = regexp.MustCompile(`ZIP\s+file\s+contains\s+multiple\s+entries`)
+
 // compile resolves a request to wheels. It also returns the directory that the paths in the result are
 // relative to.
 func (t uvTool) compile(ctx context.Context, r request, args []string) (lock pylock, base string, err error) {
@@ -132,7 +135,13 @@ func (t uvTool) compile(ctx context.Context, r request, args []string) (lock pyl
 		return lock, "", err
 	}
 	args = append([]string{"pip", "compile", "-", "--format", "pylock.toml", "--no-header", "--only-binary", ":all:", "--no-python-downloads", "--output-file", output}, args...)
-	if _, err := t.run(ctx, r.text, args...); err != nil {
+	_, err = t.run(ctx, r.text, args...)
+	if err != nil && repeatedEntry.MatchString(err.Error()) {
+		// Only the wheel's metadata is read here. A node removes a repeated directory, and validates the rest.
+		t.env = append(slices.Clone(t.env), "UV_INSECURE_NO_ZIP_VALIDATION=1")
+		_, err = t.run(ctx, r.text, args...)
+	}
+	if err != nil {
 		return lock, "", err
 	}
 	if _, err := toml.DecodeFile(output, &lock); err != nil {
