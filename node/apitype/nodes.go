@@ -76,6 +76,8 @@ type Drain struct {
 	// Project and Workspace identify the workspace that the node or worker serves.
 	Project   string `json:"-"`
 	Workspace string `json:"-"`
+	// RunWorkspaces maps Runs to the names of their workspaces.
+	RunWorkspaces map[string]string `json:"-"`
 }
 
 // Fault is a problem with a node, as observed by some node.

@@ -46,7 +46,7 @@ func TestPrecedence(t *testing.T) {
 	want.KillGrace = 5 * time.Second
 	want.Provides, want.Accepts = []string{"gpu", "region:eu"}, []string{"disk:ssd", "disk:nvme"}
 	want.Name, want.Reload, want.Insecure, want.DrainTimeout = "file", true, true, 7*time.Second
-	if diff := cmp.Diff(want, s.cfg, cmpopts.IgnoreUnexported(node.Config{})); diff != "" {
+	if diff := cmp.Diff(want, s.cfg, cmpopts.IgnoreUnexported(node.Config{}, want.Settings)); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -64,6 +64,9 @@ func TestEveryFieldHasAFlag(t *testing.T) {
 	}
 	for _, g := range s.groups {
 		g.flags.VisitAll(set)
+	}
+	if err := s.parse([]string{"--workspace=8", "--run-as=8"}, environment(nil)); err != nil { // their second values
+		t.Fatal(err)
 	}
 	before, after := reflect.ValueOf(node.Default()), reflect.ValueOf(s.cfg)
 	for i := range after.NumField() {
@@ -129,6 +132,33 @@ func TestUnknownConfigKey(t *testing.T) {
 		err := newSettings().parse([]string{"--config", file}, func(string) (string, bool) { return "", false })
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error containing %s", text, err, want)
+		}
+	}
+}
+
+func TestSeveralWorkspaces(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "node.toml")
+	if err := os.WriteFile(file, []byte(`workspace = ["live", "pr/*"]`+"\nrun-as = 'one'\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ args, variable, want string }{
+		{"", "", `default [] "" ""`},
+		{"--workspace live --workspace pr/* --run-as one --run-as two", "", `live [pr/*] "one" "two"`},
+		{"--config " + file, "", `live [pr/*] "one" ""`},
+		{"--config " + file, "a, b,*", `a [b *] "one" ""`},
+		{"--workspace pr/*", "", "the first --workspace cannot be a pattern"},
+		{"--workspace=", "", "--workspace is empty"},
+		{"--run-as a,b,c", "", "more than two users"},
+	} {
+		s := newSettings()
+		err := s.parse(strings.Fields(c.args), environment(map[string]string{"COFLUX_NODE_WORKSPACE": c.variable}))
+		got := fmt.Sprintf("%s %v %q %q", s.cfg.Workspace, s.cfg.SecondaryWorkspaces, s.cfg.RunAs, s.cfg.SecondaryRunAs)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%q with the variable %q: got %s, want %s", c.args, c.variable, got, c.want)
 		}
 	}
 }

@@ -28,17 +28,20 @@ func Drains(v *state.View) map[string]apitype.Drain {
 	drains, explainer := map[string]apitype.Drain{}, why.NewExplainer(v)
 	for row := range v.Drains() {
 		busy := explainer.Busy(row.Name)
-		d := apitype.Drain{At: row.At, By: row.By, Busy: len(busy)}
+		d := apitype.Drain{At: row.At, By: row.By, Busy: len(busy), RunWorkspaces: map[string]string{}}
 		for _, e := range busy {
 			if len(d.Runs) < maxDrainRuns && !slices.Contains(d.Runs, e.Run) {
 				d.Runs = append(d.Runs, e.Run)
+				if w := v.Workspace(e.Workspace); w != nil {
+					d.RunWorkspaces[e.Run] = w.Name
+				}
 			}
 		}
 		drains[row.Name] = d
 	}
 	for s := range v.Sessions() {
 		if d, ok := drains[s.NodeName]; ok {
-			if w := v.Workspace(s.Workspace); w != nil {
+			if w := v.Workspace(s.Workspace); w != nil && (!s.IsSecondary() || d.Workspace == "") {
 				d.Project, d.Workspace = w.Project, w.Name
 			}
 			drains[s.NodeName] = d

@@ -1,6 +1,7 @@
 package machines
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -43,6 +44,10 @@ func Nodes(s *base.Service, w http.ResponseWriter, r *http.Request) (*apitype.No
 		return n.Project != access.Project || !access.Principal.CanAccess(n.Project, n.Workspace)
 	})
 	for name, d := range doc.Drains {
+		d.Runs = slices.DeleteFunc(slices.Clone(d.Runs), func(run string) bool { // a node may serve several workspaces
+			return !access.Principal.CanAccess(d.Project, cmp.Or(d.RunWorkspaces[run], d.Workspace))
+		})
+		doc.Drains[name] = d
 		switch {
 		case d.Project == access.Project && access.Principal.CanAccess(d.Project, d.Workspace):
 		case slices.ContainsFunc(doc.Nodes, func(n apitype.Node) bool { return n.Name == name }):

@@ -116,12 +116,10 @@ func needsOf(v *state.View, workspace string) Needs {
 // onDemand returns needs in which current code is treated like old code that has queued executions: it is
 // imported once to learn its targets, and unloaded while it is idle.
 func (n Needs) onDemand() Needs {
-	for name, code := range n.Current {
+	for name := range n.Current {
 		n.Old[name] = state.CodeDemand{Queued: true}
-		if code.Environment != nil {
-			n.keptEnvironments = append(n.keptEnvironments, code.Environment)
-		}
 	}
+	n.currentOnDemand = n.Current
 	n.Current = nil
 	return n
 }

@@ -62,8 +62,9 @@ type Needs struct {
 	Current  map[string]apitype.DeploymentCode
 	Old      map[string]state.CodeDemand
 	isStored func(name string) bool // nil on a worker
-	// keptEnvironments stay on disk even if their code is not loaded.
-	keptEnvironments []json.RawMessage
+	// currentOnDemand is the part of Old that is current. All its targets stay declared, and its
+	// environments stay on disk.
+	currentOnDemand map[string]apitype.DeploymentCode
 }
 
 func (n Needs) has(name string) bool {

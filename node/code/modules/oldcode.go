@@ -136,6 +136,11 @@ func (l *loader) oldTargetsLocked() (targets []state.DeclaredTarget) {
 		if len(all) == 0 || !inDemand && l.codes[name] == nil {
 			continue
 		}
+		if _, isCurrent := l.needs.currentOnDemand[name]; isCurrent {
+			room -= state.DeclaredBytes(all)
+			targets = append(targets, all...)
+			continue
+		}
 		var wanted []state.DeclaredTarget
 		for _, t := range all {
 			if _, found := slices.BinarySearch(demand.Targets, t.Module+"/"+t.Name); found {

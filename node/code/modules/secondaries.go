@@ -361,7 +361,7 @@ func (s *Secondaries) Running() (all []*Modules) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, sec := range s.running {
-		if sec.mods != nil {
+		if sec.mods != nil && !sec.isDetached {
 			all = append(all, sec.mods)
 		}
 	}

@@ -36,6 +36,7 @@ type secondary struct {
 	mods       *Modules // nil until it has started
 	refs       int      // the requests that use it
 	isStopping bool
+	isDetached bool // nothing but run may use its agent
 }
 
 // run serves the workspace until it is idle or no longer served, or the node stops.
@@ -65,7 +66,10 @@ func (sec *secondary) run() {
 	mods.work.Go(func() { mods.Follow(ctx) })
 	mods.startAgent()
 	close(sec.ready)
-	for clock.Sleep(ctx, idleCheckInterval) && !sec.tryRelease(ctx) {
+	for clock.Sleep(ctx, idleCheckInterval) {
+		if sec.tryRelease(ctx) && sec.detach() {
+			break
+		}
 	}
 	cancel()
 	if err := mods.Stop(ctx); err != nil {
@@ -163,6 +167,15 @@ func (sec *secondary) beginStop() bool {
 	defer sec.set.mu.Unlock()
 	sec.isStopping = sec.refs == 0 && !sec.set.isDraining
 	return sec.isStopping
+}
+
+// detach hides the workspace from the rest of the node, unless the node is draining its agent.
+func (sec *secondary) detach() bool {
+	sec.set.mu.Lock()
+	defer sec.set.mu.Unlock()
+	sec.isDetached = !sec.set.isDraining
+	sec.isStopping = sec.isDetached
+	return sec.isDetached
 }
 
 // suspendIdlePool stops all processes if none has been needed for idleTimeout, and reports whether that is so.

@@ -117,7 +117,12 @@ func (l *loader) sweep() {
 	defer l.envMu.Unlock()
 	bases := slices.Clone(l.interpreters())
 	l.mu.Lock()
-	used := slices.Concat(l.spare, l.needs.keptEnvironments)
+	used := slices.Clone(l.spare)
+	for _, code := range l.needs.currentOnDemand {
+		if code.Environment != nil {
+			used = append(used, code.Environment)
+		}
+	}
 	for _, c := range l.codes {
 		if c.environment != nil {
 			used, bases = append(used, c.environment), append(bases, c.base) // it may have been upgraded since

@@ -25,16 +25,16 @@ func Open(bucket, prefix string) (*Bucket, error) { return OpenWith(bucket, pref
 
 // OpenWith is like Open, but the variables in overrides take precedence over the environment.
 func OpenWith(bucket, prefix string, overrides map[string]string) (*Bucket, error) {
-	return connect(&credentials.IAM{Client: &http.Client{Timeout: metadataTimeout}}, bucket, prefix, overrides)
+	return openAtEndpoint(&credentials.IAM{Client: &http.Client{Timeout: metadataTimeout}}, bucket, prefix, overrides)
 }
 
 // OpenIsolated is like OpenWith, but never uses this machine's credentials. Requests are unsigned unless
 // overrides has a key.
 func OpenIsolated(bucket, prefix string, overrides map[string]string) (*Bucket, error) {
-	return connect(nil, bucket, prefix, overrides)
+	return openAtEndpoint(nil, bucket, prefix, overrides)
 }
 
-func connect(cloud credentials.Provider, bucket, prefix string, overrides map[string]string) (*Bucket, error) {
+func openAtEndpoint(cloud credentials.Provider, bucket, prefix string, overrides map[string]string) (*Bucket, error) {
 	rawURL := firstNonEmpty(overrides["AWS_ENDPOINT_URL_S3"], overrides["AWS_ENDPOINT_URL"], os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com")
 	endpoint, err := url.Parse(rawURL)
 	if err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" {

@@ -327,3 +327,25 @@ func (o *oneShotProvider) Retrieve() (credentials.Value, error) {
 	return o.RetrieveWithCredContext(nil)
 }
 func (o *oneShotProvider) IsExpired() bool { return true }
+
+// An isolated bucket signs with the given key or with none, never with that of the environment.
+func TestIsolatedBucket(t *testing.T) {
+	signatures := make(chan string, 10)
+	srv, _ := startServer(t, func(_ http.ResponseWriter, r *http.Request) bool {
+		signatures <- r.Header.Get("Authorization")
+		return true
+	})
+	for _, key := range []string{"", "own"} {
+		secrets := map[string]string{"AWS_ENDPOINT_URL_S3": srv.URL, "AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": key}
+		b, err := OpenIsolated("bucket", "", secrets)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = b.Has(t.Context(), "key") // only the request matters
+		for range max(len(signatures), 1) {
+			if got := <-signatures; (got == "") != (key == "") || strings.Contains(got, "Credential=id/") {
+				t.Errorf("with the key %q, the request has the signature %q", key, got)
+			}
+		}
+	}
+}

@@ -275,7 +275,8 @@ func TestSecondaryWorkspaceIsolation(t *testing.T) {
 		"add --run-as USER --run-as OTHER_USER":           nil,
 		"useradd --system --create-home nobody-secondary": {"--run-as", "nobody"},
 	} {
-		out := e2e.RunBinary(t, m.Dir, nil, e2e.WaitTimeout, "coflux-node", append(users, args...)...)
+		ports := []string{"--http-port=0", "--gossip-port=0", "--peer-port=0"}
+		out := e2e.RunBinary(t, m.Dir, nil, e2e.WaitTimeout, "coflux-node", slices.Concat(users, ports, args)...)
 		if out.Status != 64 || !strings.Contains(out.Stderr, remedy) {
 			t.Errorf("a node with the options %v must refuse to start, with the remedy %q:\n%s", users, remedy, out)
 		}
