@@ -108,7 +108,8 @@ func (n *Node) openAgent() (err error) {
 
 // agentConfig returns the configuration of the agent that runs the executions of mods in its pool.
 func (n *Node) agentConfig(mods *modules.Modules) (agent.Config, error) {
-	id, pool := n.dir.Identity(), mods.Pool
+	id := n.dir.Identity()
+	pool := mods.Pool
 	session, gpus, err := mods.Session(id.NodeID, id.Boot)
 	session.Schema = n.store.Formats().MaxSchema()
 	return agent.Config{

@@ -50,10 +50,14 @@ func (c Config) checkSecondaries() error {
 	case len(c.SecondaryWorkspaces) == 0:
 		return nil
 	case len(c.Adapter) > 0:
-		return errors.New("--adapter cannot be combined with several workspaces: those after the first run only deployed code")
+		return errors.New(
+			"--adapter cannot be combined with several workspaces: those after the first run only deployed code",
+		)
 	case c.RunAs == "" && (c.secured() || c.SecondaryRunAs != ""):
-		return errors.New("a node that requires tokens serves several workspaces only with --run-as, or the others could " +
-			"read the secrets of the first: add --run-as USER --run-as OTHER_USER, or use the .deb or .rpm package")
+		return errors.New(
+			"a node that requires tokens serves several workspaces only with --run-as, or the others could " +
+				"read the secrets of the first: add --run-as USER --run-as OTHER_USER, or use the .deb or .rpm package",
+		)
 	case c.RunAs == "":
 		return nil
 	}

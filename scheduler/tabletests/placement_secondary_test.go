@@ -85,7 +85,13 @@ func TestSecondarySessions(t *testing.T) {
 			}
 		}
 		if remaining != c.remaining {
-			t.Errorf("after a session for %s in boot %s, %q are open, want %q", c.workspace, c.boot, remaining, c.remaining)
+			t.Errorf(
+				"after a session for %s in boot %s, %q are open, want %q",
+				c.workspace,
+				c.boot,
+				remaining,
+				c.remaining,
+			)
 		}
 	}
 	n := newSharedNode(t, 4, nil)

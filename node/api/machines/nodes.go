@@ -29,7 +29,8 @@ func Nodes(s *base.Service, w http.ResponseWriter, r *http.Request) (*apitype.No
 		n.Modules = apitype.OrEmpty(n.Modules)
 		n.SecondaryWorkspaces = slices.DeleteFunc(slices.Clone(n.SecondaryWorkspaces), func(pattern string) bool {
 			isCovered := func(own string) bool { return core.CoversPattern(pattern, own) }
-			overlaps := access.Principal.CanAccess(n.Project, pattern) || slices.ContainsFunc(access.Principal.Workspaces, isCovered)
+			overlaps := access.Principal.CanAccess(n.Project, pattern) ||
+				slices.ContainsFunc(access.Principal.Workspaces, isCovered)
 			return n.Project != access.Project || !overlaps
 		})
 		if n.Project != access.Project || !access.Principal.CanAccess(n.Project, n.Workspace) {

@@ -21,7 +21,11 @@ func (mods *Modules) CompareCode(workspace, from, to string) []state.FunctionCha
 }
 
 // CodeDigests implements base.Modules.
-func (mods *Modules) CodeDigests(ctx context.Context, workspace string, code apitype.DeploymentCode) (state.CodeDigests, error) {
+func (mods *Modules) CodeDigests(
+	ctx context.Context,
+	workspace string,
+	code apitype.DeploymentCode,
+) (state.CodeDigests, error) {
 	digests := state.CodeDigests{Code: state.CodeID(code.Deployment, code.Bundle, code.Imports, code.Environment)}
 	if mods = mods.forWorkspace(workspace); mods.ServedWorkspace(mods.Store.View()) != workspace {
 		return digests, errors.New("this node no longer serves the workspace")

@@ -76,7 +76,8 @@ func (s *Secondaries) Open() error {
 	if err := errors.Join(user.Reserve(s.dir("")), restrictDataDir(user, s.Primary.Dir)); err != nil {
 		return err
 	}
-	first, scratch := s.Primary.Pool.User(), filepath.Join(s.Primary.Dir, "scratch")
+	first := s.Primary.Pool.User()
+	scratch := filepath.Join(s.Primary.Dir, "scratch")
 	if first.UID == user.UID {
 		return nil
 	}
@@ -111,7 +112,8 @@ func (s *Secondaries) Run(ctx context.Context) {
 	}
 	records := map[string]*demandRecord{}
 	for ctx.Err() == nil {
-		view, interval := s.Primary.Store.View().Watching(), time.Minute
+		view := s.Primary.Store.View().Watching()
+		interval := time.Minute
 		previous := records
 		records = map[string]*demandRecord{}
 		for w := range view.Workspaces(s.Primary.Project) {
@@ -215,7 +217,11 @@ func (s *Secondaries) numStartingLocked() (n int) {
 
 func (s *Secondaries) checkCanStartLocked() error {
 	if s.isDraining {
-		return &apitype.Error{Code: core.CodeUnavailable, Message: "node " + s.Primary.Name + " is stopping", Hint: "try again"}
+		return &apitype.Error{
+			Code:    core.CodeUnavailable,
+			Message: "node " + s.Primary.Name + " is stopping",
+			Hint:    "try again",
+		}
 	}
 	if err := state.FeatureSecondaryWorkspaces.Require(s.Primary.Store.View()); err != nil {
 		return &apitype.Error{Code: core.CodeUpgradeNeeded, Message: err.Error()}

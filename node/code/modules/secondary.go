@@ -80,7 +80,8 @@ func (sec *secondary) run() {
 }
 
 func (sec *secondary) open(ctx context.Context) (*Modules, error) {
-	primary, dir := sec.set.Primary, sec.set.dir(sec.workspace.ID)
+	primary := sec.set.Primary
+	dir := sec.set.dir(sec.workspace.ID)
 	settings := primary.Settings
 	settings.Workspace = sec.workspace.Name
 	settings.RunAs = sec.set.RunAs
@@ -115,7 +116,12 @@ func (sec *secondary) await(ctx context.Context) (mods *Modules, release func(),
 		return nil, nil, ctx.Err()
 	}
 	if sec.err != nil {
-		message := fmt.Sprintf("node %s cannot serve workspace %s: %v", sec.set.Primary.Name, sec.workspace.Name, sec.err)
+		message := fmt.Sprintf(
+			"node %s cannot serve workspace %s: %v",
+			sec.set.Primary.Name,
+			sec.workspace.Name,
+			sec.err,
+		)
 		return nil, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: message}
 	}
 	return sec.mods, release, nil
@@ -129,7 +135,8 @@ func (sec *secondary) isStarting() bool {
 
 // tryRelease stops idle processes. It ends the session, and returns true, if nothing needs that either.
 func (sec *secondary) tryRelease(ctx context.Context) bool {
-	mods, view := sec.mods, sec.mods.Store.View()
+	mods := sec.mods
+	view := mods.Store.View()
 	w := view.Workspace(sec.workspace.ID)
 	if w == nil || !w.Live() {
 		return true // the leader has ended the session

@@ -21,7 +21,8 @@ func TestIdleCurrentCodeStaysDeclared(t *testing.T) {
 	}
 	l.needs = needs.onDemand()
 	targets := l.oldTargetsLocked()
-	if len(targets) != 2*len(l.old) || slices.ContainsFunc(targets, func(t state.DeclaredTarget) bool { return t.Partial }) {
+	if len(targets) != 2*len(l.old) ||
+		slices.ContainsFunc(targets, func(t state.DeclaredTarget) bool { return t.Partial }) {
 		t.Errorf("the declaration is incomplete: %+v", targets)
 	}
 }

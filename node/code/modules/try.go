@@ -86,7 +86,8 @@ func (mods *Modules) CurrentWarnings() []string {
 // serve it, if there is one.
 func (mods *Modules) checkCanServe(workspace *state.Workspace, spec json.RawMessage) error {
 	isFirst := mods.Project == workspace.Project && mods.Workspace == workspace.Name
-	serves := mods.Pool != nil && mods.Pool.Interpreter().Executable != "" && (isFirst || mods.Secondaries.serves(workspace))
+	serves := mods.Pool != nil && mods.Pool.Interpreter().Executable != "" &&
+		(isFirst || mods.Secondaries.serves(workspace))
 	if serves {
 		own := manifest{Platform: mods.Pool.Interpreter().Platform, Pythons: mods.pythons()}
 		if _, canInstall := pythonFor(spec, own); canInstall {

@@ -27,7 +27,11 @@ func (mods *Modules) Wake(ctx context.Context, workspace string) error {
 
 // AwaitSessions prepares an idle secondary workspace for work that is not queued, such as a replay. It calls
 // wake, which is Wake on a node, and waits until the current code is declared or cannot be imported.
-func (mods *Modules) AwaitSessions(ctx context.Context, workspace string, wake func(ctx context.Context, node string) error) {
+func (mods *Modules) AwaitSessions(
+	ctx context.Context,
+	workspace string,
+	wake func(ctx context.Context, node string) error,
+) {
 	ctx, cancel := context.WithTimeout(ctx, wakeTimeout)
 	defer cancel()
 	w := mods.Store.View().Workspace(workspace)

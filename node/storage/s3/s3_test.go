@@ -336,7 +336,11 @@ func TestIsolatedBucket(t *testing.T) {
 		return true
 	})
 	for _, key := range []string{"", "own"} {
-		secrets := map[string]string{"AWS_ENDPOINT_URL_S3": srv.URL, "AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": key}
+		secrets := map[string]string{
+			"AWS_ENDPOINT_URL_S3":   srv.URL,
+			"AWS_ACCESS_KEY_ID":     key,
+			"AWS_SECRET_ACCESS_KEY": key,
+		}
 		b, err := OpenIsolated("bucket", "", secrets)
 		if err != nil {
 			t.Fatal(err)

@@ -54,7 +54,10 @@ func (g *GlobalOptions) CheckOneWorkspace(command string) error {
 	if !g.hasSeveralWorkspaces {
 		return nil
 	}
-	return fmt.Errorf("'coflux %s' serves one workspace, but --workspace is repeated: start one for each, or use coflux-node", command)
+	return fmt.Errorf(
+		"'coflux %s' serves one workspace, but --workspace is repeated: start one for each, or use coflux-node",
+		command,
+	)
 }
 
 func (g *GlobalOptions) Flags() *pflag.FlagSet {

@@ -270,7 +270,16 @@ func TestSecondaryWorkspaceIsolation(t *testing.T) {
 	for _, dir := range []string{filepath.Dir(m.Dir), m.Dir, m.Code} {
 		m.Must(os.Chmod(dir, 0o755))
 	}
-	args := []string{"--behind-proxy", "127.0.0.1", "--python", python, "--workspace", "default", "--workspace", "staging"}
+	args := []string{
+		"--behind-proxy",
+		"127.0.0.1",
+		"--python",
+		python,
+		"--workspace",
+		"default",
+		"--workspace",
+		"staging",
+	}
 	for remedy, users := range map[string][]string{
 		"add --run-as USER --run-as OTHER_USER":           nil,
 		"useradd --system --create-home nobody-secondary": {"--run-as", "nobody"},
