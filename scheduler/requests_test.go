@@ -69,7 +69,9 @@ func samples() []core.Request {
 			RetryAfter: &core.RetryAfter{Delay: new(int64(5)), Pause: "api"}, Continue: &core.ContinueAsNew{Arguments: []state.Value{value}}},
 		&core.Cancel{Workspace: "W", Execution: "R:1:1", Force: true, OnlyQueued: true},
 		&core.CancelHandles{Session: "S", Execution: "R:1:1", Handles: []string{"R:2:1"}},
-		&core.OpenSession{Session: "S", Project: "p", Workspace: "w", WorkspaceID: "W", Node: "N", NodeName: "n", Boot: "b", Slots: 4,
+		&core.OpenSession{
+			NodeSlots: 2,
+			Session:   "S", Project: "p", Workspace: "w", WorkspaceID: "W", Node: "N", NodeName: "n", Boot: "b", Slots: 4,
 			Targets: []state.DeclaredTarget{{Module: "m", Name: "t", Type: state.TypeWorkflow}}, Provides: state.Tags{"a": {"1"}}, Accepts: state.Tags{"b": {"2"}}, Schema: 1, Resources: state.Amounts{"gpu": 1000},
 			Previous: &core.PreviousSession{Session: "P", Received: []string{"R:1:1"}}},
 		&core.UpdateSession{Session: "S", Targets: []state.DeclaredTarget{{Module: "m", Name: "t", Type: state.TypeTask}}, Draining: true, TimeLeft: 1,

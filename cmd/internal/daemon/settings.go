@@ -85,6 +85,7 @@ func newSettings() *settings {
 	f.StringSliceVar(&s.workspaces, "workspace", []string{c.Workspace}, "serve this `WORKSPACE` (repeatable). Those "+
 		"after the first may be patterns such as 'pr/*'. They run deployed code on demand, in at most half of the "+
 		"slots, without the credentials in the node's environment")
+	f.Lookup("workspace").DefValue = c.Workspace // without the brackets of a list
 	f.StringVar(&c.Project, "project", c.Project, "use the project `ID` for requests that do not specify one")
 
 	f = s.group("Network")
