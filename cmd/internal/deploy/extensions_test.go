@@ -62,8 +62,9 @@ func TestOwnExtensionsWithRealTools(t *testing.T) {
 	write("src/shop/fast.abi3.so", "a leftover")
 
 	var last *Project
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = w.Write(last.Bundle.Content)
+	blobs := map[string][]byte{}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = w.Write(blobs[filepath.Base(r.URL.Path)])
 	}))
 	defer server.Close()
 	c := &client.Client{Base: server.URL}
@@ -87,6 +88,7 @@ func TestOwnExtensionsWithRealTools(t *testing.T) {
 			func(string) { hasCompiled = true },
 		); err == nil {
 			last = p
+			blobs[p.Bundle.Key] = p.Bundle.Content
 		}
 		return hasCompiled, err
 	}
@@ -117,7 +119,18 @@ func TestOwnExtensionsWithRealTools(t *testing.T) {
 	write("README.md", "")
 	expect("another file", true, false)
 	write("src/shop/fast.c", "int f(void) { return 2; }")
+	before := last
 	expect("the C file", true, true)
+
+	// Only sources count as the changes of a repair.
+	repaired := last
+	repair := client.Deployment{Versions: []client.DeploymentVersion{
+		{Version: 1, Bundle: before.Bundle.Key}, {Version: 2, Bundle: repaired.Bundle.Key, Repair: true},
+	}}
+	reverted, err := RevertedFiles(t.Context(), c, before, repair)
+	if err != nil || !slices.Equal(reverted, []string{"src/shop/fast.c"}) {
+		t.Errorf("reverted %v, %v", reverted, err)
+	}
 
 	write("src/shop/fast.c", "int f(void) { return undeclared; }")
 	if _, err := deploy(); err == nil || !strings.Contains(err.Error(), "undeclared") {

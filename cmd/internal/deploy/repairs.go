@@ -37,6 +37,11 @@ func RevertedFiles(ctx context.Context, c *client.Client, p *Project, d client.D
 	if err != nil {
 		return nil, err
 	}
+	if built := bundle.ParseLayout([]byte(repaired[bundle.LayoutFile])).Built; built != nil {
+		for _, name := range append(built.Files, bundle.LayoutFile) { // they follow from the sources
+			before[name] = repaired[name]
+		}
+	}
 	return slices.DeleteFunc(ChangedFiles(before, repaired), func(name string) bool { return keepsChange(before[name], repaired[name], next[name]) }), nil
 }
 

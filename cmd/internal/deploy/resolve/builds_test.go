@@ -41,7 +41,7 @@ func useRealTools(t *testing.T) realTools {
 	}
 	tools := realTools{t: t, links: t.TempDir(), self: environment.TargetOf(base)}
 	wheels.Write(t, tools.links, "uv", strings.Fields(string(version))[1], "py3-none-any", "uv.py", nil)
-	t.Setenv("PATH", dir+":"+filepath.Dir(base.Executable)+":"+os.Getenv("PATH"))
+	t.Setenv("PATH", dir+":"+filepath.Dir(base.Executable)+":/usr/bin:/bin") // uv would start each shim of pyenv
 	t.Setenv("UV_FIND_LINKS", tools.links)
 	t.Setenv("UV_CACHE_DIR", t.TempDir())
 	t.Setenv(

@@ -84,7 +84,9 @@ def for_shared_library(exc: BaseException) -> str:
     """Returns a hint if compiled code needs a library that this machine lacks, or ""."""
     if not isinstance(exc, (ImportError, OSError)):
         return ""
-    where = f"This machine ({os.uname().nodename})"
+    import platform
+
+    where = f"This machine ({platform.node()})"
     if found := re.search(_MISSING_LIBRARY, str(exc)):
         return (
             f"{where} lacks the shared library {found[1] or found[2]}. Install the system package"
