@@ -75,6 +75,18 @@ func (p *Project) packageName() string {
 	return cmp.Or(name, p.Name)
 }
 
+// usedTargets returns the targets of a Spec without those of machines that have left since it was resolved.
+func usedTargets(spec environment.Spec, pythons []environment.Target) (used []environment.Target) {
+	for _, target := range spec.Targets {
+		only := spec
+		only.Targets = []environment.Target{target}
+		if slices.ContainsFunc(pythons, only.HasPackagesFor) {
+			used = append(used, target)
+		}
+	}
+	return used
+}
+
 // compileForNodes packs the project again with its extension modules, if it has any. They are those of
 // the current version if their inputs are unchanged. Without targets, the nodes use their own Python.
 func (p *Project) compileForNodes(

@@ -141,3 +141,14 @@ func TestOwnExtensionsWithRealTools(t *testing.T) {
 		t.Errorf("excluded: compiled: %v, %v", hasCompiled, err)
 	}
 }
+
+func TestNothingIsCompiledForMachinesThatHaveLeft(t *testing.T) {
+	t.Parallel()
+	linux := environment.Target{Python: "3.12.1", Platform: "x86_64 glibc 2.28"}
+	mac := environment.Target{Python: "3.12.1", Platform: "arm64 macos 15"}
+	spec := environment.Spec{Blobs: []string{"key"}, Names: []string{"uv"}, Targets: []environment.Target{mac, linux}}
+	used := usedTargets(spec, []environment.Target{{Python: "3.12.4", Platform: "x86_64 glibc 2.36"}})
+	if len(used) != 1 || used[0].Platform != linux.Platform {
+		t.Errorf("got %v, want %v", used, linux)
+	}
+}

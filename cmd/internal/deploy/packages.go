@@ -113,7 +113,8 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 	if err := p.checkExtras(); err != nil {
 		return nil, err
 	}
-	if err := p.compileForNodes(ctx, c, workspaceID, workspace, current, spec.Targets, progress); err != nil {
+	used := usedTargets(*spec, targets)
+	if err := p.compileForNodes(ctx, c, workspaceID, workspace, current, used, progress); err != nil {
 		return nil, err
 	}
 	packages := &Packages{spec: deployed, From: source.From, Packages: spec.Packages()}

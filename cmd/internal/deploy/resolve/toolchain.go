@@ -41,8 +41,8 @@ func newToolchain(ctx context.Context, t uvTool, target environment.Target, work
 	python, platform, err := probe("cpython@" + target.Release())
 	c.tool.python = python
 	if err != nil {
-		const format = "this machine lacks the nodes' Python %s. Run '%s' here, or select another in %s"
-		c.obstacle = fmt.Sprintf(format, target.Release(), environment.InstallCommand(target.Release()), versionFile)
+		const format = "this machine lacks the nodes' Python %s. Run '%s' here"
+		c.obstacle = fmt.Sprintf(format, target.Release(), environment.InstallCommand(target.Release()))
 		if c.tool.python, platform, err = probe("cpython"); err != nil {
 			return c, err
 		}
