@@ -34,6 +34,9 @@ var FeaturePeriods = Introduced.Gate("periods")
 // take each for a restart of the node, and end the others.
 var FeatureSecondaryWorkspaces = Introduced.Gate("serving several workspaces")
 
+// FeatureProjectSettings is required before a deploy is forwarded, because an older node would ignore its settings.
+var FeatureProjectSettings = Introduced.Gate("declaring settings")
+
 // Gate returns the version gate of a feature in the table.
 func (f Formats) Gate(feature string) Format {
 	for _, format := range f {

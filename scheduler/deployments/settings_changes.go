@@ -25,7 +25,7 @@ const (
 	ActionChanged  = "changed"
 	ActionRemoved  = "removed"
 	ActionAdopted  = "adopted"  // it was set by hand, and is now declared
-	ActionReleased = "released" // a rollback has undone its adoption
+	ActionReleased = "released" // it was declared, and is now set by hand
 )
 
 // SettingChange is a difference in the declared settings of a workspace.
@@ -53,6 +53,11 @@ func (r *Deploy) SettingChanges(v *state.View) []SettingChange {
 	for key, s := range describeSettings(r.released(old)) {
 		after[key] = setting{value: s.value}
 	}
+	for key, override := range describeManualLimits(v, r.Workspace) {
+		if !after[key].isDeclared {
+			after[key] = override
+		}
+	}
 	maps.Copy(after, describeSettings(r.Settings.OrEmpty()))
 	return compareSettings(before, after)
 }
@@ -66,14 +71,19 @@ type setting struct {
 
 // describeWorkspace returns the declared settings, and the other variables and limits that are set.
 func describeWorkspace(v *state.View, workspace string) map[settingKey]setting {
-	all := map[settingKey]setting{}
+	all := describeManualLimits(v, workspace)
 	for name, value := range ownVariables(v, workspace) {
 		all[settingKey{KindVariable, name}] = setting{value: value}
 	}
+	maps.Copy(all, describeSettings(workspaceSettings(v, workspace)))
+	return all
+}
+
+func describeManualLimits(v *state.View, workspace string) map[settingKey]setting {
+	all := map[settingKey]setting{}
 	for l := range v.Limits(workspace) {
 		all[settingKey{KindLimit, l.Name}] = setting{value: describeLimit(&state.ProjectLimit{Max: l.Max, Rate: l.Rate})}
 	}
-	maps.Copy(all, describeSettings(workspaceSettings(v, workspace)))
 	return all
 }
 

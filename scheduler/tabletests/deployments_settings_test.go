@@ -124,6 +124,9 @@ func TestDeployAppliesSettings(t *testing.T) {
 	r.OK(&core.SetLimit{Workspace: r.w, Name: "customer:{id}", Clear: true})
 	r.wantLimit("customer:7", 3)
 	r.Refused(core.CodeSettingConflict, &core.SetLimit{Workspace: r.w, Name: "customer:{id}", Clear: true})
+	r.OK(&core.SetLimit{Workspace: r.w, Name: "customer:{id}", Most: 1})
+	r.deploy(r.version("5", state.ProjectSettings{}), "released customer:{id}")
+	r.wantLimit("customer:7", 1)
 }
 
 func TestRemovingDeploymentRemovesSettings(t *testing.T) {

@@ -198,7 +198,7 @@ func DescribeSettingChange(c client.SettingChange) string {
 	case c.Action == "adopted":
 		return prefix + "now declared in pyproject.toml (" + value(c.After) + ")"
 	case c.Action == "released":
-		return prefix + "set by hand again, as before it was declared (" + value(c.After) + ")"
+		return prefix + "no longer declared, and now set by hand (" + value(c.After) + ")"
 	}
 	return prefix + "changed (" + value(c.Before) + " → " + value(c.After) + ")"
 }

@@ -226,6 +226,9 @@ func deployVersion(
 	if err := q.CheckUpToDate(snap.View); err != nil {
 		return nil, err
 	}
+	if err := state.FeatureProjectSettings.Require(snap.View); err != nil && q.Settings != nil {
+		return nil, core.UpgradeNeeded(err)
+	}
 	ctx, done, err := s.BeginLongRequest(r)
 	if err != nil {
 		return nil, err

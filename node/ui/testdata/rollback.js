@@ -50,3 +50,15 @@ assert.match(lines[0], /except in 3 runs/);
 assert.match(lines[2].text, /2 durable workflows did not move, such as R1: it has diverged/);
 process.stdout.write("passed");
 process.exit();
+
+assert.deepEqual(
+  comparisonLines({
+    schedules: [],
+    triggers: [],
+    settings: [
+      { kind: "variable", name: "LAKE", before: "/new", after: "" },
+      { kind: "limit", name: "db", before: "2", after: null },
+    ],
+  }).slice(1),
+  ['The variable LAKE: "/new" → "".', "The limit db: 2 → not set."],
+);

@@ -66,6 +66,7 @@ func TestDeployCarriesSettings(t *testing.T) {
 	m.Write("pyproject.toml", example)
 	n := m.Add()
 	awaitCLI(n, "Novariables", "env", "list")
+	m.FindWorkspace()
 	const added = `(?s)variable LAKE: added \("/srv/lake"\).*alert ops: added.*limit warehouse: added \(8\).*set SLACK_URL`
 	n.ExpectOutput(0, added, "deploy", m.Code)
 	n.ExpectCLI("already deployed", "deploy", m.Code)
@@ -125,9 +126,10 @@ func TestSameCodeWithOtherVariables(t *testing.T) {
 	m.Write("shop.py", lakeModule)
 	example := settingsExample(t)
 	m.Write("pyproject.toml", example+"[tool.coflux.workspaces.bad]\nenv.LAKE = 'broken'\n")
-	n := m.Add("--workspace", "pr/7")
+	n := m.Add("--workspace", "default", "--workspace", "pr/*")
 	run := func(want string, args ...string) { t.Helper(); n.ExpectOutput(0, want, append(args, "-w", "pr/7")...) }
-	awaitCLI(n, "Novariables", "env", "list", "-w", "pr/7")
+	awaitCLI(n, "Novariables", "env", "list")
+	n.ExpectCLI("", "workspaces", "create", "pr/7")
 	n.ExpectCLI("", "workspaces", "create", "staging")
 	n.ExpectCLI("", "workspaces", "create", "bad")
 
@@ -141,6 +143,8 @@ func TestSameCodeWithOtherVariables(t *testing.T) {
 	n.ExpectCLI("", "env", "set", "LAKE=/by/hand", "-w", "bad")
 	run("LAKE: removed", "deploy", m.Code)
 	expectLake(n, "/by/hand", "pr/7")
+	run("LAKE: added", "rollback", "shop", "--change-variables")
+	expectLake(n, "/srv/staging", "pr/7")
 }
 
 func TestLocalCodeGetsDeclaredVariables(t *testing.T) {
