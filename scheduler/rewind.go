@@ -100,7 +100,8 @@ func (t rewinder) rewindRow(old state.Row) (state.Row, bool) {
 			changed = clamp(&row.Turns[i].At, t.to) || changed
 		}
 	case *state.Alert:
-		if row.MutedUntil > t.to && row.MutedUntil != state.MutedIndefinitely && old.(*state.Alert).EvaluatedUntil > t.to {
+		if row.MutedUntil > t.to && row.MutedUntil != state.MutedIndefinitely &&
+			old.(*state.Alert).EvaluatedUntil > t.to {
 			row.MutedUntil, changed = t.shift(row.MutedUntil), true
 		}
 		row.Repeats = slices.Clone(row.Repeats)

@@ -102,7 +102,10 @@ func readScopes(root Table) (all Scopes, err error) {
 	for _, pattern := range workspaces.Keys() {
 		s := Scope{Pattern: pattern, Key: slices.Concat(parent.Key, toml.Key{pattern})}
 		if !workspacePattern.MatchString(pattern) {
-			return nil, fmt.Errorf("%s is not valid: use the name of a workspace, or a prefix followed by *", s.Header())
+			return nil, fmt.Errorf(
+				"%s is not valid: use the name of a workspace, or a prefix followed by *",
+				s.Header(),
+			)
 		}
 		table, err := parent.table(workspaces, pattern)
 		if err == nil {

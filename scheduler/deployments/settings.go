@@ -118,7 +118,10 @@ func (r *Deploy) released(old *state.Deployment) state.ProjectSettings {
 	}
 	declared := r.Settings.OrEmpty()
 	maps.DeleteFunc(released.Env, func(name, _ string) bool { return has(declared.Env, name) })
-	maps.DeleteFunc(released.Limits, func(name string, _ *state.ProjectLimit) bool { return has(declared.Limits, name) })
+	maps.DeleteFunc(
+		released.Limits,
+		func(name string, _ *state.ProjectLimit) bool { return has(declared.Limits, name) },
+	)
 	return released
 }
 
@@ -169,8 +172,12 @@ func (r *Deploy) adoptVariables(d *core.Decision, before, adopted state.ProjectS
 			continue
 		}
 		if value != manual.Value {
-			return core.SettingConflict(KindVariable, manual.Name, "was set by hand to another value",
-				"give it the declared value with 'coflux env set', or declare its current value. The deploy then takes it over")
+			return core.SettingConflict(
+				KindVariable,
+				manual.Name,
+				"was set by hand to another value",
+				"give it the declared value with 'coflux env set', or declare its current value. The deploy then takes it over",
+			)
 		}
 		adopted.Env[manual.Name] = value
 	}
@@ -189,8 +196,12 @@ func (r *Deploy) adoptLimits(d *core.Decision, before, adopted state.ProjectSett
 			adopted.Limits[manual.Name] = limit
 			d.Delete(manual)
 		} else if r.From == 0 {
-			return core.SettingConflict(KindLimit, manual.Name, "was set by hand to another value",
-				"remove that with 'coflux concurrency clear', or declare its current value. The deploy then takes it over")
+			return core.SettingConflict(
+				KindLimit,
+				manual.Name,
+				"was set by hand to another value",
+				"remove that with 'coflux concurrency clear', or declare its current value. The deploy then takes it over",
+			)
 		}
 	}
 	return nil
@@ -201,7 +212,10 @@ func keptAdoptions(all []state.Adoption, declared, adopted state.ProjectSettings
 	for _, adoption := range all {
 		rest := newSettings()
 		addSettings(rest, adoption.Settings)
-		maps.DeleteFunc(rest.Env, func(name, _ string) bool { return !has(declared.Env, name) || has(adopted.Env, name) })
+		maps.DeleteFunc(
+			rest.Env,
+			func(name, _ string) bool { return !has(declared.Env, name) || has(adopted.Env, name) },
+		)
 		maps.DeleteFunc(rest.Limits, func(name string, _ *state.ProjectLimit) bool {
 			return !has(declared.Limits, name) || has(adopted.Limits, name)
 		})

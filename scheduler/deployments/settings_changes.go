@@ -82,7 +82,9 @@ func describeWorkspace(v *state.View, workspace string) map[settingKey]setting {
 func describeManualLimits(v *state.View, workspace string) map[settingKey]setting {
 	all := map[settingKey]setting{}
 	for l := range v.Limits(workspace) {
-		all[settingKey{KindLimit, l.Name}] = setting{value: describeLimit(&state.ProjectLimit{Max: l.Max, Rate: l.Rate})}
+		all[settingKey{KindLimit, l.Name}] = setting{
+			value: describeLimit(&state.ProjectLimit{Max: l.Max, Rate: l.Rate}),
+		}
 	}
 	return all
 }

@@ -203,7 +203,10 @@ func TestDeclaredAlerts(t *testing.T) {
 	r.ServeBundles("S1", r.w, "1")
 	fail := func() { r.OK(rig.Failure(r.OK(rig.SubmitRun(r.w, r.Now)).ExecutionID, "no")) }
 	r.Refused(core.CodeBadRequest, r.version("1", declareAlert(state.ProjectAlert{Handler: "m/missing"})))
-	r.Refused(core.CodeBadRequest, r.version("1", declareAlert(state.ProjectAlert{Workflow: "n/flow", ToSecret: "URL"})))
+	r.Refused(
+		core.CodeBadRequest,
+		r.version("1", declareAlert(state.ProjectAlert{Workflow: "n/flow", ToSecret: "URL"})),
+	)
 	r.Refused(core.CodeBadRequest, r.version("1", declareAlert(state.ProjectAlert{})))
 
 	r.deploy(r.version("1", declareAlert(state.ProjectAlert{ToSecret: "URL", On: []string{"missed"}})), "added ops")
@@ -254,4 +257,14 @@ func TestStoredSettingsDoNotShareFields(t *testing.T) {
 	if !r.Store.View().Deployment(r.w, "shop").Settings().Equal(declared) {
 		t.Error("the stored settings differ")
 	}
+}
+
+func TestSettingsWaitForAnUpgrade(t *testing.T) {
+	t.Parallel()
+	r := newSettingsRig(t)
+	r.Write(&state.Setting{Name: state.SettingSchema, Value: state.Baseline})
+	r.Write(&state.Member{ID: "N1", Name: "n1", Schema: state.Baseline})
+	r.deploy(r.version("1", state.ProjectSettings{}), "")
+	r.Refused(core.CodeUpgradeNeeded, r.version("2", declareEnv("A", "1")))
+	r.wantEnv("map[]")
 }

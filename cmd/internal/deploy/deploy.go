@@ -208,7 +208,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	version := FindVersion(current, current.Version)
 	isOtherCommit := git != nil && !git.Dirty && (version.Git == nil || *version.Git != *git)
 	recordsCommit := isOtherCommit && !deployer.Script && p.describeNewerCommit(ctx, git, version) == ""
-	if !p.isCurrent(current, spec, declared) || current.Script && !deployer.Script || recordsCommit {
+	if !p.isCurrent(current, spec, declared) || (current.Script && !deployer.Script) || recordsCommit {
 		if err := seen.checkSuperseded(workspace, p.Name, current, deployer.Now()); err != nil {
 			return nil, err
 		}
@@ -245,8 +245,21 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		}
 		result.Changes, err = deployer.Activate(send)
 		result.Changed, result.Modules = result.Version != current.Version, p.Modules
-		if conflicting := conflictingDeployment(ctx, c, workspace, p.Name, err); p.isCurrent(conflicting, spec, declared) {
-			result.Deployed, result.Changed, err = client.Deployed{Name: p.Name, Version: conflicting.Version}, false, nil
+		if conflicting := conflictingDeployment(
+			ctx,
+			c,
+			workspace,
+			p.Name,
+			err,
+		); p.isCurrent(
+			conflicting,
+			spec,
+			declared,
+		) {
+			result.Deployed, result.Changed, err = client.Deployed{
+				Name:    p.Name,
+				Version: conflicting.Version,
+			}, false, nil
 		}
 		if err != nil {
 			p.importFailed = client.IsCode(err, client.CodeImportFailed)

@@ -262,7 +262,11 @@ func deployVersion(
 		return nil, err
 	}
 	deployed := &apitype.Deployed{Name: q.Name, Version: reply.Version}
-	warnings := slices.Concat(s.Modules.ImportWarnings(q.Workspace, code), keyWarnings, schedules.DeclaredNotes(q.Modules))
+	warnings := slices.Concat(
+		s.Modules.ImportWarnings(q.Workspace, code),
+		keyWarnings,
+		schedules.DeclaredNotes(q.Modules),
+	)
 	warnings = append(warnings, alertWarnings(before.View, q)...)
 	// The version is current, so a failed read must not fail the request.
 	if after, err := s.State.Read(r.Context(), true); err == nil {

@@ -25,7 +25,12 @@ func Env(s *base.Service, w http.ResponseWriter, r *http.Request) (map[string]ap
 			owner := snap.View.VariableOwner(workspace.ID, v.Name)
 			entry, overridden := doc[v.Name]
 			if !overridden {
-				entry = apitype.EnvVar{Value: v.Value, WorkspaceID: workspace.ID, SetAt: v.SetAt, SetBy: apitype.OrNil(v.SetBy)}
+				entry = apitype.EnvVar{
+					Value:       v.Value,
+					WorkspaceID: workspace.ID,
+					SetAt:       v.SetAt,
+					SetBy:       apitype.OrNil(v.SetBy),
+				}
 				entry.Deployment = owner
 			} else if entry.WorkspaceID == id && entry.BaseSource == nil {
 				entry.BaseSource = &owner

@@ -15,7 +15,12 @@ import (
 // trialCode returns the code of a new version, with its variables if it declares other ones than the
 // current version.
 func trialCode(v *state.View, q *deployments.Deploy) apitype.DeploymentCode {
-	code := apitype.DeploymentCode{Deployment: q.Name, Bundle: q.BlobKey, Imports: q.Imports, Environment: q.Environment}
+	code := apitype.DeploymentCode{
+		Deployment:  q.Name,
+		Bundle:      q.BlobKey,
+		Imports:     q.Imports,
+		Environment: q.Environment,
+	}
 	if !maps.Equal(q.Settings.OrEmpty().Env, v.Deployment(q.Workspace, q.Name).Settings().Env) {
 		code.Variables = q.Variables(v)
 	}

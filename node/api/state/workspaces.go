@@ -26,8 +26,14 @@ func WorkspacesDoc(v *state.View, access base.Scope) map[string]apitype.Workspac
 	doc := map[string]apitype.Workspace{}
 	for ws := range v.AllWorkspaces(access.Project) {
 		if access.Principal.CanAccess(ws.Project, ws.Name) {
-			doc[ws.ID] = apitype.Workspace{Name: ws.Name, BaseID: apitype.OrNil(ws.Base), State: ws.State, PausedAt: ws.PausedAt, PausedBy: ws.PausedBy,
-				Bases: baseNames(v, ws)}
+			doc[ws.ID] = apitype.Workspace{
+				Name:     ws.Name,
+				BaseID:   apitype.OrNil(ws.Base),
+				State:    ws.State,
+				PausedAt: ws.PausedAt,
+				PausedBy: ws.PausedBy,
+				Bases:    baseNames(v, ws),
+			}
 		}
 	}
 	return doc

@@ -100,7 +100,13 @@ func Document(s *state.ProjectSettings) *apitype.ProjectSettings {
 		Limits: map[string]apitype.ProjectLimit{},
 	}
 	for name, a := range s.Alerts {
-		alert := apitype.ProjectAlert{ToSecret: a.ToSecret, Workflow: a.Workflow, On: a.On, After: a.After, RemindMs: a.Remind}
+		alert := apitype.ProjectAlert{
+			ToSecret: a.ToSecret,
+			Workflow: a.Workflow,
+			On:       a.On,
+			After:    a.After,
+			RemindMs: a.Remind,
+		}
 		if a.Handler != "" {
 			alert.To = handlerPrefix + a.Handler
 		}

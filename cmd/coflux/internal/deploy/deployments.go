@@ -168,7 +168,12 @@ func (o *RollbackOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.to, "to", 0, "roll back to this `VERSION`; defaults to the newest version whose code differs from the current one")
 	f.BoolVar(&o.keepQueued, "keep-queued", false, "leave all runs on their version, even the queued ones")
 	f.BoolVar(&o.moveStarted, "move-started", true, "give the restored code to started runs; =false opts out")
-	f.BoolVar(&o.changeVariables, "change-variables", false, "do not ask before restoring the variables in pyproject.toml")
+	f.BoolVar(
+		&o.changeVariables,
+		"change-variables",
+		false,
+		"do not ask before restoring the variables in pyproject.toml",
+	)
 	o.flags = f
 	o.activationOptions.AddFlags(f)
 }

@@ -91,8 +91,17 @@ func (o *EnvImportOptions) Run(ctx context.Context, a *cli.App, args []string) e
 		}
 	}
 	if names := strings.Join(tooShort, ","); names != "" {
-		return clierr.WithHint(fmt.Errorf("%s cannot be imported as secrets: a value of fewer than %d characters is too short to mask it in logs. Nothing was imported", names, dotenv.MinSecretLength),
-			fmt.Sprintf("choose longer values, or leave them out with --skip %s. With --variable %[1]s, everyone who can read the workspace can read them", names))
+		return clierr.WithHint(
+			fmt.Errorf(
+				"%s cannot be imported as secrets: a value of fewer than %d characters is too short to mask it in logs. Nothing was imported",
+				names,
+				dotenv.MinSecretLength,
+			),
+			fmt.Sprintf(
+				"choose longer values, or leave them out with --skip %s. With --variable %[1]s, everyone who can read the workspace can read them",
+				names,
+			),
+		)
 	}
 	if names := cli.Printable(strings.Join(undecided, ",")); names != "" {
 		const hint = "to keep them readable, add --variable %s. To hide them, declare them as secrets in the code, " +

@@ -48,7 +48,10 @@ func ListLimits(ctx context.Context, a *cli.App, c *client.Client, id string, _ 
 		waiting := strconv.Itoa(l.Waiting)
 		var declared []string
 		if p := l.Project; p != nil {
-			declared = append(declared, fmt.Sprintf("%s (pyproject.toml of %s)", formatLimit(p.Limit, p.Rate), p.Deployment))
+			declared = append(
+				declared,
+				fmt.Sprintf("%s (pyproject.toml of %s)", formatLimit(p.Limit, p.Rate), p.Deployment),
+			)
 		}
 		for _, d := range l.Declared {
 			declared = append(declared, fmt.Sprintf("%s (%s/%s)", formatLimit(d.Limit, d.Rate), d.Module, d.Target))
