@@ -35,7 +35,11 @@ func TestWorkspaceLifecycle(t *testing.T) {
 			t.Errorf("workspace %s in state %s has PausedAt = %d", name, st, got.PausedAt)
 		}
 		got.PausedAt = 0
-		if diff := cmp.Diff(apitype.Workspace{Name: name, BaseID: base, State: st}, got); diff != "" {
+		want := apitype.Workspace{Name: name, BaseID: base, State: st}
+		if base != nil {
+			want.Bases = &[]string{"default"}
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
 			t.Error(diff)
 		}
 	}
