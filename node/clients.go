@@ -61,6 +61,7 @@ func newAPI(n *Node) *api.Server {
 		FullDisks:            n.fullDisks,
 		Loads:                nodes{n}.loads,
 		CheckRun:             n.checkRun,
+		Scratch:              n.store.Scratch,
 		Retention:            n.leaderRetention,
 		AttachWorker:         n.attachWorker,
 		Trace:                n.trace.Events,

@@ -110,6 +110,7 @@ func (p *Pool) adoptCode(c *codebase, results []discoveredModule, importing []st
 		files = append(files, f.manifest.Files...)
 		last, served := c.code.good[f.name]
 		m := Module{Name: f.name, Targets: f.manifest.Targets, Error: f.reason, Traceback: f.trace, Refused: f.manifest.Refused, Warnings: f.manifest.Warnings, Undecorated: f.manifest.Undecorated, Files: f.filesDigest, Fresh: true, StartedAt: f.startedAt}
+		m.Stubs = f.manifest.Stubs
 		switch {
 		case served && f.digest != "" && f.digest == last.digest: // already being served
 			removable = append(removable, f.snapshot)

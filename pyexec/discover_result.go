@@ -28,6 +28,7 @@ type manifest struct {
 		Hint      string `json:"hint"` // a human-readable suggestion
 		Traceback string `json:"traceback"`
 	} `json:"errors"`
+	Stubs       []Stub   `json:"stubs"`
 	Files       []string `json:"files"`
 	Refused     []string `json:"refused"`
 	Warnings    []string `json:"warnings"`

@@ -43,6 +43,7 @@ func (d Discovery) failed() (names []string) {
 type Module struct {
 	Name      string   `json:"name"`
 	Targets   []Target `json:"targets"`
+	Stubs     []Stub   `json:"-"`
 	Error     string   `json:"error,omitempty"`     // one-line import error message
 	Traceback string   `json:"traceback,omitempty"` // as formatted by Python
 	Refused   []string `json:"refused,omitempty"`   // one error message for each target that cannot be served
@@ -101,10 +102,21 @@ type Target struct {
 	CodeHash string `json:"code_hash,omitempty"`
 	// SourceHash covers the source of a workflow and of all that it refers to, or is "" if it is unknown.
 	SourceHash string `json:"source_hash,omitempty"`
+	// CacheSource covers the source and the options that a cache key depends on, or is "" if they are unknown.
+	// Unlike Cache.Version, it is the same for all versions of Python.
+	CacheSource string `json:"cache_source,omitempty"`
 
 	ProjectSecrets []string `json:"-"` // the secrets that its project lists
 	KeepQueuedRuns bool     `json:"-"` // its project has queued-runs = "keep"
 	HasEdition     bool     `json:"-"` // its project sets edition, which nodes of version 0.6.0 look for
+}
+
+// Stub is a declaration of a function that is defined elsewhere.
+type Stub struct {
+	Module    string `json:"module"`
+	Name      string `json:"name"`
+	Type      string `json:"type"`
+	Signature string `json:"signature"` // a state.Signature
 }
 
 // SharedLimit is a named concurrency or rate limit. {x} in the name is a placeholder for the value

@@ -68,7 +68,7 @@ var kinds = []requestKind{
 	{16, "update_workspace", new(workspaces.UpdateWorkspace), custom(updateWorkspaceAccess), ordinary},
 	{17, "pause_workspace", new(workspaces.PauseWorkspace), inWorkspace(core.RoleOperate), ordinary},
 	{18, "resume_workspace", new(workspaces.ResumeWorkspace), inWorkspace(core.RoleOperate), ordinary},
-	{19, "archive_workspace", new(workspaces.ArchiveWorkspace), inWorkspace(core.RoleOperate), ordinary},
+	{19, "archive_workspace", new(workspaces.ArchiveWorkspace), inWorkspace(core.RoleSubmit), ordinary},
 	{20, "register_manifests", new(deployments.RegisterManifests), inWorkspace(core.RoleSubmit), ordinary},
 	{21, "archive_module", new(deployments.ArchiveModule), inWorkspace(core.RoleSubmit), ordinary},
 	{22, "submit_input", new(calls.SubmitInput), inMesh(core.RoleAdmin), ordinary},

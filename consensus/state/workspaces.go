@@ -31,6 +31,8 @@ type Workspace struct {
 	Base      string         `codec:"b,omitempty"`
 	State     WorkspaceState `codec:"s"`
 	CreatedAt int64          `codec:"c"`
+	// Creator identifies the client that has created it with a base, and may therefore archive it.
+	Creator string `codec:"cr,omitempty"`
 	// PausedAt is the log time of the pause, or 0 if the workspace is not paused or the pause
 	// predates this field. PausedBy is the user who paused it.
 	PausedAt int64  `codec:"pa,omitempty"`

@@ -210,6 +210,10 @@ var Sections = []section{
 			withTraits(base.ImportsCode).
 			withNotes("The node that receives the request imports the modules first, so the request takes as long as the import. The version then becomes current, and the other nodes of the workspace import it too. " +
 				"Anyone who deploys can run arbitrary code on the nodes, so this requires the worker role."),
+		callUnchecked("/api/plan_deploy", base.PermRead, deploy.PlanDeploy,
+			"what a deploy would change, and what would go wrong").
+			withTraits(base.Unaudited | base.StateBody).
+			withNotes("The client imports the new code, and sends only its description. Nothing is changed."),
 		callUnchecked("/api/rollback", base.PermWorker, deploy.Rollback,
 			"roll back to an older version of a deployment").
 			withTraits(base.ImportsCode).
@@ -412,8 +416,9 @@ var Sections = []section{
 			"pause a workspace: nothing new starts, but running work continues"),
 		action("/api/resume_workspace", base.PermOperate, state.ResumeWorkspace,
 			"resume a paused workspace"),
-		action("/api/archive_workspace", base.PermOperate, state.ArchiveWorkspace,
-			"archive a workspace permanently"),
+		action("/api/archive_workspace", base.PermSubmit, state.ArchiveWorkspace,
+			"archive a workspace permanently").
+			withNotes("This requires the operate role, unless the client has created the workspace with a base."),
 		get("/api/history", base.PermRead, state.History,
 			"the number of archived runs and their retention settings").
 			withQuery(apitype.ReadQuery{}),

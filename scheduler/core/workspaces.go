@@ -40,6 +40,9 @@ func (d *Decision) NewWorkspace(project, name, base string) (*state.Workspace, e
 	if err := d.CheckBase(w, base); err != nil {
 		return nil, err
 	}
+	if base != "" {
+		w.Creator = d.Creator()
+	}
 	d.Put(w)
 	return w, nil
 }

@@ -115,6 +115,9 @@ type ArchiveWorkspace struct {
 
 func (r *ArchiveWorkspace) Decide(d *core.Decision) (core.Response, error) {
 	return d.ChangeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
+		if err := checkMayArchive(d, w); err != nil {
+			return err
+		}
 		for other := range d.WorkspacesByBase(w.ID) {
 			return &core.Error{Code: core.CodeBadRequest, Message: "workspace " + other.Name + " is based on this one",
 				Hint: "archive it first, or change its base", Details: map[string]string{"workspaceId": "has_dependencies"}}
@@ -124,6 +127,20 @@ func (r *ArchiveWorkspace) Decide(d *core.Decision) (core.Response, error) {
 			Reason: "workspace " + w.Name + " was archived"})
 		return nil
 	})
+}
+
+// checkMayArchive requires RoleOperate, except from the creator of a preview.
+func checkMayArchive(d *core.Decision, w *state.Workspace) error {
+	isOwnPreview := w.Base != "" && w.Creator != "" && w.Creator == d.Creator()
+	if isOwnPreview || d.Requester == nil || d.Requester.Allows(core.RoleOperate) {
+		return nil
+	}
+	return &core.Error{
+		Code: core.CodeForbidden,
+		Message: "archiving workspace " + w.Name + " requires the operate role, but " + d.Requester.String() +
+			" has the role " + d.Requester.Role,
+		Hint: "without that role, only the creator of a workspace with a base can archive it",
+	}
 }
 
 // SweepWorkspace cleans up an archived workspace. It marks its sessions as lost, so that their

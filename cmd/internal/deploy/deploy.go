@@ -15,7 +15,6 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
-	"github.com/coflux-mesh/coflux/node/api/activation"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
 )
@@ -232,10 +231,9 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 			defer progress("")
 			for {
 				progress("a node is importing " + cmp.Or(strings.Join(p.Modules, ", "), "the packages") + " (times out after 10 minutes)")
-				result.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
-					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script,
-					Repair: deployer.Repair, Edition: p.edition, NeedsDefaults: p.edition == "",
-					Git: git, Renames: renames, ChangeKeys: changeKeys, Settings: declared})
+				request := deployer.request(p, current, spec, git)
+				request.Renames, request.ChangeKeys, request.Settings = renames, changeKeys, declared
+				result.Deployed, err = c.Deploy(ctx, workspace, request)
 				warning := p.skipFailedModules(err, current)
 				if warning == "" {
 					return result.Deployed, err
@@ -301,6 +299,17 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	return result, err
 }
 
+// request returns the request that replaces the current version with the project.
+func (deployer *Deployer) request(
+	p *Project, current client.Deployment, spec json.RawMessage, git *client.GitCommit,
+) client.Deploy {
+	return client.Deploy{
+		Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
+		Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script,
+		Repair: deployer.Repair, Edition: p.edition, NeedsDefaults: p.edition == "", Git: git,
+	}
+}
+
 // checkCommit stops a deploy over a version that may be from a newer commit than head, unless the user
 // confirms it. gitErr is why Git has not provided head.
 func (deployer *Deployer) checkCommit(
@@ -325,8 +334,8 @@ func (deployer *Deployer) checkCommit(
 // Changes is the effect of a deploy or a rollback on the workspace. A field is nil if nothing has
 // changed.
 type Changes struct {
-	Schedules *activation.ScheduleChanges `json:"schedules,omitempty"`
-	Triggers  *activation.TriggerChanges  `json:"triggers,omitempty"`
+	Schedules *client.ScheduleChanges `json:"schedules,omitempty"`
+	Triggers  *client.TriggerChanges  `json:"triggers,omitempty"`
 }
 
 // FindVersion returns a version of a deployment, or the zero value if that version is not retained.

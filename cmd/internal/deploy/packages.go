@@ -124,8 +124,10 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 	if isUnchanged {
 		return packages, nil
 	}
-	if packages.New, err = uploadWheels(ctx, c, append(wheels, added...), progress); err != nil {
-		return nil, err
+	if !p.isPlanned {
+		if packages.New, err = uploadWheels(ctx, c, append(wheels, added...), progress); err != nil {
+			return nil, err
+		}
 	}
 	packages.spec, err = json.Marshal(spec)
 	return packages, err

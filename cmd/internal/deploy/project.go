@@ -69,6 +69,7 @@ type Project struct {
 	compiles                     bool              // the project has extension modules to build
 	built                        *builtFiles       // nil until they are built
 	isNew                        bool              // the workspace has no version of it yet
+	isPlanned                    bool              // nothing may be uploaded
 	importFailed                 bool              // a node has refused it for that reason
 	shortNames                   bool              // the modules cannot be imported under their long names
 	readWarnings, layoutWarnings []string

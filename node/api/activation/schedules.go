@@ -10,17 +10,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/durations"
 )
 
-// ScheduleChanges lists, by name, the schedules of a workspace that a deployment has changed.
-type ScheduleChanges struct {
-	Added   []string `json:"added"` // including the resumed ones
-	Removed []string `json:"removed"`
-	Changed []string `json:"changed"` // schedules whose times or arguments have changed
-}
-
 // Schedules prints and returns the differences between the declared schedules in before and
 // after, or nil if there are none.
-func (r Reporter) Schedules(before Snapshot, after map[string]apitype.Schedule, resumed []string) *ScheduleChanges {
-	changes := &ScheduleChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
+func (r Reporter) Schedules(before Snapshot, after map[string]apitype.Schedule, resumed []string) *apitype.ScheduleChanges {
+	changes := &apitype.ScheduleChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
 	renamed := map[string]bool{}
 	var started []string // added, and not paused
 	for _, name := range slices.Sorted(maps.Keys(after)) {

@@ -9,18 +9,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// TriggerChanges lists, by name, the triggers of a workspace that a deployment has changed.
-type TriggerChanges struct {
-	Added   []string          `json:"added"` // including the resumed ones
-	Removed []string          `json:"removed"`
-	Changed []string          `json:"changed"` // triggers whose watched source has changed
-	Renamed map[string]string `json:"renamed"` // new name to old name
-}
-
 // Triggers prints and returns the differences between before and after, or nil if there are
 // none.
-func (r Reporter) Triggers(before Snapshot, after map[string]apitype.Trigger, resumed []string) *TriggerChanges {
-	changes := &TriggerChanges{Added: []string{}, Removed: []string{}, Changed: []string{}, Renamed: map[string]string{}}
+func (r Reporter) Triggers(before Snapshot, after map[string]apitype.Trigger, resumed []string) *apitype.TriggerChanges {
+	changes := &apitype.TriggerChanges{Added: []string{}, Removed: []string{}, Changed: []string{}, Renamed: map[string]string{}}
 	for _, name := range slices.Sorted(maps.Keys(after)) {
 		t := after[name]
 		old, existed := before.Triggers[name]

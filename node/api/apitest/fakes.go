@@ -85,6 +85,11 @@ type fakeModules struct {
 	staleReason string                             // the reason why outdated code is running
 }
 
+func (m *fakeModules) PlanCode(*state.View, string, string, []byte) ([]core.ModuleManifest, apitype.CodePlan, error) {
+	workflows := apitype.WorkflowChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
+	return []core.ModuleManifest{{Module: "planned"}}, apitype.CodePlan{Workflows: workflows, Recomputed: []string{}}, nil
+}
+
 func (m *fakeModules) CompareCode(_, _, _ string) []state.FunctionChange { return nil }
 
 func (m *fakeModules) CodeDigests(context.Context, string, apitype.DeploymentCode) (state.CodeDigests, error) {

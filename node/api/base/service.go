@@ -66,6 +66,8 @@ type Config struct {
 	// same error as for RegisterStreamReader.
 	TriggerPoller func() (Poller, error)
 	CheckRun      CheckFunc
+	// Scratch returns a private copy of this node's replica.
+	Scratch func() *state.Scratch
 	// FullDisks, if set, returns the names of the voters whose full disks explain a missing quorum.
 	FullDisks func(context.Context) []string
 	// Loads, if set, returns the nodes and workers with their IDs, names and loads. It is cheaper than Nodes.List.

@@ -76,13 +76,34 @@ const (
 // Deploy makes a new version the current one, after a node has imported it. That may take as long
 // as the import.
 func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out Deployed, err error) {
+	err = c.changeWith(ctx, importCall("/api/deploy"), d.request(workspace), &out)
+	return out, err
+}
+
+// DeployPlan describes what a deploy would do.
+type DeployPlan = apitype.DeployPlan
+
+// ScheduleChanges and TriggerChanges name the schedules and triggers that a deploy changes.
+type (
+	ScheduleChanges = apitype.ScheduleChanges
+	TriggerChanges  = apitype.TriggerChanges
+)
+
+// PlanDeploy returns what Deploy would do, and changes nothing. imported describes the modules, as
+// 'coflux deploy --dry-run' does.
+func (c *Client) PlanDeploy(ctx context.Context, workspace string, d Deploy, imported json.RawMessage) (out DeployPlan, err error) {
+	req := apitype.PlanDeployRequest{DeployRequest: d.request(workspace), Imported: imported}
+	err = c.post(ctx, call{path: "/api/plan_deploy", body: req, timeout: -1, idempotent: true}, &out)
+	return out, err
+}
+
+func (d Deploy) request(workspace string) apitype.DeployRequest {
 	req := apitype.DeployRequest{WorkspaceID: workspace, Name: d.Name, Bundle: d.Bundle, Modules: d.Modules, Expects: d.Expects,
 		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair,
 		Edition: d.Edition, NeedsDefaults: d.NeedsDefaults, Git: d.Git, RenameOptions: d.Renames.options()}
 	req.ChangeKeys = d.ChangeKeys
 	req.Settings = d.Settings
-	err = c.changeWith(ctx, importCall("/api/deploy"), req, &out)
-	return out, err
+	return req
 }
 
 // importCall returns a call that makes a node import code. It may take as long as the import. If

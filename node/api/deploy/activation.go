@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/activation"
 	"github.com/coflux-mesh/coflux/node/api/automation"
 	"github.com/coflux-mesh/coflux/node/api/base"
@@ -27,13 +28,8 @@ func CompareAutomation(s *base.Service, w http.ResponseWriter, r *http.Request, 
 	if err != nil {
 		return nil, err
 	}
-	v, explainer := read.View, schedules.NewScheduleExplainer(read.View)
-	schedules, triggers := map[string]apitype.Schedule{}, automation.NewTriggerDocs(v, workspace, "", nil)
-	for row := range v.Schedules(workspace) {
-		if !row.Removed {
-			schedules[row.Name] = automation.NewScheduleDoc(v, row, explainer)
-		}
-	}
+	v := read.View
+	schedules, triggers := automationDocs(v, workspace)
 	snapshot, _ := json.Marshal(activation.NewSnapshot(schedules, triggers)) // never fails
 	doc := &apitype.AutomationReport{Snapshot: string(snapshot), Lines: []apitype.ReportLine{}}
 	if req.Snapshot == "" {
@@ -52,4 +48,15 @@ func CompareAutomation(s *base.Service, w http.ResponseWriter, r *http.Request, 
 	report.Expectations(triggers, func() ([]apitype.Alert, error) { return automation.NewAlertDocs(s, r, v, workspace), nil })
 	report.MissingUpstreams(triggers, func(module, target string) bool { return v.Workflow(workspace, module, target) == nil })
 	return doc, nil
+}
+
+// automationDocs returns the schedules and triggers of a workspace, by name.
+func automationDocs(v *state.View, workspace string) (map[string]apitype.Schedule, map[string]apitype.Trigger) {
+	docs, explainer := map[string]apitype.Schedule{}, schedules.NewScheduleExplainer(v)
+	for row := range v.Schedules(workspace) {
+		if !row.Removed {
+			docs[row.Name] = automation.NewScheduleDoc(v, row, explainer)
+		}
+	}
+	return docs, automation.NewTriggerDocs(v, workspace, "", nil)
 }

@@ -121,6 +121,15 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 var commitPattern = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 
 func Deploy(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeployRequest) (*apitype.Deployed, error) {
+	q, err := newDeploy(r, b, req)
+	if err != nil {
+		return nil, err
+	}
+	return deployVersion(s, w, r, q, req.ChangeKeys)
+}
+
+// newDeploy validates a request, and returns the scheduler's request without the results of the import.
+func newDeploy(r *http.Request, b *fields.Object, req *apitype.DeployRequest) (*deployments.Deploy, error) {
 	q := &deployments.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		BlobKey: req.Bundle, By: base.PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, Imports: req.Modules, Environment: req.Environment,
 		Replace: req.Replace, Script: req.Script, Repair: req.Repair,
@@ -144,10 +153,8 @@ func Deploy(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.O
 		return nil, err
 	}
 	var err error
-	if q.Settings, err = settings.Parse(req.Settings); err != nil {
-		return nil, err
-	}
-	return deployVersion(s, w, r, q, req.ChangeKeys)
+	q.Settings, err = settings.Parse(req.Settings)
+	return q, err
 }
 
 func Rollback(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RollbackRequest) (*apitype.Deployed, error) {

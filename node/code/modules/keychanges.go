@@ -18,7 +18,10 @@ const maxKeyWarnings = 20
 func (mods *Modules) CompareKeys(v *state.View, workspace, deployment, code string) (map[string]string, []string) {
 	mods = mods.forWorkspace(workspace)
 	now := mods.importedTargets(code)
-	before := mods.replacedTargets(v, workspace, deployment, now)
+	return compareKeys(v, workspace, mods.replacedTargets(v, workspace, deployment, now), now)
+}
+
+func compareKeys(v *state.View, workspace string, before, now []pyexec.Target) (map[string]string, []string) {
 	hasKeys := func(prefix string) bool {
 		for range v.OnceKeys(workspace, prefix, "") {
 			return true
@@ -65,7 +68,12 @@ func targetsOfSessions(v *state.View, workspace, code string) (targets []pyexec.
 }
 
 // importedTargets returns the tasks and workflows of some code, or nil if it has not been imported.
-func (mods *Modules) importedTargets(code string) (targets []pyexec.Target) {
+func (mods *Modules) importedTargets(code string) []pyexec.Target {
+	return slices.DeleteFunc(mods.discoveredTargets(code), func(t pyexec.Target) bool { return t.IsStub })
+}
+
+// discoveredTargets is like importedTargets, and includes the stubs.
+func (mods *Modules) discoveredTargets(code string) (targets []pyexec.Target) {
 	d := mods.deployments
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -74,7 +82,7 @@ func (mods *Modules) importedTargets(code string) (targets []pyexec.Target) {
 			targets = append(targets, m.Targets...)
 		}
 	}
-	return slices.DeleteFunc(targets, func(t pyexec.Target) bool { return t.IsStub })
+	return targets
 }
 
 // describeKeyChanges describes, by function, the once= options that would no longer find their recorded

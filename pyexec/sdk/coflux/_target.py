@@ -111,6 +111,8 @@ class Target(Definition, Generic[P, T, C]):
             _registry.define(self)
         elif _context.active():
             self.defined_in_run = True
+        elif self.stub:
+            _registry.stubs[fn.__module__, self.module, self.name] = self
 
     @property
     def definition(self) -> dict[str, object]:

@@ -1,6 +1,8 @@
 package deploy
 
 import (
+	"fmt"
+
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -8,16 +10,26 @@ import (
 
 // reportQueued prints what a deploy, a rollback or a change of variables means for queued runs.
 func reportQueued(a *cli.App, q *client.QueuedRuns) {
+	for _, line := range describeQueued(q) {
+		a.Logf("%s", line)
+	}
+}
+
+func describeQueued(q *client.QueuedRuns) (lines []string) {
 	if q == nil {
-		return
+		return nil
 	}
 	if q.Moved > 0 {
-		a.Logf("%s will get this change too.", human.Count(q.Moved, "queued run"))
+		lines = append(lines, human.Count(q.Moved, "queued run")+" will get this change too.")
 	}
 	if q.Movable > 0 {
-		a.Logf("note: %s, queued or between retries, will keep older code or variables. To change that: coflux runs move --queued", human.Count(q.Movable, "run"))
+		const format = "note: %s, queued or between retries, will keep older code or variables. " +
+			"To change that: coflux runs move --queued"
+		lines = append(lines, fmt.Sprintf(format, human.Count(q.Movable, "run")))
 	}
 	for _, s := range q.Staying {
-		a.Logf("warning: %s cannot move, such as %s: %s", human.Count(s.Count, "queued run"), s.RunID, cli.Printable(s.Reason))
+		const format = "warning: %s cannot move, such as %s: %s"
+		lines = append(lines, fmt.Sprintf(format, human.Count(s.Count, "queued run"), s.RunID, cli.Printable(s.Reason)))
 	}
+	return lines
 }

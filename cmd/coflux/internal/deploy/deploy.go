@@ -77,7 +77,12 @@ The command lists the workflows that the version serves, and the schedules and t
 changes, removes and resumes. A renamed trigger keeps its state and its paused status. It warns about
 workflows and settings files that it leaves out.
 
-It asks first if the version may repeat or lose work. Without a terminal, it then changes nothing,
+--dry-run imports the code on this machine, in the project's environment, and sends only a
+description. It needs the read role. It lists the changes, the cached tasks that would run again, the
+waiting runs whose code changes, and what differs from the project because it was set by hand. It exits
+with 1 if it finds a problem, such as a missing secret or a stub of another project that would break.
+
+A deploy asks first if the version may repeat or lose work. Without a terminal, it then changes nothing,
 exits with 2, and names the flag that confirms it:
 
   --allow-older    the current version is from a newer Git commit, or may be
@@ -89,6 +94,8 @@ exits with 2, and names the flag that confirms it:
 // DeployOptions implements 'coflux deploy', which sends a project to all nodes.
 type DeployOptions struct {
 	name, maxSize string
+	base          string
+	dryRun        bool
 	replace       bool
 	refuseOlder   bool
 	allowOlder    bool
@@ -101,6 +108,8 @@ type DeployOptions struct {
 
 func (o *DeployOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.name, "name", "", "name the deployment `NAME`, instead of using the project name")
+	f.BoolVar(&o.dryRun, "dry-run", false, "print what the deploy would change, and what would go wrong")
+	f.StringVar(&o.base, "base", "", "deploy to a preview that is derived from this `WORKSPACE`, and create it if necessary")
 	f.BoolVar(&o.replace, "replace", false, "take over modules that are served by another deployment or directly by a node; new runs use this deployment")
 	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt, and undo a repair made by 'coflux fix' if your files lack it")
 	f.BoolVar(&o.allowOlder, "allow-older", false, "deploy even if the current version is from a newer Git commit")
@@ -118,6 +127,9 @@ func (o *DeployOptions) AddFlags(f *pflag.FlagSet) {
 func (o *DeployOptions) Run(ctx context.Context, a *cli.App, args []string) error {
 	if o.allowOlder && o.refuseOlder {
 		return errors.New("--allow-older and --refuse-older are mutually exclusive: use only one of them")
+	}
+	if o.dryRun && (o.watch || o.base != "") {
+		return errors.New("--dry-run compares with an existing workspace once: omit --watch and --base")
 	}
 	dir := slices.Concat(args, []string{"."})[0]
 	if !o.watch {
@@ -171,7 +183,10 @@ func (o *DeployOptions) deployOnce(ctx context.Context, a *cli.App, dir string) 
 	if p.NeedsDjangoSetup {
 		a.Logf("note: %s", deploy.DjangoHint)
 	}
-	c, workspace, err := a.EnsureWorkspace(ctx)
+	if o.dryRun {
+		return o.plan(ctx, a, p)
+	}
+	c, workspace, err := o.ensureWorkspace(ctx, a)
 	if err != nil {
 		return err
 	}
@@ -188,6 +203,13 @@ func (o *DeployOptions) deployOnce(ctx context.Context, a *cli.App, dir string) 
 		return a.PrintJSONValue(d)
 	}
 	return printDeployment(a, d, a.Now().Sub(start))
+}
+
+func (o *DeployOptions) ensureWorkspace(ctx context.Context, a *cli.App) (*client.Client, string, error) {
+	if o.base != "" {
+		return ensurePreview(ctx, a, o.base)
+	}
+	return a.EnsureWorkspace(ctx)
 }
 
 // Without a terminal, the command prints what it is waiting for after firstReminder, and again

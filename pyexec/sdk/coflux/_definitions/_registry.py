@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 _importable: dict[tuple[str, str], Target[..., Any]] = {}
 _declared_modules: set[str] = set()  # see declare()
 _replaced: dict[tuple[str, str], Target[..., Any]] = {}  # by a later target with the same name
+# The stubs, by the module that declares them and the module and name of their function.
+stubs: dict[tuple[str, str, str], Target[..., Any]] = {}
 
 # True while the project's setup function runs. Every process repeats it, as it does an import.
 setting_up = False

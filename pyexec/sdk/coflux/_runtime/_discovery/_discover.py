@@ -94,6 +94,8 @@ def main(names: list[str]) -> int:
             refused += _once.template_problems(target)
     if refused:
         manifest["refused"] = refused
+    if stubs := [_describe_stub(stub) for stub in _registry.stubs.values() if not stub.refusal]:
+        manifest["stubs"] = stubs
     undecorated = _undecorated(loaded)
     if undecorated:
         manifest["plain"] = undecorated
@@ -122,6 +124,11 @@ def main(names: list[str]) -> int:
     os._exit(0)  # do not wait for threads that a module has started
 
 
+def _describe_stub(stub: Any) -> dict[str, str]:
+    signature = STUB_PREFIX + stub.parameters.signature
+    return {"module": stub.module, "name": stub.name, "type": stub.kind, "signature": signature}
+
+
 def _add_source_hashes(
     recorder: _snapshot.Recorder, descriptions: list[dict[str, Any]], targets: list[Any]
 ) -> None:
@@ -134,6 +141,21 @@ def _add_source_hashes(
                 description["source_hash"] = project.hash(fn, target.module)
         except Exception:  # without a hash, a change of its code outdates nothing
             pass
+    # Workflows come first, because the amount of code that is hashed may be limited.
+    for description, target in zip(descriptions, targets):
+        if target.options.cache is not None and not target.stub:
+            try:
+                description["cache_source"] = _cache_source(project, target)
+            except Exception:  # without a hash, a plan expects that its results are recomputed
+                pass
+
+
+def _cache_source(project: _workflow_hash.Project, target: Any) -> str:
+    """Returns a text that changes when a cache no longer finds its results, or "" if unknown."""
+    cache = target.options.cache
+    fn = target.wrapped_task[1] if target.wrapped_task else target.fn
+    source = project.hash(fn, target.module) if cache.code else "any"
+    return source and json.dumps([source, cache.params, cache.namespace, cache.version])
 
 
 def _is_automated(description: dict[str, Any]) -> bool:
