@@ -68,12 +68,7 @@ func targetsOfSessions(v *state.View, workspace, code string) (targets []pyexec.
 }
 
 // importedTargets returns the tasks and workflows of some code, or nil if it has not been imported.
-func (mods *Modules) importedTargets(code string) []pyexec.Target {
-	return slices.DeleteFunc(mods.discoveredTargets(code), func(t pyexec.Target) bool { return t.IsStub })
-}
-
-// discoveredTargets is like importedTargets, and includes the stubs.
-func (mods *Modules) discoveredTargets(code string) (targets []pyexec.Target) {
+func (mods *Modules) importedTargets(code string) (targets []pyexec.Target) {
 	d := mods.deployments
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -82,7 +77,7 @@ func (mods *Modules) discoveredTargets(code string) (targets []pyexec.Target) {
 			targets = append(targets, m.Targets...)
 		}
 	}
-	return targets
+	return slices.DeleteFunc(targets, func(t pyexec.Target) bool { return t.IsStub })
 }
 
 // describeKeyChanges describes, by function, the once= options that would no longer find their recorded

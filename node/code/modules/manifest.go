@@ -65,12 +65,13 @@ type manifestModule struct {
 	Targets []pyexec.Target `json:"targets,omitempty"`
 	Refused []string        `json:"refused,omitempty"`
 	Plain   []string        `json:"plain,omitempty"` // undecorated functions
+	Stubs   []pyexec.Stub   `json:"stubs,omitempty"`
 }
 
 func newManifest(cfg Settings, d pyexec.Discovery) manifest {
 	m := manifest{Project: cfg.Project, Workspace: cfg.Workspace, Slots: cfg.Concurrency, Importing: d.Importing, Reload: cfg.Reload}
 	for _, mod := range d.Modules {
-		m.Modules = append(m.Modules, manifestModule{mod.Name, mod.Error, mod.Targets, mod.Refused, mod.Undecorated})
+		m.Modules = append(m.Modules, manifestModule{mod.Name, mod.Error, mod.Targets, mod.Refused, mod.Undecorated, mod.Stubs})
 	}
 	return m
 }

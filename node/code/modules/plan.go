@@ -146,34 +146,29 @@ func missingSecrets(v *state.View, workspace string, targets []pyexec.Target) (p
 }
 
 // stubsOfOthers returns the stubs of the workspace's other projects, by a description of the project.
-func (mods *Modules) stubsOfOthers(v *state.View, workspace, deployment string) map[string][]pyexec.Target {
-	stubs := map[string][]pyexec.Target{}
-	add := func(project string, targets []pyexec.Target) {
-		for _, t := range targets {
-			if t.IsStub {
-				stubs[project] = append(stubs[project], t)
-			}
-		}
-	}
+func (mods *Modules) stubsOfOthers(v *state.View, workspace, deployment string) map[string][]pyexec.Stub {
+	stubs := map[string][]pyexec.Stub{}
 	for d := range v.Deployments(workspace) {
-		if d.Name != deployment && d.Active() {
-			add("deployment "+d.Name, mods.discoveredTargets(d.Current().Code))
+		if c := mods.deployments.loaded(d.Current().Code); c != nil && d.Name != deployment && d.Active() {
+			for _, m := range mods.deployments.discoveryOf(c).Modules {
+				stubs["deployment "+d.Name] = append(stubs["deployment "+d.Name], m.Stubs...)
+			}
 		}
 	}
 	for _, node := range mods.workspaceNodes(v.Workspace(workspace)) {
 		for _, m := range node.Modules {
-			add("module "+m.Name, m.Targets)
+			stubs["module "+m.Name] = append(stubs["module "+m.Name], m.Stubs...)
 		}
 	}
 	return stubs
 }
 
 // brokenStubs describes the stubs that can call their function in before, but not in now.
-func brokenStubs(stubs map[string][]pyexec.Target, before, now []pyexec.Target) (problems []string) {
+func brokenStubs(stubs map[string][]pyexec.Stub, before, now []pyexec.Target) (problems []string) {
 	oldFunctions, newFunctions := byFunction(before), byFunction(now)
 	for project, targets := range stubs {
 		for _, stub := range targets {
-			name := functionName(stub)
+			name := stub.Module + "/" + stub.Name
 			reason := stubMisfit(stub, newFunctions[name])
 			if reason != "" && stubMisfit(stub, oldFunctions[name]) == "" {
 				problems = append(problems, fmt.Sprintf("%s has a stub for %s, which %s", project, name, reason))
@@ -185,7 +180,7 @@ func brokenStubs(stubs map[string][]pyexec.Target, before, now []pyexec.Target) 
 }
 
 // stubMisfit returns why a stub cannot call a function, or "". A missing function is the zero value.
-func stubMisfit(stub, function pyexec.Target) string {
+func stubMisfit(stub pyexec.Stub, function pyexec.Target) string {
 	from, to := state.Signature(stub.Signature), state.Signature(function.Signature)
 	switch {
 	case function.Name == "":

@@ -125,7 +125,7 @@ def main(names: list[str]) -> int:
 
 
 def _describe_stub(stub: Any) -> dict[str, str]:
-    signature = STUB_PREFIX + stub.parameters.signature
+    signature = _parameters.STUB_PREFIX + stub.parameters.signature
     return {"module": stub.module, "name": stub.name, "type": stub.kind, "signature": signature}
 
 
