@@ -100,6 +100,9 @@ func holdCurrentCode(
 // previewDeploy returns the state after a deploy, and what the deploy would ask about renamed triggers.
 func previewDeploy(s *base.Service, q *deployments.Deploy) (after *state.View, questions []string, err error) {
 	scratch := s.Scratch()
+	if d := scratch.View().Deployment(q.Workspace, q.Name); d != nil {
+		q.Expects = d.Current().Number // another deploy may have overtaken the client's import
+	}
 	now := max(scratch.View().Time(), time.Now().UnixMilli())
 	input := core.Input{Now: now, Random: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), Log: s.Logger.Error}
 	refusal := scheduler.Preview(scratch, input, q)

@@ -135,7 +135,6 @@ func TestDryRun(t *testing.T) {
 		"1 unfinished run of shop/onboard", "coflux runs check",
 		"schedule shop/nightly is paused", "limit api is overridden with 3 at a time",
 	)
-	t.Log(as(n, reader, "deploy", "--dry-run", changed))
 	var plan client.DeployPlan
 	m.Must(json.Unmarshal([]byte(as(n, reader, "deploy", "--dry-run", "-o", "json", changed).Stdout), &plan))
 	if want := []string{"shop/convert", "shop/total"}; !slices.Equal(plan.Recomputed, want) {
