@@ -26,6 +26,9 @@ func decideWithBackpressure(d *core.Decision, r core.Request) (core.Response, er
 	if err != nil || before < minBacklog || d.RowCount(state.TableExecutions) <= before {
 		return response, err
 	}
+	if err := checkSecondaryShare(d, r); err != nil {
+		return core.Response{}, err
+	}
 	percent := int64(100)
 	if _, ok := unwrapRequest(r).(*calls.StartRun); ok {
 		percent = followUpPercent
@@ -39,4 +42,41 @@ func decideWithBackpressure(d *core.Decision, r core.Request) (core.Response, er
 	return core.Response{}, &core.Error{Code: core.CodeOverloaded, Hint: "retry later; 'coflux doctor' names the largest backlog, and how to free memory",
 		Message: fmt.Sprintf("the mesh is full: its state, with %d runs, has reached the quota of %d MiB of memory on node %s",
 			d.RowCount(state.TableRuns), memory.Limit>>20, memory.Node)}
+}
+
+// checkSecondaryShare refuses the work that a request has added to a secondary workspace, if that leaves too
+// little memory to the others. A call fails rather than waits, because its caller may hold that memory.
+func checkSecondaryShare(d *core.Decision, r core.Request) error {
+	code := core.CodeOverloaded
+	switch unwrapRequest(r).(type) {
+	case *calls.SubmitStep:
+		code = core.CodeTooLarge
+	case *calls.StartRun:
+	default:
+		if !StartsNewWork(r) {
+			return nil
+		}
+	}
+	memory := quotas.StateMemoryOf(&d.View)
+	if !memory.Exceeds(50) {
+		return nil
+	}
+	for row := range d.Created() {
+		e, ok := row.(*state.Execution)
+		if !ok {
+			continue
+		}
+		isFull := memory.Exceeds(quotas.QuotaWarningPercent) && core.IsSecondary(&d.View, e.Workspace)
+		if !isFull && !core.ExceedsSecondaryShare(&d.View, e.Workspace, memory.Used, memory.Limit, d.Unfinished(e.Workspace)) {
+			return nil
+		}
+		const format = "workspace %s cannot add work: the mesh uses %d%% of its quota of memory, and keeps the rest for " +
+			"the first workspace of its nodes"
+		return &core.Error{
+			Code:    code,
+			Message: fmt.Sprintf(format, d.Workspace(e.Workspace).Name, 100*memory.Used/memory.Limit),
+			Hint:    "let its backlog drain, or cancel it",
+		}
+	}
+	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/quotas"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 // flood submits n runs with an argument of some size, and returns the last reply.
@@ -61,6 +62,39 @@ func TestFloodIsRefused(t *testing.T) {
 	r.OK(&core.Cancel{Workspace: w, Execution: root})
 	r.OK(&membership.RemoveMember{ID: "B"})
 	r.OK(rig.SubmitRun(w, r.Now))
+}
+
+func TestPreviewLeavesMemoryToProduction(t *testing.T) {
+	t.Parallel()
+	r := rig.New(t)
+	root, production := r.StartRoot(), r.Workspace()
+	clear(r.Soft.Sessions)
+	r.OK(&membership.RecordMember{ID: "A", Name: "A", Schema: state.Baseline, MemoryLimit: 20 << 20})
+	create := func(name string) string {
+		project := r.Store.View().Project(production)
+		return r.OK(&workspaces.CreateWorkspace{Project: project, Name: name, Base: production}).WorkspaceID
+	}
+	greedy, modest := create("pr/1"), create("pr/2")
+	var refusal *core.Error
+	for refusal == nil {
+		var requests []core.Request
+		for range 100 {
+			requests = append(requests, rig.SubmitRun(greedy, r.Now))
+		}
+		replies := r.Step(requests...)
+		refusal = replies[len(replies)-1].Err
+	}
+	if memory := quotas.StateMemoryOf(r.Store.View()); memory.Exceeds(56) || !strings.Contains(refusal.Message, "pr/1") {
+		t.Fatalf("the preview was refused at %+v: %v", memory, refusal)
+	}
+	r.OK(rig.SubmitRun(modest, r.Now))
+	r.OK(rig.Call("S1", root, 1))
+	for !quotas.StateMemoryOf(r.Store.View()).Exceeds(85) {
+		if err := flood(r, 100, 0).Err; err != nil {
+			t.Fatal(err)
+		}
+	}
+	r.Refused(core.CodeOverloaded, rig.SubmitRun(modest, r.Now))
 }
 
 // It is not parallel, because it measures the heap.

@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"iter"
 )
 
 // Scratch is a private clone of a committed state on which a batch of decisions is tried. It is
@@ -191,6 +192,17 @@ type Tx struct {
 	View
 	// loaded holds the bytes of the rows that Load has put.
 	loaded map[Row][]byte
+}
+
+// Created walks the rows that the decision has created so far.
+func (t *Tx) Created() iter.Seq[Row] {
+	return func(yield func(Row) bool) {
+		for _, c := range t.txn.tracked.list {
+			if c.before == nil && c.after != nil && !yield(c.after) {
+				return
+			}
+		}
+	}
 }
 
 // Put writes a row. The row must not be changed afterwards.

@@ -73,12 +73,19 @@ func (d *Decision) recordReplacement(e *state.Execution) {
 	case earlier != nil && earlier.Content == r.Content:
 		r = new(*earlier)
 		r.RefreshedAt = d.Now
-	case earlier == nil && d.RowCount(state.TableReplacements) >= maxReplacements:
+	case earlier == nil && d.RowCount(state.TableReplacements) >= d.replacementQuota(e.Workspace):
 		r.Call = 0
 	default:
 		r.Arguments = EncodeKeyArguments(KeyArguments(&d.View, e.Workspace, d.Step(e.ID().StepID())))
 	}
 	d.Put(r)
+}
+
+func (d *Decision) replacementQuota(workspace string) int {
+	if IsSecondary(&d.View, workspace) {
+		return maxReplacements / 2
+	}
+	return maxReplacements
 }
 
 // isRestated reports whether a restatement forbids e to use a cache entry.

@@ -76,7 +76,7 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, 
 		k, arguments = unknown, unknown.Arguments
 	}
 	if k == nil {
-		if err := checkOnceQuota(d, CodeOnceRefused); err != nil {
+		if err := checkOnceQuota(d, e.Workspace, CodeOnceRefused); err != nil {
 			return core.Response{}, err
 		}
 		warnIfClaimedInBase(d, e, r.Key)
@@ -137,7 +137,12 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, 
 }
 
 // checkOnceQuota returns an error with a code if the mesh has no room for another key.
-func checkOnceQuota(d *core.Decision, code string) error {
+func checkOnceQuota(d *core.Decision, workspace, code string) error {
+	keys := d.OnceKeys(workspace, "", "")
+	if core.ExceedsSecondaryShare(&d.View, workspace, int64(d.OnceKeyCount()), core.MaxOnceKeys, keys) {
+		const format = "the mesh has over half of its %d keys of once=, and keeps the rest for the first workspace of its nodes"
+		return &core.Error{Code: code, Message: fmt.Sprintf(format, core.MaxOnceKeys), Hint: OnceQuotaRemedy}
+	}
 	if d.OnceKeyCount() < core.MaxOnceKeys {
 		return nil
 	}

@@ -117,7 +117,7 @@ func recordOnce(d *core.Decision, workspace string, entry RecordedKey) error {
 	}
 	k := d.OnceKey(workspace, entry.Key)
 	if k == nil {
-		if err := checkOnceQuota(d, core.CodeBadRequest); err != nil {
+		if err := checkOnceQuota(d, workspace, core.CodeBadRequest); err != nil {
 			return err
 		}
 		k = &state.OnceKey{Workspace: workspace, Key: entry.Key}

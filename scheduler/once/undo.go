@@ -193,7 +193,7 @@ func undoOnce(d *core.Decision, u undo) (*core.OnceResponse, error) {
 	}
 	resp, k := &core.OnceResponse{}, d.OnceKey(u.workspace, u.key)
 	if k == nil {
-		if err := checkOnceQuota(d, core.CodeBadRequest); err != nil {
+		if err := checkOnceQuota(d, u.workspace, core.CodeBadRequest); err != nil {
 			return nil, err
 		}
 		k = &state.OnceKey{Workspace: u.workspace, Key: u.key, EndedGenerations: max(u.generation-1, 0)}
