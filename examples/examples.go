@@ -23,6 +23,8 @@ import "embed"
 //go:embed django/shop/views.py django/tests/test_shop.py
 //go:embed fastapi/README.md
 //go:embed flask/README.md
+//go:embed github-actions/README.md github-actions/coflux.yml github-actions/pyproject.toml
+//go:embed github-actions/reports.py
 //go:embed incremental-etl/.gitignore incremental-etl/README.md
 //go:embed incremental-etl/sample_data.py incremental-etl/test_warehouse.py
 //go:embed incremental-etl/warehouse.py
