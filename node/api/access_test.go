@@ -69,6 +69,8 @@ func (c caller) want(rt api.Route) int {
 		return 403
 	case c.role == "":
 		return 401
+	case name == "POST /api/archive_workspace" && !core.Principal{Role: c.role}.Allows(core.RoleOperate): // it is no preview
+		return 403
 	case !core.Principal{Role: c.role}.Allows(rt.Required.Role), c.otherWorkspace && (rt.Required.MeshWide || !unscoped):
 		return 403
 	}

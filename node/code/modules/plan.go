@@ -59,6 +59,7 @@ func decodeImport(data []byte) (pyexec.Discovery, error) {
 func (mods *Modules) PlanCode(
 	v *state.View, workspace, deployment string, imported []byte,
 ) ([]core.ModuleManifest, apitype.CodePlan, error) {
+	mods = mods.forWorkspace(workspace)
 	discovery, err := decodeImport(imported)
 	if err != nil {
 		return nil, apitype.CodePlan{}, err
