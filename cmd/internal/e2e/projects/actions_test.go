@@ -137,7 +137,7 @@ func TestGitHubActions(t *testing.T) {
 	if len(runs) != 1 {
 		t.Fatalf("the runs of a preview: %v", runs)
 	}
-	n.ExpectCLI(`extract.*cached`, "-w", "pr/7", "runs", "inspect", runs[0].ID)
+	n.ExpectCLI(`extract.*cached`, "-w", "pr/7", "runs", "inspect", runs[0].RunID)
 	n.ExpectCLI("3451 cents in orders", "submit", "--result", "reports/daily", "2027-01-04")
 
 	asPreview := func(args ...string) e2e.Output {

@@ -135,6 +135,8 @@ class _Closure:
         if not self._lines:
             return ""
         lines = self._lines | self._project.files.describe(self._strings, self._files)
+        if _layout.built:  # any function may reach the project's compiled code
+            lines.add(_layout.built["code"])
         return digest(ascii(sorted(lines)).encode())
 
     def _is_new(self, *key: object) -> bool:
