@@ -229,10 +229,11 @@ func (m *Mesh) identify(n *Node) {
 	}
 }
 
-// FindWorkspace sets Workspace to the only workspace of the mesh.
+// FindWorkspace sets Workspace to the only workspace of the mesh, apart from staging.
 func (m *Mesh) FindWorkspace() {
 	m.T.Helper()
 	doc, err := m.Running()[0].Client.Workspaces(m.T.Context())
+	maps.DeleteFunc(doc.Value, func(_ string, w client.Workspace) bool { return w.Name == "staging" })
 	if err != nil || len(doc.Value) != 1 {
 		m.T.Fatalf("workspaces %v, %v", doc.Value, err)
 	}

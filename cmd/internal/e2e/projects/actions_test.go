@@ -43,6 +43,7 @@ func (r *actionsRunner) run(job, checkout string, number int) (output string, er
 	context := maps.Clone(r.context)
 	context["github.event.pull_request.number"] = fmt.Sprint(number)
 	temp := r.mesh.T.TempDir()
+	path := e2e.Bin + ":" + os.Getenv("PATH") + ":" + os.Getenv("COFLUX_TEST_TOOLS")
 	const gh = `gh() { echo "comment on $3:"; cat "${@: -1}"; }; `
 	for _, step := range r.workflow.Jobs[job].Steps {
 		if step.Run == "" || err != nil && step.If == "" {
@@ -50,7 +51,7 @@ func (r *actionsRunner) run(job, checkout string, number int) (output string, er
 		}
 		cmd := exec.CommandContext(r.mesh.T.Context(), "bash", "-eo", "pipefail", "-c", gh+step.Run)
 		cmd.Dir = checkout
-		cmd.Env = append(e2e.Environment(), "RUNNER_TEMP="+temp, "XDG_CONFIG_HOME="+temp, "PATH="+e2e.Bin+":"+os.Getenv("PATH"))
+		cmd.Env = append(e2e.Environment(), "RUNNER_TEMP="+temp, "XDG_CONFIG_HOME="+temp, "PATH="+path)
 		for _, env := range []map[string]string{r.workflow.Env, r.workflow.Jobs[job].Env, step.Env} {
 			for name, value := range env {
 				cmd.Env = append(cmd.Env, name+"="+actionsExpression.ReplaceAllStringFunc(value, func(text string) string {
@@ -81,16 +82,15 @@ func newActionsRunner(m *e2e.Mesh, example string) *actionsRunner {
 	m.Must(err)
 	for _, match := range regexp.MustCompile(`(?m)^   coflux (.*)`).FindAllStringSubmatch(string(readme), -1) {
 		args := strings.Fields(strings.ReplaceAll(match[1], "'", ""))
-		if args[0] == "tokens" {
-			r.context["secrets."+args[3]] = e2e.Document[struct{ Token string }](m.Nodes[0], args...).Token
-		} else {
-			m.Nodes[0].ExpectCLI("", args...)
-		}
+		r.context["secrets."+args[3]] = e2e.Document[struct{ Token string }](m.Nodes[0], args...).Token
 	}
 	return r
 }
 
 func TestGitHubActions(t *testing.T) {
+	if os.Getenv("COFLUX_TEST_TOOLS") == "" {
+		t.Skip("requires uv: run .ci/run --full projects")
+	}
 	const previews = 20
 	m := e2e.StartMesh(t, 3, "--workspace", "default", "--workspace", "staging", "--workspace", "pr/*")
 	n, example := m.Nodes[0], e2e.Source("examples", "github-actions")
@@ -133,7 +133,7 @@ func TestGitHubActions(t *testing.T) {
 	t.Logf("production has run %d workflows beside the previews", stopLoad())
 	m.Settle(e2e.WaitTimeout)
 	m.Verify(true)
-	runs := e2e.Document[[]client.RunSummary](n, "-w", "pr/7", "runs", "list")
+	runs := e2e.Document[struct{ Runs []client.RunSummary }](n, "-w", "pr/7", "runs", "list").Runs
 	if len(runs) != 1 {
 		t.Fatalf("the runs of a preview: %v", runs)
 	}
