@@ -91,6 +91,12 @@ func (deployer *Deployer) Plan(ctx context.Context, p *Project, importCode Impor
 	if plan.DeployPlan, err = c.PlanDeploy(ctx, workspace, request, imported); err != nil {
 		return nil, explainError(err, p.Name)
 	}
+	if version.Repair && plan.Changed {
+		if files, err := RevertedFiles(ctx, c, p, current); err != nil || len(files) > 0 {
+			const format = "version %d is a repair by 'coflux fix', which this deploy may undo. Merge it, or deploy with --yes"
+			plan.Problems = append(plan.Problems, fmt.Sprintf(format, current.Version))
+		}
+	}
 	var messages Result
 	messages.Warnings, _ = p.packageMessages()
 	deployer.reportSettings(ctx, p, &messages)

@@ -52,6 +52,10 @@ func PlanDeploy(
 	if q.Modules, plan.CodePlan, err = s.Modules.PlanCode(before, q.Workspace, q.Name, req.Imported); err != nil {
 		return nil, err
 	}
+	code := state.CodeID(q.Name, q.BlobKey, q.Imports, q.Environment)
+	if d := before.Deployment(q.Workspace, q.Name); d != nil && d.Current().Code == code { // even without hashes
+		plan.Workflows.Changed, plan.Recomputed = []string{}, []string{}
+	}
 	q.PackagesOnly = len(q.Imports) == 0
 	q.PauseSchedules = s.PauseSchedules && q.HasSchedules()
 	after, questions, err := previewDeploy(s, q)

@@ -106,6 +106,7 @@ func comparePlanned(before, now map[string]pyexec.Target) apitype.CodePlan {
 		case t.Type != workflow:
 		case old.Type != workflow:
 			workflows.Added = append(workflows.Added, name)
+		case t.Module == core.CeleryModule: // the built-in tasks of Celery
 		case t.SourceHash == "" || t.SourceHash != old.SourceHash || !hasSameOptions(old, t):
 			workflows.Changed = append(workflows.Changed, name)
 		}

@@ -45,6 +45,9 @@ func (o *DeployOptions) plan(ctx context.Context, a *cli.App, p *deploy.Project)
 	return err
 }
 
+// maxPlanLines limits each section, so that a plan fits in the comment on a pull request.
+const maxPlanLines = 50
+
 // formatPlan returns text that reads well both in a terminal and as Markdown.
 func formatPlan(plan *deploy.Plan) string {
 	var text strings.Builder
@@ -52,8 +55,11 @@ func formatPlan(plan *deploy.Plan) string {
 		if len(lines) > 0 {
 			fmt.Fprintf(&text, "\n%s:\n", title)
 		}
-		for _, line := range lines {
+		for _, line := range lines[:min(len(lines), maxPlanLines)] {
 			fmt.Fprintf(&text, "- %s\n", cli.Printable(line))
+		}
+		if more := len(lines) - maxPlanLines; more > 0 {
+			fmt.Fprintf(&text, "- and %d more, which -o json lists\n", more)
 		}
 	}
 	fmt.Fprintln(&text, planHeadline(plan))

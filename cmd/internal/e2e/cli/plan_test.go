@@ -144,6 +144,9 @@ func TestDryRun(t *testing.T) {
 		t.Errorf("waiting runs: %v", plan.WaitingRuns)
 	}
 
+	m.WriteProject("shop", map[string]string{"pyproject.toml": "[tool.coflux]\nenv.ZONE = 'a'\nlimits.db = 2\n"})
+	expect(0, shop(`"REGION"`, `"ZONE"`), `variable ZONE: added ("a")`, "limit db: added (2)", "reads the variable ZONE")
+
 	const marker = "only-on-the-client"
 	expect(2, shop("RATE = 2", "raise ValueError('"+marker+"')"), `File "shop.py"`, marker, "Nothing was changed")
 	expect(2, m.WriteProject("other", map[string]string{"shop.py": plannedShop}), "already served by deployment shop")
