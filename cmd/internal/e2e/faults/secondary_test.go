@@ -174,6 +174,9 @@ func TestSecondaryWorkspaces(t *testing.T) {
 	m.Must(os.WriteFile(filepath.Join(gates, "open"), nil, 0o600))
 	n = m.Running()[0]
 	n.AwaitOutput(`^"a"`, "-w", "pr/1", "runs", "result", run)
+	if log := m.Leader().Tail(1000); strings.Contains(log, "its last lease has expired") {
+		t.Errorf("the supervisor of the preview has not reported the crash:\n%s", log)
+	}
 	crashed.Start()
 
 	n.ExpectCLI(``, "-w", "pr/1", "workspaces", "archive")
