@@ -71,7 +71,10 @@ type manifestModule struct {
 func newManifest(cfg Settings, d pyexec.Discovery) manifest {
 	m := manifest{Project: cfg.Project, Workspace: cfg.Workspace, Slots: cfg.Concurrency, Importing: d.Importing, Reload: cfg.Reload}
 	for _, mod := range d.Modules {
-		m.Modules = append(m.Modules, manifestModule{mod.Name, mod.Error, mod.Targets, mod.Refused, mod.Undecorated, mod.Stubs})
+		m.Modules = append(
+			m.Modules,
+			manifestModule{mod.Name, mod.Error, mod.Targets, mod.Refused, mod.Undecorated, mod.Stubs},
+		)
 	}
 	return m
 }

@@ -75,6 +75,9 @@ func (sec *secondary) run() {
 	if err := mods.Stop(ctx); err != nil {
 		mods.Log.Warn("Python processes did not exit", "error", err)
 	}
+	for sec.isInUse() { // a request may still begin an import, which fails at once
+		time.Sleep(demandInterval)
+	}
 	mods.Wait()
 	mods.Log.Info("stopped serving the workspace")
 }
@@ -125,6 +128,12 @@ func (sec *secondary) await(ctx context.Context) (mods *Modules, release func(),
 		return nil, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: message}
 	}
 	return sec.mods, release, nil
+}
+
+func (sec *secondary) isInUse() bool {
+	sec.set.mu.Lock()
+	defer sec.set.mu.Unlock()
+	return sec.refs > 0
 }
 
 // isStarting reports whether it is likely to be installing or importing its first code. The caller must hold
