@@ -80,6 +80,7 @@ func (c Config) checkSecondaries() error {
 
 func (n *Node) openSecondaries() error {
 	if len(n.cfg.SecondaryWorkspaces) == 0 {
+		n.modules.RemoveSecondaryFiles()
 		return nil
 	}
 	n.modules.Secondaries = &modules.Secondaries{

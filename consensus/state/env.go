@@ -3,6 +3,7 @@ package state
 import (
 	"iter"
 	"math"
+	"slices"
 )
 
 // EnvVersion holds the environment variables that were set in one workspace, as of one change.
@@ -19,6 +20,9 @@ type EnvVersion struct {
 	Next  int64 `codec:"n,omitempty"`
 	// Vars are sorted by name.
 	Vars []EnvVar `codec:"v,omitempty"`
+	// Hidden names the variables that the workspace does not inherit, sorted. A deployment of its base
+	// declares them, and its own version of that deployment does not.
+	Hidden []string `codec:"h,omitempty"`
 }
 
 // EnvVar is an environment variable of a workspace. Unlike a Secret, it is stored as plain text.
@@ -66,25 +70,27 @@ func (v *View) Env(workspace string, revision int64) (vars map[string]string, ok
 		return nil, true
 	}
 	vars = map[string]string{}
+	var hidden []string
 	for w := range v.Lineage(workspace) {
 		own, ok := v.ownEnv(w.ID, revision)
 		if !ok {
 			return nil, false
 		}
-		for _, variable := range own {
-			if _, overridden := vars[variable.Name]; !overridden {
+		for _, variable := range own.Vars {
+			if _, overridden := vars[variable.Name]; !overridden && !slices.Contains(hidden, variable.Name) {
 				vars[variable.Name] = variable.Value
 			}
 		}
+		hidden = append(hidden, own.Hidden...)
 	}
 	return vars, true
 }
 
 // ownEnv is like Env, without the inherited variables.
-func (v *View) ownEnv(workspace string, revision int64) (vars []EnvVar, ok bool) {
+func (v *View) ownEnv(workspace string, revision int64) (own *EnvVersion, ok bool) {
 	for version := range walk[*EnvVersion](v, TableEnvVersions, "id", join(workspace), join(workspace)+be8(math.MaxInt64-revision)) {
-		return version.Vars, version.Next == 0 || revision < version.Next
+		return version, version.Next == 0 || revision < version.Next
 	}
 	latest := v.LatestEnv(workspace)
-	return nil, latest.Revision == 0 || revision < latest.First
+	return &EnvVersion{}, latest.Revision == 0 || revision < latest.First
 }

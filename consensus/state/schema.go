@@ -25,6 +25,7 @@ var Introduced = Formats{
 	{Schema: 8, Release: "0.7.0", Feature: "the --existing option", Request: "pause_trigger", Field: "Existing"},
 	{Schema: 8, Release: "0.7.0", Feature: "declaring settings", Request: "deploy", Field: "Settings"},
 	{Schema: 8, Release: "0.7.0", Feature: "declaring settings", Table: TableDeployments, Field: "Adoptions"},
+	{Schema: 8, Release: "0.7.0", Feature: "declaring settings", Table: TableEnvVersions, Field: "Hidden"},
 	{Schema: 8, Release: "0.7.0", Feature: "declaring settings", Table: TableAlerts, Field: "Deployment"},
 	{Schema: 8, Release: "0.7.0", Feature: "declaring settings", Table: TableAlerts, Field: "Handler"},
 	{Schema: 8, Release: "0.7.0", Feature: "declaring settings", Table: TableAlerts, Field: "ToSecret"},

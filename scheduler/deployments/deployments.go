@@ -133,7 +133,7 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 			return core.Response{}, err
 		}
 	}
-	settings := workspaceSettings(&d.View, r.Workspace)
+	settings, released := workspaceSettings(&d.View, r.Workspace), r.released(&d.View, old)
 	if err := claimModules(d, &next, version.Modules, r.Replace); err != nil {
 		return core.Response{}, err
 	}
@@ -148,7 +148,10 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 	withdrawn := slices.Sorted(maps.Keys(backlog.PassedVersions(&d.View, &next, r.From)))
 	pruneVersions(d, &next)
 	PutDeployment(d, &next)
-	if err := applySettings(d, r.Workspace, settings, r.released(old)); err != nil {
+	if err := r.checkScriptKeepsSettings(&d.View, settings); err != nil {
+		return core.Response{}, err
+	}
+	if err := applySettings(d, r.Workspace, settings, released); err != nil {
 		return core.Response{}, err
 	}
 	next.EnvRevision = d.EnvRevision(r.Workspace) // the import has seen the new variables

@@ -39,7 +39,7 @@ func (r *ChangeEnv) Decide(d *core.Decision) (core.Response, error) {
 	if err := r.checkNotDeclared(&d.View); err != nil {
 		return core.Response{}, err
 	}
-	if err := r.write(d); err != nil {
+	if err := r.write(d, d.LatestEnv(r.Workspace).Hidden); err != nil {
 		return core.Response{}, err
 	}
 	d.StoreResponse(r.RequestID, r.Workspace)
@@ -64,16 +64,18 @@ func (r *ChangeEnv) checkNotDeclared(v *state.View) error {
 }
 
 // write stores the variables after the change as a new version, if they differ.
-func (r *ChangeEnv) write(d *core.Decision) error {
+func (r *ChangeEnv) write(d *core.Decision, hidden []string) error {
 	latest := d.LatestEnv(r.Workspace)
 	vars, err := r.apply(d, latest.Vars)
 	if err != nil {
 		return err
 	}
-	if !slices.Equal(vars, latest.Vars) {
+	if !slices.Equal(vars, latest.Vars) || !slices.Equal(hidden, latest.Hidden) {
 		revision := d.Setting(state.SettingEnvRevision, 0) + 1
 		d.Put(&state.Setting{Name: state.SettingEnvRevision, Value: revision})
-		d.Put(&state.EnvVersion{Workspace: r.Workspace, Revision: revision, First: cmp.Or(latest.First, revision), Vars: vars})
+		d.Put(&state.EnvVersion{
+			Workspace: r.Workspace, Revision: revision, First: cmp.Or(latest.First, revision), Vars: vars, Hidden: hidden,
+		})
 		if replaced := *latest; replaced.Revision != 0 {
 			replaced.Next = revision
 			d.Put(&replaced)

@@ -88,8 +88,42 @@ func (r *Deploy) Variables(v *state.View) map[string]string {
 		inherited, _ := v.Env(w.Base, v.EnvRevision(w.Base)) // the current revision is retained
 		maps.Copy(vars, inherited)
 	}
+	declared := declaredVariables(v, r.Workspace)
+	if !r.Script {
+		declared[r.Name] = r.Settings.OrEmpty().Env
+	}
+	for _, name := range hiddenVariables(v, r.Workspace, declared) {
+		delete(vars, name)
+	}
 	maps.Copy(vars, r.ownVariablesAfter(v))
 	return vars
+}
+
+// declaredVariables returns the variables of each project that is deployed in a workspace.
+func declaredVariables(v *state.View, workspace string) map[string]map[string]string {
+	declared := map[string]map[string]string{}
+	for d := range v.Deployments(workspace) {
+		if d.Active() && !d.Script {
+			declared[d.Name] = d.Settings().Env
+		}
+	}
+	return declared
+}
+
+// hiddenVariables returns state.EnvVersion.Hidden. Otherwise a preview would still have a variable that its
+// branch has removed, and only the merge would fail.
+func hiddenVariables(v *state.View, workspace string, declared map[string]map[string]string) (hidden []string) {
+	for w := range v.Lineage(workspace) {
+		for deployment, own := range declared {
+			for name := range v.Deployment(w.ID, deployment).Settings().Env {
+				if w.ID != workspace && !has(own, name) {
+					hidden = append(hidden, name)
+				}
+			}
+		}
+	}
+	slices.Sort(hidden)
+	return slices.Compact(hidden)
 }
 
 // ownVariablesAfter is like Variables, without the inherited ones.
@@ -99,14 +133,14 @@ func (r *Deploy) ownVariablesAfter(v *state.View) map[string]string {
 	for name := range old.Settings().Env {
 		delete(vars, name)
 	}
-	maps.Copy(vars, r.released(old).Env)
+	maps.Copy(vars, r.released(v, old).Env)
 	maps.Copy(vars, r.Settings.OrEmpty().Env)
 	return vars
 }
 
 // released returns the settings that a rollback leaves set by hand, as they were before a later
 // version adopted them.
-func (r *Deploy) released(old *state.Deployment) state.ProjectSettings {
+func (r *Deploy) released(v *state.View, old *state.Deployment) state.ProjectSettings {
 	released := newSettings()
 	if old == nil || r.From == 0 || !old.Active() {
 		return released
@@ -116,12 +150,14 @@ func (r *Deploy) released(old *state.Deployment) state.ProjectSettings {
 			addSettings(released, adoption.Settings)
 		}
 	}
-	declared := r.Settings.OrEmpty()
-	maps.DeleteFunc(released.Env, func(name, _ string) bool { return has(declared.Env, name) })
-	maps.DeleteFunc(
-		released.Limits,
-		func(name string, _ *state.ProjectLimit) bool { return has(declared.Limits, name) },
-	)
+	declared, current := r.Settings.OrEmpty(), old.Settings()
+	variables, limits := ownVariables(v, r.Workspace), workspaceSettings(v, r.Workspace).Limits
+	maps.DeleteFunc(released.Env, func(name, _ string) bool {
+		return has(declared.Env, name) || has(variables, name) && !has(current.Env, name) // it has another owner now
+	})
+	maps.DeleteFunc(released.Limits, func(name string, _ *state.ProjectLimit) bool {
+		return has(declared.Limits, name) || has(limits, name) && !has(current.Limits, name)
+	})
 	return released
 }
 
@@ -147,11 +183,23 @@ func (r *Deploy) claimSettings(d *core.Decision, next *state.Deployment, before 
 	if err := cmp.Or(r.adoptVariables(d, before, adopted), r.adoptLimits(d, before, adopted)); err != nil {
 		return err
 	}
-	next.Adoptions = keptAdoptions(next.Adoptions, declared, adopted)
+	next.Adoptions = keptAdoptions(next.Adoptions, adopted)
 	if !adopted.IsEmpty() {
 		next.Adoptions = append(next.Adoptions, state.Adoption{Version: r.Expects + 1, Settings: adopted})
 	}
 	return nil
+}
+
+// checkScriptKeepsSettings refuses a single file that would replace a project with settings.
+func (r *Deploy) checkScriptKeepsSettings(v *state.View, before state.ProjectSettings) error {
+	if !r.Script || workspaceSettings(v, r.Workspace).Equal(before) {
+		return nil
+	}
+	return &core.Error{
+		Code:    core.CodeSettingConflict,
+		Message: r.Name + ".py would replace a project, and remove the variables, alerts and limits that it declares",
+		Hint:    "deploy the project with 'coflux deploy', or rename the file",
+	}
 }
 
 func checkUnclaimed[V any](kind string, declared, taken map[string]V, owner string) error {
@@ -207,18 +255,14 @@ func (r *Deploy) adoptLimits(d *core.Decision, before, adopted state.ProjectSett
 	return nil
 }
 
-// keptAdoptions returns the adoptions of the names that are still declared, and not adopted again.
-func keptAdoptions(all []state.Adoption, declared, adopted state.ProjectSettings) (kept []state.Adoption) {
+// keptAdoptions returns the adoptions of the names that are not adopted again. One that is no longer declared
+// stays, because a rollback may pass both versions.
+func keptAdoptions(all []state.Adoption, adopted state.ProjectSettings) (kept []state.Adoption) {
 	for _, adoption := range all {
 		rest := newSettings()
 		addSettings(rest, adoption.Settings)
-		maps.DeleteFunc(
-			rest.Env,
-			func(name, _ string) bool { return !has(declared.Env, name) || has(adopted.Env, name) },
-		)
-		maps.DeleteFunc(rest.Limits, func(name string, _ *state.ProjectLimit) bool {
-			return !has(declared.Limits, name) || has(adopted.Limits, name)
-		})
+		maps.DeleteFunc(rest.Env, func(name, _ string) bool { return has(adopted.Env, name) })
+		maps.DeleteFunc(rest.Limits, func(name string, _ *state.ProjectLimit) bool { return has(adopted.Limits, name) })
 		if !rest.IsEmpty() {
 			kept = append(kept, state.Adoption{Version: adoption.Version, Settings: rest})
 		}
@@ -229,11 +273,7 @@ func keptAdoptions(all []state.Adoption, declared, adopted state.ProjectSettings
 // applySettings makes the variables and alerts of a workspace match its deployments, which have been
 // written. before has their earlier settings. Those in released become settings made by hand.
 func applySettings(d *core.Decision, workspace string, before, released state.ProjectSettings) error {
-	after := workspaceSettings(&d.View, workspace)
-	if after.Equal(before) {
-		return nil
-	}
-	set := maps.Clone(after.Env)
+	set := workspaceSettings(&d.View, workspace).Env
 	maps.Copy(set, released.Env)
 	change := ChangeEnv{Workspace: workspace}
 	for _, name := range slices.Sorted(maps.Keys(set)) {
@@ -244,7 +284,7 @@ func applySettings(d *core.Decision, workspace string, before, released state.Pr
 			change.Delete = append(change.Delete, name)
 		}
 	}
-	if err := change.write(d); err != nil {
+	if err := change.write(d, hiddenVariables(&d.View, workspace, declaredVariables(&d.View, workspace))); err != nil {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(released.Limits)) {

@@ -50,7 +50,7 @@ func (r *Deploy) SettingChanges(v *state.View) []SettingChange {
 	for key := range describeSettings(old.Settings()) {
 		delete(after, key)
 	}
-	for key, s := range describeSettings(r.released(old)) {
+	for key, s := range describeSettings(r.released(v, old)) {
 		after[key] = setting{value: s.value}
 	}
 	for key, override := range describeManualLimits(v, r.Workspace) {

@@ -196,6 +196,44 @@ func TestRollbackRestoresSettings(t *testing.T) {
 	r.OK(rig.SetEnv(r.w, "A", "manual again"))
 }
 
+func TestRollbackPastRemovedAdoption(t *testing.T) {
+	t.Parallel()
+	r := newSettingsRig(t)
+	r.OK(rig.SetEnv(r.w, "A", "manual"))
+	r.OK(rig.SetEnv(r.w, "B", "manual"))
+	r.OK(r.version("1", declareEnv()))
+	r.OK(r.version("2", declareEnv("A", "manual", "B", "manual")))
+	r.OK(r.version("3", declareEnv()))
+	r.OK(rig.SetEnv(r.w, "B", "newer"))
+	r.OK(r.rollback(1))
+	r.wantEnv("map[A:manual B:newer]")
+}
+
+func TestScriptDoesNotRemoveSettings(t *testing.T) {
+	t.Parallel()
+	r := newSettingsRig(t)
+	r.OK(r.version("1", declareEnv("A", "1")))
+	script := r.version("2", declareEnv())
+	script.Script = true
+	r.Refused(core.CodeSettingConflict, script)
+	r.wantEnv("map[A:1]")
+}
+
+func TestPreviewLacksRemovedVariable(t *testing.T) {
+	t.Parallel()
+	base := newSettingsRig(t)
+	base.OK(rig.SetEnv(base.w, "MANUAL", "m"))
+	base.OK(base.version("1", declareEnv("A", "1", "B", "1")))
+	create := &workspaces.CreateWorkspace{Project: base.Store.View().Project(base.w), Name: "pr/1", Base: base.w}
+	r := settingsRig{base.Rig, base.OK(create).WorkspaceID}
+	r.deploy(r.version("2", declareEnv("A", "2")), "added A")
+	r.wantEnv("map[A:2 MANUAL:m]")
+	r.OK(rig.SetEnv(r.w, "C", "c"))
+	r.wantEnv("map[A:2 C:c MANUAL:m]")
+	r.OK(&deployments.RemoveDeployment{Workspace: r.w, Name: "shop"})
+	r.wantEnv("map[A:1 B:1 C:c MANUAL:m]")
+}
+
 func TestDeclaredAlerts(t *testing.T) {
 	t.Parallel()
 	r := newSettingsRig(t)

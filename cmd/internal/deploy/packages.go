@@ -47,7 +47,17 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 	spec := &environment.Spec{}
 	hasSpec := json.Unmarshal(deployed, spec) == nil && spec.From != ""
 	if p.Edited != nil && !slices.ContainsFunc(p.Edited, func(name string) bool { return source.DependsOn(p.Dir, name) }) {
-		if err := p.compileForNodes(ctx, c, workspaceID, workspace, current, spec.Targets, progress); err != nil {
+		var pythons []environment.Target
+		if p.compiles && hasSpec {
+			machines, err := listMachines(ctx, c, workspaceID, workspace)
+			if err != nil {
+				return nil, err
+			}
+			for _, m := range machines {
+				pythons = append(pythons, m.Pythons[spec.Select(m.Pythons)])
+			}
+		}
+		if err := p.compileForNodes(ctx, c, workspaceID, workspace, current, usedTargets(*spec, pythons), progress); err != nil {
 			return nil, err
 		}
 		if !hasSpec {

@@ -44,8 +44,15 @@ type LocalImport struct {
 // failed import as a node does.
 type ImportFunc func(context.Context, LocalImport) (json.RawMessage, error)
 
+// Answers holds what the user has confirmed in advance, so that it is no problem for a plan.
+type Answers struct {
+	Renames                client.Renames
+	ChangeKeys             []string
+	AllowOlder, UndoRepair bool
+}
+
 // Plan returns what Deploy would do. It stores nothing in the mesh.
-func (deployer *Deployer) Plan(ctx context.Context, p *Project, importCode ImportFunc) (*Plan, error) {
+func (deployer *Deployer) Plan(ctx context.Context, p *Project, answers Answers, importCode ImportFunc) (*Plan, error) {
 	c, workspace, progress := deployer.Client, deployer.WorkspaceID, deployer.Progress
 	defer progress("")
 	deployments, err := c.Deployments(ctx, workspace)
@@ -54,7 +61,8 @@ func (deployer *Deployer) Plan(ctx context.Context, p *Project, importCode Impor
 	}
 	current := deployments.Value[p.Name]
 	p.isNew, p.isPlanned = current.Version == 0, true
-	if _, err := p.keepNames(deployments.Value); err != nil {
+	keptNames, err := p.keepNames(deployments.Value)
+	if err != nil {
 		return nil, err
 	}
 	if err := cmp.Or(p.checkNameConflict(current), p.checkKeepsModules(current)); err != nil && !deployer.Replace {
@@ -77,8 +85,12 @@ func (deployer *Deployer) Plan(ctx context.Context, p *Project, importCode Impor
 		return nil, err
 	}
 	imported, skipped, err := deployer.importLocally(ctx, p, current, variables, importCode)
+	if err != nil && len(keptNames) > 0 && needsShortNames(err) && !p.shortNames {
+		p.shortNames = true
+		return deployer.Plan(ctx, p, answers, importCode)
+	}
 	if err != nil {
-		return nil, err
+		return nil, explainError(err, p.Name)
 	}
 	git, _ := p.gitCommit(ctx) // the deploy reports the error
 	version := FindVersion(current, current.Version)
@@ -87,22 +99,22 @@ func (deployer *Deployer) Plan(ctx context.Context, p *Project, importCode Impor
 		Changed: !p.isCurrent(current, spec, declared), Packages: comparePackages(version.Environment, spec),
 	}
 	request := deployer.request(p, current, spec, git)
-	request.Renames.Confirm, request.Settings = true, declared
+	request.Renames, request.ChangeKeys, request.Settings = answers.Renames, answers.ChangeKeys, declared
 	if plan.DeployPlan, err = c.PlanDeploy(ctx, workspace, request, imported); err != nil {
 		return nil, explainError(err, p.Name)
 	}
-	if version.Repair && plan.Changed {
+	if version.Repair && plan.Changed && !answers.UndoRepair {
 		if files, err := RevertedFiles(ctx, c, p, current); err != nil || len(files) > 0 {
 			const format = "version %d is a repair by 'coflux fix', which this deploy may undo. Merge it, or deploy with --yes"
 			plan.Problems = append(plan.Problems, fmt.Sprintf(format, current.Version))
 		}
 	}
+	if newer := p.describeNewerCommit(ctx, git, version); newer != "" && plan.Changed && !answers.AllowOlder {
+		plan.Problems = append(plan.Problems, newer+". Merge that commit, or deploy with --allow-older")
+	}
 	var messages Result
 	messages.Warnings, _ = p.packageMessages()
 	deployer.reportSettings(ctx, p, &messages)
-	if newer := p.describeNewerCommit(ctx, git, version); newer != "" && plan.Changed {
-		messages.Warnings = append(messages.Warnings, newer)
-	}
 	plan.Warnings = append(plan.Warnings, slices.Concat(
 		p.CredentialWarnings(), p.readWarnings, p.layoutWarnings, skipped, messages.Warnings, p.unservedWarnings(p.Modules),
 	)...)
@@ -140,14 +152,10 @@ func (deployer *Deployer) importLocally(
 		imported, err = importCode(ctx, code)
 		warning := p.skipFailedModules(err, current)
 		if warning == "" {
-			break
+			return imported, warnings, err
 		}
 		warnings = append(warnings, warning)
 	}
-	if err != nil {
-		return nil, nil, explainError(err, p.Name)
-	}
-	return imported, warnings, nil
 }
 
 // comparePackages lists the differences between two environments, either of which may be absent.

@@ -85,7 +85,9 @@ type fakeModules struct {
 	staleReason string                             // the reason why outdated code is running
 }
 
-func (m *fakeModules) PlanCode(*state.View, string, string, []byte) ([]core.ModuleManifest, apitype.CodePlan, error) {
+func (m *fakeModules) PlanCode(
+	*state.View, string, string, []byte, []string,
+) ([]core.ModuleManifest, apitype.CodePlan, error) {
 	workflows := apitype.WorkflowChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
 	return []core.ModuleManifest{{Module: "planned"}}, apitype.CodePlan{Workflows: workflows, Recomputed: []string{}}, nil
 }

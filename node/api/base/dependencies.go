@@ -45,8 +45,10 @@ type Modules interface {
 	// once= options and the moved parameters.
 	CompareKeys(v *state.View, workspace, deployment, code string) (changes map[string]string, warnings []string)
 	// PlanCode compares the code that a client has imported with the current code, which TryCode must hold.
-	// imported is as in apitype.PlanDeployRequest.
-	PlanCode(v *state.View, workspace, deployment string, imported []byte) ([]core.ModuleManifest, apitype.CodePlan, error)
+	// imported and changeKeys are as in apitype.PlanDeployRequest.
+	PlanCode(
+		v *state.View, workspace, deployment string, imported []byte, changeKeys []string,
+	) ([]core.ModuleManifest, apitype.CodePlan, error)
 	// CompareCode returns the functions that are declared differently in the code to. TryCode must
 	// hold both.
 	CompareCode(workspace, from, to string) []state.FunctionChange

@@ -20,8 +20,13 @@ func Env(s *base.Service, w http.ResponseWriter, r *http.Request) (map[string]ap
 		return nil, err
 	}
 	doc := map[string]apitype.EnvVar{}
+	var hidden []string
 	for workspace := range snap.View.Lineage(id) {
-		for _, v := range snap.View.LatestEnv(workspace.ID).Vars {
+		own := snap.View.LatestEnv(workspace.ID)
+		for _, v := range own.Vars {
+			if slices.Contains(hidden, v.Name) {
+				continue
+			}
 			owner := snap.View.VariableOwner(workspace.ID, v.Name)
 			entry, overridden := doc[v.Name]
 			if !overridden {
@@ -37,6 +42,7 @@ func Env(s *base.Service, w http.ResponseWriter, r *http.Request) (map[string]ap
 			}
 			doc[v.Name] = entry
 		}
+		hidden = append(hidden, own.Hidden...)
 	}
 	return doc, nil
 }

@@ -49,7 +49,8 @@ func PlanDeploy(
 	}
 	before := s.Scratch().View()
 	plan := &apitype.DeployPlan{}
-	if q.Modules, plan.CodePlan, err = s.Modules.PlanCode(before, q.Workspace, q.Name, req.Imported); err != nil {
+	q.Modules, plan.CodePlan, err = s.Modules.PlanCode(before, q.Workspace, q.Name, req.Imported, req.ChangeKeys)
+	if err != nil {
 		return nil, err
 	}
 	code := state.CodeID(q.Name, q.BlobKey, q.Imports, q.Environment)

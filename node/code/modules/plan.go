@@ -57,7 +57,7 @@ func decodeImport(data []byte) (pyexec.Discovery, error) {
 
 // PlanCode implements base.Modules.
 func (mods *Modules) PlanCode(
-	v *state.View, workspace, deployment string, imported []byte,
+	v *state.View, workspace, deployment string, imported []byte, changeKeys []string,
 ) ([]core.ModuleManifest, apitype.CodePlan, error) {
 	mods = mods.forWorkspace(workspace)
 	discovery, err := decodeImport(imported)
@@ -76,10 +76,22 @@ func (mods *Modules) PlanCode(
 	plan := comparePlanned(byFunction(before), byFunction(now))
 	keyChanges, warnings := compareKeys(v, workspace, before, now)
 	for _, function := range slices.Sorted(maps.Keys(keyChanges)) {
-		const format = "%s, so recorded effects could run again. The deploy needs --change-key %s"
-		plan.Problems = append(plan.Problems, fmt.Sprintf(format, keyChanges[function], function))
+		text := keyChanges[function] + ", so recorded effects could run again"
+		if slices.Contains(changeKeys, function) {
+			warnings = append(warnings, text)
+		} else {
+			plan.Problems = append(plan.Problems, text+". The deploy needs --change-key "+function)
+		}
 	}
-	plan.Problems = append(plan.Problems, missingSecrets(v, workspace, now)...)
+	missing, alreadyMissing := missingSecrets(v, workspace, now), missingSecrets(v, workspace, before)
+	for _, name := range slices.Sorted(maps.Keys(missing)) {
+		const format = "the secret %s is not set, and %s needs it. Set it with 'coflux secrets set %[1]s'"
+		if text := fmt.Sprintf(format, name, missing[name]); alreadyMissing[name] != "" {
+			warnings = append(warnings, text) // the nodes may have it in their environment
+		} else {
+			plan.Problems = append(plan.Problems, text)
+		}
+	}
 	plan.Problems = append(plan.Problems, brokenStubs(mods.stubsOfOthers(v, workspace, deployment), before, now)...)
 	plan.Warnings = slices.Concat(discovery.Warnings(), warnings)
 	return manifests, plan, nil
@@ -130,21 +142,17 @@ func hasSameOptions(a, b pyexec.Target) bool {
 	return reflect.DeepEqual(options(a), options(b))
 }
 
-// missingSecrets describes the secrets that the targets need, and that the workspace lacks.
-func missingSecrets(v *state.View, workspace string, targets []pyexec.Target) (problems []string) {
-	users := map[string][]string{}
+// missingSecrets maps each secret that the workspace lacks to the first function that needs it.
+func missingSecrets(v *state.View, workspace string, targets []pyexec.Target) map[string]string {
+	users := map[string]string{}
 	for _, t := range targets {
 		for _, name := range slices.Concat(t.Secrets, t.ProjectSecrets) {
-			if v.InheritedSecret(workspace, name) == nil {
-				users[name] = append(users[name], functionName(t))
+			if users[name] == "" && v.InheritedSecret(workspace, name) == nil {
+				users[name] = functionName(t)
 			}
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(users)) {
-		const format = "the secret %s is not set, and %s needs it. Set it with 'coflux secrets set %[1]s'"
-		problems = append(problems, fmt.Sprintf(format, name, slices.Min(users[name])))
-	}
-	return problems
+	return users
 }
 
 // stubsOfOthers returns the stubs of the workspace's other projects, by a description of the project.

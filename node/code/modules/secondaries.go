@@ -323,6 +323,17 @@ func (s *Secondaries) removeUnserved() (isDone bool) {
 	return isDone
 }
 
+// RemoveSecondaryFiles removes what remains from a time when the node had secondary workspaces.
+func (mods *Modules) RemoveSecondaryFiles() {
+	dir := filepath.Join(mods.Dir, SecondaryDir)
+	if _, err := os.Stat(dir); err != nil {
+		return
+	}
+	if err := removeWorkspaceDir(dir); err != nil {
+		mods.Log.Warn("cannot remove the files of the workspaces that are no longer served", "error", err)
+	}
+}
+
 // removeWorkspaceDir removes a directory of the node in which the user of the tasks owns directories at
 // any depth.
 func removeWorkspaceDir(dir string) error {

@@ -38,6 +38,11 @@ func addChangeKeyFlag(f *pflag.FlagSet, functions *[]string) {
 		"let the once= option of the function `MODULE/NAME` change, although its effects can then repeat (repeatable)")
 }
 
+func (o *activationOptions) renames() client.Renames {
+	isDecided := o.flagSet != nil && o.flagSet.Changed("carry-over")
+	return client.Renames{Confirm: !isDecided, CarryOver: o.carryOver}
+}
+
 // activate calls send to make a version current, and reports the effect on schedules and triggers.
 // If the node needs a decision, it asks the user and calls send again.
 func (o *activationOptions) activate(
@@ -45,8 +50,7 @@ func (o *activationOptions) activate(
 ) (deploy.Changes, error) {
 	before, _ := c.Triggers(ctx, workspace, "") // only for the report
 	oldSchedules, _ := c.Schedules(ctx, workspace)
-	isDecided := o.flagSet != nil && o.flagSet.Changed("carry-over")
-	renames := client.Renames{Confirm: !isDecided, CarryOver: o.carryOver}
+	renames := o.renames()
 	changeKeys := slices.Clone(o.changeKeys)
 	deployed, err := send(renames, changeKeys)
 	if changed := refusalDetails(err, client.CodeKeysChanged); changed != nil {

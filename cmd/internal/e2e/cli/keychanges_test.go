@@ -30,6 +30,8 @@ def grant(user):
 
 	const refusal = `(?s)key of bonus/pay has changed.*add --change-key bonus/pay`
 	changed := project("bonus-{user}")
+	n.ExpectOutput(1, "needs --change-key bonus/pay", "deploy", "--dry-run", changed)
+	n.ExpectCLI("(?s)Warnings.*key of bonus/pay", "deploy", "--dry-run", "--change-key", "bonus/pay", changed)
 	n.ExpectOutput(2, refusal, "deploy", changed)
 	n.ExpectOutput(2, refusal, "deploy", "--yes", changed)
 	n.ExpectOutput(2, refusal, "deploy", "--change-key", "bonus/grant", changed)
