@@ -325,7 +325,7 @@ func (s *Secondaries) removeUnserved() (isDone bool) {
 
 // RemoveSecondaryFiles removes what remains from a time when the node had secondary workspaces.
 func (mods *Modules) RemoveSecondaryFiles() {
-	dir := filepath.Join(mods.Dir, SecondaryDir)
+	dir := filepath.Join(mods.Dir, secondaryDir)
 	if _, err := os.Stat(dir); err != nil {
 		return
 	}

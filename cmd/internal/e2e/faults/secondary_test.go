@@ -257,6 +257,9 @@ func TestIdleSecondaryWorkspace(t *testing.T) {
 	n.Start()
 	n.AwaitMention("add --workspace 'pr/*' to a node", "-w", "pr/stuck", "why", unmet)
 	n.AwaitMention("no node serves workspace pr/idle", "doctor")
+	if dirs, _ := filepath.Glob(filepath.Join(n.Dir, "workspaces", "*")); len(dirs) > 0 {
+		t.Errorf("the node has kept %v", dirs)
+	}
 }
 
 // On a node that requires tokens, a preview has neither the user nor the environment of production.
