@@ -67,7 +67,8 @@ func checkSecondaryShare(d *core.Decision, r core.Request) error {
 			continue
 		}
 		isFull := memory.Exceeds(quotas.QuotaWarningPercent) && core.IsSecondary(&d.View, e.Workspace)
-		if !isFull && !core.ExceedsSecondaryShare(&d.View, e.Workspace, memory.Used, memory.Limit, d.Unfinished(e.Workspace)) {
+		if !isFull &&
+			!core.ExceedsSecondaryShare(&d.View, e.Workspace, memory.Used, memory.Limit, d.Unfinished(e.Workspace)) {
 			return nil
 		}
 		const format = "workspace %s cannot add work: the mesh uses %d%% of its quota of memory, and keeps the rest for " +

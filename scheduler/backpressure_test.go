@@ -67,14 +67,16 @@ func TestFloodIsRefused(t *testing.T) {
 func TestPreviewLeavesMemoryToProduction(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
-	root, production := r.StartRoot(), r.Workspace()
+	root := r.StartRoot()
+	production := r.Workspace()
 	clear(r.Soft.Sessions)
 	r.OK(&membership.RecordMember{ID: "A", Name: "A", Schema: state.Baseline, MemoryLimit: 20 << 20})
 	create := func(name string) string {
 		project := r.Store.View().Project(production)
 		return r.OK(&workspaces.CreateWorkspace{Project: project, Name: name, Base: production}).WorkspaceID
 	}
-	greedy, modest := create("pr/1"), create("pr/2")
+	greedy := create("pr/1")
+	modest := create("pr/2")
 	var refusal *core.Error
 	for refusal == nil {
 		var requests []core.Request
@@ -84,7 +86,10 @@ func TestPreviewLeavesMemoryToProduction(t *testing.T) {
 		replies := r.Step(requests...)
 		refusal = replies[len(replies)-1].Err
 	}
-	if memory := quotas.StateMemoryOf(r.Store.View()); memory.Exceeds(56) || !strings.Contains(refusal.Message, "pr/1") {
+	if memory := quotas.StateMemoryOf(
+		r.Store.View(),
+	); memory.Exceeds(56) ||
+		!strings.Contains(refusal.Message, "pr/1") {
 		t.Fatalf("the preview was refused at %+v: %v", memory, refusal)
 	}
 	r.OK(rig.SubmitRun(modest, r.Now))

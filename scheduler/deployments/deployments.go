@@ -133,7 +133,8 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 			return core.Response{}, err
 		}
 	}
-	settings, released := workspaceSettings(&d.View, r.Workspace), r.released(&d.View, old)
+	settings := workspaceSettings(&d.View, r.Workspace)
+	released := r.released(&d.View, old)
 	if err := claimModules(d, &next, version.Modules, r.Replace); err != nil {
 		return core.Response{}, err
 	}

@@ -74,7 +74,11 @@ func (r *ChangeEnv) write(d *core.Decision, hidden []string) error {
 		revision := d.Setting(state.SettingEnvRevision, 0) + 1
 		d.Put(&state.Setting{Name: state.SettingEnvRevision, Value: revision})
 		d.Put(&state.EnvVersion{
-			Workspace: r.Workspace, Revision: revision, First: cmp.Or(latest.First, revision), Vars: vars, Hidden: hidden,
+			Workspace: r.Workspace,
+			Revision:  revision,
+			First:     cmp.Or(latest.First, revision),
+			Vars:      vars,
+			Hidden:    hidden,
 		})
 		if replaced := *latest; replaced.Revision != 0 {
 			replaced.Next = revision

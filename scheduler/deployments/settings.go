@@ -150,13 +150,17 @@ func (r *Deploy) released(v *state.View, old *state.Deployment) state.ProjectSet
 			addSettings(released, adoption.Settings)
 		}
 	}
-	declared, current := r.Settings.OrEmpty(), old.Settings()
-	variables, limits := ownVariables(v, r.Workspace), workspaceSettings(v, r.Workspace).Limits
+	declared := r.Settings.OrEmpty()
+	current := old.Settings()
+	variables := ownVariables(v, r.Workspace)
+	limits := workspaceSettings(v, r.Workspace).Limits
 	maps.DeleteFunc(released.Env, func(name, _ string) bool {
-		return has(declared.Env, name) || has(variables, name) && !has(current.Env, name) // it has another owner now
+		hasOtherOwner := has(variables, name) && !has(current.Env, name)
+		return has(declared.Env, name) || hasOtherOwner
 	})
 	maps.DeleteFunc(released.Limits, func(name string, _ *state.ProjectLimit) bool {
-		return has(declared.Limits, name) || has(limits, name) && !has(current.Limits, name)
+		hasOtherOwner := has(limits, name) && !has(current.Limits, name)
+		return has(declared.Limits, name) || hasOtherOwner
 	})
 	return released
 }

@@ -232,7 +232,9 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 			for {
 				progress("a node is importing " + cmp.Or(strings.Join(p.Modules, ", "), "the packages") + " (times out after 10 minutes)")
 				request := deployer.request(p, current, spec, git)
-				request.Renames, request.ChangeKeys, request.Settings = renames, changeKeys, declared
+				request.Renames = renames
+				request.ChangeKeys = changeKeys
+				request.Settings = declared
 				result.Deployed, err = c.Deploy(ctx, workspace, request)
 				warning := p.skipFailedModules(err, current)
 				if warning == "" {
@@ -243,21 +245,11 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		}
 		result.Changes, err = deployer.Activate(send)
 		result.Changed, result.Modules = result.Version != current.Version, p.Modules
-		if conflicting := conflictingDeployment(
-			ctx,
-			c,
-			workspace,
-			p.Name,
-			err,
-		); p.isCurrent(
-			conflicting,
-			spec,
-			declared,
-		) {
-			result.Deployed, result.Changed, err = client.Deployed{
-				Name:    p.Name,
-				Version: conflicting.Version,
-			}, false, nil
+		conflicting := conflictingDeployment(ctx, c, workspace, p.Name, err)
+		if p.isCurrent(conflicting, spec, declared) {
+			result.Deployed = client.Deployed{Name: p.Name, Version: conflicting.Version}
+			result.Changed = false
+			err = nil
 		}
 		if err != nil {
 			p.importFailed = client.IsCode(err, client.CodeImportFailed)

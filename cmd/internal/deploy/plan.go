@@ -53,14 +53,17 @@ type Answers struct {
 
 // Plan returns what Deploy would do. It stores nothing in the mesh.
 func (deployer *Deployer) Plan(ctx context.Context, p *Project, answers Answers, importCode ImportFunc) (*Plan, error) {
-	c, workspace, progress := deployer.Client, deployer.WorkspaceID, deployer.Progress
+	c := deployer.Client
+	workspace := deployer.WorkspaceID
+	progress := deployer.Progress
 	defer progress("")
 	deployments, err := c.Deployments(ctx, workspace)
 	if err != nil {
 		return nil, fmt.Errorf("failed to get the deployments: %w", err)
 	}
 	current := deployments.Value[p.Name]
-	p.isNew, p.isPlanned = current.Version == 0, true
+	p.isNew = current.Version == 0
+	p.isPlanned = true
 	keptNames, err := p.keepNames(deployments.Value)
 	if err != nil {
 		return nil, err
@@ -99,7 +102,9 @@ func (deployer *Deployer) Plan(ctx context.Context, p *Project, answers Answers,
 		Changed: !p.isCurrent(current, spec, declared), Packages: comparePackages(version.Environment, spec),
 	}
 	request := deployer.request(p, current, spec, git)
-	request.Renames, request.ChangeKeys, request.Settings = answers.Renames, answers.ChangeKeys, declared
+	request.Renames = answers.Renames
+	request.ChangeKeys = answers.ChangeKeys
+	request.Settings = declared
 	if plan.DeployPlan, err = c.PlanDeploy(ctx, workspace, request, imported); err != nil {
 		return nil, explainError(err, p.Name)
 	}
@@ -116,7 +121,12 @@ func (deployer *Deployer) Plan(ctx context.Context, p *Project, answers Answers,
 	messages.Warnings, _ = p.packageMessages()
 	deployer.reportSettings(ctx, p, &messages)
 	plan.Warnings = append(plan.Warnings, slices.Concat(
-		p.CredentialWarnings(), p.readWarnings, p.layoutWarnings, skipped, messages.Warnings, p.unservedWarnings(p.Modules),
+		p.CredentialWarnings(),
+		p.readWarnings,
+		p.layoutWarnings,
+		skipped,
+		messages.Warnings,
+		p.unservedWarnings(p.Modules),
 	)...)
 	return plan, nil
 }
@@ -160,7 +170,8 @@ func (deployer *Deployer) importLocally(
 
 // comparePackages lists the differences between two environments, either of which may be absent.
 func comparePackages(before, after json.RawMessage) []PackageChange {
-	old, next := packageVersions(before), packageVersions(after)
+	old := packageVersions(before)
+	next := packageVersions(after)
 	all := maps.Clone(old)
 	maps.Copy(all, next)
 	changes := []PackageChange{}

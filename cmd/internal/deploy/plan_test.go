@@ -15,7 +15,8 @@ func TestComparePackages(t *testing.T) {
 		for _, wheels := range targets {
 			var target environment.Target
 			for _, wheel := range wheels {
-				target.Wheels, s.Names = append(target.Wheels, len(s.Names)), append(s.Names, wheel+"-py3-none-any.whl")
+				target.Wheels = append(target.Wheels, len(s.Names))
+				s.Names = append(s.Names, wheel+"-py3-none-any.whl")
 			}
 			s.Targets = append(s.Targets, target)
 		}

@@ -58,7 +58,11 @@ func TestSchedules(t *testing.T) {
 		"warning: gone was paused. If new replaces it, pause that with schedules pause NAME",
 		"warning: schedule x and 1 more cannot start: no calendar",
 	)
-	want := &apitype.ScheduleChanges{Added: []string{"back", "new", "renamed"}, Removed: []string{"gone", "old"}, Changed: []string{"args", "moved", "slower"}}
+	want := &apitype.ScheduleChanges{
+		Added:   []string{"back", "new", "renamed"},
+		Removed: []string{"gone", "old"},
+		Changed: []string{"args", "moved", "slower"},
+	}
 	if diff := cmp.Diff(want, r.Schedules(NewSnapshot(before, nil), after, []string{"back"})); diff != "" {
 		t.Error(diff)
 	}
@@ -83,7 +87,12 @@ func TestTriggers(t *testing.T) {
 		"trigger renamed: old to renamed, with its state",
 		"trigger removed: gone watched /in",
 	)
-	want := &apitype.TriggerChanges{Added: []string{"back", "new"}, Removed: []string{"gone"}, Changed: []string{"moved"}, Renamed: map[string]string{"renamed": "old"}}
+	want := &apitype.TriggerChanges{
+		Added:   []string{"back", "new"},
+		Removed: []string{"gone"},
+		Changed: []string{"moved"},
+		Renamed: map[string]string{"renamed": "old"},
+	}
 	if diff := cmp.Diff(want, r.Triggers(NewSnapshot(nil, before), after, []string{"back"})); diff != "" {
 		t.Error(diff)
 	}

@@ -12,7 +12,11 @@ import (
 
 // Schedules prints and returns the differences between the declared schedules in before and
 // after, or nil if there are none.
-func (r Reporter) Schedules(before Snapshot, after map[string]apitype.Schedule, resumed []string) *apitype.ScheduleChanges {
+func (r Reporter) Schedules(
+	before Snapshot,
+	after map[string]apitype.Schedule,
+	resumed []string,
+) *apitype.ScheduleChanges {
 	changes := &apitype.ScheduleChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
 	renamed := map[string]bool{}
 	var started []string // added, and not paused

@@ -11,8 +11,17 @@ import (
 
 // Triggers prints and returns the differences between before and after, or nil if there are
 // none.
-func (r Reporter) Triggers(before Snapshot, after map[string]apitype.Trigger, resumed []string) *apitype.TriggerChanges {
-	changes := &apitype.TriggerChanges{Added: []string{}, Removed: []string{}, Changed: []string{}, Renamed: map[string]string{}}
+func (r Reporter) Triggers(
+	before Snapshot,
+	after map[string]apitype.Trigger,
+	resumed []string,
+) *apitype.TriggerChanges {
+	changes := &apitype.TriggerChanges{
+		Added:   []string{},
+		Removed: []string{},
+		Changed: []string{},
+		Renamed: map[string]string{},
+	}
 	for _, name := range slices.Sorted(maps.Keys(after)) {
 		t := after[name]
 		old, existed := before.Triggers[name]

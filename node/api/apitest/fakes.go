@@ -89,7 +89,12 @@ func (m *fakeModules) PlanCode(
 	*state.View, string, string, []byte, []string,
 ) ([]core.ModuleManifest, apitype.CodePlan, error) {
 	workflows := apitype.WorkflowChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
-	return []core.ModuleManifest{{Module: "planned"}}, apitype.CodePlan{Workflows: workflows, Recomputed: []string{}}, nil
+	return []core.ModuleManifest{
+		{Module: "planned"},
+	}, apitype.CodePlan{
+		Workflows:  workflows,
+		Recomputed: []string{},
+	}, nil
 }
 
 func (m *fakeModules) CompareCode(_, _, _ string) []state.FunctionChange { return nil }

@@ -72,7 +72,8 @@ func (m *MemoryNode) Serve(c base.Config) *api.Server {
 	c.State, c.Archive, c.Nodes, c.Modules, c.Logs, c.Metrics, c.Blobs, c.Secrets = m, m.Archive, m.Nodes, m.Modules, m.Logs, m.Metrics, m.Blobs, m.Secrets
 	c.ResolveSecret = func(_ *state.View, _, name string) apitype.WorkerSecret { return apitype.WorkerSecret{Name: name} }
 	c.Project, c.StoreValue, c.RegisterStreamReader = "default", m.storeValue, m.registerStreamReader
-	c.ParseCall, c.Scratch = agent.ClientCall, m.Store.Scratch
+	c.ParseCall = agent.ClientCall
+	c.Scratch = m.Store.Scratch
 	c.CheckRun = func(_ context.Context, q scheduler.RunCheck) (*apitype.RunCheck, error) {
 		return &apitype.RunCheck{RunID: q.Run, Status: "matches"}, nil
 	}

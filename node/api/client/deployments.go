@@ -91,7 +91,12 @@ type (
 
 // PlanDeploy returns what Deploy would do, and changes nothing. imported describes the modules, as
 // 'coflux deploy --dry-run' does.
-func (c *Client) PlanDeploy(ctx context.Context, workspace string, d Deploy, imported json.RawMessage) (out DeployPlan, err error) {
+func (c *Client) PlanDeploy(
+	ctx context.Context,
+	workspace string,
+	d Deploy,
+	imported json.RawMessage,
+) (out DeployPlan, err error) {
 	req := apitype.PlanDeployRequest{DeployRequest: d.request(workspace), Imported: imported}
 	err = c.post(ctx, call{path: "/api/plan_deploy", body: req, timeout: -1, idempotent: true}, &out)
 	return out, err

@@ -52,7 +52,8 @@ func CompareAutomation(s *base.Service, w http.ResponseWriter, r *http.Request, 
 
 // automationDocs returns the schedules and triggers of a workspace, by name.
 func automationDocs(v *state.View, workspace string) (map[string]apitype.Schedule, map[string]apitype.Trigger) {
-	docs, explainer := map[string]apitype.Schedule{}, schedules.NewScheduleExplainer(v)
+	docs := map[string]apitype.Schedule{}
+	explainer := schedules.NewScheduleExplainer(v)
 	for row := range v.Schedules(workspace) {
 		if !row.Removed {
 			docs[row.Name] = automation.NewScheduleDoc(v, row, explainer)

@@ -13,7 +13,8 @@ func describeDrift(v *state.View, d *state.Deployment) []string {
 	drift := []string{}
 	add := func(author, format string, args ...any) {
 		if author != "" {
-			format, args = format+" (by %s)", append(args, author)
+			format = format+" (by %s)"
+			args = append(args, author)
 		}
 		drift = append(drift, fmt.Sprintf(format, args...))
 	}
@@ -33,7 +34,11 @@ func describeDrift(v *state.View, d *state.Deployment) []string {
 		}
 	}
 	for s := range v.Schedules(d.Workspace) {
-		if owner := v.DeploymentByModule(d.Workspace, s.Plan.Module); owner == d && !s.Declared && !s.Removed && s.Plan.Each == nil {
+		if owner := v.DeploymentByModule(
+			d.Workspace,
+			s.Plan.Module,
+		); owner == d && !s.Declared && !s.Removed &&
+			s.Plan.Each == nil {
 			add("", "schedule %s runs %s/%s, and is not declared in the code", s.Name, s.Plan.Module, s.Plan.Target)
 		}
 	}

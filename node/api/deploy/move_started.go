@@ -146,7 +146,11 @@ func compareCode(ctx context.Context, s *base.Service, v *state.View, d *state.D
 		}
 		defer release()
 	}
-	return backlog.Comparison{From: from.Code, To: d.Current().Code, Changes: s.Modules.CompareCode(d.Workspace, from.Code, d.Current().Code)}, nil
+	return backlog.Comparison{
+		From:    from.Code,
+		To:      d.Current().Code,
+		Changes: s.Modules.CompareCode(d.Workspace, from.Code, d.Current().Code),
+	}, nil
 }
 
 // awaitMoves returns a view that has the request's decisions, and the sweeps that they have started.

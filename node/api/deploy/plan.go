@@ -55,7 +55,8 @@ func PlanDeploy(
 	}
 	code := state.CodeID(q.Name, q.BlobKey, q.Imports, q.Environment)
 	if d := before.Deployment(q.Workspace, q.Name); d != nil && d.Current().Code == code { // even without hashes
-		plan.Workflows.Changed, plan.Recomputed = []string{}, []string{}
+		plan.Workflows.Changed = []string{}
+		plan.Recomputed = []string{}
 	}
 	q.PackagesOnly = len(q.Imports) == 0
 	q.PauseSchedules = s.PauseSchedules && q.HasSchedules()
@@ -68,9 +69,14 @@ func PlanDeploy(
 	plan.Warnings = slices.Concat(warnings, plan.Warnings, schedules.DeclaredNotes(q.Modules))
 	planAutomation(s, r, before, after, q.Workspace, plan)
 	plan.Queued = queuedRuns(before, after, q.Workspace, q.Name)
-	plan.WaitingRuns = countWaitingRuns(before, q.Workspace, slices.Concat(plan.Workflows.Changed, plan.Workflows.Removed))
+	plan.WaitingRuns = countWaitingRuns(
+		before,
+		q.Workspace,
+		slices.Concat(plan.Workflows.Changed, plan.Workflows.Removed),
+	)
 	plan.Drift = describeDrift(after, after.Deployment(q.Workspace, q.Name))
-	plan.Problems, plan.Warnings = apitype.OrEmpty(plan.Problems), apitype.OrEmpty(plan.Warnings)
+	plan.Problems = apitype.OrEmpty(plan.Problems)
+	plan.Warnings = apitype.OrEmpty(plan.Warnings)
 	return plan, nil
 }
 
@@ -93,7 +99,7 @@ func holdCurrentCode(
 		switch {
 		case err == nil:
 			releases = append(releases, releaseOne)
-		case ctx.Err() != nil || base.NeedsForwarding(err) && !base.HasForwardedHeader(r):
+		case ctx.Err() != nil || (base.NeedsForwarding(err) && !base.HasForwardedHeader(r)):
 			return release, nil, err
 		default:
 			warnings = append(warnings, fmt.Sprintf("the plan leaves out the current code of %s: %v", d.Name, err))
@@ -126,10 +132,19 @@ func previewDeploy(s *base.Service, q *deployments.Deploy) (after *state.View, q
 }
 
 // planAutomation adds the effects on schedules and triggers. A warning is a problem only if it is new.
-func planAutomation(s *base.Service, r *http.Request, before, after *state.View, workspace string, plan *apitype.DeployPlan) {
+func planAutomation(
+	s *base.Service,
+	r *http.Request,
+	before, after *state.View,
+	workspace string,
+	plan *apitype.DeployPlan,
+) {
 	findings := func(v *state.View, docs map[string]apitype.Trigger) (found []string) {
 		report := activation.Reporter{Print: func(text string, _ bool) { found = append(found, text) }}
-		report.MissingUpstreams(docs, func(module, target string) bool { return v.Workflow(workspace, module, target) == nil })
+		report.MissingUpstreams(
+			docs,
+			func(module, target string) bool { return v.Workflow(workspace, module, target) == nil },
+		)
 		return found
 	}
 	oldSchedules, oldTriggers := automationDocs(before, workspace)
@@ -153,13 +168,17 @@ func planAutomation(s *base.Service, r *http.Request, before, after *state.View,
 		},
 		HowTo: func(command string) string { return "with 'coflux " + command + "'" },
 	}
-	snapshot, resumed := activation.NewSnapshot(oldSchedules, oldTriggers), apitype.Resumed{}
+	snapshot := activation.NewSnapshot(oldSchedules, oldTriggers)
+	resumed := apitype.Resumed{}
 	if found := resumedBetween(before, after, workspace); found != nil {
 		resumed = *found
 	}
 	plan.Schedules = report.Schedules(snapshot, newSchedules, resumed.Schedules)
 	plan.Triggers = report.Triggers(snapshot, newTriggers, resumed.Triggers)
-	report.Expectations(newTriggers, func() ([]apitype.Alert, error) { return automation.NewAlertDocs(s, r, after, workspace), nil })
+	report.Expectations(
+		newTriggers,
+		func() ([]apitype.Alert, error) { return automation.NewAlertDocs(s, r, after, workspace), nil },
+	)
 }
 
 // countWaitingRuns counts the unfinished runs of some workflows, by workflow.

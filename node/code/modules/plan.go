@@ -30,7 +30,9 @@ func EncodeImport(d pyexec.Discovery) (json.RawMessage, error) {
 	for i, m := range d.Modules {
 		imported.Modules[i].Targets = nil
 		for _, t := range m.Targets {
-			imported.Secrets, imported.KeepQueuedRuns, imported.HasEdition = t.ProjectSecrets, t.KeepQueuedRuns, t.HasEdition
+			imported.Secrets = t.ProjectSecrets
+			imported.KeepQueuedRuns = t.KeepQueuedRuns
+			imported.HasEdition = t.HasEdition
 			if key := functionName(t) + " " + t.Type; !t.IsStub && !sent[key] {
 				sent[key] = true
 				imported.Modules[i].Targets = append(imported.Modules[i].Targets, t)
@@ -49,7 +51,9 @@ func decodeImport(data []byte) (pyexec.Discovery, error) {
 	for _, m := range imported.Modules {
 		for i := range m.Targets {
 			t := &m.Targets[i]
-			t.ProjectSecrets, t.KeepQueuedRuns, t.HasEdition = imported.Secrets, imported.KeepQueuedRuns, imported.HasEdition
+			t.ProjectSecrets = imported.Secrets
+			t.KeepQueuedRuns = imported.KeepQueuedRuns
+			t.HasEdition = imported.HasEdition
 		}
 	}
 	return pyexec.Discovery{Modules: imported.Modules}, nil
@@ -83,10 +87,12 @@ func (mods *Modules) PlanCode(
 			plan.Problems = append(plan.Problems, text+". The deploy needs --change-key "+function)
 		}
 	}
-	missing, alreadyMissing := missingSecrets(v, workspace, now), missingSecrets(v, workspace, before)
+	missing := missingSecrets(v, workspace, now)
+	alreadyMissing := missingSecrets(v, workspace, before)
 	for _, name := range slices.Sorted(maps.Keys(missing)) {
 		const format = "the secret %s is not set, and %s needs it. Set it with 'coflux secrets set %[1]s'"
-		if text := fmt.Sprintf(format, name, missing[name]); alreadyMissing[name] != "" {
+		text := fmt.Sprintf(format, name, missing[name])
+		if alreadyMissing[name] != "" {
 			warnings = append(warnings, text) // the nodes may have it in their environment
 		} else {
 			plan.Problems = append(plan.Problems, text)
@@ -113,7 +119,8 @@ func comparePlanned(before, now map[string]pyexec.Target) apitype.CodePlan {
 	recomputed := []string{}
 	const workflow = string(state.TypeWorkflow)
 	for _, name := range slices.Sorted(maps.Keys(now)) {
-		old, t := before[name], now[name]
+		old := before[name]
+		t := now[name]
 		switch {
 		case t.Type != workflow:
 		case old.Type != workflow:
@@ -137,7 +144,17 @@ func comparePlanned(before, now map[string]pyexec.Target) apitype.CodePlan {
 // hasSameOptions compares the options with which the runs of a workflow start.
 func hasSameOptions(a, b pyexec.Target) bool {
 	options := func(t pyexec.Target) []any {
-		return []any{t.Retries, t.Timeout, t.Durable, t.Priority, t.Requires, t.Once, t.Share, t.CommonOptions, t.CacheSource}
+		return []any{
+			t.Retries,
+			t.Timeout,
+			t.Durable,
+			t.Priority,
+			t.Requires,
+			t.Once,
+			t.Share,
+			t.CommonOptions,
+			t.CacheSource,
+		}
 	}
 	return reflect.DeepEqual(options(a), options(b))
 }
@@ -175,7 +192,8 @@ func (mods *Modules) stubsOfOthers(v *state.View, workspace, deployment string) 
 
 // brokenStubs describes the stubs that can call their function in before, but not in now.
 func brokenStubs(stubs map[string][]pyexec.Stub, before, now []pyexec.Target) (problems []string) {
-	oldFunctions, newFunctions := byFunction(before), byFunction(now)
+	oldFunctions := byFunction(before)
+	newFunctions := byFunction(now)
 	for project, targets := range stubs {
 		for _, stub := range targets {
 			name := stub.Module + "/" + stub.Name
@@ -191,7 +209,8 @@ func brokenStubs(stubs map[string][]pyexec.Stub, before, now []pyexec.Target) (p
 
 // stubMisfit returns why a stub cannot call a function, or "". A missing function is the zero value.
 func stubMisfit(stub pyexec.Stub, function pyexec.Target) string {
-	from, to := state.Signature(stub.Signature), state.Signature(function.Signature)
+	from := state.Signature(stub.Signature)
+	to := state.Signature(function.Signature)
 	switch {
 	case function.Name == "":
 		return "would no longer exist"

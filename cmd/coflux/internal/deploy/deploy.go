@@ -109,7 +109,7 @@ type DeployOptions struct {
 func (o *DeployOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.name, "name", "", "name the deployment `NAME`, instead of using the project name")
 	f.BoolVar(&o.dryRun, "dry-run", false, "print what the deploy would change, and what would go wrong")
-	f.StringVar(&o.base, "base", "", "deploy to a preview that is derived from this `WORKSPACE`, and create it if necessary")
+	f.StringVar(&o.base, "base", "", "deploy to a preview of this `WORKSPACE`, and create it if necessary")
 	f.BoolVar(&o.replace, "replace", false, "take over modules that are served by another deployment or directly by a node; new runs use this deployment")
 	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt, and undo a repair made by 'coflux fix' if your files lack it")
 	f.BoolVar(&o.allowOlder, "allow-older", false, "deploy even if the current version is from a newer Git commit")

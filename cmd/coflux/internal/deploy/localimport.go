@@ -31,7 +31,8 @@ func importLocally(ctx context.Context, code deploy.LocalImport) (json.RawMessag
 		return nil, err
 	}
 	defer func() { _ = os.RemoveAll(root) }()
-	dir, scratch := filepath.Join(root, "code"), filepath.Join(root, "scratch")
+	dir := filepath.Join(root, "code")
+	scratch := filepath.Join(root, "scratch")
 	if err := cmp.Or(os.Mkdir(scratch, 0o700), bundle.Unpack(bytes.NewReader(code.Bundle), dir)); err != nil {
 		return nil, fmt.Errorf("copy the project: %w", err)
 	}
@@ -48,7 +49,10 @@ func importLocally(ctx context.Context, code deploy.LocalImport) (json.RawMessag
 		return nil, err
 	}
 	defer func() { _ = pool.Stop(context.WithoutCancel(ctx)) }()
-	discovery, err := pool.Load(ctx, pyexec.Code{Name: "plan", Dir: dir, Path: bundle.SearchPath(dir), Modules: code.Modules})
+	discovery, err := pool.Load(
+		ctx,
+		pyexec.Code{Name: "plan", Dir: dir, Path: bundle.SearchPath(dir), Modules: code.Modules},
+	)
 	if failure, ok := errors.AsType[*pyexec.ImportError](err); ok {
 		return nil, importRefusal(failure, dir, pool.Interpreter().Executable)
 	} else if err != nil {

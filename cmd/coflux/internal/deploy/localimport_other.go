@@ -11,5 +11,7 @@ import (
 )
 
 func importLocally(context.Context, deploy.LocalImport) (json.RawMessage, error) {
-	return nil, errors.New("--dry-run imports the code on this machine, which must run Linux or macOS. On Windows, use WSL")
+	return nil, errors.New(
+		"--dry-run imports the code on this machine, which must run Linux or macOS. On Windows, use WSL",
+	)
 }

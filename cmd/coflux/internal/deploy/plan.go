@@ -30,7 +30,12 @@ func (o *DeployOptions) plan(ctx context.Context, a *cli.App, p *deploy.Project)
 	deployer := deploy.Deployer{
 		Client: c, WorkspaceID: workspace, WorkspaceName: a.Opts.Workspace, Replace: o.replace, Progress: progress(a),
 	}
-	answers := deploy.Answers{Renames: o.renames(), ChangeKeys: o.changeKeys, AllowOlder: o.allowOlder, UndoRepair: o.yes}
+	answers := deploy.Answers{
+		Renames:    o.renames(),
+		ChangeKeys: o.changeKeys,
+		AllowOlder: o.allowOlder,
+		UndoRepair: o.yes,
+	}
 	plan, err := deployer.Plan(ctx, p, answers, importLocally)
 	if err != nil {
 		return err

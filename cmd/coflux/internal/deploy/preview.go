@@ -22,7 +22,12 @@ func ensurePreview(ctx context.Context, a *cli.App, base string) (*client.Client
 		return nil, "", err
 	}
 	if baseID == "" {
-		return nil, "", cli.WorkspaceNotFoundError(ctx, c, "base workspace not found, or not covered by your token: %s", base)
+		return nil, "", cli.WorkspaceNotFoundError(
+			ctx,
+			c,
+			"base workspace not found, or not covered by your token: %s",
+			base,
+		)
 	}
 	id, preview, err := cli.FindWorkspace(ctx, c, name)
 	if err == nil && id == "" {
@@ -39,8 +44,10 @@ func ensurePreview(ctx context.Context, a *cli.App, base string) (*client.Client
 		return nil, "", err
 	}
 	if preview.BaseID == nil || *preview.BaseID != baseID {
-		return nil, "", clierr.WithHint(fmt.Errorf("workspace %s is not derived from %s. Nothing was changed", name, base),
-			"name the preview with --workspace, as in: coflux -w pr/7 deploy --base "+base)
+		return nil, "", clierr.WithHint(
+			fmt.Errorf("workspace %s is not derived from %s. Nothing was changed", name, base),
+			"name the preview with --workspace, as in: coflux -w pr/7 deploy --base "+base,
+		)
 	}
 	return c, id, nil
 }

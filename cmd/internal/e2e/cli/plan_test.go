@@ -93,7 +93,10 @@ func TestDryRun(t *testing.T) {
 	reader := createToken(n, "--role", "read")
 	n.ExpectCLI("", "env", "set", "REGION=eu")
 	shop := func(replacements ...string) string {
-		return m.WriteProject("shop", map[string]string{"shop.py": strings.NewReplacer(replacements...).Replace(plannedShop)})
+		return m.WriteProject(
+			"shop",
+			map[string]string{"shop.py": strings.NewReplacer(replacements...).Replace(plannedShop)},
+		)
 	}
 	expect := func(status int, dir string, wanted ...string) {
 		t.Helper()
@@ -110,7 +113,13 @@ func TestDryRun(t *testing.T) {
 	}
 	n.ExpectCLI("", "deploy", shop())
 	n.ExpectCLI("", "deploy", m.WriteProject("offers", map[string]string{"offers.py": plannedCaller}))
-	if o := as(n, reader, "deploy", "--dry-run", shop()); o.Stdout != "shop 1 is already deployed in workspace default.\n" {
+	if o := as(
+		n,
+		reader,
+		"deploy",
+		"--dry-run",
+		shop(),
+	); o.Stdout != "shop 1 is already deployed in workspace default.\n" {
 		t.Errorf("unchanged code:\n%s", o)
 	}
 	harmless := as(n, reader, "deploy", "--dry-run", shop("retries=1", "retries=5", "RATE = 2", "# in cents\nRATE = 2"))
@@ -122,8 +131,16 @@ func TestDryRun(t *testing.T) {
 	n.ExpectCLI("", "schedules", "pause", "shop/nightly")
 	n.ExpectCLI("", "concurrency", "set", "api", "3")
 	changed := shop(
-		"RATE = 2", "RATE = 3", "0 6 * * *", "0 5 * * *", "def export", "def publish",
-		"@task\ndef score(customer)", "@task(secrets=['MODEL_KEY'])\ndef score(customer, model)", "def rank", "def order",
+		"RATE = 2",
+		"RATE = 3",
+		"0 6 * * *",
+		"0 5 * * *",
+		"def export",
+		"def publish",
+		"@task\ndef score(customer)",
+		"@task(secrets=['MODEL_KEY'])\ndef score(customer, model)",
+		"def rank",
+		"def order",
 	)
 	expect(1, changed,
 		"the secret MODEL_KEY is not set, and shop/score needs it",
@@ -145,7 +162,13 @@ func TestDryRun(t *testing.T) {
 	}
 
 	m.WriteProject("shop", map[string]string{"pyproject.toml": "[tool.coflux]\nenv.ZONE = 'a'\nlimits.db = 2\n"})
-	expect(0, shop(`"REGION"`, `"ZONE"`), `variable ZONE: added ("a")`, "limit db: added (2)", "reads the variable ZONE")
+	expect(
+		0,
+		shop(`"REGION"`, `"ZONE"`),
+		`variable ZONE: added ("a")`,
+		"limit db: added (2)",
+		"reads the variable ZONE",
+	)
 
 	const marker = "only-on-the-client"
 	expect(2, shop("RATE = 2", "raise ValueError('"+marker+"')"), `File "shop.py"`, marker, "Nothing was changed")

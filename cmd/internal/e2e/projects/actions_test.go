@@ -46,7 +46,7 @@ func (r *actionsRunner) run(job, checkout string, number int) (output string, er
 	path := e2e.Bin + ":" + os.Getenv("PATH") + ":" + os.Getenv("COFLUX_TEST_TOOLS")
 	const gh = `gh() { echo "comment on $3:"; cat "${@: -1}"; }; `
 	for _, step := range r.workflow.Jobs[job].Steps {
-		if step.Run == "" || err != nil && step.If == "" {
+		if step.Run == "" || (err != nil && step.If == "") {
 			continue
 		}
 		cmd := exec.CommandContext(r.mesh.T.Context(), "bash", "-eo", "pipefail", "-c", gh+step.Run)
@@ -54,13 +54,17 @@ func (r *actionsRunner) run(job, checkout string, number int) (output string, er
 		cmd.Env = append(e2e.Environment(), "RUNNER_TEMP="+temp, "XDG_CONFIG_HOME="+temp, "PATH="+path)
 		for _, env := range []map[string]string{r.workflow.Env, r.workflow.Jobs[job].Env, step.Env} {
 			for name, value := range env {
-				cmd.Env = append(cmd.Env, name+"="+actionsExpression.ReplaceAllStringFunc(value, func(text string) string {
-					return context[actionsExpression.FindStringSubmatch(text)[1]]
-				}))
+				cmd.Env = append(
+					cmd.Env,
+					name+"="+actionsExpression.ReplaceAllStringFunc(value, func(text string) string {
+						return context[actionsExpression.FindStringSubmatch(text)[1]]
+					}),
+				)
 			}
 		}
 		out, stepErr := cmd.CombinedOutput()
-		if output += string(out); stepErr != nil {
+		output += string(out)
+		if stepErr != nil {
 			err = fmt.Errorf("%s: %w\n%s", step.Run, stepErr, output)
 		}
 	}
@@ -93,7 +97,8 @@ func TestGitHubActions(t *testing.T) {
 	}
 	const previews = 20
 	m := e2e.StartMesh(t, 3, "--workspace", "default", "--workspace", "staging", "--workspace", "pr/*")
-	n, example := m.Nodes[0], e2e.Source("examples", "github-actions")
+	n := m.Nodes[0]
+	example := e2e.Source("examples", "github-actions")
 	runner := newActionsRunner(m, example)
 	checkout := func(name string, vat int) string {
 		dir := filepath.Join(m.Dir, name)
@@ -167,7 +172,8 @@ func TestGitHubActions(t *testing.T) {
 			live = append(live, w.Name)
 		}
 	}
-	if slices.Sort(live); !slices.Equal(live, []string{"default", "pr/other", "staging"}) {
+	slices.Sort(live)
+	if !slices.Equal(live, []string{"default", "pr/other", "staging"}) {
 		t.Errorf("the workspaces after the clean-up: %v", live)
 	}
 }
