@@ -72,10 +72,10 @@ def csv():
 }
 
 
-def hash_of(file="flows.py", old="", new="", deployed=True, token="secret"):
-    assert old in PROJECT[file]
+def hash_of(file="flows.py", old="", new="", deployed=True, token="secret", project=PROJECT):
+    assert old in project[file]
     with tempfile.TemporaryDirectory() as root, tempfile.TemporaryDirectory() as snapshot:
-        for name, text in {**PROJECT, file: PROJECT[file].replace(old, new, 1)}.items():
+        for name, text in {**project, file: project[file].replace(old, new, 1)}.items():
             Path(root, name).parent.mkdir(parents=True, exist_ok=True)
             Path(root, name).write_text(text)
         env = {
@@ -87,7 +87,7 @@ def hash_of(file="flows.py", old="", new="", deployed=True, token="secret"):
         if deployed:
             env["COFLUX_DEPLOYED"] = root
         command = [sys.executable, "-m", "coflux", "discover", "flows"]
-        manifest = json.loads(subprocess.check_output(command, env=env, cwd=root))
+        manifest = json.loads(subprocess.check_output(command, env=env, cwd=root, timeout=60))
     hashes = {target["name"]: target.get("source_hash") for target in manifest["targets"]}
     assert hashes["daily"] and hashes["load"] is None, manifest
     return hashes["daily"]
@@ -137,6 +137,20 @@ class WorkflowHashTest(unittest.TestCase):
         ]:
             with self.subTest(change):
                 self.assertEqual(hash_of(*change), original)
+
+    def test_follows_star_imports_in_linear_time(self):
+        # A compiled module has no source, like a missing one. The others are shadowed by a function.
+        optional = "try:\n    from ._{} import *\nexcept ImportError:\n    pass\n"
+        package = "".join(f"from .{name} import *\n" + optional.format(name) for name in "abc")
+        project = {
+            **PROJECT,
+            **{f"lib/{name}.py": f"def {name}():\n    return 1\n" for name in "abc"},
+            "lib/__init__.py": package,
+            "lib/late.py": "from lib import b\ndef clean(x):\n    return b()\n",
+        }
+        original = hash_of(project=project)
+        self.assertNotEqual(hash_of("lib/b.py", "1", "2", project=project), original)
+        self.assertEqual(hash_of("lib/c.py", "1", "2", project=project), original)
 
     def test_local_code_covers_source_files_but_no_data(self):
         original = hash_of(deployed=False)

@@ -183,16 +183,20 @@ class _Closure:
             if not self._add_import(origin + path[1:]):
                 self._lines.add(f"{name} from {origin} {_version(origin[0])}")
         for origin in module.imports.get("*", ()):
-            self._add_import(origin[:-1] + path)
+            self._add_import(origin[:-1] + path, len(path))
 
-    def _add_import(self, path: Path) -> bool:
-        """Adds the definition of an absolute name, and reports whether it belongs to the project."""
+    def _add_import(self, path: Path, attributes: int = sys.maxsize) -> bool:
+        """Adds the definition of an absolute name, and reports whether it belongs to the project.
+
+        attributes limits the trailing parts that may be attributes. The others name a module,
+        so its package is not searched, whose star imports would each lead back to that package.
+        """
         path = (*_layout.full_name(path[0]).split("."), *path[1:]) if path else ("",)
         if not self._project.has_package(path[0]):
             if path[0] == "dbt":  # it finds its project without a path
                 self._strings.add("dbt")
             return False
-        for length in range(len(path), 0, -1):
+        for length in range(len(path), max(0, len(path) - attributes - 1), -1):
             module = self._project.module(".".join(path[:length]))
             if module is None:
                 continue
