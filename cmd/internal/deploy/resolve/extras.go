@@ -101,7 +101,7 @@ func (v Venv) CheckExtras(dir, metadata string, spec environment.Spec) error {
 	for _, line := range slices.Concat(decidedLines, settings.Exclude, []string{ownPackage}) {
 		accounted = append(accounted, project.RequirementName(line))
 	}
-	var undecided []string
+	var undecided, inOtherVersions []string
 	for _, name := range slices.Sorted(maps.Keys(extras)) {
 		if slices.Contains(decided, name) || developmentExtra.MatchString(name) {
 			continue
@@ -115,9 +115,16 @@ func (v Venv) CheckExtras(dir, metadata string, spec environment.Spec) error {
 			isRepeated := collectiveExtra.MatchString(name) && extras.isInAnother(name, required)
 			return v.packages[required] != "" && !slices.Contains(accounted, required) && !isRepeated
 		}
-		if slices.ContainsFunc(lines, isMissing) {
+		switch {
+		case !slices.ContainsFunc(lines, isMissing):
+		case slices.ContainsFunc(lines, v.contradicts):
+			inOtherVersions = append(inOtherVersions, name)
+		default:
 			undecided = append(undecided, name)
 		}
+	}
+	if len(undecided) == 0 { // no other extra explains their packages, so the environment may be outdated
+		undecided = inOtherVersions
 	}
 	if len(undecided) == 0 {
 		return nil
@@ -153,6 +160,12 @@ func (v Venv) hasRequirements(lines []string) bool {
 	return !slices.ContainsFunc(lines, func(line string) bool {
 		return !strings.ContainsAny(line, ";@") && v.packages[project.RequirementName(line)] == ""
 	})
+}
+
+// contradicts reports whether the environment has a version that a requirement does not allow.
+func (v Venv) contradicts(line string) bool {
+	constraint := line[len(requirementStart.FindString(line)):]
+	return !strings.ContainsAny(line, ";@") && !allows(constraint, v.packages[project.RequirementName(line)])
 }
 
 func tomlList(lists ...[]string) string {

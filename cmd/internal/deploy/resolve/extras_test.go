@@ -23,6 +23,8 @@ func TestCheckExtras(t *testing.T) {
 	for name, c := range map[string]struct{ pyproject, metadata, want string }{
 		"installed":        {xls + "pdf = ['xlrd', 'pypdf']\nall = ['xlrd']", "", refused},
 		"with a marker":    {extras + `xls = ['xlrd; os_name == "posix"', 'pywin32; os_name == "nt"']`, "", refused},
+		"other versions":   {xls + "oldest = ['xlrd ==1.0']", "", refused},
+		"outdated":         {extras + "xls = ['xlrd>=3']", "", refused},
 		"Poetry":           {"[tool.poetry.extras]\nxls = ['xlrd']", "", refused},
 		"setup.py":         {"", "Requires-Dist: xlrd>=2; extra == \"xls\"\n", refused},
 		"only collective":  {extras + "all = ['xlrd']", "", `extras \[all\]`},
