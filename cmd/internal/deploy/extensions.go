@@ -25,8 +25,9 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
-// This file adds a project's own extension modules to its bundle. They are put next to their sources,
-// as an editable install does, so that the project's Python files remain the user's code on the nodes.
+// This file adds a project's own extension modules, and what its build hooks generate, to its bundle.
+// They are put next to their sources, as an editable install does, so that the project's Python files
+// remain the user's code on the nodes.
 
 // builtFiles is what the build of a project adds to its bundle.
 type builtFiles struct {
@@ -87,13 +88,13 @@ func usedTargets(spec environment.Spec, pythons []environment.Target) (used []en
 	return used
 }
 
-// compileForNodes packs the project again with its extension modules, if it has any. They are those of
-// the current version if their inputs are unchanged. Without targets, the nodes use their own Python.
+// compileForNodes packs the project again with what its build adds, if it needs one. That comes from
+// the current version if the inputs are unchanged. Without targets, the nodes use their own Python.
 func (p *Project) compileForNodes(
 	ctx context.Context, c *client.Client, workspaceID, workspace string, current client.Deployment,
 	targets []environment.Target, progress func(string),
 ) error {
-	if !p.compiles {
+	if !p.declared.IsBuilt {
 		return nil
 	}
 	if len(targets) == 0 {
@@ -107,6 +108,7 @@ func (p *Project) compileForNodes(
 		targets = environment.MinimalTargets(targets)
 	}
 	build := resolve.OwnBuild{Dir: p.Dir, Name: p.packageName(), Files: p.buildSources(), Targets: targets}
+	build.OnlyGenerates = !p.compiles
 	_, build.Version = p.declared.Identity(p.metadata)
 	built := &builtFiles{}
 	for _, target := range targets {
@@ -130,7 +132,7 @@ func (p *Project) compileForNodes(
 		}
 		if err != nil {
 			const hint = "the build gets only the deployed files: if it needs one that Git ignores, add that to include " +
-				"in [tool.coflux]. If the tasks work without the compiled modules, add there: exclude-packages = [%q]"
+				"in [tool.coflux]. If the tasks work without the built files, add there: exclude-packages = [%q]"
 			return clierr.WithHint(err, fmt.Sprintf(hint, build.Name))
 		}
 		built.files = p.placeBuilt(installed, build.Files)
@@ -217,8 +219,12 @@ func deployedBuild(
 // their path in the bundle.
 func (p *Project) placeBuilt(installed map[string][]byte, sources []string) map[string]string {
 	files := map[string]string{}
+	imports := p.layout
+	if !p.compiles { // the modules may be served under their long names
+		imports, _ = p.declared.Sources(sources, nil)
+	}
 	for name, content := range installed {
-		file := p.placeOf(name)
+		file := p.placeOf(imports, name)
 		_, isSource := slices.BinarySearch(sources, file)
 		module := extensionSuffix.ReplaceAllString(file, ".py")
 		source, _ := os.ReadFile(filepath.Join(p.Dir, module)) // most compiled modules have none
@@ -235,15 +241,15 @@ func (p *Project) placeBuilt(installed map[string][]byte, sources []string) map[
 
 // placeOf returns where the bundle has a file that a wheel installs: in the directory of its closest
 // package that the project has, or else at the top.
-func (p *Project) placeOf(name string) string {
+func (p *Project) placeOf(imports bundle.Layout, name string) string {
 	for pkg := path.Dir(name); pkg != "."; pkg = path.Dir(pkg) {
-		location := p.layout.Locate(p.Dir, strings.ReplaceAll(pkg, "/", "."))
+		location := imports.Locate(p.Dir, strings.ReplaceAll(pkg, "/", "."))
 		if dir := strings.TrimSuffix(location, "__init__.py"); location != "" && !strings.HasSuffix(dir, ".py") {
 			return path.Join(dir, strings.TrimPrefix(name, pkg+"/"))
 		}
 	}
 	module, _, _ := strings.Cut(name, ".")
-	if location := p.layout.Locate(p.Dir, module); path.Base(location) == module+".py" {
+	if location := imports.Locate(p.Dir, module); path.Base(location) == module+".py" {
 		return path.Join(path.Dir(location), name)
 	}
 	return name

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/environment"
@@ -139,6 +140,63 @@ func TestOwnExtensionsWithRealTools(t *testing.T) {
 	write("pyproject.toml", pyproject+"[tool.coflux]\nexclude-packages = ['shop']")
 	if hasCompiled, err := deploy(); hasCompiled || err != nil {
 		t.Errorf("excluded: compiled: %v, %v", hasCompiled, err)
+	}
+}
+
+// generatingHook is a backend with a build hook. Like Poetry's, it tags the wheel for a platform.
+const generatingHook = `import glob, zipfile
+def build_wheel(to, *_):
+    file = "shop-1-cp39-cp39-win_amd64.whl"
+    with zipfile.ZipFile(f"{to}/{file}", "w") as wheel:
+        for name in glob.glob("lib/shop/*"):
+            wheel.write(name, name.removeprefix("lib/"))
+        wheel.writestr("shop/de.mo", open("lib/shop/de.po").read().upper())
+        wheel.writestr("shop-1.dist-info/METADATA", "Metadata-Version: 2.1\nName: shop\nVersion: 1\n")
+    return file
+`
+
+func TestGeneratedFilesWithRealTools(t *testing.T) {
+	tools := os.Getenv("COFLUX_TEST_TOOLS")
+	if tools == "" {
+		t.Skip("requires uv: set COFLUX_TEST_TOOLS to its directory")
+	}
+	base, _, err := interpreter.Choose(exec.CommandContext, os.Getenv("COFLUX_TEST_PYTHON"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", tools+":"+filepath.Dir(base.Executable)+":"+os.Getenv("PATH"))
+	const pyproject = "[project]\nname = 'shop'\nversion = '1'\n" +
+		"[build-system]\nrequires = []\nbuild-backend = 'backend'\nbackend-path = ['.']\n" +
+		"[tool.hatch.build]\npackages = ['lib/shop']\nhooks.custom = {}\n"
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, fstest.MapFS{
+		"pyproject.toml":       {Data: []byte(pyproject)},
+		"backend.py":           {Data: []byte(generatingHook)},
+		".gitignore":           {Data: []byte("*.mo")},
+		"lib/shop/__init__.py": {},
+		"lib/shop/flows.py":    {Data: []byte("import coflux")},
+		"lib/shop/de.po":       {Data: []byte("weiter")},
+		"lib/shop/de.mo":       {Data: []byte("a leftover")},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	p, err := ReadProject(dir, "", 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := p.keepNames(nil); err != nil {
+		t.Fatal(err)
+	}
+	targets := []environment.Target{environment.TargetOf(base)}
+	if err := p.compileForNodes(t.Context(), nil, "", "", client.Deployment{}, targets, func(string) {}); err != nil {
+		t.Fatal(err)
+	}
+	files, err := bundleFiles(bytes.NewReader(p.Bundle.Content))
+	if err != nil || files["lib/shop/de.mo"] != "WEITER" || len(p.layout.Built.Files) != 1 {
+		t.Errorf("built %v, %v", p.layout.Built, err)
+	}
+	if !slices.Equal(p.Modules, []string{"lib.shop.flows"}) {
+		t.Errorf("the modules were renamed to %v", p.Modules)
 	}
 }
 

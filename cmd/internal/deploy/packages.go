@@ -156,7 +156,9 @@ func (p *Project) checkExtras() error {
 	if p.singleFile {
 		return nil
 	}
-	return p.venv.CheckExtras(p.Dir, p.declared.OwnMetadata(p.metadata), p.resolved)
+	err := p.venv.CheckExtras(p.Dir, p.declared.OwnMetadata(p.metadata), p.resolved)
+	p.extrasRefused = err != nil
+	return err
 }
 
 // packageMessages describes how the packages differ from those of the project's own tool. They are
@@ -166,7 +168,8 @@ func (p *Project) packageMessages() (warnings, notes []string) {
 		warnings, notes = p.packages.UnusedLocks(p.Dir)
 		warnings = append(warnings, p.unusedRequirements()...)
 	}
-	if note := p.venv.UndeployedNote(); note != "" && p.packages == nil && !p.usesNodePackages && len(warnings) == 0 {
+	isExplained := p.usesNodePackages || p.extrasRefused || len(warnings) > 0
+	if note := p.venv.UndeployedNote(); note != "" && p.packages == nil && !isExplained {
 		notes = append(notes, note)
 	}
 	warnings = append(warnings, p.machineWarnings...)

@@ -71,6 +71,7 @@ type Project struct {
 	isNew                        bool              // the workspace has no version of it yet
 	isPlanned                    bool              // nothing may be uploaded
 	importFailed                 bool              // a node has refused it for that reason
+	extrasRefused                bool              // the environment has an extra that the project has not decided on
 	shortNames                   bool              // the modules cannot be imported under their long names
 	readWarnings, layoutWarnings []string
 
@@ -187,7 +188,8 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	}
 	p.settings, p.declared = s.Import, layout.Read(dir)
 	p.usesNodePackages = s.Tool.Coflux.UsesNodePackages()
-	p.declared.IsBuilt = !p.usesNodePackages && p.declared.Compiles(nil) && !p.excludesItself(s.Tool.Coflux.Exclude)
+	mayBuild := !p.usesNodePackages && !p.excludesItself(s.Tool.Coflux.Exclude)
+	p.declared.IsBuilt = mayBuild && (p.declared.Compiles(nil) || p.declared.HasBuildHook())
 	p.metadata, p.readWarnings = p.declared.Metadata(context.Background(), nil) // it may write the version files
 	if p.Bundle, err = bundle.Select(dir, bundle.Options{Include: slices.Concat(s.include(), p.declared.VersionFiles()), MaxSize: maxSize}); err != nil {
 		var tooLarge *bundle.TooLargeError
@@ -206,9 +208,10 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	if p.packages != nil {
 		p.packages.Metadata = p.declared.OwnMetadata(p.metadata)
 	}
-	p.compiles = !p.usesNodePackages && p.declared.Compiles(p.Bundle.Files) && !p.excludesItself(s.Tool.Coflux.Exclude)
+	mayBuild = mayBuild && !p.excludesItself(s.Tool.Coflux.Exclude) // the metadata may have provided its name
+	p.compiles = mayBuild && p.declared.Compiles(p.Bundle.Files)
 	p.include = s.Tool.Coflux.Include
-	p.declared.IsBuilt = p.compiles
+	p.declared.IsBuilt = p.compiles || (mayBuild && p.declared.HasBuildHook())
 	p.shortNames = p.compiles // compiled modules have the names that the build gives them
 	p.declared.HasWheels = p.packages != nil && (p.packages.From == "uv.lock" || p.packages.From == project.FileName)
 	p.NeedsDjangoSetup = NeedsDjangoSetup(dir)

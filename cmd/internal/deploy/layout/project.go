@@ -126,6 +126,32 @@ func (p *Project) Compiles(files []string) bool {
 	return isDeclared || (m.needsBuild() && slices.ContainsFunc(files, nativeSource.MatchString))
 }
 
+// buildCommand matches a command of setuptools that a project replaces, and that every build runs.
+var buildCommand = regexp.MustCompile(`(?s)\bcmdclass\b.*(["']build(_py)?["']\s*[:\]]|[(,\s]build(_py)?\s*=)`)
+
+// HasBuildHook reports whether the project's build runs a hook, which may generate files such as
+// translations.
+func (p *Project) HasBuildHook() bool {
+	m := p.members[0]
+	if !m.isPackage() {
+		return false
+	}
+	tool := m.pyproject.Sub("tool")
+	for _, hooks := range []project.Table{tool.Sub("hatch.build.hooks"), tool.Sub("hatch.build.targets.wheel.hooks")} {
+		for name, hook := range hooks {
+			if name != "vcs" && name != "version" && project.AsTable(hook).Get("enable-by-default") != false {
+				return true
+			}
+		}
+	}
+	scripts := []string{
+		"poetry.build", "poetry.build.script", "pdm.build.custom-hook",
+		"setuptools.cmdclass.build", "setuptools.cmdclass.build_py",
+	}
+	hasScript := slices.ContainsFunc(scripts, func(key string) bool { return tool.Text(key) != "" })
+	return hasScript || m.has("pdm_build.py") || buildCommand.MatchString(m.setup)
+}
+
 // source is a directory of top-level modules or, if pkg is set, the directory of that package.
 type source struct{ dir, pkg string }
 

@@ -10,13 +10,15 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
-// OwnBuild describes the build of a project's own extension modules.
+// OwnBuild describes the build of a project's own extension modules and generated files.
 type OwnBuild struct {
 	Dir     string
 	Name    string   // for messages
 	Version string   // for a backend that takes it from Git; it may be ""
 	Files   []string // the only files that the build gets, relative to Dir
 	Targets []environment.Target
+	// OnlyGenerates means that the project has build hooks, but declares no compiled code.
+	OnlyGenerates bool
 }
 
 // installPath matches a file of a wheel that is not imported from its own path. The group is its path
@@ -40,6 +42,7 @@ func (b OwnBuild) Run(ctx context.Context) (map[string][]byte, error) {
 		if err != nil {
 			return nil, err
 		}
+		tools.onlyGenerates = b.OnlyGenerates
 		wheel, err := tools.build(b.Name, func(t uvTool) (string, error) {
 			return t.buildCopy(ctx, b.Dir, b.Files, realPath(workDir))
 		})

@@ -16,6 +16,8 @@ type toolchain struct {
 	target environment.Target
 	// obstacle says why this machine cannot compile for the target, and what to do. It is "" if it can.
 	obstacle string
+	// onlyGenerates means that a wheel without machine code is complete, and works whatever its tags are.
+	onlyGenerates bool
 }
 
 // platformScript prints the kind of platform, as in environment.Target, and the interpreter.
@@ -81,6 +83,9 @@ func (c toolchain) build(name string, run func(uvTool) (string, error)) (Wheel, 
 	code, err := readNativeCode(w.content, c.target)
 	if err != nil {
 		return Wheel{}, fmt.Errorf("the build of %s has produced an invalid wheel: %w", name, err)
+	}
+	if c.onlyGenerates && !code.hasOwn && !code.hasForeign { // Poetry tags every wheel that has a build script
+		return w, nil
 	}
 	machine, system, version := splitTarget(c.target)
 	if system == "glibc" && environment.CompareVersions(code.glibc, version) > 0 {
