@@ -174,11 +174,14 @@ func TestGeneratedFilesWithRealTools(t *testing.T) {
 		"backend.py":           {Data: []byte(generatingHook)},
 		".gitignore":           {Data: []byte("*.mo")},
 		"lib/shop/__init__.py": {},
-		"lib/shop/flows.py":    {Data: []byte("import coflux")},
+		"lib/shop/flows.py":    {Data: []byte("import coflux\nCATALOG = 'de.mo'")},
 		"lib/shop/de.po":       {Data: []byte("weiter")},
 		"lib/shop/de.mo":       {Data: []byte("a leftover")},
 	}); err != nil {
 		t.Fatal(err)
+	}
+	if out, err := exec.Command("git", "init", dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
 	}
 	p, err := ReadProject(dir, "", 0)
 	if err != nil {
@@ -194,6 +197,9 @@ func TestGeneratedFilesWithRealTools(t *testing.T) {
 	files, err := bundleFiles(bytes.NewReader(p.Bundle.Content))
 	if err != nil || files["lib/shop/de.mo"] != "WEITER" || len(p.layout.Built.Files) != 1 {
 		t.Errorf("built %v, %v", p.layout.Built, err)
+	}
+	if warnings, _ := p.settingsMessages(nil); len(warnings) > 0 {
+		t.Errorf("got the warnings %q", warnings)
 	}
 	if !slices.Equal(p.Modules, []string{"lib.shop.flows"}) {
 		t.Errorf("the modules were renamed to %v", p.Modules)

@@ -122,6 +122,7 @@ func (p *Project) settingsMessages(readEnv func() Environment) (warnings, notes 
 				notes = append(notes, text)
 			}
 		case slices.Contains(p.credentialFiles, file):
+		case p.layout.Built != nil && slices.Contains(p.layout.Built.Files, file):
 		case toolDir.MatchString(file) && !strings.Contains(base, "secret"):
 		case mentioned[base] && databaseName.MatchString(base):
 			warnings = append(warnings, "the nodes do not get "+file+". A database that tasks change needs an absolute path that every node has, or a database server")
