@@ -43,7 +43,7 @@ func (d Discovery) failed() (names []string) {
 type Module struct {
 	Name      string   `json:"name"`
 	Targets   []Target `json:"targets"`
-	Stubs     []Stub   `json:"-"`
+	Stubs     []Stub   `json:"stubs,omitempty"`
 	Error     string   `json:"error,omitempty"`     // one-line import error message
 	Traceback string   `json:"traceback,omitempty"` // as formatted by Python
 	Refused   []string `json:"refused,omitempty"`   // one error message for each target that cannot be served
@@ -100,7 +100,7 @@ type Target struct {
 
 	// CodeHash covers the function and all that it refers to. Only Pool.HashTargets sets it.
 	CodeHash string `json:"code_hash,omitempty"`
-	// SourceHash covers the source of a workflow and of all that it refers to, or is "" if it is unknown.
+	// SourceHash covers the source of the function and of all that it refers to, or is "" if it is unknown.
 	SourceHash string `json:"source_hash,omitempty"`
 	// CacheSource covers the source and the options that a cache key depends on, or is "" if they are unknown.
 	// Unlike Cache.Version, it is the same for all versions of Python.

@@ -31,7 +31,7 @@ jobs:
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0
-      - run: uv sync
+      - run: uv sync --no-dev
       - name: Compare with production
         run: coflux -w default deploy --dry-run 2>&1 | tee "$RUNNER_TEMP/plan.md"
         env:
@@ -63,7 +63,10 @@ jobs:
       COFLUX_TOKEN: ${{ secrets.COFLUX_PREVIEW_TOKEN }}
       COFLUX_WORKSPACE: pr/${{ github.event.pull_request.number }}
     steps:
-      - run: coflux workspaces archive
+      - name: Remove the preview, if there is one
+        run: |
+          workspaces=$(coflux workspaces)
+          if grep -qwF "$COFLUX_WORKSPACE" <<<"$workspaces"; then coflux workspaces archive; fi
 
   deploy:
     if: github.event_name == 'push'

@@ -27,7 +27,10 @@ type DeployPlan struct {
 
 // CodePlan compares new code with the code that a workspace serves. Functions are named MODULE/NAME.
 type CodePlan struct {
-	Workflows WorkflowChanges `json:"workflows"`
+	Workflows FunctionChanges `json:"workflows"`
+	Tasks     FunctionChanges `json:"tasks"`
+	// Callers lists, for the changed functions, the other projects that have a stub for them.
+	Callers map[string][]string `json:"callers,omitempty"`
 	// Recomputed lists the cached tasks and workflows whose results the new code would not reuse.
 	Recomputed []string `json:"recomputed"`
 	// Problems lists what would fail after the deploy, and what it would ask about.
@@ -35,11 +38,11 @@ type CodePlan struct {
 	Warnings []string `json:"warnings"`
 }
 
-// WorkflowChanges lists the workflows that differ between two versions.
-type WorkflowChanges struct {
+// FunctionChanges lists the tasks or workflows that differ between two versions.
+type FunctionChanges struct {
 	Added   []string `json:"added"`
 	Removed []string `json:"removed"`
-	Changed []string `json:"changed"` // in their own code, or in that of anything that they use
+	Changed []string `json:"changed"` // in their options, their code, or that of anything that they use
 }
 
 // ScheduleChanges lists, by name, the schedules of a workspace that a deployment has changed.

@@ -121,6 +121,9 @@ func (d *Decision) findEntries(e *state.Execution) []cacheEntry {
 		}
 		entries = append(entries, d.archivedEntries(e, key, step.Cache.MaxAge)...)
 	}
+	entries = slices.DeleteFunc(entries, func(entry cacheEntry) bool {
+		return entry.workspace != e.Workspace && hasOtherPackagesThan(&d.View, e, entry.workspace)
+	})
 	slices.SortStableFunc(entries, func(a, b cacheEntry) int { return cmp.Compare(b.createdAt, a.createdAt) })
 	var usable []cacheEntry
 	hasChanged := false

@@ -117,6 +117,10 @@ func (deployer *Deployer) Plan(ctx context.Context, p *Project, answers Answers,
 	if newer := p.describeNewerCommit(ctx, git, version); newer != "" && plan.Changed && !answers.AllowOlder {
 		plan.Problems = append(plan.Problems, newer+". Merge that commit, or deploy with --allow-older")
 	}
+	if version.From != nil && plan.Changed {
+		const format = "version %d is a rollback to version %d. Unless the fault is fixed or reverted here, this deploy restores it"
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf(format, current.Version, *version.From))
+	}
 	var messages Result
 	messages.Warnings, _ = p.packageMessages()
 	deployer.reportSettings(ctx, p, &messages)
@@ -190,6 +194,9 @@ func packageVersions(data json.RawMessage) map[string]string {
 	versions := map[string][]string{}
 	for name, version := range spec.Versions() {
 		versions[name] = append(versions[name], version)
+	}
+	if spec.Python != "" {
+		versions["python"] = []string{spec.Python}
 	}
 	texts := map[string]string{}
 	for name, list := range versions {

@@ -88,13 +88,9 @@ type fakeModules struct {
 func (m *fakeModules) PlanCode(
 	*state.View, string, string, []byte, []string,
 ) ([]core.ModuleManifest, apitype.CodePlan, error) {
-	workflows := apitype.WorkflowChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
-	return []core.ModuleManifest{
-		{Module: "planned"},
-	}, apitype.CodePlan{
-		Workflows:  workflows,
-		Recomputed: []string{},
-	}, nil
+	none := apitype.FunctionChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
+	plan := apitype.CodePlan{Workflows: none, Tasks: none, Recomputed: []string{}}
+	return []core.ModuleManifest{{Module: "planned"}}, plan, nil
 }
 
 func (m *fakeModules) CompareCode(_, _, _ string) []state.FunctionChange { return nil }

@@ -83,8 +83,9 @@ func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out De
 // DeployPlan describes what a deploy would do.
 type DeployPlan = apitype.DeployPlan
 
-// ScheduleChanges and TriggerChanges name the schedules and triggers that a deploy changes.
+// FunctionChanges, ScheduleChanges and TriggerChanges name what a deploy changes.
 type (
+	FunctionChanges = apitype.FunctionChanges
 	ScheduleChanges = apitype.ScheduleChanges
 	TriggerChanges  = apitype.TriggerChanges
 )

@@ -13,7 +13,7 @@ func describeDrift(v *state.View, d *state.Deployment) []string {
 	drift := []string{}
 	add := func(author, format string, args ...any) {
 		if author != "" {
-			format = format+" (by %s)"
+			format = format + " (by %s)"
 			args = append(args, author)
 		}
 		drift = append(drift, fmt.Sprintf(format, args...))

@@ -56,7 +56,9 @@ func PlanDeploy(
 	code := state.CodeID(q.Name, q.BlobKey, q.Imports, q.Environment)
 	if d := before.Deployment(q.Workspace, q.Name); d != nil && d.Current().Code == code { // even without hashes
 		plan.Workflows.Changed = []string{}
+		plan.Tasks.Changed = []string{}
 		plan.Recomputed = []string{}
+		plan.Callers = nil
 	}
 	q.PackagesOnly = len(q.Imports) == 0
 	q.PauseSchedules = s.PauseSchedules && q.HasSchedules()
@@ -145,6 +147,12 @@ func planAutomation(
 			docs,
 			func(module, target string) bool { return v.Workflow(workspace, module, target) == nil },
 		)
+		for s := range v.Schedules(workspace) {
+			if !s.Removed && s.Plan.Each == nil && v.Workflow(workspace, s.Plan.Module, s.Plan.Target) == nil {
+				const format = "schedule %s runs %s/%s, which would not exist. Change or delete the schedule"
+				found = append(found, fmt.Sprintf(format, s.Name, s.Plan.Module, s.Plan.Target))
+			}
+		}
 		return found
 	}
 	oldSchedules, oldTriggers := automationDocs(before, workspace)

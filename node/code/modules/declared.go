@@ -4,15 +4,14 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"slices"
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/code/definition"
-	"github.com/coflux-mesh/coflux/node/code/environment"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // DeclaredTargets returns the targets in the form that a session declares. Each target appears
@@ -39,6 +38,10 @@ func declaredTarget(t pyexec.Target, files string) state.DeclaredTarget {
 		trigger = source.Digest()
 	}
 	declared := agent.Declaration(t)
+	hash := ""
+	if t.Type == string(state.TypeWorkflow) {
+		hash = t.SourceHash
+	}
 	return state.DeclaredTarget{Module: t.Module, Name: t.Name, Type: state.TargetType(t.Type),
 		Secrets: declared.Secrets, ProjectSecrets: strings.Join(t.ProjectSecrets, " "), Limits: declared.Limits, Resources: declared.Resources, SharedCalls: t.SharedCalls,
 		Requires:  t.Requires,
@@ -46,26 +49,16 @@ func declaredTarget(t pyexec.Target, files string) state.DeclaredTarget {
 		Trigger:   trigger,
 		Once:      t.Once,
 		Signature: cmp.Or(state.Signature(t.Signature), state.OpaqueSignature),
-		CodeHash:  t.SourceHash}
+		CodeHash:  hash}
 }
 
 // packagesDigest returns a hash of the names and versions of the packages in an environment.Spec, or ""
 // if it has none. It is the same for all platforms.
 func packagesDigest(spec []byte) string {
-	var s environment.Spec
-	_ = json.Unmarshal(spec, &s) // code without packages has no spec
-	var packages []string
-	for _, wheel := range s.Names {
-		name, rest, _ := strings.Cut(strings.ToLower(wheel), "-")
-		version, _, _ := strings.Cut(rest, "-")
-		if name != "coflux" {
-			packages = append(packages, name+"-"+version)
-		}
-	}
+	packages := core.PackageVersions(spec)
 	if len(packages) == 0 {
 		return ""
 	}
-	slices.Sort(packages)
-	sum := sha256.Sum256([]byte(strings.Join(slices.Compact(packages), " ")))
+	sum := sha256.Sum256([]byte(strings.Join(packages, " ")))
 	return hex.EncodeToString(sum[:4])
 }

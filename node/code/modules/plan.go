@@ -4,9 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -72,12 +70,16 @@ func (mods *Modules) PlanCode(
 	if err != nil {
 		return nil, apitype.CodePlan{}, err
 	}
-	var now []pyexec.Target
-	for _, m := range discovery.Modules {
-		now = append(now, m.Targets...)
-	}
+	planned := projectCode{}.with(discovery.Modules...)
+	now := planned.targets
 	before := mods.replacedTargets(v, workspace, deployment, now)
-	plan := comparePlanned(byFunction(before), byFunction(now))
+	oldFunctions := byFunction(before)
+	newFunctions := byFunction(now)
+	plan := apitype.CodePlan{
+		Workflows:  compareFunctions(state.TypeWorkflow, oldFunctions, newFunctions),
+		Tasks:      compareFunctions(state.TypeTask, oldFunctions, newFunctions),
+		Recomputed: recomputedFunctions(oldFunctions, newFunctions),
+	}
 	keyChanges, warnings := compareKeys(v, workspace, before, now)
 	for _, function := range slices.Sorted(maps.Keys(keyChanges)) {
 		text := keyChanges[function] + ", so recorded effects could run again"
@@ -98,7 +100,11 @@ func (mods *Modules) PlanCode(
 			plan.Problems = append(plan.Problems, text)
 		}
 	}
-	plan.Problems = append(plan.Problems, brokenStubs(mods.stubsOfOthers(v, workspace, deployment), before, now)...)
+	others := mods.projects(v, workspace)
+	current := others["deployment "+deployment]
+	delete(others, "deployment "+deployment)
+	planCallers(&plan, others, oldFunctions, newFunctions)
+	planOwnStubs(&plan, others, current, planned)
 	plan.Warnings = slices.Concat(discovery.Warnings(), warnings)
 	return manifests, plan, nil
 }
@@ -113,50 +119,51 @@ func byFunction(targets []pyexec.Target) map[string]pyexec.Target {
 	return functions
 }
 
-// comparePlanned lists the workflows and cached functions that differ. Code without a hash may differ.
-func comparePlanned(before, now map[string]pyexec.Target) apitype.CodePlan {
-	workflows := apitype.WorkflowChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
-	recomputed := []string{}
-	const workflow = string(state.TypeWorkflow)
+// compareFunctions lists the tasks or workflows that differ. Code without a hash may differ.
+func compareFunctions(kind state.TargetType, before, now map[string]pyexec.Target) apitype.FunctionChanges {
+	changes := apitype.FunctionChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
 	for _, name := range slices.Sorted(maps.Keys(now)) {
-		old := before[name]
-		t := now[name]
-		switch {
-		case t.Type != workflow:
-		case old.Type != workflow:
-			workflows.Added = append(workflows.Added, name)
-		case t.Module == core.CeleryModule: // the built-in tasks of Celery
-		case t.SourceHash == "" || t.SourceHash != old.SourceHash || !hasSameOptions(old, t):
-			workflows.Changed = append(workflows.Changed, name)
-		}
-		if old.Cache != nil && t.Cache != nil && (t.CacheSource == "" || t.CacheSource != old.CacheSource) {
-			recomputed = append(recomputed, name)
+		switch t := now[name]; {
+		case t.Type != string(kind) || t.Module == core.CeleryModule: // which has the built-in tasks of Celery
+		case before[name].Type != t.Type:
+			changes.Added = append(changes.Added, name)
+		case t.SourceHash == "" || describeFunction(t) != describeFunction(before[name]):
+			changes.Changed = append(changes.Changed, name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(before)) {
-		if before[name].Type == workflow && now[name].Type != workflow {
-			workflows.Removed = append(workflows.Removed, name)
+		if before[name].Type == string(kind) && now[name].Type != string(kind) {
+			changes.Removed = append(changes.Removed, name)
 		}
 	}
-	return apitype.CodePlan{Workflows: workflows, Recomputed: recomputed}
+	return changes
 }
 
-// hasSameOptions compares the options with which the runs of a workflow start.
-func hasSameOptions(a, b pyexec.Target) bool {
-	options := func(t pyexec.Target) []any {
-		return []any{
-			t.Retries,
-			t.Timeout,
-			t.Durable,
-			t.Priority,
-			t.Requires,
-			t.Once,
-			t.Share,
-			t.CommonOptions,
-			t.CacheSource,
+// describeFunction returns a target without what depends on the machine, and what a plan lists elsewhere.
+func describeFunction(t pyexec.Target) string {
+	if t.Cache != nil {
+		t.Cache = &pyexec.Cache{MaxAgeMS: t.Cache.MaxAgeMS} // CacheSource has the rest
+	}
+	t.Parameters = nil
+	t.Warnings = nil
+	t.Instruction = ""
+	t.Schedule = nil
+	t.Schedules = nil
+	t.Trigger = nil
+	text, _ := json.Marshal(t) // it has been decoded from JSON
+	return string(text)
+}
+
+// recomputedFunctions lists the cached functions that would find no results.
+func recomputedFunctions(before, now map[string]pyexec.Target) []string {
+	names := []string{}
+	for _, name := range slices.Sorted(maps.Keys(now)) {
+		t := now[name]
+		if len(before) > 0 && t.Cache != nil && (t.CacheSource == "" || t.CacheSource != before[name].CacheSource) {
+			names = append(names, name)
 		}
 	}
-	return reflect.DeepEqual(options(a), options(b))
+	return names
 }
 
 // missingSecrets maps each secret that the workspace lacks to the first function that needs it.
@@ -170,67 +177,4 @@ func missingSecrets(v *state.View, workspace string, targets []pyexec.Target) ma
 		}
 	}
 	return users
-}
-
-// stubsOfOthers returns the stubs of the workspace's other projects, by a description of the project.
-func (mods *Modules) stubsOfOthers(v *state.View, workspace, deployment string) map[string][]pyexec.Stub {
-	stubs := map[string][]pyexec.Stub{}
-	for d := range v.Deployments(workspace) {
-		if c := mods.deployments.loaded(d.Current().Code); c != nil && d.Name != deployment && d.Active() {
-			for _, m := range mods.deployments.discoveryOf(c).Modules {
-				stubs["deployment "+d.Name] = append(stubs["deployment "+d.Name], m.Stubs...)
-			}
-		}
-	}
-	for _, node := range mods.workspaceNodes(v.Workspace(workspace)) {
-		for _, m := range node.Modules {
-			stubs["module "+m.Name] = append(stubs["module "+m.Name], m.Stubs...)
-		}
-	}
-	return stubs
-}
-
-// brokenStubs describes the stubs that can call their function in before, but not in now.
-func brokenStubs(stubs map[string][]pyexec.Stub, before, now []pyexec.Target) (problems []string) {
-	oldFunctions := byFunction(before)
-	newFunctions := byFunction(now)
-	for project, targets := range stubs {
-		for _, stub := range targets {
-			name := stub.Module + "/" + stub.Name
-			reason := stubMisfit(stub, newFunctions[name])
-			if reason != "" && stubMisfit(stub, oldFunctions[name]) == "" {
-				problems = append(problems, fmt.Sprintf("%s has a stub for %s, which %s", project, name, reason))
-			}
-		}
-	}
-	slices.Sort(problems)
-	return slices.Compact(problems)
-}
-
-// stubMisfit returns why a stub cannot call a function, or "". A missing function is the zero value.
-func stubMisfit(stub pyexec.Stub, function pyexec.Target) string {
-	from := state.Signature(stub.Signature)
-	to := state.Signature(function.Signature)
-	switch {
-	case function.Name == "":
-		return "would no longer exist"
-	case function.Type != stub.Type:
-		return "would be a " + function.Type
-	case !from.HasNames() || !to.HasNames():
-		return ""
-	}
-	positions := from.Positions(to)
-	if i := slices.Index(positions, -1); i >= 0 {
-		return "would no longer have the parameter " + from.Names()[i]
-	}
-	var required []string
-	for i, p := range to.Parameters() {
-		if p.Required() && !slices.Contains(positions, i) {
-			required = append(required, p.Name)
-		}
-	}
-	if len(required) > 0 {
-		return "would also require " + strings.Join(required, ", ")
-	}
-	return ""
 }

@@ -84,6 +84,9 @@ func (sec *secondary) run() {
 
 func (sec *secondary) open(ctx context.Context) (*Modules, error) {
 	primary := sec.set.Primary
+	if err := sec.checkBases(); err != nil {
+		return nil, err
+	}
 	dir := sec.set.dir(sec.workspace.ID)
 	settings := primary.Settings
 	settings.Workspace = sec.workspace.Name
@@ -103,6 +106,19 @@ func (sec *secondary) open(ctx context.Context) (*Modules, error) {
 	mods.poolUsedAt = time.Now()
 	mods.Pool.DeferPlainServers()
 	return mods, mods.Open()
+}
+
+// checkBases refuses a workspace that would get the secrets from which its user is meant to keep it.
+func (sec *secondary) checkBases() error {
+	primary := sec.set.Primary
+	for w := range primary.Store.View().Lineage(sec.workspace.ID) {
+		if w.Name == primary.Workspace && sec.set.RunAs != primary.RunAs {
+			const format = "it is derived from %s, and would get its secrets. Archive it, and derive previews from " +
+				"a workspace without a base, such as staging"
+			return fmt.Errorf(format, w.Name)
+		}
+	}
+	return nil
 }
 
 // await is the rest of Secondaries.acquire, once it holds a reference.

@@ -79,7 +79,7 @@ workflows and settings files that it leaves out.
 
 --dry-run imports the code on this machine, in the project's environment, and sends only a
 description. It needs the read role. It lists the changes, the cached tasks that would run again, the
-waiting runs whose code changes, and what differs from the project because it was set by hand. It exits
+waiting runs whose code changes, and drift, such as overridden limits and paused schedules. It exits
 with 1 if it finds a problem, such as a missing secret or a stub of another project that would break.
 
 A deploy asks first if the version may repeat or lose work. Without a terminal, it then changes nothing,

@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -54,7 +55,7 @@ func importLocally(ctx context.Context, code deploy.LocalImport) (json.RawMessag
 		pyexec.Code{Name: "plan", Dir: dir, Path: bundle.SearchPath(dir), Modules: code.Modules},
 	)
 	if failure, ok := errors.AsType[*pyexec.ImportError](err); ok {
-		return nil, importRefusal(failure, dir, pool.Interpreter().Executable)
+		return nil, importRefusal(failure, dir, pool.Interpreter().Executable, env.hasPlaceholders.Load())
 	} else if err != nil {
 		return nil, err
 	}
@@ -62,27 +63,35 @@ func importLocally(ctx context.Context, code deploy.LocalImport) (json.RawMessag
 }
 
 // importRefusal returns the error with which a node would refuse code that it has unpacked in dir.
-func importRefusal(failure *pyexec.ImportError, dir, python string) error {
+func importRefusal(failure *pyexec.ImportError, dir, python string, hasPlaceholders bool) error {
 	relative := strings.NewReplacer(dir+"/", "").Replace
 	details, _ := json.Marshal(map[string]string{ // never fails for strings
 		"traceback": relative(failure.Traceback),
 		"modules":   strings.Join(failure.Failed, " "),
 	})
-	return &client.Error{
-		Code: client.CodeImportFailed, Message: relative(failure.Error()), Details: details,
-		Hint: "a dry run imports the code on this machine, with " + python + ". Install the project's packages there, " +
-			"as with 'uv sync'. If the import needs a valid secret, set any such value in this shell",
+	refusal := &client.Error{Code: client.CodeImportFailed, Message: relative(failure.Error()), Details: details}
+	if strings.Contains(failure.Reason, "No module named") {
+		refusal.Hint = "a dry run imports the code with " + python + ". Install the project's packages there, as with 'uv sync'"
+	} else if hasPlaceholders {
+		refusal.Hint = "a dry run has only placeholders for secrets. If the import needs a valid one, set any such value in this shell"
 	}
+	return refusal
 }
 
 // plannedEnv is a pyexec.EnvSource. No client can read a secret, so each gets the value in this
 // process's environment, or a placeholder.
-type plannedEnv struct{ variables map[string]string }
+type plannedEnv struct {
+	variables       map[string]string
+	hasPlaceholders atomic.Bool
+}
 
 func (e *plannedEnv) ImportEnv(_ context.Context, _ string, secrets []string) (pyexec.ImportEnv, error) {
 	env := pyexec.ImportEnv{Vars: e.variables, Secrets: map[string]string{}}
 	for _, name := range secrets {
-		env.Secrets[name] = cmp.Or(os.Getenv(name), "placeholder-for-"+name)
+		if env.Secrets[name] = os.Getenv(name); env.Secrets[name] == "" {
+			env.Secrets[name] = "placeholder-for-" + name
+			e.hasPlaceholders.Store(true)
+		}
 	}
 	return env, nil
 }

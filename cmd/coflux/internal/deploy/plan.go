@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 // plan implements --dry-run.
@@ -70,11 +71,8 @@ func formatPlan(plan *deploy.Plan) string {
 	}
 	fmt.Fprintln(&text, planHeadline(plan))
 	section("Problems", plan.Problems)
-	section("Workflows", slices.Concat(
-		prefixed("added: ", plan.Workflows.Added),
-		prefixed("changed: ", plan.Workflows.Changed),
-		prefixed("removed: ", plan.Workflows.Removed),
-	))
+	section("Workflows", describeFunctions(plan.Workflows, plan.Callers))
+	section("Tasks", describeFunctions(plan.Tasks, plan.Callers))
 	section("Schedules and triggers", plan.Automation)
 	var settings []string
 	for _, change := range plan.Settings {
@@ -99,9 +97,18 @@ func planHeadline(plan *deploy.Plan) string {
 	return fmt.Sprintf("%s %d is already deployed in workspace %s.", plan.Name, plan.Version, plan.Workspace)
 }
 
-func prefixed(prefix string, names []string) (lines []string) {
-	for _, name := range names {
-		lines = append(lines, prefix+name)
+func describeFunctions(changes client.FunctionChanges, callers map[string][]string) (lines []string) {
+	for _, name := range changes.Added {
+		lines = append(lines, "added: "+name)
+	}
+	for _, name := range changes.Changed {
+		if len(callers[name]) > 0 {
+			name += ", which is called by " + strings.Join(callers[name], " and ")
+		}
+		lines = append(lines, "changed: "+name)
+	}
+	for _, name := range changes.Removed {
+		lines = append(lines, "removed: "+name)
 	}
 	return lines
 }
@@ -128,6 +135,12 @@ func describeRecomputed(plan *deploy.Plan) []string {
 		if c.Kind == "variable" && !isSame && plan.Version > 0 {
 			lines = append(lines, "any that reads the variable "+c.Name)
 		}
+	}
+	if len(lines) > 0 {
+		lines = append(lines, "any whose arguments then differ")
+	}
+	if len(plan.Packages) > 0 && plan.Version > 0 {
+		lines = append(lines, "none because of the packages: to replace their results, submit with --refresh")
 	}
 	return lines
 }

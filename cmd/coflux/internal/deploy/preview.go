@@ -43,11 +43,15 @@ func ensurePreview(ctx context.Context, a *cli.App, base string) (*client.Client
 	if err != nil {
 		return nil, "", err
 	}
-	if preview.BaseID == nil || *preview.BaseID != baseID {
-		return nil, "", clierr.WithHint(
-			fmt.Errorf("workspace %s is not derived from %s. Nothing was changed", name, base),
-			"name the preview with --workspace, as in: coflux -w pr/7 deploy --base "+base,
-		)
+	if preview.BaseID != nil && *preview.BaseID == baseID {
+		return c, id, nil
 	}
-	return c, id, nil
+	hint := "name the preview with --workspace, as in: coflux -w pr/7 deploy --base " + base
+	if a.Opts.WorkspaceSet {
+		hint = "use another name. If it was created by mistake, an operator can archive it"
+	}
+	return nil, "", clierr.WithHint(
+		fmt.Errorf("workspace %s is not derived from %s. Nothing was changed", name, base),
+		hint,
+	)
 }

@@ -122,11 +122,17 @@ func TestDryRun(t *testing.T) {
 	); o.Stdout != "shop 1 is already deployed in workspace default.\n" {
 		t.Errorf("unchanged code:\n%s", o)
 	}
-	harmless := as(n, reader, "deploy", "--dry-run", shop("retries=1", "retries=5", "RATE = 2", "# in cents\nRATE = 2"))
+	harmless := as(n, reader, "deploy", "--dry-run", shop("RATE = 2", "# in cents\nRATE = 2"))
 	if harmless.Stdout != "shop would replace its version 1 in workspace default.\n" {
-		t.Errorf("a comment and an option of a task:\n%s", harmless)
+		t.Errorf("a comment:\n%s", harmless)
 	}
 
+	expect(0, shop("retries=1", "retries=5"), "default.\n\nTasks:\n- changed: shop/extract\n")
+	expect(0, shop("score(customer):\n    return 1", "score(customer):\n    return 2"), "called by deployment offers")
+	typo := map[string]string{"offers.py": strings.Replace(plannedCaller, "rank", "rnak", 1)}
+	expect(1, m.WriteProject("offers", typo), "the stub for shop/rnak does not fit deployment shop", "has 1 problem")
+
+	n.ExpectCLI("", "schedules", "create", "extra", "shop/export", "--cron", "0 8 * * *")
 	e2e.SubmitNoWait(n, "shop/onboard")
 	n.ExpectCLI("", "schedules", "pause", "shop/nightly")
 	n.ExpectCLI("", "concurrency", "set", "api", "3")
@@ -145,9 +151,9 @@ func TestDryRun(t *testing.T) {
 	expect(1, changed,
 		"the secret MODEL_KEY is not set, and shop/score needs it",
 		"deployment offers has a stub for shop/score, which would also require model",
-		"deployment offers has a stub for shop/rank, which would no longer exist",
+		"deployment offers has a stub for shop/rank, which would not exist",
 		"trigger offers/offer depends on shop/export, which does not exist",
-		"the plan has 4 problems",
+		"schedule extra runs shop/export, which would not exist", "the plan has 5 problems",
 		"schedule changed: shop/nightly, 0 5 * * *", "- removed: shop/export",
 		"1 unfinished run of shop/onboard", "coflux runs check",
 		"schedule shop/nightly is paused", "limit api is overridden with 3 at a time",

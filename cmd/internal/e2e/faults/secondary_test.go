@@ -285,6 +285,8 @@ func TestSecondaryWorkspaceIsolation(t *testing.T) {
 		"default",
 		"--workspace",
 		"staging",
+		"--workspace",
+		"pr/*",
 	}
 	for remedy, users := range map[string][]string{
 		"add --run-as USER --run-as OTHER_USER":           nil,
@@ -331,6 +333,16 @@ func TestSecondaryWorkspaceIsolation(t *testing.T) {
 	if got := e2e.Compact(expectRun(n, "staging", ``, "app/accessible", string(list))); got != `["`+staging.File+`"]` {
 		t.Errorf("staging has access to %s, want only its own code", got)
 	}
+
+	n.ExpectFailure(
+		`would get its secrets`,
+		"-w",
+		"pr/1",
+		"deploy",
+		"--base",
+		"default",
+		filepath.Join(m.Dir, "project-main"),
+	)
 
 	n.ExpectCLI(``, "-w", "staging", "workspaces", "archive")
 	e2e.Await(t, e2e.WaitTimeout, func() string {

@@ -166,6 +166,7 @@ func TestGitHubActions(t *testing.T) {
 	for number := 1; number <= previews; number++ {
 		must(expect("clean-up", m.Dir, number))
 	}
+	must(expect("clean-up", m.Dir, 1)) // it no longer exists
 	var live []string
 	for _, w := range e2e.Document[map[string]client.Workspace](n, "workspaces") {
 		if w.State != "archived" {

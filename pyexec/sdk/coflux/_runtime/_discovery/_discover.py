@@ -134,28 +134,17 @@ def _add_source_hashes(
 ) -> None:
     gc.disable()  # syntax trees have no cycles, and the process is about to end
     project = _workflow_hash.Project(recorder, any(map(_is_automated, descriptions)))
-    for description, target in zip(descriptions, targets):
+    # Workflows come first, because the amount of code that is hashed may be limited.
+    for description, target in sorted(zip(descriptions, targets), key=lambda p: p[1].kind == "task"):
         fn = target.wrapped_task[1] if target.wrapped_task else target.fn
         try:
-            if target.kind == "workflow" and not target.stub:
-                description["source_hash"] = project.hash(fn, target.module)
+            description["source_hash"] = project.hash(fn, target.module)
         except Exception:  # without a hash, a change of its code outdates nothing
             pass
-    # Workflows come first, because the amount of code that is hashed may be limited.
-    for description, target in zip(descriptions, targets):
-        if target.options.cache is not None and not target.stub:
-            try:
-                description["cache_source"] = _cache_source(project, target)
-            except Exception:  # without a hash, a plan expects that its results are recomputed
-                pass
-
-
-def _cache_source(project: _workflow_hash.Project, target: Any) -> str:
-    """Returns a text that changes when a cache no longer finds its results, or "" if unknown."""
-    cache = target.options.cache
-    fn = target.wrapped_task[1] if target.wrapped_task else target.fn
-    source = project.hash(fn, target.module) if cache.code else "any"
-    return source and json.dumps([source, cache.params, cache.namespace, cache.version])
+        cache = target.options.cache
+        if cache and (source := description.get("source_hash") if cache.code else "any"):
+            options = [source, cache.params, cache.namespace, cache.version]
+            description["cache_source"] = json.dumps(options)
 
 
 def _is_automated(description: dict[str, Any]) -> bool:
