@@ -135,7 +135,9 @@ def _add_source_hashes(
     gc.disable()  # syntax trees have no cycles, and the process is about to end
     project = _workflow_hash.Project(recorder, any(map(_is_automated, descriptions)))
     # Workflows come first, because the amount of code that is hashed may be limited.
-    for description, target in sorted(zip(descriptions, targets), key=lambda p: p[1].kind == "task"):
+    for description, target in sorted(
+        zip(descriptions, targets), key=lambda p: p[1].kind == "task"
+    ):
         fn = target.wrapped_task[1] if target.wrapped_task else target.fn
         try:
             description["source_hash"] = project.hash(fn, target.module)
