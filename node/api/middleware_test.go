@@ -210,6 +210,7 @@ func TestRoutes(t *testing.T) {
 	seen := map[string]bool{}
 	// Reads that take a body, because input IDs contain a slash and there can be many run IDs.
 	readOnlyPosts := map[string]bool{"/api/inspect_celery": true, "/api/get_input": true, "/api/await_runs": true, "/api/compare_automation": true, "/api/login": true, "/api/logout": true, "/api/open_link": true}
+	readOnlyPosts["/api/plan_deploy"] = true
 	for _, r := range api.Routes {
 		if r.Required.Role == "" || r.Handle == nil || r.Summary == "" || seen[r.Method+r.Path] {
 			t.Errorf("%s %s has an incomplete or duplicate row in the route table", r.Method, r.Path)

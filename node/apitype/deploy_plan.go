@@ -43,6 +43,8 @@ type FunctionChanges struct {
 	Added   []string `json:"added"`
 	Removed []string `json:"removed"`
 	Changed []string `json:"changed"` // in their options, their code, or that of anything that they use
+	// Uncompared lists those whose source is unknown, or too large to compare. They may have changed.
+	Uncompared []string `json:"uncompared,omitempty"`
 }
 
 // ScheduleChanges lists, by name, the schedules of a workspace that a deployment has changed.

@@ -93,6 +93,7 @@ func (deployer *Deployer) Plan(ctx context.Context, p *Project, answers Answers,
 		return deployer.Plan(ctx, p, answers, importCode)
 	}
 	if err != nil {
+		p.importFailed = client.IsCode(err, client.CodeImportFailed)
 		return nil, explainError(err, p.Name)
 	}
 	git, _ := p.gitCommit(ctx) // the deploy reports the error

@@ -55,10 +55,9 @@ func PlanDeploy(
 	}
 	code := state.CodeID(q.Name, q.BlobKey, q.Imports, q.Environment)
 	if d := before.Deployment(q.Workspace, q.Name); d != nil && d.Current().Code == code { // even without hashes
-		plan.Workflows.Changed = []string{}
-		plan.Tasks.Changed = []string{}
+		plan.Workflows.Uncompared = nil
+		plan.Tasks.Uncompared = nil
 		plan.Recomputed = []string{}
-		plan.Callers = nil
 	}
 	q.PackagesOnly = len(q.Imports) == 0
 	q.PauseSchedules = s.PauseSchedules && q.HasSchedules()
@@ -74,7 +73,7 @@ func PlanDeploy(
 	plan.WaitingRuns = countWaitingRuns(
 		before,
 		q.Workspace,
-		slices.Concat(plan.Workflows.Changed, plan.Workflows.Removed),
+		slices.Concat(plan.Workflows.Changed, plan.Workflows.Uncompared, plan.Workflows.Removed),
 	)
 	plan.Drift = describeDrift(after, after.Deployment(q.Workspace, q.Name))
 	plan.Problems = apitype.OrEmpty(plan.Problems)

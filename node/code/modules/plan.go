@@ -119,7 +119,7 @@ func byFunction(targets []pyexec.Target) map[string]pyexec.Target {
 	return functions
 }
 
-// compareFunctions lists the tasks or workflows that differ. Code without a hash may differ.
+// compareFunctions lists the tasks or workflows that differ.
 func compareFunctions(kind state.TargetType, before, now map[string]pyexec.Target) apitype.FunctionChanges {
 	changes := apitype.FunctionChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
 	for _, name := range slices.Sorted(maps.Keys(now)) {
@@ -127,7 +127,11 @@ func compareFunctions(kind state.TargetType, before, now map[string]pyexec.Targe
 		case t.Type != string(kind) || t.Module == core.CeleryModule: // which has the built-in tasks of Celery
 		case before[name].Type != t.Type:
 			changes.Added = append(changes.Added, name)
-		case t.SourceHash == "" || describeFunction(t) != describeFunction(before[name]):
+		case describeFunction(t) != describeFunction(before[name]):
+			changes.Changed = append(changes.Changed, name)
+		case t.SourceHash == "" || before[name].SourceHash == "":
+			changes.Uncompared = append(changes.Uncompared, name)
+		case t.SourceHash != before[name].SourceHash:
 			changes.Changed = append(changes.Changed, name)
 		}
 	}
@@ -139,11 +143,13 @@ func compareFunctions(kind state.TargetType, before, now map[string]pyexec.Targe
 	return changes
 }
 
-// describeFunction returns a target without what depends on the machine, and what a plan lists elsewhere.
+// describeFunction returns the options of a target that are the same on all machines, and not listed elsewhere.
 func describeFunction(t pyexec.Target) string {
 	if t.Cache != nil {
-		t.Cache = &pyexec.Cache{MaxAgeMS: t.Cache.MaxAgeMS} // CacheSource has the rest
+		t.Cache = &pyexec.Cache{MaxAgeMS: t.Cache.MaxAgeMS, Params: t.Cache.Params, Namespace: t.Cache.Namespace}
 	}
+	t.SourceHash = ""
+	t.CacheSource = ""
 	t.Parameters = nil
 	t.Warnings = nil
 	t.Instruction = ""

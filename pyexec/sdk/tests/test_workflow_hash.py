@@ -89,7 +89,7 @@ def hash_of(file="flows.py", old="", new="", deployed=True, token="secret", proj
         command = [sys.executable, "-m", "coflux", "discover", "flows"]
         manifest = json.loads(subprocess.check_output(command, env=env, cwd=root, timeout=60))
     hashes = {target["name"]: target.get("source_hash") for target in manifest["targets"]}
-    assert hashes["daily"] and hashes["load"] is None, manifest
+    assert hashes["daily"] and hashes["load"], manifest
     return hashes["daily"]
 
 

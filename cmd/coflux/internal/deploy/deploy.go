@@ -380,16 +380,20 @@ func (o *DeployOptions) deploy(ctx context.Context, a *cli.App, c *client.Client
 	} else if !a.JSON() {
 		warnings, notes = d.FailureMessages(ctx, p, err)
 	}
+	printMessages(a, warnings, notes)
+	if result != nil && !o.script { // each 'coflux run' means to run the file as it was then
+		reportQueued(a, result.Queued)
+	}
+	return result, err
+}
+
+func printMessages(a *cli.App, warnings, notes []string) {
 	for _, warning := range warnings {
 		a.Logf("warning: %s", cli.Printable(warning))
 	}
 	for _, note := range notes {
 		a.Logf("note: %s", cli.Printable(note))
 	}
-	if result != nil && !o.script { // each 'coflux run' means to run the file as it was then
-		reportQueued(a, result.Queued)
-	}
-	return result, err
 }
 
 // seenVersions loads the versions that this user has seen, which are stored next to the logins.

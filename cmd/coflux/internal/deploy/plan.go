@@ -39,6 +39,10 @@ func (o *DeployOptions) plan(ctx context.Context, a *cli.App, p *deploy.Project)
 	}
 	plan, err := deployer.Plan(ctx, p, answers, importLocally)
 	if err != nil {
+		if !a.JSON() {
+			warnings, notes := deployer.FailureMessages(ctx, p, err)
+			printMessages(a, warnings, notes)
+		}
 		return err
 	}
 	if a.JSON() {
@@ -109,6 +113,9 @@ func describeFunctions(changes client.FunctionChanges, callers map[string][]stri
 	}
 	for _, name := range changes.Removed {
 		lines = append(lines, "removed: "+name)
+	}
+	for _, name := range changes.Uncompared {
+		lines = append(lines, "may have changed: "+name)
 	}
 	return lines
 }
