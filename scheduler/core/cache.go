@@ -121,9 +121,7 @@ func (d *Decision) findEntries(e *state.Execution) []cacheEntry {
 		}
 		entries = append(entries, d.archivedEntries(e, key, step.Cache.MaxAge)...)
 	}
-	entries = slices.DeleteFunc(entries, func(entry cacheEntry) bool {
-		return entry.workspace != e.Workspace && hasOtherPackagesThan(&d.View, e, entry.workspace)
-	})
+	entries = slices.DeleteFunc(entries, func(entry cacheEntry) bool { return isOfOtherPackages(&d.View, e, entry) })
 	slices.SortStableFunc(entries, func(a, b cacheEntry) int { return cmp.Compare(b.createdAt, a.createdAt) })
 	var usable []cacheEntry
 	hasChanged := false

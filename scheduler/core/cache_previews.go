@@ -9,18 +9,28 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// hasOtherPackagesThan reports whether e has other packages than the same deployment in a base. A cache key
-// does not cover packages, so a preview of an upgrade would otherwise try nothing.
-func hasOtherPackagesThan(v *state.View, e *state.Execution, base string) bool {
-	d, version := v.DeploymentByCode(e.Workspace, e.Code)
+// isOfOtherPackages reports whether e runs in a preview, with other packages than an entry. A cache key does
+// not cover packages, so the preview of an upgrade would otherwise try nothing. The base's current version
+// stands for all its entries, because it reuses them.
+func isOfOtherPackages(v *state.View, e *state.Execution, entry cacheEntry) bool {
+	if w := v.Workspace(e.Workspace); w == nil || w.Base == "" {
+		return false
+	}
+	d, own := v.DeploymentByCode(e.Workspace, e.Code)
 	if d == nil {
 		return false
 	}
-	inBase := v.Deployment(base, d.Name)
-	if inBase == nil || bytes.Equal(inBase.Current().Environment, version.Environment) {
+	_, other := v.DeploymentByCode(e.Workspace, entry.code)
+	if entry.workspace != e.Workspace {
+		other = nil
+		if inBase := v.Deployment(entry.workspace, d.Name); inBase != nil {
+			other = inBase.Current()
+		}
+	}
+	if other == nil || bytes.Equal(other.Environment, own.Environment) {
 		return false
 	}
-	return !slices.Equal(PackageVersions(inBase.Current().Environment), PackageVersions(version.Environment))
+	return !slices.Equal(PackageVersions(other.Environment), PackageVersions(own.Environment))
 }
 
 // PackageVersions returns the packages of state.DeployedVersion.Environment as sorted NAME-VERSION strings. They

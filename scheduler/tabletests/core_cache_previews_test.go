@@ -14,6 +14,9 @@ func TestPreviewWithOtherPackagesDoesNotUseCacheOfBase(t *testing.T) {
 	base := r.Workspace()
 	joinsEarlierCall := func(workspace, wheel string) bool {
 		deploy := rig.Deployment(workspace, "bundle", 0)
+		if d := r.Store.View().Deployment(workspace, deploy.Name); d != nil {
+			deploy.Expects = d.Current().Number
+		}
 		deploy.Environment = fmt.Appendf(nil, `{"names":[%q]}`, wheel)
 		r.OK(deploy)
 		submit := rig.SubmitRun(workspace, r.Now)
@@ -24,7 +27,10 @@ func TestPreviewWithOtherPackagesDoesNotUseCacheOfBase(t *testing.T) {
 	if !joinsEarlierCall(r.NewWorkspace("p", "same", base), "six-1.0-py2.py3-none-any.whl") {
 		t.Error("a preview with the same versions does not use the cache")
 	}
-	if joinsEarlierCall(r.NewWorkspace("p", "upgraded", base), "six-2.0-py3-none-any.whl") {
-		t.Error("a preview with another version uses the cache")
+	upgraded := r.NewWorkspace("p", "upgraded", base)
+	for _, wheel := range []string{"six-2.0-py3-none-any.whl", "six-3.0-py3-none-any.whl"} {
+		if joinsEarlierCall(upgraded, wheel) {
+			t.Errorf("a preview with %s uses the cache", wheel)
+		}
 	}
 }

@@ -88,13 +88,15 @@ func usedTargets(spec environment.Spec, pythons []environment.Target) (used []en
 	return used
 }
 
+func (p *Project) isBuilt() bool { return !p.singleFile && p.declared.IsBuilt }
+
 // compileForNodes packs the project again with what its build adds, if it needs one. That comes from
 // the current version if the inputs are unchanged. Without targets, the nodes use their own Python.
 func (p *Project) compileForNodes(
 	ctx context.Context, c *client.Client, workspaceID, workspace string, current client.Deployment,
 	targets []environment.Target, progress func(string),
 ) error {
-	if !p.declared.IsBuilt {
+	if !p.isBuilt() {
 		return nil
 	}
 	if len(targets) == 0 {

@@ -48,7 +48,7 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 	hasSpec := json.Unmarshal(deployed, spec) == nil && spec.From != ""
 	if p.Edited != nil && !slices.ContainsFunc(p.Edited, func(name string) bool { return source.DependsOn(p.Dir, name) }) {
 		var pythons []environment.Target
-		if p.compiles && hasSpec {
+		if p.isBuilt() && hasSpec {
 			machines, err := listMachines(ctx, c, workspaceID, workspace)
 			if err != nil {
 				return nil, err

@@ -119,7 +119,7 @@ func (deployer *Deployer) Plan(ctx context.Context, p *Project, answers Answers,
 		plan.Problems = append(plan.Problems, newer+". Merge that commit, or deploy with --allow-older")
 	}
 	if version.From != nil && plan.Changed {
-		const format = "version %d is a rollback to version %d. Unless the fault is fixed or reverted here, this deploy restores it"
+		const format = "version %d is a rollback to version %d. Check that this code lacks the fault that was rolled back"
 		plan.Warnings = append(plan.Warnings, fmt.Sprintf(format, current.Version, *version.From))
 	}
 	var messages Result

@@ -106,6 +106,7 @@ func (mods *Modules) PlanCode(
 	planCallers(&plan, others, oldFunctions, newFunctions)
 	planOwnStubs(&plan, others, current, planned)
 	plan.Warnings = slices.Concat(discovery.Warnings(), warnings)
+	planUnknownModules(&plan, v, workspace, current, planned)
 	return manifests, plan, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // projectCode is what the stubs of a plan need to know about a deployment, or about a module of a node.
@@ -60,7 +61,7 @@ func planCallers(plan *apitype.CodePlan, others map[string]projectCode, before, 
 	}
 }
 
-// planOwnStubs adds the new stubs that do not fit another project. An unknown module may be that of a worker.
+// planOwnStubs adds the new stubs that do not fit another project.
 func planOwnStubs(plan *apitype.CodePlan, others map[string]projectCode, before, now projectCode) {
 	for _, owner := range slices.Sorted(maps.Keys(others)) {
 		functions := byFunction(others[owner].targets)
@@ -76,6 +77,19 @@ func planOwnStubs(plan *apitype.CodePlan, others map[string]projectCode, before,
 					fmt.Sprintf("the stub for %s does not fit %s: that function %s", stubName(stub), owner, reason),
 				)
 			}
+		}
+	}
+}
+
+// planUnknownModules warns about the new stubs whose module nothing serves. A worker that is down may have it.
+func planUnknownModules(plan *apitype.CodePlan, v *state.View, workspace string, before, now projectCode) {
+	for _, stub := range now.stubs {
+		isServed := v.DeploymentByModule(workspace, stub.Module) != nil ||
+			core.ServingNode(v, workspace, stub.Module) != ""
+		isOwn := slices.ContainsFunc(now.targets, func(t pyexec.Target) bool { return t.Module == stub.Module })
+		warning := fmt.Sprintf("nothing serves the module of the stub for %s, so its calls would wait", stubName(stub))
+		if !isServed && !isOwn && !slices.Contains(before.stubs, stub) && !slices.Contains(plan.Warnings, warning) {
+			plan.Warnings = append(plan.Warnings, warning)
 		}
 	}
 }

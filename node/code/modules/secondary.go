@@ -113,7 +113,7 @@ func (sec *secondary) checkBases() error {
 	primary := sec.set.Primary
 	for w := range primary.Store.View().Lineage(sec.workspace.ID) {
 		if w.Name == primary.Workspace && sec.set.RunAs != primary.RunAs {
-			const format = "it is derived from %s, and would get its secrets. Archive it, and derive previews from " +
+			const format = "it is derived from %s, and would get its secrets. Derive previews from " +
 				"a workspace without a base, such as staging"
 			return fmt.Errorf(format, w.Name)
 		}

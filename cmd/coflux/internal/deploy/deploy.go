@@ -103,7 +103,8 @@ type DeployOptions struct {
 	script        bool // set by 'coflux run'
 	repair        bool // set by 'coflux fix --done'
 	activationOptions
-	lastVersion int // the version that --watch last deployed
+	newPreview  string // the ID of the workspace that --base has created
+	lastVersion int    // the version that --watch last deployed
 }
 
 func (o *DeployOptions) AddFlags(f *pflag.FlagSet) {
@@ -192,6 +193,7 @@ func (o *DeployOptions) deployOnce(ctx context.Context, a *cli.App, dir string) 
 	}
 	d, err := o.deploy(ctx, a, c, workspace, p)
 	if err != nil {
+		o.discardPreview(ctx, a, c)
 		return err
 	}
 	o.lastVersion = d.Version
@@ -207,7 +209,7 @@ func (o *DeployOptions) deployOnce(ctx context.Context, a *cli.App, dir string) 
 
 func (o *DeployOptions) ensureWorkspace(ctx context.Context, a *cli.App) (*client.Client, string, error) {
 	if o.base != "" {
-		return ensurePreview(ctx, a, o.base)
+		return o.ensurePreview(ctx, a)
 	}
 	return a.EnsureWorkspace(ctx)
 }

@@ -147,7 +147,7 @@ func describeRecomputed(plan *deploy.Plan) []string {
 		lines = append(lines, "any whose arguments then differ")
 	}
 	if len(plan.Packages) > 0 && plan.Version > 0 {
-		lines = append(lines, "none because of the packages: to replace their results, submit with --refresh")
+		lines = append(lines, "results that the old packages have computed stay cached: --refresh replaces them")
 	}
 	return lines
 }

@@ -9,9 +9,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// ensurePreview returns the selected workspace, which it derives from base if it does not exist. It refuses
+// ensurePreview returns the selected workspace, which it derives from --base if it does not exist. It refuses
 // one with another base, so that a wrong --workspace cannot deploy a branch to production.
-func ensurePreview(ctx context.Context, a *cli.App, base string) (*client.Client, string, error) {
+func (o *DeployOptions) ensurePreview(ctx context.Context, a *cli.App) (*client.Client, string, error) {
+	base := o.base
 	c, err := a.Client()
 	if err != nil {
 		return nil, "", err
@@ -34,6 +35,7 @@ func ensurePreview(ctx context.Context, a *cli.App, base string) (*client.Client
 		created, createErr := c.CreateWorkspace(ctx, name, baseID)
 		if createErr == nil {
 			a.Logf("Workspace %s was created from %s.", name, base)
+			o.newPreview = created
 			return c, created, nil
 		}
 		if id, preview, err = cli.FindWorkspace(ctx, c, name); id == "" { // another job may have been first
@@ -54,4 +56,17 @@ func ensurePreview(ctx context.Context, a *cli.App, base string) (*client.Client
 		fmt.Errorf("workspace %s is not derived from %s. Nothing was changed", name, base),
 		hint,
 	)
+}
+
+// discardPreview archives the preview that this command has created, unless something is deployed there.
+func (o *DeployOptions) discardPreview(ctx context.Context, a *cli.App, c *client.Client) {
+	id := o.newPreview
+	o.newPreview = ""
+	if id == "" {
+		return
+	}
+	deployed, err := c.Deployments(ctx, id)
+	if err == nil && len(deployed.Value) == 0 && c.ArchiveWorkspace(ctx, id) == nil {
+		a.Logf("Workspace %s was removed again.", a.Opts.Workspace)
+	}
 }

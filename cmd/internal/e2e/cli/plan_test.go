@@ -132,6 +132,9 @@ func TestDryRun(t *testing.T) {
 	typo := map[string]string{"offers.py": strings.Replace(plannedCaller, "rank", "rnak", 1)}
 	expect(1, m.WriteProject("offers", typo), "the stub for shop/rnak does not fit deployment shop", "has 1 problem")
 
+	typo["offers.py"] = strings.Replace(plannedCaller, `stub("shop")`, `stub("shpo")`, 1)
+	expect(0, m.WriteProject("offers", typo), "nothing serves the module of the stub for shpo/score")
+
 	n.ExpectCLI("", "schedules", "create", "extra", "shop/export", "--cron", "0 8 * * *")
 	e2e.SubmitNoWait(n, "shop/onboard")
 	n.ExpectCLI("", "schedules", "pause", "shop/nightly")

@@ -335,7 +335,7 @@ func TestSecondaryWorkspaceIsolation(t *testing.T) {
 	}
 
 	n.ExpectFailure(
-		`would get its secrets`,
+		`(?s)removed again.*would get its secrets`,
 		"-w",
 		"pr/1",
 		"deploy",
