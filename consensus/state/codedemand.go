@@ -22,10 +22,8 @@ func (v *View) CurrentVersions(workspace string) iter.Seq2[*Deployment, *Deploye
 func (v *View) HasIdleCode(workspace string) bool {
 	sessions := slices.Collect(v.SessionsByWorkspace(workspace))
 	for _, version := range v.CurrentVersions(workspace) {
-		if !slices.ContainsFunc(
-			sessions,
-			func(s *Session) bool { return s.State != SessionLost && s.HasCode(version.Code) },
-		) {
+		hasCode := func(s *Session) bool { return s.State != SessionLost && s.HasCode(version.Code) }
+		if !slices.ContainsFunc(sessions, hasCode) {
 			return true
 		}
 	}

@@ -35,14 +35,8 @@ func (ex *QueueExplainer) SlotWaitReason(e *state.Execution) (reason string, hol
 	}
 	slices.Sort(names)
 	reason = "it will start when a slot is free on " + strings.Join(slices.Compact(names), " or ")
-	reason += ex.sharedSlotsSuffix(
-		eligible,
-	) + core.SameNodeSuffix(
-		e.Requires,
-	) + core.UnfitWorkersSuffix(
-		ex.view,
-		e.Class(),
-	)
+	reason += ex.sharedSlotsSuffix(eligible) + core.SameNodeSuffix(e.Requires)
+	reason += core.UnfitWorkersSuffix(ex.view, e.Class())
 	return reason, ex.running(eligible), ex.countAhead(e, eligible)
 }
 

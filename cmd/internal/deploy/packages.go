@@ -57,15 +57,8 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 				pythons = append(pythons, m.Pythons[spec.Select(m.Pythons)])
 			}
 		}
-		if err := p.compileForNodes(
-			ctx,
-			c,
-			workspaceID,
-			workspace,
-			current,
-			usedTargets(*spec, pythons),
-			progress,
-		); err != nil {
+		used := usedTargets(*spec, pythons)
+		if err := p.compileForNodes(ctx, c, workspaceID, workspace, current, used, progress); err != nil {
 			return nil, err
 		}
 		if !hasSpec {

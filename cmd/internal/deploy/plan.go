@@ -125,14 +125,8 @@ func (deployer *Deployer) Plan(ctx context.Context, p *Project, answers Answers,
 	var messages Result
 	messages.Warnings, _ = p.packageMessages()
 	deployer.reportSettings(ctx, p, &messages)
-	plan.Warnings = append(plan.Warnings, slices.Concat(
-		p.CredentialWarnings(),
-		p.readWarnings,
-		p.layoutWarnings,
-		skipped,
-		messages.Warnings,
-		p.unservedWarnings(p.Modules),
-	)...)
+	plan.Warnings = append(plan.Warnings, slices.Concat(p.CredentialWarnings(), p.readWarnings, p.layoutWarnings)...)
+	plan.Warnings = append(plan.Warnings, slices.Concat(skipped, messages.Warnings, p.unservedWarnings(p.Modules))...)
 	return plan, nil
 }
 

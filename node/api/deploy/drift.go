@@ -34,11 +34,8 @@ func describeDrift(v *state.View, d *state.Deployment) []string {
 		}
 	}
 	for s := range v.Schedules(d.Workspace) {
-		if owner := v.DeploymentByModule(
-			d.Workspace,
-			s.Plan.Module,
-		); owner == d && !s.Declared && !s.Removed &&
-			s.Plan.Each == nil {
+		isByHand := !s.Declared && !s.Removed && s.Plan.Each == nil
+		if isByHand && v.DeploymentByModule(d.Workspace, s.Plan.Module) == d {
 			add("", "schedule %s runs %s/%s, and is not declared in the code", s.Name, s.Plan.Module, s.Plan.Target)
 		}
 	}

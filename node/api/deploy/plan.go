@@ -70,11 +70,7 @@ func PlanDeploy(
 	plan.Warnings = slices.Concat(warnings, plan.Warnings, schedules.DeclaredNotes(q.Modules))
 	planAutomation(s, r, before, after, q.Workspace, plan)
 	plan.Queued = queuedRuns(before, after, q.Workspace, q.Name)
-	plan.WaitingRuns = countWaitingRuns(
-		before,
-		q.Workspace,
-		slices.Concat(plan.Workflows.Changed, plan.Workflows.Uncompared, plan.Workflows.Removed),
-	)
+	plan.WaitingRuns = countWaitingRuns(before, q.Workspace, plan.Workflows)
 	plan.Drift = describeDrift(after, after.Deployment(q.Workspace, q.Name))
 	plan.Problems = apitype.OrEmpty(plan.Problems)
 	plan.Warnings = apitype.OrEmpty(plan.Warnings)
@@ -142,12 +138,10 @@ func planAutomation(
 ) {
 	findings := func(v *state.View, docs map[string]apitype.Trigger) (found []string) {
 		report := activation.Reporter{Print: func(text string, _ bool) { found = append(found, text) }}
-		report.MissingUpstreams(
-			docs,
-			func(module, target string) bool { return v.Workflow(workspace, module, target) == nil },
-		)
+		isMissing := func(module, target string) bool { return v.Workflow(workspace, module, target) == nil }
+		report.MissingUpstreams(docs, isMissing)
 		for s := range v.Schedules(workspace) {
-			if !s.Removed && s.Plan.Each == nil && v.Workflow(workspace, s.Plan.Module, s.Plan.Target) == nil {
+			if !s.Removed && s.Plan.Each == nil && isMissing(s.Plan.Module, s.Plan.Target) {
 				const format = "schedule %s runs %s/%s, which would not exist. Change or delete the schedule"
 				found = append(found, fmt.Sprintf(format, s.Name, s.Plan.Module, s.Plan.Target))
 			}
@@ -188,13 +182,15 @@ func planAutomation(
 	)
 }
 
-// countWaitingRuns counts the unfinished runs of some workflows, by workflow.
-func countWaitingRuns(v *state.View, workspace string, workflows []string) map[string]int {
+// countWaitingRuns counts the unfinished runs of the workflows whose code may change, by workflow.
+func countWaitingRuns(v *state.View, workspace string, changes apitype.FunctionChanges) map[string]int {
 	counts := map[string]int{}
 	for e := range v.Unfinished(workspace) {
-		if name := e.Module + "/" + e.Target; e.Step == 1 && slices.Contains(workflows, name) {
-			counts[name]++
+		if e.Step == 1 {
+			counts[e.Module+"/"+e.Target]++
 		}
 	}
+	changed := slices.Concat(changes.Changed, changes.Uncompared, changes.Removed)
+	maps.DeleteFunc(counts, func(workflow string, _ int) bool { return !slices.Contains(changed, workflow) })
 	return counts
 }

@@ -131,11 +131,8 @@ func (t uvTool) buildCopy(ctx context.Context, pkgDir string, files []string, ou
 		if IsBuildOutput(filepath.ToSlash(name)) {
 			continue
 		}
-		if err := copyFile(
-			filepath.Join(pkgDir, name),
-			filepath.Join(sourceDir, name),
-			now.Add(-sourceAge(name)),
-		); err != nil {
+		modified := now.Add(-sourceAge(name))
+		if err := copyFile(filepath.Join(pkgDir, name), filepath.Join(sourceDir, name), modified); err != nil {
 			return "", err
 		}
 	}
