@@ -12,11 +12,12 @@ import (
 
 // reasonFiles lists the files that may compare a field named Reason with a string.
 var reasonFiles = []string{
-	"cmd/internal/pool/kubernetes_list.go", // of a pod
-	"cmd/internal/runview/fold.go",         // selects what to display; the API has no code
-	"consensus/state/reasons.go",           // defines the codes
-	"consensus/trust/authority.go",         // of a certificate error
-	"node/api/control/bulk.go",             // groups skipped runs
+	"cmd/coflux/internal/deploy/localimport.go", // selects a hint; the error of an import has no code
+	"cmd/internal/pool/kubernetes_list.go",      // of a pod
+	"cmd/internal/runview/fold.go",              // selects what to display; the API has no code
+	"consensus/state/reasons.go",                // defines the codes
+	"consensus/trust/authority.go",              // of a certificate error
+	"node/api/control/bulk.go",                  // groups skipped runs
 }
 
 func TestDecisionsUseReasonCodes(t *testing.T) {
