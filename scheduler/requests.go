@@ -32,8 +32,8 @@ var wire = func() *codec.MsgpackHandle {
 }()
 
 var (
-	wireEncoders = state.NewEncoders(wire)
-	wireFormats  = &state.FormatIndex{Formats: state.Introduced}
+	wireCodec   = state.NewCodec(wire)
+	wireFormats = &state.FormatIndex{Formats: state.Introduced}
 )
 
 // EncodeRequest encodes a request for another node.
@@ -52,17 +52,17 @@ func EncodeRequest(r core.Request) ([]byte, error) {
 		e.Schema, e.Feature, e.Release = f.Schema, f.Feature, f.Release
 	}
 	var err error
-	if e.Body, err = wireEncoders.Encode(r); err != nil {
+	if e.Body, err = wireCodec.Encode(r); err != nil {
 		return nil, fmt.Errorf("encode request %s: %w", k.Name, err)
 	}
-	return wireEncoders.Encode(e)
+	return wireCodec.Encode(e)
 }
 
 // DecodeRequest decodes the output of EncodeRequest. A request from a newer version becomes an
 // Unknown.
 func DecodeRequest(data []byte) (core.Request, error) {
 	var e envelope
-	if err := codec.NewDecoderBytes(data, wire).Decode(&e); err != nil {
+	if err := wireCodec.Decode(data, &e); err != nil {
 		return nil, fmt.Errorf("decode request: %w", err)
 	}
 	if e.Schema > wireFormats.MaxSchema() {
@@ -73,7 +73,7 @@ func DecodeRequest(data []byte) (core.Request, error) {
 			continue
 		}
 		r := k.NewRequest()
-		if err := codec.NewDecoderBytes(e.Body, wire).Decode(r); err != nil {
+		if err := wireCodec.Decode(e.Body, r); err != nil {
 			return nil, fmt.Errorf("decode request %s: %w", k.Name, err)
 		}
 		if e.By != nil {

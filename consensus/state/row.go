@@ -67,10 +67,10 @@ func newMsgpackHandle() *codec.MsgpackHandle {
 
 var msgpack = newMsgpackHandle()
 
-var rowEncoders = NewEncoders(msgpack)
+var rowCodec = NewCodec(msgpack)
 
 func encode(v any) ([]byte, error) {
-	out, err := rowEncoders.Encode(v)
+	out, err := rowCodec.Encode(v)
 	if err != nil {
 		return nil, fmt.Errorf("encode %T: %w", v, err)
 	}
@@ -99,7 +99,7 @@ func Equal(a, b Row) bool {
 }
 
 func decode(data []byte, v any) error {
-	if err := codec.NewDecoderBytes(data, msgpack).Decode(v); err != nil {
+	if err := rowCodec.Decode(data, v); err != nil {
 		return fmt.Errorf("decode %T: %w", v, err)
 	}
 	return nil

@@ -9,8 +9,8 @@ import (
 // Scratch is a private clone of a committed state on which a batch of decisions is tried. It is
 // used by one goroutine, and never modifies the state that it was cloned from.
 type Scratch struct {
+	view    View
 	txn     *txn
-	packed  *packIndex
 	formats *FormatIndex
 	base    uint64
 	effects []Effect
@@ -35,14 +35,15 @@ type rowID struct {
 func (s *Store) Scratch() *Scratch {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	scratch := &Scratch{txn: newWriteTxn(s.trees), packed: s.packed, formats: s.formats, effectIndex: map[rowID]int{}, created: map[rowID]bool{}}
+	scratch := &Scratch{txn: newWriteTxn(s.trees), formats: s.formats, effectIndex: map[rowID]int{}, created: map[rowID]bool{}}
+	scratch.view = View{txn: scratch.txn, packed: s.packed}
 	scratch.base, scratch.txn.rowBytes = scratch.View().Index(), s.rowBytes
 	return scratch
 }
 
 // View returns a view of the committed state plus the decisions accepted so far. It also reflects
 // later decisions, except in a walk that has already begun.
-func (s *Scratch) View() *View { return &View{txn: s.txn, packed: s.packed} }
+func (s *Scratch) View() *View { return &s.view }
 
 // Bytes returns the approximate size of the entry so far.
 func (s *Scratch) Bytes() int { return s.bytes }
@@ -85,7 +86,7 @@ func (s *Scratch) Try(decide func(*Tx) error) error {
 }
 
 func (s *Scratch) try(decide func(*Tx) error) error {
-	tx := &Tx{View: View{txn: s.txn, packed: s.packed}}
+	tx := &Tx{View: s.view}
 	if err := decide(tx); err != nil {
 		return err
 	}

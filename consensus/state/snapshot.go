@@ -127,7 +127,8 @@ func (s *Store) replace(txn *txn, digest uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.trees, s.rowBytes, s.digest, s.packed = txn.trees, txn.rowBytes, digest, packed
-	index := (&View{txn: newReadTxn(s.trees)}).Index()
+	s.updateViewLocked()
+	index := s.view.Index()
 	s.digests.startAt(index, digest)
 	s.watches.reset(index)
 	s.runChanges.reset(index)

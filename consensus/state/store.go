@@ -10,7 +10,7 @@ import (
 // at a time. All other methods may be called from any goroutine.
 type Store struct {
 	formats  *FormatIndex
-	mu       sync.RWMutex // guards the next six fields, which are replaced, never modified in place
+	mu       sync.RWMutex // guards the next seven fields, which are replaced, never modified in place
 	trees    []*tree
 	rowBytes int64 // as in txn
 	// digest is the XOR of the hashes of all rows. It is equal on all replicas at the same index.
@@ -19,6 +19,7 @@ type Store struct {
 	// advanced is closed and replaced whenever the index changes.
 	advanced   chan struct{}
 	packed     *packIndex
+	view       *View // of the fields above
 	watches    *watches
 	runChanges runChanges
 
@@ -32,7 +33,11 @@ func New() *Store { return NewWithFormats(Introduced) }
 
 // NewWithFormats returns an empty store for a program that supports the given formats.
 func NewWithFormats(formats Formats) *Store {
-	return &Store{formats: &FormatIndex{Formats: formats}, trees: newTrees().trees, advanced: make(chan struct{}), packed: newPackIndex(), watches: newWatches()}
+	s := &Store{formats: &FormatIndex{Formats: formats}, trees: newTrees().trees, advanced: make(chan struct{})}
+	s.packed = newPackIndex()
+	s.watches = newWatches()
+	s.updateViewLocked()
+	return s
 }
 
 // newTrees returns the trees of the state at index 0.
@@ -46,7 +51,12 @@ func newTrees() *txn {
 func (s *Store) View() *View {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return &View{txn: &txn{trees: s.trees, rowBytes: s.rowBytes}, packed: s.packed, watches: s.watches, runChanges: &s.runChanges}
+	return s.view
+}
+
+func (s *Store) updateViewLocked() {
+	reader := &txn{trees: s.trees, rowBytes: s.rowBytes}
+	s.view = &View{txn: reader, packed: s.packed, watches: s.watches, runChanges: &s.runChanges}
 }
 
 // Formats returns the formats that this program supports beyond the baseline.
@@ -59,7 +69,7 @@ func (s *Store) Index() uint64 { return s.View().Index() }
 func (s *Store) Digest() (index, digest uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return (&View{txn: newReadTxn(s.trees)}).Index(), s.digest
+	return s.view.Index(), s.digest
 }
 
 // Apply applies an entry deterministically, as a function of only the entry and the state.
@@ -78,6 +88,7 @@ func (s *Store) Apply(data []byte) error {
 		packed := indexPacks(s.View().txn) // older views keep the old index
 		s.mu.Lock()
 		s.packed = packed
+		s.updateViewLocked()
 		s.mu.Unlock()
 	}
 	if len(s.executionChanges) > 0 {
@@ -108,6 +119,7 @@ func (s *Store) apply(e *Entry) error {
 	next.Index, next.Time = e.Base+1, e.Time
 	txn.put(&next)
 	s.trees, s.rowBytes, s.digest = txn.trees, txn.rowBytes, digest
+	s.updateViewLocked()
 	s.digests.add(next.Index, digest)
 	s.watches.touch(next.Index, touched)
 	close(s.advanced)
@@ -164,7 +176,8 @@ func (s *Store) applyEffect(txn *txn, effect Effect, index uint64) (uint64, erro
 func (s *Store) WaitIndex(ctx context.Context, index uint64) error {
 	for {
 		s.mu.RLock()
-		current, ch := (&View{txn: newReadTxn(s.trees)}).Index(), s.advanced
+		current := s.view.Index()
+		ch := s.advanced
 		s.mu.RUnlock()
 		if current >= index {
 			return nil

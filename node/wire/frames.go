@@ -332,10 +332,10 @@ var FrameHandle = func() *codec.MsgpackHandle {
 	return h
 }()
 
-var frameEncoders = state.NewEncoders(FrameHandle)
+var frameCodec = state.NewCodec(FrameHandle)
 
 func EncodeFrames(frames []*Frame) ([]byte, error) {
-	out, err := frameEncoders.Encode(frames)
+	out, err := frameCodec.Encode(frames)
 	if err != nil {
 		return nil, fmt.Errorf("encode frames: %w", err)
 	}
@@ -343,7 +343,7 @@ func EncodeFrames(frames []*Frame) ([]byte, error) {
 }
 
 func DecodeFrames(data []byte) (frames []*Frame, err error) {
-	if err := codec.NewDecoderBytes(data, FrameHandle).Decode(&frames); err != nil {
+	if err := frameCodec.Decode(data, &frames); err != nil {
 		return nil, fmt.Errorf("decode frames: %w", err)
 	}
 	if len(frames) == 0 || slices.Contains(frames, nil) {

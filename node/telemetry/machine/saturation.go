@@ -26,7 +26,7 @@ func (s *Saturation) Saturated() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now := time.Now(); now.Sub(s.last.at) >= saturationInterval {
-		current, _ := readSample() // zero after an error
+		current, _ := readCPU() // zero after an error
 		current.at = now
 		s.record(current)
 	}
