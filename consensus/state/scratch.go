@@ -35,7 +35,9 @@ type rowID struct {
 func (s *Store) Scratch() *Scratch {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	scratch := &Scratch{txn: newWriteTxn(s.trees), formats: s.formats, effectIndex: map[rowID]int{}, created: map[rowID]bool{}}
+	scratch := &Scratch{
+		txn: newWriteTxn(s.trees), formats: s.formats, effectIndex: map[rowID]int{}, created: map[rowID]bool{},
+	}
 	scratch.view = View{txn: scratch.txn, packed: s.packed}
 	scratch.base, scratch.txn.rowBytes = scratch.View().Index(), s.rowBytes
 	return scratch
