@@ -292,6 +292,28 @@ class TypesTest(RowsTestCase):
                     repr(expected),
                 )
 
+    def test_repeated_values(self) -> None:
+        self.assertEqual(
+            [n for _, n in self.values(column("1.200|7||2,50|1.200|7"), types={"amount": float})],
+            [1200, 7, None, 2.5, 1200, 7],
+        )
+        self.assert_rejected(column("1|1|x|1|x"), "Row 4 ", types={"amount": int})
+        first, second = self.read(column("a|a"), types={"amount": list})
+        self.assertIsNot(first["amount"], second["amount"])
+
+    def test_iso_dates(self) -> None:
+        cells = column("2026-12-31|2026-12-31 23:59|2026-12-31T01:02:03.500")
+        self.assertEqual(
+            [moment for _, moment in self.values(cells, types={"amount": datetime})],
+            [
+                datetime(2026, 12, 31),
+                datetime(2026, 12, 31, 23, 59),
+                datetime(2026, 12, 31, 1, 2, 3, 500000),
+            ],
+        )
+        for cell in "2026-02-30", "0000-01-01", "2026-12-31 24:00", "2026-12-31 23:59:60":
+            self.assert_rejected(column(cell), "Row 2 .* not a date", types={"amount": date})
+
     def test_dash_in_place_of_zero_is_rejected(self) -> None:
         self.assert_rejected(column("Fr. 12.-|Fr. –.50"), "Row 3", types={"amount": Decimal})
 

@@ -34,6 +34,12 @@ _NUMBERS = {
     )
     for point, group, indian in [(".", ",", r"|[1-9]\d?(?:,\d\d)+,\d{3}"), (",", ".", "")]
 }
+# The most common forms need no full parse. 1.200 is not among them, because it has two meanings.
+_PLAIN_INTEGER = re.compile(r"-?\d{1,50}", re.ASCII)
+_PLAIN_NUMBER = re.compile(r"-?(?![1-9]\d{0,2}[.,]\d{3}$)\d+(?:(?P<point>[.,])\d+)?", re.ASCII)
+_ISO_DATE = re.compile(
+    r"\d{4}-\d\d-\d\d(?:[T ](?:[01]\d|2[0-3]):\d\d(?::\d\d(?:\.\d{3}|\.\d{6})?)?)?", re.ASCII
+)
 _PLAIN_SIGNS = str.maketrans(
     "−–’\xa0\u202f\u2009０１２３４５６７８９．，－／：", "--'   0123456789.,-/:"
 )
@@ -57,37 +63,54 @@ _BOOLEANS = {"true": True, "yes": True, "1": True, "false": False, "no": False, 
 
 def convert(table: Table, column: str, kind: Callable[[Any], Any]) -> None:
     """Replaces the values of a column. Empty cells stay None."""
-    values = {number: row[column] for number, row in table.rows.items() if row[column] is not None}
 
     def cell_error(number: int, problem: str) -> ValueError:
         return ValueError(
-            f"Row {number} of {table.source} has {quote(values[number])} in the column {column},"
-            f" {problem}."
+            f"Row {number} of {table.source} has {quote(table.rows[number][column])} in the column"
+            f" {column}, {problem}."
         )
 
-    if kind in _TYPES:
-        if kind in _NUMBER_TYPES:
-            _check_one_currency(values, cell_error)
-        converted = _parse_column(values, *_TYPES[kind], cell_error)
-        if _TYPES[kind][0] in (_dates, _datetimes) and (
-            short_year_row := next(
-                (number for number, value in values.items() if _has_short_year(value)), None
-            )
-        ):
-            table.warnings.append(
-                f"The column {column} of {table.source} has two-digit years, which were read"
-                f" as 1969 to 2068: {quote(values[short_year_row])} in row {short_year_row} is in"
-                f" {converted[short_year_row].year}."
-            )
-    else:
-        converted = {}
-        for number, value in values.items():
+    if kind not in _TYPES:
+        for number, row in table.rows.items():
             try:
-                converted[number] = kind(value)
+                if row[column] is not None:
+                    row[column] = kind(row[column])
             except (ValueError, ArithmeticError) as error:
                 raise cell_error(number, "which is not a valid value for that column") from error
-    for number, value in converted.items():
-        table.rows[number][column] = value
+        return
+    values, first_rows = _distinct_values(table, column)
+    if kind in _NUMBER_TYPES:
+        _check_one_currency(values, cell_error)
+    converted = _parse_column(values, *_TYPES[kind], cell_error)
+    if _TYPES[kind][0] in (_dates, _datetimes) and (
+        short_year_row := next(
+            (number for number, value in values.items() if _has_short_year(value)), None
+        )
+    ):
+        table.warnings.append(
+            f"The column {column} of {table.source} has two-digit years, which were read"
+            f" as 1969 to 2068: {quote(values[short_year_row])} in row {short_year_row} is in"
+            f" {converted[short_year_row].year}."
+        )
+    for row, first_row in zip(table.rows.values(), first_rows):
+        row[column] = converted.get(first_row)
+
+
+def _distinct_values(table: Table, column: str) -> tuple[dict[int, Any], list[int]]:
+    """Returns a column's values by row number, and for each row the number of the one with its value.
+
+    A repeated string is left out. Other values are not, because 1, 1.0 and True are equal.
+    """
+    values = {}
+    first_rows = []
+    by_text: dict[str, int] = {}
+    for number, row in table.rows.items():
+        value = row[column]
+        first_row = by_text.setdefault(value, number) if type(value) is str else number
+        first_rows.append(first_row)
+        if first_row == number and value is not None:
+            values[number] = value
+    return values, first_rows
 
 
 def amounts(cell: Any) -> tuple[float, float]:
@@ -109,7 +132,7 @@ def _parse_column(
     for number, by_format in candidates.items():
         if not by_format:
             raise cell_error(number, f"which is not {noun}")
-        if _ANY in by_format:
+        if _ANY in by_format or (len(formats) == 1 and formats[0] in by_format):
             continue
         matching = [name for name in formats or by_format if name in by_format]
         if not matching:
@@ -122,13 +145,13 @@ def _parse_column(
             formats, narrowing_row = matching, number
     converted = {}
     for number, by_format in candidates.items():
-        first, *others = (
-            [by_format[_ANY]] if _ANY in by_format else [by_format[name] for name in formats]
-        )
-        for other in others:
-            if other != first:
-                raise cell_error(number, _ambiguous(first, other))
-        converted[number] = first
+        if _ANY in by_format:
+            converted[number] = by_format[_ANY]
+            continue
+        first = converted[number] = by_format[formats[0]]
+        for name in formats[1:]:
+            if by_format[name] != first:
+                raise cell_error(number, _ambiguous(first, by_format[name]))
     return converted
 
 
@@ -153,7 +176,8 @@ def _check_one_currency(
 ) -> None:
     first: tuple[int, str] | None = None
     for number, value in values.items():
-        if isinstance(value, str) and (match := _CURRENCY.search(value)):
+        has_symbols = isinstance(value, str) and value.strip("0123456789.,-")
+        if has_symbols and (match := _CURRENCY.search(value)):
             first = first or (number, match[0])
             if match[0] != first[1]:
                 raise cell_error(
@@ -170,6 +194,8 @@ def _decimals(value: Any) -> Candidates:
         return {_ANY: Decimal(f"{value:.15g}")}  # the digits that spreadsheet programs show
     if not isinstance(value, str) or len(value) > 100:
         return {}
+    if plain := _PLAIN_NUMBER.fullmatch(value):
+        return {plain["point"] or _ANY: Decimal(value.replace(",", "."))}
     text = value.translate(_PLAIN_SIGNS)
     if currency := _CURRENCY.search(text):
         before, after = text[: currency.start()].strip(), text[currency.end() :].strip()
@@ -206,6 +232,8 @@ def _floats(value: Any) -> Candidates:
 
 
 def _integers(value: Any) -> Candidates:
+    if isinstance(value, str) and _PLAIN_INTEGER.fullmatch(value):
+        return {_ANY: int(value)}
     if isinstance(value, str) and re.search(r"\d[eE]", value):
         # Excel turns a long id into a value such as 1.23E+11, which has lost digits.
         return {}
@@ -224,13 +252,20 @@ def _date_fields(value: str) -> tuple[re.Match[str] | None, list[str]]:
 
 
 def _has_short_year(value: Any) -> bool:
-    fields = _date_fields(value)[1] if isinstance(value, str) else []
+    if not isinstance(value, str) or _ISO_DATE.fullmatch(value):
+        return False
+    fields = _date_fields(value)[1]
     return bool(fields) and not any(len(field) == 4 and field.isdigit() for field in fields)
 
 
 def _datetimes(value: Any) -> Candidates:
     if isinstance(value, date):
         return {_ANY: value if isinstance(value, datetime) else datetime.combine(value, time())}
+    if isinstance(value, str) and _ISO_DATE.fullmatch(value):
+        try:
+            return {_ANY: datetime.fromisoformat(value)}
+        except ValueError:
+            return {}
     match, fields = _date_fields(str(value))
     if not match or not fields or (clock := _time_of_day(match)) is None:
         return {}

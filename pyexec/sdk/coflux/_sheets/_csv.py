@@ -134,9 +134,10 @@ def _table(
     for record in records:
         if record.text[0] in "`~-=+|: (" and _DECORATION.fullmatch(record.text.rstrip(",;\t\r\n ")):
             continue
-        if _has_stray_quote(record, field, separator, width):
+        has_quotes = '"' in record.text
+        if has_quotes and _has_stray_quote(record, field, separator, width):
             raise _stray_quote(name, record.number)
-        if lines := _lines_as_rows(record, separator, width):
+        if has_quotes and (lines := _lines_as_rows(record, separator, width)):
             if any(all(map(_NUMERIC.fullmatch, column)) for column in zip(*lines)):
                 raise _stray_quote(name, record.number)
             joined.append(record.number)
