@@ -184,6 +184,8 @@ func (f *fakeEntries) Query(_ context.Context, q journal.Query) (page journal.Pa
 	return page, nil
 }
 
+func (f *fakeEntries) RunReader(context.Context, string) journal.QueryFunc { return f.Query }
+
 func (f *fakeEntries) Definitions(context.Context, string) (out []journal.Entry) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

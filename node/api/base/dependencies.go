@@ -88,6 +88,9 @@ type Metrics interface {
 	Entries
 	// Definitions returns the metric definitions of a run that are immediately available.
 	Definitions(ctx context.Context, run string) []journal.Entry
+	// RunReader returns a function like Query, which is faster for several queries of one run's
+	// current entries. It takes no cursors.
+	RunReader(ctx context.Context, run string) journal.QueryFunc
 }
 
 // Nodes provides access to the nodes of the mesh.

@@ -39,7 +39,7 @@ func Progress(s *base.Service, w http.ResponseWriter, r *http.Request, params *a
 		return nil, err
 	}
 	run := workingRun(v, params.WorkspaceID, params.RunID)
-	progress, err := run.count(r.Context(), v, s.Metrics)
+	progress, err := run.count(r.Context(), v, s.Metrics.RunReader(r.Context(), run.ID))
 	if err != nil {
 		return nil, err
 	}
@@ -80,14 +80,14 @@ func workingRun(v *state.View, workspace, id string) VisibleRun {
 }
 
 // count returns the workflow's own count while that is incomplete, and otherwise the latest one.
-func (r VisibleRun) count(ctx context.Context, v *state.View, metrics base.Entries) (apitype.RunProgress, error) {
+func (r VisibleRun) count(ctx context.Context, v *state.View, query journal.QueryFunc) (apitype.RunProgress, error) {
 	q := journal.Query{RunID: r.ID, Workspaces: []string{r.Workspace, r.ViewedFrom}}
-	latest, step, err := r.latestCount(ctx, v, metrics, q)
+	latest, step, err := r.latestCount(ctx, v, query, q)
 	if err != nil || step <= 1 {
 		return latest, err
 	}
 	q.ExecutionID = state.StepID{Run: r.ID, Number: 1}.String()
-	own, step, err := r.latestCount(ctx, v, metrics, q)
+	own, step, err := r.latestCount(ctx, v, query, q)
 	isComplete := own.Total == nil || own.Count >= *own.Total // without a total, it may have ended long ago
 	if step == 0 || isComplete {
 		return latest, err
@@ -97,9 +97,11 @@ func (r VisibleRun) count(ctx context.Context, v *state.View, metrics base.Entri
 
 // latestCount returns the latest point of the progress metrics that q selects, and the number of
 // the step that recorded it. The number is 0 if there is no point.
-func (r VisibleRun) latestCount(ctx context.Context, v *state.View, metrics base.Entries, q journal.Query) (count apitype.RunProgress, step int, err error) {
+func (r VisibleRun) latestCount(
+	ctx context.Context, v *state.View, query journal.QueryFunc, q journal.Query,
+) (count apitype.RunProgress, step int, err error) {
 	q.Kind, q.Last = journal.Definitions, journal.MaxPage
-	page, err := metrics.Query(ctx, q)
+	page, err := query(ctx, q)
 	if err != nil {
 		return count, 0, err
 	}
@@ -117,7 +119,7 @@ func (r VisibleRun) latestCount(ctx context.Context, v *state.View, metrics base
 	}
 	slices.Sort(q.Keys)
 	q.Kind, q.Last, q.Keys = journal.Points, reorderPoints, slices.Compact(q.Keys)
-	if page, err = metrics.Query(ctx, q); err != nil {
+	if page, err = query(ctx, q); err != nil {
 		return count, 0, err
 	}
 	points := slices.DeleteFunc(page.Entries, func(e journal.Entry) bool {

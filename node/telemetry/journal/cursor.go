@@ -136,6 +136,8 @@ type Page struct {
 	NewerCursor  Cursor   `json:"later,omitempty"`   // merged page, at the start of a backward read: the cursor for entries after the newest one
 	LastScanned  int64    `json:"reached,omitempty"` // the time, in ms, of the last entry scanned
 	Unresponsive int      `json:"silent,omitempty"`  // number of nodes that did not respond; entries that only they have are missing
+
+	Digest *uint64 `json:"digest,omitempty"` // set only for Query.DigestOnly
 }
 
 // reversed converts a backward page to a forward page that cannot be continued.

@@ -25,6 +25,9 @@ func lastTimestamp(payload []byte) int64 {
 	return ms
 }
 
+// wantsLate reports whether the page returns entries that have arrived out of order.
+func (r *reader) wantsLate() bool { return r.Backward && r.Last == 0 }
+
 // collectLate collects the entries of a record that are newer than the oldest entry of the page,
 // which is full. It returns false when it has scanned far enough.
 func (r *reader) collectLate(rec record, segment uint64) bool {

@@ -50,7 +50,12 @@ type Query struct {
 	// Timeout limits the duration of a search with few matches. When it expires, the page may have
 	// More set but no entries. Zero means no timeout.
 	Timeout time.Duration `json:"patience,omitempty"`
+	// DigestOnly returns the run's digest instead of entries. Version 0.6.0 ignores it.
+	DigestOnly bool `json:"digestOnly,omitempty"`
 }
+
+// QueryFunc runs a query.
+type QueryFunc func(context.Context, Query) (Page, error)
 
 // Steps is a list of inclusive ranges of step numbers.
 type Steps [][2]int
@@ -80,6 +85,10 @@ type segmentRange struct {
 func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 	if q.RunID == "" {
 		return Page{}, errNoRun
+	}
+	if q.DigestOnly {
+		digest, err := j.Digest(q.RunID)
+		return Page{Digest: &digest}, err
 	}
 	if q.Limit <= 0 || q.Limit > MaxPage {
 		q.Limit = MaxPage
@@ -122,7 +131,7 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 		if err := ctx.Err(); err != nil {
 			return Page{}, err
 		}
-		if r.page.More && (!q.Backward || r.lookaheadBytes > maxLookaheadBytes || len(r.page.Entries) == 0) {
+		if r.page.More && (!r.wantsLate() || r.lookaheadBytes > maxLookaheadBytes || len(r.page.Entries) == 0) {
 			break
 		}
 	}
@@ -147,6 +156,22 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 	return r.page, nil
 }
 
+// Digest returns a hash of a run's records that does not depend on their order, without reading them.
+// Journals with the same digest have the same entries. It is 0 if there are none.
+func (j *Journal) Digest(run string) (digest uint64, err error) {
+	shard := shardIndex(run)
+	if err := j.indexShard(shard); err != nil {
+		return 0, err
+	}
+	hash := runHash(run)
+	j.filesMu.Lock()
+	defer j.filesMu.Unlock()
+	for _, seg := range j.shards[shard] {
+		digest += seg.index[hash].digest
+	}
+	return digest, nil
+}
+
 // segmentRanges returns the ranges to read for a run. It first loads any segment indexes that are
 // not loaded yet.
 func (j *Journal) segmentRanges(run string, kind Kind, start Position, backward bool) ([]segmentRange, error) {
@@ -165,7 +190,10 @@ func (j *Journal) segmentRanges(run string, kind Kind, start Position, backward 
 		if !backward && seg.seq == start.Segment {
 			s.first = max(s.first, start.Offset)
 		}
-		if s.first < s.end && (kind != Definitions || s.hasDefinitions) {
+		if kind == Definitions {
+			s.end = s.definitionsEnd
+		}
+		if s.first < s.end {
 			out = append(out, segmentRange{seg.seq, seg.path, s.first, s.end})
 		}
 	}
@@ -298,7 +326,7 @@ func (j *Journal) scanRange(r *reader, part segmentRange) error {
 		if !r.page.More && r.addRecord(rec, part.seq, &undecodable) {
 			continue
 		}
-		if r.cancelled() || !r.collectLate(rec, part.seq) {
+		if r.cancelled() || !r.wantsLate() || !r.collectLate(rec, part.seq) {
 			break
 		}
 	}

@@ -2,6 +2,7 @@ package journal
 
 import (
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 const shards = 16
@@ -17,7 +20,8 @@ const shards = 16
 // span is the byte range of one run's records in a segment, and their total size.
 type span struct {
 	first, end, bytes int64
-	hasDefinitions    bool // false if no record defines a metric
+	definitionsEnd    int64  // the end of the last record that defines a metric, or 0
+	digest            uint64 // see Journal.Digest
 }
 
 // segment is one append-only file. Segment numbers increase across all shards and are never reused.
@@ -107,20 +111,26 @@ func readIndex(path string) (index map[uint64]span, blobs blobKeys, end int64, c
 	}
 	index = map[uint64]span{}
 	end, corrupt = scan(b, 0, func(r record) bool {
-		indexRecord(index, r.run, r.off, r.size, mayDefineMetric(r.payload))
+		indexRecord(index, r.off, b[r.off:r.off+r.size])
 		blobs.add(recordBlobKeys(r.payload))
 		return true
 	})
 	return index, blobs, end, corrupt, nil
 }
 
-func indexRecord(index map[uint64]span, run uint64, off, size int64, hasDefinitions bool) {
+// indexRecord adds the encoded record rec, which is at the offset off, to an index.
+func indexRecord(index map[uint64]span, off int64, rec []byte) {
+	run := binary.LittleEndian.Uint64(rec[12:])
+	size := int64(len(rec))
 	s, ok := index[run]
 	if !ok {
 		s.first = off
 	}
 	s.end, s.bytes = off+size, s.bytes+size
-	s.hasDefinitions = s.hasDefinitions || hasDefinitions
+	s.digest += xxhash.Sum64(rec[:headerLen]) // the header has a checksum of the payload
+	if mayDefineMetric(rec[headerLen:]) {
+		s.definitionsEnd = s.end
+	}
 	index[run] = s
 }
 

@@ -83,10 +83,10 @@ func (j *Journal) writeRecord(run string, lines []Line) error {
 	if n, err := j.write(seg.file, rec); err != nil {
 		return errors.Join(fmt.Errorf("cannot write log segment %s: %w", seg.path, err), j.abandon(seg, int64(n)))
 	}
-	blobs, hasDefinitions := recordBlobKeys(rec[headerLen:]), mayDefineMetric(rec[headerLen:])
+	blobs := recordBlobKeys(rec[headerLen:])
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
-	indexRecord(seg.index, runHash(run), seg.size, int64(len(rec)), hasDefinitions)
+	indexRecord(seg.index, seg.size, rec)
 	seg.blobs.add(blobs)
 	seg.size += int64(len(rec))
 	j.total += int64(len(rec))

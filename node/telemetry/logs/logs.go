@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -112,6 +114,9 @@ const localDrainTimeout = 300 * time.Millisecond
 
 // QueryLocal reads this node's journal, including entries that are still in the queue.
 func (l *Journals) QueryLocal(ctx context.Context, q journal.Query) (journal.Page, error) {
+	if q.After == "" { // a live tail would turn every line into a batch
+		l.sendNow()
+	}
 	drainCtx, cancel := context.WithTimeout(ctx, localDrainTimeout)
 	defer cancel()
 	l.Drain(drainCtx)
@@ -134,13 +139,40 @@ const (
 // stored only on that node appear once it is back. If ctx is done, Query returns its error. If
 // q.Timeout expires, the page records how far the search got.
 func (l *Journals) Query(ctx context.Context, q journal.Query) (journal.Page, error) {
+	return l.query(ctx, q, l.Peers())
+}
+
+// RunReader returns a function like Query for several queries of one run, without cursors. It finds
+// all entries that were queued or stored before this call, but queries only the nodes that have other
+// entries than this one. Usually none has.
+func (l *Journals) RunReader(ctx context.Context, run string) journal.QueryFunc {
+	probe := journal.Query{RunID: run, DigestOnly: true, Last: 1} // Last limits the page of an older node
+	before, _ := l.Journal.Digest(run)                            // after an error it is 0, and matches no entries
+	pages := l.queryPeers(ctx, probe, l.Peers(), queryTimeout)()
+	after, _ := l.Journal.Digest(run) // by now, it covers what the others had queued
+	var nodes []string
+	for id, page := range pages {
+		if page.Digest == nil || !slices.Contains([]uint64{0, before, after}, *page.Digest) {
+			nodes = append(nodes, id)
+		}
+	}
+	return func(ctx context.Context, q journal.Query) (journal.Page, error) {
+		if page, err := l.query(ctx, q, nodes); err == nil {
+			return page, nil
+		}
+		return l.Query(ctx, q) // this node's copy may be unreadable
+	}
+}
+
+// query is like Query, for this node and the given ones.
+func (l *Journals) query(ctx context.Context, q journal.Query, nodes []string) (journal.Page, error) {
 	limit := q.Limit
 	if limit <= 0 || limit > journal.MaxPage {
 		limit = journal.MaxPage
 	}
 	var newerCursor journal.Cursor // from the first page
 	for start := time.Now(); ; {
-		page, err := l.queryNodes(ctx, q, limit, l.Peers(), queryTimeout)
+		page, err := l.queryNodes(ctx, q, limit, nodes, queryTimeout)
 		if newerCursor == "" {
 			newerCursor = page.NewerCursor
 		}
@@ -172,36 +204,12 @@ func (l *Journals) Definitions(ctx context.Context, run string) []journal.Entry 
 // queryNodes reads the journals of this node and of the given nodes, and merges the pages. It skips
 // the nodes that take longer than maxWait. This node always contributes what it has found.
 func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, nodes []string, maxWait time.Duration) (journal.Page, error) {
-	var mu sync.Mutex // guards pages
-	var pages []journal.Page
-	queried := len(nodes)
-	var wg sync.WaitGroup
-	for _, id := range nodes {
-		wg.Go(func() {
-			timeout := queryTimeout
-			if l.isSlow(id) {
-				timeout = slowQueryTimeout
-			}
-			ctx, cancel := context.WithTimeout(ctx, min(timeout, maxWait))
-			defer cancel()
-			q := q
-			q.Timeout = timeout / 2 // a longer search continues in the next request
-			page, err := l.queryRemote(ctx, id, q)
-			if err != nil {
-				l.setSlow(id, ctx.Err() != nil)
-				l.Logger.Debug("node did not respond to a log query", "node", id, "error", err)
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			pages = append(pages, page)
-		})
-	}
+	wait := l.queryPeers(ctx, q, nodes, maxWait)
 	localQuery := q
 	localQuery.Timeout = queryTimeout / 2
 	local, err := l.QueryLocal(ctx, localQuery)
-	wg.Wait()
-	unresponsive := queried - len(pages)
+	pages := slices.Collect(maps.Values(wait()))
+	unresponsive := len(nodes) - len(pages)
 	var patternErr *journal.BadPatternError
 	switch {
 	case err == nil:
@@ -222,6 +230,41 @@ func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, n
 	page, err := journal.Merge(limit, q.After, pages...)
 	page.More, page.Unresponsive = page.More || unfinished, unresponsive
 	return page, err
+}
+
+// queryPeers starts a query on other nodes. The function that it returns waits for at most maxWait, and
+// returns the pages of the nodes that have responded.
+func (l *Journals) queryPeers(
+	ctx context.Context, q journal.Query, nodes []string, maxWait time.Duration,
+) (wait func() map[string]journal.Page) {
+	var mu sync.Mutex // guards pages
+	pages := map[string]journal.Page{}
+	var wg sync.WaitGroup
+	for _, id := range nodes {
+		wg.Go(func() {
+			timeout := queryTimeout
+			if l.isSlow(id) {
+				timeout = slowQueryTimeout
+			}
+			ctx, cancel := context.WithTimeout(ctx, min(timeout, maxWait))
+			defer cancel()
+			q := q
+			q.Timeout = timeout / 2 // a longer search continues in the next request
+			page, err := l.queryRemote(ctx, id, q)
+			if err != nil {
+				l.setSlow(id, ctx.Err() != nil)
+				l.Logger.Debug("node did not respond to a log query", "node", id, "error", err)
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			pages[id] = page
+		})
+	}
+	return func() map[string]journal.Page {
+		wg.Wait()
+		return pages
+	}
 }
 
 // maxResponseBytes limits the size of a page from another node.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -69,4 +70,51 @@ func TestDefinitionsWithUnfinishedSearch(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A reader finds entries that are only queued, and those that its own node has missed. It leaves out
+// the nodes that have nothing to add.
+func TestRunReader(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		oldNode  string
+		wasDown  bool
+		requests int32
+	}{
+		"same entries":    {requests: 2},
+		"older node":      {oldNode: "n1", requests: 3},
+		"missed an entry": {wasDown: true, requests: 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m := startLogMesh(t, 3)
+				m.set(func() {
+					m.oldNode = test.oldNode
+					m.dead["n0"] = test.wasDown
+				})
+				m.logLines("n1", 0, 1)
+				m.set(func() { clear(m.dead) })
+				m.nodes["n1"].Add(textLine("queued"))
+
+				var requests atomic.Int32
+				l := m.nodes["n0"]
+				l.Post = func(ctx context.Context, node, path string, body []byte) (io.ReadCloser, error) {
+					requests.Add(1)
+					return m.post(ctx, node, path, body)
+				}
+				start := time.Now()
+				run := textLine("").RunID
+				page, err := l.RunReader(t.Context(), run)(t.Context(), journal.Query{RunID: run, Last: 10})
+				if err != nil || len(page.Entries) != 2 {
+					t.Errorf("got %d entries and error %v, want 2", len(page.Entries), err)
+				}
+				if got := requests.Load(); got != test.requests {
+					t.Errorf("got %d requests, want %d", got, test.requests)
+				}
+				if !time.Now().Equal(start) { // the clock is fake
+					t.Error("the reader has waited for a timer")
+				}
+			})
+		})
+	}
 }

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/hashicorp/go-hclog"
 	"github.com/oklog/ulid/v2"
@@ -46,6 +45,7 @@ type Queue struct {
 	bytes      int
 	gaps       map[string]*gap // by execution
 	wake       chan struct{}   // signaled when entries are pending
+	skipDelay  chan struct{}   // signaled when a reader waits for the pending entries
 	spaceFreed chan struct{}   // closed when pending has shrunk
 }
 
@@ -57,7 +57,7 @@ type gap struct {
 
 func newQueue(batchDelay time.Duration, send func(context.Context, string, []journal.Line) bool, logger hclog.Logger) *Queue {
 	return &Queue{batchDelay: batchDelay, send: send, logger: logger, numbering: journal.NewNumbering(), gaps: map[string]*gap{},
-		wake: make(chan struct{}, 1), spaceFreed: make(chan struct{})}
+		wake: make(chan struct{}, 1), skipDelay: make(chan struct{}, 1), spaceFreed: make(chan struct{})}
 }
 
 // Add enqueues an entry. If the queue is full, it blocks for at most ten seconds.
@@ -153,10 +153,25 @@ func (l *Queue) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if !clock.Sleep(ctx, l.batchDelay) {
+		select {
+		case <-time.After(l.batchDelay):
+		case <-l.skipDelay:
+		case <-ctx.Done():
 			return
 		}
 		l.deliver(ctx)
+	}
+}
+
+// sendNow ends the batch delay of the pending entries.
+func (l *Queue) sendNow() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.pending) > 0 {
+		select {
+		case l.skipDelay <- struct{}{}:
+		default:
+		}
 	}
 }
 
@@ -165,6 +180,7 @@ func (l *Queue) Flush(ctx context.Context) {
 	l.mu.Lock()
 	l.markGapsLocked()
 	l.mu.Unlock()
+	l.sendNow()
 	if !l.Drain(ctx) {
 		l.logger.Warn("log lines were lost: no node accepted them before shutdown")
 	}

@@ -92,6 +92,7 @@ func (m *logMesh) post(ctx context.Context, id, path string, body []byte) (io.Re
 		}
 		if old {
 			q.Steps, q.Backward = nil, false
+			q.DigestOnly = false
 		}
 		page, err := l.QueryLocal(ctx, q)
 		if err != nil {
