@@ -79,25 +79,16 @@ type Environment struct{ Variables, Secrets []string }
 // settingsMessages describes the files that are left out, although the code may read its settings
 // from them. Notes are about files whose variables the workspace has.
 func (p *Project) settingsMessages(readEnv func() Environment) (warnings, notes []string) {
-	mentioned, usesEnv := map[string]bool{}, !p.singleFile
+	mentioned := map[string]bool{}
 	leftOut := p.Bundle.LeftOut()
 	for _, file := range p.Bundle.Files {
 		if !strings.HasSuffix(file, ".py") {
 			for _, name := range p.leftOutInConfiguration(file) {
 				mentioned[path.Base(name)], leftOut = true, append(leftOut, name)
 			}
-			continue
-		}
-		source, _ := os.ReadFile(filepath.Join(p.Dir, file)) // it has just been packed
-		usesEnv = usesEnv || readsEnv.Match(source)
-		for _, match := range fileName.FindAllString(string(source), -1) {
-			if name, isString := strings.CutSuffix(strings.ReplaceAll(match, "'", `"`), `"`); isString {
-				mentioned[name] = true
-			} else if !p.singleFile { // ExplainMissingModule covers the imports of a single file
-				mentioned[match[strings.LastIndexAny(match, ". \t\n")+1:]+".py"] = true
-			}
 		}
 	}
+	usesEnv := p.searchCode(slices.Concat(leftOut, p.credentialFiles), mentioned)
 	var others []string
 	if len(p.credentialFiles) > 0 {
 		text := "files with private keys or passwords are not deployed: " + listNames(p.credentialFiles) +
@@ -138,6 +129,41 @@ func (p *Project) settingsMessages(readEnv func() Environment) (warnings, notes 
 		warnings = append(warnings, "the nodes do not get "+listNames(others)+". "+remedy)
 	}
 	return warnings, notes
+}
+
+// searchCode sets mentioned for the base names of those files that the code names or imports, and
+// reports whether the code may read environment variables.
+func (p *Project) searchCode(files []string, mentioned map[string]bool) (usesEnv bool) {
+	if len(files) == 0 {
+		return false // so there is no .env file either
+	}
+	firstWords := map[string]bool{}
+	for _, file := range files {
+		for word := range bundle.Words(path.Base(file)) {
+			firstWords[word] = true
+			break
+		}
+	}
+	usesEnv = !p.singleFile
+	for _, file := range p.Bundle.Files {
+		if !strings.HasSuffix(file, ".py") {
+			continue
+		}
+		content, _ := os.ReadFile(filepath.Join(p.Dir, file)) // it has just been packed
+		source := string(content)
+		usesEnv = usesEnv || readsEnv.MatchString(source)
+		if !bundle.HasWord(source, firstWords) {
+			continue
+		}
+		for _, match := range fileName.FindAllString(source, -1) {
+			if name, isString := strings.CutSuffix(strings.ReplaceAll(match, "'", `"`), `"`); isString {
+				mentioned[name] = true
+			} else if !p.singleFile { // ExplainMissingModule covers the imports of a single file
+				mentioned[match[strings.LastIndexAny(match, ". \t\n")+1:]+".py"] = true
+			}
+		}
+	}
+	return usesEnv
 }
 
 // leftOutInConfiguration returns the files that a configuration file names, but the bundle lacks. It

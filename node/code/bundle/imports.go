@@ -13,8 +13,8 @@ var importStatement = regexp.MustCompile(`(?m)(?:^|[:;])[ \t]*(?:lazy[ \t]+)?(?:
 // yields a and a.b.
 func Imports(dir, file string) (names []string) {
 	source, _ := os.ReadFile(filepath.Join(dir, filepath.FromSlash(file))) // an unreadable file imports nothing
-	code := strings.ReplaceAll(stringOrComment.ReplaceAllString(cleanSource(source), " "), "\\\n", " ")
-	for _, m := range importStatement.FindAllStringSubmatch(code, -1) {
+	code := strings.ReplaceAll(replaceStrings(cleanSource(source), " "), "\\\n", " ")
+	for _, m := range importStatement.FindAllStringSubmatch(importLines(code), -1) {
 		if m[1] != "" {
 			names = append(names, m[1])
 		}
@@ -25,4 +25,20 @@ func Imports(dir, file string) (names []string) {
 		}
 	}
 	return names
+}
+
+// importLines returns the lines that contain "import", and those that continue them in parentheses.
+func importLines(code string) string {
+	var kept strings.Builder
+	isOpen := false
+	for line := range strings.Lines(code) {
+		if !isOpen && !strings.Contains(line, "import") {
+			continue
+		}
+		kept.WriteString(line)
+		if i := strings.LastIndexAny(line, "()"); i >= 0 {
+			isOpen = line[i] == '('
+		}
+	}
+	return kept.String()
 }

@@ -1,6 +1,7 @@
 package bundle
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path"
@@ -46,15 +47,17 @@ func (l Layout) Modules(dir string, files []string) (modules []Module, misnamed 
 		if err != nil {
 			return nil, nil, fmt.Errorf("search for modules: %w", err)
 		}
+		if !ImportsCoflux(source) {
+			continue
+		}
 		prefix, parts := l.moduleParts(dir, file)
 		switch source = []byte(cleanSource(source)); {
-		case !importsCoflux.Match(source):
 		case slices.ContainsFunc(parts, func(part string) bool { return !identifier.MatchString(part) }):
 			misnamed = append(misnamed, MisnamedFile{
 				File:           file,
 				Suggested:      prefix + importablePath(file[len(prefix):]),
 				UsesDecorators: usesDecorators.Match(source),
-				StartsRuns:     startsRuns.Match(stringOrComment.ReplaceAll(source, nil)),
+				StartsRuns:     startsRuns.MatchString(replaceStrings(string(source), "")),
 			})
 		default:
 			modules = append(modules, Module{strings.Join(parts, "."), path.Base(file) == "__init__.py", usesDecorators.Match(source), usesClient.Match(source)})
@@ -65,7 +68,9 @@ func (l Layout) Modules(dir string, files []string) (modules []Module, misnamed 
 }
 
 // ImportsCoflux reports whether the source of a module imports coflux.
-func ImportsCoflux(source []byte) bool { return importsCoflux.MatchString(cleanSource(source)) }
+func ImportsCoflux(source []byte) bool {
+	return bytes.Contains(source, []byte("coflux")) && importsCoflux.MatchString(cleanSource(source))
+}
 
 // MayBeServed reports whether a file is a Python module other than a test or an entry point.
 func MayBeServed(file string) bool {
