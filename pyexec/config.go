@@ -35,8 +35,9 @@ type Config struct {
 	// backend has only spawn.
 	Executor string
 
-	// Cache keeps the compiled SDK for later pools. It may be nil.
-	Cache *dircache.Cache
+	// Cache keeps deployed code and its packages for later pools, and SDKCache the compiled SDK. Both
+	// may be nil.
+	Cache, SDKCache *dircache.Cache
 
 	// User is the user that runs all Python processes. Nil means the user of this program.
 	User *confine.User

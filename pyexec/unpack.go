@@ -46,7 +46,7 @@ func installSDK(cfg Config, scratchArea area, p interpreter.Probe) (dir string, 
 		err = compileSDK(scratchArea, dir, p)
 	}
 	if err == nil && missed != nil {
-		cfg.Cache.Save(context.Background(), *missed)
+		cfg.SDKCache.Save(context.Background(), *missed)
 	}
 	return dir, err
 }
@@ -54,7 +54,7 @@ func installSDK(cfg Config, scratchArea area, p interpreter.Probe) (dir string, 
 // restoreSDK gets the package from the cache, for a pool's first interpreter. After a cache miss, it
 // returns the tree to save.
 func restoreSDK(cfg Config, p interpreter.Probe) (missed *dircache.Tree, err error) {
-	if cfg.Cache == nil {
+	if cfg.SDKCache == nil {
 		return nil, nil
 	}
 	name, _, err := readSDK()
@@ -63,7 +63,7 @@ func restoreSDK(cfg Config, p interpreter.Probe) (missed *dircache.Tree, err err
 	}
 	program, _ := filepath.EvalSymlinks(p.Executable) // it has just run
 	tree := dircache.Tree{Kind: "sdk", Inputs: []string{name, program, p.Release()}, Dir: filepath.Join(cfg.Scratch, name)}
-	if os.Mkdir(tree.Dir, 0o755) != nil || cfg.Cache.Restore(context.Background(), tree) {
+	if os.Mkdir(tree.Dir, 0o755) != nil || cfg.SDKCache.Restore(context.Background(), tree) {
 		return nil, nil
 	}
 	return &tree, os.RemoveAll(tree.Dir)

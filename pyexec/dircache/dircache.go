@@ -78,6 +78,27 @@ func Open(dir, scope string, log hclog.Logger) (*Cache, error) {
 	return c, nil
 }
 
+// OpenForUser opens the directory coflux in the user's cache directory. It returns nil if that cannot
+// be used safely, as in a read-only home directory or in that of another user.
+func OpenForUser(log hclog.Logger) *Cache {
+	base, err := os.UserCacheDir()
+	if err != nil {
+		return nil
+	}
+	info, err := os.Stat(base)
+	if errors.Is(err, fs.ErrNotExist) {
+		info, err = os.Stat(filepath.Dir(base))
+	}
+	if err != nil || !isOwned(info) { // under sudo, root would leave files that the user cannot remove
+		return nil
+	}
+	c, err := Open(filepath.Join(base, "coflux"), "", log)
+	if err != nil {
+		log.Debug("not using the user's cache directory", "reason", err)
+	}
+	return c
+}
+
 func (c *Cache) ensureDir() error {
 	if err := os.MkdirAll(c.dir, 0o700); err != nil {
 		return fmt.Errorf("cannot create the cache directory %s: %w", c.dir, err)

@@ -154,3 +154,35 @@ func TestDirectoryMustBePrivate(t *testing.T) {
 		must(t, err)
 	}
 }
+
+func TestOpenForUser(t *testing.T) {
+	for name, test := range map[string]struct {
+		prepare func(home string) error
+		usable  bool
+	}{
+		"new home":     {func(string) error { return nil }, true},
+		"missing home": {os.Remove, false},
+		"cannot be created": {func(home string) error {
+			return os.WriteFile(filepath.Join(home, ".cache"), nil, 0o600)
+		}, false},
+		"writable by others": {func(home string) error {
+			dir := filepath.Join(home, ".cache", "coflux")
+			return errors.Join(os.MkdirAll(dir, 0o700), os.Chmod(dir, 0o777))
+		}, false},
+		"another user's home": {func(home string) error { return os.Chown(home, 65534, 65534) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			home := t.TempDir()
+			t.Setenv("HOME", home)
+			t.Setenv("XDG_CACHE_HOME", "")
+			if err := test.prepare(home); err != nil {
+				t.Skip("this case needs root:", err)
+			}
+			c := OpenForUser(hclog.NewNullLogger())
+			c.Save(t.Context(), builtTree(t, "a"))
+			if got := restores(t, c, "a"); got != test.usable {
+				t.Errorf("restored: %t, want %t", got, test.usable)
+			}
+		})
+	}
+}

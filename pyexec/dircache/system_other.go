@@ -8,4 +8,6 @@ import "io/fs"
 
 func isPrivate(fs.FileInfo) bool { return false }
 
+func isOwned(fs.FileInfo) bool { return false }
+
 func freeSpace(string) (bytes int64, known bool) { return 0, false }

@@ -100,7 +100,7 @@ func (mods *Modules) Open() error {
 		old: map[string]*oldCode{}, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
 	if mods.primary != nil {
 		d.inventory = mods.primary.deployments.inventory
-	} else if mods.Pool != nil && mods.Pool.Interpreter().Executable != "" {
+	} else if mods.Pool != nil && mods.Pool.Interpreter().Executable != "" && os.Getenv(DevVariable) != DevSingleRun {
 		d.inventory = interpreter.NewInventory(mods.Pool.Interpreter(), mods.Pool.User().Command)
 		scanOnce(d.inventory)
 	}

@@ -44,6 +44,10 @@ func (c Settings) newPool(cache *dircache.Cache, dir string, diskReserve int64, 
 		reserves.Disk, reserves.Dir = diskReserve, dir
 		confine.ReserveThreads(runtime.GOMAXPROCS(0) + blockedThreads)
 	}
+	sdkCache := cache
+	if cache == nil && os.Getenv(DevVariable) != "" { // each start has a new data directory
+		sdkCache = dircache.OpenForUser(log)
+	}
 	warm := min(c.Concurrency, 4)
 	sdkDir := ""
 	if c.isSecondary() {
@@ -95,6 +99,7 @@ func (c Settings) newPool(cache *dircache.Cache, dir string, diskReserve int64, 
 		),
 		Scratch:   scratch,
 		Cache:     cache,
+		SDKCache:  sdkCache,
 		BootID:    boot,
 		Node:      c.Name,
 		Logger:    log.Named("python"),
@@ -105,6 +110,10 @@ func (c Settings) newPool(cache *dircache.Cache, dir string, diskReserve int64, 
 
 // DevVariable is set for the nodes of 'coflux dev'.
 const DevVariable = "COFLUX_DEV"
+
+// DevSingleRun is the value of DevVariable with --run. Such a node gets no deployments, so it does not
+// start each installed Python to list it.
+const DevSingleRun = "run"
 
 // declaredWorkspace returns the workspace whose variables in pyproject.toml apply to the node's own modules.
 // That of 'coflux dev' often has the name of production, but must not get its values.

@@ -210,7 +210,11 @@ func (o *DevOptions) start(a *cli.App, defaultPorts bool) (*localmesh.Mesh, erro
 	if o.module != "" && !slices.Contains(repos, o.module) {
 		repos = append(append([]string{}, repos...), o.module)
 	}
-	env := []string{"COFLUX_REPLAY_CHECK=1", modules.DevVariable + "=1"}
+	mode := "1"
+	if o.module != "" {
+		mode = modules.DevSingleRun
+	}
+	env := []string{"COFLUX_REPLAY_CHECK=1", modules.DevVariable + "=" + mode}
 	if o.debugger != nil {
 		env = append(env, o.debugger.Environment()...)
 	}
