@@ -4,6 +4,8 @@ import ast
 import graphlib
 import importlib
 import re
+import subprocess
+import sys
 import unittest
 from pathlib import Path
 from typing import NamedTuple
@@ -223,6 +225,10 @@ def f():
             if any(one.startswith("_runtime") for one in imported)
         }
         self.assertEqual(importers, {"__main__", "_runtime", "_testing"})
+
+    def test_client_does_not_import_asyncio(self):
+        code = "import sys; from coflux import Client; sys.exit('asyncio' in sys.modules)"
+        subprocess.run([sys.executable, "-c", code], check=True)
 
     def test_private_packages_have_no_code(self):
         for name, path in MODULES.items():

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import copy
 import datetime
 import logging
@@ -24,6 +23,7 @@ from coflux._client import (
     _outcome,
     _own_runs,
     _stub_cache,
+    _threads,
     _values,
 )
 from coflux._client._runs import Run, RunPoller
@@ -317,7 +317,7 @@ class Client(ScheduleMethods):
 
         workflow: as for submit().
         """
-        return await asyncio.to_thread(self.submit, workflow, *args, **kwargs)
+        return await _threads.to_thread(self.submit, workflow, *args, **kwargs)
 
     @overload
     def submit_many(
@@ -371,6 +371,8 @@ class Client(ScheduleMethods):
         """
         _module_and_name(workflow)
         call = SubmitMany(self, workflow, iterables, keys)
+        import asyncio
+
         try:
             return await asyncio.to_thread(call.run)
         except asyncio.CancelledError:
@@ -415,7 +417,9 @@ class Client(ScheduleMethods):
         value: as for send_event().
         idempotency_key: as for send_event().
         """
-        return await asyncio.to_thread(self.send_event, key, value, idempotency_key=idempotency_key)
+        return await _threads.to_thread(
+            self.send_event, key, value, idempotency_key=idempotency_key
+        )
 
     def delete_events(self, key: str, *, prefix: bool = False) -> int:
         """Deletes the unconsumed events with a key, and returns their number.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import dataclasses
 import re
@@ -49,6 +48,8 @@ class Follower:
                 yield from batch
 
     async def __aiter__(self) -> AsyncIterator[StreamEvent]:
+        import asyncio
+
         call, loop = Call(), asyncio.get_running_loop()
         batches = self._batches(call)
         thread = ThreadPoolExecutor(1, "coflux-follow")  # long polls would exhaust the loop's pool

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import concurrent.futures
 import contextlib
 import html
@@ -17,7 +16,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from coflux import _costs, _errors
 from coflux._base import _foreign_names
-from coflux._client import _cost_report, _progress, _values
+from coflux._client import _cost_report, _progress, _threads, _values
 from coflux._client._errors import ClientConnectionError, not_found, reword
 from coflux._client._follow import Follower
 from coflux._client._per_process import PerProcess
@@ -144,6 +143,8 @@ class Run(concurrent.futures.Future[T]):
 
     async def _await_result(self) -> T:
         """Awaits result(). Cancelling the waiting task does not cancel the run."""
+        import asyncio
+
         loop = asyncio.get_running_loop()
         finished = loop.create_future()
 
@@ -159,7 +160,7 @@ class Run(concurrent.futures.Future[T]):
 
         self.add_done_callback(on_done)
         await finished
-        return await asyncio.to_thread(self.result)  # the value may need downloading
+        return await _threads.to_thread(self.result)  # the value may need downloading
 
     def add_done_callback(self, fn: Callable[[concurrent.futures.Future[T]], object]) -> None:
         """Calls a function with the run when it has finished, in one of the client's threads.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import dataclasses
 import functools
 import json
@@ -12,7 +11,7 @@ from collections.abc import Callable
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, Literal
 
-from coflux._client import _values
+from coflux._client import _threads, _values
 from coflux._client._transport import Mesh
 from coflux._schedules import Schedule
 from coflux._target import Target
@@ -150,35 +149,35 @@ class ScheduleMethods:
         schedule: as for set_schedule().
         paused: as for set_schedule().
         """
-        return await asyncio.to_thread(self.set_schedule, workflow, schedule, paused=paused)
+        return await _threads.to_thread(self.set_schedule, workflow, schedule, paused=paused)
 
     async def alist_schedules(self, prefix: str = "") -> list[ScheduleInfo]:
         """Like list_schedules(), but does not block the event loop.
 
         prefix: as for list_schedules().
         """
-        return await asyncio.to_thread(self.list_schedules, prefix)
+        return await _threads.to_thread(self.list_schedules, prefix)
 
     async def aget_schedule(self, name: str) -> ScheduleInfo | None:
         """Like get_schedule(), but does not block the event loop.
 
         name: its full name.
         """
-        return await asyncio.to_thread(self.get_schedule, name)
+        return await _threads.to_thread(self.get_schedule, name)
 
     async def apause_schedule(self, name: str) -> None:
         """Like pause_schedule(), but does not block the event loop.
 
         name: its full name.
         """
-        await asyncio.to_thread(self.pause_schedule, name)
+        await _threads.to_thread(self.pause_schedule, name)
 
     async def aresume_schedule(self, name: str) -> None:
         """Like resume_schedule(), but does not block the event loop.
 
         name: its full name.
         """
-        await asyncio.to_thread(self.resume_schedule, name)
+        await _threads.to_thread(self.resume_schedule, name)
 
     async def adelete_schedule(self, name: str, *, missing_ok: bool = False) -> None:
         """Like delete_schedule(), but does not block the event loop.
@@ -186,7 +185,7 @@ class ScheduleMethods:
         name: its name.
         missing_ok: as for delete_schedule().
         """
-        await asyncio.to_thread(self.delete_schedule, name, missing_ok=missing_ok)
+        await _threads.to_thread(self.delete_schedule, name, missing_ok=missing_ok)
 
     def _change_schedule(self, path: str, name: str) -> None:
         self._post_once(path, {"workspaceId": self._find_workspace(), "name": name})
