@@ -85,7 +85,7 @@ func Pack(dir string, o Options) (*Bundle, error) {
 
 // Select is like Pack, but leaves Content and Key to Bundle.Pack.
 func Select(dir string, o Options) (*Bundle, error) {
-	root, err := os.OpenRoot(dir)
+	root, err := openTree(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +109,7 @@ func Select(dir string, o Options) (*Bundle, error) {
 
 // Pack sets Content and Key. It adds or replaces the generated files, without listing them in Files.
 func (b *Bundle) Pack(generated map[string]string) error {
-	root, err := os.OpenRoot(b.dir)
+	root, err := openTree(b.dir)
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func Fingerprint(dir string, o Options) (string, error) {
 }
 
 // measure fills in Files and Size.
-func (b *Bundle) measure(root *os.Root, names []string, maxSize int64) error {
+func (b *Bundle) measure(root *tree, names []string, maxSize int64) error {
 	var files []File
 	for _, name := range names {
 		info, err := b.stat(root, name)
@@ -195,14 +195,14 @@ func (b *Bundle) measure(root *os.Root, names []string, maxSize int64) error {
 }
 
 // stat returns the FileInfo of a file, or of a symlink within the project.
-func (b *Bundle) stat(root *os.Root, name string) (fs.FileInfo, error) {
+func (b *Bundle) stat(root *tree, name string) (fs.FileInfo, error) {
 	if b.external[name] {
 		return os.Stat(filepath.Join(b.dir, filepath.FromSlash(name)))
 	}
 	return root.Lstat(name)
 }
 
-func (b *Bundle) add(tw *tar.Writer, root *os.Root, name string, isExecutable executableRule) error {
+func (b *Bundle) add(tw *tar.Writer, root *tree, name string, isExecutable executableRule) error {
 	info, err := b.stat(root, name)
 	if err != nil {
 		return err

@@ -26,11 +26,12 @@ func TestScannersMatchPatterns(t *testing.T) {
 			b.WriteString(parts[random.IntN(len(parts))])
 		}
 		code := b.String()
-		if got, want := replaceStrings(code, "_"), literal.ReplaceAllString(code, "_"); got != want {
+		want := literal.ReplaceAllString(code, "_")
+		if got := replaceStrings(code, "_"); got != want {
 			t.Fatalf("%q: got %q, want %q", code, got, want)
 		}
-		if got, want := imports(importLines(code)), imports(code); !reflect.DeepEqual(got, want) {
-			t.Fatalf("%q: got %q, want %q", code, got, want)
+		if got := imports(importLines(code)); !reflect.DeepEqual(got, imports(code)) {
+			t.Fatalf("%q: got %q, want %q", code, got, imports(code))
 		}
 	}
 }

@@ -16,6 +16,9 @@ import (
 func (p *Project) LongNames(files, current []string) (names []string) {
 	var plain bundle.Layout
 	l, _ := p.Sources(files, nil)
+	if len(l.Path) == 0 && len(l.Packages) == 0 {
+		return nil
+	}
 	modules, _, _ := plain.Modules(p.dir, files) // packing reports unreadable files
 	for _, m := range modules {
 		switch short := l.ModuleName(p.dir, plain.Locate(p.dir, m.Name)); {
