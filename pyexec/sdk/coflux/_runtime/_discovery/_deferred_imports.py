@@ -59,13 +59,15 @@ def _parse(recorder: Recorder, name: str) -> tuple[ast.AST, str]:
 
 def _missing(recorder: Recorder) -> set[str]:
     """Returns the unloaded user modules that are imported lazily and that depend on coflux."""
+    if all(name in sys.modules for name in recorder.modules):
+        return set()
     imports_by_module: dict[str, set[str]] = {}
     lazy_imports = {*_lazy_imports.pending()}
     for name in recorder.modules:
         tree, parent_package = _parse(recorder, name)
         imports_by_module[name] = set(_imported_names(tree, parent_package))
         if name in sys.modules:
-            for node in ast.walk(tree):
+            for node in _statements(tree):
                 if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
                     lazy_imports.update(_imported_names(node, parent_package))
     dependents = {"coflux"}
@@ -84,7 +86,7 @@ def _missing(recorder: Recorder) -> set[str]:
 
 def _imported_names(tree: ast.AST, parent_package: str) -> Iterator[str]:
     """Yields the absolute names in import statements. `from a import b` may mean the module a.b."""
-    for node in ast.walk(tree):
+    for node in _statements(tree):
         if isinstance(node, ast.Import):
             for alias in node.names:
                 yield _layout.full_name(alias.name)
@@ -99,3 +101,12 @@ def _imported_names(tree: ast.AST, parent_package: str) -> Iterator[str]:
             yield base
             for alias in node.names:
                 yield f"{base}.{alias.name}"
+
+
+def _statements(tree: ast.AST) -> list[ast.AST]:
+    """Is like ast.walk, but skips expressions, which are most of a tree and contain no statements."""
+    nodes = [tree]
+    for node in nodes:
+        for field in ("body", "orelse", "finalbody", "handlers", "cases"):
+            nodes += getattr(node, field, ())
+    return nodes
