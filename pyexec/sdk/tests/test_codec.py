@@ -675,3 +675,15 @@ class JsonTest(unittest.TestCase):
         for text in [b"", b"{", b"1 2", b"x", b'{"a":}']:
             with self.assertRaises(ValueError):
                 _json.loads(text)
+
+    def test_strings_in_files(self):
+        with tempfile.TemporaryDirectory() as directory:
+            path = pathlib.Path(directory, "value.json")
+            wire = {"type": "file", "path": str(path)}
+            for value in "", "plain \u00e9", 'a"b', "a\\", "a\n", "\ud800", ["a"]:
+                path.write_bytes(_json.dumps(value))
+                self.assertEqual(_wire.plain(wire), value)
+            for text in b'"', b'"a', b'"a" "b"', b'"\xff"':
+                path.write_bytes(text)
+                with self.assertRaises(ValueError):
+                    _wire.plain(wire)

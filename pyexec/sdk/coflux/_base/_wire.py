@@ -103,7 +103,10 @@ def plain(value: Value | None) -> Any:
     if value["type"] == "inline":
         return value.get("value")
     with open(value["path"], "rb") as file:
-        return _json.loads(file.read())
+        data = file.read()
+    if data[:1] == b'"' and b"\\" not in data and data.find(b'"', 1) == len(data) - 1:
+        return str(memoryview(data)[1:-1], "utf-8")  # a string without escapes needs no parser
+    return _json.loads(data)
 
 
 def parse_temporal(value: Any, kind: Any) -> Any:
