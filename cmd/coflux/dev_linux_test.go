@@ -77,3 +77,42 @@ func isRunning(pid string) bool {
 	arguments, _ := os.ReadFile("/proc/" + pid + "/cmdline") // it fails once the process is reaped
 	return len(arguments) > 0
 }
+
+// 'coflux dev' fills its cache once, and replaces an entry that is damaged.
+func TestDevCachesThePackage(t *testing.T) {
+	heavy.Skip(t)
+	t.Parallel()
+	dir := t.TempDir()
+	const module = "from coflux import workflow\n\n@workflow\ndef answer():\n    return 42\n"
+	if err := os.WriteFile(filepath.Join(dir, "flows.py"), []byte(module), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cache := t.TempDir()
+	runDev := func() (entry string, info os.FileInfo) {
+		t.Helper()
+		cmd := exec.Command("env", "XDG_CACHE_HOME="+cache, "coflux", "dev", "--run", "flows/answer")
+		cmd.Dir = dir
+		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "Result: 42") {
+			t.Fatalf("%v: %s", err, out)
+		}
+		entries, _ := filepath.Glob(filepath.Join(cache, "coflux", "*"))
+		if len(entries) != 1 {
+			t.Fatalf("the cache has %v, want one entry", entries)
+		}
+		info, err := os.Stat(entries[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		return entries[0], info
+	}
+	entry, first := runDev()
+	if _, second := runDev(); !os.SameFile(first, second) {
+		t.Error("the second run has written the entry again")
+	}
+	if err := os.Truncate(entry, 100); err != nil {
+		t.Fatal(err)
+	}
+	if _, third := runDev(); third.Size() <= 100 {
+		t.Error("the damaged entry remains")
+	}
+}
