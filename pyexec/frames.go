@@ -240,13 +240,23 @@ func onSubmit(x *execution, id int64, params json.RawMessage) error {
 	}
 	x.call(func(h Caller) {
 		h.Submit(req, func(r SubmitReply, err error) {
-			slot.reply(r, err)
+			wire := submitWire{SubmitReply: r}
+			if r.Outcome != nil && !x.exec.server.py.thirdParty {
+				wire.Outcome = new(wireOutcome(r.Outcome))
+			}
+			slot.reply(wire, err)
 			for _, v := range req.Arguments {
 				x.exec.removeValueFiles(v)
 			}
 		})
 	})
 	return nil
+}
+
+// submitWire is the wire form of a SubmitReply.
+type submitWire struct {
+	SubmitReply
+	Outcome *outcomeWire `json:"outcome,omitempty"`
 }
 
 func onSelect(x *execution, id int64, params json.RawMessage) error {

@@ -146,6 +146,8 @@ type SubmitReply struct {
 	ExecutionID string `json:"execution_id"`
 	Module      string `json:"module"`
 	Target      string `json:"target"`
+	// Outcome is set if the call is replayed and has a small value, so that no select is needed.
+	Outcome *Outcome `json:"-"`
 }
 
 // SelectRequest waits for the first of several handles to have an outcome (select). A nil Timeout

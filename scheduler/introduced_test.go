@@ -29,6 +29,8 @@ var ignorableFields = map[string]string{
 	"report_result Reused":   "nothing, because it is sent only if every node supports it",
 	"read_variable Prepare":  "the state is committed without a wait for tasks, as in that version",
 
+	"save_checkpoints Offers": "the response has no offers, so the leader matches each call",
+
 	"fail_deadlocked Execution": "none: only the leader makes this request",
 	"fail_deadlocked Limit":     "none: only the leader makes this request",
 	"fail_deadlocked Holder":    "none: only the leader makes this request",

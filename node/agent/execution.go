@@ -50,6 +50,7 @@ type execution struct {
 	promptCounts map[string]int
 	// history is nil unless its run is durable and the mesh records observations.
 	history *history
+	offers  *offers // nil unless it replays calls; set before it starts
 	cleanup cleanup
 	// saveErr records why checkpoints were not saved, and is cleared once the process has been
 	// notified. It is accessed only from the effects queue.
@@ -148,6 +149,7 @@ func (a *Agent) handleAssign(w *wire.Assign) {
 	a.runs[e.run].live++
 	if w.History != nil {
 		e.beginAttemptLocked(w.History)
+		e.requestOffersLocked(id.Step)
 	}
 	a.mu.Unlock()
 	a.Trace.Record(e.id, "assign_received")

@@ -51,6 +51,9 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 		if e.assign.RunDurable {
 			hints.Map, r.Replay.Map = mapOf(r.Identity, req.Part)
 		}
+		if e.acceptOffer(r, hints, reply) {
+			return
+		}
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
 		e.calls++
@@ -134,6 +137,10 @@ func (e *execution) sendRequest(r core.Request, done func(core.Reply)) {
 func (e *execution) sendRequestLocked(r core.Request, done func(core.Reply)) {
 	if e.sessionLost || e.aborted {
 		return // the process is being killed
+	}
+	if e.awaitsOffersLocked() {
+		e.deferLocked(func() { e.sendRequestLocked(r, done) })
+		return
 	}
 	if session := core.SessionField(r); session != nil {
 		*session = e.a.session

@@ -79,6 +79,7 @@ func (e *execution) handleCallReply(c *replay.Call, p core.Reply) {
 	e.a.mu.Lock()
 	if id := p.Response.ExecutionID; id != "" {
 		h.callsByExecution[id] = append(h.callsByExecution[id], c.Replay.Call)
+		e.advanceOffersLocked(id)
 	}
 	d := h.attempt.CallReply(c, p)
 	if d.Warning != nil {

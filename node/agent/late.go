@@ -47,6 +47,10 @@ func (e *execution) reportLateLocked(result state.Result) {
 
 // sendResultLocked sends a report, which outlives the session if it must. The caller must hold mu.
 func (e *execution) sendResultLocked(r *core.ReportResult, done func(core.Reply)) {
+	if e.awaitsOffersLocked() {
+		e.deferLocked(func() { e.sendResultLocked(r, done) })
+		return
+	}
 	a := e.a
 	r.Session = a.session
 	r.Execution = e.id

@@ -22,6 +22,15 @@ func stepScope(e *state.Execution) string {
 	return fmt.Sprintf("step %d %d", e.Step, e.RecurrenceStart)
 }
 
+// durableScope returns the scope of the aliases of an attempt's own calls in a durable run.
+func durableScope(e *state.Execution) string { return "durable " + stepScope(e) }
+
+// aliasContent returns the alias of a call without its ordinal.
+func aliasContent(r *SubmitStep, scope string, arguments []state.Value) core.MatchKey {
+	canonical := core.Canonical(arguments, true)
+	return core.MatchKey(core.ArgumentsKey(r.calleeKey(), scope, core.Params{All: true}, canonical))
+}
+
 // resolveAlias takes a call's regular memo key and returns the key under which the call is looked
 // up and stored, along with its alias. If an earlier step has the same alias, that step's key is
 // returned.
@@ -47,14 +56,14 @@ func resolveAlias(d *core.Decision, run *state.Run, parent *state.Execution, r *
 	scope, ordinal := "", 0
 	switch {
 	case isDurableKey:
-		scope, ordinal, arguments = "durable "+stepScope(parent), r.CanonicalEqual, keyStreamsByWriter(d, parent, arguments)
+		scope, ordinal, arguments = durableScope(parent), r.CanonicalEqual, keyStreamsByWriter(d, parent, arguments)
 	case local:
 		scope = stepScope(parent)
 	}
 	if usesFiles {
 		scope += " " + d.HomeNode(parent)
 	}
-	content := core.MatchKey(core.ArgumentsKey(r.calleeKey(), scope, core.Params{All: true}, core.Canonical(arguments, true)))
+	content := aliasContent(r, scope, arguments)
 	alias = content.Numbered(ordinal)
 	if s := d.StepByAlias(run.ID, alias.String()); s != nil {
 		return core.MatchKey(s.MemoKey), alias

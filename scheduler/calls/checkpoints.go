@@ -23,6 +23,9 @@ type SaveCheckpoints struct {
 	// Observed is committed with the writes, because it records which calls a replay skips as a
 	// result of those writes.
 	Observed *Observed `codec:",omitempty"`
+	// Offers is sent without Writes and Observed. It has no request kind of its own, because a node of
+	// version 0.6.0 would disconnect a worker that sends one.
+	Offers *OfferRequest `codec:",omitempty"`
 }
 
 func (r *SaveCheckpoints) SessionField() *string { return &r.Session }
@@ -31,6 +34,9 @@ func (r *SaveCheckpoints) Decide(d *core.Decision) (core.Response, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if e == nil || err != nil && !d.Streaming(e) {
 		return core.Response{}, err
+	}
+	if r.Offers != nil {
+		return r.Offers.decide(d, e)
 	}
 	if record(d, e, r.Observed); len(r.Writes) == 0 {
 		return core.Response{}, nil

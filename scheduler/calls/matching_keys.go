@@ -31,8 +31,13 @@ func assignKeys(d *core.Decision, c *stepCall) {
 // recurrence, and the number of identical calls that preceded this one. A later attempt therefore
 // matches the calls of an earlier one in any order, and identical calls remain distinct.
 func durableKey(d *core.Decision, parent *state.Execution, r *SubmitStep) string {
+	return durableKeyOf(parent, r, keyStreamsByWriter(d, parent, r.Arguments))
+}
+
+// durableKeyOf is like durableKey, for arguments whose streams have already been replaced.
+func durableKeyOf(parent *state.Execution, r *SubmitStep, arguments []state.Value) string {
 	version := "durable " + strconv.Itoa(parent.Step) + " " + strconv.Itoa(parent.RecurrenceStart) + " " + strconv.Itoa(r.Equal)
-	return core.ArgumentsKey(r.Callee(), version, core.Params{All: true}, keyStreamsByWriter(d, parent, r.Arguments))
+	return core.ArgumentsKey(r.Callee(), version, core.Params{All: true}, arguments)
 }
 
 // CallKey returns a key that is equal for calls with equal targets and arguments. Agents use it to

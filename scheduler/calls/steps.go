@@ -108,14 +108,19 @@ func (r *SubmitStep) Submit(d *core.Decision, parent *state.Execution, parentErr
 	if existing == nil {
 		return core.Response{Stop: stop}, err
 	}
-	resp := recordHit(d, parent, c.SubmitStep, existing)
+	return recordMatch(d, c, existing), nil
+}
+
+// recordMatch resolves a call to the execution that it has matched.
+func recordMatch(d *core.Decision, c *stepCall, existing *state.Execution) core.Response {
+	resp := recordHit(d, c.caller, c.SubmitStep, existing)
 	if c.key != "" {
-		recordCall(d, parent, c.SubmitStep, resp)
+		recordCall(d, c.caller, c.SubmitStep, resp)
 		recordNotRepeated(d, c, existing)
 		matched := once.MatchedCall{Caller: c.caller, Target: c.Target, IsRecorded: c.Replay.Execution != ""}
 		once.WarnAboutEarlierGeneration(d, matched, existing)
 	}
-	return resp, nil
+	return resp
 }
 
 // newStepCall validates a request, applies the options that it leaves open, and computes its keys.

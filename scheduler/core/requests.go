@@ -72,6 +72,8 @@ type Response struct {
 	Once *OnceResponse `codec:"on,omitempty"`
 	// Calls is the response to ReadCalls.
 	Calls *Calls `codec:"cl,omitempty"`
+	// Offers is the response to calls.OfferRequest.
+	Offers *Offers `codec:"of,omitempty"`
 	// Variable is the response to ReadVariable and WriteVariable.
 	Variable *VariableResponse `codec:"va,omitempty"`
 	// Executions is the response to SubmitCalls and CancelCalls.

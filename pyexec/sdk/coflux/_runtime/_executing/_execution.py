@@ -261,9 +261,14 @@ class Context:
     def finish_submission(self, number: int) -> Any:
         self._submissions.pop(number, None)
         if self.history is None or self.history.blocking is None:
-            return self.finish(number)
-        with self.history.blocking.waiting(number):
-            return self.finish(number)
+            reply = self.finish(number)
+        else:
+            with self.history.blocking.waiting(number):
+                reply = self.finish(number)
+        # The history has to see the select for the call that the previous attempt has awaited.
+        if "outcome" in reply and reply["execution_id"] != self.job.awaited:
+            self.cache_outcome([("execution", reply["execution_id"])], reply["outcome"])
+        return reply
 
     def settle(self) -> None:
         """Waits for all unread submission replies. Raises if a call was rejected or never awaited."""
