@@ -32,6 +32,10 @@ type process struct {
 	maps       []string // the targets of the maps that have items to submit
 	// outbox decides the requests in order, and inbox delivers their replies in order.
 	outbox, inbox []func()
+	// offers is nil unless it replays calls. deferred joins the outbox once the accepted ones are recorded.
+	offers   *replay.Offers
+	deferred []func()
+	calls    int // those that await their replies
 	// callTimer and heldOperation are set while their timers run.
 	callTimer     bool
 	heldOperation *replay.Operation
@@ -63,6 +67,10 @@ func newProcess(w *world, e *state.Execution) *process {
 		p.save(calls.Observed{List: record})
 	}
 	p.attempt = replay.New(e.Run, e.Target, migrated)
+	if v.Step(e.ID().StepID()).Durable && !strings.HasSuffix(e.Target, "_key") {
+		p.offers = replay.NewOffers(e.Step, p.history)
+		p.syncOffers()
+	}
 	if strings.HasSuffix(e.Target, "_key") {
 		p.claim(strings.Trim(strings.TrimPrefix(p.call, e.Target), "()"))
 	}
@@ -248,7 +256,16 @@ func (p *process) submit(t *thread, s statement, mapID string, continuesMap bool
 		}
 	})
 	hints := replay.CallHints{Keyed: strings.HasSuffix(s.name, "_key"), Ahead: p.ahead(), Sized: true, Map: mapID, ContinuesMap: continuesMap, Threaded: len(p.threads) > 1}
-	p.apply(p.attempt.Call(&replay.Call{SubmitStep: r, CallHints: hints, Done: done}))
+	c := &replay.Call{SubmitStep: r, CallHints: hints}
+	c.Done = func(reply core.Reply) {
+		p.calls--
+		p.advanceOffers(reply.Response.ExecutionID)
+		done(reply)
+	}
+	p.calls++
+	if !p.acceptOffer(c) {
+		p.apply(p.attempt.Call(c))
+	}
 }
 
 func (p *process) ahead() []string { return slices.Compact(slices.Sorted(slices.Values(p.maps))) }
@@ -317,7 +334,7 @@ func (p *process) apply(d replay.Decision) {
 }
 
 func (p *process) send(r core.Request, done func(core.Reply), decide func(core.Reply) replay.Decision) {
-	p.outbox = append(p.outbox, func() {
+	p.enqueue(func() {
 		reply := p.w.commit(r)[0]
 		p.inbox = append(p.inbox, func() {
 			d := decide(reply)
@@ -338,7 +355,7 @@ func (p *process) observe(o state.Observation) {
 }
 
 func (p *process) save(o calls.Observed) {
-	p.outbox = append(p.outbox, func() { p.w.ok(&calls.SaveCheckpoints{Session: session, Execution: p.id, Observed: &o}) })
+	p.enqueue(func() { p.w.ok(&calls.SaveCheckpoints{Session: session, Execution: p.id, Observed: &o}) })
 }
 
 func (p *process) succeed() {
@@ -363,7 +380,8 @@ func (p *process) crash() {
 }
 
 func (p *process) end(result state.Result) {
-	p.ended, p.outbox = true, append(p.outbox, func() { p.report(result) })
+	p.ended = true
+	p.enqueue(func() { p.report(result) })
 }
 
 // report commits a result. The effect is atomic with it, so only a second call can repeat an effect.
