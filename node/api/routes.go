@@ -33,9 +33,12 @@ var Routes = func() (all []Route) {
 // reference are generated from it, in this order.
 var Sections = []section{
 	{"Runs", []Route{
-		callUnchecked("/api/submit_workflow", base.PermSubmit, workflows.SubmitWorkflow,
+		post("/api/submit_workflow", base.PermSubmit, workflows.SubmitAndAwait,
 			"start a run").
-			withNotes("Omitted options default to the workflow's registered options; null disables an option."),
+			withReply(apitype.SubmitWorkflowResponse{}).
+			withNotes("Omitted options default to the workflow's registered options; null disables an option. " +
+				"With the header Coflux-Await: true, the response may be application/x-ndjson. Its first line is sent once the run is stored. " +
+				"If the run finishes within 200 ms, a second line may follow with its status and result, as in await_runs."),
 		callUnchecked("/api/submit_workflows", base.PermSubmit, workflows.SubmitWorkflows,
 			"start several runs, in order").
 			withTraits(base.AuditedItems).

@@ -168,6 +168,7 @@ func (b *Bench) await(ctx context.Context, c *client.Client, run string) error {
 
 // timeRun runs a workflow to completion and returns the elapsed time.
 func (b *Bench) timeRun(ctx context.Context, c *client.Client, target string, arg any) (run string, elapsed time.Duration, err error) {
+	ctx = client.WithAwait(ctx)
 	start := time.Now()
 	if run, err = b.submit(ctx, c, target, arg); err == nil {
 		err = b.await(ctx, c, run)

@@ -40,6 +40,15 @@ func (s *Service) WriteReply(w http.ResponseWriter, r *http.Request, doc any) {
 	writeEncoded(w, http.StatusOK, body)
 }
 
+// WriteLine adds a document to a response with apitype.LinesContentType. It omits one whose pickles
+// WriteReply would have to complete.
+func WriteLine(w http.ResponseWriter, r *http.Request, doc any) {
+	line, err := EncodeJSON(doc)
+	if err == nil && (!hasJoinedKeys(line) || loadsParts(r)) {
+		_, _ = w.Write(line) // fails only if the client disconnected
+	}
+}
+
 func hasJoinedKeys(doc []byte) bool { return bytes.Contains(doc, []byte(`"joinedKey":`)) }
 
 // loadsParts reports whether our Python package will load the values in the reply, directly or for

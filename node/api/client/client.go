@@ -171,6 +171,8 @@ type call struct {
 	hasRequestID bool              // changeWith records it in its operation
 
 	keepDowngrade bool // refused if it would rule out a downgrade
+	// awaited is set for a submission whose response may also have the run's outcome.
+	awaited *submittedRun
 }
 
 // LostError reports that a node exited, or that the connection broke, before the node responded to
@@ -347,11 +349,19 @@ func (c *Client) attemptOnce(ctx context.Context, cl call, payload []byte) (*rep
 
 // exchange sends a call and reads the whole response.
 func (c *Client) exchange(ctx context.Context, cl call, payload []byte) (*reply, error) {
+	if cl.awaited != nil {
+		return c.exchangeAwaiting(ctx, cl, payload)
+	}
 	res, err := c.send(ctx, cl, payload)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = res.Body.Close() }()
+	return readReply(cl, res)
+}
+
+// readReply reads the whole response to a call.
+func readReply(cl call, res *http.Response) (*reply, error) {
 	if !strings.HasPrefix(cl.path, "/blobs/") {
 		res.Body = http.MaxBytesReader(nil, res.Body, maxBody)
 	}
@@ -391,6 +401,9 @@ func (c *Client) send(ctx context.Context, cl call, payload []byte) (*http.Respo
 	}
 	if cl.keepDowngrade {
 		req.Header.Set(apitype.KeepDowngradeHeader, "true")
+	}
+	if cl.awaited != nil {
+		req.Header.Set(apitype.AwaitHeader, "true")
 	}
 	return c.roundTrip(cl.node, req)
 }

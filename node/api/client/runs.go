@@ -43,7 +43,8 @@ func (c *Client) Submit(ctx context.Context, r SubmitRequest) (Submitted, error)
 	}
 	req.Arguments, req.NamedArguments = newArguments(kind, r.Arguments, r.Named)
 	var out apitype.SubmitWorkflowResponse
-	err := c.change(ctx, "/api/submit_workflow", mergedRequest{r.Options, req}, &out)
+	cl := call{path: "/api/submit_workflow", idempotent: true, untilDone: true, awaited: submittedRunFrom(ctx)}
+	err := c.changeWith(ctx, cl, mergedRequest{r.Options, req}, &out)
 	return Submitted{WorkspaceID: cmp.Or(out.WorkspaceID, r.WorkspaceID), RunID: out.RunID, StepID: out.StepID,
 		ExecutionID: out.ExecutionID, Warning: out.Warning}, err
 }
@@ -135,6 +136,9 @@ func (query RunQuery) params(workspace string) apitype.RunsQuery {
 
 // AwaitRun waits up to wait for the final outcome of a run's root step.
 func (c *Client) AwaitRun(ctx context.Context, workspace, run string, wait time.Duration) (Awaited, error) {
+	if out := submittedRunFrom(ctx).await(ctx, run, wait); out.Done {
+		return out, nil
+	}
 	q := fields.EncodeQuery(apitype.AwaitRunQuery{WorkspaceID: workspace, RunID: run, TimeoutMs: wait.Milliseconds()})
 	var out Awaited
 	rep, err := c.withRetries(ctx, call{method: http.MethodGet, path: withQuery("/api/await_run", q),

@@ -112,6 +112,9 @@ func (o *SubmitOptions) Run(ctx context.Context, a *cli.App, args []string) erro
 	if err != nil {
 		return err
 	}
+	if !o.noWait && o.at == "" {
+		ctx = client.WithAwait(ctx)
+	}
 	submitted, err := o.submit(ctx, a, c, module, target, args)
 	if err != nil {
 		return err

@@ -159,7 +159,13 @@ class Client(ScheduleMethods):
             defined in a notebook or in the main script is sent with its code, as after connect(),
             and its run outlives this process.
         """
-        return Run(self, self._submit(workflow, args, kwargs, self._post_submission))
+        habit = self._mesh.habit
+        # In a node's processes, a socket that an import leaves open would prevent forking.
+        pending = PendingOutcome() if habit.has_waited and "COFLUX_NODE" not in os.environ else None
+        post = functools.partial(self._post_submission, pending=pending)
+        run_id = self._submit(workflow, args, kwargs, post)
+        habit.record_submission(run_id)
+        return Run(self, run_id, pending)
 
     def _submit(
         self, workflow: Any, args: tuple[Any, ...], kwargs: dict[str, Any], post: Post
@@ -258,9 +264,15 @@ class Client(ScheduleMethods):
                 problems.append(f"The argument '{name}' cannot be sent as data, because {exc}")
         return problems
 
-    def _post_submission(self, path: str, body: dict[str, Any], _: Sequence[object] = ()) -> str:
+    def _post_submission(
+        self,
+        path: str,
+        body: dict[str, Any],
+        _: Sequence[object] = (),
+        pending: PendingOutcome | None = None,
+    ) -> str:
         """Sends a submission and returns its run ID. It logs the node's warning, if any."""
-        reply = self._post_once(path, body)
+        reply = self._post_once(path, body, pending)
         if warning := reply.get("warning"):
             _log.warning("run %s: %s", reply["runId"], warning)
         return str(reply["runId"])
@@ -627,7 +639,9 @@ class Client(ScheduleMethods):
         error.__cause__ = refusal
         return error
 
-    def _post_once(self, path: str, body: dict[str, Any]) -> Any:
+    def _post_once(
+        self, path: str, body: dict[str, Any], pending: PendingOutcome | None = None
+    ) -> Any:
         """Sends an idempotent POST: the mesh deduplicates it by request id."""
         if _django_tests.lack_mesh():
             raise RuntimeError(
@@ -636,12 +650,13 @@ class Client(ScheduleMethods):
             )
         if retry := self._retry:
             retry.check_unused()
-            reply = self._post_with_key(path, body, retry.key)
+            reply = self._post_with_key(path, body, retry.key, pending)
             retry.succeeded = path != "/api/create_workspace"  # which precedes the actual write
             return reply
         started_at = time.time()
         try:
-            return self._post_with_key(path, body, _outcome.new_key(int(started_at * 1000)))
+            key = _outcome.new_key(int(started_at * 1000))
+            return self._post_with_key(path, body, key, pending)
         except RuntimeError as exc:
             mesh_time = _expired_at(exc)
             if (
@@ -652,12 +667,15 @@ class Client(ScheduleMethods):
                 raise
             # A fresh id expired, so the clocks differ. Nothing was executed; retry with the mesh's
             # time.
-            return self._post_with_key(path, body, _outcome.new_key(mesh_time))
+            return self._post_with_key(path, body, _outcome.new_key(mesh_time), pending)
 
-    def _post_with_key(self, path: str, body: dict[str, Any], key: str) -> Any:
+    def _post_with_key(
+        self, path: str, body: dict[str, Any], key: str, pending: PendingOutcome | None = None
+    ) -> Any:
         body["requestId"] = _outcome.request_id(key, path, body)
         try:
-            return self._request("POST", path, body, unknown=self._retry is not None)
+            is_retry = self._retry is not None
+            return self._request("POST", path, body, unknown=is_retry, pending=pending)
         except _errors.OutcomeUnknown as exc:
             if _expired_at(exc) is None:
                 exc.retry_key = key

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from coflux import _costs, _errors
 from coflux._base import _foreign_names
 from coflux._client import _cost_report, _progress, _threads, _values
+from coflux._client._awaiting import PendingOutcome
 from coflux._client._errors import ClientConnectionError, not_found, reword
 from coflux._client._follow import Follower
 from coflux._client._per_process import PerProcess
@@ -51,8 +52,11 @@ class Run(concurrent.futures.Future[T]):
     If a node dies, the client fails over to another one.
     """
 
-    def __init__(self, client: Client, run_id: str) -> None:
+    _pending: PendingOutcome | None = None
+
+    def __init__(self, client: Client, run_id: str, pending: PendingOutcome | None = None) -> None:
         self._initialize(client, run_id, [])
+        self._pending = pending
         self._poller.add_later(self)
 
     def _initialize(self, client: Client, run_id: str, group: list[weakref.ref[Run[Any]]]) -> None:
@@ -129,14 +133,33 @@ class Run(concurrent.futures.Future[T]):
     def _outcome(self, wait: Callable[[float | None], O], timeout: float | None) -> O:
         if timeout is not None and timeout <= 0:
             self.done()  # there is no time for a poll
+            remaining: float | None = timeout
+        else:
+            remaining = self._read_pending(timeout)
         try:
-            return wait(timeout)
+            return wait(remaining)
         except concurrent.futures.TimeoutError:
             if super().done():
                 raise  # raised by the workflow itself
             raise TimeoutError(
                 f"run {self.id} has not finished after {timeout} seconds; it continues"
             ) from None
+
+    def _read_pending(self, timeout: float | None) -> float | None:
+        """Completes the run if its submission's response has the outcome. Returns the time left."""
+        mesh = self._client._mesh
+        if self._polled_by or self._state != "RUNNING":
+            return timeout
+        mesh.habit.record_wait(self.id)
+        started_at = time.monotonic()
+        if self._pending is not None and (status := self._pending.read(timeout)) is not None:
+            self._polled_by = os.getpid()  # so that _condition starts no poll
+            try:
+                self._poller.update(self, status)
+            finally:
+                self._poller.add(self)  # it is still running only after a KeyboardInterrupt
+            mesh.discover_nodes(wait=False)
+        return None if timeout is None else max(timeout - (time.monotonic() - started_at), 0)
 
     def __await__(self) -> Generator[Any, None, T]:
         return self._await_result().__await__()
@@ -346,6 +369,10 @@ class RunPoller:
         """Polls a run until it has finished, even if the program no longer references it."""
         self._process.get().add(run, retain=True)
 
+    def update(self, run: Run[Any], status: dict[str, Any]) -> None:
+        """Completes a run with a status that has arrived without a poll."""
+        self._process.get()._update({run.id: status}, [run])
+
     def check(self, run: Run[Any]) -> None:
         """Completes a run now if it has finished. The same request checks other new runs."""
         self._process.get().check(run)
@@ -368,6 +395,8 @@ class _ProcessPoller:
         self._call = Call()
 
     def add(self, run: Run[Any], retain: bool = False) -> None:
+        if run._pending is not None:
+            run._pending.close()
         with self._lock:
             if run._state != "RUNNING":
                 return
@@ -420,7 +449,9 @@ class _ProcessPoller:
         with self._lock:
             delayed, self._delayed = self._delayed, []
         for reference in delayed:
-            if (run := reference()) is not None:
+            run = reference()
+            # A thread that reads the outcome starts the poll itself if none arrives.
+            if run is not None and not (run._pending and run._pending.is_reading):
                 self.add(run)
 
     def _poll_loop(self) -> None:

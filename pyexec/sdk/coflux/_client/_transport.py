@@ -19,7 +19,16 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from coflux._base import _json, _trace_context
-from coflux._client import _compat, _credentials, _errors, _http, _outcome, _proxy_errors, _silence
+from coflux._client import (
+    _awaiting,
+    _compat,
+    _credentials,
+    _errors,
+    _http,
+    _outcome,
+    _proxy_errors,
+    _silence,
+)
 from coflux._client._keep_alive import IdleConnections
 from coflux._client._per_process import PerProcess
 from coflux._client._timeout import IdleTimeout
@@ -97,6 +106,7 @@ class Call:
     """A request that another thread can abort."""
 
     on_silence: Callable[[], float] | None = None  # see _silence.Watch.check
+    pending: _awaiting.PendingOutcome | None = None  # receives the rest of the response
 
     def __init__(self) -> None:
         self.aborted = False
@@ -205,6 +215,7 @@ class Mesh:
         self.workspace_id = ""  # cached here, so that the copies of a client share it
         self.refuses_pickles = False  # a submission has shown that the token lacks the role
         self.no_batches_until = 0.0  # see _submissions.FALLBACK_PERIOD
+        self.habit = _awaiting.Habit()
         self._lock = PerProcess(threading.Lock)
         self._idle = PerProcess(IdleConnections)
         self._nodes = [*self._configured, *others]
@@ -226,6 +237,7 @@ class Mesh:
         call: Call | None = None,
         unknown: bool = False,
         on_unknown: Callable[[], None] = lambda: None,
+        pending: _awaiting.PendingOutcome | None = None,
     ) -> Any:
         """Sends a request and returns the decoded reply.
 
@@ -241,6 +253,7 @@ class Mesh:
             polls.
         unknown: the request repeats a write whose outcome is unknown.
         on_unknown: called for each failed attempt that may be applied, even if a retry succeeds.
+        pending: receives the outcome of the run that the request submits.
         """
         data = body if body is None or isinstance(body, Binary) else _json.dumps(body)
         waits_for_quorum = wait and retry_timeout is None
@@ -282,6 +295,7 @@ class Mesh:
                     break
                 attempt = call or Call()
                 attempt.connected = False
+                attempt.pending = pending
                 try:
                     if is_watched:
                         node, (status, headers, reply) = send_watched(node, attempt)
@@ -363,7 +377,7 @@ class Mesh:
         """The URL of the node that responded most recently."""
         return str(self._nodes[0])
 
-    def discover_nodes(self) -> None:
+    def discover_nodes(self, wait: bool = True) -> None:
         """Fetches the list of nodes, unless that was done recently."""
         secure = any(node.scheme == "https" for node in self._configured)
         if (
@@ -375,7 +389,7 @@ class Mesh:
             return  # behind a TLS proxy, only the configured URL is safe
         self._discovered_at = time.monotonic()
         if thread := _silence.start_thread(lambda: self._fetch_nodes(secure)):
-            thread.join(DISCOVERY_WAIT)
+            thread.join(DISCOVERY_WAIT if wait else 0)
 
     def _fetch_nodes(self, secure: bool) -> None:
         try:
@@ -486,8 +500,10 @@ class Mesh:
         is_binary = isinstance(data, Binary)
         if data is not None and not is_binary:
             headers["Content-Type"] = "application/json"
+        if call.pending is not None:
+            headers[_awaiting.HEADER] = "true"
         call.connection = connection
-        is_reusable = False
+        is_reusable = is_taken_over = False
         try:
             if connection.sock is None:
                 self._connect(node, connection)
@@ -518,6 +534,11 @@ class Mesh:
             if reply.status < 300 and _proxy_errors.is_web_page(reply.headers):
                 # It must not be taken for a download.
                 raise _WebPage(reply.status, reply.headers, reply.read(CHUNK_SIZE))
+            if call.pending and idle and reply.headers["Content-Type"] == _awaiting.CONTENT_TYPE:
+                keep = functools.partial(idle.put, node, connection)
+                content = call.pending.start(connection, reply, keep)
+                is_taken_over = True
+                return reply.status, reply.headers, content
             if not output or reply.status != 200:
                 content = reply.read()
                 is_reusable = reply.status < 300
@@ -532,7 +553,7 @@ class Mesh:
         finally:
             if idle is not None and is_reusable:
                 idle.put(node, connection)
-            else:
+            elif not is_taken_over:
                 connection.close()
 
 
