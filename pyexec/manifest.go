@@ -97,6 +97,7 @@ type Target struct {
 	TaskSignature json.RawMessage `json:"task_signature,omitempty"` // parsed by the scheduler
 	CeleryQueue   string          `json:"celery_queue,omitempty"`
 	CeleryQueues  map[string]*int `json:"celery_queues,omitempty"` // concurrency limits
+	AcksLate      bool            `json:"acks_late,omitempty"`
 
 	// CodeHash covers the function and all that it refers to. Only Pool.HashTargets sets it.
 	CodeHash string `json:"code_hash,omitempty"`

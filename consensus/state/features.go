@@ -23,6 +23,10 @@ var FeatureBadVersions = Introduced.Gate("stopping at the results of a bad versi
 // FeatureCacheChecks lets a process check the inputs of a cached result. Without it, the call runs again.
 var FeatureCacheChecks = Introduced.Gate("checking the inputs of a cached result")
 
+// FeatureUnmarkedStart lets a Celery task with acks_late start before its mark is committed. An older leader
+// would take it for a waiting task, and cancel it when it is revoked.
+var FeatureUnmarkedStart = Introduced.Gate("starting a Celery task without a commit")
+
 // FeatureExistingItems makes the existing items of new_rows and new_mail wait for a choice.
 var FeatureExistingItems = Introduced.Gate("the --existing option")
 

@@ -60,6 +60,8 @@ type DeclaredTarget struct {
 	Once string `codec:"~~~~o,omitempty"`
 	// CodeHash covers the code of a workflow and all that it refers to. It is "" for a task, and if unknown.
 	CodeHash string `codec:"ch,omitempty"`
+	// AcksLate reports that it is a Celery task with acks_late.
+	AcksLate bool `codec:"al,omitempty"`
 }
 
 // DeclaredBytes returns about how much of a session's row the targets take.
@@ -92,6 +94,16 @@ func (s *Session) FilesDigest(c Class) string {
 		}
 	}
 	return ""
+}
+
+// AcksLate reports whether the session declares a class as a Celery task with acks_late.
+func (s *Session) AcksLate(c Class) bool {
+	for i := range s.Targets {
+		if t := &s.Targets[i]; t.AcksLate && t.Name == c.Target && t.Class(s.Workspace) == c.Untagged() {
+			return true
+		}
+	}
+	return false
 }
 
 // CodeHash returns the CodeHash that the session declares for a class, or "".

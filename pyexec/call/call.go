@@ -32,6 +32,8 @@ type Details struct {
 	Follows string `codec:"fo,omitempty" json:"follows,omitempty"`
 	// Revoked reports that the execution is an attempt of a revoked Celery task.
 	Revoked bool `codec:"rv,omitempty" json:"revoked,omitempty"`
+	// StartsUnmarked reports that a Celery task need not wait for the commit of its mark.
+	StartsUnmarked bool `codec:"su,omitempty" json:"starts_unmarked,omitempty"`
 	// Trace is the state.TraceContext of the call.
 	Trace string `codec:"tc,omitempty" json:"trace,omitempty"`
 	// Awaited is the call that the previous attempt was waiting for, if this one resumes it. Spans

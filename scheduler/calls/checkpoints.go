@@ -41,6 +41,9 @@ func (r *SaveCheckpoints) Decide(d *core.Decision) (core.Response, error) {
 	if record(d, e, r.Observed); len(r.Writes) == 0 {
 		return core.Response{}, nil
 	}
+	if d.CancelIfRevoked(e, r.Writes) {
+		return core.Response{}, nil
+	}
 	step := e.ID().StepID()
 	if existing := slices.Collect(d.Checkpoints(step, e.Workspace)); len(existing) == 0 {
 		// From now on the base workspace is not consulted, because its values may be inconsistent

@@ -13,6 +13,8 @@ const (
 	CeleryIDLabel = "celery_id"
 	// CeleryStartedCheckpoint holds the number of the latest attempt that has begun to run the task.
 	CeleryStartedCheckpoint = "_celery/started"
+	// CeleryAwaitingCheckpoint accompanies it if an attempt with StartsUnmarked waits for the commit anyway.
+	CeleryAwaitingCheckpoint = "_celery/awaiting"
 	// CeleryModule and CeleryCancelled name the workflow that records a cancellation in Celery's
 	// result backend.
 	CeleryModule, CeleryCancelled = "celery", "record-cancellation"
@@ -60,7 +62,7 @@ func (r *RevokeTasks) Decide(d *Decision) (Response, error) {
 	}
 	var revoked []*state.Execution
 	for e := range d.Unfinished(workspace) {
-		if (r.Terminate || !celeryStarted(&d.View, e)) && slices.Contains(r.IDs, CeleryID(&d.View, e)) {
+		if (r.Terminate || !celeryMayBeRunning(&d.View, e)) && slices.Contains(r.IDs, CeleryID(&d.View, e)) {
 			revoked = append(revoked, e)
 		}
 	}
@@ -93,8 +95,37 @@ func hasCeleryMessage(v *state.View, e *state.Execution, w *state.Workflow) bool
 	return step != nil && (w == nil || w.RegisteredAt > step.CreatedAt) && len(step.Arguments) == messageParts && v.Run(e.Run).Labels[QueueLabel] != ""
 }
 
-// celeryStarted reports whether an attempt may have begun to run its task. One that is only assigned
-// has not, because the process waits for the checkpoint's commit.
+// StartsUnmarked reports whether an assigned attempt may begin to run its Celery task before the mark in
+// CeleryStartedCheckpoint is committed. With acks_late, the task runs again after a lost node either way.
+func StartsUnmarked(v *state.View, e *state.Execution) bool {
+	if e.Job.CeleryQueue == "" || e.Session == "" {
+		return false
+	}
+	s := v.Session(e.Session)
+	return s != nil && s.AcksLate(e.Class()) && state.FeatureUnmarkedStart.Available(v)
+}
+
+// celeryMayBeRunning reports whether a cancellation may interrupt the task of an attempt.
+func celeryMayBeRunning(v *state.View, e *state.Execution) bool {
+	return celeryStarted(v, e) || StartsUnmarked(v, e)
+}
+
+// CancelIfRevoked cancels an attempt that is about to wait for its mark, if RevokeTasks has spared it because
+// of StartsUnmarked. It reports whether it did so.
+func (d *Decision) CancelIfRevoked(e *state.Execution, writes []CheckpointWrite) bool {
+	isAwaiting := func(w CheckpointWrite) bool { return w.Name == CeleryAwaitingCheckpoint }
+	if !slices.ContainsFunc(writes, isAwaiting) || celeryStarted(&d.View, e) {
+		return false
+	}
+	_, isRevoked := Redelivery(&d.View, e)
+	if isRevoked {
+		d.Cancel(e, "revoked")
+	}
+	return isRevoked
+}
+
+// celeryStarted reports whether an attempt has committed the mark that it begins to run its task. Its process
+// waits for that commit, except with StartsUnmarked.
 func celeryStarted(v *state.View, e *state.Execution) bool {
 	return CeleryStartedAttempt(v, e) == e.Attempt
 }
@@ -124,7 +155,7 @@ func (d *Decision) recordCeleryCancellation(e *state.Execution) {
 		e.Result.ReasonCode() == state.ReasonRerun || CeleryID(&d.View, e) == "" || d.Workflow(e.Workspace, CeleryModule, CeleryCancelled) == nil {
 		return
 	}
-	wasRunning := state.Value{Data: strconv.AppendBool(nil, celeryStarted(&d.View, e))}
+	wasRunning := state.Value{Data: strconv.AppendBool(nil, celeryMayBeRunning(&d.View, e))}
 	submit := &SubmitRun{Workspace: e.Workspace, Module: CeleryModule, Target: CeleryCancelled,
 		Arguments: append([]state.Value{wasRunning}, d.Step(e.ID().StepID()).Arguments...)}
 	_, _ = submit.Start(d, nil) // it fails only in an archived workspace, which must not prevent the cancellation

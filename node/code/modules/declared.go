@@ -49,6 +49,7 @@ func declaredTarget(t pyexec.Target, files string) state.DeclaredTarget {
 		Trigger:   trigger,
 		Once:      t.Once,
 		Signature: cmp.Or(state.Signature(t.Signature), state.OpaqueSignature),
+		AcksLate:  t.AcksLate,
 		CodeHash:  hash}
 }
 

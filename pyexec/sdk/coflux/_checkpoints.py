@@ -174,12 +174,13 @@ def position(describe: Callable[[Any], str], for_keys: bool = False) -> str:
     return _wire.sha256(repr(parts).encode())[:32] if parts else ""
 
 
-def store(name: str, value: Any, others: dict[str, Any] | None = None) -> None:
-    """Stores internal checkpoints and waits for the commit, even inside a loop over a stream."""
+def store(name: str, value: Any, others: dict[str, Any] | None = None, wait: bool = True) -> None:
+    """Stores internal checkpoints, even inside a loop over a stream. wait: for the commit."""
     values, context, changes = _values(), _context.current(), {name: value, **(others or {})}
     _send({name: context.serialize(value) for name, value in changes.items()})
     values.update({name: _Decoded(value) for name, value in changes.items()})
-    context.request("flush", {})
+    if wait:
+        context.request("flush", {})
 
 
 class Cursor:

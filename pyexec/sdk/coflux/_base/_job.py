@@ -37,6 +37,7 @@ class Job:
     has_secrets = False
     follows = ""
     revoked = False
+    starts_unmarked = False
     trace = ""  # see _trace_context.py
     awaited = ""
     releases = 0

@@ -30,6 +30,7 @@ from coflux.celery._options import Options, start_time
 _NEXT = "_celery/next"  # [attempt, arguments of the next delivery or None, whether it is requeued]
 _STARTED = "_celery/started"  # an attempt; scheduler/core/celery.go reads it too
 _STARTED_AT = "_celery/started-at"  # a Unix time
+_AWAITING = "_celery/awaiting"  # an attempt that waits for _STARTED although it need not
 _DELAYED = "_celery/delayed"  # the last attempt that has left its retry's delay to the scheduler
 _LOST_POLLS = "_celery/lost-polls"  # how often the poller of a chord has been interrupted
 
@@ -37,6 +38,7 @@ _MAX_RESULT_BYTES = 4096  # the result backend has larger results
 _MAX_ATTEMPTS = 200  # then a retry is a new run, because only finished runs leave the nodes' memory
 _MAX_LOST_POLLS = 5  # then the chord fails, because the poller itself may be the cause
 _MAX_CLOCK_SKEW = 600  # seconds; less than any time zone's offset
+_MAX_UNMARKED_DELAY = 0.05  # seconds; then a task checks before its start whether it was revoked
 
 
 class Retrying(RetryAfter):
@@ -67,6 +69,9 @@ class Attempt:
         since, self._replacement, self._is_requeued = _checkpoints.read(_NEXT, [0, None, False])
         started, self._started_at = (_checkpoints.read(n, 0) for n in (_STARTED, _STARTED_AT))
         self._was_interrupted = started > since and self._follows != "suspended"
+        # With starts_unmarked, a lost node may have run the task without leaving a mark.
+        self._follows_unmarked = not self._was_interrupted and self._number - 1 > max(since, started)
+        self._received_at = time.monotonic() if _process.is_prepared() else None
         self._message = _messages.unpack(*self._replacement or arguments)
         named = task.app.tasks.get(self._message.headers["task"])  # it may be an alias
         if named is None or named.name != task.name:
@@ -82,7 +87,8 @@ class Attempt:
             self._context.start_span(self._context.workflow)
         # Like a broker, deliver an unacknowledged task again if its whole worker is lost.
         redelivers = self._was_interrupted and self._follows == "abandoned" and self._task.acks_late
-        request = self._new_request(self._is_requeued or redelivers)
+        may_have_run = self._follows_unmarked and self._context.job.starts_unmarked
+        request = self._new_request(self._is_requeued or redelivers or may_have_run)
         token = _transport.take_retry.set(self._take_retry)
         try:
             with _chords.sending_once(request, is_rerun=self._follows == "rerun"):
@@ -150,12 +156,28 @@ class Attempt:
         with _until_it_works():
             if self._task.track_started:  # Celery would fail the task without running it
                 stored_result(self._task, request.id)
-            _checkpoints.store(_STARTED, self._number, {_STARTED_AT: int(time.time())})
+            self._mark_started(request)
         if not isinstance(self._task.backend, DisabledBackend):
             _outages.wait_out(self._task.backend)
         pool = _pool.Pool(_process.settings(self._task.app))
         request.execute_using_pool(pool)
         return pool.state, pool.value
+
+    def _mark_started(self, request: Any) -> None:
+        """Sends the mark. The node has it before the task starts, even if the process then dies."""
+        others = {_STARTED_AT: int(time.time())}
+        wait = not self._may_start_unmarked(request)
+        if wait and self._context.job.starts_unmarked:
+            others[_AWAITING] = self._number
+        _checkpoints.store(_STARTED, self._number, others, wait)
+
+    def _may_start_unmarked(self, request: Any) -> bool:
+        if not self._context.job.starts_unmarked or self._received_at is None:
+            return False
+        if time.monotonic() - self._received_at > _MAX_UNMARKED_DELAY:
+            return False
+        is_counted = _chords.is_part(request) or self._task.name == _chords.POLLER
+        return bool(self._task.acks_late) and not is_counted
 
     def _may_have_lost_delay(self) -> bool:
         """Reports whether an early start is an accident, and not a user's request to retry now."""

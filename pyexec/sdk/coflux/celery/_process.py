@@ -64,6 +64,11 @@ def prepare(app: Any) -> None:
     )
 
 
+def is_prepared() -> bool:
+    """Reports whether this process has already received a task."""
+    return prepare.cache_info().currsize > 0
+
+
 @functools.cache
 def prepare_beat(app: Any) -> None:
     """Runs once in each process that runs the application's scheduler."""

@@ -147,6 +147,8 @@ def _define_task(name: str, task: Any, options: Options) -> None:
         lease=options.lease,
     )
     target._manifest_fields = {"celery_queue": _messages.label(queue)}
+    if task.acks_late:
+        target._manifest_fields["acks_late"] = True
     if type(task).__call__ is Task.__call__:  # its own may supply or remove arguments
         target.wrapped_task = "celery", getattr(task, "_orig_run", task.run), 0  # for autoretry_for
 
