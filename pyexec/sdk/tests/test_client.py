@@ -175,6 +175,8 @@ class FakeMesh:
 class FakeNode:
     """A fake node. It can drop replies, return errors, or shut down."""
 
+    send_lines = None  # responds to a submission that asks for its outcome; version 0.6.0 does not
+
     def __init__(self, mesh):
         self.drop_paths, self.error, self.connections = set(), None, set()
 
@@ -188,6 +190,9 @@ class FakeNode:
                 status, reply = self.error or mesh.handle(self, handler.command, path, body)
                 if path in self.drop_paths:
                     handler.connection.shutdown(socket.SHUT_RDWR)
+                    return
+                if handler.headers["Coflux-Await"] and status == 200 and self.send_lines:
+                    self.send_lines(handler, reply)
                     return
                 reply = reply if isinstance(reply, bytes) else json.dumps(reply).encode()
                 try:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import http.client
 import os
 import threading
+import time
 from collections.abc import Callable
 from typing import Any
 
@@ -18,19 +19,25 @@ from coflux._client._http import Connection
 # See node/apitype/submit_await.go. In seconds, TIMEOUT is a little above the node's.
 HEADER, CONTENT_TYPE, TIMEOUT = "Coflux-Await", "application/x-ndjson", 0.3
 
+# A wait that begins more seconds than this after the submission finds the run already being polled.
+MAX_WAIT_DELAY = 0.05
+
 
 class Habit(threading.local):
     """Whether a thread waits for each run of a client before it submits the next one."""
 
     latest_run = ""
+    submitted_at = 0.0
     has_waited = False
 
     def record_submission(self, run_id: str) -> None:
         self.latest_run = run_id
+        self.submitted_at = time.monotonic()
         self.has_waited = False
 
     def record_wait(self, run_id: str) -> None:
-        self.has_waited = run_id == self.latest_run
+        is_prompt = time.monotonic() - self.submitted_at < MAX_WAIT_DELAY
+        self.has_waited = is_prompt and run_id == self.latest_run
 
 
 class PendingOutcome:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import datetime
+import functools
 import logging
 import os
 import time
@@ -26,6 +27,7 @@ from coflux._client import (
     _threads,
     _values,
 )
+from coflux._client._awaiting import PendingOutcome
 from coflux._client._runs import Run, RunPoller
 from coflux._client._schedules import ScheduleMethods
 from coflux._client._submit_many import Keys, SubmitMany
