@@ -155,7 +155,7 @@ func (d *Decision) recordCeleryCancellation(e *state.Execution) {
 		e.Result.ReasonCode() == state.ReasonRerun || CeleryID(&d.View, e) == "" || d.Workflow(e.Workspace, CeleryModule, CeleryCancelled) == nil {
 		return
 	}
-	wasRunning := state.Value{Data: strconv.AppendBool(nil, celeryMayBeRunning(&d.View, e))}
+	wasRunning := state.Value{Data: strconv.AppendBool(nil, celeryStarted(&d.View, e))}
 	submit := &SubmitRun{Workspace: e.Workspace, Module: CeleryModule, Target: CeleryCancelled,
 		Arguments: append([]state.Value{wasRunning}, d.Step(e.ID().StepID()).Arguments...)}
 	_, _ = submit.Start(d, nil) // it fails only in an archived workspace, which must not prevent the cancellation

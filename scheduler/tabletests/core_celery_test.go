@@ -80,6 +80,34 @@ func TestRevokeTasks(t *testing.T) {
 	}
 }
 
+// A task with acks_late may be running as soon as it is assigned.
+func TestRevokeSparesUnmarkedTasks(t *testing.T) {
+	t.Parallel()
+	r := newCeleryRig(t)
+	target := state.DeclaredTarget{Module: "m", Name: "flow", Type: state.TypeWorkflow, AcksLate: true}
+	r.OK(&core.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{target}})
+	running := sendCeleryTask(r, "a")
+	awaiting := sendCeleryTask(r, "b")
+	if !core.StartsUnmarked(r.Store.View(), r.Execution(running)) {
+		t.Fatal("the task has to wait for its mark")
+	}
+	r.OK(&core.RevokeTasks{Workspace: r.Workspace(), IDs: []string{"a", "b"}})
+	attempt := &state.Value{Data: []byte("1")}
+	mark := []core.CheckpointWrite{
+		{Name: core.CeleryStartedCheckpoint, Value: attempt},
+		{Name: core.CeleryAwaitingCheckpoint, Value: attempt},
+	}
+	r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: running, Writes: mark[:1]})
+	r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: awaiting, Writes: mark})
+	r.WantResults([]string{running, awaiting}, "none", "cancelled")
+	wantRecorded(r, `"b" false`)
+
+	r.OK(&core.OpenSession{Session: "old", Project: "p", Workspace: "w", Node: state.WorkerPrefix + "old", Boot: "1"})
+	if core.StartsUnmarked(r.Store.View(), r.Execution(running)) {
+		t.Error("a task starts unmarked in a mesh with version 0.6.0")
+	}
+}
+
 // An agent's request applies to its execution's workspace, whichever it names.
 func TestRevokeTasksFromAnExecution(t *testing.T) {
 	t.Parallel()

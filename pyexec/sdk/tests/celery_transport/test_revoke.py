@@ -47,6 +47,14 @@ def test_a_running_task_finishes_but_is_not_retried(mesh):
     assert len(notes("started", retrying.id)) == 1
 
 
+def test_a_running_task_with_acks_late_finishes(mesh):
+    result = shop.held_late.delay()
+    noted("started", result.id)
+    result.revoke()
+    release(result)
+    assert get(result) is False
+
+
 def test_a_task_that_is_sent_later(mesh):
     last = (shop.held.s() | shop.held.s()).delay()
     last.revoke()

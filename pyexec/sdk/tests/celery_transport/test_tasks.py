@@ -246,6 +246,15 @@ def test_lost_process(mesh, how):
     assert get(shop.app.send_task("shop.die_and_return", [how])) == "redelivered"
 
 
+def test_an_unawaited_mark_survives_its_process(mesh):
+    for _ in range(5):
+        # These leave no process that is new, and would therefore wait for its mark.
+        assert [*map(get, [shop.add.delay(1, 2) for _ in range(12)])] == [3] * 12
+        result = shop.app.send_task("shop.die_late", ["kill"])
+        assert mesh.story(fails(result, exceptions.WorkerLostError))[0] == "failed"
+        assert len(notes("started", result.id)) == 1
+
+
 def test_a_loss_does_not_replace_a_stored_result(mesh):
     result = shop.dies_afterward.delay()
     assert mesh.story(result) == ["completed", "error", "value"]
