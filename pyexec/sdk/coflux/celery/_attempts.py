@@ -70,7 +70,9 @@ class Attempt:
         started, self._started_at = (_checkpoints.read(n, 0) for n in (_STARTED, _STARTED_AT))
         self._was_interrupted = started > since and self._follows != "suspended"
         # With starts_unmarked, a lost node may have run the task without leaving a mark.
-        self._follows_unmarked = not self._was_interrupted and self._number - 1 > max(since, started)
+        self._follows_unmarked = not self._was_interrupted and self._number - 1 > max(
+            since, started
+        )
         self._received_at = time.monotonic() if _process.is_prepared() else None
         self._message = _messages.unpack(*self._replacement or arguments)
         named = task.app.tasks.get(self._message.headers["task"])  # it may be an alias

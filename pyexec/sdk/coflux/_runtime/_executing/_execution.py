@@ -163,6 +163,9 @@ class Context:
     tested_handles: dict[str, Any] | None = None  # managed by _handles
     timed_out_waits: dict[int, Any] | None = None  # managed by _timed_out
     _warnings: tuple[str, ...] = ()
+    _blocking_request = (
+        0  # the latest call that has told the node that the process only waits for it
+    )
 
     def __init__(self, channel: Channel, job: Job) -> None:
         self.channel, self.job, self.execution_id = channel, job, job.execution_id
@@ -254,13 +257,19 @@ class Context:
         if self.span is not None:
             params["trace"] = self.span.parent_of_call()
         number = self.start("submit_execution", params)
+        if "blocks" in params:
+            self._blocking_request = number
         submission = Submission(self, number)
         self._submissions[number] = submission
         return submission
 
     def finish_submission(self, number: int) -> Any:
         self._submissions.pop(number, None)
-        if self.history is None or self.history.blocking is None:
+        if (
+            self.history is None
+            or self.history.blocking is None
+            or number == self._blocking_request
+        ):
             reply = self.finish(number)
         else:
             with self.history.blocking.waiting(number):
