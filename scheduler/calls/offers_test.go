@@ -44,7 +44,8 @@ func TestOffersAgreeWithMatching(t *testing.T) {
 	if len(offers) != 3 || string(offers[0].Value.Data) != `"a"` || offers[1].Value != nil {
 		t.Fatalf("the offers are %+v", offers)
 	}
-	for i, argument := range []state.Value{{Data: []byte("1")}, {Data: []byte("1")}, {Data: []byte("[2,1]"), Canonical: "set"}} {
+	one := state.Value{Data: []byte("1")}
+	for i, argument := range []state.Value{one, one, {Data: []byte("[2,1]"), Canonical: "set"}} {
 		c := rig.Call("S1", root, int64(i+1))
 		c.Arguments = []state.Value{argument}
 		c.Equal = i % 2

@@ -20,7 +20,8 @@ func TestSubmitAndAwait(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			m, s, w := apitest.NewWatchFixture(t)
 			body := fmt.Sprintf(`{"workspaceId":%q,"module":"m","target":"flow","arguments":[]}`, w)
-			r := httptest.NewRequest(http.MethodPost, "http://localhost:7777/api/submit_workflow", strings.NewReader(body))
+			const url = "http://localhost:7777/api/submit_workflow"
+			r := httptest.NewRequest(http.MethodPost, url, strings.NewReader(body))
 			r.Header.Set("Content-Type", "application/json")
 			r.Header.Set(apitype.AwaitHeader, "true")
 			response := httptest.NewRecorder()
