@@ -495,7 +495,7 @@ class _Client(Client):
     def _find_workspace(self, create: bool = False) -> str:
         return self._known_workspace_id
 
-    def _post_once(self, path: str, body: dict[str, Any]) -> Any:
+    def _post_once(self, path: str, body: dict[str, Any], pending: object = None) -> Any:
         if path == "/api/submit_workflow" and self._scheduled_at is not None:
             body["at"] = self._scheduled_at
         return super()._post_once(path, body)
