@@ -93,14 +93,18 @@ func (x *execution) call(f func(Caller)) {
 
 // output logs a line captured from a descriptor.
 func (x *execution) output(level int, line string) {
-	x.sendLog(level, &line, nil)
+	x.sendLog(logMessage{Level: level, Template: &line})
 }
 
-func (x *execution) sendLog(level int, template *string, values map[string]Value) {
+func (x *execution) sendLog(m logMessage) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if !x.killed.Load() || x.interrupted.Load() && !x.fenced.Load() && !x.ended || x.ended && x.logsAfterEnd.Load() {
-		x.host.Log(level, template, values)
+		if host, ok := x.host.(InlineCaller); ok && m.Call != 0 {
+			host.LogInline(m.Call, m.Level, m.Template, m.Values)
+		} else {
+			x.host.Log(m.Level, m.Template, m.Values)
+		}
 	}
 }
 

@@ -66,6 +66,7 @@ var handlers = map[string]messageHandler{
 	"read_time":        {handle: onReadTime},
 	"register_group":   {handle: onGroup},
 	"submit_execution": {request: true, code: "submit_error", handle: onSubmit},
+	"record_inline":    {request: true, code: "submit_error", handle: onRecordInline},
 	"select":           {request: true, code: "select_error", handle: onSelect},
 	"cancel":           {request: true, code: "cancel_error", handle: onCancel},
 	"label":            {request: true, code: "label_error", handle: onLabel},
@@ -235,22 +236,34 @@ func onSubmit(x *execution, id int64, params json.RawMessage) error {
 		return err
 	}
 	slot := x.exec.replies.unordered(id, "submit_error")
-	if h := x.job.History; h == nil || h.Calls == 0 || x.exec.server.py.thirdParty { // otherwise the call may be held back until later calls arrive
+	h := x.job.History
+	mayBeHeld := h != nil && h.Calls > 0 && !x.exec.server.py.thirdParty // until later calls arrive
+	if !mayBeHeld && !req.Started {
 		slot = x.exec.replies.ordered(id, "submit_error")
 	}
 	x.call(func(h Caller) {
 		h.Submit(req, func(r SubmitReply, err error) {
-			wire := submitWire{SubmitReply: r}
-			if r.Outcome != nil && !x.exec.server.py.thirdParty {
-				wire.Outcome = new(wireOutcome(r.Outcome))
-			}
-			slot.reply(wire, err)
+			x.replyToCall(slot, r, err)
 			for _, v := range req.Arguments {
 				x.exec.removeValueFiles(v)
 			}
 		})
 	})
 	return nil
+}
+
+// replyToCall sends a SubmitReply, with its values in a form that the process can read.
+func (x *execution) replyToCall(s *slot, r SubmitReply, err error) {
+	wire := submitWire{SubmitReply: r}
+	if r.Outcome != nil && !x.exec.server.py.thirdParty {
+		wire.Outcome = new(wireOutcome(r.Outcome))
+	}
+	if r.Inline != nil {
+		for i := 0; i < len(r.Inline.Arguments) && err == nil; i++ {
+			r.Inline.Arguments[i], err = x.exec.deliverValue(r.Inline.Arguments[i])
+		}
+	}
+	s.reply(wire, err)
 }
 
 // submitWire is the wire form of a SubmitReply.

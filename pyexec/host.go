@@ -96,6 +96,12 @@ type SubmitRequest struct {
 	CacheDigest string `json:"cache_digest"`
 	// ProgramHeader, if set, replaces the JSON of the sent program. It has the call's random seed.
 	ProgramHeader json.RawMessage `json:"program_header"`
+	// Inline reports that the process runs the function itself, unless the call matches an earlier one.
+	Inline bool `json:"inline"`
+	// NeedsCopies asks for the stored arguments of an inline call, because the process cannot copy them.
+	NeedsCopies bool `json:"needs_copies"`
+	// Started reports that an inline call has used an InlineReply.Permit. It gets no reply.
+	Started bool `json:"no_reply"`
 	Iteration
 	CallOrigin
 }
@@ -146,8 +152,10 @@ type SubmitReply struct {
 	ExecutionID string `json:"execution_id"`
 	Module      string `json:"module"`
 	Target      string `json:"target"`
-	// Outcome is set if the call is replayed and has a small value, so that no select is needed.
+	// Outcome is set if a replayed call has a small value, or an inline call has returned, so that no select is needed.
 	Outcome *Outcome `json:"-"`
+	// Inline is nil for an ordinary call. ExecutionID is "" until an inline call has a step.
+	Inline *InlineReply `json:"inline,omitempty"`
 }
 
 // SelectRequest waits for the first of several handles to have an outcome (select). A nil Timeout

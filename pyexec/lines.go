@@ -16,6 +16,8 @@ type logMessage struct {
 	Open *bool `json:"open"`
 	// Process identifies a process forked by user code, or is 0 for the execution's own.
 	Process int `json:"process"`
+	// Call is the request number of the inline call that has logged it, or 0.
+	Call int64 `json:"call"`
 }
 
 // logMarker starts a log message in the captured output. Forked processes must not write to the
@@ -34,6 +36,7 @@ const (
 // flush=True) does.
 type partialLine struct {
 	level   int
+	call    int64
 	text    string
 	started time.Time
 	timer   *time.Timer
@@ -44,19 +47,19 @@ func (x *execution) log(m logMessage) {
 	x.linesMu.Lock()
 	defer x.linesMu.Unlock()
 	line := x.lines[m.Process]
-	if line != nil && (m.Open == nil || m.Level != line.level) {
+	if line != nil && (m.Open == nil || m.Level != line.level || m.Call != line.call) {
 		x.endLine(m.Process)
 		line = nil
 	}
 	if m.Open == nil || m.Template == nil {
-		x.sendLog(m.Level, m.Template, m.Values)
+		x.sendLog(m)
 		for _, v := range m.Values {
 			x.exec.removeValueFiles(v)
 		}
 		return
 	}
 	if line == nil {
-		line = &partialLine{level: m.Level, started: time.Now()}
+		line = &partialLine{level: m.Level, call: m.Call, started: time.Now()}
 		line.timer = time.AfterFunc(lineIdleTimeout, func() {
 			x.linesMu.Lock()
 			defer x.linesMu.Unlock()
@@ -80,7 +83,7 @@ func (x *execution) endLine(process int) {
 	delete(x.lines, process)
 	line.timer.Stop()
 	if line.text != "" {
-		x.output(line.level, line.text)
+		x.sendLog(logMessage{Level: line.level, Template: &line.text, Call: line.call})
 	}
 }
 

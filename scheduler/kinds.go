@@ -192,6 +192,7 @@ var kinds = []requestKind{
 	{236, "read_time", new(schedules.ReadTime), inMesh(core.RoleAdmin), ordinary},
 	{237, "dismiss_missing", new(schedules.DismissMissing), inWorkspace(core.RoleSubmit), ordinary},
 	{241, "adopt_successes", new(triggers.AdoptSuccesses), inMesh(core.RoleAdmin), ordinary},
+	{249, "record_inline", new(calls.RecordInline), inMesh(core.RoleAdmin), ordinary},
 }
 
 func (k requestKind) NewRequest() core.Request {

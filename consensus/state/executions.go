@@ -137,6 +137,9 @@ type Execution struct {
 	Unchecked []string `codec:"~~~~~u,omitempty"`
 	// CodeHash is the DeclaredTarget.CodeHash of the last attempt of a run's workflow, once it has ended.
 	CodeHash string `codec:"ch,omitempty"`
+	// InlineIn is the number of the calling step if it runs in the process of that step, and otherwise 0. It
+	// then has no Session.
+	InlineIn int `codec:"il,omitempty"`
 }
 
 // LeaseEnded is the Lease of an execution whose processes can no longer be alive.
@@ -170,7 +173,9 @@ func (e *Execution) ID() ExecutionID {
 }
 
 // Queued reports whether the execution is waiting for a session.
-func (e *Execution) Queued() bool { return e.DueAndUnassigned() && e.Wait == WaitNone }
+func (e *Execution) Queued() bool {
+	return e.DueAndUnassigned() && e.Wait == WaitNone && e.InlineIn == 0
+}
 
 // DueAndUnassigned reports whether the execution is due but not yet assigned.
 func (e *Execution) DueAndUnassigned() bool { return e.Result == nil && e.Session == "" && e.Due }

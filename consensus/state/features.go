@@ -41,6 +41,9 @@ var FeatureSecondaryWorkspaces = Introduced.Gate("serving several workspaces")
 // FeatureProjectSettings is required before a deploy is forwarded, because an older node would ignore its settings.
 var FeatureProjectSettings = Introduced.Gate("declaring settings")
 
+// FeatureInline lets a task run in its caller's process. Without it, the task is an ordinary one.
+var FeatureInline = Introduced.Gate("an inline task")
+
 // Gate returns the version gate of a feature in the table.
 func (f Formats) Gate(feature string) Format {
 	for _, format := range f {

@@ -170,6 +170,7 @@ var specs = []spec{
 		newIndex("retrying", (*Execution).retryingKey),
 		newIndex("retried", (*Execution).retriedKey),
 		newIndex("tenant", (*Execution).tenantKey),
+		newIndex("inline", (*Execution).inlineKey),
 		newIndex("expiry", (*Execution).expiryKey),
 	}, 0},
 	{TableDependencies, "dependencies", func() Row { return &Dependency{} }, []index{
@@ -331,7 +332,7 @@ var specs = []spec{
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".
-const maxIndexes = 21
+const maxIndexes = 22
 
 // tables holds specs by table number. trees is the total number of indexes.
 type tables struct {

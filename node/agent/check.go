@@ -88,6 +88,7 @@ func (c *check) run(assign *wire.Assign, report *wire.CheckReport) {
 		}
 	}()
 	c.agent.Ctx = ctx
+	assign.Inline = false // no call may start
 	c.agent.handleAssign(assign)
 	defer c.agent.wg.Wait()
 	defer c.agent.abort(assign.Execution)

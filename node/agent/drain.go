@@ -283,6 +283,9 @@ func (e *execution) movableLocked() bool {
 	if !e.assign.StepDurable || e.aborted || e.timedOut || !e.blockedLocked() || len(e.writes) > 0 || e.a.drainAckedAt > 0 && e.acceptedAt >= e.a.drainAckedAt {
 		return false
 	}
+	if e.isRunningInlineLocked() {
+		return false
+	}
 	for _, q := range e.selects {
 		if q.request.Pinned || slices.ContainsFunc(q.handles, func(id string) bool { return e.sameNode[id] }) {
 			return false

@@ -111,6 +111,11 @@ type execution struct {
 	reused               string                  // the cached result that it has checked instead of running
 	returnedAfterSIGTERM bool
 	mustDeliver          bool // mustDeliverLocked, as of its result
+	// inline has the unfinished inline calls, by request number. Until uncheckedUntil, one may start without
+	// asking the leader, provided that lastRequest has its response.
+	inline         map[int64]*inlineCall
+	uncheckedUntil time.Duration
+	lastRequest    uint64
 }
 
 var _ pyexec.Caller = (*execution)(nil)
@@ -137,6 +142,9 @@ func (a *Agent) handleAssign(w *wire.Assign) {
 	e.scope = values.Scope{Store: a.Values, Vault: a.vault.Load}
 	e.files = values.NewFiles(a.Values, &a.wg)
 	e.claim.CoversReads = true
+	if w.StartsUnchecked {
+		e.uncheckedUntil = e.acceptedAt + uncheckedPeriod
+	}
 	e.ctx, e.cancel = context.WithCancel(e.claim.Context(a.Ctx))
 	e.history = newHistory(w.History, w.Checkpoints)
 	e.series = newSeries(e.storeMetric, e.warnMetric)
@@ -182,13 +190,10 @@ func (e *execution) start() {
 		Timeout: e.timeout(), Pausable: e.assign.Pausable,
 		ZoneOffset: zoneOffset(e.assign.Zone, e.assign.ScheduledAt), Environment: e.a.gpuEnvironment(e.assign.GPUs), Cleanup: wire.Millis(e.assign.CleanupMS)}
 	job.OldRun = !e.assign.SafeDefaults
-	for i, v := range e.assign.Arguments {
-		arg, err := e.scope.LoadValue(e.ctx, &v)
-		if err != nil {
-			e.fail(fmt.Sprintf("argument %d: %v", i, err))
-			return
-		}
-		job.Arguments = append(job.Arguments, arg)
+	var err error
+	if job.Arguments, err = e.loadArguments(e.assign.Arguments); err != nil {
+		e.fail(err.Error())
+		return
 	}
 	if err := e.loadSentCode(&job); err != nil {
 		e.fail(err.Error())
@@ -197,7 +202,6 @@ func (e *execution) start() {
 	if e.assign.FilesDiffer {
 		e.WarnOnce("this run started with a different version of module " + job.Module + " than this node has. No node with the same code was available, so the run continues with this node's code")
 	}
-	var err error
 	if job.Checkpoints, err = e.checkpoints(); err != nil {
 		e.fail(err.Error())
 		return
@@ -232,6 +236,18 @@ func (e *execution) start() {
 		}
 		return
 	}
+}
+
+// loadArguments converts stored arguments to the form that the function receives.
+func (e *execution) loadArguments(stored []state.Value) (arguments []pyexec.Value, err error) {
+	for i := range stored {
+		arg, err := e.scope.LoadValue(e.ctx, &stored[i])
+		if err != nil {
+			return nil, fmt.Errorf("argument %d: %w", i, err)
+		}
+		arguments = append(arguments, arg)
+	}
+	return arguments, nil
 }
 
 // requeue returns an execution whose code cannot be loaded to the queue. Nothing has run, so that is
@@ -505,9 +521,13 @@ func (e *execution) location() string {
 	}
 	call := e.assign.Target
 	if e.assign.Items == 0 {
-		call = e.scope.Mask().Text(preview.Call(call, e.assign.Arguments))
+		call = e.describeCall(call, e.assign.Arguments)
 	}
 	return fmt.Sprintf("%s, %s, on node %s", call, location, e.a.Open.NodeName)
+}
+
+func (e *execution) describeCall(target string, arguments []state.Value) string {
+	return e.scope.Mask().Text(preview.Call(target, arguments))
 }
 
 func (e *execution) report(result state.Result) { e.reportOrContinue(result, nil) }
@@ -590,6 +610,7 @@ func (e *execution) end(lostReason string) {
 	if lostReason != "" || e.obsolete() {
 		e.logRecentStall()
 	}
+	e.abandonInlineCalls()
 	e.series.end()
 	e.cancel()
 	a := e.a

@@ -29,6 +29,10 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 	}
 	hints, optionsErr := readOptions(r, req.Options)
 	optionsErr = cmp.Or(optionsErr, setSentCode(r, req, e.sentCode()))
+	r.Inline = req.Inline && e.assign.Inline
+	if req.Started {
+		e.noteStartedCall(req)
+	}
 	e.do(func() {
 		if optionsErr != nil {
 			reply(pyexec.SubmitReply{}, optionsErr)
@@ -56,6 +60,12 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 		}
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
+		if r.Inline {
+			inline := e.inlineCallLocked(req)
+			inline.step = r
+			e.submitInlineLocked(inline, hints, reply)
+			return
+		}
 		e.calls++
 		e.callLocked(r, hints, func(p core.Reply) {
 			e.callCompleted()
@@ -146,6 +156,7 @@ func (e *execution) sendRequestLocked(r core.Request, done func(core.Reply)) {
 		*session = e.a.session
 	}
 	e.a.sendRequestLocked(r, done)
+	e.lastRequest = e.a.lastRequestID
 }
 
 // Cancel cancels inputs, and other executions together with their descendants.
@@ -260,6 +271,11 @@ const logStoreTimeout = 10 * time.Second
 
 // Log records a line that the function logged. It blocks while the line queue is full.
 func (e *execution) Log(level int, template *string, values map[string]pyexec.Value) {
+	e.a.Lines.Add(e.logEntry(level, template, values))
+}
+
+// logEntry masks the secrets in a line, and stores its values.
+func (e *execution) logEntry(level int, template *string, values map[string]pyexec.Value) journal.Entry {
 	m := e.scope.Mask()
 	if m != nil && template != nil {
 		text := e.lines.Text(m, level, *template)
@@ -284,7 +300,7 @@ func (e *execution) Log(level int, template *string, values map[string]pyexec.Va
 			line.Values[name] = stored
 		}
 	}
-	e.a.Lines.Add(line)
+	return line
 }
 
 // DefineMetric sets how a metric is displayed.

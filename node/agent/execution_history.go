@@ -188,7 +188,9 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 		declared.Strict = *update.Strict
 		declared.NoExemption = update.NoExemption
 		e.beginAttemptLocked(&declared) // this precedes the first call
+		awaited := e.lastRequest
 		e.sendRequestLocked(&calls.SaveCheckpoints{Execution: e.id, Observed: &calls.Observed{Strict: update.Strict, NoExemption: update.NoExemption}}, nil)
+		e.lastRequest = awaited // an inline call need not wait for it, because a replay declares it again
 	}
 	if h.deadlineLost = h.deadlineLost || update.DeadlineLost; len(update.BlockedOn) > 0 {
 		e.applyLocked(h.attempt.Blocked(update.BlockedOn))

@@ -131,6 +131,7 @@ type Execution struct {
 	Reason      string `json:"reason"`
 	Used        *Usage `json:"used"`        // resource usage; nil until its node has reported it
 	FailedItems int    `json:"failedItems"` // number of failed calls in a batch
+	Inline      bool   `json:"inline"`      // it runs in its caller's process
 	// CreatedBy is the user who reran the step, and Repair describes that user's changes.
 	// Deployment or Files identifies the code that ran.
 	CreatedBy  *Actor    `json:"createdBy"`
@@ -174,6 +175,8 @@ type ExecutionDoc struct {
 	Files      string    `json:"files,omitempty"`
 	// CachedFrom is where its result comes from, if it has used a cached one.
 	CachedFrom *CacheOrigin `json:"cachedFrom,omitempty"`
+	// Inline reports that it runs in its caller's process, whose usage includes it.
+	Inline bool `json:"inline,omitempty"`
 	// Used is the resource usage. It is omitted until the node has reported it.
 	Used *Usage `json:"used,omitempty"`
 	// FailedItems is the number of calls in a batch that failed permanently. The log lists them.

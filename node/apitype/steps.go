@@ -85,6 +85,8 @@ type ShortAttempt struct {
 	FailedItems int         `json:"failedItems,omitempty"` // calls of a batch that failed permanently
 	// Cached reports that the attempt used a cached result instead of running.
 	Cached bool `json:"cached,omitempty"`
+	// Inline reports that the attempt runs in its caller's process.
+	Inline bool `json:"inline,omitempty"`
 	// CachedFrom is where that result comes from.
 	CachedFrom *CacheOrigin `json:"cachedFrom,omitempty"`
 	// ResultAt is when the outcome became available, if the attempt got it from another execution

@@ -142,6 +142,8 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 		a.SafeDefaults = run.SafeDefaults
 		a.ReportsTimeRead = schedules.AwaitsTimeRead(view, run)
 		a.RunDurable, a.ScheduledAt, a.Zone, a.Memo = run.Durable, run.ScheduledAt, run.Zone, run.Memo && !run.Durable
+		a.Inline = run.Durable && state.FeatureInline.Available(view)
+		a.StartsUnchecked = a.Inline && core.StartsUnchecked(view, e)
 	}
 	return &wire.Frame{Assign: a}
 }
@@ -154,6 +156,10 @@ func (a *agents) handleFinishedLocked(view *state.View, id state.ExecutionID) {
 	last := core.Last(view, id)
 	if last == nil || last.Result == nil {
 		return
+	}
+	hasReturnedInline := last.InlineIn != 0 && last.Attempt == 1 && last.Result.Type == state.ResultValue
+	if hasReturnedInline && len(a.waiters[last.ID().String()]) == 0 {
+		return // the caller has reported the value itself
 	}
 	stop := core.CallerStop(view, last)
 	for e := range core.Chain(view, id) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // DefaultWorkspace is the workspace of requests and nodes that do not specify one.
@@ -24,13 +25,31 @@ func (c Config) secretsFor(view *state.View, e *state.Execution) (secrets []wire
 	if session == nil {
 		return nil
 	}
+	caller := inlineCaller(view, e)
 	for _, t := range session.Targets {
-		if t.Secrets == "" && t.ProjectSecrets == "" || t.Class(e.Workspace) != e.Class().Untagged() {
+		if t.Secrets == "" && t.ProjectSecrets == "" {
 			continue
 		}
-		secrets = append(secrets, c.resolveSecrets(view, e.Workspace, t.Secrets+" "+t.ProjectSecrets)...)
+		if t.Class(e.Workspace) == e.Class().Untagged() {
+			secrets = append(secrets, c.resolveSecrets(view, e.Workspace, t.Secrets+" "+t.ProjectSecrets)...)
+		} else if caller != nil && t.Code == e.Code && t.Module == caller.Module && t.Name == caller.Target {
+			secrets = append(secrets, c.resolveSecrets(view, e.Workspace, t.Secrets)...)
+		}
 	}
 	return secrets
+}
+
+// inlineCaller returns the execution in whose process the first attempt of e's step has run, or nil. A rerun of
+// such a step needs that caller's secrets, because it cannot declare any.
+func inlineCaller(view *state.View, e *state.Execution) *state.Execution {
+	if e.Attempt == 1 {
+		return nil
+	}
+	first := view.Execution(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: 1})
+	if first == nil || first.InlineIn == 0 {
+		return nil
+	}
+	return core.ParentOf(view, e.ID().StepID())
 }
 
 // projectSecrets returns the names of the secrets that a project lists. A project is deployed code

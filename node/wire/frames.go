@@ -198,6 +198,8 @@ type Assign struct {
 	// Edited indicates that a user has overridden arguments. Every node that supports repairs
 	// recognizes the field.
 	Edited bool `codec:"ed,omitempty"`
+	// StartsUnchecked is the result of that function of scheduler/core, if the execution has Inline.
+	StartsUnchecked bool `codec:"su,omitempty"`
 	// RunDurable requests that identical calls be counted.
 	RunDurable bool `codec:"d,omitempty"`
 	// Secrets holds the secrets that the target requests.

@@ -19,6 +19,8 @@ type Details struct {
 	KeysByIndex bool   `codec:"ix,omitempty" json:"keys_by_index,omitempty"`
 	// Memo indicates that identical calls in the run share one result by default.
 	Memo bool `codec:"mo,omitempty" json:"memo,omitempty"`
+	// Inline allows the execution to run tasks with that option in its own process.
+	Inline bool `codec:"il,omitempty" json:"inline,omitempty"`
 	// Layouts allows the execution to write values with layouts (state.Layout).
 	Layouts bool `codec:"ly,omitempty" json:"layouts,omitempty"`
 	// ScheduledAt is the time for which the run was scheduled, in Unix milliseconds, or 0. Zone is

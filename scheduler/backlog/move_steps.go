@@ -43,7 +43,7 @@ func (m *Mover) moveStep(d *core.Decision, e *state.Execution) bool {
 // destination returns the code to which e moves now, or "".
 func (m *Mover) destination(e *state.Execution) (code string, cacheChanged bool) {
 	move := m.moveOf(e)
-	if move == nil || e.Session != "" || m.stepObstacle(e, move) != nil {
+	if move == nil || e.HasStarted() || m.stepObstacle(e, move) != nil {
 		return "", false
 	}
 	return move.To, move.ChangeOf(e.Module, e.Target).Cache

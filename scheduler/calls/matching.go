@@ -26,6 +26,8 @@ type stepCall struct {
 	undone   bool
 	// repeats reports that it equals a call that the old code has made in another function.
 	repeats bool
+	// startedAt is the log time at which an inline call has started, or 0.
+	startedAt int64
 }
 
 // lookups are the ways in which a call can resolve to an existing execution. The first match wins.

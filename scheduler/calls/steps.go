@@ -45,6 +45,8 @@ type SubmitStep struct {
 	Identity *core.CallIdentity `codec:",omitempty"`
 	// FormerModule is the module by which the run identifies the calls of a task that has moved, or "".
 	FormerModule string `codec:",omitempty"`
+	// Inline reports that the caller runs a new step in its own process.
+	Inline bool `codec:",omitempty"`
 	// Sent is the code to run, or nil if nodes serve the target.
 	Sent *state.SentCode `codec:",omitempty"`
 }
@@ -75,7 +77,12 @@ func (r *SubmitStep) Decide(d *core.Decision) (core.Response, error) {
 	if parent == nil {
 		return core.Response{}, err
 	}
-	return r.Submit(d, parent, err)
+	isLive := err == nil
+	resp, err := r.Submit(d, parent, err)
+	if err == nil && isLive && parent.Attempt > 1 && resp.ExecutionID != "" {
+		resp.Inline = resumeInline(d, parent, r, resp.ExecutionID)
+	}
+	return resp, err
 }
 
 // Submit makes the call on behalf of parent. If the parent can make no more calls, parentErr is the
@@ -209,6 +216,10 @@ func startCall(d *core.Decision, c *stepCall) (core.Response, error) {
 			return recordHit(d, parent, r, reentered), nil
 		}
 	}
+	if c.runsInline() && !tooLate && !c.undone {
+		inline := &core.InlineResponse{Run: true, StartsUnchecked: core.StartsUnchecked(&d.View, parent)}
+		return core.Response{Inline: inline, Replaces: c.replaces, New: isNew, Repeated: c.repeats}, nil
+	}
 	step, err := createStep(d, c)
 	if err != nil {
 		return core.Response{}, err
@@ -279,13 +290,14 @@ func createStep(d *core.Decision, c *stepCall) (*state.Step, error) {
 	run.Steps++
 	step := &state.Step{
 		Run: run.ID, Number: run.Steps, Module: r.Module, Target: r.Target, Type: r.Type, Parent: c.caller.ID().String(),
-		Request: r.Number, Group: r.Group, Arguments: c.resolved, CreatedAt: d.Now, Requires: c.requires, Item: c.item.row(),
+		Request: r.Number, Group: r.Group, Arguments: c.resolved, Requires: c.requires, Item: c.item.row(),
 		MemoKey: c.key.String(), Alias: c.alias.String(), Once: r.Once, Items: r.Items, Streams: r.Streams, Memo: r.Options.Memo, Sent: r.Sent,
 		Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow), Reuses: r.Replay.Reuse, Cleanup: r.Cleanup,
 	}
 	d.SetSignature(step, r.Signature)
 	d.MaskArguments(c.caller.Workspace, step)
 	step.Map = r.Replay.Map
+	step.CreatedAt = cmp.Or(c.startedAt, d.Now)
 	step.Key, step.Unmatched = newStepKey(d, c), unmatchedFor(d, c)
 	step.Trace = cmp.Or(r.Trace.Sanitized(), d.Step(c.caller.ID().StepID()).Trace)
 	if c.caller.Session == state.ClientSession && r.Type == state.TypeWorkflow {

@@ -109,7 +109,7 @@ func (d *Decision) StopAtBadArguments(e *state.Execution, inputs *BadInputs) boo
 	}
 	result := inputs.FirstBefore(e)
 	isDurableRoot := e.Step == 1 && d.Step(e.ID().StepID()).Durable
-	if result != nil && (e.Session == "" || isDurableRoot) {
+	if result != nil && (!e.HasStarted() || isDurableRoot) {
 		d.stopAfterRollback(e, describeBadArguments(&d.View, e, result))
 		return true
 	}

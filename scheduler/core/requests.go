@@ -59,6 +59,8 @@ type Response struct {
 	Replaces int `codec:"rp,omitempty"`
 	// New reports that no earlier attempt of the caller has made the call, in a durable run.
 	New bool `codec:"nw,omitempty"`
+	// Inline is set for an inline call, unless another process runs it or it has failed permanently.
+	Inline *InlineResponse `codec:"il,omitempty"`
 	// Event is the number of the event that was sent. See AwaitEvent and EmitEvent for Stale.
 	Event int64 `codec:"ev,omitempty"`
 	Stale bool  `codec:"es,omitempty"`

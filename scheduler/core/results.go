@@ -64,6 +64,11 @@ func (r *ReportResult) Decide(d *Decision) (Response, error) {
 	if r.Continue != nil {
 		return Response{}, d.continueAsNew(e, r.Continue)
 	}
+	return Response{}, r.Record(d, e)
+}
+
+// Record ends an unfinished execution with the reported Result.
+func (r *ReportResult) Record(d *Decision, e *state.Execution) error {
 	if r.FailedItems > 0 {
 		updated := *e
 		updated.FailedItems, e = r.FailedItems, &updated
@@ -74,12 +79,12 @@ func (r *ReportResult) Decide(d *Decision) (Response, error) {
 	result := r.Result
 	result.Link, result.Retry = "", 0 // only the scheduler sets these
 	if result.Type == state.ResultNone || result.Type > state.ResultCancelled {
-		return Response{}, Refuse(CodeBadRequest, "%d is not a valid result type", result.Type)
+		return Refuse(CodeBadRequest, "%d is not a valid result type", result.Type)
 	}
 	if result.Value != nil {
 		value, err := d.Resolve(e.Workspace, *result.Value)
 		if err != nil {
-			return Response{}, err
+			return err
 		}
 		result.Value = &value
 	}
@@ -95,9 +100,9 @@ func (r *ReportResult) Decide(d *Decision) (Response, error) {
 		d.CancelDescendants(d.ResumedFrom(e).ID(), e.Attempt, false) // other results do not affect the children
 	}
 	if e.Step == 1 && result.ReasonCode() == state.ReasonUnknownCall {
-		return Response{}, d.Hooks.ContinueIfResolved(d, e)
+		return d.Hooks.ContinueIfResolved(d, e)
 	}
-	return Response{}, nil
+	return nil
 }
 
 // withUsage returns a copy of e with its resource usage, and updates the memory estimate of its
@@ -203,7 +208,7 @@ func (d *Decision) End(e *state.Execution, result *state.Result, next *state.Exe
 	}
 	done := *e
 	done.Result, done.CompletedAt, done.Job = result, d.Now, state.Job{}
-	if e.Session != "" {
+	if e.HasStarted() {
 		d.updateTargetHistory(e, &done)
 	}
 	if e.Step == 1 && next == nil {
@@ -221,7 +226,11 @@ func (d *Decision) End(e *state.Execution, result *state.Result, next *state.Exe
 			d.Emit(EventAbort, e.Session, e.ID())
 		}
 	}
+	if e.InlineIn == 0 {
+		d.endInlineCalls(&done, next)
+	}
 	if next != nil {
+		next.InlineIn = e.InlineIn
 		d.Enqueue(next, d.delayWithinWindow(&done, delay))
 	} else {
 		d.recordReplacement(&done)

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"math"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -78,7 +79,10 @@ func (a *Attempt) CallReply(c *Call, p core.Reply) (d Decision) {
 	if d.Held = p.Err != nil && p.Err.Code == calls.CodeNewCall; d.Held {
 		a.held = append(a.held, c)
 		c.renewed = p.Err.Details["renewed"]
-	} else if id, ok := state.ParseExecutionID(p.Response.ExecutionID); ok {
+	} else if id, ok := state.ParseExecutionID(p.Response.ExecutionID); ok || p.Response.Inline != nil {
+		if !ok {
+			id.Step = math.MaxInt // an inline call gets its step later
+		}
 		a.match(id.Step)
 		a.match(p.Response.Replaces)
 		if p.Response.New {

@@ -255,6 +255,10 @@ func (p *process) submit(t *thread, s statement, mapID string, continuesMap bool
 			}
 		}
 	})
+	if isSimple := mapID == "" && !r.Once && p.w.code[s.name] == "" && !strings.HasSuffix(s.name, "_key"); isSimple && p.w.inline {
+		r.Inline = p.w.random.IntN(4) > 0 // so attempts differ in the option
+		done = p.runInline(r, done)
+	}
 	hints := replay.CallHints{Keyed: strings.HasSuffix(s.name, "_key"), Ahead: p.ahead(), Sized: true, Map: mapID, ContinuesMap: continuesMap, Threaded: len(p.threads) > 1}
 	c := &replay.Call{SubmitStep: r, CallHints: hints}
 	c.Done = func(reply core.Reply) {
@@ -265,6 +269,33 @@ func (p *process) submit(t *thread, s statement, mapID string, continuesMap bool
 	p.calls++
 	if !p.acceptOffer(c) {
 		p.apply(p.attempt.Call(c))
+	}
+}
+
+// runInline returns a callback that runs the attempts of a call which the leader leaves to this process. An
+// attempt may commit its start first.
+func (p *process) runInline(r *calls.SubmitStep, done func(core.Reply)) func(core.Reply) {
+	return func(reply core.Reply) {
+		next := reply.Response.Inline
+		if next == nil || !next.Run {
+			done(reply)
+			return
+		}
+		record := calls.RecordInline{Session: session, Call: *r, Attempt: next.Attempt}
+		if p.w.random.IntN(2) == 0 {
+			start := record
+			start.KeyRead = true
+			p.outbox = append(p.outbox, func() { p.w.ok(&start) })
+		}
+		record.Report = &core.ReportResult{Result: state.Result{Type: state.ResultValue, Value: &null}}
+		p.outbox = append(p.outbox, func() {
+			p.noteEffect(formatCall(r.Target, r.Arguments))
+			response := p.w.ok(&record)
+			if p.w.random.IntN(2) == 0 {
+				response = p.w.ok(&record) // its reply was lost
+			}
+			p.inbox = append(p.inbox, func() { done(core.Reply{Response: response}) })
+		})
 	}
 }
 

@@ -40,6 +40,7 @@ func simulate(t *testing.T, seed uint64) {
 	kind := pick(random, edits)
 	original := generate(random)
 	w := newWorld(t, random, original, true)
+	w.inline = seed%3 == 0
 	w.runWithFaults()
 	if len(w.stops) > 0 {
 		t.Fatal("unchanged code has stopped")

@@ -32,6 +32,8 @@ type world struct {
 	processes      []*process
 	// oldDefaults keeps the workflow from declaring NoExemption. beforeUpgrade omits calls.OwesAll.
 	oldDefaults, beforeUpgrade bool
+	// inline makes most direct calls of tasks with effects inline.
+	inline bool
 	// modules has the module of each task that is not in "m". extra is declared besides the code.
 	modules map[string]string
 	extra   []state.DeclaredTarget

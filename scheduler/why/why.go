@@ -147,6 +147,11 @@ func (ex *Explainer) Cause(e *state.Execution, now int64) Cause {
 		if s := ex.view.Session(e.Session); s != nil && s.UnresponsiveSince != 0 {
 			c.Reason = fmt.Sprintf("is on %s, which is out of contact. If that machine is off, run 'coflux nodes lost %s'", s.NodeName, s.NodeName)
 		}
+	case e.HasStarted():
+		c.Kind = CauseRunning
+		c.Reason = "is running in its caller's process on " + ex.nodeName(e)
+	case e.InlineIn != 0 && e.Due:
+		c.Reason = "waits for its caller to run it, because it is inline"
 	case len(streams) > 0:
 		c.Kind, c.Reason = CauseRunning, "is suspended until there are more items in"+ex.describeStream(streams[0])
 	case !e.Due:

@@ -123,6 +123,9 @@ func (t *tree) stepLine(s *client.Step, depth int) term.Line {
 	if repairNote := latestRepair(s); repairNote != "" {
 		l = append(l, term.Yellow("  "+repairNote))
 	}
+	if e != nil && e.Inline {
+		l = append(l, term.Dim("  inline"))
+	}
 	if usage := UsageText(e); usage != "" {
 		l = append(l, term.Dim("  "+usage))
 	}

@@ -95,7 +95,7 @@ func definitionLine(text []byte, name string) int {
 // codeVersion describes the code that e ran. The version is nil unless it is stored.
 func codeVersion(v *state.View, e *state.Execution) (apitype.CodeVersion, *state.DeployedVersion) {
 	switch {
-	case e == nil || e.Session == "":
+	case e == nil || !e.HasStarted():
 		return apitype.CodeVersion{Status: apitype.CodeNotRun}, nil
 	case e.Session == state.ClientSession || state.IsSent(e.Code):
 		return apitype.CodeVersion{Status: apitype.CodeSent}, nil

@@ -31,7 +31,7 @@ type runCode struct {
 func newRunCode(v *state.View, run runs.VisibleRun) runCode {
 	c := runCode{view: v, latest: map[string]*state.Execution{}, mixed: map[string]bool{}}
 	for e := range v.RunExecutions(run.ID, 0) {
-		if !run.ShowsExecution(e) || e.Session == "" {
+		if !run.ShowsExecution(e) || !e.HasStarted() {
 			continue
 		}
 		code, _ := codeVersion(v, e)

@@ -37,7 +37,7 @@ func NewQueueTotals(v *state.View, workspace string) *apitype.QueueTotals {
 // countUnfinished returns c with an execution added.
 func countUnfinished(c apitype.QueueCounts, e *state.Execution) apitype.QueueCounts {
 	switch {
-	case e.Session != "":
+	case e.HasStarted():
 		c.Running++
 	case e.Queued():
 		due := max(e.CreatedAt, e.ExecuteAfter)

@@ -188,7 +188,7 @@ func newExecutionDoc(v *state.View, e *state.Execution) *apitype.ExecutionDoc {
 		ExecuteAfter: base.TimeOrNil(e.ExecuteAfter), AssignedAt: base.TimeOrNil(e.AssignedAt), CompletedAt: base.TimeOrNil(e.CompletedAt),
 		Groups: map[string]*string{}, Assets: values.ExecutionAssets(v, e.ID()), Dependencies: map[string]any{},
 		Children: []apitype.Child{}, Inputs: submittedInputs(v, e.ID()), Result: values.NewResultDoc(v, e.Result), Metrics: map[string]any{}, Used: newUsageDoc(e), FailedItems: e.FailedItems, Warnings: e.Warnings, Repair: newRepairDoc(e.Repair),
-		CleanupDeadline: cleanupDeadline(e), CachedFrom: newCacheOrigin(v, e),
+		CleanupDeadline: cleanupDeadline(e), CachedFrom: newCacheOrigin(v, e), Inline: e.InlineIn != 0,
 	}
 	if deployment, version := core.ExecutedVersion(v, e); version != nil {
 		doc.Deployment = &apitype.Deployed{Name: deployment.Name, Version: version.Number, By: version.By, At: version.At, Git: (*apitype.GitCommit)(version.Git)}

@@ -238,7 +238,7 @@ func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) ap
 		}
 	}
 	switch {
-	case e.Result == nil && e.Session == "":
+	case e.Result == nil && !e.HasStarted():
 		doc.Status = StatusQueued
 	case result == nil:
 		doc.Status = StatusRunning
@@ -258,6 +258,7 @@ func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) ap
 	}
 	doc.Cached = e.Result != nil && e.Result.Type == state.ResultCached
 	doc.CachedFrom = newCacheOrigin(v, e)
+	doc.Inline = e.InlineIn != 0
 	return doc
 }
 

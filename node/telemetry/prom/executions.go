@@ -28,7 +28,7 @@ func stageOf(e *state.Execution) (stage, bool) {
 	switch {
 	case e == nil || e.Result != nil:
 		return 0, false
-	case e.Session != "":
+	case e.HasStarted():
 		return stageRunning, true
 	case !e.Due:
 		return stageScheduled, true

@@ -64,6 +64,8 @@ class Channel:
     refuse: Callable[[str], NoReturn] | None = None
     _interrupted = False  # _INTERRUPT has been read
     _is_paused = False
+    _withheld = b""  # a request that is written with the next line
+    writes = 0  # changes with every message
 
     def __init__(self, read_fd: int, write_fd: int) -> None:
         self._initialize(os.fdopen(read_fd, "rb", 65536), write_fd)
@@ -124,7 +126,10 @@ class Channel:
         self.send_lines(_json.dumps({"method": method, "params": params}) + b"\n")
 
     def request(self, method: str, params: dict[str, object]) -> int:
-        """Sends a request and returns its id without waiting."""
+        """Sends a request and returns its id without waiting.
+
+        One with the parameter "no_reply" is not written until the next message.
+        """
         if self.refuse is not None:
             self.refuse(method)
         with self._write:
@@ -135,9 +140,12 @@ class Channel:
                 )
             self._last_request_id += 1
             request_id = self._last_request_id
-            self._write_encoded(
-                _json.dumps({"id": request_id, "method": method, "params": params}) + b"\n"
-            )
+            line = _json.dumps({"id": request_id, "method": method, "params": params}) + b"\n"
+            if "no_reply" in params:
+                self._withheld += line
+                self._replies_received += 1
+            else:
+                self._write_encoded(line)
         return request_id
 
     @property
@@ -303,6 +311,10 @@ class Channel:
                 return
 
     def _write_encoded(self, line: bytes) -> None:
+        self.writes += 1
+        if self._withheld:
+            line = self._withheld + line
+            self._withheld = b""
         if self._writing:
             self._deferred.append(line)
             return

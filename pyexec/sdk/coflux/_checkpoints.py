@@ -369,6 +369,7 @@ def _values() -> dict[str, Any]:
             raise RuntimeError(
                 "checkpoints can only be used in the execution's own process, not in a forked child"
             )
+        _context.refuse_inline("use a Checkpoint")
         context.require_own_step()
         if not context.is_connected():
             raise RuntimeError(

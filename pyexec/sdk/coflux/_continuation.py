@@ -55,6 +55,7 @@ def continue_as_new(*args: Any, **kwargs: Any) -> NoReturn:
     """
     if _context.active():
         context = _context.execution()
+        _context.refuse_inline("continue as new")
         target = context.workflow
         if target is None:
             raise RuntimeError(ONLY_IN_WORKFLOW)

@@ -83,6 +83,7 @@ def suspend(delay: Duration | datetime | None = None) -> NoReturn:
         in local time.
     """
     context = _context.current()
+    _context.refuse_inline("suspend")
     execute_after = after = None
     if "datetime" in sys.modules and isinstance(delay, sys.modules["datetime"].datetime):
         execute_after = int(delay.timestamp() * 1000)

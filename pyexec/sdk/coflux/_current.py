@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from random import Random
     from uuid import UUID
 
-    from coflux._base._context import Context
+    from coflux._base._context import Attempt, Context
 
 _lock = allocate_lock()  # guards the creation of Calls, and their sequences
 
@@ -129,6 +129,48 @@ class Call:
         return f"<Call {self._id}>"
 
 
+class _InlineCall(Call):
+    """An inline step, whose start is committed when its number or its key is first needed."""
+
+    def __init__(self, context: Context, step: Attempt) -> None:
+        super().__init__(context.execution_id, context.job.url or None, "", str)
+        self._context = context
+        self._step = step
+
+    @property
+    def step(self) -> int:
+        return int(self._step.execution_id().split(":")[1])
+
+    @property
+    def attempt(self) -> int:
+        return int(self._step.execution_id().split(":")[2])
+
+    @property
+    def idempotency_key(self) -> str:
+        return self._checked_key()
+
+    @property
+    def generation(self) -> int:
+        raise self._step.refusal("have a generation, which needs once=")
+
+    def _checked_key(self) -> str:
+        self._key = self._step.idempotency_key()
+        return super()._checked_key()
+
+    def __repr__(self) -> str:
+        return f"<Call {self._step.name}, inline in {self._id}>"
+
+
+class _AmbiguousCall(Call):
+    """The call in a thread that may belong to an inline step or to its caller."""
+
+    def _checked_key(self) -> str:
+        raise RuntimeError(
+            "this thread may belong to an inline task or to its caller, which have different"
+            " idempotency keys. Call current() in the function that uses the thread, and pass it on"
+        )
+
+
 def current() -> Call:
     """Returns the running call: its run, step, attempt and idempotency key.
 
@@ -146,6 +188,12 @@ def current() -> Call:
             if not slot:
                 slot.append(Call("local:1:1", None, os.urandom(16).hex(), str))
             return slot[0]  # type: ignore[no-any-return]
+    if (step := _context.running_inline()) is not None:
+        with _lock:
+            step.current = step.current or _InlineCall(context, step)
+        return step.current  # type: ignore[no-any-return]
+    if context.inline_steps and get_ident() != context.main_thread:
+        return _AmbiguousCall(context.execution_id, context.job.url or None, "", str)
     key = _identity.call_key(context)
     with _lock:
         if context.call is None:

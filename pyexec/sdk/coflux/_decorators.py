@@ -151,6 +151,7 @@ def task(
     reuse_process: bool | int = False,
     share_process: int = 0,
     streams: Streams | None = None,
+    inline: bool = False,
 ) -> Decorator:
     """Makes a function a task: a step that workflows and other tasks can call.
 
@@ -219,6 +220,9 @@ def task(
     share_process: run up to this many calls of an `async def` function concurrently in one process
         and event loop, which uses one slot. It is for calls that mostly wait, as for a web API.
     streams: the buffer size and idle timeout of its streams, for example `Streams(buffer=50)`.
+    inline: in a durable run, run a direct call in its caller's process, which is fastest for many
+        small steps. It takes no other option than retries, and cannot call tasks, ask or sleep
+        durably. With submit() or map(), and in other runs, it is an ordinary task.
     """
     return _decorator("task", None, locals())  # the parameters, so add no variable before this
 

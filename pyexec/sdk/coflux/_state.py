@@ -93,6 +93,7 @@ class State(Generic[T]):
         if not _context.active():
             return self._decode(_local_states().peek(self._name))
         context = _context.execution()
+        _context.refuse_inline("use a State")
         history = None if context.in_batch else context.history
         recorded = history and history.recorded_peek(self._name)
         reply = self._request(context, {"peek": True, "replays": recorded or 0})

@@ -12,7 +12,7 @@ import sys
 from coflux._base import _context
 from coflux._base._generic import C, Generic, P, T
 from coflux._definitions import _registry
-from coflux._definitions._arguments import cache_with_code, change, encode
+from coflux._definitions._arguments import cache_with_code, change, check_inline, encode
 from coflux._definitions._definition import Definition
 from coflux._handles import Execution, hide_frames
 from coflux._options import Options
@@ -180,8 +180,9 @@ class Target(Definition, Generic[P, T, C]):
             raise TypeError(problem)
         label = f"{self.name}() was given"
         packed = self.parameters.pack(self.name, args, kwargs)
-        if context.isolation is not None:
-            context.isolation.before_call(self, packed, extra.get("part"))
+        isolation = None if "inline" in extra else context.isolation
+        if isolation is not None:
+            isolation.before_call(self, packed, extra.get("part"))
         canonical = self._needs_canonical_key(context)
         if self.stub or self.kind == "workflow":
             serialize = self.stub and context.serialize_for_stub or context.serialize_call
@@ -192,11 +193,16 @@ class Target(Definition, Generic[P, T, C]):
             from coflux._calls import _passed_generators
 
             _passed_generators.check(self, [(args, kwargs)], extra.get("part"))
-        if context.isolation is None:
-            return self._send(context, arguments, **extra)
         handle = self._send(context, arguments, **extra)
-        context.isolation.watch_call(handle, self, [packed], extra.get("part"))
+        if isolation is not None:
+            isolation.watch_call(handle, self, [packed], extra.get("part"))
         return handle
+
+    def _submit_direct(self, args: Any, kwargs: Any, **extra: Any) -> Execution[T]:
+        """Submits a call whose caller waits for it at once."""
+        if self.inline and _context.active() and _context.execution().submit_inline is not None:
+            extra["inline"] = True
+        return self._submit(args, kwargs, **extra) if extra else self.submit(*args, **kwargs)
 
     def _submit_batch(
         self, calls: list[tuple[Any, ...]], settings: dict[str, object], part: dict[str, object]
@@ -280,7 +286,11 @@ class Target(Definition, Generic[P, T, C]):
             return context.send(self, params)
         if self.once:
             params["keyed"] = True  # a replay.CallHints
-        submission = _context.execution().submit(params)
+        execution = _context.execution()
+        if "inline" in extra and execution.submit_inline is not None:
+            submission = execution.submit_inline(execution, self, params)
+        else:
+            submission = execution.submit(params)
         return Execution(None, self.module, self.name, _submission=submission)
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> C:
@@ -293,9 +303,9 @@ class Target(Definition, Generic[P, T, C]):
                 value = self._create_coroutine(args, kwargs, sys._getframe(1))
             else:
                 if (history := _context.current().history) is not None and history.would_block():
-                    handle = self._submit(args, kwargs, blocks=True)
+                    handle = self._submit_direct(args, kwargs, blocks=True)
                 else:
-                    handle = self.submit(*args, **kwargs)
+                    handle = self._submit_direct(args, kwargs)
                 try:
                     value = handle.result()
                 except Exception as exc:
@@ -526,6 +536,7 @@ class Target(Definition, Generic[P, T, C]):
         from coflux._parallel import _map
 
         if _context.active():
+            _context.refuse_inline("call a task or workflow")
             return _map.ParallelMap(self, iterables, chunksize, return_exceptions).results(total)
         _context.report_call(self.name)
         if (remote := _context.remote()) is not None:
@@ -599,6 +610,7 @@ class Target(Definition, Generic[P, T, C]):
             return self._call_async(args, kwargs, None)
         from coflux._calls import _unawaited
 
+        _context.refuse_inline("call a task or workflow")
         context = _context.execution()
         if context.is_workflow:
             from coflux._calls import _abandoned
@@ -618,7 +630,7 @@ class Target(Definition, Generic[P, T, C]):
 
         if on_start is not None:
             on_start()
-        handle = self.submit(*args, **kwargs)
+        handle = self._submit_direct(args, kwargs)
         try:
             return await handle
         except asyncio.CancelledError:
@@ -750,6 +762,8 @@ class Target(Definition, Generic[P, T, C]):
         return self._with(**changes)
 
     def _with(self, **changes: object) -> Self:
+        if self.inline:
+            check_inline(changes)
         options = self._complete_cache(change(self.options, changes))
         return _changed(self.original or self, options, (*self.changed, *changes))  # type: ignore[return-value]
 

@@ -23,7 +23,7 @@ def now() -> datetime:
 
     When a durable run resumes, each call returns the same time again.
     """
-    history = _history("now()")
+    history = None if _context.running_inline() else _history("now()")
     microseconds = _context.clock().time_ns() // 1000 if history is None else history.now()
     return datetime(1970, 1, 1, tzinfo=timezone.utc) + timedelta(microseconds=microseconds)
 
@@ -93,6 +93,7 @@ async def asleep(duration: Duration | datetime) -> None:
 
 def _wake_time(duration: Duration | datetime, blocking: bool) -> tuple[float, str]:
     """Returns when a sleep ends, in epoch seconds, and a name that is stable across replays."""
+    _context.refuse_inline("sleep durably (time.sleep() and asyncio.sleep() work)")
     if isinstance(duration, datetime):
         return duration.timestamp(), "sleep until"
     if isinstance(duration, timedelta):

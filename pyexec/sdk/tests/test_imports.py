@@ -20,6 +20,7 @@ UPWARD_TYPES = {
         "_durable._shared_loop",
         "_local._local",
         "_runtime._executing._execution",
+        "_runtime._executing._inline",
         "_serialization._writer",
     },
     "_base._interfaces": {

@@ -2,6 +2,7 @@ import datetime
 import inspect
 import re
 import unittest
+from collections.abc import Iterator
 
 import coflux as cf
 from coflux._definitions._arguments import encode
@@ -164,9 +165,9 @@ class OptionsTest(unittest.TestCase):
                 if (
                     parameter.annotation == "bool"
                     and parameter.default is False
-                    and name != "strict"
+                    and name not in ("strict", "inline")
                 ):
-                    # strict is excluded above, because the execution itself reports it.
+                    # The execution itself reports strict, and each direct call reports inline.
                     seen.add(name)
                     with self.subTest(decorator=decorator.__name__, option=name):
                         self.assertEqual(
@@ -174,6 +175,24 @@ class OptionsTest(unittest.TestCase):
                         )
                         self.assertEqual(encode(decorator(**{name: False})(target).options), {})
         self.assertLessEqual({"recurrent", "durable"}, seen)
+
+    def test_inline_takes_only_retries(self) -> None:
+        def step() -> None:
+            pass
+
+        def rows() -> Iterator[int]:
+            yield 1
+
+        inline = cf.task(inline=True, retries=2, name="renamed")(step)
+        self.assertIsNone(inline.with_retries(1)())
+        for name in inspect.signature(cf.task).parameters.keys() - {"inline", "retries", "name"}:
+            with self.subTest(option=name):
+                with self.assertRaisesRegex(TypeError, f"inline=True cannot have {name}="):
+                    cf.task(inline=True, **{name: "set"})
+        with self.assertRaisesRegex(TypeError, "inline=True cannot have timeout="):
+            inline.with_timeout(1)
+        with self.assertRaisesRegex(TypeError, "a task with yield cannot be inline"):
+            cf.task(inline=True)(rows)
         with self.assertRaises(TypeError):
             cf.task(durable=True)
 

@@ -79,6 +79,9 @@ import coflux
 from coflux import Checkpoint, Prompt, select, suspend, suspense, task, workflow
 from world import *
 `
+	if g.seed%3 == 2 {
+		text += "\neffect = inline_effect\n"
+	}
 	for _, f := range g.functions {
 		text += "\n\n" + f.String()
 	}

@@ -147,7 +147,13 @@ func (t *tree) source() string {
 	var out strings.Builder
 	out.WriteString("import coflux\nimport services\nimport world\nfrom coflux import task, workflow\n")
 	for _, name := range slices.Sorted(maps.Keys(t.tasks)) {
-		fmt.Fprintf(&out, "\n@task(restart=%s)\ndef %s(*arguments):\n    services.%s(*arguments)\n", map[bool]string{true: "False", false: "True"}[t.tasks[name] == "single"], name, t.tasks[name])
+		option := ""
+		if t.tasks[name] == "single" {
+			option = "restart=False"
+		} else if t.seed%3 == 2 {
+			option = "inline=True"
+		}
+		fmt.Fprintf(&out, "\n@task(%s)\ndef %s(*arguments):\n    services.%s(*arguments)\n", option, name, t.tasks[name])
 	}
 	for _, s := range slices.Backward(t.root.all()) {
 		if s.kind == groupStatement {

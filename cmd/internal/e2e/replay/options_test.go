@@ -32,7 +32,7 @@ var (
 		`share_process=10`, `once_compare=[], once="$"`,
 	}
 	taskOptions = []string{`same_node=True`, `restart=False`, `once_window=None, once="$"`,
-		`on_unknown="raise", once="$"`}
+		`on_unknown="raise", once="$"`, `inline=True`}
 	workflowOptions = []string{
 		`durable=False`, `strict=False`, `cleanup=0`, `priority=7`, `share="office"`, `on=finished("upstream")`,
 		`on_failure="handler"`,
@@ -139,6 +139,7 @@ var documentedExceptions = map[string]string{
 	"crash-task task_streams":         "ExecutionCrashed",
 	"drain task_streams":              "Execution(Crashed|Abandoned)",
 	"drain task_same_node":            firstEffectRepeated, // its files are on the other node
+	"suspend task_inline":             "has inline=True, so it cannot suspend",
 	"crash-workflow workflow_streams": "not resumed, because it has opened a stream",
 	"drain workflow_streams":          "abandoned",
 

@@ -222,6 +222,7 @@ function rowNote(item, model) {
       item.items && callCountText([item]),
       item.failedItems > 0 && `${count(item.failedItems, "item")} failed`,
       item.last.cached && "cached",
+      item.last.inline && "inline",
       attemptText(item),
       item.state === "queued" && item.last.reason,
       !model.current.has(item) && "superseded",

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from coflux._runtime._executing._execution import Clock
     from coflux._runtime._executing._execution import Context as Context
     from coflux._runtime._executing._execution import Submission as Submission
+    from coflux._runtime._executing._inline import Attempt as Attempt
     from coflux._serialization._writer import Item
 
 group_id: contextvars.ContextVar[int | None] = contextvars.ContextVar("coflux_group", default=None)
@@ -42,6 +43,11 @@ keeps_json: contextvars.ContextVar[bool] = contextvars.ContextVar("coflux_json",
 # Set while consecutive calls share a process.
 shared_loop: contextvars.ContextVar[SharedLoop | None] = contextvars.ContextVar(
     "coflux_shared_loop", default=None
+)
+
+# Set while the function of a task runs in its caller's process.
+inline_step: contextvars.ContextVar[Attempt | None] = contextvars.ContextVar(
+    "coflux_inline_step", default=None
 )
 
 # Set once the process has pickled a random generator. Until then, no call is searched for one.
@@ -155,6 +161,18 @@ def submitter() -> Submitter:
     if context is None or context.channel.pid != os.getpid():
         return caller.get() or execution()
     return context
+
+
+def running_inline() -> Attempt | None:
+    """Returns the inline step that this thread or coroutine belongs to, if that is known."""
+    context = entered()
+    return None if context is None else inline_step.get() or context.sole_inline_step
+
+
+def refuse_inline(action: str) -> None:
+    """Raises an error in an inline step, for something that belongs to its caller's history."""
+    if (step := running_inline()) is not None:
+        raise step.refusal(action)
 
 
 def report_call(name: str) -> None:

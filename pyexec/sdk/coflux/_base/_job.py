@@ -34,6 +34,7 @@ class Job:
     recovery: dict[str, Any] | None = None  # a pyexec.batchRecovery
     url = ""
     layouts = False
+    inline = False
     has_secrets = False
     follows = ""
     revoked = False

@@ -91,6 +91,7 @@ class Log(TypedDict):
     template: NotRequired[str]
     values: NotRequired[dict[str, Value]]
     open: NotRequired[bool]  # the line continues in the next message
+    call: NotRequired[int]  # the request number of the inline call that has logged it
     process: NotRequired[int]  # the id of a forked process that has written it
 
 

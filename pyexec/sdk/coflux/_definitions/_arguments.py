@@ -10,7 +10,7 @@ from coflux._options import Options
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Mapping
     from typing import Any
 
     from coflux._definitions._rows import Option
@@ -25,6 +25,9 @@ class Arguments:
 
     def __init__(self, kind: str, arguments: Mapping[str, Any]) -> None:
         self._values = {**_DEFAULTS, **arguments}
+        if self._values["inline"]:
+            given = [name for name, value in arguments.items() if value != _DEFAULTS[name]]
+            check_inline(given)
         _add_dependent_defaults(kind, self._values)
         # These are parsed later, with the parameters of the function.
         self.call_options = {
@@ -74,6 +77,16 @@ def _add_dependent_defaults(kind: str, values: dict[str, Any]) -> None:
         values["on_unknown"] = "stop"
     if values["keep_limits"] is None and values["durable"] and _has_lock(values["concurrency"]):
         values["keep_limits"] = True
+
+
+def check_inline(options: Iterable[str]) -> None:
+    """Refuses the options that a task with inline=True cannot have."""
+    for name in options:
+        if name not in ("inline", "name", "retries"):
+            raise TypeError(
+                f"a task with inline=True cannot have {name}=: it runs in its caller's process,"
+                f" and takes only retries=. Remove inline=True or {name}="
+            )
 
 
 def _has_lock(concurrency: Any) -> bool:

@@ -59,6 +59,7 @@ class Definition:
     cleanup_ms = 0  # how long it may clean up after a cancellation or a timeout
     reuse: int  # max calls per process; 0 disables reuse
     shared_calls = 0  # max concurrent calls per process; 0 gives each its own
+    inline = False  # a direct call in a durable run uses its caller's process
     process_group = ""  # targets with the same group reuse each other's processes
     # The format of its arguments, the function of its Celery or Django task, and the number of
     # arguments that the framework passes first.

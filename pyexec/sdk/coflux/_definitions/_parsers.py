@@ -180,6 +180,17 @@ def bind_share_process(target: Definition, values: Mapping[str, Any]) -> None:
     target.shared_calls = values["share_process"]
 
 
+def bind_inline(target: Definition, values: Mapping[str, Any]) -> None:
+    if not values["inline"]:
+        return
+    if is_generator_function(target.fn):
+        raise TypeError(
+            f"{target.name}: a task with yield cannot be inline, as its stream needs its own"
+            " process. Remove inline=True, or return a list"
+        )
+    target.inline = True
+
+
 def bind_once(target: Definition, values: Mapping[str, Any]) -> None:
     once = values["once"]
     if once is None and values["once_compare"] is None and values["once_window"] is None:

@@ -231,6 +231,13 @@ TARGET_OPTIONS = (
         manifest=Field("concurrency", "shared", position=2, is_declared=True),
     ),
     TargetOption("rate", None, bind=_parsers.bind_named_limits),
+    TargetOption(
+        "inline",
+        False,
+        bind=_parsers.bind_inline,
+        warn=_parsers.misread_flag,
+        django_refusal="it runs as a workflow, without a caller",
+    ),
 )
 
 OPTIONS: dict[str, Option] = {option.name: option for option in (*CALL_OPTIONS, *TARGET_OPTIONS)}

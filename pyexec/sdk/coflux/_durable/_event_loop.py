@@ -120,6 +120,15 @@ class Task(asyncio.Task[Any]):
         return self._coflux_hash
 
 
+class UnorderedTask(Task):
+    """A task that a replay may omit, so it takes no number from the task that creates it."""
+
+    def __init__(self, coro: Any) -> None:
+        self._coflux_hash = id(self)
+        self._coflux_hashes = _Hashes(0)
+        super(Task, self).__init__(coro)
+
+
 class Future(asyncio.Future[Any]):
     _coflux_hash = 0
 

@@ -483,6 +483,10 @@ class History:
         """Reports whether a call may block while no other thread can make the recorded calls."""
         return self.strict and self._expects_calls and self._context.thread_count() <= self._threads
 
+    def has_other_threads(self) -> bool:
+        """Reports whether a thread that the function has started is running."""
+        return self._context.thread_count() > self._threads
+
     def is_empty(self) -> bool:
         """Reports whether the step has made no call and no observation, in any attempt."""
         return self._next_id == 1 and not self._requests and not self._expects_calls

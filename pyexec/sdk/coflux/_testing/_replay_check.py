@@ -123,6 +123,7 @@ class Attempt:
             self._expected.setdefault(call.key, deque()).append(call)
         self._unexpected: list[_Call] = []  # made while calls were expected
         self._sent: dict[int, tuple[_Call, bool]] = {}  # by request; whether it must not be new
+        self._unrecorded: dict[int, tuple[_Call, bool]] = {}  # likewise, inline calls without an ID
         self._writes_stream = False
         self._pending_maps: dict[int, _Map] = {}  # by thread, the map whose first call comes next
 
@@ -131,6 +132,8 @@ class Attempt:
             self._writes_stream = True  # a replay would write its items again
         elif method == "suspend" and self._unexpected:
             self._check_complete()
+        elif method == "record_inline" and params["call"] in self._unrecorded:
+            self._sent[number] = self._unrecorded.pop(params["call"])
         elif _is_call(method, params):
             call = self._describe(method, params)
             with self._lock:
@@ -226,6 +229,9 @@ class Attempt:
             if call is None or reply.get("error"):
                 return
             result = reply["result"]
+            if call.is_step and not result["execution_id"]:
+                self._unrecorded[reply["id"]] = call, must_exist
+                return
             if call.is_step:
                 call.id = result["execution_id"].rpartition(":")[0]
             else:

@@ -8,7 +8,7 @@ import threading
 import time
 import urllib.parse
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
@@ -159,6 +159,9 @@ class Session:
         else:
             self.attempts = max(self.attempts, int(worker.execution_id.rpartition(":")[2]))
         return target
+
+    def inline_function(self, worker: Worker, target: Target[..., Any]) -> Callable[..., Any]:
+        return self.targets.runnable((target.module, target.name), worker, counted=True).fn
 
     def _check_replay(self, worker: Worker, target: Target[..., Any], is_resuming: bool) -> None:
         if not is_resuming or worker.step not in self._replay_steps:

@@ -8,7 +8,7 @@ import time
 from _thread import _count, allocate_lock, get_ident, start_new_thread
 from itertools import count
 
-from coflux._base._context import RequestInterrupted
+from coflux._base._context import RequestInterrupted, inline_step, refuse_inline
 from coflux._base._wire import LARGE_BYTES, safe_repr
 from coflux._calls import _identity
 from coflux._channel import Channel, RequestFailed
@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from coflux._handles import Execution
     from coflux._once import Claim
     from coflux._runtime._cache._recording import Recording
+    from coflux._runtime._executing._inline import Attempt
     from coflux._runtime._filesystem._project_copy import ProjectCopy
     from coflux._runtime._isolation._check import Check
     from coflux._runtime._monitoring._spans import AttemptSpan
@@ -57,6 +58,20 @@ _MAX_WAIVED = 500  # IDs in one message
 # A wire value with only these fields, and JSON of these types, needs no decoding.
 _SHORT_FIELDS = frozenset(("type", "format", "value", "references"))
 _SCALARS = frozenset((str, int, float, bool, type(None)))
+
+# The requests that an inline step cannot make, because a replay skips its function.
+_NOT_INLINE = {
+    "submit_execution": "call a task or workflow",
+    "select": "wait for a handle",
+    "cancel": "cancel a handle",
+    "submit_input": "ask a question",
+    "await_event": "wait for an event",
+    "send_event": "send an event",
+    "state": "use a State",
+    "suspend": "suspend",
+    "stream_register": "write a stream",
+    "undo_once": "undo a once= key",
+}
 
 
 class NeedsOwnStep(BaseException):
@@ -113,6 +128,8 @@ class Context:
 
     # Submits a call in place of submit(), if the execution's code was sent (_sent.py).
     send: Callable[[Target[..., Any], dict[str, object]], Execution[Any]] | None = None
+    # Replaces submit() for a direct call of a task with inline=True, if that can run in this process.
+    submit_inline: Callable[[Context, Target[..., Any], dict[str, Any]], Submission] | None = None
     # Replaces serialize_call() for the arguments of stubs, if the execution's code was sent.
     serialize_for_stub: Callable[..., list[Value]] | None = None
 
@@ -149,6 +166,9 @@ class Context:
     span: AttemptSpan | None = None  # set if the project has set up OpenTelemetry
     isolation: Check | None = None  # set if the node has chosen it for that check
     inputs: Recording | None = None  # set if the call or one of its callers is cached
+    inline_steps: set[Attempt] | None = None  # those that are running, if it has submit_inline
+    sole_inline_step: Attempt | None = None  # one of them, if every new thread belongs to it
+    inline_permit = 0, 0.0  # managed by _inline
     is_workflow = False
     has_exited = is_terminated = False  # see pyexec.Result
     workflow: Target[..., Any] | None = None  # the target, if it is a workflow
@@ -248,6 +268,15 @@ class Context:
 
     def submit(self, params: dict[str, object]) -> Submission:
         """Sends a submission without waiting. settle() collects any unread replies."""
+        number = self.start_submission(params)
+        submission = self._submissions[number] = Submission(self, number)
+        return submission
+
+    def inline_function(self, target: Target[..., Any]) -> Callable[..., Any]:
+        """Returns the function of an inline call. A test may replace it."""
+        return target.fn
+
+    def start_submission(self, params: dict[str, object]) -> int:
         if self.in_batch:
             params["scope"] = _identity.call_key(self)
         elif self.checkpoints_read and self.history is None:
@@ -259,9 +288,7 @@ class Context:
         number = self.start("submit_execution", params)
         if "blocks" in params:
             self._blocking_request = number
-        submission = Submission(self, number)
-        self._submissions[number] = submission
-        return submission
+        return number
 
     def finish_submission(self, number: int) -> Any:
         self._submissions.pop(number, None)
@@ -507,6 +534,8 @@ class Context:
         params: Log = {"level": level}
         if template is not None:
             params["template"] = template
+        if self.inline_steps and (step := inline_step.get() or self.sole_inline_step):
+            params["call"] = step.number
         if values:
             params["values"] = {
                 key: self._serialize_for_display(value) for key, value in values.items()
@@ -660,6 +689,8 @@ class Context:
 
     def start(self, method: str, params: Mapping[str, object]) -> int:
         """Sends a request. finish() returns its reply or raises its error."""
+        if self.inline_steps is not None and method in _NOT_INLINE:
+            refuse_inline(_NOT_INLINE[method])
         if self.is_workflow and method in _sigterm.EFFECTS:
             self.exit_if_interrupted()
         return (self.history or self.channel).request(

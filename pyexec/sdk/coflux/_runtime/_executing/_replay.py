@@ -5,10 +5,12 @@ from __future__ import annotations
 import os
 import sys
 
+from coflux._base import _context
 from coflux._code._import_hooks import Watcher
 from coflux._durable import _timers
 from coflux._durable._history import History
 from coflux._parameters import unwrapped
+from coflux._runtime._executing import _inline
 
 TYPE_CHECKING = False
 
@@ -47,6 +49,10 @@ def begin(context: Context, target: Target[..., Any], data: dict[str, Any]) -> N
             history.flush()
     context.reports_key_use = True
     history.watch_blocking()
+    # A cache needs the inputs of each call, and sent code is declared with each call.
+    if context.job.inline and context.inputs is None and context.send is None:
+        context.submit_inline = _inline.InlineCall
+        context.inline_steps = set()
     for name in history.lost_variables():
         history.report_problem(_LOST_VARIABLE.format(target.name, name))
     _watch_asyncio()
@@ -85,7 +91,7 @@ def _hook_timers(_: str, asyncio: ModuleType) -> None:
     ) -> Any:
         from coflux._durable import _event_order
 
-        order = _event_order.get_order(loop)
+        order = None if _context.inline_step.get() else _event_order.get_order(loop)
         return (
             call_at(loop, when, callback, *args, context=context)
             if order is None

@@ -9,7 +9,7 @@ from contextlib import suppress
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
-from coflux._base import _platform
+from coflux._base import _context, _platform
 from coflux._channel import Disconnected
 from coflux._durable._stack import stack
 from coflux._errors import Interrupted
@@ -101,7 +101,15 @@ class _Watcher:
 
     def _on_signal(self, _: int, frame: FrameType | None) -> None:
         cleanup, frame = self._cleanup, _greenlets.main_frame(frame)
-        if cleanup.is_running and _is_in_user_code(frame) and not cleanup.callers.is_cleaning_up():
+        if not cleanup.is_running or cleanup.callers.is_cleaning_up():
+            return
+        if (
+            step := _context.inline_step.get()
+        ) is not None:  # its caller's wait is interrupted next
+            if (stop := step.interrupt(frame)) is not None:
+                _unwind_stdlib.terminate_subprocess(stack(frame), self._grace)
+                _greenlets.throw(stop)
+        elif _is_in_user_code(frame):
             _unwind_stdlib.terminate_subprocess(stack(frame), self._grace)
             _greenlets.throw(cleanup.interrupt(line_name(stack(frame))))
 

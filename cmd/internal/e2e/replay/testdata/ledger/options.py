@@ -77,6 +77,10 @@ def flow(ledger: str, task: Any) -> str | None:
     if ledger.endswith("workflow_streams"):
         assert "".join(coflux.stream(letter for letter in "abc")) == "abc"
     # If a later attempt sees other times, it repeats the call.
+    if task.inline:
+        assert task(ledger, "first", [coflux.now(), coflux.scheduled_time()]) == "first"
+        assert [task(ledger, name, None) for name in ("second", "third")] == ["second", "third"]
+        return "main"
     first = task.submit(ledger, "first", [coflux.now(), coflux.scheduled_time()])
     assert result(ledger, first) == "first"
     assert result(ledger, task.submit(ledger, "second", first)) == "second"

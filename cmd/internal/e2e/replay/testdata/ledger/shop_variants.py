@@ -90,7 +90,7 @@ def is_mispriced(order):
     return IS_BAD and int(order.rpartition("-")[2]) % 3 > 0
 
 
-@task
+@task(inline=True)
 def price(order, cents):
     return cents * 100 if is_mispriced(order) else cents
 
@@ -171,7 +171,7 @@ def place_unless_charged(order, cents, card, address):
     return sell(order, cents, [card], address)
 
 
-@task
+@task(inline=True)
 def confirm(order, run):
     """Has an effect that nothing declares. The gateway ignores only a repeat of the same call."""
     services._request("confirm", {"order": order, "run": run}, {})

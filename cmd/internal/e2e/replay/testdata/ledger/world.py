@@ -111,6 +111,9 @@ def effect(ledger: str, name: str, *arguments: object) -> str:
     return perform(ledger, name, *arguments)
 
 
+inline_effect = task(name="inline_effect", inline=True)(effect.fn)
+
+
 @task
 def audit(ledger: str, name: str) -> str:
     return perform(ledger, name)
