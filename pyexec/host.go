@@ -152,7 +152,8 @@ type SubmitReply struct {
 	ExecutionID string `json:"execution_id"`
 	Module      string `json:"module"`
 	Target      string `json:"target"`
-	// Outcome is set if a replayed call has a small value, or an inline call has returned, so that no select is needed.
+	// Outcome is set if a replayed call has a small value, or an inline call has returned one, so that no
+	// select is needed.
 	Outcome *Outcome `json:"-"`
 	// Inline is nil for an ordinary call. ExecutionID is "" until an inline call has a step.
 	Inline *InlineReply `json:"inline,omitempty"`

@@ -126,7 +126,8 @@ func (e *execution) RecordInline(req pyexec.InlineRequest, reply func(pyexec.Sub
 // inlineReport stores the outcome of a request. It returns nil if there is none.
 func (e *execution) inlineReport(req pyexec.InlineRequest) *core.ReportResult {
 	if req.Cancelled {
-		return &core.ReportResult{Result: state.Result{Type: state.ResultCancelled, Reason: "its caller has stopped it"}}
+		cancelled := state.Result{Type: state.ResultCancelled, Reason: "its caller has stopped it"}
+		return &core.ReportResult{Result: cancelled}
 	}
 	if req.Result == nil {
 		return nil
@@ -250,7 +251,8 @@ func (e *execution) advanceInline(
 		c.attempt = handle
 		e.history.callsByExecution[handle] = []string{c.step.Replay.Call}
 	}
-	lines, owner := c.takeLines(), c.attempt
+	lines := c.takeLines()
+	owner := c.attempt
 	if next.Run {
 		c.attempt = next.Attempt
 	}

@@ -255,7 +255,8 @@ func (p *process) submit(t *thread, s statement, mapID string, continuesMap bool
 			}
 		}
 	})
-	if isSimple := mapID == "" && !r.Once && p.w.code[s.name] == "" && !strings.HasSuffix(s.name, "_key"); isSimple && p.w.inline {
+	isSimple := mapID == "" && !r.Once && p.w.code[s.name] == "" && !strings.HasSuffix(s.name, "_key")
+	if isSimple && p.w.inline {
 		r.Inline = p.w.random.IntN(4) > 0 // so attempts differ in the option
 		done = p.runInline(r, done)
 	}

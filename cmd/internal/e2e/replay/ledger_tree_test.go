@@ -153,7 +153,8 @@ func (t *tree) source() string {
 		} else if t.seed%3 == 2 {
 			option = "inline=True"
 		}
-		fmt.Fprintf(&out, "\n@task(%s)\ndef %s(*arguments):\n    services.%s(*arguments)\n", option, name, t.tasks[name])
+		const format = "\n@task(%s)\ndef %s(*arguments):\n    services.%s(*arguments)\n"
+		fmt.Fprintf(&out, format, option, name, t.tasks[name])
 	}
 	for _, s := range slices.Backward(t.root.all()) {
 		if s.kind == groupStatement {
