@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 # From Python 3.15, the low bits of IMPORT_NAME's argument mark a lazy or an eager import.
 _IMPORT_FLAG_BITS = 2 if sys.version_info >= (3, 15) else 0
 
+_opcodes: dict[str, int] = {}
+
 
 def imports(code: CodeType) -> Iterator[tuple[str, int]]:
     """Yields the names in import statements, including those inside functions.
@@ -81,9 +83,11 @@ def whole_uses(code: CodeType) -> Iterator[str]:
 
 def _opcode(name: str) -> int:
     """Returns the number of an operation, or -1 if this Python version does not have it."""
-    import opcode
+    if not _opcodes:  # during discovery, even a repeated import is slow
+        import opcode
 
-    return opcode.opmap.get(name, -1)
+        _opcodes.update(opcode.opmap)
+    return _opcodes.get(name, -1)
 
 
 def _positions(code: CodeType, name: str) -> Iterator[int]:

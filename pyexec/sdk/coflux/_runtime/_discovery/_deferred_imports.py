@@ -59,17 +59,21 @@ def _parse(recorder: Recorder, name: str) -> tuple[ast.AST, str]:
 
 def _missing(recorder: Recorder) -> set[str]:
     """Returns the unloaded user modules that are imported lazily and that depend on coflux."""
-    if all(name in sys.modules for name in recorder.modules):
+    unloaded = recorder.modules.keys() - sys.modules.keys()
+    if not unloaded:
         return set()
     imports_by_module: dict[str, set[str]] = {}
     lazy_imports = {*_lazy_imports.pending()}
-    for name in recorder.modules:
+    for name in recorder.modules.keys() - unloaded:
         tree, parent_package = _parse(recorder, name)
         imports_by_module[name] = set(_imported_names(tree, parent_package))
-        if name in sys.modules:
-            for node in _statements(tree):
-                if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
-                    lazy_imports.update(_imported_names(node, parent_package))
+        for node in _statements(tree):
+            if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
+                lazy_imports.update(_imported_names(node, parent_package))
+    if lazy_imports.isdisjoint(unloaded):
+        return set()  # without parsing the rest of the package
+    for name in unloaded:
+        imports_by_module[name] = set(_imported_names(*_parse(recorder, name)))
     dependents = {"coflux"}
     while new_dependents := {
         name
@@ -77,11 +81,7 @@ def _missing(recorder: Recorder) -> set[str]:
         if name not in dependents and imported & dependents
     }:
         dependents |= new_dependents
-    return {
-        name
-        for name in lazy_imports & dependents
-        if name in recorder.modules and name not in sys.modules
-    }
+    return lazy_imports & dependents & unloaded
 
 
 def _imported_names(tree: ast.AST, parent_package: str) -> Iterator[str]:
