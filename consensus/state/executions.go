@@ -140,6 +140,8 @@ type Execution struct {
 	// InlineIn is the number of the calling step if it runs in the process of that step, and otherwise 0. It
 	// then has no Session.
 	InlineIn int `codec:"il,omitempty"`
+	// StartsUnmarked is set at the assignment of a Celery task that need not wait for the commit of its mark.
+	StartsUnmarked bool `codec:"su,omitempty"`
 }
 
 // LeaseEnded is the Lease of an execution whose processes can no longer be alive.

@@ -128,7 +128,7 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 		a.ReleasedAt, a.ResumedAt = e.CreatedAt, e.AssignedAt
 	}
 	a.Follows, a.Revoked = core.Redelivery(view, e)
-	a.StartsUnmarked = core.StartsUnmarked(view, e)
+	a.StartsUnmarked = core.StartsUnmarked(e)
 	a.Checkpoints, a.History = core.Checkpoints(view, e), calls.HistoryOf(view, e)
 	if w := view.Workspace(e.Workspace); w != nil {
 		a.WorkspaceName = w.Name

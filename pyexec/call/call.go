@@ -36,6 +36,8 @@ type Details struct {
 	Revoked bool `codec:"rv,omitempty" json:"revoked,omitempty"`
 	// StartsUnmarked reports that a Celery task need not wait for the commit of its mark.
 	StartsUnmarked bool `codec:"su,omitempty" json:"starts_unmarked,omitempty"`
+	// ReceivedAt is when the agent has received such a task, in Unix milliseconds of its own clock.
+	ReceivedAt int64 `codec:"-" json:"received_at,omitempty"`
 	// Trace is the state.TraceContext of the call.
 	Trace string `codec:"tc,omitempty" json:"trace,omitempty"`
 	// Awaited is the call that the previous attempt was waiting for, if this one resumes it. Spans

@@ -95,19 +95,23 @@ func hasCeleryMessage(v *state.View, e *state.Execution, w *state.Workflow) bool
 	return step != nil && (w == nil || w.RegisteredAt > step.CreatedAt) && len(step.Arguments) == messageParts && v.Run(e.Run).Labels[QueueLabel] != ""
 }
 
-// StartsUnmarked reports whether an assigned attempt may begin to run its Celery task before the mark in
-// CeleryStartedCheckpoint is committed. With acks_late, the task runs again after a lost node either way.
-func StartsUnmarked(v *state.View, e *state.Execution) bool {
-	if e.Job.CeleryQueue == "" || e.Session == "" {
+// MayStartUnmarked reports whether a session may begin to run a Celery task before the mark in
+// CeleryStartedCheckpoint is committed. With acks_late, the task runs again after a lost node either way. A
+// rerun may not, because Redelivery ignores its revocations.
+func MayStartUnmarked(v *state.View, e *state.Execution, s *state.Session) bool {
+	if e.Job.CeleryQueue == "" || !s.AcksLate(e.Class()) || !state.FeatureUnmarkedStart.Available(v) {
 		return false
 	}
-	s := v.Session(e.Session)
-	return s != nil && s.AcksLate(e.Class()) && state.FeatureUnmarkedStart.Available(v)
+	follows, _ := Redelivery(v, e)
+	return follows != "rerun"
 }
+
+// StartsUnmarked reports whether an attempt is assigned, and MayStartUnmarked was true then.
+func StartsUnmarked(e *state.Execution) bool { return e.StartsUnmarked && e.Session != "" }
 
 // celeryMayBeRunning reports whether a cancellation may interrupt the task of an attempt.
 func celeryMayBeRunning(v *state.View, e *state.Execution) bool {
-	return celeryStarted(v, e) || StartsUnmarked(v, e)
+	return celeryStarted(v, e) || StartsUnmarked(e)
 }
 
 // CancelIfRevoked cancels an attempt that is about to wait for its mark, if RevokeTasks has spared it because

@@ -87,6 +87,7 @@ func assign(d *core.Decision, m move) error {
 	if backlog.NewMover(&d.View).TakesVariablesAtStart(e) {
 		assigned.EnvRevision = d.EnvRevision(e.Workspace)
 	}
+	assigned.StartsUnmarked = core.MayStartUnmarked(&d.View, e, s)
 	core.RecordFiles(&assigned, s)
 	d.EndImportAllowance(&assigned)
 	d.Put(&assigned)

@@ -88,7 +88,7 @@ func TestRevokeSparesUnmarkedTasks(t *testing.T) {
 	r.OK(&core.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{target}})
 	running := sendCeleryTask(r, "a")
 	awaiting := sendCeleryTask(r, "b")
-	if !core.StartsUnmarked(r.Store.View(), r.Execution(running)) {
+	if !core.StartsUnmarked(r.Execution(running)) {
 		t.Fatal("the task has to wait for its mark")
 	}
 	r.OK(&core.RevokeTasks{Workspace: r.Workspace(), IDs: []string{"a", "b"}})
@@ -102,8 +102,17 @@ func TestRevokeSparesUnmarkedTasks(t *testing.T) {
 	r.WantResults([]string{running, awaiting}, "none", "cancelled")
 	wantRecorded(r, `"b" false`)
 
+	step := r.Execution(awaiting).ID().StepID().String()
+	rerun := r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Step: step}).ExecutionID
+	if e := r.Execution(rerun); e.Session == "" || core.StartsUnmarked(e) {
+		t.Errorf("a rerun must be assigned, and wait for its mark: %+v", e)
+	}
+
 	r.OK(&core.OpenSession{Session: "old", Project: "p", Workspace: "w", Node: state.WorkerPrefix + "old", Boot: "1"})
-	if core.StartsUnmarked(r.Store.View(), r.Execution(running)) {
+	if !core.StartsUnmarked(r.Execution(running)) {
+		t.Error("an attempt has lost what its process was told")
+	}
+	if core.StartsUnmarked(r.Execution(sendCeleryTask(r, "c"))) {
 		t.Error("a task starts unmarked in a mesh with version 0.6.0")
 	}
 }

@@ -39,6 +39,7 @@ class Job:
     follows = ""
     revoked = False
     starts_unmarked = False
+    received_at = 0
     trace = ""  # see _trace_context.py
     awaited = ""
     releases = 0

@@ -73,7 +73,7 @@ class Attempt:
         self._follows_unmarked = not self._was_interrupted and self._number - 1 > max(
             since, started
         )
-        self._received_at = time.monotonic() if _process.is_prepared() else None
+        self._is_warm = _process.is_prepared()
         self._message = _messages.unpack(*self._replacement or arguments)
         named = task.app.tasks.get(self._message.headers["task"])  # it may be an alias
         if named is None or named.name != task.name:
@@ -174,9 +174,9 @@ class Attempt:
         _checkpoints.store(_STARTED, self._number, others, wait)
 
     def _may_start_unmarked(self, request: Any) -> bool:
-        if not self._context.job.starts_unmarked or self._received_at is None:
+        if not self._context.job.starts_unmarked or not self._is_warm:
             return False
-        if time.monotonic() - self._received_at > _MAX_UNMARKED_DELAY:
+        if not 0 <= time.time() - self._context.job.received_at / 1000 <= _MAX_UNMARKED_DELAY:
             return False
         is_counted = _chords.is_part(request) or self._task.name == _chords.POLLER
         return bool(self._task.acks_late) and not is_counted

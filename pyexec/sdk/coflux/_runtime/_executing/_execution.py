@@ -301,8 +301,10 @@ class Context:
         else:
             with self.history.blocking.waiting(number):
                 reply = self.finish(number)
-        # The history has to see the select for the call that the previous attempt has awaited.
-        if "outcome" in reply and reply["execution_id"] != self.job.awaited:
+        # The history has to see the select for the call that the previous attempt has awaited, and
+        # any select after a loop over a checkpoint.
+        has_loop = self.history is not None and self.history.iterations is not None
+        if "outcome" in reply and reply["execution_id"] != self.job.awaited and not has_loop:
             self.cache_outcome([("execution", reply["execution_id"])], reply["outcome"])
         return reply
 
