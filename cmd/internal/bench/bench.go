@@ -97,10 +97,10 @@ type Result struct {
 // Run runs one workload. For w5, see MeasureMemory.
 func (b *Bench) Run(ctx context.Context, name string) ([]Result, error) {
 	mode := ""
-	if strings.Contains(name, "-reused") {
-		mode = "reused"
-	} else if strings.HasSuffix(name, "-shared") {
-		mode = "shared"
+	for candidate := range modeOptions {
+		if strings.Contains(name, "-"+candidate) {
+			mode = candidate
+		}
 	}
 	switch strings.Replace(name, "-"+cmp.Or(mode, "reused"), "", 1) {
 	case "w1":

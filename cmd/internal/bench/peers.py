@@ -1,12 +1,16 @@
-"""Runs workloads w1 to w4 of `coflux bench` on coflux-node, Celery, DBOS, Ray and Dask, in turn.
+"""Runs workloads w1 to w4 of `coflux bench` on coflux-node, Celery, DBOS and Ray, in turn.
 
-    pip install 'celery[redis]' dbos ray 'dask[distributed]'  # and redis-server, PostgreSQL, strace
-    python peers.py ROUNDS DIRECTORY...                       # directories that hold a coflux program
+    pip install 'celery[redis]' dbos ray                # and redis-server, PostgreSQL
+    python peers.py ROUNDS DIRECTORY...                 # directories that hold a coflux program
 
-It prints the median of each cell. Celery, Ray and Dask get their calls from the client, without a
-parent task, which is the fastest way to use them. DBOS runs in the client's process, without a queue.
-The durable systems run again with 5 ms added to each sync. A system that fails is marked in its row,
-and the exit status is then 1. Ray probes outside addresses, so use a namespace with only loopback.
+It prints the median of each cell. Celery and Ray get their calls from the client, without a parent
+task, which is the fastest way to use them. DBOS runs in the client's process, without a queue.
+A system that fails is marked in its row, and the exit status is then 1. Ray probes outside addresses,
+so use a namespace with only loopback.
+
+    python peers.py disk ROUNDS DIRECTORY               # also needs strace
+
+runs the durable systems with 5 ms added to each sync.
 
     pip install ray 'dask[distributed]' cloudpickle numpy pandas pyarrow polars
     python peers.py large ROUNDS DIRECTORY [--scale FACTOR] [--workload NAME...]
@@ -23,6 +27,7 @@ import argparse
 import contextlib
 import functools
 import json
+import math
 import os
 import socket
 import statistics
@@ -174,33 +179,11 @@ def measure_ray() -> list[float]:
         )
 
 
-def measure_dask() -> list[float]:
-    from distributed import Client
-
-    with Client(n_workers=2, threads_per_worker=4, dashboard_address=None) as client:
-
-        def submit(value: object) -> Any:
-            return client.submit(identity, value, pure=False)
-
-        def submit_all(values: Any) -> Any:
-            return client.map(identity, values, pure=False)
-
-        return measure(
-            Workloads(
-                lambda: submit(submit(0)).result(),
-                lambda: submit(0).result(),
-                lambda n: client.gather(submit_all(range(n))),
-                lambda n: client.gather(submit_all(submit_all(range(n)))),
-            )
-        )
-
-
 PEERS: dict[str, Callable[[], list[float]]] = {
     "Celery": measure_celery,
     "Celery, fsync": lambda: measure_celery("--appendonly", "yes", "--appendfsync", "always"),
     "DBOS": measure_dbos,
     "Ray": measure_ray,
-    "Dask": measure_dask,
 }
 
 
@@ -227,27 +210,40 @@ def output(*command: str) -> list[float]:
             log.seek(0)
             print(f"{error}\n{log.read()[-4000:]}", file=sys.stderr)
             return []
-    return report if isinstance(report, list) else [row["value"] for row in report["workloads"]]
+    if isinstance(report, list):
+        return report
+    values = [row["value"] for row in report["workloads"]]
+    if report["workloads"][0]["name"] == "W1 inline":
+        values.insert(2, math.nan)  # it has no W3
+    return values
 
 
 def bench_command(directory: str, nodes: int = 1, suffix: str = "") -> list[str]:
-    names = ",".join(f"w{number}{suffix}" for number in range(1, 5))
+    numbers = (1, 2, 4) if suffix == "-inline" else (1, 2, 3, 4)
+    names = ",".join(f"w{number}{suffix}" for number in numbers)
     options = ["--nodes", str(nodes), "--workload", names, "--python", sys.executable]
     return [os.path.join(directory, "coflux"), "bench", "-o", "json", *options]
 
 
+def peer_command(name: str) -> list[str]:
+    return [sys.executable, os.path.abspath(__file__), name]
+
+
 def main(rounds: int, newest: str, *older: str) -> None:
-    commands = {
-        newest: bench_command(newest),
-        f"{newest}, reused": bench_command(newest, 1, "-reused"),
-        f"{newest}, shared": bench_command(newest, 1, "-shared"),
-        f"{newest}, 3 nodes": bench_command(newest, 3),
-        **{directory: bench_command(directory) for directory in older},
-        **{name: [sys.executable, os.path.abspath(__file__), name] for name in PEERS},
-    }
-    for name in (f"{newest}, reused", *DURABLE_PEERS):
-        commands[f"{name}, 5 ms"] = [*SLOW_SYNCS, *commands[name]]
-    compare(UNITS, commands, rounds)
+    commands = {}
+    for directory in (newest, *older):
+        commands[directory] = bench_command(directory)
+        commands[f"{directory}, reused"] = bench_command(directory, 1, "-reused")
+    commands[f"{newest}, inline"] = bench_command(newest, 1, "-inline")
+    commands[f"{newest}, shared"] = bench_command(newest, 1, "-shared")
+    commands[f"{newest}, 3 nodes"] = bench_command(newest, 3)
+    compare(UNITS, commands | {name: peer_command(name) for name in PEERS}, rounds)
+
+
+def main_disk(rounds: int, directory: str) -> None:
+    commands = {mode: bench_command(directory, 1, f"-{mode}") for mode in ("inline", "reused")}
+    commands |= {name: peer_command(name) for name in DURABLE_PEERS}
+    compare(UNITS, {name: [*SLOW_SYNCS, *command] for name, command in commands.items()}, rounds)
 
 
 def compare(headings: Iterable[str], commands: dict[str, list[str]], rounds: int) -> None:
@@ -347,6 +343,8 @@ if __name__ == "__main__":
         with contextlib.redirect_stdout(sys.stderr):
             values = PEERS[sys.argv[1]]()
         print(json.dumps(values))
+    elif sys.argv[1:2] == ["disk"]:
+        main_disk(int(sys.argv[2]), sys.argv[3])
     elif sys.argv[1:2] == ["slow"]:
         main_slow(int(sys.argv[2]), sys.argv[3])
     elif sys.argv[1:2] == ["large"]:

@@ -18,8 +18,17 @@ const sharedModule = "coflux_bench_shared"
 //go:embed coflux_bench_shared.py
 var sharedSource []byte
 
-// sharedWorkloads use share_process. Each gets a new mesh.
-var sharedWorkloads = []string{"w1-shared", "w2-shared", "w3-shared", "w4-shared", "w12", "w12-growth", waitingWorkload}
+const inlineModule = "coflux_bench_inline"
+
+//go:embed coflux_bench_inline.py
+var inlineSource []byte
+
+// sharedWorkloads run several calls in one process, with share_process or inline. Each gets a new mesh. W3 has
+// no inline variant, because a submitted call is never inline.
+var sharedWorkloads = []string{
+	"w1-inline", "w2-inline", "w4-inline",
+	"w1-shared", "w2-shared", "w3-shared", "w4-shared", "w12", "w12-growth", waitingWorkload,
+}
 
 const (
 	slowCalls, slowCallDuration = 1000, 5 * time.Second
@@ -32,6 +41,10 @@ var growthSteps = []int{2500, 5000, 10_000}
 
 func (o *Runner) measureShared(ctx context.Context, program, name string) (results []Result, err error) {
 	switch name {
+	case "w1-inline", "w2-inline", "w4-inline":
+		files := map[string][]byte{inlineModule + ".py": inlineSource}
+		measure := func(b *Bench) ([]Result, error) { return b.Run(ctx, name) }
+		return o.onNewMesh(ctx, program, inlineModule, files, o.slotsPerNode(), measure)
 	case waitingWorkload:
 		return o.measureWaiting(ctx, program)
 	case "w12":

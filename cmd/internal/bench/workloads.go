@@ -19,7 +19,9 @@ const (
 )
 
 // modeOptions holds the option that each mode adds to the targets of a workload.
-var modeOptions = map[string]string{"reused": "reuse_process=True", "shared": "share_process=200"}
+var modeOptions = map[string]string{
+	"reused": "reuse_process=True", "shared": "share_process=200", "inline": "inline=True in a durable run",
+}
 
 // variant describes a workload with a process for each call, or in one of modeOptions.
 type variant struct{ title, target, note string }

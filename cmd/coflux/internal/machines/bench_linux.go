@@ -23,6 +23,7 @@ Runs workloads whose tasks do nothing, so that only the engine's overhead is mea
   w3  fan-out  a workflow submits 1,000 tasks and gathers them (w3-5000, w3-10000: more tasks)
   w4  burst    500 concurrent runs, through all nodes
       (w1-reused to w4-reused, w3-reused-10000: the same with reuse_process=True)
+      (w1-inline, w2-inline, w4-inline: durable runs of inline steps; w1 and w4 have two steps)
   w6  backlog  how much w1 and w4 slow down while 100,000 unserved runs (--queued) are waiting
       (w6-limit: all wait for one exhausted limit, w6-keys: each waits for its own limit)
   w7  map      task.map over 200,000 items that take almost no time
@@ -76,7 +77,7 @@ type BenchOptions struct {
 func (o *BenchOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
 	f.IntVar(&o.Nodes, "nodes", 1, "start `N` nodes on this machine")
-	f.StringSliceVar(&o.Workloads, "workload", nil, "run only these workloads, `w1,w2,..`; by default, all except w1-reused, w4-reused, the numbered variants, the w6 workloads and w9 to w13")
+	f.StringSliceVar(&o.Workloads, "workload", nil, "run only these workloads, `w1,w2,..`; by default, all except w1-reused, w4-reused, the inline, shared and numbered variants, the w6 workloads and w9 to w13")
 	f.IntVar(&o.Queued, "queued", 100_000, "for w6: queue `N` runs that no node can run")
 	f.Float64Var(&o.Scale, "scale", 1, "for w9 to w11: multiply the size of the values by `FACTOR`; for w13, the number of workflows")
 	f.StringVar(&o.against, "against", "", "compare with the version whose binaries are in `DIRECTORY`")
