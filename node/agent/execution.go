@@ -190,23 +190,13 @@ func (e *execution) start() {
 		Timeout: e.timeout(), Pausable: e.assign.Pausable,
 		ZoneOffset: zoneOffset(e.assign.Zone, e.assign.ScheduledAt), Environment: e.a.gpuEnvironment(e.assign.GPUs), Cleanup: wire.Millis(e.assign.CleanupMS)}
 	job.OldRun = !e.assign.SafeDefaults
-<<<<<<< HEAD
+	if job.StartsUnmarked {
+		job.ReceivedAt = time.Now().Add(e.acceptedAt - e.a.Clock()).UnixMilli()
+	}
 	var err error
 	if job.Arguments, err = e.loadArguments(e.assign.Arguments); err != nil {
 		e.fail(err.Error())
 		return
-=======
-	if job.StartsUnmarked {
-		job.ReceivedAt = time.Now().Add(e.acceptedAt - e.a.Clock()).UnixMilli()
-	}
-	for i, v := range e.assign.Arguments {
-		arg, err := e.scope.LoadValue(e.ctx, &v)
-		if err != nil {
-			e.fail(fmt.Sprintf("argument %d: %v", i, err))
-			return
-		}
-		job.Arguments = append(job.Arguments, arg)
->>>>>>> f97febe9e (celery: decide at the assignment whether a task starts unmarked, and count the agent's delay)
 	}
 	if err := e.loadSentCode(&job); err != nil {
 		e.fail(err.Error())
