@@ -56,7 +56,9 @@ func resolveAlias(d *core.Decision, run *state.Run, parent *state.Execution, r *
 	scope, ordinal := "", 0
 	switch {
 	case isDurableKey:
-		scope, ordinal, arguments = durableScope(parent), r.CanonicalEqual, keyStreamsByWriter(d, parent, arguments)
+		scope = durableScope(parent)
+		ordinal = r.CanonicalEqual
+		arguments = keyStreamsByWriter(d, parent, arguments)
 	case local:
 		scope = stepScope(parent)
 	}

@@ -137,7 +137,8 @@ func (o *Offers) covers(now time.Duration) bool {
 // Reply handles the reply to the latest Request. It returns false if accepted offers were not recorded.
 // The attempt must then end without another request.
 func (o *Offers) Reply(p core.Reply) bool {
-	request, response := o.inflight, p.Response.Offers
+	request := o.inflight
+	response := p.Response.Offers
 	o.inflight = nil
 	if response == nil { // a refusal, or a node of version 0.6.0
 		o.steps = nil

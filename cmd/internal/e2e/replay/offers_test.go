@@ -74,7 +74,8 @@ func expectLongResult(m *e2e.Mesh, run string, reruns int) {
 
 func appliedIndex(n *e2e.Node) int {
 	metrics := n.DoRequest(http.MethodGet, "/metrics", "").Body
-	index, _ := strconv.Atoi(regexp.MustCompile(`\ncoflux_node_raft_applied_index (\d+)`).FindStringSubmatch(metrics)[1])
+	match := regexp.MustCompile(`\ncoflux_node_raft_applied_index (\d+)`).FindStringSubmatch(metrics)
+	index, _ := strconv.Atoi(match[1])
 	return index
 }
 

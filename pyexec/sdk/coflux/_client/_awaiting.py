@@ -16,8 +16,10 @@ from typing import Any
 from coflux._base import _json
 from coflux._client._http import Connection
 
-# See node/apitype/submit_await.go. In seconds, TIMEOUT is a little above the node's.
-HEADER, CONTENT_TYPE, TIMEOUT = "Coflux-Await", "application/x-ndjson", 0.3
+# See node/apitype/submit_await.go.
+HEADER = "Coflux-Await"
+CONTENT_TYPE = "application/x-ndjson"
+TIMEOUT = 0.3  # seconds; a little above the node's
 
 # A wait that begins more seconds than this after the submission finds the run already being polled.
 MAX_WAIT_DELAY = 0.05

@@ -104,7 +104,9 @@ def _save_header(instance: Any, **_: object) -> None:
 
 def is_part(request: Any) -> bool:
     """Reports whether a task, or a later one of its chain, is in the header of a chord."""
-    return bool(request.chord or _later_parts(_internals.context(request)))
+    if request.chord:
+        return True
+    return _internals.has_chain(request) and bool(_later_parts(_internals.context(request)))
 
 
 def _later_parts(context: Any) -> list[dict[str, Any]]:

@@ -99,6 +99,11 @@ def context(request: Any) -> Any:
     return request._context
 
 
+def has_chain(request: Any) -> bool:
+    """Reports whether other tasks follow. That is much cheaper than context()."""
+    return bool(request._payload[2].get("chain") or request.request_dict.get("chain"))
+
+
 def drop_errbacks(request: Any) -> None:
     """Keeps a second report of a failure from calling errbacks, or from counting in a chord."""
     request._context.errbacks = request._context.chord = request._context.chain = None
