@@ -183,6 +183,10 @@ func samples() []core.Request {
 			Git: &state.GitCommit{Commit: "c0ffee", Dirty: true}},
 		&deployments.RemoveDeployment{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n"},
 		&calls.SaveCheckpoints{Session: "S", Execution: "R:1:1", Writes: []core.CheckpointWrite{{Name: "page", Value: &value}, {Name: "old"}},
+			Offers: &calls.OfferRequest{
+				Accepted: []calls.AcceptedOffer{{Number: 1, Group: &group, Execution: "R:2:1"}},
+				Steps:    []int{3},
+			},
 			Observed: &calls.Observed{Number: 1, List: []state.Observation{{ID: 2, Kind: state.ObservedEmpty, Key: "R:2:1", Value: 3, Call: "c#0", Request: 4}}, More: true, Strict: new(true), Warning: "w"}},
 		&core.OpenStream{Session: "S", Execution: "R:1:1", Position: 1},
 		&core.WriteStream{AfterSIGTERM: true, Session: "S", Execution: "R:1:1", Index: 1, First: 2, Items: []state.Value{value}, Ending: &state.StreamEnd{Reason: "errored", Error: &state.Error{Type: "E", Message: "m"}}},
