@@ -62,6 +62,7 @@ func samples() []core.Request {
 			Arguments: []state.Value{value}, Options: call, Given: []string{"Cache"},
 			CallOptions: calls.CallOptions{Group: &group, Items: 3, Trace: "c"}, Memo: &calls.Memo{Off: true, Params: core.Params{All: true, Indexes: []int{1, 0}}}, Equal: 2, CanonicalEqual: 3, Once: true, Streams: `{"buffer":1}`,
 			Item: &calls.ItemCall{Batch: "R:2:1", Index: 7, Failure: &state.Result{Type: state.ResultTimeout}, Unrecorded: true}, Identity: &core.CallIdentity{Scope: "k", Call: "c#0", Item: "7 h"}, Sent: sent,
+			Inline:    true,
 			Unmatched: []state.UnmatchedCall{{Step: "R:2", Target: "t"}}, FormerModule: "o"},
 		&core.ReportResult{AfterSIGTERM: true, Progressed: true, Session: "S", Execution: "R:1:1", Result: state.Result{Type: state.ResultError, Value: &value, Reason: "why",
 			Error: &state.Error{Type: "E", Message: "m", Retryable: &retry, Frames: []state.Frame{{File: "f", Line: 3, Name: "n", Code: "c"}}}}, Used: used, FailedItems: 2, Raised: state.ErrorTimeout,
