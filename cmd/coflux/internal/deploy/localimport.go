@@ -22,6 +22,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/dircache"
 )
 
 // importLocally implements deploy.ImportFunc. It imports a copy of the bundle, so that it misses the
@@ -40,6 +41,7 @@ func importLocally(ctx context.Context, code deploy.LocalImport) (json.RawMessag
 	pool, err := pyexec.New(pyexec.Config{
 		Python: code.Python, Scratch: scratch, BootID: "plan/" + rand.Text(), Executor: "spawn",
 		Check: modules.CheckTarget, Logger: hclog.NewNullLogger(),
+		SDKCache: dircache.OpenForUser(hclog.NewNullLogger()),
 	})
 	if err != nil {
 		return nil, err
