@@ -18,7 +18,8 @@ var preservedFields = []string{
 	"deployments BadVersions", "deployments Digests", "runs RollbackDecisions",
 	"runs SafeDefaults", "holds Lent", "once_keys Module", "requests Workflow",
 	"executions HasCachedCaller", "executions Inputs", "executions Origin", "executions Unchecked",
-	"kept Code", "kept Inputs", "triggers WasActive", "executions CodeHash", "executions StartsUnmarked", "workspaces Creator",
+	"kept Code", "kept Inputs", "triggers WasActive", "executions CodeHash",
+	"executions StartsUnmarked", "workspaces Creator",
 }
 
 // testdata/fields.baseline lists the fields of all rows as of the released schema. A later field or

@@ -77,7 +77,8 @@ type BenchOptions struct {
 func (o *BenchOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
 	f.IntVar(&o.Nodes, "nodes", 1, "start `N` nodes on this machine")
-	f.StringSliceVar(&o.Workloads, "workload", nil, "run only these workloads, `w1,w2,..`; by default, all except w1-reused, w4-reused, the inline, shared and numbered variants, the w6 workloads and w9 to w13")
+	f.StringSliceVar(&o.Workloads, "workload", nil, "run only these workloads, `w1,w2,..`; by default, all except "+
+		"w1-reused, w4-reused, the inline, shared and numbered variants, the w6 workloads and w9 to w13")
 	f.IntVar(&o.Queued, "queued", 100_000, "for w6: queue `N` runs that no node can run")
 	f.Float64Var(&o.Scale, "scale", 1, "for w9 to w11: multiply the size of the values by `FACTOR`; for w13, the number of workflows")
 	f.StringVar(&o.against, "against", "", "compare with the version whose binaries are in `DIRECTORY`")
