@@ -33,15 +33,19 @@ func isOfOtherPackages(v *state.View, e *state.Execution, entry cacheEntry) bool
 	return !slices.Equal(PackageVersions(other.Environment), PackageVersions(own.Environment))
 }
 
-// PackageVersions returns the packages of state.DeployedVersion.Environment as sorted NAME-VERSION strings. They
-// are the same for all platforms.
+// PackageVersions returns the project's packages in state.DeployedVersion.Environment, as sorted NAME-VERSION
+// strings. They are the same for all platforms, and for all versions of the installer.
 func PackageVersions(environment []byte) (packages []string) {
-	var spec struct{ Names []string }
+	type target struct{ Tool int }
+	var spec struct {
+		Names   []string
+		Targets []target
+	}
 	_ = json.Unmarshal(environment, &spec) // code without packages has no spec
-	for _, wheel := range spec.Names {
+	for i, wheel := range spec.Names {
 		name, rest, _ := strings.Cut(strings.ToLower(wheel), "-")
 		version, _, _ := strings.Cut(rest, "-")
-		if name != "coflux" {
+		if name != "coflux" && name != "coflux_path_order" && !slices.Contains(spec.Targets, target{Tool: i}) {
 			packages = append(packages, name+"-"+version)
 		}
 	}

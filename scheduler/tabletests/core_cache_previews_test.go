@@ -13,11 +13,12 @@ func TestPreviewWithOtherPackagesDoesNotUseCacheOfBase(t *testing.T) {
 	r := rig.New(t)
 	base := r.Workspace()
 	joinsEarlierCall := func(workspace, wheel string) bool {
+		installer := "uv-0." + workspace + "-py3-none-any.whl"
 		deploy := rig.Deployment(workspace, "bundle", 0)
 		if d := r.Store.View().Deployment(workspace, deploy.Name); d != nil {
 			deploy.Expects = d.Current().Number
 		}
-		deploy.Environment = fmt.Appendf(nil, `{"names":[%q]}`, wheel)
+		deploy.Environment = fmt.Appendf(nil, `{"names":[%q,%q],"targets":[{"tool":0}]}`, installer, wheel)
 		r.OK(deploy)
 		submit := rig.SubmitRun(workspace, r.Now)
 		submit.Cache = &state.Cache{All: true}
