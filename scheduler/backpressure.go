@@ -23,8 +23,17 @@ const (
 func decideWithBackpressure(d *core.Decision, r core.Request) (core.Response, error) {
 	before := d.RowCount(state.TableExecutions)
 	response, err := r.Decide(d)
-	if err != nil || before < minBacklog || d.RowCount(state.TableExecutions) <= before {
+	if err != nil || before < minBacklog {
 		return response, err
+	}
+	if call, ok := r.(*calls.SubmitStep); ok && response.Inline != nil && response.ExecutionID == "" {
+		caller, _ := state.ParseExecutionID(call.Parent) // its step cannot be refused after it has run
+		if err := checkShareOf(d, d.Execution(caller).Workspace, core.CodeTooLarge); err != nil {
+			return core.Response{}, err
+		}
+	}
+	if d.RowCount(state.TableExecutions) <= before {
+		return response, nil
 	}
 	if err := checkSecondaryShare(d, r); err != nil {
 		return core.Response{}, err
@@ -57,27 +66,29 @@ func checkSecondaryShare(d *core.Decision, r core.Request) error {
 			return nil
 		}
 	}
+	for row := range d.Created() {
+		if e, ok := row.(*state.Execution); ok {
+			return checkShareOf(d, e.Workspace, code)
+		}
+	}
+	return nil
+}
+
+// checkShareOf returns an error with the code if a workspace must not add work.
+func checkShareOf(d *core.Decision, workspace, code string) error {
 	memory := quotas.StateMemoryOf(&d.View)
 	if !memory.Exceeds(50) {
 		return nil
 	}
-	for row := range d.Created() {
-		e, ok := row.(*state.Execution)
-		if !ok {
-			continue
-		}
-		isFull := memory.Exceeds(quotas.QuotaWarningPercent) && core.IsSecondary(&d.View, e.Workspace)
-		if !isFull &&
-			!core.ExceedsSecondaryShare(&d.View, e.Workspace, memory.Used, memory.Limit, d.Unfinished(e.Workspace)) {
-			return nil
-		}
-		const format = "workspace %s cannot add work: the mesh uses %d%% of its quota of memory, and keeps the rest for " +
-			"the first workspace of its nodes"
-		return &core.Error{
-			Code:    code,
-			Message: fmt.Sprintf(format, d.Workspace(e.Workspace).Name, 100*memory.Used/memory.Limit),
-			Hint:    "let its backlog drain, or cancel it",
-		}
+	isFull := memory.Exceeds(quotas.QuotaWarningPercent) && core.IsSecondary(&d.View, workspace)
+	if !isFull && !core.ExceedsSecondaryShare(&d.View, workspace, memory.Used, memory.Limit, d.Unfinished(workspace)) {
+		return nil
 	}
-	return nil
+	const format = "workspace %s cannot add work: the mesh uses %d%% of its quota of memory, and keeps the rest for " +
+		"the first workspace of its nodes"
+	return &core.Error{
+		Code:    code,
+		Message: fmt.Sprintf(format, d.Workspace(workspace).Name, 100*memory.Used/memory.Limit),
+		Hint:    "let its backlog drain, or cancel it",
+	}
 }

@@ -102,6 +102,32 @@ func TestPreviewLeavesMemoryToProduction(t *testing.T) {
 	r.Refused(core.CodeOverloaded, rig.SubmitRun(modest, r.Now))
 }
 
+func TestPreviewIsRefusedBeforeAnInlineStep(t *testing.T) {
+	t.Parallel()
+	r := rig.New(t)
+	production := r.Workspace()
+	project := r.Store.View().Project(production)
+	preview := r.OK(&workspaces.CreateWorkspace{Project: project, Name: "pr/1", Base: production}).WorkspaceID
+	open := rig.OpenRequest("S1", state.WorkerPrefix+"a", "1")
+	open.Workspace = "pr/1"
+	open.Schema = state.Introduced.MaxSchema()
+	r.OK(open)
+	r.MarkReady("S1", preview)
+	run := rig.SubmitRun(preview, r.Now)
+	run.Durable = true
+	call := rig.RecordedCall(r.OK(run).ExecutionID, 1, "1")
+	call.Inline = true
+	clear(r.Soft.Sessions)
+	if allowed := r.OK(call).Inline; !allowed.Run || allowed.StartsUnchecked {
+		t.Errorf("the first decision is %+v", allowed)
+	}
+	r.OK(&membership.RecordMember{ID: "A", Name: "A", Schema: state.Introduced.MaxSchema(), MemoryLimit: 5 << 20})
+	for flood(r, 100, 0).Err == nil {
+	}
+	r.Refused(core.CodeTooLarge, call)
+	r.OK(&calls.RecordInline{Session: "S1", Call: *call, Report: rig.ReportValue("", "", "7")})
+}
+
 // It is not parallel, because it measures the heap.
 func TestMemoryEstimate(t *testing.T) {
 	heap := func() float64 {

@@ -140,6 +140,8 @@ type Execution struct {
 	// InlineIn is the number of the calling step if it runs in the process of that step, and otherwise 0. It
 	// then has no Session.
 	InlineIn int `codec:"il,omitempty"`
+	// InlineAttempt is the attempt of that step that has started it, or 0.
+	InlineAttempt int `codec:"ila,omitempty"`
 	// StartsUnmarked is set at the assignment of a Celery task that need not wait for the commit of its mark.
 	StartsUnmarked bool `codec:"su,omitempty"`
 }

@@ -4,7 +4,7 @@ import "iter"
 
 // HasStarted reports whether the execution has been assigned, or has started in its caller's process.
 func (e *Execution) HasStarted() bool {
-	return e.Session != "" || (e.InlineIn != 0 && e.AssignedAt != 0)
+	return e.Session != "" || e.InlineAttempt != 0
 }
 
 // UnfinishedInline walks the executions without a result that run in the process of a step.

@@ -1,11 +1,34 @@
 package calls
 
 import (
+	"slices"
+
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// SubmitStep only allows a new inline call to start. RecordInline creates its step. See ../RULES.md 27.
+// SubmitStep usually only allows a new inline call to start, and RecordInline creates its step. See ../RULES.md 27.
+
+// maxDeferredArguments is the size of the arguments, in bytes, that fit in one entry with any result.
+const maxDeferredArguments = state.MaxEntry / 8
+
+// MayStartWithoutRow reports whether the step of an inline call can be created after its function has run:
+// nothing depends on its row before that, and creating it cannot be refused.
+func (r *SubmitStep) MayStartWithoutRow() bool {
+	if r.Cleanup || r.FollowsObservation {
+		return false
+	}
+	if core.SizeOf(r.Arguments) > maxDeferredArguments || slices.ContainsFunc(r.Arguments, mayGrow) {
+		return false
+	}
+	return core.SetOptions(&state.Step{}, r.Options) == nil
+}
+
+// mayGrow reports whether the leader completes a value or may refuse it, or its size omits an encrypted copy.
+func mayGrow(v state.Value) bool {
+	isResolved := func(r state.Reference) bool { return r.Kind != "fragment" }
+	return v.Sealed != nil || slices.ContainsFunc(v.References, isResolved)
+}
 
 // RecordInline records the start or the result of an inline attempt. It also starts the next attempt, if
 // that is due.
@@ -143,6 +166,10 @@ func continueInline(d *core.Decision, caller, e *state.Execution) *core.InlineRe
 		return &core.InlineResponse{Delay: e.ExecuteAfter - d.Now}
 	}
 	if !e.HasStarted() {
+		if core.IsOnEndedVersion(&d.View, caller) {
+			d.QueueInline(e)
+			return nil
+		}
 		e = new(*e)
 		markStarted(d, e, caller, d.Now)
 		d.Put(e)
@@ -157,6 +184,7 @@ func isLeftTo(caller, e *state.Execution) bool {
 
 // markStarted records in e that it runs with the code and the variables of its caller's process.
 func markStarted(d *core.Decision, e, caller *state.Execution, at int64) {
+	e.InlineAttempt = caller.Attempt
 	e.Node = caller.Node
 	e.AssignedAt = at
 	e.Due = true
@@ -166,8 +194,8 @@ func markStarted(d *core.Decision, e, caller *state.Execution, at int64) {
 	}
 }
 
-// resumeInline handles a replayed call that has matched an execution. If an earlier attempt of the caller
-// has left an inline attempt, the caller continues it. For a call that is no longer inline, it is queued.
+// resumeInline handles a call that has an execution. The caller runs its inline attempt, which is new or
+// was left by an earlier attempt of the caller. For a call that is no longer inline, it is queued.
 func resumeInline(d *core.Decision, caller *state.Execution, r *SubmitStep, matched string) *core.InlineResponse {
 	id, _ := state.ParseExecutionID(matched)
 	e := d.Execution(id)
@@ -178,9 +206,7 @@ func resumeInline(d *core.Decision, caller *state.Execution, r *SubmitStep, matc
 		return continueInline(d, caller, e)
 	}
 	if e = core.LastAttempt(&d.View, e); isLeftTo(caller, e) {
-		queued := *e
-		queued.InlineIn = 0
-		d.Put(&queued)
+		d.QueueInline(e)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package calls_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -161,4 +162,96 @@ func TestInterruptedCallerStartsNoInlineStep(t *testing.T) {
 	if resp := r.OK(next); resp.Inline != nil || r.Result(resp.ExecutionID) != "cancelled" {
 		t.Errorf("a step may start after the interruption: %+v", resp)
 	}
+}
+
+func TestInlineStartIsCommittedIfItsRowMatters(t *testing.T) {
+	t.Parallel()
+	for name, edit := range map[string]func(*calls.SubmitStep){
+		"clean-up":    func(c *calls.SubmitStep) { c.Cleanup = true },
+		"observation": func(c *calls.SubmitStep) { c.FollowsObservation = true },
+		"large":       func(c *calls.SubmitStep) { c.Arguments = largeArguments(3) },
+	} {
+		r, root := startInlineRun(t)
+		call := inlineCall(root)
+		edit(call)
+		resp := twice(t, r, call)
+		if resp.ExecutionID == "" || !resp.Inline.Run || !r.Execution(resp.Inline.Attempt).HasStarted() {
+			t.Fatalf("%s: the call got %+v, %+v", name, resp, resp.Inline)
+		}
+		r.OK(record(root, resp.Inline.Attempt, rig.ReportValue("", "", "7")))
+		r.WantValue(resp.ExecutionID, "7")
+	}
+}
+
+func largeArguments(n int) []state.Value {
+	return slices.Repeat([]state.Value{{Data: make([]byte, 30<<10)}}, n)
+}
+
+func TestInlineCallIsRefusedBeforeItStarts(t *testing.T) {
+	t.Parallel()
+	r, root := startInlineRun(t)
+	large := inlineCall(root)
+	large.Arguments = largeArguments(18)
+	r.Refused(core.CodeTooLarge, large)
+	invalid := inlineCall(root)
+	invalid.Retries.BackoffMax = core.MaxBackoff + 1
+	r.Refused(core.CodeBadRequest, invalid)
+}
+
+func TestRerunWaitsForTheProcessOfAnInlineStep(t *testing.T) {
+	t.Parallel()
+	r, root := startInlineRun(t)
+	started := r.OK(record(root, "", nil)).ExecutionID
+	step := r.Execution(started).ID().StepID().String()
+	r.Refused(core.CodeBadRequest, r.Rerun(step))
+	r.OK(r.Cancel(started)) // its function continues
+	r.Refused(core.CodeBadRequest, r.Rerun(step))
+	alone := r.Repair(started, "")
+	alone.Alone = true
+	r.Refused(core.CodeBadRequest, alone)
+
+	isAlive := true
+	r.Soft.Holds = func(_, execution string) bool { return isAlive && execution == root }
+	r.OK(r.Cancel(root))
+	r.Drain()
+	rerun := r.OK(r.Rerun(step)).ExecutionID
+	r.WantPlacedOn(rerun, "")
+	isAlive = false
+	r.Step()
+	r.WantPlacedOn(rerun, "S1")
+}
+
+func TestInlineAttemptEndsWithItsCallersStream(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(root string) core.Request{
+		"complete": func(root string) core.Request { return rig.WriteItems("S1", root, 0, 0, 0, core.StreamComplete) },
+		"lost":     func(string) core.Request { return &core.LoseSession{Session: "S1", Reason: "lease"} },
+	} {
+		for _, startsFirst := range []bool{false, true} {
+			r, root := startInlineRun(t)
+			r.OpenStreams("S1", root, 0)
+			if startsFirst {
+				r.OK(record(root, "", nil))
+			}
+			r.OK(rig.ReportValue("S1", root, "1"))
+			started := r.OK(record(root, "", nil)).ExecutionID
+			if got := r.Execution(started).Result; got != nil {
+				t.Fatalf("%s: the step has ended before the stream: %+v", name, got)
+			}
+			r.OK(end(root))
+			r.Drain()
+			if got := r.Result(started); got != "cancelled" {
+				t.Errorf("%s: the step has the result %q", name, got)
+			}
+		}
+	}
+}
+
+func TestCommitQueuesAnInlineAttemptThatItsCallerHasLeft(t *testing.T) {
+	t.Parallel()
+	r, root := startInlineRun(t)
+	started := r.OK(record(root, "", nil)).ExecutionID
+	root = loseCaller(r, root)
+	r.OK(&core.ReadVariable{Session: "S1", Execution: root, Name: "v", Prepare: true})
+	r.WantPlacedOn(rig.Next(started, 1), "S1")
 }

@@ -47,6 +47,8 @@ type SubmitStep struct {
 	FormerModule string `codec:",omitempty"`
 	// Inline reports that the caller runs a new step in its own process.
 	Inline bool `codec:",omitempty"`
+	// FollowsObservation reports, for an inline call, that no step follows the latest observation of Parent.
+	FollowsObservation bool `codec:",omitempty"`
 	// Sent is the code to run, or nil if nodes serve the target.
 	Sent *state.SentCode `codec:",omitempty"`
 }
@@ -79,7 +81,7 @@ func (r *SubmitStep) Decide(d *core.Decision) (core.Response, error) {
 	}
 	isLive := err == nil
 	resp, err := r.Submit(d, parent, err)
-	if err == nil && isLive && parent.Attempt > 1 && resp.ExecutionID != "" {
+	if err == nil && isLive && (r.Inline || parent.Attempt > 1) && resp.ExecutionID != "" {
 		resp.Inline = resumeInline(d, parent, r, resp.ExecutionID)
 	}
 	return resp, err
@@ -216,7 +218,9 @@ func startCall(d *core.Decision, c *stepCall) (core.Response, error) {
 			return recordHit(d, parent, r, reentered), nil
 		}
 	}
-	if c.runsInline() && !tooLate && !c.undone {
+	// After a rollback, only an ordinary attempt waits for the sweep, and gets the restored code.
+	isInline := c.runsInline() && !tooLate && !c.undone && !core.IsOnEndedVersion(&d.View, parent)
+	if isInline && r.MayStartWithoutRow() {
 		inline := &core.InlineResponse{Run: true, StartsUnchecked: core.StartsUnchecked(&d.View, parent)}
 		return core.Response{Inline: inline, Replaces: c.replaces, New: isNew, Repeated: c.repeats}, nil
 	}
@@ -230,6 +234,9 @@ func startCall(d *core.Decision, c *stepCall) (core.Response, error) {
 		first.Wait = state.WaitNone
 		d.End(first, &state.Result{Type: state.ResultCancelled, Reason: state.ReasonNotStarted.Text()}, nil, 0)
 	} else {
+		if isInline {
+			first.InlineIn = parent.Step // resumeInline starts it
+		}
 		recordRetriedFailure(d, c.item, first)
 		d.Enqueue(first, step.Delay)
 	}

@@ -27,10 +27,13 @@ type InlineResponse struct {
 }
 
 // StartsUnchecked reports whether every call that e makes now is new, and nothing can hold it back: its
-// step and those of its callers are in their first attempts.
+// step and those of its callers are in their first attempts, no rollback has ended its version, and its
+// workspace is not limited to a share of the memory.
 func StartsUnchecked(v *state.View, e *state.Execution) bool {
-	isMarked := e.Facts != nil && e.Facts.FollowsBadResult
-	if e.Interruption != nil || isMarked || !state.FeatureInline.Committed(v) {
+	if e.Interruption != nil || !state.FeatureInline.Committed(v) || IsOnEndedVersion(v, e) {
+		return false
+	}
+	if IsSecondary(v, e.Workspace) {
 		return false
 	}
 	for ; e != nil; e = ParentOf(v, e.ID().StepID()) {
@@ -39,6 +42,44 @@ func StartsUnchecked(v *state.View, e *state.Execution) bool {
 		}
 	}
 	return true
+}
+
+// InlineHost returns the attempt in whose process the function of e may still be running, or nil. Ending an
+// inline attempt does not stop its function.
+func InlineHost(v *state.View, e *state.Execution) *state.Execution {
+	if e.InlineAttempt == 0 || (e.Result != nil && e.Result.Type == state.ResultValue) {
+		return nil
+	}
+	host := v.Execution(state.ExecutionID{Run: e.Run, Step: e.InlineIn, Attempt: e.InlineAttempt})
+	isHostLost := host.Result != nil && host.Result.Type != state.ResultValue
+	if e.Result != nil && e.Result.Type == state.ResultError && !isHostLost { // the function has raised it
+		return nil
+	}
+	return host
+}
+
+// CheckNotRunningInline refuses to rerun a step whose function may be running in a live caller. The new
+// attempt cannot wait for that process to exit, because the caller may wait for the attempt.
+func (d *Decision) CheckNotRunningInline(workspace string, id state.StepID) error {
+	for e := range d.Attempts(id) {
+		host := InlineHost(&d.View, e)
+		if host != nil && e.Workspace == workspace && (host.Result == nil || d.Streaming(host)) {
+			return &Error{
+				Code:    CodeBadRequest,
+				Message: "step " + id.String() + " may still be running in its caller's process",
+				Hint:    "wait for its caller, or rerun that: 'coflux runs rerun " + host.ID().StepID().String() + "'",
+			}
+		}
+	}
+	return nil
+}
+
+// QueueInline turns an inline attempt that has not started into an ordinary one.
+func (d *Decision) QueueInline(e *state.Execution) {
+	queued := *e
+	queued.InlineIn = 0
+	d.Hooks.FollowMove(d, &queued)
+	d.Put(&queued)
 }
 
 // endInlineCalls settles the inline attempts of a caller that has ended. next is its next attempt, or nil.

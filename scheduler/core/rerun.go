@@ -71,6 +71,9 @@ func (r *RerunStep) check(d *Decision, id state.StepID, isByCaller bool) error {
 	if err := cmp.Or(d.CheckRepeatable(id), d.CheckNotContinued(id)); err != nil {
 		return err
 	}
+	if err := d.CheckNotRunningInline(r.Workspace, id); err != nil {
+		return err
+	}
 	r, decisions := r.splitRollbacks(&d.View)
 	if r.AcceptChanges && len(r.Reuse) > 0 {
 		return Refuse(CodeBadRequest, "a rerun cannot both reuse a step and accept all changes: reuse first, and accept the remaining changes if it stops again")

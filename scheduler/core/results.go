@@ -226,7 +226,7 @@ func (d *Decision) End(e *state.Execution, result *state.Result, next *state.Exe
 			d.Emit(EventAbort, e.Session, e.ID())
 		}
 	}
-	if e.InlineIn == 0 {
+	if e.InlineIn == 0 && !d.Streaming(&done) {
 		d.endInlineCalls(&done, next)
 	}
 	if next != nil {

@@ -114,6 +114,10 @@ func (d *Decision) endStream(s *state.Stream, ending *state.StreamEnd) {
 	ended.End = ending
 	d.Put(&ended)
 	d.wakeReaders(s.ID())
+	writer := d.Execution(s.Writer())
+	if writer != nil && writer.Result != nil && !d.Streaming(writer) {
+		d.endInlineCalls(writer, nil) // a generator also makes calls after its result
+	}
 }
 
 // openStreams returns the streams that an execution is writing or may resume.

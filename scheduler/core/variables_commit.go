@@ -145,6 +145,9 @@ func (c *commitCheck) visit(call, caller *state.Execution) {
 		}
 	case step.Item != nil: // its map has raised an error, because it reads all items otherwise
 	case last.Result == nil:
+		if last.InlineIn != 0 && !last.HasStarted() { // its caller has returned
+			c.QueueInline(last)
+		}
 		c.pending = append(c.pending, call.ID().String())
 	case !last.Result.Type.Failed():
 	case caller.Step == 1 || !c.rerun(call, last):

@@ -425,8 +425,11 @@ func (p *placer) earlierAttemptsExited(e *state.Execution) bool {
 		return true
 	}
 	for earlier := range core.EarlierAttempts(p.view, e) {
-		if earlier.Session == "" {
-			continue // it never ran
+		if !earlier.HasStarted() {
+			continue
+		}
+		if host := core.InlineHost(p.view, earlier); host != nil {
+			earlier = host
 		}
 		// Checking the latest attempt that ran suffices: it was placed only after the earlier
 		// attempts had exited.

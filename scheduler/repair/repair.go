@@ -62,6 +62,11 @@ func (r *RepairStep) Decide(d *core.Decision) (core.Response, error) {
 	if err != nil {
 		return core.Response{}, err
 	}
+	if len(chain) == 1 && r.Result == nil { // otherwise its caller is replaced too, or it does not run
+		if err := d.CheckNotRunningInline(r.Workspace, chain[0].ID().StepID()); err != nil {
+			return core.Response{}, err
+		}
+	}
 	if err := cmp.Or(r.checkNotReplaced(d, chain), r.check(d, chain, signature)); err != nil || r.Check {
 		return core.Response{}, err
 	}

@@ -178,6 +178,39 @@ func TestRunningWorkflowStopsAfterBadResult(t *testing.T) {
 	}
 }
 
+func TestNoStepRunsInlineAfterRollback(t *testing.T) {
+	t.Parallel()
+	for _, outcome := range []string{"value", "retry", "none"} {
+		r := newBacklogRig(t, "{}")
+		root := r.started(durable)
+		price := priceCall(root)
+		price.Inline = true
+		price.Retries = rig.LimitedRetries(1)
+		bill := billCall(root, 0, "5000")
+		bill.Inline = true
+		r.OK(price)
+		r.rollBack()
+		record := &calls.RecordInline{Session: "S1", Call: *price, Report: rig.ReportValue("", "", "5000")}
+		switch outcome {
+		case "value":
+			if r.OK(record).Inline.StartsUnchecked {
+				t.Error("the next step may start with the bad result")
+			}
+			r.OK(bill)
+			r.wantStop(root)
+		case "retry":
+			record.Report = rig.Failed("", "", state.ResultError)
+			if resp := r.OK(record); resp.Inline != nil || r.Execution(rig.Next(resp.ExecutionID, 1)).InlineIn != 0 {
+				t.Errorf("the retry runs with the bad code: %+v", resp.Inline)
+			}
+		case "none":
+			if resp := r.OK(bill); resp.Inline != nil {
+				t.Errorf("a new call runs with the bad code: %+v", resp.Inline)
+			}
+		}
+	}
+}
+
 func TestRetryOfRunningTaskStopsAtItsArguments(t *testing.T) {
 	t.Parallel()
 	for _, isLeft := range []bool{false, true} {
