@@ -116,6 +116,7 @@ type execution struct {
 	inline         map[int64]*inlineCall
 	uncheckedUntil time.Duration
 	lastRequest    uint64
+	lastNewStep    int64 // the number of the latest inline call that got a new step before it started
 }
 
 var _ pyexec.Caller = (*execution)(nil)

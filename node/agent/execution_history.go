@@ -42,6 +42,7 @@ type history struct {
 	current, previous map[string]*state.Value
 	size              int   // number of observations across all attempts
 	batches           int64 // number of batches sent by this attempt
+	observedBefore    int64 // the state.Observation.Request of this attempt's latest observation
 	deadlineLost      bool  // as in pyexec.CheckpointUpdate
 	// attempt decides which calls and operations start. The timers limit how long it holds them.
 	attempt                   *replay.Attempt
@@ -205,6 +206,7 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 		}
 	}
 	for _, o := range received {
+		h.observedBefore = max(h.observedBefore, o.Request)
 		calls := []string{o.Call}
 		if o.Kind == state.ObservedDone && o.Call == "" || o.Kind == state.ObservedSite {
 			if calls[0], o.Value = h.callByRequest[o.Value], 0; calls[0] == "" || o.Kind == state.ObservedSite && h.done[calls[0]].Kind == o.Kind {

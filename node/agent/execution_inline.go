@@ -74,7 +74,8 @@ func (e *execution) submitInlineLocked(c *inlineCall, hints replay.CallHints, re
 	}
 	e.flushStreamsLocked()
 	e.saveLocked()
-	needsLeader := e.cleanup.interruption != nil || slices.ContainsFunc(c.step.Arguments, needsResolving)
+	c.step.FollowsObservation = e.followsObservationLocked()
+	needsLeader := e.cleanup.interruption != nil || !c.step.MayStartWithoutRow()
 	if !needsLeader && e.uncheckedTimeLocked() > 0 {
 		allowed := core.Reply{Response: core.Response{Inline: &core.InlineResponse{Run: true}}}
 		e.do(func() { e.replyToInline(c, nil, allowed, reply) })
@@ -94,14 +95,34 @@ func (e *execution) checkInlineLocked(c *inlineCall, hints replay.CallHints, rep
 				e.a.mu.Lock()
 				defer e.a.mu.Unlock()
 				c.step.Inline = false
+				c.step.FollowsObservation = false
 				e.checkInlineLocked(c, hints, reply)
 			case p.Response.Stop != "":
 				e.failChanged(p.Response.Stop)
 			default:
+				e.noteNewStep(c, p.Response)
 				e.replyToInline(c, nil, p, reply)
 			}
 		})
 	})
+}
+
+// followsObservationLocked returns calls.SubmitStep.FollowsObservation for the next call. A later attempt may
+// have replayed an observation that no step follows.
+func (e *execution) followsObservationLocked() bool {
+	if e.lastNewStep == 0 && len(e.assign.History.Observations) > 0 {
+		return true
+	}
+	return e.lastNewStep < e.history.observedBefore
+}
+
+// noteNewStep records that the leader has created the step of a call before its start, if it has.
+func (e *execution) noteNewStep(c *inlineCall, r core.Response) {
+	if r.ExecutionID != "" && (r.New || r.Replaces != 0) {
+		e.a.mu.Lock()
+		defer e.a.mu.Unlock()
+		e.lastNewStep = max(e.lastNewStep, c.number)
+	}
 }
 
 // uncheckedTimeLocked returns how much longer a call may start without a request to the leader.
@@ -111,11 +132,6 @@ func (e *execution) uncheckedTimeLocked() time.Duration {
 		return 0
 	}
 	return max(e.uncheckedUntil-e.a.Clock(), 0)
-}
-
-// needsResolving reports whether the leader completes a value, or may refuse it.
-func needsResolving(v state.Value) bool {
-	return slices.ContainsFunc(v.References, func(r state.Reference) bool { return r.Kind != "fragment" })
 }
 
 // RecordInline commits the start or the outcome of an inline attempt.
@@ -244,7 +260,7 @@ func (e *execution) advanceInline(
 	} else if hasEnded {
 		e.uncheckedUntil = 0
 	}
-	if hasEnded && e.savesInFlight == 0 {
+	if hasEnded && e.savesInFlight == 0 && !e.followsObservationLocked() {
 		permit = e.uncheckedTimeLocked()
 	}
 	if handle != "" && c.isRunning && c.attempt == "" {

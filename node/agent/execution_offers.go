@@ -73,7 +73,8 @@ func (e *execution) acceptOffer(
 func (e *execution) mayAcceptOffersLocked() bool {
 	isNext := e.calls == 0 && len(e.offers.deferred) == 0
 	isEnding := e.reported || e.aborted || e.sessionLost || e.suspending || e.migrating || e.timedOut
-	return isNext && !isEnding && len(e.writes) == 0 && len(e.sameNode) == 0 && !e.isOnce.Load()
+	hasLocalWork := len(e.writes) > 0 || len(e.sameNode) > 0 || len(e.inline) > 0
+	return isNext && !isEnding && !hasLocalWork && !e.isOnce.Load()
 }
 
 // offeredOutcome returns the outcome of an offer, or nil if the process has to wait for it as usual.
