@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from coflux._base._context import Context, Submission
     from coflux._base._generic import D
     from coflux._base._messages import Outcome, Value
+    from coflux._durable._event_order import Wait
     from coflux._options import Duration
 
     H = TypeVar("H")
@@ -71,7 +72,7 @@ class Handle(Generic[T_co]):
             _abandoned.watch(_context.execution())
         try:
             with _event_order.waiting() as wait:
-                await self._wait_for_id()
+                await self._wait_for_id(wait)
                 outcome = await _context.current().outcome(
                     self._key, _context.suspense_timeout_ms.get(), wait
                 )
@@ -89,7 +90,7 @@ class Handle(Generic[T_co]):
             hide_frames(exc)
             raise
 
-    async def _wait_for_id(self) -> None:
+    async def _wait_for_id(self, wait: Wait | None) -> None:
         """Returns once the id is known."""
 
     if TYPE_CHECKING:
@@ -280,9 +281,9 @@ class Execution(Handle[T_co]):
         """The name of the task or workflow."""
         return self._target
 
-    async def _wait_for_id(self) -> None:
+    async def _wait_for_id(self, wait: Wait | None) -> None:
         if self._submission is not None:
-            await self._submission.wait_for_reply()
+            await self._submission.wait_for_reply(wait)
 
     def _decode(self, value: Value | None) -> T_co:
         try:

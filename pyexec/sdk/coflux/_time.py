@@ -23,7 +23,10 @@ def now() -> datetime:
 
     When a durable run resumes, each call returns the same time again.
     """
-    history = None if _context.running_inline() else _history("now()")
+    history = None
+    if not _context.running_inline():
+        _context.refuse_inline("use coflux.now() in a thread of its own")
+        history = _history("now()")
     microseconds = _context.clock().time_ns() // 1000 if history is None else history.now()
     return datetime(1970, 1, 1, tzinfo=timezone.utc) + timedelta(microseconds=microseconds)
 

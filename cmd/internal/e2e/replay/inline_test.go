@@ -5,6 +5,7 @@ package replay
 import (
 	_ "embed"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -123,6 +124,48 @@ func TestInlineSteps(t *testing.T) {
 				m.n.ExpectCLI("", "runs", "cancel", run)
 				m.n.ExpectOutcome(run, `cancelled`)
 				m.expectLog(log, `held \w+, undone`)
+			}
+		},
+		"clean-up after other steps": func(m inlineMesh) {
+			for _, target := range []string{"charges_in_thread", "charges_in_task"} {
+				m.Write(target, "")
+				run := e2e.SubmitNoWait(m.n, "inline/"+target, target)
+				m.awaitLog(target, "held")
+				m.n.ExpectCLI("", "runs", "cancel", run)
+				m.Write(target+".open", "")
+				m.n.ExpectOutcome(run, `cancelled`)
+				m.expectLog(target, `held, charged, refunded`)
+			}
+		},
+		"killed clean-up": func(m inlineMesh) {
+			m.run("killed_in_cleanup", `timeout`)
+			m.expectLog("killed_in_cleanup", `attempt, refund`)
+		},
+		"shield": func(m inlineMesh) {
+			m.Write("shielded", "")
+			run := e2e.SubmitNoWait(m.n, "inline/shielded", "shielded")
+			m.awaitLog("shielded", "refund")
+			if out := m.n.CLI("runs", "inspect", run).Stdout; !strings.Contains(out, "hangs_once") {
+				m.T.Errorf("a clean-up call runs without a row:\n%s", out)
+			}
+			m.n.ExpectCLI("", "runs", "cancel", "--force", run)
+		},
+		"time in a retry": func(m inlineMesh) {
+			m.run("retried_with_time", `null`)
+			if got := m.expectLog("retried_with_time", `charge (.*), charge (.*)`); got[0] != got[1] {
+				m.T.Errorf("the step was repeated with another time: %q", got)
+			}
+		},
+		"crash after a timeout": func(m inlineMesh) { m.run("crashes_after_timeout", `timed out`) },
+		"restored deadline":     func(m inlineMesh) { m.run("restores_deadline", `timed out`) },
+		"threads of a step":     func(m inlineMesh) { m.run("threads_of_step", `true,true`) },
+		"batches and shared processes": func(m inlineMesh) {
+			m.run("in_items", `^\[true(,true){9}\]$`)
+			m.expectLog("in_items", `([^,]+, ){19}[^,]+`)
+			keys := regexp.MustCompile(` \w+`).FindAllString(m.Read("in_items"), -1)
+			slices.Sort(keys)
+			if len(slices.Compact(keys)) != 16 {
+				m.T.Errorf("calls share a key:\n%s", m.Read("in_items"))
 			}
 		},
 		"timeout": func(m inlineMesh) {

@@ -169,9 +169,24 @@ def running_inline() -> Attempt | None:
     return None if context is None else inline_step.get() or context.sole_inline_step
 
 
+def thread_starter() -> Attempt | None:
+    """Returns the running inline step that has started this thread, or None.
+
+    A pool's thread may also work for the caller. That is known only if it has the caller's variables.
+    """
+    threading = sys.modules.get("threading")
+    if threading is None or inline_step in contextvars.copy_context():
+        return None
+    step: Attempt | None = vars(threading.current_thread()).get("_coflux_step")
+    return step if step is not None and step.is_running else None
+
+
 def refuse_inline(action: str) -> None:
     """Raises an error in an inline step, for something that belongs to its caller's history."""
-    if (step := running_inline()) is not None:
+    context = entered()
+    if context is None or context.inline_steps is None:
+        return
+    if (step := running_inline() or thread_starter()) is not None:
         raise step.refusal(action)
 
 

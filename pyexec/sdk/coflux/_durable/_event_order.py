@@ -125,6 +125,22 @@ class Wait(_Event):
         self.suspend: Callable[[], None] = lambda: None
         self.pending_at = 0.0  # a log time at which the handle had no outcome
         self.is_parked = False
+        self._runs_inline = False
+
+    @property
+    def awaits_id(self) -> bool:
+        """Whether the reply to its submission is in flight."""
+        return self.name is None and not self._runs_inline
+
+    @contextmanager
+    def running_inline(self) -> Iterator[None]:
+        """Marks the time in which its call runs in this process, or waits for a retry."""
+        self._runs_inline = True
+        self._order.schedule()
+        try:
+            yield
+        finally:
+            self._runs_inline = False
 
     def set_name(self, name: str) -> None:
         self.name = name
@@ -350,7 +366,7 @@ class Order:
         if context.is_interrupted() or self.history.has_calls_ahead():  # a call may be held
             return first
         waiting = [wait for wait in self._waits if wait not in self._arrived]
-        if any(wait.name is None for wait in waiting) and not self._diverged:
+        if any(wait.awaits_id for wait in waiting) and not self._diverged:
             self._start_stall_timer()
             return None
         if self._has_outcome_in_flight(waiting, context.job.resumed_at):
@@ -476,7 +492,7 @@ class Order:
         waiting = [wait for wait in self._waits if wait not in self._arrived]
         if overdue in waiting:
             return None
-        if any(wait.name is None for wait in waiting) and not self._diverged:
+        if any(wait.awaits_id for wait in waiting) and not self._diverged:
             if overdue.is_sleep or overdue.handle is None:  # a held call may be waiting for it
                 self._start_stall_timer()
             return None
@@ -518,7 +534,7 @@ class Order:
                 return True
             if not self._is_contended():
                 return False
-            if not self._arrived or any(wait.name is None for wait in self._waits):
+            if not self._arrived or any(wait.awaits_id for wait in self._waits):
                 return True
             if not self._diverged:  # the function may be busy with its own I/O
                 self._start_stall_timer()

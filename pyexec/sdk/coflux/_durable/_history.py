@@ -39,7 +39,7 @@ _OPERATIONS = frozenset(("submit_input", "await_event", "send_event"))
 _CALLS = _OPERATIONS | {"submit_execution"}
 
 # The requests that act on what was observed.
-EFFECTS = _CALLS | {"cancel", "label", "start_run", "suspend"}
+EFFECTS = _CALLS | {"cancel", "label", "record_inline", "start_run", "suspend"}
 
 _CLOCK_READS = ("sleep", "now")
 

@@ -21,7 +21,9 @@ def note(log, *words):
     """Appends a line, and returns the number of lines with the same first word."""
     with open(HERE / log, "a") as file:
         file.write(" ".join(map(str, words)) + "\n")
-    return sum(line.split()[0] == words[0] for line in (HERE / log).read_text().splitlines())
+    return sum(
+        line.split()[0] == words[0] for line in (HERE / log).read_text().splitlines()
+    )
 
 
 def crash():
@@ -37,7 +39,11 @@ def pid(log, name):
 
 def placement(log):
     print("before")
-    pids = [pid(log, "direct"), pid.submit(log, "submitted").result(), *pid.map([log], ["mapped"])]
+    pids = [
+        pid(log, "direct"),
+        pid.submit(log, "submitted").result(),
+        *pid.map([log], ["mapped"]),
+    ]
     print("after")
     return [found == os.getpid() for found in pids]
 
@@ -269,3 +275,149 @@ def pay(log, amount):
 @workflow(durable=True, secrets="TOKEN")
 def pays(log):
     return pay(log, VERSION) + pay(log, 2)
+
+
+@task(inline=True)
+def hangs_once(log, name, *arguments):
+    if note(log, name, *arguments) == 1:
+        time.sleep(600)
+
+
+@workflow(durable=True, timeout=2, retries=1, cleanup=0)
+def retried_with_time(log):
+    hangs_once(log, "charge", coflux.now().timestamp())
+
+
+@workflow(durable=True, retries=1, timeout=2, cleanup=5)
+def killed_in_cleanup(log):
+    try:
+        note(log, "attempt")
+        coflux.sleep(9)
+    finally:
+        hangs_once(log, "refund")
+
+
+@workflow(durable=True)
+def shielded(log):
+    pid(log, "first")
+    with coflux.shield():
+        hangs_once(log, "refund")
+
+
+@task(inline=True)
+def slow_charge(log):
+    note(log, "held")
+    while not (HERE / f"{log}.open").exists():
+        time.sleep(0.02)
+    time.sleep(2)
+    note(log, "charged")
+
+
+@task(inline=True)
+async def slow_async_charge(log):
+    try:
+        note(log, "held")
+        await asyncio.sleep(600)
+    finally:
+        await asyncio.sleep(0.5)
+        note(log, "charged")
+
+
+@workflow(durable=True, cleanup="1m")
+def charges_in_thread(log):
+    ThreadPoolExecutor().submit(slow_charge, log)
+    try:
+        coflux.sleep(600)
+    finally:
+        pid(log, "refunded")
+
+
+@workflow(durable=True, cleanup="1m")
+async def charges_in_task(log):
+    async def charge():
+        await slow_async_charge(log)
+
+    background = asyncio.create_task(charge())
+    try:
+        await coflux.asleep(600)
+    finally:
+        pid(log, "refunded")
+        background.cancel()
+
+
+@workflow(durable=True)
+async def crashes_after_timeout(log):
+    if (
+        note(log, "attempt") == 1
+    ):  # the step's cancellation is committed once it has an ID
+        coflux.Execution.cancel = lambda handle: (handle.id, crash())
+    try:
+        await asyncio.wait_for(fetch(log, "late", 600), 0.3)
+    except asyncio.TimeoutError:
+        return "timed out"
+
+
+@task(inline=True)
+async def crashes_then_hangs(log):
+    if note(log, "step") == 1:
+        await asyncio.sleep(2)  # the deadline is recorded meanwhile
+        crash()
+    await asyncio.sleep(600)
+
+
+@workflow(durable=True)
+async def restores_deadline(log):
+    try:
+        await asyncio.wait_for(crashes_then_hangs(log), 6)
+    except asyncio.TimeoutError:
+        return "timed out"
+
+
+@task(inline=True)
+async def uses_thread():
+    with ThreadPoolExecutor() as pool:
+        errors = [
+            pool.submit(action).exception()
+            for action in (coflux.now, MISUSES["call a task"])
+        ]
+    await asyncio.to_thread(coflux.now)
+    await asyncio.sleep(0.5)
+    return [str(error) for error in errors]
+
+
+@workflow(durable=True)
+async def threads_of_step(log):
+    async def read_time():  # in the thread of the loop that the step has started
+        await asyncio.sleep(0.2)
+        await asyncio.to_thread(coflux.now)
+
+    errors, _ = await asyncio.gather(uses_thread(), read_time())
+    return ["uses_thread has inline=True" in error for error in errors]
+
+
+@task(inline=True)
+def keyed(log, name):
+    note(log, name, coflux.current().idempotency_key)
+    return os.getpid()
+
+
+@task
+def item(log, i):
+    return keyed(log, f"item{i}") == keyed(log, f"item{i}") == os.getpid()
+
+
+@task(share_process=10)
+async def shared_item(log, i):
+    _, first = await fetch(log, f"fetch{i}", 0.05)
+    return os.getpid() not in (first, await asyncio.to_thread(keyed, log, f"shared{i}"))
+
+
+@workflow(durable=True, strict=False)  # a strict run refuses calls in a shared process
+def in_items(log):
+    results = [
+        *item.map([log] * 6, range(6), chunksize=3),
+        *shared_item.map([log] * 4, range(4)),
+    ]
+    if note(log + ".attempts", "attempt") == 1:
+        crash()
+    return results

@@ -101,7 +101,7 @@ class Submission:
             assert self._id is not None
             return self._id
 
-    async def wait_for_reply(self) -> None:
+    async def wait_for_reply(self, wait: Wait | None = None) -> None:
         """Waits, without blocking the event loop, until execution_id() would not block."""
         with self._lock:
             if self._id is not None or self._refusal is not None:
@@ -168,7 +168,7 @@ class Context:
     inputs: Recording | None = None  # set if the call or one of its callers is cached
     inline_steps: set[Attempt] | None = None  # those that are running, if it has submit_inline
     sole_inline_step: Attempt | None = None  # one of them, if every new thread belongs to it
-    inline_permit = 0, 0.0  # managed by _inline
+    inline_permit: tuple[int, float, object] = 0, 0.0, None  # managed by _inline
     is_workflow = False
     has_exited = is_terminated = False  # see pyexec.Result
     workflow: Target[..., Any] | None = None  # the target, if it is a workflow

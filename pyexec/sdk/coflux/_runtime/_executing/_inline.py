@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 import time
-from _thread import allocate_lock
+from _thread import allocate_lock, get_ident
 
 from coflux import _errors
 from coflux._base import _context, _json
@@ -17,12 +17,14 @@ from coflux._runtime._stopping import _shutdown, _sigterm
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
+    from asyncio import Task
     from collections.abc import Sequence
     from types import FrameType
     from typing import Any
 
     from coflux._base._context import Context
     from coflux._base._messages import Value
+    from coflux._durable._event_order import Wait
     from coflux._target import Target
 
 _CANCELLED: dict[str, object] = {"cancelled": True}
@@ -45,10 +47,11 @@ class InlineCall(Submission):
         self._arguments = _to_json(params["arguments"])
         if self._arguments is None:
             params["needs_copies"] = True
-        is_started = self._arguments is not None and _take_permit(context, self._arguments)
+        is_started = self._arguments is not None and _take_permit(context, target, self._arguments)
         if is_started:
             params["no_reply"] = True
         self.number = context.start_submission(params)
+        self.is_cleanup = bool(params.get("cleanup"))
         super().__init__(context, self.number)
         self._is_awaiting = not is_started  # the reply to the request self._number
         self._handle = ""
@@ -67,17 +70,20 @@ class InlineCall(Submission):
                 self._sleep()
         return self._handle
 
-    async def wait_for_reply(self) -> None:
+    async def wait_for_reply(self, wait: Wait | None = None) -> None:
+        from contextlib import nullcontext
+
         try:
             while True:
                 if self._is_awaiting:
                     await super().wait_for_reply()
                 if not self._has_work():
                     return
-                if self._next.get("run"):
-                    await Attempt(self, self._next).run_async()
-                else:
-                    await self._sleep_async()
+                with nullcontext() if wait is None else wait.running_inline():
+                    if self._next.get("run"):
+                        await Attempt(self, self._next).run_async()
+                    else:
+                        await self._sleep_async()
         except BaseException:
             self._is_abandoned = True  # the caller cancels the handle, which needs its ID
             raise
@@ -102,7 +108,8 @@ class InlineCall(Submission):
         self._handle = self._id = reply.get("execution_id", "")
         self._next = reply.get("inline") or {}
         if permit_ms := self._next.get("permit_ms"):
-            self.context.inline_permit = self._writes, time.monotonic() + permit_ms / 1000
+            expiry = time.monotonic() + permit_ms / 1000
+            context.inline_permit = self._writes, expiry, self.target.options.retries
         if "outcome" in reply and self._number != self.number:
             context.cache_outcome([("execution", self._handle)], reply["outcome"])
 
@@ -163,18 +170,41 @@ def _to_json(arguments: Sequence[Value]) -> bytes | None:
     return _json.dumps(arguments)
 
 
-def _take_permit(context: Context, arguments: bytes) -> bool:
-    """Reports whether a call may start without a reply, because nothing has happened since the last."""
+def _take_permit(context: Context, target: Target[..., Any], arguments: bytes) -> bool:
+    """Reports whether a call may start without a reply, because nothing has happened since the last.
+
+    It must exclude the calls that need a row first. See calls.SubmitStep.MayStartWithoutRow.
+    """
     history = context.history
     assert history is not None
-    writes, expiry = context.inline_permit
-    context.inline_permit = 0, 0.0
+    writes, expiry, valid_retries = context.inline_permit
+    context.inline_permit = 0, 0.0, None
     if time.monotonic() >= expiry or len(arguments) > _MAX_UNCHECKED_BYTES:
         return False
     if not context.owns_process or history.iterations is not None or history.has_other_threads():
         return False
+    if target.options.retries not in (None, valid_retries):
+        return False
+    if context.cleanup is not None and context.cleanup.callers.is_cleaning_up():
+        return False
     history.flush()
     return context.channel.writes == writes
+
+
+def _mark_new_threads() -> None:
+    """Makes each new thread remember the inline step that has started it."""
+    import threading
+
+    start = threading.Thread.start
+    if hasattr(start, "_coflux_marks"):
+        return
+
+    def start_marked(self: threading.Thread) -> None:
+        vars(self)["_coflux_step"] = _context.inline_step.get() or _context.thread_starter()
+        start(self)
+
+    vars(start_marked)["_coflux_marks"] = True
+    threading.Thread.start = start_marked  # type: ignore[method-assign]
 
 
 class Attempt:
@@ -190,9 +220,12 @@ class Attempt:
         self._lock = allocate_lock()
         self._id: str = reply.get("attempt", "")
         self._key = ""
-        self._is_running = True
+        self.is_cleanup = call.is_cleanup
+        self.thread = get_ident()
+        self.is_running = True
         call.started_at = time.monotonic()
         self._is_stopped = False
+        self._task: Task[dict[str, object]] | None = None
 
     def run(self) -> dict[str, object]:
         """Calls the function, and returns the fields that record its outcome."""
@@ -213,6 +246,9 @@ class Attempt:
             return self._raised(exc)
 
     def _call_function(self) -> Any:
+        if self._context.is_interrupted() and not self.is_cleanup:  # the clean-up may have started
+            self._is_stopped = True
+            raise _Stopped
         target = self._call.target
         args, kwargs = target._unpack(self._call.copy_arguments(self._reply))
         return self._context.inline_function(target)(*args, **kwargs)
@@ -235,7 +271,7 @@ class Attempt:
         from coflux._durable._event_loop import UnorderedTask
 
         self._enter(owns_threads=False)
-        task = UnorderedTask(self._run_async())
+        self._task = task = UnorderedTask(self._run_async())
         try:
             await asyncio.wait([task])
         except asyncio.CancelledError:
@@ -245,8 +281,14 @@ class Attempt:
             raise
         finally:
             self._leave()
-            if task.done() and not task.cancelled():
-                self._call._record(task.result())
+            if task.done():
+                self._call._record(_CANCELLED if task.cancelled() else task.result())
+
+    def cancel(self) -> None:
+        """Cancels the function for a clean-up, if it runs in an event loop. Any thread may call it."""
+        if self._task is not None and not self._is_stopped:
+            self._is_stopped = True
+            self._task.get_loop().call_soon_threadsafe(self._task.cancel)
 
     async def _run_async(self) -> dict[str, object]:
         _context.inline_step.set(self)
@@ -262,11 +304,13 @@ class Attempt:
         assert context.history is not None and context.inline_steps is not None
         if owns_threads and not context.inline_steps and not context.history.has_other_threads():
             context.sole_inline_step = self
+        else:
+            _mark_new_threads()
         context.inline_steps.add(self)
 
     def _leave(self) -> None:
         context = self._context
-        self._is_running = False
+        self.is_running = False
         assert context.inline_steps is not None
         context.inline_steps.discard(self)
         if context.sole_inline_step is self:
@@ -324,7 +368,7 @@ class Attempt:
             return self._key
 
     def _commit_start(self, fields: dict[str, object]) -> dict[str, Any]:
-        if not self._is_running:
+        if not self.is_running:
             raise RuntimeError(
                 f"the inline call of {self.name} has ended: use current() before that"
             )

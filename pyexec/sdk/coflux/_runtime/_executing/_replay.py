@@ -53,6 +53,7 @@ def begin(context: Context, target: Target[..., Any], data: dict[str, Any]) -> N
     if context.job.inline and context.inputs is None and context.send is None:
         context.submit_inline = _inline.InlineCall
         context.inline_steps = set()
+        _context.inline_step.set(None)  # marks the caller's variables, for thread_starter()
     for name in history.lost_variables():
         history.report_problem(_LOST_VARIABLE.format(target.name, name))
     _watch_asyncio()

@@ -23,7 +23,7 @@ from coflux._runtime._stopping._point import LINES, Point, sleep_name, without_a
 if TYPE_CHECKING:
     from asyncio import Future
 
-    from coflux._base._context import Context, Key
+    from coflux._base._context import Attempt, Context, Key
     from coflux._base._messages import Outcome
     from coflux._durable._event_order import Wait
 
@@ -62,6 +62,7 @@ class Cleanup:
         self._parked: dict[Future[None], str] = {}  # the names of waits that have no outcome
         self._warnings: set[str] = set()
         self._start_lock = threading.Lock()
+        self._steps_deadline = 0.0  # until when it waits for inline steps, on the monotonic clock
         self._notification = context.start("await_interruption", {})
         if context.job.cleanup_ms or not is_default:  # it may be interrupted, or refused
             self._refresh()
@@ -210,7 +211,7 @@ class Cleanup:
         with self._start_lock:
             if not self.callers.any_interrupted:
                 delay_ms = 10
-                while not self._refresh(started=True):
+                while self._has_other_threads_in_steps() or not self._refresh(started=True):
                     self._context.request("select", {"handles": [], "timeout_ms": delay_ms})
                     delay_ms = min(2 * delay_ms, 1000)
                 self._log_start(frames)
@@ -220,6 +221,21 @@ class Cleanup:
             self._release_parked(_PROPAGATION_STEPS)
         assert self.interruption is not None
         return str(self.interruption["reason"])
+
+    def _stop_inline_steps(self) -> list[Attempt]:
+        """Cancels the inline steps that precede the clean-up, and returns those to wait for.
+
+        As for other calls, the wait takes at most half of the clean-up's time.
+        """
+        steps = [step for step in [*(self._context.inline_steps or ())] if not step.is_cleanup]
+        for step in steps:
+            step.cancel()
+        now = self._context.clock.monotonic()
+        self._steps_deadline = self._steps_deadline or now + self.timeout_ms / 2000
+        return steps if now < self._steps_deadline else []
+
+    def _has_other_threads_in_steps(self) -> bool:
+        return any(step.thread != threading.get_ident() for step in self._stop_inline_steps())
 
     def _log_start(self, frames: list[FrameType]) -> None:
         text = "Cleaning up: the workflow is interrupted"
@@ -281,6 +297,8 @@ class Cleanup:
         """Interrupts the function from a callback of its event loop, once."""
         if self.callers.main_interrupted or self.callers.shields:
             return
+        if self.callers.main_task is not None and self._stop_inline_steps():
+            return  # they need the loop to unwind, and the watcher calls this again
         task, frames = self.callers.main_task, self.main_frames()
         reason = self._start([*self._parked.values()] or [line_name(frames)], frames, True)
         if task is None:  # the function has started the loop itself
