@@ -69,6 +69,7 @@ func (u *simUser) submission() core.Request {
 		Arguments: []state.Value{program(3, u.rng.Uint64())}}
 	r.Requires, r.Memo = randomRequires(u.rng), u.chance(60)
 	r.Recurrent, r.Durable = u.chance(20), u.chance(40)
+	r.Durable = r.Durable || u.hasInlineCalls()
 	if u.chance(20) {
 		r.Delay = int64(u.rng.IntN(300))
 	}

@@ -67,6 +67,12 @@ func (o *oracle) rerun(r *core.RerunStep, reply core.Reply, now int64) error {
 	first := o.execs[r.Step+":1"]
 	allowed := first != nil && first.session != state.ClientSession && o.live(r.Workspace) && o.inherits(r.Workspace, first.workspace)
 	outdated := allowed && o.variablesPreventRerun(o.latestAttempt(first), r.Workspace)
+	if o.mayBeRunningInline(r.Step, r.Workspace) {
+		if reply.Err == nil {
+			return errors.New("a step was rerun although its caller may be running it")
+		}
+		return nil
+	}
 	if reply.Err != nil {
 		if !allowed || outdated || first.parent != nil && first.parent.underCancellation(r.Workspace) {
 			return nil
@@ -136,7 +142,10 @@ func (o *oracle) add(e *oracleExec, run string, now int64) error {
 
 func (o *oracle) submitStep(r *calls.SubmitStep, reply core.Reply, now int64) error {
 	parent, code := o.authorize(r.Session, r.Parent)
-	return o.recordCall(parent, code, r, reply, now)
+	if err := o.recordCall(parent, code, r, reply, now); err != nil || code != "" {
+		return err
+	}
+	return o.checkInlineCall(parent, r, reply.Response, now)
 }
 
 // recordCall records a call. code is the refusal that is expected unless the call is a duplicate.
@@ -174,9 +183,22 @@ func (o *oracle) recordCall(parent *oracleExec, code string, r *calls.SubmitStep
 	if created, err := o.checkMemoHit(parent, r, memo, reply.Response.ExecutionID); !created {
 		return err
 	}
-	child := &oracleExec{id: reply.Response.ExecutionID, workspace: parent.workspace, number: r.Number, parent: parent, due: now + r.Delay, retries: r.Retries,
+	if r.Inline && reply.Response.ExecutionID == "" { // it gets its step later
+		return nil
+	}
+	return o.addCall(parent, r, reply.Response.ExecutionID, now)
+}
+
+// addCall records the step of a call.
+func (o *oracle) addCall(parent *oracleExec, r *calls.SubmitStep, id string, now int64) error {
+	memo := o.memoKey(parent, r)
+	child := &oracleExec{id: id, workspace: parent.workspace, number: r.Number, parent: parent,
+		due: now + r.Delay, retries: r.Retries,
 		notBefore: earliestStart(now, r.Delay), deferKey: computeDeferKey(r.Module, r.Target, r.Defer, r.Arguments), memo: memo,
 		recurrent: r.Recurrent, delay: r.Delay}
+	if r.Inline {
+		child.inlineIn = step(parent.id)
+	}
 	child.workflow = r.Type == state.TypeWorkflow
 	child.memoizesRun = child.workflow && r.Memo != nil && r.Memo.All
 	child.once = r.Once
@@ -184,10 +206,11 @@ func (o *oracle) recordCall(parent *oracleExec, code string, r *calls.SubmitStep
 	if child.workflow && parent.session == state.ClientSession {
 		child.durable = !r.Once && r.Durable
 	}
-	child.waitFor(r.WaitFor, r.Arguments).withCacheKey(r.Module, r.Target, r.Cache, r.Arguments).setNeeds(o.runTags[reply.Response.RunID], r.Requires)
+	child.waitFor(r.WaitFor, r.Arguments).withCacheKey(r.Module, r.Target, r.Cache, r.Arguments)
+	child.setNeeds(o.runTags[runOf(id)], r.Requires)
 	if r.SameNode {
 		child.needs[sameNode] = map[string]bool{parent.node: true}
 	}
 	parent.children = append(parent.children, child)
-	return o.add(child, reply.Response.RunID, now)
+	return o.add(child, runOf(id), now)
 }

@@ -28,7 +28,15 @@ func (o *oracle) compare(t *turn, v *state.View) error {
 				return cmp.Or(cmp.Compare(a.ExecuteAfter, b.ExecuteAfter), cmp.Compare(a.Run, b.Run), cmp.Compare(a.Step, b.Step))
 			})
 		}
+		if pass > 0 { // an inline attempt ends after its caller
+			slices.SortStableFunc(rows, func(a, b *state.Execution) int {
+				return min(a.InlineIn, 1) - min(b.InlineIn, 1)
+			})
+		}
 		for _, e := range rows {
+			if e.InlineIn != 0 {
+				o.endInlineCalls(t.now)
+			}
 			want := o.execs[e.ID().String()]
 			if want == nil && pass < 2 {
 				continue // it is the successor of an execution that has not been checked yet
@@ -41,6 +49,7 @@ func (o *oracle) compare(t *turn, v *state.View) error {
 			}
 		}
 	}
+	o.endInlineCalls(t.now)
 	if n := len(o.rows(v)); n != len(o.execs) {
 		return fmt.Errorf("%d executions, want %d", n, len(o.execs))
 	}
@@ -113,6 +122,8 @@ func (o *oracle) checkAssigned(t *turn, v *state.View, want *oracleExec, e *stat
 		return fmt.Errorf("assigned to %s although it has finished", e.Session)
 	case o.workspaces[want.workspace].state != state.WorkspaceActive || o.sessions[e.Session].workspace != want.workspace:
 		return fmt.Errorf("assigned to %s although its workspace is %s", e.Session, o.workspaces[want.workspace].state)
+	case want.inlineIn != "":
+		return fmt.Errorf("assigned to %s although it is inline", e.Session)
 	case o.mustWait(want):
 		return fmt.Errorf("assigned although it waits for %v %v", want.waitAll, want.waitAny)
 	case want.due > t.now:
@@ -128,7 +139,7 @@ func (o *oracle) checkAssigned(t *turn, v *state.View, want *oracleExec, e *stat
 		return fmt.Errorf("attempt %d may still be alive on %s", earlier.Attempt, earlier.Session)
 	}
 	for earlier := range v.Attempts(e.ID().StepID()) {
-		if earlier.Workspace == e.Workspace && earlier.Session != "" && earlier.Attempt != e.Attempt {
+		if earlier.Workspace == e.Workspace && earlier.HasStarted() && earlier.Attempt != e.Attempt {
 			o.execs[earlier.ID().String()].exited = true
 		}
 	}
@@ -164,7 +175,11 @@ func (o *oracle) mayRunOnDrainingSession(v *state.View, want *oracleExec, e *sta
 // nil if there is none.
 func (o *oracle) liveEarlierAttempt(t *turn, v *state.View, e *state.Execution) *state.Execution {
 	for earlier := range v.Attempts(e.ID().StepID()) {
-		if earlier.Workspace != e.Workspace || earlier.Session == "" || earlier.Attempt == e.Attempt ||
+		if earlier.Attempt == e.Attempt || o.execs[earlier.ID().String()].exited {
+			continue
+		}
+		earlier = o.processOf(v, earlier)
+		if earlier.Workspace != e.Workspace || earlier.Session == "" ||
 			v.Session(earlier.Session) == nil || o.execs[earlier.ID().String()].exited || earlier.Lease == state.LeaseEnded {
 			continue
 		}

@@ -63,6 +63,7 @@ func (o *oracle) recordLoss(e *oracleExec, r *state.Result, now int64) bool {
 	next := o.addAttempt(e, e.workspace, now, now)
 	next.previous, next.losses, next.recurrenceStart, e.retry, next.latestDue = e, e.losses, e.recurrenceStart, next, now
 	e.resumed, next.deferKey, next.replays = true, "", e
+	next.inlineIn = e.inlineIn
 	o.collapse(next)
 	return true
 }

@@ -28,6 +28,7 @@ type simExecution struct {
 	calls               map[string]*calls.SubmitStep // keyed by the child ID in the reply
 	awaitedChild        string                       // ID of the child being awaited
 	blocked             bool
+	sleepsUntil         int64 // when the retry of an inline call is due
 	awaitingReply       bool
 	request             core.Request
 	onReply             func(core.Reply)
@@ -57,7 +58,7 @@ func newSimExecution(a *simAgent, id string) *simExecution {
 
 // run continues until the execution blocks or ends.
 func (b *simExecution) run() {
-	for b.procs[b.id] == b && !b.awaitingReply {
+	for b.procs[b.id] == b && !b.awaitingReply && b.now >= b.sleepsUntil {
 		switch {
 		case b.request != nil:
 			b.awaitingReply = true
@@ -130,6 +131,10 @@ func (b *simExecution) next() {
 }
 
 func (b *simExecution) makeCall() {
+	if b.hasInlineCalls() && b.positional && b.rng.IntN(2) == 0 {
+		b.makeInlineCall()
+		return
+	}
 	b.number++
 	t := simTargets[b.rng.IntN(len(simTargets))]
 	r := &calls.SubmitStep{Session: b.session, Parent: b.id, Number: b.number, Module: t.Module, Target: t.Name, Type: t.Type,

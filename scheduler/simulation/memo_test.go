@@ -166,7 +166,10 @@ func (o *oracle) failedReruns(caller *oracleExec, memo string, ownCall bool) (fo
 func (o *oracle) unknownOutcomes(caller *oracleExec, memo string) (ids []string) {
 	lastStarted := map[[2]string]*oracleExec{}
 	for _, id := range o.order {
-		if e := o.execs[id]; e.memo == memo && e.session != "" && o.inherits(caller.workspace, e.workspace) && !o.replaysOtherStep(caller, memo, id) {
+		e := o.execs[id]
+		hasStarted := e.session != "" || e.host != nil
+		if e.memo == memo && hasStarted && o.inherits(caller.workspace, e.workspace) &&
+			!o.replaysOtherStep(caller, memo, id) {
 			lastStarted[[2]string{step(id), e.workspace}] = e
 		}
 	}

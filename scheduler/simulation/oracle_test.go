@@ -108,6 +108,10 @@ type oracleExec struct {
 	replays                 *oracleExec // the interrupted attempt whose failed calls stay failed
 	aborted                 bool        // its agent received an abort event because it is suspended
 	keeper                  oracleKeeper
+	// inlineIn is the step that runs it in its own process, and host the attempt that has started it.
+	inlineIn            string
+	host                *oracleExec
+	hasEndedInlineCalls bool
 }
 
 func newOracle() *oracle {
@@ -154,12 +158,14 @@ func (o *oracle) check(t *turn, v *state.View) error {
 		if handled, err := o.checkLeaseReply(r, reply, t.now); err != nil {
 			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Response, reply.Err, err)
 		} else if handled {
+			o.endInlineCalls(t.now)
 			o.releaseVariables() // a run ends with its lease
 			continue
 		}
 		if err := o.checkReply(r, reply, t.now); err != nil {
 			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Response, reply.Err, err)
 		}
+		o.endInlineCalls(t.now)
 		o.releaseVariables()
 	}
 	if err := o.compare(t, v); err != nil {
@@ -174,6 +180,8 @@ func (o *oracle) checkReply(r core.Request, reply core.Reply, now int64) error {
 		return o.submitRun(r, reply, now)
 	case *calls.SubmitStep:
 		return o.submitStep(r, reply, now)
+	case *calls.RecordInline:
+		return o.recordInline(r, reply, now)
 	case *connections.OpenConnection:
 		return o.openConnection(r, reply, now)
 	case *connections.SubmitCalls:
@@ -256,27 +264,32 @@ func (o *oracle) report(r *core.ReportResult, reply core.Reply, now int64) error
 	if reply.Err != nil {
 		return errors.New("an authorized session was refused")
 	}
+	o.recordResult(e, &r.Result, now)
+	return nil
+}
+
+func (o *oracle) recordResult(e *oracleExec, r *state.Result, now int64) {
 	switch {
 	case e.result != "":
 	case e.markedCancelled:
 		e.result = "cancelled"
 	default:
-		e.result, e.endedAt = resultText(&r.Result), now
-		if r.Result.Value != nil {
-			e.refs = referencedIDs(r.Result.Value)
+		e.result = resultText(r)
+		e.endedAt = now
+		if r.Value != nil {
+			e.refs = referencedIDs(r.Value)
 		}
-		if !o.recordLoss(e, &r.Result, now) {
-			o.recordFailure(e, &r.Result, now)
+		if !o.recordLoss(e, r, now) {
+			o.recordFailure(e, r, now)
 		}
-		o.recordRecurrence(e, &r.Result, now)
-		if r.Result.Type == state.ResultTimeout || e.result == "cancelled" {
+		o.recordRecurrence(e, r, now)
+		if r.Type == state.ResultTimeout || e.result == "cancelled" {
 			for e.markDescendantsCancelled(); e.previous != nil && (e.previous.result == "suspended" || e.previous.resumed); {
 				e = e.previous
 				e.markDescendantsCancelled()
 			}
 		}
 	}
-	return nil
 }
 
 func (o *oracle) cancelHandles(r *core.CancelHandles, reply core.Reply) error {

@@ -53,6 +53,7 @@ func (o *oracle) recordFailure(e *oracleExec, r *state.Result, now int64) {
 	policy, streak := e.retries, o.failureStreak(e)
 	next := o.addAttempt(e, e.workspace, now, now+policy.BackoffMin)
 	next.recurrenceStart = e.recurrenceStart
+	next.inlineIn = e.inlineIn
 	next.previous, e.retry, next.latestDue = e, next, now+policy.BackoffMax
 	defer o.collapse(next)
 	if id, _ := state.ParseExecutionID(next.id); o.view.Execution(id) != nil {

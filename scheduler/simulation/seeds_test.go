@@ -28,6 +28,11 @@ func (s *sim) hasClient() bool {
 	return s.seed >= firstClientSeed && (s.seed < 2*firstClientSeed || s.seed%5 == 0)
 }
 
+// firstInlineSeed is the seed of the first history with inline calls. Every third one after it has them too.
+const firstInlineSeed = 2*firstClientSeed + 1
+
+func (s *sim) hasInlineCalls() bool { return s.seed >= firstInlineSeed && s.seed%3 == 0 }
+
 // seedRange yields the seeds from first to last.
 func seedRange(first, last uint64) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
@@ -37,8 +42,8 @@ func seedRange(first, last uint64) iter.Seq[uint64] {
 }
 
 // simulatorSeeds yields the regression seeds, and then the seeds from first to last. Every fifth
-// seed below firstClientSeed is followed by a distinct one above it, so that all ranges cover
-// connections.
+// seed below firstClientSeed is followed by two distinct ones above it, so that all ranges cover
+// connections and inline calls.
 func simulatorSeeds(first, last uint64) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		for _, seed := range regressionSeeds {
@@ -49,6 +54,9 @@ func simulatorSeeds(first, last uint64) iter.Seq[uint64] {
 		for seed := range seedRange(first, last) {
 			addClient := seed > 0 && seed < firstClientSeed && seed%5 == 0
 			if !yield(seed) || addClient && !yield(firstClientSeed+seed/5-1) {
+				return
+			}
+			if addClient && !yield(firstInlineSeed+3*(seed-5)) {
 				return
 			}
 		}
