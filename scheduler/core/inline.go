@@ -55,6 +55,11 @@ func InlineHost(v *state.View, e *state.Execution) *state.Execution {
 	if e.Result != nil && e.Result.Type == state.ResultError && !isHostLost { // the function has raised it
 		return nil
 	}
+	for later := range v.Attempts(host.ID().StepID()) {
+		if later.Attempt > host.Attempt && later.Workspace == host.Workspace && later.Session != "" {
+			return nil // it was placed after the host had exited
+		}
+	}
 	return host
 }
 
