@@ -197,6 +197,22 @@ func TestInlineSteps(t *testing.T) {
 	}
 }
 
+// Only the first step after an observation commits its start.
+func TestInlineSequenceCommitsEachStepOnce(t *testing.T) {
+	t.Parallel()
+	m := startInlineMesh(t, 1)
+	index := func() uint64 {
+		nodes, err := m.n.Client.Nodes(t.Context())
+		m.Must(err)
+		return nodes.Value.Index
+	}
+	before := index()
+	m.run("sequence", `^200$`)
+	if entries := index() - before; entries > 250 {
+		t.Errorf("200 steps needed %d entries", entries)
+	}
+}
+
 // Recorded calls match with or without the option, and keep their keys. A changed call does not start.
 func TestInlineStepsAfterChanges(t *testing.T) {
 	t.Parallel()

@@ -21,9 +21,7 @@ def note(log, *words):
     """Appends a line, and returns the number of lines with the same first word."""
     with open(HERE / log, "a") as file:
         file.write(" ".join(map(str, words)) + "\n")
-    return sum(
-        line.split()[0] == words[0] for line in (HERE / log).read_text().splitlines()
-    )
+    return sum(line.split()[0] == words[0] for line in (HERE / log).read_text().splitlines())
 
 
 def crash():
@@ -347,9 +345,7 @@ async def charges_in_task(log):
 
 @workflow(durable=True)
 async def crashes_after_timeout(log):
-    if (
-        note(log, "attempt") == 1
-    ):  # the step's cancellation is committed once it has an ID
+    if note(log, "attempt") == 1:  # the step's cancellation is committed once it has an ID
         coflux.Execution.cancel = lambda handle: (handle.id, crash())
     try:
         await asyncio.wait_for(fetch(log, "late", 600), 0.3)
@@ -377,8 +373,7 @@ async def restores_deadline(log):
 async def uses_thread():
     with ThreadPoolExecutor() as pool:
         errors = [
-            pool.submit(action).exception()
-            for action in (coflux.now, MISUSES["call a task"])
+            pool.submit(action).exception() for action in (coflux.now, MISUSES["call a task"])
         ]
     await asyncio.to_thread(coflux.now)
     await asyncio.sleep(0.5)
@@ -421,3 +416,19 @@ def in_items(log):
     if note(log + ".attempts", "attempt") == 1:
         crash()
     return results
+
+
+@task(inline=True, retries=1)
+def increment(number):
+    return number + 1
+
+
+@workflow(durable=True)
+def sequence(log):
+    coflux.now()
+    if note(log, "attempt") == 1:
+        crash()
+    number = 0
+    for _ in range(200):
+        number = increment(number)
+    return number
