@@ -403,6 +403,16 @@ def _explain_missing(exc: BaseException, name: str) -> Any:
     )
 
 
+def _forward(exc: Any, name: str) -> Any:
+    """Calls the class's own __getattr__, which may depend on an attribute that was not sent."""
+    if name in (vars(exc).get(OMITTED) or ()):
+        return _explain_missing(exc, name)
+    try:
+        return exc._coflux_original.__getattr__(exc, name)
+    except (KeyError, RecursionError):
+        return _explain_missing(exc, name)
+
+
 def _combine(error_type: str, original: type[BaseException]) -> type[BaseException] | None:
     if issubclass(original, _errors.ExecutionError):
         return None
@@ -417,8 +427,7 @@ def _combine(error_type: str, original: type[BaseException]) -> type[BaseExcepti
         "error_type": error_type,
         "error_message": _Message(),
     }
-    if not hasattr(original, "__getattr__"):
-        body["__getattr__"] = _explain_missing
+    body["__getattr__"] = _forward if hasattr(original, "__getattr__") else _explain_missing
     meta: Any = (
         _ProxyMeta if type(original) is type else type("_Meta", (_ProxyMeta, type(original)), {})
     )

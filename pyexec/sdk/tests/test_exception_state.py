@@ -4,7 +4,9 @@ import contextlib
 import io
 import tempfile
 import threading
+import traceback
 import unittest
+import urllib.error
 
 import wire_values
 
@@ -38,6 +40,14 @@ class Slotted(Exception):
 
     def __init__(self, code):
         self.code = code
+
+
+class Forwarding(Exception):
+    def __init__(self):
+        self.response = threading.Lock()
+
+    def __getattr__(self, name):
+        return getattr(self.__dict__["response"], name)
 
 
 def raised(exc):
@@ -75,6 +85,26 @@ class ExceptionStateTest(unittest.TestCase):
             raised(error).rows
         with self.assertRaisesRegex(AttributeError, "has no attribute 'other'"):
             raised(error).other
+
+    def test_error_that_forwards_to_an_omitted_attribute(self):
+        error = raised(Forwarding())
+        self.assertFalse(hasattr(error, "locked"))
+        self.assertIn("Forwarding", traceback.format_exception(error)[-1])
+
+    def test_http_error_without_its_connection(self):
+        def unwrapped(exc):
+            return _failures.unwrap(raised(exc))
+
+        for send in (raised, wrapped, returned, unwrapped):
+            with self.subTest(send.__name__), tempfile.TemporaryFile() as connection:
+                original = urllib.error.HTTPError("http://shop/", 503, "Busy", {}, connection)
+                error = send(send(original))
+                self.assertIn("503: Busy", "".join(traceback.format_exception(error)))
+                self.assertEqual(error.code, 503)
+                with self.assertRaisesRegex(RuntimeError, "body of this response was not sent"):
+                    error.read()
+                error.close()
+                original.close()
 
     def test_large_state_gets_a_warning(self):
         error = KeyError(list(range(10_000)))

@@ -5,8 +5,9 @@ from __future__ import annotations
 import copyreg
 import io
 import pickle
+import sys
 from types import MemberDescriptorType
-from typing import Any
+from typing import Any, NoReturn
 
 from coflux._base._wire import safe_repr
 
@@ -155,7 +156,29 @@ def revive(
             BaseException.__setattr__(instance, name, value)  # frozen dataclasses reject setattr
         except Exception:
             pass  # a read-only property
+    _replace_lost_body(instance)
     return instance
+
+
+class _LostBody(io.RawIOBase):
+    """The body of a response whose connection is in another process."""
+
+    def read(self, size: int | None = -1) -> NoReturn:
+        raise RuntimeError(
+            "the body of this response was not sent from the call that raised the error. Read it"
+            " in that call, and return or raise what you need"
+        )
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("a response body cannot be pickled")
+
+
+def _replace_lost_body(error: Any) -> None:
+    """Completes urllib's HTTPError, which forwards unknown attributes to its open response."""
+    response = sys.modules.get("urllib.response")
+    if response is not None and isinstance(error, response.addbase):
+        for name in ("file", "fp", "_closer"):
+            vars(error).setdefault(name, _LostBody())
 
 
 def _new(builtin: Any, kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseException:
