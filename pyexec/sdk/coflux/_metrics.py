@@ -218,7 +218,11 @@ def _track_progress(
                 next_record_at = clock() + PROGRESS_INTERVAL
             elif not counter.is_scheduled:
                 counter.record_soon()
-    finally:  # also runs if the loop exits early
+    except GeneratorExit:  # the loop exits early, possibly because its execution has ended
+        with contextlib.suppress(SystemExit):
+            counter.record()
+        raise
+    finally:
         loops.active -= 1
         counter.close()
 

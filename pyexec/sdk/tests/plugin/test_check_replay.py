@@ -298,3 +298,13 @@ def test_workflow_must_be_durable(coflux_mesh):
 
     with pytest.raises(ReplayError, match="durable=True"):
         coflux_mesh.check_replay(subject)
+
+
+@workflow(durable=True)
+def counted():
+    return sum(step(number) for number in coflux.progress(range(5)))
+
+
+@pytest.mark.filterwarnings("error")
+def test_progress_loop_ends_quietly_when_it_is_killed(coflux_mesh):
+    assert coflux_mesh.check_replay(counted) == 10
