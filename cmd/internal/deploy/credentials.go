@@ -23,7 +23,7 @@ var (
 	privateKey = regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY( BLOCK)?-----.{0,200}?[A-Za-z0-9+/\\]{60}`)
 	// credentialStore matches the names of the files whose only purpose is to hold keys or passwords.
 	credentialStore = regexp.MustCompile(`^([._]netrc|\.(pgpass|my\.cnf|pypirc|git-credentials|htpasswd)|` +
-		`credentials(\.json)?|id_(rsa|dsa|ecdsa|ed25519)|.*\.(p12|pfx|jks|keytab|ppk))$`)
+		`credentials(\.json)?|secrets\.(toml|ya?ml|json)|id_(rsa|dsa|ecdsa|ed25519)|.*\.(p12|pfx|jks|keytab|ppk))$`)
 	trustStore = regexp.MustCompile(`(?i)trust|cacerts`)
 	testModule = regexp.MustCompile(`(^|/)(tests?/|test_[^/]*$|conftest\.py$)|_test\.py$`)
 )

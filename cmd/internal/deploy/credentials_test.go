@@ -37,6 +37,8 @@ func TestPrivateKeysAreLeftOut(t *testing.T) {
 		".netrc":         "machine a login b password c",
 		"prod.env":       "A=1\nDB_PASSWORD=hunter2\n",
 		"defaults.env":   "A=1\n",
+		"secrets.toml":   "[db]\ndb_password = \"hunter2\"\n",
+		"secrets.yaml":   "db:\n  password: hunter2\n",
 	})
 	if err != nil {
 		t.Fatal(err)
