@@ -340,7 +340,8 @@ func RetriesNote(s *client.Step, attempt int) string {
 	}
 	switch previous.Type {
 	case client.ResultAbandoned:
-		if last = "a node failure"; namesWorker(previous.Reason) { // such as its time limit
+		isInline := strings.HasPrefix(previous.Reason, "its caller")
+		if last = "a node failure"; isInline || namesWorker(previous.Reason) { // such as its time limit
 			last = previous.Reason
 		}
 	case client.ResultTimeout:

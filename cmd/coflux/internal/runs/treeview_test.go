@@ -78,7 +78,7 @@ func TestTreeWithRetries(t *testing.T) {
 func TestRetriesNote(t *testing.T) {
 	t.Parallel()
 	for kind, want := range map[string]string{"abandoned": "after a node failure", `abandoned","reason":"worker w1 reached its time limit`: "after worker w1 reached its time limit",
-		"timeout": "after a timeout"} {
+		`abandoned","reason":"its caller was interrupted`: "after its caller was interrupted", "timeout": "after a timeout"} {
 		doc := clitest.DecodeRun(t, clitest.FakeRun(clitest.FakeStep("R1", 1, "retried", "null", "", `{"type":"`+kind+`","retry":2}`, clitest.ValueOK)))
 		if got := runview.RetriesNote(doc.Steps["R1:1"], 2); got != want {
 			t.Errorf("%s: got %q, want %q", kind, got, want)

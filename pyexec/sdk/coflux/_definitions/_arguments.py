@@ -83,9 +83,12 @@ def check_inline(options: Iterable[str]) -> None:
     """Refuses the options that a task with inline=True cannot have."""
     for name in options:
         if name not in ("inline", "name", "retries"):
+            remedy = f"Remove inline=True or {name}="
+            if name in ("once", "secrets", "timeout"):
+                remedy = f"Remove inline=True, or move {name}= to the workflow"
             raise TypeError(
                 f"a task with inline=True cannot have {name}=: it runs in its caller's process,"
-                f" and takes only retries=. Remove inline=True or {name}="
+                f" and takes only retries=. {remedy}"
             )
 
 
