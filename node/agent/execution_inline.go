@@ -19,10 +19,10 @@ const (
 	// uncheckedPeriod is how long after the leader has reported core.StartsUnchecked a call may rely on it.
 	// An assignment takes about as long to reach a new process.
 	uncheckedPeriod = 50 * time.Millisecond
-	// A call has no ID for its log lines until it is recorded. Its start is committed once it has
-	// logged inlineLineBatch lines, or inlineLineDelay after the first.
+	// A call has no row, and no ID for its log lines, until it is recorded. Its start is committed once
+	// it has logged inlineLineBatch lines, or has run for inlineRowDelay.
 	inlineLineBatch = 100
-	inlineLineDelay = time.Second
+	inlineRowDelay  = time.Second
 	// maxInlineLines is the number of lines that wait for that commit. Further ones go to the caller's log.
 	maxInlineLines = 10_000
 )
@@ -38,7 +38,7 @@ type inlineCall struct {
 	isRunning bool // the function has not ended, or its result is not committed
 	isSent    bool // a request is about to create its step
 	lines     []journal.Entry
-	lineTimer Timer
+	rowTimer  Timer
 }
 
 var _ pyexec.InlineCaller = (*execution)(nil)
@@ -63,7 +63,25 @@ func (e *execution) inlineCallLocked(req pyexec.SubmitRequest) *inlineCall {
 func (e *execution) noteStartedCall(req pyexec.SubmitRequest) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
-	e.inlineCallLocked(req)
+	e.scheduleRowLocked(e.inlineCallLocked(req))
+}
+
+// scheduleRowLocked commits the start of a call later, unless the call gets a reply before that.
+func (e *execution) scheduleRowLocked(c *inlineCall) {
+	c.rowTimer = e.a.AfterFunc(inlineRowDelay, func() { e.commitInlineStart(c) })
+}
+
+// commitInlineStart creates the step of a running call, unless another request does.
+func (e *execution) commitInlineStart(c *inlineCall) {
+	e.do(func() {
+		e.a.mu.Lock()
+		defer e.a.mu.Unlock()
+		if !c.isSent && c.step != nil {
+			e.sendRequestLocked(c.request(e.a.Clock()), func(p core.Reply) {
+				e.do(func() { e.advanceInline(c, false, p.Response.ExecutionID, &core.InlineResponse{}) })
+			})
+		}
+	})
 }
 
 // submitInlineLocked starts an inline call, unless the leader matches it with an earlier one.
@@ -272,6 +290,9 @@ func (e *execution) advanceInline(
 	if next.Run {
 		c.attempt = next.Attempt
 	}
+	if starts && c.attempt == "" {
+		e.scheduleRowLocked(c)
+	}
 	c.isRunning = next.Run || (c.isRunning && !hasEnded)
 	if !c.isRunning && next.Delay == 0 {
 		delete(e.inline, c.number)
@@ -301,7 +322,10 @@ func (e *execution) LogInline(call int64, level int, template *string, values ma
 	case c.attempt != "":
 		line.ExecutionID = c.attempt
 	case len(c.lines) < maxInlineLines:
-		e.holdLineLocked(c, line)
+		c.lines = append(c.lines, line)
+		if len(c.lines) == inlineLineBatch {
+			e.commitInlineStart(c)
+		}
 		e.a.mu.Unlock()
 		return
 	}
@@ -309,31 +333,10 @@ func (e *execution) LogInline(call int64, level int, template *string, values ma
 	e.a.Lines.Add(line)
 }
 
-// holdLineLocked keeps a line until its call has a step.
-func (e *execution) holdLineLocked(c *inlineCall, line journal.Entry) {
-	commitStart := func() {
-		e.do(func() {
-			e.a.mu.Lock()
-			defer e.a.mu.Unlock()
-			if !c.isSent && c.step != nil {
-				e.sendRequestLocked(c.request(e.a.Clock()), func(p core.Reply) {
-					e.do(func() { e.advanceInline(c, false, p.Response.ExecutionID, &core.InlineResponse{}) })
-				})
-			}
-		})
-	}
-	c.lines = append(c.lines, line)
-	switch len(c.lines) {
-	case 1:
-		c.lineTimer = e.a.AfterFunc(inlineLineDelay, commitStart)
-	case inlineLineBatch:
-		commitStart()
-	}
-}
-
+// takeLines returns the lines that wait for the call's step, and stops rowTimer.
 func (c *inlineCall) takeLines() []journal.Entry {
-	if c.lineTimer != nil {
-		c.lineTimer.Stop()
+	if c.rowTimer != nil {
+		c.rowTimer.Stop()
 	}
 	lines := c.lines
 	c.lines = nil

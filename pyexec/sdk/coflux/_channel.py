@@ -64,7 +64,6 @@ class Channel:
     refuse: Callable[[str], NoReturn] | None = None
     _interrupted = False  # _INTERRUPT has been read
     _is_paused = False
-    _withheld = b""  # a request that is written with the next line
     writes = 0  # changes with every message
 
     def __init__(self, read_fd: int, write_fd: int) -> None:
@@ -126,10 +125,7 @@ class Channel:
         self.send_lines(_json.dumps({"method": method, "params": params}) + b"\n")
 
     def request(self, method: str, params: dict[str, object]) -> int:
-        """Sends a request and returns its id without waiting.
-
-        One with the parameter "no_reply" is not written until the next message.
-        """
+        """Sends a request and returns its id without waiting."""
         if self.refuse is not None:
             self.refuse(method)
         with self._write:
@@ -142,10 +138,8 @@ class Channel:
             request_id = self._last_request_id
             line = _json.dumps({"id": request_id, "method": method, "params": params}) + b"\n"
             if "no_reply" in params:
-                self._withheld += line
                 self._replies_received += 1
-            else:
-                self._write_encoded(line)
+            self._write_encoded(line)
         return request_id
 
     @property
@@ -312,9 +306,6 @@ class Channel:
 
     def _write_encoded(self, line: bytes) -> None:
         self.writes += 1
-        if self._withheld:
-            line = self._withheld + line
-            self._withheld = b""
         if self._writing:
             self._deferred.append(line)
             return

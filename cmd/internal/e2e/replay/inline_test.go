@@ -180,6 +180,14 @@ func TestInlineSteps(t *testing.T) {
 			m.Write("cancelled.open", "")
 			m.n.ExpectOutcome(run, `ExecutionCancelled`)
 		},
+		"slow steps get rows": func(m inlineMesh) {
+			run := e2e.SubmitNoWait(m.n, "inline/silent_steps")
+			m.n.AwaitOutput(`silent is running in its caller's process`, "why", run+":2")
+			m.Write("silent1.open", "")
+			m.n.AwaitOutput(`silent is running in its caller's process`, "why", run+":4")
+			m.Write("silent2.open", "")
+			m.n.ExpectOutcome(run, `done`)
+		},
 		"rerun and repair": func(m inlineMesh) {
 			run := m.run("pays", `declined`)
 			m.n.ExpectFailure("declined", "runs", "rerun", run+":3") // in its own process, with its caller's secret

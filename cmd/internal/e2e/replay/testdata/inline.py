@@ -432,3 +432,17 @@ def sequence(log):
     for _ in range(200):
         number = increment(number)
     return number
+
+
+@task(inline=True)
+def silent(gate):
+    while not (HERE / gate).exists():
+        time.sleep(0.01)
+
+
+@workflow(durable=True)
+def silent_steps():
+    silent("silent1.open")
+    silent("silent1.open")  # it ends at once, so the next step needs no request to start
+    silent("silent2.open")
+    return "done"
