@@ -11,6 +11,7 @@ backend and the workers or the node. The output is a Markdown table of the media
 
 import contextlib
 import importlib
+import multiprocessing
 import os
 import statistics
 import subprocess
@@ -78,7 +79,8 @@ def measure(system: str, programs: Path, directory: Path) -> list[float]:
             wait_for(lambda: subprocess.run(first, capture_output=True).returncode == 0)
         results, rates, peak = redis.Redis(port=port, db=1), [], 0.0
         servers = psutil.Process().children()
-        with ProcessPoolExecutor(max(SENDERS)) as pool:
+        fork = multiprocessing.get_context("fork")  # a fork server would keep the first environment
+        with ProcessPoolExecutor(max(SENDERS), fork) as pool:
             for count, senders in [(400, max(SENDERS)), *((BURST, n) for n in SENDERS)]:
                 results.flushdb()
                 start = time.perf_counter()

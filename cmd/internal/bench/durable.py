@@ -1,8 +1,9 @@
-"""Workflows that measure the cost of replay and of strict maps, and print their times.
+"""Workflows that measure the cost of replay and of strict maps, and log their times.
 
-coflux dev --path cmd/internal/bench --run durable replay 2500
-coflux dev --path cmd/internal/bench --run durable maps 2500 0
-coflux dev --path cmd/internal/bench --run durable maps 2000 0.02
+coflux-node --path cmd/internal/bench --repo durable
+coflux submit --result durable/replay 5000
+coflux submit --result durable/maps 2500 0
+coflux submit --result durable/maps 2000 0.02
 """
 
 import os
@@ -36,12 +37,12 @@ def time_map(items: int, seconds: float) -> float:
     return time.perf_counter() - start
 
 
-@coflux.workflow(durable=True)
+@coflux.workflow(durable=True, strict=False)
 def regular_map(items: int, seconds: float) -> float:
     return time_map(items, seconds)
 
 
-@coflux.workflow(durable=True, strict=True)
+@coflux.workflow(durable=True)
 def strict_map(items: int, seconds: float) -> float:
     return time_map(items, seconds)
 

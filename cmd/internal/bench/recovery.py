@@ -7,7 +7,7 @@ A killed node gets SIGKILL, so its connections close and its supervisor reports 
 node and all its processes get SIGSTOP, which to others looks like a loss of power.
 
 Each time counts from the fault. Submissions have timeout=5, as in Django. The wait is for a run on
-a survivor, which ends just after the fault. The running work is a workflow with retries on the lost
+a survivor, which ends just after the fault. The running work is a durable workflow on the lost
 node. The output is a Markdown table with the median and range of the rounds, in seconds.
 """
 
@@ -36,7 +36,7 @@ FLOWS = """
 import os, pathlib, time
 from coflux import workflow
 
-@workflow(retries=3)
+@workflow(durable=True)
 def held(directory):
     pathlib.Path(directory, os.environ["COFLUX_NODE"] + ".node").touch()
     while not os.path.exists(os.path.join(directory, "end")):

@@ -114,10 +114,10 @@ def main(programs: str, rounds: str = "3") -> None:
                 assert node.poll() is None, "the node has exited"
                 time.sleep(0.5)
             proxy = Proxy(port)
-            deploy("study", STUDY, "numpy==2.2.6\n")
+            deploy("study", STUDY, "numpy\n")
             print("NumPy")
             report(proxy, int(rounds))
-            deploy("reports", REPORTS, "pandas==2.2.3\nscipy==1.15.3\n")
+            deploy("reports", REPORTS, "pandas\nscipy\n")
             print("with an unrelated deployment of pandas and SciPy")
             report(proxy, int(rounds))
         except subprocess.CalledProcessError as error:
