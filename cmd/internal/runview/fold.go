@@ -341,7 +341,8 @@ func RetriesNote(s *client.Step, attempt int) string {
 	switch previous.Type {
 	case client.ResultAbandoned:
 		isInline := strings.HasPrefix(previous.Reason, "its caller")
-		if last = "a node failure"; isInline || namesWorker(previous.Reason) { // such as its time limit
+		last = "a node failure"
+		if isInline || namesWorker(previous.Reason) { // such as its time limit
 			last = previous.Reason
 		}
 	case client.ResultTimeout:

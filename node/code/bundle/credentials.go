@@ -27,7 +27,8 @@ type Credentials struct {
 
 // credentialFiles matches the usual names of files with credentials.
 var credentialFiles = []string{".netrc", "_netrc", ".env", ".env.*", "*.env", ".pgpass", ".my.cnf", ".pypirc", ".git-credentials", ".htpasswd",
-	"secrets.{toml,yaml,yml,json}", "credentials", "credentials.json", "mesh-secret", "id_rsa", "id_dsa", "id_ecdsa", "id_ed25519", "*.key", "*.p12", "*.pfx", "*.jks", "*.keytab", "*.ppk"}
+	"secrets.{toml,yaml,yml,json}",
+	"credentials", "credentials.json", "mesh-secret", "id_rsa", "id_dsa", "id_ecdsa", "id_ed25519", "*.key", "*.p12", "*.pfx", "*.jks", "*.keytab", "*.ppk"}
 
 var (
 	privateKey    = regexp.MustCompile(`-----BEGIN [A-Z ]*PRIVATE KEY( BLOCK)?-----`)
