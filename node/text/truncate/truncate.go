@@ -1,6 +1,6 @@
 // Package truncate shortens strings. Each function leaves a string unchanged if it is within the
 // limit. [Bytes] and [Runes] add the suffix beyond the limit; [FitBytes] and [FitRunes] count it
-// toward the limit, which must not be less than the length of the suffix.
+// toward the limit, and return only the suffix if nothing else fits.
 package truncate
 
 import (
@@ -32,7 +32,7 @@ func FitBytes(s string, n int, suffix string) string {
 	if len(s) <= n {
 		return s
 	}
-	end := n - len(suffix)
+	end := max(n-len(suffix), 0)
 	for end > 0 && !utf8.RuneStart(s[end]) {
 		end--
 	}

@@ -22,6 +22,8 @@ func TestTruncateEnd(t *testing.T) {
 		{"FitBytes", FitBytes, "äöüß", 7, "…", "äö…"},
 		{"FitBytes", FitBytes, "äöüß", 6, "…", "ä…"},
 		{"FitBytes", FitBytes, "\x80\x80\x80\x80\x80", 4, "…", "…"},
+		{"FitBytes", FitBytes, "abcd", 1, "…", "…"},
+		{"FitRunes", FitRunes, "abcd", 1, "...", "..."},
 		{"FitRunes", FitRunes, "äöüß", 4, "...", "äöüß"},
 		{"FitRunes", FitRunes, "äöüße", 4, "...", "ä..."},
 		{"FitRunes", FitRunes, "äöüße", 4, "…", "äöü…"},

@@ -63,3 +63,16 @@ func TestLongRecordsAreLabeledByName(t *testing.T) {
 		}
 	}
 }
+
+// The limit is what earlier steps have left, so it can be any number.
+func TestSearchTextWithAnyLimit(t *testing.T) {
+	t.Parallel()
+	for _, data := range []string{`"größer"`, `["größer"]`, `{"type":"dict","items":["größer","größer"]}`} {
+		for limit := range 20 {
+			text := SearchText([]state.Value{{Data: []byte(data)}}, limit)
+			if text == "" || strings.ToValidUTF8(text, "") != text {
+				t.Errorf("%s within %d bytes: got %q", data, limit, text)
+			}
+		}
+	}
+}
