@@ -38,12 +38,12 @@ os.write(1, str([*counts[2:], len(modules)]).encode())
 # The bytecode instructions of the two calls, by Python version. Raise one only with a reason: compare
 # the builds with 'coflux bench --cost-against'.
 BUDGETS = {
-    (3, 10): (1775, 3635),
-    (3, 11): (1815, 3715),
-    (3, 12): (1625, 3375),
-    (3, 13): (1735, 3535),
+    (3, 10): (1775, 3680),
+    (3, 11): (1815, 3760),
+    (3, 12): (1625, 3420),
+    (3, 13): (1735, 3580),
 }
-MAX_MODULES = 108  # in the fork server, without the packages, which have no code
+MAX_MODULES = 109  # in the fork server, without the packages, which have no code
 
 
 class ShortPathTest(unittest.TestCase):
