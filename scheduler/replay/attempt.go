@@ -18,6 +18,8 @@ type Attempt struct {
 	owed        owedCalls
 	changed     changedCalls
 	reusable    []calls.ChangedCall // the rest of calls.History.Reusable
+	// reusedMaps has the CallHints.Map of the calls that have taken the place of another call.
+	reusedMaps map[string]bool
 	// accepted has what was recorded in each accepted difference, by the hash of the new call.
 	accepted map[string][]string
 	// recomputed is as in calls.History.
@@ -48,6 +50,7 @@ func New(run, target string, h *calls.History) *Attempt {
 		operations: newOperations(h.Journal, h.Strict), owed: newOwedCalls(h), changed: newChangedCalls(h),
 		reusable: slices.Clone(h.Reusable), accepted: parseAccepted(h.Accepted), undecided: map[string]int{},
 		mapped: map[string]bool{}, threaded: map[string]bool{}, recomputed: h.Recomputed,
+		reusedMaps: map[string]bool{},
 	}
 }
 

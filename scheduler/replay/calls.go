@@ -83,6 +83,9 @@ func (a *Attempt) CallReply(c *Call, p core.Reply) (d Decision) {
 		if !ok {
 			id.Step = math.MaxInt // an inline call gets its step later
 		}
+		if c.Map != "" && (p.Response.Replaces != 0 || a.earlier(id.Step).Original != 0) {
+			a.reusedMaps[c.Map] = true
+		}
 		a.match(id.Step)
 		a.match(p.Response.Replaces)
 		if p.Response.New {

@@ -29,10 +29,16 @@ func (a *Attempt) nextReuse() (held int, earlier calls.ChangedCall) {
 	if len(a.reusable) == 0 || len(a.held) == 0 {
 		return -1, earlier
 	}
-	next, first := a.reusable[0], a.held[0]
+	next := a.reusable[0]
 	if i := a.shownCall(); i >= 0 || next.OnlyFor != "" {
 		return i, next
 	}
+	if next.Offered && next.Shown == "" {
+		if held = a.firstHeldInPlaceOf(next); held < 0 {
+			return -1, earlier
+		}
+	}
+	first := a.held[held]
 	isOnlyCandidate := next.Shown == "" && a.isOnlyCandidate(next.Target)
 	if first.Threaded && !isOnlyCandidate {
 		return -1, earlier
@@ -40,7 +46,7 @@ func (a *Attempt) nextReuse() (held int, earlier calls.ChangedCall) {
 	if own := a.owedBefore(first); own.Target == first.Target && own.Step != next.Step {
 		if own.Original != 0 { // a user has already reused it, and its arguments vary
 			own.Items = own.OriginalItems
-			return 0, own
+			return held, own
 		}
 		if next.Offered {
 			return -1, earlier
@@ -49,7 +55,22 @@ func (a *Attempt) nextReuse() (held int, earlier calls.ChangedCall) {
 	if next.Shown != "" && !a.resembles(first, next) {
 		return -1, earlier
 	}
-	return 0, next
+	return held, next
+}
+
+// firstHeldInPlaceOf returns the index of the first held call that may be an earlier one with other
+// arguments, or -1. How far a map gets depends on timing, so the order alone cannot identify its later items.
+func (a *Attempt) firstHeldInPlaceOf(earlier calls.ChangedCall) int {
+	return slices.IndexFunc(a.held, func(c *Call) bool {
+		switch {
+		case !c.ContinuesMap || c.Map == "" || earlier.Map == "":
+			return true
+		case earlier.Map == state.NoMap:
+			return false
+		default:
+			return c.Map == earlier.Map || a.reusedMaps[c.Map]
+		}
+	})
 }
 
 // isOnlyCandidate reports whether one call is held, and at most one of a target is unmatched, so that the
