@@ -71,6 +71,8 @@ func TestClientTypesMatchServerTypes(t *testing.T) {
 		{apitype.Awaited{}, apitype.AwaitedDoc{}},
 		{apitype.Input{}, apitype.InputDoc{}},
 		{apitype.LogPage{}, apitype.LogPageDoc{}},
+		{apitype.LogSearchPage{}, apitype.LogSearchPageDoc{}},
+		{apitype.LogMatch{}, apitype.LogMatchDoc{}},
 		{apitype.StreamPage{}, apitype.StreamPageDoc{}},
 	} {
 		check(reflect.TypeOf(pair[0]), pair[1:])

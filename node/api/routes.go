@@ -356,6 +356,10 @@ var Sections = []section{
 			"the log of a run as a text file").
 			withQuery(apitype.LogTextQuery{}).withReply(Content("text/plain")).
 			withNotes("Each line includes its time (UTC), level and step. Color codes are removed."),
+		get("/api/search_logs", base.PermRead, monitoring.SearchLogs,
+			"the runs whose logs match a pattern, newest first, with the first matching lines").
+			withQuery(apitype.LogSearchQuery{}).
+			withNotes("One request searches a limited number of runs. Repeat it with its cursor until that is null."),
 		raw("GET", "/metrics", base.PermRead, monitoring.Metrics,
 			"Prometheus metrics or, with run or execution, the points that executions have recorded").
 			withQuery(apitype.MetricsQuery{}).withReply(apitype.MetricPage{}).withEvents([]apitype.MetricPoint{}).

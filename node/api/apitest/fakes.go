@@ -184,6 +184,10 @@ func (f *fakeEntries) Query(_ context.Context, q journal.Query) (page journal.Pa
 	return page, nil
 }
 
+func (f *fakeEntries) Candidates(_ context.Context, q journal.Query) ([]string, int, error) {
+	return q.Runs, 0, nil
+}
+
 func (f *fakeEntries) RunReader(context.Context, string) journal.QueryFunc { return f.Query }
 
 func (f *fakeEntries) Definitions(context.Context, string) (out []journal.Entry) {

@@ -74,6 +74,9 @@ type Modules interface {
 // Entries provides access to the log lines or metric points in the journals of all nodes.
 type Entries interface {
 	Query(ctx context.Context, q journal.Query) (journal.Page, error)
+	// Candidates returns those of q.Runs that may have a matching entry, and the number of nodes that
+	// did not respond.
+	Candidates(ctx context.Context, q journal.Query) (runs []string, unresponsive int, err error)
 	// Signal returns a channel that fires when a run may have new entries, and a function that
 	// unsubscribes.
 	Signal(run string) (<-chan struct{}, func())

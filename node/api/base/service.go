@@ -140,6 +140,8 @@ type Service struct {
 	Providers *openid.Providers
 	// UnverifiedBytes is bounded by automation.MaxUnverifiedBytes.
 	UnverifiedBytes atomic.Int64
+	// LogSearches keeps searches across runs from slowing down running work.
+	LogSearches Pacer
 
 	Guard       tokenGuard
 	bundleScans lrucache.Cache[string, []bundle.Credentials] // by blob key
@@ -151,7 +153,7 @@ func NewService(c Config) *Service {
 	if c.MeshFingerprints == nil {
 		c.MeshFingerprints = func() []trust.Fingerprint { return []trust.Fingerprint{{}} }
 	}
-	s := &Service{Config: c, hosts: map[string]bool{}}
+	s := &Service{Config: c, hosts: map[string]bool{}, LogSearches: NewPacer()}
 	for _, h := range c.AllowedHosts {
 		name := HostName(h)
 		ip, err := netip.ParseAddr(name)

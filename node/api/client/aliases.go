@@ -90,7 +90,10 @@ type (
 	Limit             = apitype.Limit
 	Limits            = apitype.Limits
 	LogEntry          = apitype.LogEntry
+	LogMatch          = apitype.LogMatch
 	LogPage           = apitype.LogPage
+	LogSearchPage     = apitype.LogSearchPage
+	LogSearchProgress = apitype.LogSearchProgress
 	Look              = apitype.Look
 	ExistingItems     = apitype.ExistingItems
 	UnmatchedPeriod   = apitype.UnmatchedPeriod

@@ -225,11 +225,14 @@ func liveSummaries(ctx context.Context, s *base.Service, v *state.View, filter R
 func truncatePage(page apitype.RunPage, limit int) apitype.RunPage {
 	if len(page.Runs) > limit {
 		page.Runs = page.Runs[:limit]
-		last := page.Runs[limit-1]
-		cursor := strconv.FormatInt(last.CreatedAt, 10) + "." + last.RunID
-		page.Cursor = &cursor
+		page.Cursor = new(CursorAfter(page.Runs[limit-1]))
 	}
 	return page
+}
+
+// CursorAfter returns the cursor that continues a run list after a run.
+func CursorAfter(run apitype.RunSummary) string {
+	return strconv.FormatInt(run.CreatedAt, 10) + "." + run.RunID
 }
 
 // StartsAt returns the scheduled start of an execution, or 0 if it is not waiting for its start

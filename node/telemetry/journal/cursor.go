@@ -138,6 +138,8 @@ type Page struct {
 	Unresponsive int      `json:"silent,omitempty"`  // number of nodes that did not respond; entries that only they have are missing
 
 	Digest *uint64 `json:"digest,omitempty"` // set only for Query.DigestOnly
+	// Unmatched holds those of Query.Runs that are known to have no matching entry.
+	Unmatched []string `json:"unmatched,omitempty"`
 }
 
 // reversed converts a backward page to a forward page that cannot be continued.

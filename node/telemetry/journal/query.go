@@ -52,6 +52,8 @@ type Query struct {
 	Timeout time.Duration `json:"patience,omitempty"`
 	// DigestOnly returns the run's digest instead of entries. Version 0.6.0 ignores it.
 	DigestOnly bool `json:"digestOnly,omitempty"`
+	// Runs returns Page.Unmatched for these runs instead of entries. Version 0.6.0 ignores it.
+	Runs []string `json:"runs,omitempty"`
 }
 
 // QueryFunc runs a query.
@@ -85,6 +87,10 @@ type segmentRange struct {
 func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 	if q.RunID == "" {
 		return Page{}, errNoRun
+	}
+	if len(q.Runs) > 0 {
+		unmatched, err := j.unmatchedRuns(ctx, q)
+		return Page{Unmatched: unmatched}, err
 	}
 	if q.DigestOnly {
 		digest, err := j.Digest(q.RunID)

@@ -93,6 +93,7 @@ func (m *logMesh) post(ctx context.Context, id, path string, body []byte) (io.Re
 		if old {
 			q.Steps, q.Backward = nil, false
 			q.DigestOnly = false
+			q.Runs = nil
 		}
 		page, err := l.QueryLocal(ctx, q)
 		if err != nil {
