@@ -28,6 +28,8 @@ type LogsOptions struct {
 	grep              string
 	tail              int
 	color             string
+	selection         runs.RunSelection
+	before            string
 }
 
 func (o *LogsOptions) AddFlags(f *pflag.FlagSet) {
@@ -38,6 +40,8 @@ func (o *LogsOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.grep, "grep", "", "show only lines that match this `RE2` regular expression; (?i) ignores case. Values are matched as JSON, and text as displayed, without color codes")
 	f.IntVarP(&o.tail, "tail", "n", 0, "show only the newest `N` lines and, with --follow, the lines that come after them")
 	f.StringVar(&o.color, "color", "", "`WHEN` to show colors: always, or never, which strips the color codes. By default, colors are shown on a terminal, and files and pipes get the codes as \\x1b[31m")
+	o.selection.AddFlags(f)
+	f.StringVar(&o.before, "before", "", "continue a search of many runs after this `CURSOR`, which it has printed")
 }
 
 // parseLevel parses a level name, ignoring case. An empty name means the lowest level.
@@ -82,6 +86,9 @@ type logLine struct {
 }
 
 func (o *LogsOptions) Run(ctx context.Context, a *cli.App, args []string) error {
+	if err := o.checkArguments(len(args) > 0); err != nil {
+		return err
+	}
 	level, err := parseLevel(o.level)
 	if err != nil {
 		return err
@@ -103,6 +110,9 @@ func (o *LogsOptions) Run(ctx context.Context, a *cli.App, args []string) error 
 			d, err := c.Run(ctx, workspace, run)
 			return &d.Value, err
 		}}
+	if len(args) == 0 {
+		return o.search(ctx, a, workspace, level, p)
+	}
 	if _, err := runs.ParseExecution(args[0]); strings.Contains(args[0], "/") {
 		return err
 	}
