@@ -18,11 +18,33 @@ function escapeChild(child) {
   return Array.isArray(child) ? child.map(escapeChild) : child;
 }
 
+const guards = new WeakMap(); // by component
+
+/**
+ * Returns a component that shows an error in place of the one that has thrown it, so that the rest
+ * of the page stays usable. The next render tries again.
+ * @param {(props: any) => any} component
+ */
+function guarded(component) {
+  if (guards.has(component)) return guards.get(component);
+  const guard = (/** @type {any} */ props) => {
+    try {
+      return component(props);
+    } catch (error) {
+      console.error(error);
+      return h("span", { class: "problem" }, `This part cannot be shown: ${error.message}`);
+    }
+  };
+  guards.set(component, guard);
+  return guard;
+}
+
 export const html = htm.bind((type, properties, ...children) => {
   for (const name of ["title", "placeholder", "alt"]) {
     if (typeof properties?.[name] === "string") {
       properties[name] = escapeInvisible(properties[name]);
     }
   }
-  return h(type, properties, ...children.map(escapeChild));
+  const isComponent = typeof type === "function" && !type.prototype?.render;
+  return h(isComponent ? guarded(type) : type, properties, ...children.map(escapeChild));
 });
