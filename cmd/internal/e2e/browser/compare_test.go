@@ -3,13 +3,15 @@
 package browser
 
 import (
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
 )
 
 const comparedModule = `
-from coflux import Metric, task, workflow
+from coflux import File, Metric, task, workflow
 
 
 @task()
@@ -25,7 +27,32 @@ def train(rate, fails=False):
     if fails:
         raise ValueError("no such rate")
     return [rate]
+
+
+@workflow()
+def export(path, config, customers, file: File, same):
+    return {"total": len(path), "last": customers[-1]}
 `
+
+const differingRows = `[...document.querySelectorAll(".compare .differs > th")].map((th) => th.textContent).join("|")`
+
+// checkLongValues compares runs whose arguments differ only in parts that a preview leaves out.
+func (b *tab) checkLongValues(n *e2e.Node) {
+	b.t.Helper()
+	var run string
+	for _, digit := range []string{"1", "2"} {
+		dir := n.Mesh.WriteProject(digit, map[string]string{"sales.csv": digit})
+		run = n.ExpectCLI("^R", "submit", "compared/export",
+			`"s3://acme-prod-data/exports/2026-1`+digit+`/daily/customers/part-0000.parquet"`,
+			`{"model": "resnet50", "rate": 0.`+digit+`, "epochs": 3}`,
+			"["+strings.Repeat(`"a customer", `, 2000)+digit+"]",
+			filepath.Join(dir, "sales.csv"),
+			"[1, 2]")
+	}
+	b.eval(`location.hash = "#/compare/` + run + `"`)
+	b.awaitEval(`path|config|config["rate"]|customers|customers[2000]|file|Result|Result["last"]`, differingRows)
+	b.awaitEval("2", `document.querySelector(".compare td:last-child mark").textContent`)
+}
 
 // TestCompareRuns checks that a run is shown next to the last successful run, or a run that the
 // user chooses, with both in one chart.
@@ -54,7 +81,8 @@ func TestCompareRuns(t *testing.T) {
 	  };
 	})()`)
 	page.eval(`[...document.querySelectorAll(".actions a")].find((a) => a.textContent === "Compare").click()`)
-	page.awaitText(lastSuccessfulRun, "7, true", "[2]", "ValueError: no such rate", "learn", "loss, before", "loss, this run")
+	page.awaitText(lastSuccessfulRun, "[2]", "ValueError: no such rate", "learn", "loss, before", "loss, this run")
+	page.awaitEval("State|rate|fails|Result|train", differingRows)
 	page.awaitEval("true", `document.querySelector(".compare canvas")?.width > 100`)
 	page.awaitEval("0", `streams.size`) // open streams would block a second window: a browser allows six connections
 	page.eval(`(() => { const s = document.querySelector(".compare select"); s.value = "` + first + `"; s.dispatchEvent(new Event("change", { bubbles: true })); })()`)
@@ -69,6 +97,7 @@ func TestCompareRuns(t *testing.T) {
 	page.awaitEval("1", `document.getElementById("argument-0")?.value`)
 	page.eval(`location.hash = "#/workflows/compared/train"`) // navigate as search does; that run's arguments are not carried over
 	page.awaitEval("", `document.getElementById("argument-0")?.value`)
+	page.checkLongValues(n)
 	if len(page.scriptErrors) > 0 {
 		t.Errorf("script errors: %s", page.scriptErrors)
 	}

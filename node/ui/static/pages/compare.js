@@ -7,6 +7,8 @@ import { useLive } from "../live.js";
 import { href, pageTitle, updateQuery } from "../router.js";
 import { CodeChanges } from "../run/code-changes.js";
 import { compareTasks } from "../run/compare-tasks.js";
+import { pairArguments } from "../run/compare-values.js";
+import { ComparedValue } from "../run/compared-value.js";
 import { outcome, useDetails } from "../run/details.js";
 import { Charts, usePoints } from "../run/metrics.js";
 import { useRun } from "../run/use-run.js";
@@ -119,7 +121,6 @@ const PROPERTIES = {
   Started: ({ model }) => timestamp(model.from),
   By: ({ model: { metadata } }) =>
     userName(metadata.createdBy?.name) ?? (metadata.schedule && `schedule ${metadata.schedule}`),
-  Arguments: ({ model }) => model.root.argumentsText,
   Code: ({ root }) => {
     const last = root && Object.values(root.executions).at(-1);
     return last?.deployment
@@ -133,8 +134,11 @@ const PROPERTIES = {
       .join(", "),
   Nodes: ({ model }) => [...model.summary.nodes].sort().join(", "),
   Duration: ({ model }) => model.root.to && duration(model.elapsed(model.root, 0)),
-  State: ({ model }) => html`<i class=${`state ${model.root.state}`}></i> ${model.root.state}`,
+  State: ({ model }) => model.root.state,
 };
+
+/** The properties that differ between any two runs, and are therefore not marked. */
+const UNMARKED = ["Run", "Started", "Duration"];
 
 function Comparison({ workspace, before, after }) {
   const label =
@@ -144,18 +148,14 @@ function Comparison({ workspace, before, after }) {
     .filter(([, a, b]) => a || b);
   return html`
     <div class="wide">
-      <table>
+      <table class="properties">
         <thead><tr><th>Property</th><th>${label}</th><th>This run</th></tr></thead>
         <tbody>
           ${rows.map(
             ([name, a, b]) => html`
               <tr
                 key=${name}
-                class=${
-                  typeof a !== "object" && typeof b !== "object" && a !== b && name !== "Started"
-                    ? "differs"
-                    : ""
-                }
+                class=${a !== b && !UNMARKED.includes(name) ? "differs" : ""}
               >
                 <th scope="row">${name}</th>
                 <td>${a || "–"}</td>
@@ -163,11 +163,7 @@ function Comparison({ workspace, before, after }) {
               </tr>
             `,
           )}
-          <tr>
-            <th scope="row">Result</th>
-            <td><${Outcome} ...${before} /></td>
-            <td><${Outcome} ...${after} /></td>
-          </tr>
+          ${before.root && after.root && html`<${Values} steps=${[before.root, after.root]} />`}
         </tbody>
       </table>
     </div>
@@ -177,8 +173,8 @@ function Comparison({ workspace, before, after }) {
         <thead><tr><th>Task</th><th>${label}</th><th>This run</th><th>Difference</th></tr></thead>
         <tbody>
           ${compareTasks(before.model, after.model).map(
-            ({ key, name, sides, factor }) => html`
-              <tr key=${key} class=${factor || !sides[0] || !sides[1] ? "differs" : ""}>
+            ({ key, name, sides, factor, differs }) => html`
+              <tr key=${key} class=${differs ? "differs" : ""}>
                 <th scope="row">${name}</th>
                 ${sides.map(
                   (side) => html`
@@ -216,16 +212,42 @@ function TaskSummary({ calls, failed, median }) {
   `;
 }
 
-/** @param {Props<{ root: API["Step"] }>} props */
-function Outcome({ root }) {
-  const result = root && outcome(Object.values(root.executions).at(-1).result);
-  if (!result) return root ? "none yet" : "Loading…";
-  if (result.type === "value") return html`<${Value} value=${result.value} eager />`;
+/**
+ * The rows for the arguments and the results of two steps.
+ * @param {{ steps: API["Step"][] }} props
+ */
+function Values({ steps }) {
+  const results = steps.map((step) => outcome(Object.values(step.executions).at(-1)?.result));
+  const values = results.map((result) => result?.value);
+  const texts = results.map((result) => result?.type !== "value" && failureText(result));
   return html`
-    <span class="bad">
-      ${result.error ? errorText(result.error) : (result.reason ?? result.type)}
-    </span>
+    ${pairArguments(steps[0], steps[1]).map(
+      (pair) => html`<${ComparedValue} key=${pair.name} ...${pair} absent="(default)" />`,
+    )}
+    ${
+      texts.some(Boolean)
+        ? html`
+          <tr class=${texts[0] === texts[1] ? "" : "differs"}>
+            <th scope="row">Result</th>
+            ${results.map((result) => html`<td><${Outcome} result=${result} /></td>`)}
+          </tr>
+        `
+        : html`<${ComparedValue} name="Result" values=${values} absent="None" />`
+    }
   `;
+}
+
+/** @param {ReturnType<typeof outcome>} result */
+function failureText(result) {
+  if (!result) return "none yet";
+  return result.error ? errorText(result.error) : (result.reason ?? result.type);
+}
+
+/** @param {{ result: ReturnType<typeof outcome> }} props */
+function Outcome({ result }) {
+  if (!result) return failureText(result);
+  if (result.type === "value") return html`<${Value} value=${result.value} eager />`;
+  return html`<span class="bad">${failureText(result)}</span>`;
 }
 
 /** The charts of both runs. Matching metrics share a chart. */

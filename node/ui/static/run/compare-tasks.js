@@ -33,8 +33,8 @@ const MIN_FACTOR = 1.5;
 const MIN_DIFFERENCE = 1000; // ms
 
 /**
- * Returns { key, name, sides: [a, b], factor } for each task of two runs. factor is the second
- * run's duration relative to the first, or null if the difference is insignificant.
+ * Returns { key, name, sides: [a, b], factor, differs } for each task of two runs. factor is the
+ * second run's duration relative to the first, or null if the difference is insignificant.
  */
 export function compareTasks(a, b) {
   const [tasksA, tasksB] = [groupByTask(a), groupByTask(b)];
@@ -48,6 +48,9 @@ export function compareTasks(a, b) {
       (after / before > MIN_FACTOR || before / after > MIN_FACTOR)
         ? after / before
         : null;
-    return { key, name: key.split("/").pop(), sides, factor };
+    const [first, second] = sides;
+    const differs =
+      factor !== null || first?.calls !== second?.calls || first?.failed !== second?.failed;
+    return { key, name: key.split("/").pop(), sides, factor, differs };
   });
 }
