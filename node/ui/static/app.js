@@ -30,6 +30,7 @@ import { Triggers } from "./pages/triggers.js";
 import { Webhooks } from "./pages/webhooks.js";
 import { Workflows } from "./pages/workflows.js";
 import { route } from "./router.js";
+import { rememberScrollPositions } from "./scroll-memory.js";
 import { Component, html, render } from "./view.js";
 
 /** The component of each view in routes.js. Its props are workspace (an ID), parts and query. */
@@ -61,7 +62,7 @@ const views = {
   storage: Storage,
 };
 
-/** Prevents an error in one view from breaking the sidebar. */
+/** Prevents an error in a view's effects from breaking the sidebar. view.js catches those of rendering. */
 class ErrorBoundary extends Component {
   componentDidCatch(error) {
     console.error(error);
@@ -94,6 +95,7 @@ function App() {
 }
 
 restoreChanges();
+rememberScrollPositions();
 const root = document.getElementById("app");
 root.replaceChildren();
 if (!returnToDesk()) render(html`<${App} />`, root);

@@ -1,6 +1,8 @@
 // The filter query of the run list, such as `failed 4711 by:ann since:2d`. It is stored in the URL,
 // so views can be shared.
 
+import { formatTime, isLocalTime, parseTime } from "./filter-time.js";
+
 export const STATES = [
   "queued",
   "running",
@@ -13,30 +15,17 @@ export const STATES = [
   "retrying",
 ];
 
-const UNITS = { m: 60_000, h: 3_600_000, d: 86_400_000 };
-
 /**
- * Parses a time: `2d`, `36h` or `30m` ago, `today`, `yesterday`, the most recent `18:30`, or a
- * date. A day can include a time: `yesterday 18:30`.
+ * Times are in ms, or 0. qualifiers are terms such as by:ann, which the node parses. words are the
+ * remaining terms, without quotes.
+ * @typedef {{
+ *   statuses: string[], workflow: string, failure: string, since: number, until: number,
+ *   qualifiers: string[], words: string[],
+ * }} Filter
  */
-function parseTime(key, text, now) {
-  const [, n, unit] = text.match(/^(\d+(?:\.\d+)?)([mhd])$/) ?? [];
-  if (unit) return Math.round(now - n * UNITS[unit]);
-  const [, day, hour = 0, minute = 0] =
-    text.match(/^(today|yesterday)?(?:(?:^|[ T])(\d{1,2}):(\d\d))?$/) ?? [];
-  const date = new Date(now);
-  if (text && (day || hour) && hour < 24 && minute < 60) {
-    date.setHours(hour, minute, 0, 0);
-    if (day === "yesterday" || (!day && date > now)) date.setDate(date.getDate() - 1);
-    return date.getTime();
-  }
-  date.setTime(new Date(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00` : text).getTime());
-  if (!Number.isNaN(date.getTime())) return date.getTime();
-  throw new Error(
-    `"${key}:${text}" is not a valid time. Use a value such as ${key}:2d, ` +
-      `${key}:36h, ${key}:18:30, ${key}:yesterday or ${key}:2026-12-24T18:30`,
-  );
-}
+
+const QUALIFIER = /^(by|node|schedule|label|version):/;
+const TIME_TERM = /^(?:since|until):(.*)$/;
 
 /** Splits a query into terms. Quotes group words: `by:"Ann Lee"`. */
 export function splitTerms(query) {
@@ -44,31 +33,62 @@ export function splitTerms(query) {
 }
 
 /**
- * Parses a query into { statuses, workflow, failure, since, until, search }, with times in ms.
- * Throws a user-facing error if the query is invalid.
+ * Parses a query. Throws a user-facing error if it is invalid.
+ * @param {string} query
+ * @param {number} now
+ * @param {string} [zone] the zone of times without an offset; defaults to the browser's
  */
-export function parseFilter(query, now) {
-  const filter = { statuses: [], workflow: "", failure: "", since: 0, until: 0, search: [] };
+export function parseFilter(query, now, zone) {
+  /** @type {Filter} */
+  const filter = {
+    statuses: [],
+    workflow: "",
+    failure: "",
+    since: 0,
+    until: 0,
+    qualifiers: [],
+    words: [],
+  };
   for (const term of splitTerms(query)) {
     const [, key, text] = term.match(/^(status|workflow|failure|since|until):(.*)$/) ?? [
       null,
       STATES.includes(term) ? "status" : "search",
       term,
     ];
-    // The node searches arguments, errors, users and so on.
-    if (key === "search") {
-      filter.search.push(term);
+    const unquoted = text.replaceAll('"', "");
+    if (key === "search" && QUALIFIER.test(term)) {
+      filter.qualifiers.push(term);
+    } else if (key === "search") {
+      if (unquoted.trim()) filter.words.push(unquoted);
     } else if (key === "status" && text.split(",").every((s) => STATES.includes(s))) {
       filter.statuses.push(...text.split(","));
     } else if (key === "status") {
       throw new Error(`Unknown state "${text}". Valid states: ${STATES.join(", ")}`);
     } else if (key === "workflow" || key === "failure") {
-      filter[key] = text.replaceAll('"', "");
+      filter[key] = unquoted;
     } else {
-      filter[key] = parseTime(key, text.replaceAll('"', ""), now);
+      filter[key] = parseTime(unquoted, now, zone);
+      if (Number.isNaN(filter[key])) {
+        throw new Error(
+          `"${key}:${unquoted}" is not a valid time. Use a value such as ${key}:2d, ` +
+            `${key}:36h, ${key}:18:30, ${key}:yesterday or ${key}:2026-12-24T18:30`,
+        );
+      }
     }
   }
   return filter;
+}
+
+/**
+ * Returns the URL parameters for a query. They name the time zone if the query depends on it, so that
+ * the URL selects the same runs everywhere.
+ * @param {string} query
+ * @param {string} [zone] defaults to the browser's
+ */
+export function toURLParams(query, zone = Intl.DateTimeFormat().resolvedOptions().timeZone) {
+  const times = splitTerms(query).flatMap((term) => term.match(TIME_TERM)?.[1] ?? []);
+  const isLocal = times.some((time) => isLocalTime(time.replaceAll('"', "")));
+  return { q: query, tz: isLocal ? zone : "" };
 }
 
 /** Returns the /api/runs parameters for a filter. */
@@ -79,9 +99,14 @@ export function toParams(filter) {
     failure: filter.failure,
     since: filter.since,
     until: filter.until,
-    search: filter.search.join(" "),
+    search: [...filter.words.map(quoteWord), ...filter.qualifiers].join(" "),
   };
   return Object.fromEntries(Object.entries(params).filter(([, value]) => value));
+}
+
+/** @param {string} word */
+function quoteWord(word) {
+  return /\s/.test(word) || QUALIFIER.test(word) ? `"${word}"` : word;
 }
 
 /** Returns the query with a state toggled. */
@@ -113,10 +138,8 @@ export function withTerm(query, name, value) {
 
 /** Returns the query with its time range replaced, or removed if none is given. */
 export function withTimeRange(query, since, until) {
-  const terms = splitTerms(query).filter((term) => !/^(since|until):/.test(term));
-  const formatLocalTime = (ms) =>
-    new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
-  if (since) terms.push(`since:${formatLocalTime(since)}`);
-  if (until) terms.push(`until:${formatLocalTime(until)}`);
+  const terms = splitTerms(query).filter((term) => !TIME_TERM.test(term));
+  if (since) terms.push(`since:${formatTime(since)}`);
+  if (until) terms.push(`until:${formatTime(until)}`);
   return terms.join(" ");
 }

@@ -126,6 +126,16 @@ export function dueTime(ms, zone, now = Date.now()) {
     : `${text} (${local.date === zoned.date ? "" : `${day(local, dateParts(now))} `}${time(local)} here)`;
 }
 
+/**
+ * Returns the ms by which a time zone is ahead of UTC at a timestamp.
+ * @param {number} ms
+ * @param {string} [zone] defaults to the browser's
+ */
+export function utcOffset(ms, zone) {
+  const { iso, hour, minute } = dateParts(ms, zone);
+  return Date.parse(`${iso}T${hour}:${minute}Z`) - Math.floor(ms / 60_000) * 60_000;
+}
+
 /** Adds the weekday to a date such as "2026-12-28". */
 export function withWeekday(date) {
   return `${dateParts(Date.parse(date), "UTC").weekday} ${date}`;

@@ -44,6 +44,15 @@ export function pageHref({ name, url }) {
 /** Updates the current view's query without adding a history entry. */
 export function updateQuery(changes) {
   const { name, parts, query } = route.value;
-  history.replaceState(null, "", href(name, parts, { ...query, ...changes }));
+  history.replaceState(history.state, "", href(name, parts, { ...query, ...changes }));
   route.value = parseHash();
+}
+
+/**
+ * Like updateQuery, but Back returns to the current query.
+ * @param {Record<string, string | number>} changes
+ */
+export function pushQuery(changes) {
+  const { name, parts, query } = route.value;
+  location.hash = href(name, parts, { ...query, ...changes });
 }

@@ -2,6 +2,7 @@
 
 import { withQuery } from "../api.js";
 import { focusWithArrowKeys } from "../arrow-keys.js";
+import { withTimeRange } from "../filter.js";
 import { count, isoDate } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
@@ -69,7 +70,7 @@ export function Days({ workspace }) {
   );
   const runsURL = (name, i) => {
     return href("runs", [], {
-      q: `workflow:${name} since:${isoDate(doc.days[i])}${doc.days[i + 1] ? ` until:${isoDate(doc.days[i + 1])}` : ""}`,
+      q: withTimeRange(`workflow:${name}`, doc?.days[i], doc?.days[i + 1]),
     });
   };
   return html`

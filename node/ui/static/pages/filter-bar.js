@@ -2,11 +2,11 @@
 // browser.
 
 import { topic } from "../api.js";
-import { getTerm, splitTerms, toggleState, withTerm } from "../filter.js";
+import { getTerm, splitTerms, toURLParams, toggleState, withTerm } from "../filter.js";
 import { userName } from "../format.js";
 import { useLive } from "../live.js";
 import { machines } from "../machines.js";
-import { updateQuery } from "../router.js";
+import { pushQuery, route, updateQuery } from "../router.js";
 import { html, useEffect, useRef, useState } from "../view.js";
 
 const STATES = {
@@ -24,6 +24,14 @@ const TIMES = {
   "30d": "Last 30 days",
 };
 const POLL_INTERVAL = 60_000;
+
+/**
+ * Shows the runs of another query, in a new history entry.
+ * @param {string} query
+ */
+export function openFilter(query) {
+  pushQuery(toURLParams(query, route.value.query.tz));
+}
 
 /**
  * runs are the listed runs, whose users and labels become the chips' options.
@@ -44,7 +52,10 @@ export function FilterBar({ workspace, query, runs, workflows }) {
     const text = event.target.value;
     setInput(text);
     clearTimeout(timer.current);
-    timer.current = setTimeout(() => updateQuery({ q: (lastWritten.current = text.trim()) }), 250);
+    timer.current = setTimeout(() => {
+      lastWritten.current = text.trim();
+      updateQuery(toURLParams(text.trim(), route.value.query.tz));
+    }, 250);
   };
   const nodes = machines(useLive("/api/nodes", POLL_INTERVAL).value).all;
   const deploymentEntries = Object.entries(
@@ -70,7 +81,7 @@ export function FilterBar({ workspace, query, runs, workflows }) {
             key=${state}
             class="chip"
             aria-pressed=${terms.includes(state)}
-            onClick=${() => updateQuery({ q: toggleState(query, state) })}
+            onClick=${() => openFilter(toggleState(query, state))}
           >
             <i class=${`state ${state}`}></i>${text}
           </button>
@@ -129,7 +140,7 @@ function TermChip({ query, name, title, values, label = String }) {
       class=${current ? "chip is-active" : "chip"}
       aria-label=${title}
       value=${current}
-      onChange=${(event) => updateQuery({ q: withTerm(query, name, event.target.value) })}
+      onChange=${(event) => openFilter(withTerm(query, name, event.target.value))}
     >
       <option value="">${current ? `${title}: any` : title}</option>
       ${options.map((value) => html`<option key=${value} value=${value}>${label(value)}</option>`)}
@@ -157,7 +168,7 @@ function SavedViews({ workspace, query }) {
           key=${saved}
           class="chip saved"
           aria-pressed=${saved === query}
-          onClick=${() => updateQuery({ q: saved === query ? "" : saved })}
+          onClick=${() => openFilter(saved === query ? "" : saved)}
         >
           ${saved}
         </button>

@@ -1,9 +1,9 @@
 // A histogram of recent runs by creation time and state. Dragging selects a time range.
 
-import { withTimeRange } from "../filter.js";
+import { toParams, withTimeRange } from "../filter.js";
 import { clockTime, count, dueTime, isoDate } from "../format.js";
-import { updateQuery } from "../router.js";
 import { html, useState } from "../view.js";
+import { openFilter } from "./filter-bar.js";
 
 const HOUR = 3_600_000;
 // Top to bottom.
@@ -38,13 +38,8 @@ export function Histogram({ hours, query, filter }) {
   const endDrag = () => {
     if (!drag) return;
     const [first, last] = [Math.min(drag.from, drag.to), Math.max(drag.from, drag.to)];
-    updateQuery({
-      q: withTimeRange(
-        query,
-        hours[first].at,
-        last === hours.length - 1 ? 0 : hours[last].at + step,
-      ),
-    });
+    const until = last === hours.length - 1 ? 0 : hours[last].at + step;
+    openFilter(withTimeRange(query, hours[first].at, until));
     setDrag(null);
   };
   const inRange = (i) =>
@@ -57,13 +52,13 @@ export function Histogram({ hours, query, filter }) {
       <div class="scale muted">
         <span>${count(max, "run")} per ${step < HOUR ? "minute" : "hour"}</span>
         ${
-          (filter?.search.length > 0 || filter?.failure) &&
+          ((filter && toParams(filter).search) || filter?.failure) &&
           html`<span>All runs${filter.workflow && ` of ${filter.workflow}`}, ignoring the other filter terms</span>`
         }
         ${
           Boolean(filter?.since || filter?.until) &&
           html`
-            <button class="link" onClick=${() => updateQuery({ q: withTimeRange(query) })}>
+            <button class="link" onClick=${() => openFilter(withTimeRange(query))}>
               Clear time range
             </button>
           `

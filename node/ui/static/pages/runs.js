@@ -5,8 +5,9 @@ import { now } from "../connection.js";
 import { parseFilter, toParams } from "../filter.js";
 import { count } from "../format.js";
 import { useLive } from "../live.js";
+import { LogSearch } from "../log/search.js";
 import { PageHeader } from "../page-header.js";
-import { href } from "../router.js";
+import { href, updateQuery } from "../router.js";
 import { html, useEffect, useMemo, useRef, useState } from "../view.js";
 import { BulkActions } from "./bulk-actions.js";
 import { FilterBar } from "./filter-bar.js";
@@ -19,27 +20,27 @@ const PAGE_SIZE = 100;
 const MAX_RUNS = 500;
 
 /** Parses the filter, and reparses it every minute because `since:2d` is relative. */
-function useFilter(filterText) {
+function useFilter(filterText, zone) {
   const minute = Math.floor(now.value / 60_000);
   return useMemo(() => {
     try {
-      return { filter: parseFilter(filterText, (minute + 1) * 60_000) };
+      return { filter: parseFilter(filterText, (minute + 1) * 60_000, zone) };
     } catch (error) {
       return { filterError: error.message };
     }
-  }, [filterText, minute]);
+  }, [filterText, minute, zone]);
 }
 
 export function Runs({ workspace, query }) {
   const filterText = query.q ?? "";
-  const { filter, filterError } = useFilter(filterText);
-  const [limit, setLimit] = useState(PAGE_SIZE);
+  const { filter, filterError } = useFilter(filterText, query.tz);
+  const limit = query.all ? MAX_RUNS : PAGE_SIZE;
   const [selected, setSelected] = useState(new Map());
   const params = { workspaceId: workspace, ...(filter && toParams(filter)) };
   // To count the results of a search, the node reads every run. The rows do not wait for that.
-  const isSearch = filter?.search.length > 0;
+  const isSearch = "search" in params;
   const path = withQuery("/api/runs", { ...params, limit, ...(!isSearch && { count: 1 }) });
-  const { value, problem, refresh } = useLive(filter && path, 2000);
+  const { value, problem, refresh } = useLive(filter ? path : "", 2000);
   const countPath = withQuery("/api/runs", { ...params, limit: 1, count: 1 });
   const counted = useLive(isSearch && value?.cursor ? countPath : "", 10_000).value;
   const total = value?.cursor ? (value.total ?? counted?.total) : value?.runs.length;
@@ -83,6 +84,8 @@ export function Runs({ workspace, query }) {
     `;
   }
   const showing = `Showing the newest ${doc?.runs.length} ${total ? `of ${count(total, "run")}` : "runs"}.`;
+  const hasWords = Boolean(filter?.words.length);
+  const isOtherZone = query.tz && query.tz !== Intl.DateTimeFormat().resolvedOptions().timeZone;
   const allSelected = doc && doc.runs.length > 0 && doc.runs.every((r) => selected.has(r.runId));
   return html`
     <div class="page runs">
@@ -94,6 +97,7 @@ export function Runs({ workspace, query }) {
         runs=${doc?.runs ?? []}
         workflows=${workflows}
       />
+      ${isOtherZone && html`<p class="muted">The times in this filter are those of ${query.tz}.</p>`}
       ${
         (filterError || problem) &&
         html`<p class="problem" role="alert">${filterError ?? problem}</p>`
@@ -148,7 +152,12 @@ export function Runs({ workspace, query }) {
       ${
         value?.runs.length === 0 &&
         filterText &&
-        html`<p class="muted">No runs match this filter.</p>`
+        html`
+          <p class="muted">
+            No runs match this filter.
+            ${hasWords && " Words are found in the values of arguments, but not in their names."}
+          </p>
+        `
       }
       ${
         doc?.cursor &&
@@ -156,7 +165,7 @@ export function Runs({ workspace, query }) {
           ? html`
             <p>
               <span class="muted">${showing}</span>${" "}
-              <button onClick=${() => setLimit(Math.min(MAX_RUNS, limit * 5))}>Show more</button>
+              <button onClick=${() => updateQuery({ all: "1" })}>Show more</button>
             </p>
           `
           : html`
@@ -164,6 +173,10 @@ export function Runs({ workspace, query }) {
               ${showing} Add until: or another filter to see older ones.
             </p>
           `)
+      }
+      ${
+        hasWords &&
+        html`<${LogSearch} key=${`${filterText} ${query.tz}`} workspace=${workspace} filter=${filter} />`
       }
     </div>
   `;
