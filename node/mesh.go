@@ -126,6 +126,7 @@ func (n *Node) openLeader() {
 		CheckOlderNodes:    n.checkOlderNodes,
 		InitialRequests:    n.initialRequests,
 		Archive:            n.archive,
+		OpenFailures:       n.runIndex.OpenFailures,
 		Fence:              n.fenceFrom,
 		Disks:              n.voterDisks,
 		Notify:             notifier.Deliver,

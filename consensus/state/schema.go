@@ -23,6 +23,7 @@ var Introduced = Formats{
 	{Schema: 8, Release: "0.7.0", Feature: "starting a Celery task without a commit"},
 	{Schema: 8, Release: "0.7.0", Feature: "serving several workspaces", Request: "open_session", Field: "NodeSlots"},
 	{Schema: 8, Release: "0.7.0", Feature: "serving several workspaces", Table: TableSessions, Field: "NodeSlots"},
+	{Schema: 8, Release: "0.7.0", Feature: "removing a retention limit", Request: "put_setting", Field: "Remove"},
 	{Schema: 8, Release: "0.7.0", Feature: "the --existing option", Request: "pause_trigger", Field: "Existing"},
 	{Schema: 8, Release: "0.7.0", Feature: "declaring settings", Request: "deploy", Field: "Settings"},
 	{Schema: 8, Release: "0.7.0", Feature: "declaring settings", Table: TableDeployments, Field: "Adoptions"},

@@ -433,7 +433,7 @@ var Sections = []section{
 			"change when finished runs are archived, and how long they are kept").
 			withNotes("At least one setting is required."),
 		callUnchecked("/api/preview_history", base.PermAdmin, state.PreviewHistory,
-			"what keepDisk and keepValuesMs would remove, without changing them").
+			"what a change of the retention settings would remove, without making it").
 			withTraits(base.Unaudited),
 		get("/api/disk_usage", base.PermRead, state.DiskUsage,
 			"the disk space of finished runs by workspace, workflow and kind, and the largest runs").

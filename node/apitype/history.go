@@ -29,6 +29,8 @@ type WorkspaceRecord struct {
 	Bytes   int64  `json:"bytes"`   // size of the files, per copy
 	Oldest  *int64 `json:"oldest"`  // when the oldest run was created
 	Keep
+	// HasOwnLimits is set unless all limits are those of the mesh.
+	HasOwnLimits bool `json:"hasOwnLimits,omitempty"`
 	// Workflows lists the workflows with their own retention limits, by module/target.
 	Workflows map[string]*WorkflowKeep `json:"workflows"`
 }
@@ -36,7 +38,7 @@ type WorkspaceRecord struct {
 // WorkflowKeep is the retention policy of one workflow.
 type WorkflowKeep struct {
 	KeepMs       *int64 `json:"keepMs"`                 // null if the workspace's limit applies
-	KeepRuns     *int64 `json:"keepRuns"`               // null if the workspace's limit applies
+	KeepRuns     *int64 `json:"keepRuns"`               // null if there is no own limit; the workspace's applies only without keepMs
 	KeepValuesMs *int64 `json:"keepValuesMs,omitempty"` // absent if the workspace's limit applies, and 0 for no limit
 }
 
@@ -50,4 +52,7 @@ type SetHistoryRequest struct {
 	KeepBytes      *int64 `json:"keepBytes,omitempty"`                               // keep the newest runs, up to this many bytes of archive files, without larger values, files and logs
 	KeepDisk       *int64 `json:"keepDisk,omitempty"`                                // limit the bytes of everything that finished runs keep, or 0 for no limit; always applies to the whole mesh
 	KeepValuesMs   *int64 `json:"keepValuesMs,omitempty"`                            // remove large values this many ms after their runs end, or 0 to keep them
+	// Clear removes the limits of the workflow, the workspace or the mesh that the request does not set,
+	// except keepDisk.
+	Clear bool `json:"clear,omitempty"`
 }

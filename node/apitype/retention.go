@@ -54,7 +54,7 @@ type RunDiskUsage struct {
 	InUse       bool   `json:"inUse,omitempty"`      // it is unfinished or still needed, so it cannot be removed
 }
 
-// RetentionPreview describes what keepDisk and keepValuesMs would remove now.
+// RetentionPreview describes what a change of the limits would remove now.
 type RetentionPreview struct {
 	Bytes        int64 `json:"bytes"` // what finished runs use now
 	FreedBytes   int64 `json:"freedBytes"`
@@ -62,6 +62,11 @@ type RetentionPreview struct {
 	ExpiredUntil int64 `json:"expiredUntil,omitempty"` // when the newest of them finished
 	DeletedRuns  int   `json:"deletedRuns"`            // runs that are deleted
 	DeletedUntil int64 `json:"deletedUntil,omitempty"` // when the newest of them finished
+	// OpenFailures is the number of deleted runs that are open failures. It is absent if the leader
+	// runs version 0.6, which previews only keepDisk and keepValuesMs.
+	OpenFailures *int `json:"openFailures,omitempty"`
+	// OverriddenRuns is the number of runs that the disk limit deletes despite their workflows' own limits.
+	OverriddenRuns int `json:"overriddenRuns,omitempty"`
 }
 
 // MaxDeletedRuns is the maximum number of runs in a DeleteRunsRequest.

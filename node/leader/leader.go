@@ -115,7 +115,10 @@ func newLeader(ctx context.Context, c Config) (*leader, error) {
 	}
 	l.Agents, l.poller = newAgents(l), newPoller(l)
 	if c.Archive != nil && c.TestClock == nil {
-		l.Archiver = archive.NewArchiver(ctx, archive.Config{Reader: c.Archive, State: c.Store, Do: l.decide, DoIf: l.decideIf, LogTime: l.LogTime, Clock: c.Clock, Logger: c.Log})
+		l.Archiver = archive.NewArchiver(ctx, archive.Config{
+			Reader: c.Archive, State: c.Store, Do: l.decide, DoIf: l.decideIf, OpenFailures: c.OpenFailures,
+			LogTime: l.LogTime, Clock: c.Clock, Logger: c.Log,
+		})
 	}
 	return l, nil
 }

@@ -14,6 +14,8 @@ type PutSetting struct {
 	Value int64
 	// Seed leaves the setting unchanged if it already has a value.
 	Seed bool
+	// Remove deletes a retention limit, so that the next wider one applies.
+	Remove bool
 }
 
 // SettingRanges holds the valid range of each setting. Other settings are refused.
@@ -51,6 +53,12 @@ func (r *PutSetting) Check() error {
 	if !ok || scoped && !mayBeScoped {
 		return Refuse(CodeBadRequest, "unknown setting %q", r.Name)
 	}
+	if r.Remove && !strings.HasPrefix(name, "keep_") {
+		return Refuse(CodeBadRequest, "setting %s cannot be removed", name)
+	}
+	if r.Remove {
+		return nil
+	}
 	if r.Value < limit[0] || r.Value > limit[1] {
 		if message, ok := rangeMessages[name]; ok {
 			return Refuse(CodeBadRequest, "%s", message)
@@ -70,6 +78,12 @@ func (r *PutSetting) Decide(d *Decision) (Response, error) {
 		return Response{}, Refuse(CodeNotFound, "workspace %s does not exist", workspace)
 	}
 	if r.Seed && d.Setting(r.Name, -1) >= 0 {
+		return Response{}, nil
+	}
+	if r.Remove {
+		if d.Setting(r.Name, -1) >= 0 {
+			d.Delete(&state.Setting{Name: r.Name})
+		}
 		return Response{}, nil
 	}
 	d.Put(&state.Setting{Name: r.Name, Value: r.Value})

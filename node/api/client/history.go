@@ -16,6 +16,8 @@ type HistoryChange struct {
 	ArchiveAfterMs, KeepMs, KeepRuns, KeepBytes *int64
 	// KeepDisk always applies to the whole mesh. For both fields, 0 removes the limit.
 	KeepDisk, KeepValuesMs *int64
+	// Clear removes the other limits of the workflow, the workspace or the mesh, except KeepDisk.
+	Clear bool
 }
 
 // History returns statistics about archived runs.
@@ -29,11 +31,12 @@ func (c *Client) SetHistory(ctx context.Context, h HistoryChange) error {
 }
 
 func (h HistoryChange) request() apitype.SetHistoryRequest {
-	return apitype.SetHistoryRequest{WorkspaceID: h.Workspace, Workflow: h.Workflow, ArchiveAfterMs: h.ArchiveAfterMs,
+	return apitype.SetHistoryRequest{WorkspaceID: h.Workspace, Workflow: h.Workflow,
+		ArchiveAfterMs: h.ArchiveAfterMs, Clear: h.Clear,
 		KeepMs: h.KeepMs, KeepRuns: h.KeepRuns, KeepBytes: h.KeepBytes, KeepDisk: h.KeepDisk, KeepValuesMs: h.KeepValuesMs}
 }
 
-// PreviewHistory returns what KeepDisk and KeepValuesMs would remove, without changing them.
+// PreviewHistory returns what a change would remove, without making it.
 func (c *Client) PreviewHistory(ctx context.Context, h HistoryChange) (out RetentionPreview, err error) {
 	err = c.post(ctx, call{path: "/api/preview_history", body: h.request(), idempotent: true, timeout: -1}, &out)
 	return out, err

@@ -10,6 +10,8 @@ var Added = Table{
 		{Name: "settings", Flag: "declaring variables, alerts or limits in pyproject.toml"},
 	},
 	"POST /api/open_connection": {{Name: "deployment", Ignorable: true}},
+	"POST /api/preview_history": {{Name: "clear", Flag: "--clear"}},
+	"POST /api/set_history":     {{Name: "clear", Flag: "--clear"}},
 	"POST /api/register_manifests": {
 		{Name: "manifests.*.*.parameters.*.secretPaths", Ignorable: true},
 		{Name: "manifests.*.*.watch.deadlineAt", Flag: "a deadline at a time of day"},

@@ -2,6 +2,7 @@ package state
 
 import (
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -11,6 +12,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
+
+// scopedLimits are the settings that a workspace can have.
+var scopedLimits = []string{
+	state.SettingKeepAge, state.SettingKeepRuns, state.SettingKeepBytes, state.SettingKeepValues,
+}
 
 // History describes the project's archived runs.
 func History(s *base.Service, w http.ResponseWriter, r *http.Request) (*apitype.History, error) {
@@ -49,7 +55,10 @@ func newHistoryDoc(v *state.View, access base.Scope) *apitype.History {
 				rec.Oldest = &first
 			}
 		}
-		for _, name := range []string{state.SettingKeepAge, state.SettingKeepRuns, state.SettingKeepValues} {
+		for _, name := range scopedLimits {
+			if v.Setting(state.ScopedName(name, w.ID, ""), archive.Unset) != archive.Unset {
+				rec.HasOwnLimits = true
+			}
 			prefix := state.ScopedName(name, w.ID, "") + " "
 			for setting := range v.SettingsWithPrefix(prefix) {
 				workflow := setting.Name[len(prefix):]
@@ -129,6 +138,10 @@ func historySettings(s *base.Service, r *http.Request, b *fields.Object, req *ap
 		puts = append(puts, put)
 		base.RequestAuditRecord(r).AddSubject(f.field, strconv.FormatInt(put.Value, 10))
 	}
+	if req.Clear {
+		base.RequestAuditRecord(r).AddSubject("clear", "true")
+		puts = append(puts, removals(req, puts)...) // last, so that no run is without a new limit meanwhile
+	}
 	if len(puts) == 0 {
 		b.Reject("archiveAfterMs", "required", "nothing to change: set archiveAfterMs, keepMs, keepRuns, keepBytes, keepDisk or keepValuesMs")
 	}
@@ -146,4 +159,17 @@ func historySettings(s *base.Service, r *http.Request, b *fields.Object, req *ap
 		}
 	}
 	return puts, nil
+}
+
+// removals returns the requests that remove the limits of a scope, other than those that puts set.
+func removals(req *apitype.SetHistoryRequest, puts []*core.PutSetting) (all []*core.PutSetting) {
+	for _, name := range scopedLimits {
+		if req.WorkspaceID != "" {
+			name = state.ScopedName(name, req.WorkspaceID, req.Workflow)
+		}
+		if !slices.ContainsFunc(puts, func(put *core.PutSetting) bool { return put.Name == name }) {
+			all = append(all, &core.PutSetting{Name: name, Remove: true})
+		}
+	}
+	return all
 }

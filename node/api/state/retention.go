@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
 )
 
 // withRetention calls fn, which may take long, on the leader.
@@ -60,6 +61,9 @@ func PreviewHistory(s *base.Service, w http.ResponseWriter, r *http.Request, b *
 	changes := map[string]int64{}
 	for _, put := range puts {
 		changes[put.Name] = put.Value
+		if put.Remove {
+			changes[put.Name] = archive.Unset
+		}
 	}
 	return withRetention(s, w, r, func(ctx context.Context, retention base.Retention) (*apitype.RetentionPreview, error) {
 		return retention.Preview(ctx, changes)

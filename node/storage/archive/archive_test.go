@@ -41,7 +41,8 @@ func newArchiveFixture(t *testing.T) *archiveFixture {
 	k := &archiveFixture{T: t, store: state.New(), random: rand.New(rand.NewPCG(1, 2))}
 	start := time.Now()
 	k.archiver = NewArchiver(t.Context(), Config{Reader: NewReader(local, t.TempDir()), State: k.store, Do: k.decide, DoIf: k.decideIf, LogTime: func() int64 { return time.Now().UnixMilli() },
-		Clock: func() time.Duration { return time.Since(start) }, Logger: hclog.NewNullLogger()})
+		OpenFailures: func(context.Context, *state.View, string) []FinishedRun { return nil },
+		Clock:        func() time.Duration { return time.Since(start) }, Logger: hclog.NewNullLogger()})
 	k.workspace = k.do(&workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
 	return k
 }
@@ -219,12 +220,36 @@ func TestRetentionKeepsNewestRuns(t *testing.T) {
 	}
 	remaining := k.listArchived("a")
 	retain(state.SettingKeepBytes, "", 0)
-	if got := k.listArchived(""); len(got) != 0 || len(remaining) < 3 {
-		t.Errorf("want nothing kept, got %v", got)
+	if got := k.listArchived(""); len(got) != 1 || len(k.listArchived("b")) != 1 || len(remaining) < 3 {
+		t.Errorf("want only the run of b kept, got %v", got)
 	}
 	reply, err := k.decide(k.Context(), &core.RerunStep{RequestID: ulid.Make().String(), Workspace: k.workspace, Step: a[0] + ":1"})
 	if err != nil || reply.Err == nil || reply.Err.Code != core.CodeNotFound {
 		t.Errorf("a removed run: %+v %v", reply, err)
+	}
+}
+
+// The workspace's limits on the number and size of runs spare a workflow with its own limits.
+func TestOwnLimitsTakePrecedence(t *testing.T) {
+	t.Parallel()
+	for own, value := range map[string]int64{state.SettingKeepAge: 4 * DefaultKeepAge, state.SettingKeepRuns: 1000} {
+		for _, shared := range []string{state.SettingKeepRuns, state.SettingKeepBytes} {
+			k := newArchiveFixture(t)
+			k.archive(k.createFinishedRuns("pay", 3)...)
+			k.archive(slices.Concat(k.createFinishedRuns("pay", 3), k.createFinishedRuns("other", 5))...)
+			name := state.ScopedName(own, k.workspace, "m/pay")
+			k.do(&core.PutSetting{Name: name, Value: value})
+			k.do(&core.PutSetting{Name: state.ScopedName(shared, k.workspace, ""), Value: 0})
+			for _, want := range []int{6, 0} {
+				if err := k.archiver.applyRetention(k.Context()); err != nil {
+					t.Fatal(err)
+				}
+				if got := k.listArchived(""); len(got) != want || len(k.listArchived("pay")) != want {
+					t.Errorf("own %s, shared %s: want %d runs of pay, got %v", own, shared, want, got)
+				}
+				k.do(&core.PutSetting{Name: name, Remove: true})
+			}
+		}
 	}
 }
 

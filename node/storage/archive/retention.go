@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -10,23 +11,14 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/packs"
 )
 
-// Default retention limits for archived runs: the age in milliseconds since a run ended and, per
-// workspace, the number of runs and the total size of their files in bytes.
-const (
-	DefaultKeepAge   = 90 * 24 * 60 * 60 * 1000
-	DefaultKeepRuns  = 1_000_000
-	DefaultKeepBytes = 20 << 30
-)
-
 // retentionInterval is how often the leader checks for expired archived runs.
 const retentionInterval = 30 * time.Second
 
 // deleteRunsBatchSize is the maximum number of runs in one DeletePackedRuns request.
 const deleteRunsBatchSize = 2000
 
-// applyRetention removes the runs that exceed the retention limits: runs older than the maximum
-// age, and the oldest runs if the count or size limit is exceeded. Runs that are needed stay,
-// as do those with unknown outcomes.
+// applyRetention removes the archived runs that exceed the limits on age, number and size. Runs
+// that are needed stay, as do those with unknown outcomes.
 func (p *Archiver) applyRetention(ctx context.Context) error {
 	v := p.State.View()
 	seen := map[string]bool{}
@@ -44,23 +36,12 @@ func (p *Archiver) applyRetention(ctx context.Context) error {
 }
 
 func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspace string, getNeeded func() (*Needed, error)) error {
-	all := slices.Collect(v.PacksByWorkspace(workspace))
-	keepRuns := v.ScopedSetting(state.SettingKeepRuns, workspace, "", DefaultKeepRuns)
-	keepBytes := v.ScopedSetting(state.SettingKeepBytes, workspace, "", DefaultKeepBytes)
-	var runs, bytes int64
-	counts := map[string]int64{} // by workflow, for workflows with their own limit
-	for _, pack := range all {   // newest first
-		if pack.Runs == "" {
-			continue
-		}
-		bytes += pack.Size
-		quota := keepRuns - runs
-		runs += int64(pack.Count())
-		expired, err := p.expiredRuns(ctx, v, pack, quota, bytes > keepBytes, counts)
-		if err != nil {
-			return err
-		}
-		expired, err = p.Reader.withoutUnknownOutcomes(ctx, v, pack, expired)
+	excess, err := p.Excess(ctx, Limits{View: v}, workspace, nil)
+	if err != nil {
+		return err
+	}
+	for pack := range v.PacksByWorkspace(workspace) {
+		expired, err := p.Reader.withoutUnknownOutcomes(ctx, v, pack, excess[pack.ID])
 		if err != nil {
 			return err
 		}
@@ -84,53 +65,112 @@ func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspac
 	return nil
 }
 
-// expiredRuns returns the runs of a file that are not retained: runs that exceed the quota
-// (counting from the newest) or the maximum age, or all runs if the newer files have used up the
-// size limit. It reads the file only if necessary.
-func (p *Archiver) expiredRuns(ctx context.Context, v *state.View, pack *state.Pack, quota int64, expireAll bool, counts map[string]int64) (expired []string, err error) {
-	if expireAll || quota <= 0 {
-		return slices.Collect(pack.RunIDs()), nil
+// Excess returns the runs of a workspace that exceed the limits on age, number and size, by the ID
+// of their pack. Open failures get the room first, and then the newest runs. A preview passes the
+// finished runs that are not archived yet, newest first. Their pack's ID is "".
+func (p *Archiver) Excess(
+	ctx context.Context, limits Limits, workspace string, unarchived []FinishedRun,
+) (map[string][]string, error) {
+	s := &selection{
+		allowances: newAllowances(limits, workspace),
+		now:        p.LogTime(),
+		excess:     map[string][]string{},
+		decided:    map[string]bool{},
+		packs:      map[string]*packTally{},
 	}
-	if !p.needsScan(v, pack, quota) {
-		return nil, nil
+	failures := p.OpenFailures(ctx, limits.View, workspace)
+	slices.SortStableFunc(failures, func(a, b FinishedRun) int { return cmp.Compare(b.FinishedAt, a.FinishedAt) })
+	for _, run := range failures {
+		if run.Pack != nil || len(unarchived) > 0 {
+			s.decide(run)
+			s.decided[run.ID] = true
+		}
 	}
-	if p.Reader.isFileLost(ctx, v, pack) {
-		return nil, nil // the ages and workflows of its runs are unknown
+	for _, run := range unarchived {
+		s.decide(run)
 	}
-	reader, err := p.Reader.open(ctx, pack.BlobKey)
-	if err != nil {
-		return nil, err
-	}
-	now := p.LogTime()
-	for _, s := range slices.Backward(reader.Runs()) {
-		if !pack.Has(s.Run) {
+	for pack := range limits.View.PacksByWorkspace(workspace) { // newest first
+		if pack.Runs == "" || s.keepWhole(pack) {
 			continue
 		}
-		workflow := s.Module + "/" + s.Target
-		age := v.ScopedSetting(state.SettingKeepAge, pack.Workspace, workflow, DefaultKeepAge)
-		workflowLimit := v.Setting(state.ScopedName(state.SettingKeepRuns, pack.Workspace, workflow), -1)
-		counts[workflow]++
-		if quota--; quota < 0 || s.CompletedAt+age < now || workflowLimit >= 0 && counts[workflow] > workflowLimit {
-			expired = append(expired, s.Run)
+		if p.Reader.isFileLost(ctx, limits.View, pack) {
+			s.decideLost(pack)
+			continue
+		}
+		file, err := p.Reader.open(ctx, pack.BlobKey)
+		if err != nil {
+			return nil, err
+		}
+		for _, run := range slices.Backward(file.Runs()) {
+			if pack.Has(run.Run) {
+				s.decide(FinishedRun{run.Run, run.Module + "/" + run.Target, run.CompletedAt, pack})
+			}
 		}
 	}
-	return expired, nil
+	return s.excess, ctx.Err() // a cancelled search has not found all open failures
 }
 
-// needsScan reports whether a file has to be read, because it may contain excess or expired runs,
-// or because a workflow has its own setting.
-func (p *Archiver) needsScan(v *state.View, pack *state.Pack, quota int64) bool {
-	if int64(pack.Count()) > quota {
-		return true
+// selection divides the runs of a workspace into those that stay and the excess.
+type selection struct {
+	*allowances
+	now     int64
+	excess  map[string][]string // by the ID of the pack
+	decided map[string]bool     // the open failures
+	packs   map[string]*packTally
+}
+
+// packTally is the size of each of a pack's runs, and the number of those that are decided.
+type packTally struct {
+	runBytes, decided int64
+}
+
+func (s *selection) tally(pack *state.Pack) *packTally {
+	id := packID(pack)
+	if s.packs[id] == nil {
+		s.packs[id] = &packTally{runBytes: recordBytes(pack)}
 	}
-	age := v.ScopedSetting(state.SettingKeepAge, pack.Workspace, "", DefaultKeepAge)
-	for _, name := range []string{state.SettingKeepAge, state.SettingKeepRuns} {
-		for s := range v.SettingsWithPrefix(state.ScopedName(name, pack.Workspace, "") + " ") {
-			if name == state.SettingKeepRuns {
-				return true
-			}
-			age = min(age, s.Value)
-		}
+	return s.packs[id]
+}
+
+func packID(pack *state.Pack) string {
+	if pack == nil {
+		return ""
 	}
-	return pack.First+age < p.LogTime()
+	return pack.ID
+}
+
+func (s *selection) decide(run FinishedRun) {
+	if s.decided[run.ID] {
+		return
+	}
+	tally := s.tally(run.Pack)
+	tally.decided++
+	if !s.keep(run, tally.runBytes, s.now) {
+		s.excess[packID(run.Pack)] = append(s.excess[packID(run.Pack)], run.ID)
+	}
+}
+
+// keepWhole keeps all runs of a pack, if they fit without a doubt. That saves reading its file.
+func (s *selection) keepWhole(pack *state.Pack) bool {
+	if !s.areShared(pack) || pack.First+s.shared.maxAge < s.now {
+		return false
+	}
+	tally := s.tally(pack)
+	runs := int64(pack.Count()) - tally.decided
+	rest := *s.shared
+	if !rest.take(runs, runs*tally.runBytes) {
+		return false
+	}
+	*s.shared = rest
+	return true
+}
+
+// decideLost decides the runs of a lost file, whose ages and workflows are unknown.
+func (s *selection) decideLost(pack *state.Pack) {
+	if !s.areShared(pack) {
+		return
+	}
+	for id := range pack.RunIDs() {
+		s.decide(FinishedRun{ID: id, Workflow: "/", FinishedAt: s.now, Pack: pack})
+	}
 }

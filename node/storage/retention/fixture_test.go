@@ -44,9 +44,13 @@ func newFixture(t *testing.T) *fixture {
 	}
 	t.Cleanup(func() { _ = local.Close() })
 	f := &fixture{T: t, local: local, session: "S", store: state.New(), now: 1_800_000_000_000, random: rand.New(rand.NewPCG(1, 2))}
-	archiver := archive.NewArchiver(t.Context(), archive.Config{Reader: archive.NewReader(local, t.TempDir()), State: f.store, Do: f.decide, DoIf: f.decideIf,
+	reader := archive.NewReader(local, t.TempDir())
+	index := runindex.New(reader)
+	archiver := archive.NewArchiver(t.Context(), archive.Config{Reader: reader, State: f.store, Do: f.decide,
+		DoIf: f.decideIf, OpenFailures: index.OpenFailures,
 		LogTime: func() int64 { return f.now }, Clock: func() time.Duration { return 0 }, Logger: hclog.NewNullLogger()})
-	f.m = New(Config{Archiver: archiver, Index: runindex.New(archiver.Reader), LogUsage: func(context.Context) journal.Usage { return journal.Usage{} },
+	f.m = New(Config{Archiver: archiver, Index: index,
+		LogUsage:     func(context.Context) journal.Usage { return journal.Usage{} },
 		ClaimedBytes: func() int64 { return 0 }, Collect: func() {}, CollectionDelay: func() string { return "" }})
 	f.workspace = f.do(&workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
 	f.do(&core.OpenSession{Session: f.session, Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 10})

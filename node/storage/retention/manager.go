@@ -140,7 +140,8 @@ func (m *Manager) enforce(ctx context.Context, round *lastRound) error {
 		return nil
 	}
 	start := m.LogTime()
-	return m.apply(ctx, func(s *survey) actions {
+	overridden := 0
+	err := m.apply(ctx, func(s *survey) actions {
 		var planned actions
 		planned, round.due = s.plan(nil)
 		grace := min(resultGrace, s.view.Setting(state.SettingArchiveAfter, resultGrace))
@@ -159,8 +160,14 @@ func (m *Manager) enforce(ctx context.Context, round *lastRound) error {
 		if now := m.LogTime(); round.notBefore == 0 {
 			round.notBefore = now + min(factor*(now-start), maxPause.Milliseconds())
 		}
+		overridden = s.countOverridden(planned, nil)
 		return planned
 	})
+	if err == nil && overridden > 0 {
+		m.Logger.Warn("the disk limit has deleted runs of workflows with their own limits; to keep such runs, "+
+			"raise it with 'coflux history set --keep-disk'", "runs", overridden)
+	}
+	return err
 }
 
 // apply carries out the actions that choose returns. It skips runs that change in the meantime.

@@ -85,36 +85,17 @@ func (s *survey) countAfter(planned actions) (c counter, bytes int64) {
 	return c, bytes
 }
 
-// settings are those of a view, with changes that are being previewed.
-type settings struct {
-	view    *state.View
-	changes map[string]int64
-}
-
-// first returns the value of the first setting that has one, or 0.
-func (s settings) first(names ...string) int64 {
-	for _, name := range names {
-		if value, ok := s.changes[name]; ok {
-			return value
-		}
-		if value := s.view.Setting(name, -1); value >= 0 {
-			return value
-		}
-	}
-	return 0
-}
-
 // maxCallers limits how many levels of called workflows inherit a setting.
 const maxCallers = 100
 
 // keepValues returns the setting of the run's workflow, or else that of its nearest caller.
-func (s settings) keepValues(r *run) int64 {
+func keepValues(limits archive.Limits, r *run) int64 {
 	const name = state.SettingKeepValues
 	var names []string
 	for caller := r; caller != nil && len(names) < maxCallers; caller = caller.caller {
 		names = append(names, state.ScopedName(name, r.workspace, caller.Workflow))
 	}
-	return s.first(append(names, state.ScopedName(name, r.workspace, ""), name)...)
+	return limits.First(0, append(names, state.ScopedName(name, r.workspace, ""), name)...)
 }
 
 // plan returns what the settings remove, and the log time at which the next value expires.
@@ -122,19 +103,19 @@ func (s settings) keepValues(r *run) int64 {
 // Above the disk limit, large values go first, so that one notebook cannot displace a year of
 // records. Records in turn get only half of the limit while large values need the rest.
 func (s *survey) plan(changes map[string]int64) (planned actions, nextExpiry int64) {
-	config := settings{s.view, changes}
+	limits := archive.Limits{View: s.view, Changes: changes}
 	planned, nextExpiry = actions{}, math.MaxInt64
 	for _, r := range s.runs {
 		if !slices.ContainsFunc(r.blobs(), func(b archive.Blob) bool { return b.Large }) {
 			continue
 		}
-		if age := config.keepValues(r); age > 0 && r.usedAt+age <= s.now {
+		if age := keepValues(limits, r); age > 0 && r.usedAt+age <= s.now {
 			planned[r.Run] = archive.Expire
 		} else if age > 0 {
 			nextExpiry = min(nextExpiry, r.usedAt+age)
 		}
 	}
-	limit := config.first(state.SettingKeepDisk)
+	limit := limits.First(0, state.SettingKeepDisk)
 	if limit == 0 || s.bytesAfter(planned) <= limit {
 		return planned, nextExpiry
 	}
@@ -152,11 +133,12 @@ func (s *survey) plan(changes map[string]int64) (planned actions, nextExpiry int
 	return planned, nextExpiry
 }
 
-// fit counts a part of the newest runs until the budget is used, and returns the other runs for
-// which that part takes space. A run that exceeds the budget by itself displaces no other.
+// fit counts a part of the open failures, and then of the newest runs, until the budget is used. It
+// returns the other runs for which that part takes space. A run that exceeds the budget by itself
+// displaces no other.
 func (s *survey) fit(c counter, planned actions, p part, budget int64) (used int64, excess []string) {
 	full := false
-	for _, r := range s.runs {
+	for _, r := range s.byPriority() {
 		if p == largeValues && planned[r.Run] != archive.Keep {
 			continue
 		}
@@ -177,4 +159,17 @@ func (s *survey) fit(c counter, planned actions, p part, budget int64) (used int
 		}
 	}
 	return used, excess
+}
+
+// byPriority returns the open failures, followed by the other runs. Both are newest first.
+func (s *survey) byPriority() []*run {
+	var failures, others []*run
+	for _, r := range s.runs {
+		if s.openFailures[r.Run] {
+			failures = append(failures, r)
+		} else {
+			others = append(others, r)
+		}
+	}
+	return append(failures, others...)
 }

@@ -135,21 +135,3 @@ func (s *survey) usage(names map[string]string) *apitype.DiskUsage {
 	}
 	return doc
 }
-
-// Preview returns what the limits would remove after changes to the settings, by name.
-func (m *Manager) Preview(ctx context.Context, changes map[string]int64) (*apitype.RetentionPreview, error) {
-	doc := &apitype.RetentionPreview{}
-	return doc, m.withSurvey(ctx, func(s *survey) {
-		planned, _ := s.plan(changes)
-		doc.Bytes = s.bytesAfter(nil)
-		doc.FreedBytes = doc.Bytes - s.bytesAfter(planned)
-		for _, r := range s.runs {
-			switch {
-			case planned[r.Run] == archive.Delete && !r.deleted:
-				doc.DeletedRuns, doc.DeletedUntil = doc.DeletedRuns+1, max(doc.DeletedUntil, r.FinishedAt)
-			case planned[r.Run] != archive.Keep:
-				doc.ExpiredRuns, doc.ExpiredUntil = doc.ExpiredRuns+1, max(doc.ExpiredUntil, r.FinishedAt)
-			}
-		}
-	})
-}

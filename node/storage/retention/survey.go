@@ -53,6 +53,8 @@ type survey struct {
 	inUse []*run
 	// needed has the reason why each run of inUse must stay.
 	needed *archive.Needed
+	// openFailures holds the IDs of the runs that go last.
+	openFailures map[string]bool
 }
 
 func (m *Manager) survey(ctx context.Context) (*survey, error) {
@@ -79,7 +81,13 @@ func (m *Manager) survey(ctx context.Context) (*survey, error) {
 	}
 	s.separateNeeded()
 	s.sortByAge()
-	return s, nil
+	s.openFailures = map[string]bool{}
+	for workspace := range s.view.WorkspacesOfAllProjects() {
+		for _, failure := range m.OpenFailures(ctx, s.view, workspace.ID) {
+			s.openFailures[failure.ID] = true
+		}
+	}
+	return s, ctx.Err()
 }
 
 func (s *survey) sortByAge() {

@@ -2,11 +2,14 @@ package runindex
 
 import (
 	"cmp"
+	"context"
 	"iter"
 	"maps"
 	"math"
 	"slices"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
@@ -30,6 +33,15 @@ func (s *Snapshot) IsOpen(r Run) bool {
 // OpenFailures iterates over the open failures of the kinds that match. nil matches all.
 func (s *Snapshot) OpenFailures(matches func(*Kind) bool) iter.Seq[Run] {
 	return filter(s.Runs(func(k *Kind) bool { return k.mayBeOpen() && (matches == nil || matches(k)) }), s.IsOpen)
+}
+
+// OpenFailures implements archive.Config.OpenFailures.
+func (x *Index) OpenFailures(ctx context.Context, v *state.View, workspace string) (runs []archive.FinishedRun) {
+	for r := range x.Snapshot(ctx, v, Query{Workspace: workspace}).OpenFailures(nil) {
+		workflow := r.Module + "/" + r.Target
+		runs = append(runs, archive.FinishedRun{ID: r.ID(), Workflow: workflow, FinishedAt: r.EndedAt, Pack: r.Pack()})
+	}
+	return runs
 }
 
 // IsUnhandled is like IsOpen, for the recent runs with failed tasks that nothing waits for.

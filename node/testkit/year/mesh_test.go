@@ -54,7 +54,10 @@ func newMesh(t *testing.T, s scale) *mesh {
 		soft: core.Soft{Sessions: map[string]core.SoftSession{}}}
 	ctx, boot := t.Context(), time.Now()
 	reader := archive.NewReader(blobs, t.TempDir())
+	index := runindex.New(reader)
 	archiver := archive.NewArchiver(ctx, archive.Config{
+		OpenFailures: index.OpenFailures,
+
 		Reader: reader, State: m.store, DoIf: m.decideIf, Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: m}),
 		Do: func(ctx context.Context, r core.Request) (core.Reply, error) {
 			return m.decideIf(ctx, r, nil)
@@ -64,7 +67,8 @@ func newMesh(t *testing.T, s scale) *mesh {
 
 		MaxCachedResults: 5 * s.jobs, MaxDeletedIDs: 30 * s.jobs,
 	})
-	m.retention = retention.New(retention.Config{Archiver: archiver, Index: runindex.New(archiver.Reader), Collect: func() {}, CollectionDelay: func() string { return "" },
+	m.retention = retention.New(retention.Config{Archiver: archiver, Index: index,
+		Collect: func() {}, CollectionDelay: func() string { return "" },
 		LogUsage: func(context.Context) journal.Usage { return journal.NewUsage() }})
 	var jobs sync.WaitGroup
 	jobs.Go(archiver.Run)

@@ -113,14 +113,21 @@ func printRetentionPreview(a *cli.App, p client.RetentionPreview) {
 		out = a.Stderr
 	}
 	if p.ExpiredRuns+p.DeletedRuns == 0 {
-		fmt.Fprintf(out, "Finished runs use %s. The limits on disk space and values remove nothing now.\n", FormatBytes(p.Bytes))
+		fmt.Fprintf(out, "Finished runs use %s. The change removes nothing now.\n", FormatBytes(p.Bytes))
 		return
 	}
-	fmt.Fprintf(out, "Finished runs use %s. The limits on disk space and values remove %s now:\n", FormatBytes(p.Bytes), FormatBytes(p.FreedBytes))
+	fmt.Fprintf(out, "Finished runs use %s. The change removes %s now:\n", FormatBytes(p.Bytes), FormatBytes(p.FreedBytes))
 	if p.ExpiredRuns > 0 {
 		fmt.Fprintf(out, "  the large values, files and assets of %s, finished by %s\n", human.Count(p.ExpiredRuns, "run"), human.FormatTime(p.ExpiredUntil))
 	}
 	if p.DeletedRuns > 0 {
 		fmt.Fprintf(out, "  %s with values and logs, finished by %s\n", human.Count(p.DeletedRuns, "whole run"), human.FormatTime(p.DeletedUntil))
+	}
+	if p.OpenFailures != nil && *p.OpenFailures > 0 {
+		fmt.Fprintf(out, "That includes %s.\n", human.Count(*p.OpenFailures, "open failure"))
+	}
+	if p.OverriddenRuns > 0 {
+		runs := human.Count(p.OverriddenRuns, "run")
+		fmt.Fprintf(out, "The disk limit overrides the workflows' own limits for %s.\n", runs)
 	}
 }

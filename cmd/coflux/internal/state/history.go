@@ -54,6 +54,7 @@ func ShowHistory(ctx context.Context, a *cli.App, c *client.Client, _ []string) 
 		for _, name := range slices.Sorted(maps.Keys(w.Workflows)) {
 			age, maxRuns := "", ""
 			if k := w.Workflows[name].KeepMs; k != nil {
+				maxRuns = "no limit"
 				age = durations.Format(*k)
 			}
 			if k := w.Workflows[name].KeepValuesMs; k != nil {
@@ -83,7 +84,7 @@ func ShowHistory(ctx context.Context, a *cli.App, c *client.Client, _ []string) 
 type HistorySetOptions struct {
 	archiveAfter, keep, keepBytes string
 	keepDisk, keepValues          string
-	yes, dryRun                   bool
+	yes, dryRun, clear            bool
 	keepRuns                      int64
 	mesh                          bool
 	workflow                      string
@@ -98,7 +99,8 @@ func (o *HistorySetOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.keepBytes, "keep-bytes", "", "keep the newest runs, up to `SIZE` (500M, 20G) of archived records; larger values, files and logs do not count: see --keep-disk")
 	f.StringVar(&o.keepDisk, "keep-disk", "", "limit the values, files, assets, logs and records of finished runs to `SIZE` (50G), or off; this always applies to the whole mesh")
 	f.StringVar(&o.keepValues, "keep-values", "", "remove large values, files and assets `TIME` after their runs finish (12h, 7d), or off")
-	f.BoolVar(&o.dryRun, "dry-run", false, "show what --keep-disk and --keep-values would remove, and change nothing")
+	f.BoolVar(&o.dryRun, "dry-run", false, "show what the change would remove, and change nothing")
+	f.BoolVar(&o.clear, "clear", false, "remove the limits of the workspace, of --workflow or of --mesh, except --keep-disk")
 	f.BoolVarP(
 		&o.yes,
 		"yes",
@@ -119,7 +121,7 @@ func (o *HistorySetOptions) Run(ctx context.Context, a *cli.App, _ []string) err
 	if err != nil {
 		return err
 	}
-	if !o.mesh && (change.KeepMs != nil || change.KeepRuns != nil || change.KeepBytes != nil || change.KeepValuesMs != nil) {
+	if !o.mesh && (limitsRecords(change) || change.KeepValuesMs != nil) {
 		if c, change.Workspace, err = a.Workspace(ctx); err != nil {
 			return err
 		}
@@ -137,18 +139,13 @@ func (o *HistorySetOptions) Run(ctx context.Context, a *cli.App, _ []string) err
 		}
 	}
 	result := map[string]any{"changed": !o.dryRun}
-	if isLimit(change.KeepDisk) || isLimit(change.KeepValuesMs) || o.dryRun {
+	if isLimit(change.KeepDisk) || isLimit(change.KeepValuesMs) || o.dryRun || (limitsRecords(change) && !o.yes) {
 		if result["removes"], err = o.preview(ctx, a, c, change); err != nil {
 			return err
 		}
 	}
 	if o.dryRun {
 		return a.Report(result, "Nothing was changed.\n")
-	}
-	if !o.yes {
-		if err := confirmLowerLimits(ctx, a, c, change); err != nil {
-			return err
-		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
@@ -160,14 +157,25 @@ func (o *HistorySetOptions) Run(ctx context.Context, a *cli.App, _ []string) err
 
 func isLimit(setting *int64) bool { return setting != nil && *setting > 0 }
 
+// limitsRecords reports whether a change affects the limits on the age, number or size of runs.
+func limitsRecords(h client.HistoryChange) bool {
+	return h.KeepMs != nil || h.KeepRuns != nil || h.KeepBytes != nil || h.Clear
+}
+
 // preview shows what a change removes, and asks for confirmation.
 func (o *HistorySetOptions) preview(ctx context.Context, a *cli.App, c *client.Client, change client.HistoryChange) (client.RetentionPreview, error) {
 	p, err := c.PreviewHistory(ctx, change)
 	if err != nil {
 		return p, err
 	}
-	printRetentionPreview(a, p)
-	if p.ExpiredRuns+p.DeletedRuns == 0 || o.yes || o.dryRun {
+	removes := p.ExpiredRuns+p.DeletedRuns > 0
+	if p.OpenFailures == nil && limitsRecords(change) {
+		a.Logf("warning: the leader's version cannot count the runs that this change deletes")
+		removes = true
+	} else {
+		printRetentionPreview(a, p)
+	}
+	if !removes || o.yes || o.dryRun {
 		return p, nil
 	}
 	return p, a.ConfirmAction("remove this permanently")
@@ -201,6 +209,7 @@ func (o *HistorySetOptions) change() (h client.HistoryChange, err error) {
 		return h, errors.New("--mesh and --workflow are mutually exclusive: use only one of them")
 	}
 	h.Workflow = o.workflow
+	h.Clear = o.clear
 	for name, field := range map[string]**int64{"archive-after": &h.ArchiveAfterMs, "keep": &h.KeepMs} {
 		if o.flags.Changed(name) {
 			ms, err := human.ParseDuration(o.flags.Lookup(name).Value.String())
@@ -226,12 +235,10 @@ func (o *HistorySetOptions) change() (h client.HistoryChange, err error) {
 	if h.KeepValuesMs, err = o.limit("keep-values", human.ParseDuration, 1000, "1s"); err != nil {
 		return h, err
 	}
-	switch limitsRecords := h.KeepMs != nil || h.KeepRuns != nil || h.KeepBytes != nil; {
+	switch {
 	case h.KeepDisk != nil && o.workflow != "":
 		return h, errors.New("--keep-disk applies to the whole mesh: for one workflow, use --keep-values")
-	case o.dryRun && limitsRecords:
-		return h, errors.New("--dry-run applies only to --keep-disk and --keep-values")
-	case h.ArchiveAfterMs == nil && h.KeepDisk == nil && h.KeepValuesMs == nil && !limitsRecords:
+	case h.ArchiveAfterMs == nil && h.KeepDisk == nil && h.KeepValuesMs == nil && !limitsRecords(h):
 		return h, errors.New("nothing to change: pass --keep-disk, --keep-values, --keep, --keep-runs, --keep-bytes or --archive-after")
 	}
 	return h, nil

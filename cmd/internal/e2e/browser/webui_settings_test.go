@@ -197,8 +197,10 @@ func TestSettingsInBrowser(t *testing.T) {
 	open("storage", "Change retention")
 	page.typeAndPress("Change the limits", "Disk limit", "50")
 	page.awaitText("Disk limit: use at least 1M")
-	page.typeAndPress("Change the limits", "Disk limit", "50G", "Keep runs for", "30d")
-	page.awaitQuestion("falls from 90 days to 30 days")
+	page.answerDialogs(false)
+	page.typeAndPress("Change the limits", "Disk limit", "50G", "Keep runs for", "1h")
+	page.awaitText("must be from one day")
+	page.typeAndPress("Change the limits", "Keep runs for", "30d")
 	page.awaitText("Changed the retention limits", "30 days")
 	n.ExpectCLI(`(?s)30 days.*at most 50.0GiB`, "history")
 	page.checkLayouts("storage")
@@ -206,7 +208,9 @@ func TestSettingsInBrowser(t *testing.T) {
 	page.call("Input.dispatchKeyEvent", map[string]any{"type": "rawKeyDown", "key": "ArrowDown", "windowsVirtualKeyCode": 40})
 	page.typeAndPress("Change the limits", "Workflow", "shop/typo", "Max runs", "5")
 	page.awaitText("no current workflow is named shop/typo", "shop/typo in default")
-	page.answerDialogs(false)
+	page.typeAndPress("Clear shop/typo in default")
+	page.awaitText("Cleared the limits of shop/typo")
+	page.awaitEval("false", `document.querySelector("[aria-label^='Clear shop']") !== null`)
 	e2e.Await(t, e2e.WaitTimeout, func() string { // until the run is older than the limit
 		page.typeAndPress("Change the limits", "Keep large values", "1s")
 		if !strings.Contains(page.eval("questions"), "The large values, files and assets of") {
@@ -214,6 +218,8 @@ func TestSettingsInBrowser(t *testing.T) {
 		}
 		return ""
 	})
+	page.typeAndPress("Change the limits", "Max runs", "0")
+	page.awaitQuestion("This deletes 1 run")
 
 	open("secrets", "TLS_KEY")
 	page.typeAndPress("Delete TLS_KEY")

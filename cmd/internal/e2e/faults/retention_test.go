@@ -182,7 +182,7 @@ func TestDiskLimitFreesFullDisks(t *testing.T) {
 	}
 	n.ExpectCLI("1 run deleted. 1.0MiB", "runs", "delete", "--yes", deleted)
 	n.ExpectOutput(2, "(?s)--yes.*remove 1.0MiB", "history", "set", "--keep-disk", "1500K")
-	n.ExpectOutput(2, "(?s)beyond the new --keep-runs.*--yes", "history", "set", "--keep-runs", "1")
+	n.ExpectOutput(2, "(?s)--yes.*whole run", "history", "set", "--keep-runs", "1")
 	n.ExpectCLI("remove 1.0MiB", "history", "set", "--keep-disk", "1500K", "--archive-after", "1s", "--yes")
 	awaitReclaimed(m, "a")
 	awaitReclaimed(m, "b")

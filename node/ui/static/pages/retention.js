@@ -1,7 +1,7 @@
 // The form that changes the retention limits, as in 'coflux history set'.
 
 import { get, post, topic } from "../api.js";
-import { ChangeForm, Report, TextField, useChanges, warning } from "../changes.js";
+import { ChangeForm, TextField, warning } from "../changes.js";
 import { confirmAction } from "../dialog.js";
 import { bytes, count, duration, timestamp } from "../format.js";
 import { parseCount, parseDuration, parseSize } from "../units.js";
@@ -16,10 +16,7 @@ const orOff = (parse, min, minText) => (text) => {
   return parse(text);
 };
 
-/**
- * The fields of /api/set_history. meshWide fields ignore the scope, and deletesRuns fields have no
- * preview.
- */
+/** The fields of /api/set_history. meshWide fields ignore the scope. */
 const FIELDS = {
   keepMs: {
     label: "Keep runs for",
@@ -27,7 +24,6 @@ const FIELDS = {
     parse: parseDuration,
     format: duration,
     perWorkflow: true,
-    deletesRuns: true,
   },
   keepValuesMs: {
     label: "Keep large values and files for",
@@ -41,14 +37,12 @@ const FIELDS = {
     parse: parseCount,
     format: (n) => n.toLocaleString("en"),
     perWorkflow: true,
-    deletesRuns: true,
   },
   keepBytes: {
     label: "Max records",
     help: "such as 20G, without large values, files and logs",
     parse: parseSize,
     format: bytes,
-    deletesRuns: true,
   },
   keepDisk: {
     label: "Disk limit",
@@ -76,49 +70,25 @@ const SCOPES = {
  * history is the document of /api/history.
  * @param {Props<{ history: API["History"] }>} props
  */
-export function RetentionForm({ workspace, history, refresh }) {
-  const changes = useChanges("admin", refresh);
+export function RetentionForm({ workspace, history, changes }) {
   const [scope, setScope] = useState("workspace");
   const names = Object.keys(FIELDS).filter((n) => scope !== "workflow" || FIELDS[n].perWorkflow);
-  const current = (name, workflow) => {
-    if (scope === "mesh" || FIELDS[name].meshWide) return history[name] ?? 0;
-    const limits = history.workspaces[workspace];
-    return limits?.workflows[workflow]?.[name] ?? limits?.[name] ?? 0;
+  const current = (name) => {
+    const isOfMesh = scope === "mesh" || FIELDS[name].meshWide;
+    return (isOfMesh ? history : history.workspaces[workspace])?.[name] ?? 0;
   };
   const submit = async (fields, showProgress) => {
     const limits = readLimits(names, fields);
     const workflow = fields.workflow?.value.trim();
     const scoped = scope !== "mesh" && Object.keys(limits).some((n) => !FIELDS[n].meshWide);
     const request = { workspaceId: scoped ? workspace : undefined, workflow, ...limits };
-    const affected =
-      workflow ?? (scope === "mesh" ? "workspaces without their own limit" : "this workspace");
-    const effects = Object.entries(limits)
-      .filter(([name, value]) => FIELDS[name].deletesRuns && value < current(name, workflow))
-      .map(([name, value]) => {
-        const { label, format } = FIELDS[name];
-        return `"${label}" falls from ${format(current(name, workflow))} to ${format(value)}. The oldest finished runs of ${affected} are deleted until the rest fit this limit, with their values and logs.`;
-      });
-    if (limits.keepDisk > 0 || limits.keepValuesMs > 0) {
-      showProgress("Measuring what the limits remove…");
-      effects.push(...previewText(await post("/api/preview_history", request, PREVIEW_TIMEOUT)));
-    }
-    const details = [...effects, "Deleted runs, values and files cannot be recovered."].join(
-      "\n\n",
-    );
-    if (
-      effects.length > 0 &&
-      !(await confirmAction("Change the limits", "Change the limits?", details))
-    ) {
-      return null;
-    }
-    await post("/api/set_history", request);
+    if (!(await changeLimits(request, showProgress))) return null;
     setScope("workspace");
     return ["Changed the retention limits.", ...(await workflowWarnings(workspace, workflow))];
   };
   return html`
-    <${Report} changes=${changes} />
     <${ChangeForm} changes=${changes} title="Change retention" button="Change the limits" submit=${submit}>
-      <p class="muted">Empty fields keep their current value.</p>
+      <p class="muted">Empty fields keep their current value. To remove limits, use Clear in the table above.</p>
       <label>
         Applies to
         <select name="scope" value=${scope} onChange=${(event) => setScope(event.target.value)}>
@@ -150,15 +120,40 @@ function readLimits(names, fields) {
   return limits;
 }
 
-/** @param {API["RetentionPreview"]} preview */
-function previewText({ freedBytes, expiredRuns, expiredUntil, deletedRuns, deletedUntil }) {
-  if (expiredRuns + deletedRuns === 0) return [];
+/**
+ * Changes the limits, and resolves to whether it has. If the change removes anything, it asks first.
+ * The preview also validates the request.
+ * @param {RequestBody<"/api/set_history">} request
+ * @param {(text: string) => void} showProgress
+ */
+export async function changeLimits(request, showProgress) {
+  showProgress("Measuring what the change removes…");
+  const preview = await post("/api/preview_history", request, PREVIEW_TIMEOUT);
+  const effects = previewText(preview);
+  const action = preview.deletedRuns
+    ? `Delete ${count(preview.deletedRuns, "run")}`
+    : "Change the limits";
+  const details = [...effects, "Deleted runs, values and files cannot be recovered."].join("\n\n");
+  if (effects.length > 0 && !(await confirmAction(action, "Change the limits?", details))) {
+    return false;
+  }
+  await post("/api/set_history", request);
+  return true;
+}
+
+/** @param {API["RetentionPreview"]} p */
+function previewText(p) {
   return [
-    `The limits on disk space and values remove ${bytes(freedBytes)} now:`,
-    expiredRuns > 0 &&
-      `The large values, files and assets of ${count(expiredRuns, "run")}, finished by ${timestamp(expiredUntil)}.`,
-    deletedRuns > 0 &&
-      `${count(deletedRuns, "whole run")} with values and logs, finished by ${timestamp(deletedUntil)}.`,
+    p.openFailures === undefined &&
+      "The leader's version cannot count all the runs that this change deletes.",
+    p.deletedRuns > 0 &&
+      `This deletes ${count(p.deletedRuns, "run")} with values and logs, finished by ${timestamp(p.deletedUntil)}.`,
+    p.openFailures && `That includes ${count(p.openFailures, "open failure")}.`,
+    p.overriddenRuns &&
+      `The disk limit overrides the workflows' own limits for ${count(p.overriddenRuns, "run")}.`,
+    p.expiredRuns > 0 &&
+      `The large values, files and assets of ${count(p.expiredRuns, "run")}, finished by ${timestamp(p.expiredUntil)}, are removed.`,
+    p.freedBytes > 0 && `That frees ${bytes(p.freedBytes)}.`,
   ].filter(Boolean);
 }
 

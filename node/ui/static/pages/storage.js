@@ -1,6 +1,7 @@
 // The disk space that runs use, and the retention limits.
 
 import { errorMessage, get } from "../api.js";
+import { ItemButton, Report, useChanges } from "../changes.js";
 import { now } from "../connection.js";
 import { withTerm } from "../filter.js";
 import { bytes, count, duration, timestamp } from "../format.js";
@@ -10,7 +11,7 @@ import { href } from "../router.js";
 import { Table } from "../table.js";
 import { useTruncated } from "../truncated.js";
 import { html, useEffect, useState } from "../view.js";
-import { RetentionForm } from "./retention.js";
+import { RetentionForm, changeLimits } from "./retention.js";
 
 const USAGE_TIMEOUT = 5 * 60_000;
 const MAX_WORKFLOWS = 20;
@@ -51,6 +52,7 @@ export function Storage({ workspace }) {
     history.refresh();
     if (!loading) refresh(); // a disabled button would lose the focus
   };
+  const changes = useChanges("admin", refreshAll);
   return html`
     <div class="page settings storage">
       <${PageHeader}>
@@ -68,16 +70,13 @@ export function Storage({ workspace }) {
         html`<p class="problem" role="alert">${problem || history.problem}</p>`
       }
       ${usage && html`<${Summary} usage=${usage} /><${Details} usage=${usage} />`}
-      <${Section}
-        title="Retention"
-        headings=${["Applies to", "Runs kept for", "Values kept for", "Max runs", "Max records"]}
-        rows=${Object.values(history.value?.workspaces ?? {})
-          .sort((a, b) => a.name.localeCompare(b.name))
-          .flatMap(retentionRows)}
-      />
       ${
         history.value &&
-        html`<${RetentionForm} workspace=${workspace} history=${history.value} refresh=${refreshAll} />`
+        html`
+          <${RetentionTable} history=${history.value} changes=${changes} />
+          <${Report} changes=${changes} />
+          <${RetentionForm} workspace=${workspace} history=${history.value} changes=${changes} />
+        `
       }
     </div>
   `;
@@ -171,25 +170,50 @@ function workflowRow({ workflow, workspace, ...sizes }) {
   return [name, workspace, ...sizeCells(sizes)];
 }
 
-/**
- * Returns a row for a workspace, and one for each of its workflows that has its own limits.
- * @param {API["WorkspaceHistory"]} workspace
- */
-function retentionRows(workspace) {
-  const row = (name, own) => {
-    const limit = (field) => own[field] ?? workspace[field];
-    return [
-      name,
-      duration(limit("keepMs")),
-      limit("keepValuesMs") ? duration(limit("keepValuesMs")) : "no age limit",
-      limit("keepRuns").toLocaleString("en"),
-      own === workspace ? bytes(workspace.keepBytes) : "shared",
-    ];
+/** @param {Props<{ history: API["History"] }>} props */
+function RetentionTable({ history, changes }) {
+  const clear = (name, scope) =>
+    changes.run(async (showProgress) => {
+      const isChanged = await changeLimits({ ...scope, clear: true }, showProgress);
+      return isChanged && [`Cleared the limits of ${name}.`];
+    });
+  const row = (name, cells, scope) => {
+    const button =
+      scope &&
+      html`<${ItemButton} changes=${changes} label="Clear" name=${name} onClick=${() => clear(name, scope)} />`;
+    return changes.denied ? [name, ...cells] : [name, ...cells, button];
   };
-  return [
-    row(workspace.name, workspace),
-    ...Object.entries(workspace.workflows ?? {}).map(([name, own]) =>
-      row(`${name} in ${workspace.name}`, own),
-    ),
+  const rows = Object.entries(history.workspaces)
+    .sort(([, a], [, b]) => a.name.localeCompare(b.name))
+    .flatMap(([workspaceId, w]) => [
+      row(w.name, limitCells(w), w.hasOwnLimits && { workspaceId }),
+      ...Object.entries(w.workflows).map(([workflow, own]) =>
+        row(`${workflow} in ${w.name}`, limitCells(w, own), { workspaceId, workflow }),
+      ),
+    ]);
+  const headings = ["Applies to", "Runs kept for", "Values kept for", "Max runs", "Max records"];
+  return html`
+    <${Section} title="Retention" headings=${changes.denied ? headings : [...headings, "Actions"]} rows=${rows} />
+    <p class="muted">
+      A workflow's own limits take precedence over its workspace's.
+      ${history.keepDisk ? ` The disk limit of ${bytes(history.keepDisk)} overrides them all.` : ""}
+      ${" "}Above a limit on number or size, open failures go last.
+    </p>
+  `;
+}
+
+/**
+ * Describes the limits of a workspace, or of one of its workflows.
+ * @param {API["WorkspaceHistory"]} workspace
+ * @param {API["WorkspaceHistory"]["workflows"][string]} [own]
+ */
+function limitCells(workspace, own) {
+  const keepValuesMs = own?.keepValuesMs ?? workspace.keepValuesMs;
+  const ages = [
+    duration(own?.keepMs ?? workspace.keepMs),
+    keepValuesMs ? duration(keepValuesMs) : "no age limit",
   ];
+  if (!own) return [...ages, workspace.keepRuns.toLocaleString("en"), bytes(workspace.keepBytes)];
+  if (own.keepMs === null && own.keepRuns === null) return [...ages, "shared", "shared"];
+  return [...ages, own.keepRuns?.toLocaleString("en") ?? "no limit", "no limit"];
 }

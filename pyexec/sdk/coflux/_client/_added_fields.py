@@ -8,6 +8,9 @@ ADDED: dict[str, list[str]] = {
         "needsDefaults",
         "settings",
     ],
+    "POST /api/preview_history": [
+        "clear",
+    ],
     "POST /api/register_manifests": [
         "manifests.*.*.watch.deadlineAt",
     ],
@@ -16,5 +19,8 @@ ADDED: dict[str, list[str]] = {
     ],
     "POST /api/rollback": [
         "moveStarted",
+    ],
+    "POST /api/set_history": [
+        "clear",
     ],
 }
