@@ -172,18 +172,35 @@ async function sendPost(path, content, extraTime, keepDowngrade) {
   return text ? parse(text) : null;
 }
 
+/** The idempotent requests that await their response, by path and body. */
+const inFlight = new Map();
+
 /**
  * Like post, for requests that must not take effect twice. Adds a request ID that the mesh uses for
  * deduplication, and retries if there is no response. If the outcome stays unknown, the next equal
- * call reuses the ID.
+ * call reuses the ID. An equal call before the response shares the request.
  * @template {string} Path
  * @param {Path} path
  * @param {RequestBody<Path> | string} body
  * @returns {Promise<Reply<Path, "post">>}
  */
-export async function postIdempotent(path, body, extraTime = 0) {
-  const startedAt = Date.now();
+export function postIdempotent(path, body, extraTime = 0) {
   const content = typeof body === "string" ? body : JSON.stringify(body);
+  const key = path + content;
+  if (!inFlight.has(key)) {
+    const reply = postWithID(path, content, extraTime).finally(() => inFlight.delete(key));
+    inFlight.set(key, reply);
+  }
+  return inFlight.get(key);
+}
+
+/**
+ * @param {string} path
+ * @param {string} content
+ * @param {number} extraTime
+ */
+async function postWithID(path, content, extraTime) {
+  const startedAt = Date.now();
   const earlierID = unresolvedID(path, content);
   let id = earlierID ?? ulid(startedAt);
   let unknown = Boolean(earlierID);

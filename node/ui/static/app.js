@@ -2,6 +2,7 @@
 
 import { restoreChanges } from "./bulk/change.js";
 import { loginRequired } from "./connection.js";
+import "./double-click.js";
 import { Home } from "./home/home.js";
 import { Layout } from "./layout.js";
 import { Login, returnToDesk } from "./login.js";

@@ -1,6 +1,7 @@
 // Entry point of the desk: self-service forms for people who run workflows but do not write them.
 
 import { loginRequired } from "../connection.js";
+import "../double-click.js";
 import { parseDocstring } from "../docstring.js";
 import { Login, logOut } from "../login.js";
 import { Markdown } from "../markdown.js";
