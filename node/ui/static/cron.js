@@ -1,9 +1,30 @@
-// Describes the timing of a schedule in words.
+// The timing of a schedule, as users type it and in words.
 
 import { interval } from "./format.js";
+import { parseDuration } from "./units.js";
 import "./vendor/cronstrue.js"; // defines globalThis.cronstrue
 
 const FIVE_FIELDS = /^[\d*]\S*(\s+\S+){4}$/;
+const INTERVAL = /^(\d+\s*(ms|[smhd])\s*)+$/;
+const UNITS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
+
+/**
+ * Parses a schedule's timing into { cron } or { every } in ms. The node validates it.
+ * @param {string} text
+ */
+export function parseTiming(text) {
+  return INTERVAL.test(text.trim()) ? { every: parseDuration(text) } : { cron: text.trim() };
+}
+
+/**
+ * Returns the text that parseTiming turns back into a timing.
+ * @param {Partial<API["Schedule"]>} timing
+ */
+export function formatTiming({ cron, every }) {
+  const ms = every ?? 0;
+  const [unit, size] = Object.entries(UNITS).find(([, size]) => ms % size === 0) ?? ["ms", 1];
+  return cron ?? `${ms / size}${unit}`;
+}
 
 /**
  * Returns whether a plain-English description of a cron expression would be misleading. A step

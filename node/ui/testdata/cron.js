@@ -1,7 +1,7 @@
 // Schedule timings in words.
 import assert from "node:assert/strict";
 
-const { describeTiming } = await import("./cron.js");
+const { describeTiming, formatTiming, parseTiming } = await import("./cron.js");
 
 for (const [cron, want] of [
   ["0 2 * * *", "Every day at 02:00"],
@@ -22,3 +22,10 @@ for (const cron of ["*/45 * * * *", "0 */7 * * *", "0 0 */2 * mon", "0 0 1 * mon
   assert.equal(describeTiming({ cron }), cron);
 }
 assert.equal(describeTiming({ cron: "0 0 15W * *", calendar: "bank" }), "0 0 15W * *");
+
+// Every timing that a schedule can have survives the Edit form.
+for (const every of [1000, 1500, 90_000, 5_400_000, 3_600_000, 90_061_000, 366 * 86_400_000]) {
+  assert.deepEqual(parseTiming(formatTiming({ cron: null, every })), { every });
+}
+assert.deepEqual(parseTiming(" 1h 30m "), { every: 5_400_000 });
+assert.deepEqual(parseTiming(formatTiming({ cron: "5 4 * * *" })), { cron: "5 4 * * *" });

@@ -1,34 +1,32 @@
 // The form that edits a schedule's timing.
 
-import { errorMessage, postIdempotent } from "../api.js";
-import { duration } from "../format.js";
+import { errorMessage, get, postIdempotent } from "../api.js";
+import { formatTiming, parseTiming } from "../cron.js";
+import { useEdits } from "../edits.js";
 import { useDeniedReason } from "../permissions.js";
 import { html, useState } from "../view.js";
 import { CalendarPicker } from "./calendars.js";
-import { parseTiming } from "./new-schedule.js";
+import { scheduleTopic } from "./schedule-parts.js";
 
-/** @type {[string, number][]} */
-const UNITS = [
-  ["d", 86_400_000],
-  ["h", 3_600_000],
-  ["m", 60_000],
-];
+const LABELS = {
+  when: "the timing",
+  timezone: "the time zone",
+  calendar: "the calendar",
+  freeDay: "the rule for non-working days",
+};
 
-/** Formats an interval in ms in the syntax that parseTiming accepts. */
-export function formatInterval(ms) {
-  const [unit, unitMs] = UNITS.find(([, size]) => ms % size === 0) ?? [];
-  return unit ? `${ms / unitMs}${unit}` : duration(ms);
-}
+/** @param {API["Schedule"]} s */
+const fieldsOf = (s) => ({
+  when: formatTiming(s),
+  timezone: s.timezone,
+  calendar: s.calendar ?? "",
+  freeDay: s.freeDay ?? "",
+});
 
 /** @param {Props<{ schedule: API["Schedule"] }>} props */
 export function EditSchedule({ workspace, name, schedule: s, done }) {
-  const [when, setWhen] = useState(s.cron ?? formatInterval(s.every ?? 0));
-  const [zone, setZone] = useState(s.timezone);
-  const [calendarFields, setCalendarFields] = useState({
-    calendar: s.calendar ?? "",
-    freeDay: s.freeDay ?? "",
-  });
-  const [problem, setProblem] = useState("");
+  const { values, isEdited, edit, save } = useEdits(fieldsOf(s), LABELS);
+  const [outcome, setOutcome] = useState({ isSaved: false, problem: "" });
   const denied = useDeniedReason("submit");
   if (s.declared) {
     return html`
@@ -38,49 +36,42 @@ export function EditSchedule({ workspace, name, schedule: s, done }) {
       </div>
     `;
   }
-  const timing = parseTiming(when);
-  const needsZone = timing.cron !== undefined || calendarFields.calendar !== "";
-  const save = () =>
-    postIdempotent("/api/update_schedule", {
+  const needsZone = "cron" in parseTiming(values.when) || values.calendar !== "";
+  const load = async () => fieldsOf((await get(scheduleTopic(workspace, name)))[name] ?? s);
+  /** @param {Partial<typeof values>} fields */
+  const write = async ({ when, timezone, ...calendarFields }) => {
+    await postIdempotent("/api/update_schedule", {
       workspaceId: workspace,
       name,
-      ...timing,
+      ...(when !== undefined && parseTiming(when)),
+      ...(needsZone && { timezone }),
       ...calendarFields,
-      ...(needsZone && { timezone: zone }),
-    }).then(
-      () => {
-        setProblem("");
-        done();
-      },
-      (error) => setProblem(errorMessage(error)),
-    );
+    });
+    await done();
+  };
+  const onSubmit = async (event) => {
+    event.preventDefault();
+    try {
+      setOutcome({ isSaved: !isEdited || (await save(load, write)), problem: "" });
+    } catch (error) {
+      setOutcome({ isSaved: false, problem: errorMessage(error) });
+    }
+  };
+  const input = (field, label) => html`
+    <input type="text" aria-label=${label} value=${values[field]} onInput=${(event) => edit({ [field]: event.target.value })} />
+  `;
   return html`
     <div>
       <h3>Edit</h3>
-      <p>
-        <input
-          type="text"
-          aria-label="When"
-          value=${when}
-          onInput=${(event) => setWhen(event.target.value)}
-        />${" "}
-        ${
-          needsZone &&
-          html`
-            <input
-              type="text"
-              aria-label="Time zone"
-              value=${zone}
-              onInput=${(event) => setZone(event.target.value)}
-            />
-          `
-        }
-      </p>
-      <${CalendarPicker} value=${calendarFields} onChange=${setCalendarFields} />
-      <p>
-        <button disabled=${denied !== ""} title=${denied} onClick=${save}>Save</button>
-      </p>
-      <p class="problem" role="alert">${problem}</p>
+      <form aria-label="Edit the schedule" onSubmit=${onSubmit}>
+        <p>${input("when", "When")} ${needsZone && input("timezone", "Time zone")}</p>
+        <${CalendarPicker} value=${values} onChange=${edit} />
+        <p>
+          <button disabled=${denied !== ""} title=${denied}>Save</button>${" "}
+          <span role="status">${outcome.isSaved && !isEdited && "Saved."}</span>
+        </p>
+        <p class="problem" role="alert">${outcome.problem}</p>
+      </form>
     </div>
   `;
 }

@@ -1,6 +1,6 @@
 // The environment variables of a workspace, as in 'coflux env'.
 
-import { postIdempotent, topic } from "../api.js";
+import { get, postIdempotent, topic } from "../api.js";
 import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../changes.js";
 import { confirmAction } from "../dialog.js";
 import { useLive } from "../live.js";
@@ -15,7 +15,8 @@ const LOOKS_SECRET =
   /^(\w*_)?(PASSWORD|PASSWD|SECRET|SECRET_KEY|API_KEY|ACCESS_KEY|PRIVATE_KEY|TOKEN)=.|=\w[\w+]*:\/\/[^/@:]*:[^/@]+@/i;
 
 export function Environment({ workspace }) {
-  const list = useLive(topic("workspaces", workspace, "env"), 5000);
+  const path = topic("workspaces", workspace, "env");
+  const list = useLive(path, 5000);
   const changes = useChanges("worker", list.refresh);
   const [prefill, setPrefill] = useState(null);
   const change = async (summary, fields) => {
@@ -34,7 +35,7 @@ export function Environment({ workspace }) {
     // A text area turns every line break into \n.
     const unedited = fields.value.value === original?.replace(/\r\n?/g, "\n");
     const value = unedited ? original : fields.value.value;
-    const current = list.value?.[name];
+    const current = (await get(path))[name];
     const replaces =
       current?.workspaceId === workspace &&
       !current.deployment &&

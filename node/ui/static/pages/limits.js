@@ -1,8 +1,9 @@
 // The concurrency and rate limits of a workspace, and their overrides.
 
-import { postIdempotent, topic } from "../api.js";
+import { get, postIdempotent, topic } from "../api.js";
 import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../changes.js";
 import { confirmAction } from "../dialog.js";
+import { mayOverwrite } from "../edits.js";
 import { count } from "../format.js";
 import { useLive } from "../live.js";
 import { parseCount } from "../units.js";
@@ -13,18 +14,26 @@ const MAX_SUGGESTIONS = 10;
 
 const boundText = ({ limit, rate }) => [limit, rate].filter((v) => v !== null).join(" and ");
 
+/** @param {API["Limit"] | undefined} limit */
+const currentText = (limit) => (limit && boundText(limit)) || "unlimited";
+
 export function Limits({ workspace }) {
-  const list = useLive(topic("workspaces", workspace, "concurrency"), 5000);
+  const path = topic("workspaces", workspace, "concurrency");
+  const list = useLive(path, 5000);
   const changes = useChanges("operate", list.refresh);
-  const [prefill, setPrefill] = useState(null);
+  const [editing, setEditing] = useState(null); // { prefill, seen }
   const set = async (fields) => {
     const [name, text] = [fields.name.value.trim(), fields.value.value.trim()];
     const bound = text.includes("/") ? { rate: text } : { limit: parseCount(text) };
-    const question = otherKindQuestion(name, bound, list.value?.[name]);
+    const latest = (await get(path))[name];
+    const isEdited = editing?.prefill.name === name;
+    if (isEdited && !(await mayOverwrite(name, editing.seen, currentText(latest)))) return null;
+    const question = otherKindQuestion(name, bound, latest);
     if (question && !(await confirmAction("Set the limit", `Change ${name}?`, question))) {
       return null;
     }
     await postIdempotent("/api/set_concurrency", { workspaceId: workspace, name, ...bound });
+    setEditing(null);
     return [
       bound.rate
         ? `The rate limit of ${name} is now ${text}.`
@@ -56,7 +65,7 @@ export function Limits({ workspace }) {
       changes=${changes}
       label="Change"
       name=${name}
-      onClick=${() => setPrefill({ name, value: l.limit ?? l.rate ?? "" })}
+      onClick=${() => setEditing({ prefill: { name, value: l.limit ?? l.rate ?? "" }, seen: currentText(l) })}
     />
     ${l.set && html`<${ItemButton} changes=${changes} label="Clear" name=${name} onClick=${() => changes.run(() => clear(name))} />`}
   `;
@@ -71,7 +80,7 @@ export function Limits({ workspace }) {
       actions=${actions}
       emptyText="No limits are configured."
     >
-      <${ChangeForm} changes=${changes} title="Override a limit" button="Set the limit" submit=${set} prefill=${prefill}>
+      <${ChangeForm} changes=${changes} title="Override a limit" button="Set the limit" submit=${set} prefill=${editing?.prefill}>
         <${TextField} name="name" label="Name" required />
         <${TextField}
           name="value"

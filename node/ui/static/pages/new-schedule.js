@@ -2,7 +2,7 @@
 
 import { errorMessage, get, postIdempotent, topic } from "../api.js";
 import { Copyable } from "../copy.js";
-import { describeTiming } from "../cron.js";
+import { describeTiming, parseTiming } from "../cron.js";
 import { confirmAction } from "../dialog.js";
 import { count } from "../format.js";
 import { useDeniedReason } from "../permissions.js";
@@ -12,14 +12,6 @@ import { CalendarPicker } from "./calendars.js";
 import { duplicateQuestion } from "./duplicate-schedules.js";
 
 const LOCAL_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
-const INTERVAL = /^(\d+)\s*([mhd])$/;
-const UNITS = { m: 60_000, h: 3_600_000, d: 86_400_000 };
-
-/** Parses a schedule's timing into { cron } or { every } in ms. The node validates it. */
-export function parseTiming(text) {
-  const [, number, unit] = text.trim().match(INTERVAL) ?? [];
-  return unit ? { every: number * UNITS[unit] } : { cron: text.trim() };
-}
 
 /**
  * readArguments returns the start form's values and validation errors. If isPrimary is set, this is

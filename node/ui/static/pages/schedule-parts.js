@@ -4,8 +4,10 @@ import { errorMessage, postIdempotent, topic } from "../api.js";
 import { now } from "../connection.js";
 import { describeTiming } from "../cron.js";
 import { count, dueTime, duration, userName } from "../format.js";
+import { useLive } from "../live.js";
 import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
+import { valueText } from "../values.js";
 import { html } from "../view.js";
 import { NON_WORKING_DAY_LABELS } from "./calendars.js";
 
@@ -21,6 +23,31 @@ export function scheduleTopic(workspace, name) {
 }
 
 const isFinished = ({ done, failed, total }) => done + failed.length === total;
+
+/**
+ * Formats a schedule's arguments with their names, and omits those that it leaves at the default.
+ * @param {API["Schedule"]} schedule
+ * @param {API["Parameter"][]} [parameters]
+ */
+export function argumentsText(schedule, parameters) {
+  const names = schedule.argumentNames ?? parameters?.map((p) => p.name);
+  const prefix = (i) => (names?.[i] ? `${names[i]}=` : "");
+  return schedule.arguments
+    .flatMap((v, i) => (Object(v.data).type === "default" ? [] : prefix(i) + valueText(v, "…")))
+    .join(", ");
+}
+
+/**
+ * The arguments of a schedule, if it has any. Those of a backfill differ from run to run.
+ * @param {Props<{ schedule: API["Schedule"] }>} props
+ */
+export function Arguments({ workspace, schedule: s }) {
+  const isShown = s.arguments.length > 0 && (!s.each || s.each.schedule);
+  const path = topic("workspaces", workspace, "manifests");
+  const manifests = useLive(isShown ? path : "", 60_000).value;
+  const text = isShown && argumentsText(s, manifests?.[s.module]?.[s.target]?.parameters);
+  return text && html`<code class="muted schedule-arguments" title=${text}>${text}</code>`;
+}
 
 /**
  * When a schedule is due, or what a backfill runs for.

@@ -12,6 +12,7 @@ import { html, useState } from "../view.js";
 import { BackfillForm } from "./backfill-form.js";
 import { EditSchedule } from "./edit-schedule.js";
 import {
+  Arguments,
   NextRun,
   Notices,
   Progress,
@@ -51,8 +52,8 @@ export function SchedulePage({ workspace, name }) {
     `;
   }
   const done = () => {
-    refresh();
     runs.refresh();
+    return refresh();
   };
   const remove = () => {
     undoable(`Deleting ${name}`, () =>
@@ -117,6 +118,7 @@ export function SchedulePage({ workspace, name }) {
         <div>
           <h3>Definition</h3>
           <p><a href=${workflowURL(s)}>${s.module}/${s.target}</a></p>
+          <${Arguments} workspace=${workspace} schedule=${s} />
           <p><${Timing} schedule=${s} /></p>
           ${s.cron && html`<p><code>${s.cron}</code></p>`}
           ${s.each && html`<p>At most ${count(s.each.atMost, "run")} at a time</p>`}
@@ -126,7 +128,7 @@ export function SchedulePage({ workspace, name }) {
           <h3>${s.each ? "Progress" : "Next runs"}</h3>
           ${s.each && html`<p role="status"><${Progress} each=${s.each} /></p>`}
           <p><${NextRun} schedule=${s} workspacePaused=${workspacePaused} /></p>
-          ${s.next && !workspacePaused && html`<${LaterTimes} workspace=${workspace} name=${name} zone=${s.timezone} />`}
+          ${s.next && !workspacePaused && html`<${LaterTimes} key=${[s.next, s.cron, s.every, s.timezone, s.calendar, s.freeDay].join()} workspace=${workspace} name=${name} zone=${s.timezone} />`}
         </div>
         ${!s.each && html`<${EditSchedule} workspace=${workspace} name=${name} schedule=${s} done=${done} />`}
       </div>
@@ -162,10 +164,10 @@ function describeTimes({ time, lastTime, count: times }) {
   return lastTime ? `${local(time)} to ${local(lastTime)} (${count(times, "time")})` : local(time);
 }
 
-/** The due times that follow the next one. */
+/** The due times that follow the next one. Its key must change with them. */
 function LaterTimes({ workspace, name, zone }) {
   const path = withQuery("/api/schedule_times", { workspaceId: workspace, name, count: 5 });
-  const times = useLive(path, 3000).value?.times ?? [];
+  const times = useCurrent(path, 60_000).value?.times ?? [];
   return times.slice(1).map((at) => html`<p key=${at}>${dueTime(Date.parse(at), zone)}</p>`);
 }
 

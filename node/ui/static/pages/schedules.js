@@ -11,6 +11,7 @@ import { Headings } from "../table.js";
 import { html, useState } from "../view.js";
 import { SchedulePage } from "./schedule.js";
 import {
+  Arguments,
   NextRun,
   Notices,
   Progress,
@@ -182,6 +183,7 @@ function Schedule({ workspace, name, schedule: s, runs, lookUpStatus, workspaceP
             name !== `${s.module}/${s.target}` &&
             html`<a class="muted target" href=${workflowURL(s)}>${targetLabel(s)}</a>`
           }
+          ${s.module !== "coflux.shell" && html`<${Arguments} workspace=${workspace} schedule=${s} />`}
         </span>
         <span class="timing" data-label="When" title=${s.cron}>
           <${Timing} schedule=${s} />

@@ -1,6 +1,6 @@
 // The secrets of a workspace. They can be set and deleted, but never read.
 
-import { postIdempotent, topic } from "../api.js";
+import { get, postIdempotent, topic } from "../api.js";
 import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../changes.js";
 import { confirmAction } from "../dialog.js";
 import { useLive } from "../live.js";
@@ -8,16 +8,18 @@ import { html, useState } from "../view.js";
 import { SettingsList, originText } from "./settings-list.js";
 
 export function Secrets({ workspace }) {
-  const list = useLive(topic("workspaces", workspace, "secrets"), 5000);
+  const path = topic("workspaces", workspace, "secrets");
+  const list = useLive(path, 5000);
   const changes = useChanges("operate", list.refresh);
   const [prefill, setPrefill] = useState(null);
   const loss = "Its value cannot be recovered.";
   const set = async (fields) => {
     const name = fields.name.value.trim();
     const value = fields.value.value.replace(/\n$/, ""); // as in the CLI
-    const replaces = list.value?.[name]?.workspaceId === workspace;
-    if (replaces && !(await confirmAction("Replace", `Replace the secret ${name}?`, loss))) {
-      return null;
+    const latest = (await get(path))[name];
+    if (latest?.workspaceId === workspace) {
+      const details = `It was set ${originText(latest, workspace)}. ${loss}`;
+      if (!(await confirmAction("Replace", `Replace the secret ${name}?`, details))) return null;
     }
     await postIdempotent("/api/set_secret", { workspaceId: workspace, name, value });
     return [`Set secret ${name}.`, ...whitespaceWarnings(name, value)];

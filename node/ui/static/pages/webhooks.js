@@ -1,7 +1,8 @@
 // The webhooks view: each webhook's URL and latest deliveries.
 
-import { errorMessage, nodeURL, postIdempotent, topic } from "../api.js";
+import { errorMessage, get, nodeURL, postIdempotent, topic } from "../api.js";
 import { Copyable } from "../copy.js";
+import { useEdits } from "../edits.js";
 import { bytes, count, duration, escapeInvisible, timestamp, userName } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
@@ -132,12 +133,7 @@ function Webhook({ workspace, hook: h, onChange }) {
             </div>
             <div>
               <h3>Sender</h3>
-              <${Sender}
-                key=${[h.sender, h.signature, h.deliveryId].join()}
-                hook=${h}
-                denied=${denied}
-                send=${send}
-              />
+              <${Sender} workspace=${workspace} hook=${h} denied=${denied} onChange=${onChange} />
             </div>
           </div>
         `
@@ -202,26 +198,47 @@ function FirstRun({ hook: h }) {
 
 const PRESETS = ["gitea", "github", "gitlab", "jira", "shopify", "slack", "stripe", "svix"];
 
+const SENDER_LABELS = {
+  sender: "the service",
+  signature: "the signature header",
+  deliveryId: "the delivery ID",
+};
+
+/** @param {API["Webhook"]} h */
+const senderFields = (h) => ({
+  sender: h.sender ?? "",
+  signature: h.signature ?? "",
+  deliveryId: h.deliveryId ?? "",
+});
+
 /**
  * Edits where the sender puts the signature and the delivery ID.
  * @param {Props<{ hook: API["Webhook"] }>} props
  */
-function Sender({ hook: h, denied, send }) {
-  const [edits, setEdits] = useState({});
-  const changed = Object.entries(edits).filter(([name, value]) => value !== (h[name] ?? ""));
+function Sender({ workspace, hook: h, denied, onChange }) {
+  const { values, isEdited, edit, save } = useEdits(senderFields(h), SENDER_LABELS);
+  const [problem, setProblem] = useState("");
+  const load = async () => {
+    const hooks = await get(topic("workspaces", workspace, "webhooks"));
+    return senderFields(hooks.find((other) => other.name === h.name) ?? h);
+  };
+  const write = async (fields) => {
+    await postIdempotent("/api/update_webhook", { workspaceId: workspace, name: h.name, ...fields });
+    await onChange();
+  };
+  const onSubmit = (event) => {
+    event.preventDefault();
+    setProblem("");
+    save(load, write).catch((error) => setProblem(errorMessage(error)));
+  };
   const field = (name) => ({
     name,
-    value: edits[name] ?? h[name] ?? "",
+    value: values[name],
     disabled: denied !== "",
-    onInput: (e) => setEdits({ ...edits, [name]: e.target.value.trim() }),
+    onInput: (e) => edit({ [name]: e.target.value.trim() }),
   });
   return html`
-    <form
-      onSubmit=${(e) => {
-        e.preventDefault();
-        send("update", Object.fromEntries(changed));
-      }}
-    >
+    <form onSubmit=${onSubmit}>
       <p>
         <label>
           Service${" "}
@@ -242,8 +259,9 @@ function Sender({ hook: h, denied, send }) {
         </label>
       </p>
       <p class="buttons">
-        <button disabled=${denied !== "" || changed.length === 0} title=${denied}>Save</button>
+        <button disabled=${denied !== "" || !isEdited} title=${denied}>Save</button>
       </p>
+      ${problem && html`<p class="problem" role="alert">${problem}</p>`}
     </form>
   `;
 }

@@ -9,11 +9,10 @@ import { withCodeSpans } from "../markdown.js";
 import { Periods } from "../periods/periods.js";
 import { href } from "../router.js";
 import { Table } from "../table.js";
-import { valueText } from "../values.js";
 import { html, useState } from "../view.js";
 import { LatestRuns } from "./latest-runs.js";
 import { RunHeadings, RunRow } from "./run-row.js";
-import { NextRun, Notices, ScheduleButtons, scheduleURL, Timing } from "./schedule-parts.js";
+import { argumentsText, NextRun, Notices, ScheduleButtons, scheduleURL, Timing } from "./schedule-parts.js";
 import { Start } from "./start.js";
 import { TriggerStatus } from "./triggers.js";
 
@@ -123,19 +122,11 @@ function Section({ title, all, problem, children }) {
   `;
 }
 
-/** Formats a schedule's arguments with their names, and omits those that it leaves at the default. */
-function argumentsText(values, names) {
-  const prefix = (i) => (names?.[i] ? `${names[i]}=` : "");
-  return values
-    .flatMap((v, i) => (v.data?.type === "default" ? [] : prefix(i) + valueText(v, "…")))
-    .join(", ");
-}
-
 /** @param {Props<{ value: API["WorkflowSchedules"] }>} props */
 function Schedules({ workspace, name, parameters, value, problem, refresh, workspacePaused }) {
   const [actionProblem, setActionProblem] = useState("");
   const rows = (value?.next ?? []).map(({ name: scheduleName, schedule: s }) => {
-    const note = argumentsText(s.arguments, s.argumentNames ?? parameters?.map((p) => p.name));
+    const note = argumentsText(s, parameters);
     return [
       html`
         <a href=${scheduleURL(scheduleName)}>${scheduleName}</a>
