@@ -23,6 +23,8 @@ type ChangeEnvRequest struct {
 	WorkspaceID string            `json:"workspaceId" check:"text"`
 	Set         map[string]string `json:"set,omitempty"`    // the variables to set, by name
 	Delete      []string          `json:"delete,omitempty"` // the names of the variables to delete
+	// RefuseSecrets refuses a value that contains one of the workspace's secrets.
+	RefuseSecrets bool `json:"refuseSecrets,omitempty"`
 	Idempotent
 }
 

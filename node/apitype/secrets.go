@@ -10,6 +10,8 @@ type Secret struct {
 	// Locked indicates that the value cannot be decrypted, because the mesh was restored without
 	// the old mesh's secret.
 	Locked bool `json:"locked,omitempty"`
+	// NeededBy is set if served code of this workspace would lack the secret once it is deleted.
+	NeededBy *MissingSecret `json:"neededBy,omitempty"`
 }
 
 // Rotated is the response to a rotation of the mesh secret.

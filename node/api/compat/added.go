@@ -4,6 +4,7 @@ package compat
 // TestOpenAPIAddedFields fails until a new field has a row, and writes the copy for the Python
 // client. Empty it after each release.
 var Added = Table{
+	"POST /api/change_env": {{Name: "refuseSecrets", Ignorable: true}},
 	"POST /api/deploy": {
 		{Name: "changeKeys", Ignorable: true},
 		{Name: "needsDefaults", Flag: "the defaults of version 0.7.0"},

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/base"
@@ -55,6 +56,11 @@ func ChangeEnv(s *base.Service, w http.ResponseWriter, r *http.Request, req *api
 	}
 	base.RequestAuditRecord(r).AddNames("set", names)
 	base.RequestAuditRecord(r).AddNames("delete", req.Delete)
+	if req.RefuseSecrets {
+		if err := refuseSecrets(s, w, r, q); err != nil {
+			return nil, err
+		}
+	}
 	if err := s.ChangeWorkspace(w, r, q.Workspace, q, &q.RequestID); err != nil {
 		return nil, err
 	}
@@ -66,6 +72,26 @@ func ChangeEnv(s *base.Service, w http.ResponseWriter, r *http.Request, req *api
 	}
 	warnings := apitype.OrEmpty(s.Modules.AwaitEnv(r.Context(), q.Workspace))
 	return &apitype.EnvChanged{Warnings: warnings, Queued: queued}, nil
+}
+
+// refuseSecrets refuses a variable that would show a secret to everyone who can read the workspace.
+// The caller learns nothing that WorkerSecrets would not return.
+func refuseSecrets(s *base.Service, w http.ResponseWriter, r *http.Request, q *deployments.ChangeEnv) error {
+	snap, err := s.ReadWorkspace(w, r, q.Workspace)
+	if err != nil {
+		return err
+	}
+	for workspace := range snap.View.Lineage(q.Workspace) {
+		for secret := range snap.View.Secrets(workspace.ID) {
+			value, err := s.Secrets.Open(workspace.ID, secret.Name, secret.Sealed)
+			i := slices.IndexFunc(q.Set, func(v state.EnvVar) bool { return strings.Contains(v.Value, value) })
+			if err == nil && i >= 0 {
+				message := "the value of " + q.Set[i].Name + " contains the secret " + secret.Name
+				return base.Invalid("set", "secret", message)
+			}
+		}
+	}
+	return nil
 }
 
 // WorkerSecrets returns the secrets that a worker's project lists. A worker can get the same values

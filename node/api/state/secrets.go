@@ -40,6 +40,12 @@ func newSecretsDoc(v *state.View, workspace string, canOpen func([]byte) bool) m
 			}
 		}
 	}
+	for _, needed := range uninheritedSecrets(v, workspace, v.Workspace(workspace).Base, currentCodes(v, workspace)) {
+		if secret, exists := doc[needed.Name]; exists {
+			secret.NeededBy = &needed
+			doc[needed.Name] = secret
+		}
+	}
 	return doc
 }
 

@@ -13,20 +13,31 @@ import (
 // AllMissingSecrets returns the missing secrets of local modules and of current deployed versions.
 func AllMissingSecrets(v *state.View, workspaces map[string]apitype.Workspace) (all []apitype.MissingSecret) {
 	for _, id := range slices.Sorted(maps.Keys(workspaces)) {
-		codes := []string{""}
-		for d := range v.Deployments(id) {
-			if d.Active() {
-				codes = append(codes, d.Current().Code)
-			}
-		}
-		all = append(all, MissingSecrets(v, id, codes...)...)
+		all = append(all, MissingSecrets(v, id, currentCodes(v, id)...)...)
 	}
 	return all
 }
 
+// currentCodes returns the code of local modules, which is "", and that of current deployed versions.
+func currentCodes(v *state.View, workspace string) []string {
+	codes := []string{""}
+	for d := range v.Deployments(workspace) {
+		if d.Active() {
+			codes = append(codes, d.Current().Code)
+		}
+	}
+	return codes
+}
+
 // MissingSecrets returns the secrets that the served targets of some code declare, but that a
 // workspace neither has nor inherits.
-func MissingSecrets(v *state.View, workspace string, codes ...string) (missing []apitype.MissingSecret) {
+func MissingSecrets(v *state.View, workspace string, codes ...string) []apitype.MissingSecret {
+	return uninheritedSecrets(v, workspace, workspace, codes)
+}
+
+// uninheritedSecrets returns the secrets that a workspace's code declares, but that source neither has
+// nor inherits.
+func uninheritedSecrets(v *state.View, workspace, source string, codes []string) (missing []apitype.MissingSecret) {
 	targets := map[string][]string{}
 	for s := range v.SessionsByWorkspace(workspace) {
 		for _, t := range s.Targets {
@@ -34,7 +45,7 @@ func MissingSecrets(v *state.View, workspace string, codes ...string) (missing [
 				continue
 			}
 			for name := range strings.FieldsSeq(t.Secrets + " " + t.ProjectSecrets) {
-				if v.InheritedSecret(workspace, name) == nil {
+				if v.InheritedSecret(source, name) == nil {
 					targets[name] = append(targets[name], t.Module+"/"+t.Name)
 				}
 			}

@@ -50,16 +50,20 @@ export function Environment({ workspace }) {
     ) {
       return null;
     }
-    const advice =
-      `Everyone who can read the workspace can read ${name}. If it holds a credential, set it ` +
-      `under Secrets, and list it in pyproject.toml: [tool.coflux] secrets = ["${name}"]`;
-    if (
-      LOOKS_SECRET.test(`${name}=${value}`) &&
-      !(await confirmAction("Set the variable", `Set ${name} as a variable?`, advice))
-    ) {
-      return null;
-    }
-    const lines = await change(`Set ${name}`, { set: { [name]: value } });
+    const mayReveal = (reason) =>
+      confirmAction(
+        "Set the variable",
+        `Set ${name} as a variable?`,
+        `${reason}\n\nEveryone who can read the workspace can read ${name}. If it holds a credential, ` +
+          `set it under Secrets, and list it in pyproject.toml: [tool.coflux] secrets = ["${name}"]`,
+      );
+    if (LOOKS_SECRET.test(`${name}=${value}`) && !(await mayReveal(""))) return null;
+    const send = (refuseSecrets) => change(`Set ${name}`, { set: { [name]: value }, refuseSecrets });
+    const lines = await send(true).catch(async (error) => {
+      if (error.details?.set !== "secret") throw error;
+      return (await mayReveal(`Warning: ${error.message}.`)) && send(undefined);
+    });
+    if (!lines) return null;
     setPrefill(null);
     if (!unedited && original?.includes("\r")) {
       lines.push(warning(`the line breaks in ${name} are now LF. To keep CR, use coflux env set.`));

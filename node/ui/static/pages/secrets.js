@@ -3,6 +3,7 @@
 import { get, postIdempotent, topic } from "../api.js";
 import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../changes.js";
 import { confirmAction } from "../dialog.js";
+import { count } from "../format.js";
 import { useLive } from "../live.js";
 import { html, useState } from "../view.js";
 import { SettingsList, originText } from "./settings-list.js";
@@ -25,7 +26,8 @@ export function Secrets({ workspace }) {
     return [`Set secret ${name}.`, ...whitespaceWarnings(name, value)];
   };
   const remove = async (name) => {
-    if (!(await confirmAction("Delete", `Delete the secret ${name}?`, loss))) return null;
+    const details = `${neededText((await get(path))[name]?.neededBy)}\n\n${loss}`;
+    if (!(await confirmAction("Delete", `Delete the secret ${name}?`, details))) return null;
     await postIdempotent("/api/delete_secret", { workspaceId: workspace, name });
     return [`Deleted secret ${name}.`];
   };
@@ -62,6 +64,13 @@ export function Secrets({ workspace }) {
       <//>
     <//>
   `;
+}
+
+/** @param {API["Secret"]["neededBy"]} needed */
+function neededText(needed) {
+  if (!needed) return "";
+  const others = needed.targets > 1 ? ` and ${count(needed.targets - 1, "other")}` : "";
+  return `It is declared by ${needed.target}${others}, whose runs will fail without it.`;
 }
 
 /** Warns about whitespace around a value, which users cannot see. */
