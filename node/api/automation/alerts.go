@@ -116,6 +116,9 @@ func SendTestAlert(s *base.Service, w http.ResponseWriter, r *http.Request, req 
 	if err := checkAlertScope(s, r, q.Workspace); err != nil {
 		return nil, err
 	}
+	if err := checkStoredDestination(r.Context(), s, q.Workspace, q.Name); err != nil {
+		return nil, err
+	}
 	reply, err := s.DecideAsCaller(w, r, q)
 	if err != nil {
 		return nil, err

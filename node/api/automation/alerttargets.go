@@ -1,6 +1,7 @@
 package automation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -31,10 +32,39 @@ func checkAlertTargets(ctx context.Context, s *base.Service, q *alerts.PutAlert,
 			return missing
 		}
 	}
+	return checkDestination(ctx, s, v, q.Workspace, to)
+}
+
+// checkStoredDestination refuses an existing alert whose workflow or command can no longer start.
+// Its notifications report any other problem.
+func checkStoredDestination(ctx context.Context, s *base.Service, workspace, name string) error {
+	snap, err := s.State.Read(ctx, false)
+	if err != nil {
+		return err
+	}
+	a := snap.View.Alert(workspace, name)
+	if a == nil {
+		return nil
+	}
+	text, err := s.Secrets.Open(workspace, AlertSecret(name), a.To)
+	if handler := cmp.Or(a.FailureHandler, a.Handler); handler != "" {
+		text = "workflow:" + handler
+	} else if err != nil {
+		return nil
+	}
+	to, err := notify.Parse(text)
+	if err != nil {
+		return nil
+	}
+	return checkDestination(ctx, s, snap.View, workspace, to)
+}
+
+// checkDestination refuses a workflow or command that cannot start.
+func checkDestination(ctx context.Context, s *base.Service, v *state.View, scope string, to notify.Address) error {
 	if to.Module == "" {
 		return nil
 	}
-	workspace, missing := findWorkflow(s, v, q.Workspace, to.Module, to.Target)
+	workspace, missing := findWorkflow(s, v, scope, to.Module, to.Target)
 	if missing != nil {
 		missing.Message = "cannot send notifications to " + to.String() + ": " + missing.Message
 		if to.Command != "" {

@@ -66,6 +66,10 @@ func TestAlertDefaultsAndMissingDestinations(t *testing.T) {
 			t.Errorf("alert %s is on %s, want %s", a.Name, got, want[a.Name])
 		}
 	}
+	m.Register(w, "m", map[string]apitype.Definition{"bare": {}})
+	for _, alert := range []string{`"name":"all"`, inWorkspace + `"name":"one"`} {
+		apitest.CheckRefusal(t, apitest.DoRequest(s, "POST", "/api/test_alert", `{`+alert+`}`), 404, "not_found", nil)
+	}
 }
 
 func TestAlertTestReportsOutcome(t *testing.T) {

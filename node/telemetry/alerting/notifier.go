@@ -165,6 +165,11 @@ func (n *Notifier) startForNotification(ctx context.Context, a *state.Alert, des
 		}
 		workspace = w.ID
 	}
+	// The run would stay queued, and count as delivered. A handler from the code comes back with that code.
+	isDeclared := a.FailureHandler != "" || a.Handler != ""
+	if !isDeclared && n.cfg.Store.View().Workflow(workspace, destination.Module, destination.Target) == nil {
+		return fmt.Errorf("%s cannot start, because the workspace does not have that workflow", destination)
+	}
 	content := n.withDetails(ctx, notification.Content)
 	if destination.IsWorkflow() {
 		if content, err = n.cfg.WithRunArguments(ctx, n.cfg.Store.View(), workspace, content, logTime()); err != nil {

@@ -186,6 +186,7 @@ async function muteAlert(alert) {
   });
   if (answer === null) return null;
   const forMs = parseDuration(answer.get("duration"));
+  if (forMs < 1000) throw new Error("An alert must be muted for at least a second, such as 30m");
   await post("/api/mute_alert", { ...alert, forMs });
   return [`Muted alert ${alert.name} for ${interval(forMs)}.`];
 }
