@@ -28,6 +28,9 @@ type Webhook struct {
 	Refusal   *string           `json:"refusal"`   // reason for that refusal
 	Trouble   *string           `json:"trouble"`   // the error that prevents it from starting runs; null if there is none
 
+	// CurrentRefusal is the reason why the latest request was refused, while it may still apply.
+	CurrentRefusal string `json:"currentRefusal,omitempty"`
+
 	RejectedAt int64  `json:"rejectedAt,omitempty"` // when it last refused an authenticated sender
 	Rejection  string `json:"rejection,omitempty"`  // reason for that refusal
 

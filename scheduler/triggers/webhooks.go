@@ -287,6 +287,17 @@ func (r *NoteRefusal) Decide(d *core.Decision) (core.Response, error) {
 	return core.Response{}, nil
 }
 
+// CurrentRefusal returns why the latest request was refused, unless it was accepted, or the pause or
+// the rate limit that refused it has ended.
+func CurrentRefusal(h *state.Webhook, now int64) string {
+	isResumed := h.Refusal == pausedMessage && h.PausedAt == 0
+	isLimitOver := strings.HasPrefix(h.Refusal, rateLimitMessage) && now >= h.RefusedAt+rateWindow
+	if h.RefusedAt <= h.UsedAt || isResumed || isLimitOver {
+		return ""
+	}
+	return h.Refusal
+}
+
 // LastRejection returns the time and reason of the latest refusal that is known to have affected an
 // authenticated sender. The time is 0 if there is none.
 func LastRejection(h *state.Webhook) (at int64, reason string) {

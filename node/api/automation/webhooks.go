@@ -18,6 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
@@ -66,6 +67,7 @@ func newWebhookDoc(ctx context.Context, s *base.Service, v *state.View, h *state
 		CalledAt: base.TimeOrNil(h.UsedAt), Outcome: apitype.OrNil(h.Outcome), RunID: apitype.OrNil(h.Run), RefusedAt: base.TimeOrNil(h.RefusedAt), Refusal: apitype.OrNil(h.Refusal)}
 	maps.Copy(doc.Headers, cfg.Headers)
 	doc.Event = cfg.Event
+	doc.CurrentRefusal = triggers.CurrentRefusal(h, base.CurrentTime(v))
 	doc.RejectedAt, doc.Rejection = triggers.LastRejection(h)
 	doc.Sender, doc.Signature, doc.DeliveryID = apitype.OrNil(cfg.Sender), apitype.OrNil(cfg.Signature), apitype.OrNil(cfg.DeliveryID)
 	doc.RepeatedAt, doc.RepeatedRunID = base.TimeOrNil(h.RepeatedAt), apitype.OrNil(h.RepeatedRun)
@@ -74,6 +76,10 @@ func newWebhookDoc(ctx context.Context, s *base.Service, v *state.View, h *state
 	}
 	if run, ok := runs.FindVisibleRun(v, h.Workspace, h.Run); ok {
 		doc.Status = apitype.OrNil(runs.RunStatus(run.Latest(v, 1)))
+	} else if h.Outcome == triggers.WebhookStarted {
+		if run := archivedRun(ctx, s, v, archive.Query{Workspace: h.Workspace}, h.Run, h.UsedAt); run != nil {
+			doc.Status = new(runs.OutcomeStatus(run.Outcome))
+		}
 	}
 	if !s.Secrets.CanOpen(h.Sealed) {
 		doc.Trouble = apitype.OrNil(lockedWebhookError().Message)

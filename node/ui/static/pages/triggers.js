@@ -137,6 +137,10 @@ function Trigger({ workspace, name, trigger: t, failures, initiallyOpen, onChang
     <button disabled=${denied !== ""} title=${denied || title} onClick=${onClick}>${text}</button>
   `;
   const last = t.past.at(-1);
+  // Only the document of a single trigger has the outcomes of archived runs.
+  const path = withQuery(topic("workspaces", workspace, "triggers"), { name });
+  const detailed = useLive(open ? path : "", 10_000).value?.[name]?.past ?? [];
+  const past = t.past.map((p) => (p.status ? p : (detailed.find((d) => d.runId === p.runId) ?? p)));
   return html`
     <div role="listitem">
       <div class="flow trigger">
@@ -237,7 +241,7 @@ function Trigger({ workspace, name, trigger: t, failures, initiallyOpen, onChang
             <div>
               <h3>Latest runs</h3>
               ${!last && html`<p class="muted">No runs yet.</p>`}
-              ${t.past.toReversed().map(
+              ${past.toReversed().map(
                 (p) => html`
                   <p key=${p.runId}>
                     ${

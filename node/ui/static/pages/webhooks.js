@@ -274,9 +274,7 @@ function State({ hook: h }) {
   if (h.pausedAt)
     return html`<span class="wait">paused${h.pausedBy && ` by ${userName(h.pausedBy)}`}</span>`;
   if (h.trouble) return html`<span class="bad">${escapeInvisible(h.trouble)}</span>`;
-  if (h.refusedAt > h.calledAt) {
-    return html`<span class="bad">${escapeInvisible(h.refusal)}</span>`;
-  }
+  if (h.currentRefusal) return html`<span class="bad">${h.currentRefusal}</span>`;
   return html`<span>active</span>`;
 }
 
