@@ -64,7 +64,11 @@ func BackfillSchedule(s *base.Service, w http.ResponseWriter, r *http.Request, r
 	if err != nil {
 		return nil, err
 	}
-	times, doc := h.selectTimes(v, times, req.SkipSucceeded, &q.Plan)
+	former, err := loadFormerSuccesses(r.Context(), s, v, row, times)
+	if err != nil {
+		return nil, err
+	}
+	times, doc := h.selectTimes(v, times, former, req.SkipSucceeded, &q.Plan)
 	if q.Plan.Refresh != nil && doc.InProgress > 0 {
 		return nil, &apitype.Error{Code: core.CodeBadRequest,
 			Message: "cannot refresh this range: it has " + countTimes(doc.InProgress) + " with a run that is queued or in progress, and may use the old results",
@@ -159,12 +163,15 @@ func startOfDay(date time.Time, loc *time.Location) int64 {
 
 // selectTimes returns the due times for which a backfill starts runs, and a report on the selection.
 func (h *scheduleHistory) selectTimes(
-	v *state.View, times []int64, skipSucceeded bool, plan *state.Plan,
+	v *state.View, times []int64, former formerSuccesses, skipSucceeded bool, plan *state.Plan,
 ) (selected []int64, doc *apitype.ScheduleBackfill) {
 	doc = &apitype.ScheduleBackfill{}
-	missing, skipped := 0, 0
+	var missing, skipped, ofNamesake int
 	for _, at := range times {
 		entries := h.entriesOrRecord(v, at)
+		if former.covered[at] && (entries[0].Status == statusMissing || entries[0].Status == statusUnknown) {
+			entries = []apitype.ScheduleEntry{{Status: runs.StatusCompleted}}
+		}
 		has := func(statuses ...string) bool {
 			return slices.ContainsFunc(entries, func(e apitype.ScheduleEntry) bool { return slices.Contains(statuses, e.Status) })
 		}
@@ -178,7 +185,9 @@ func (h *scheduleHistory) selectTimes(
 				skipped++
 				continue
 			}
-		case has(statusUnknown):
+		case h.namesakes[at]:
+			ofNamesake++
+		case has(statusUnknown), has(statusMissing) && former.hasUnmatched:
 			doc.Unknown++
 		case has(statusMissing):
 			missing++
@@ -205,6 +214,9 @@ func (h *scheduleHistory) selectTimes(
 		warnings = append(warnings, countTimes(doc.Succeeded-skipped)+" failed after an earlier success and will run again, which repeats side effects.")
 	} else if doc.Succeeded > skipped {
 		warnings = append(warnings, countTimes(doc.Succeeded-skipped)+" already succeeded and will run again, which repeats side effects.")
+	}
+	if ofNamesake > 0 {
+		doc.Summary += " A deleted schedule of this name ran " + countTimes(ofNamesake) + " with other arguments."
 	}
 	if doc.Unknown > 0 {
 		warnings = append(warnings, countTimes(doc.Unknown)+" may have succeeded before: the history does not say, because runs were removed or the schedule has changed.")

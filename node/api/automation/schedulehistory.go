@@ -52,7 +52,7 @@ func ScheduleRuns(s *base.Service, w http.ResponseWriter, r *http.Request, param
 		if err != nil || doc.Cursor == nil || len(doc.Entries) >= limit || n == maxScannedTimes {
 			if err == nil && (doc.Cursor != nil || params.Before > 0) {
 				if runs := runs.IndexRuns(r.Context(), s, v, runs.AllRuns(row.Workspace)); !runs.Incomplete && runs.Err == nil {
-					doc.RunCount = runs.CountScheduled(row)
+					doc.RunCount = runs.CountScheduled(row, newScheduleIdentity(v, row).isOfNamesake)
 				}
 			}
 			return doc, err
@@ -112,6 +112,8 @@ type scheduleHistory struct {
 	row *state.Schedule
 	// runs holds the runs of the schedule and of its backfills by scheduled time, newest first.
 	runs map[int64][]apitype.ScheduleEntry
+	// namesakes holds the times at which a deleted schedule of this name has succeeded with other arguments.
+	namesakes map[int64]bool
 	// pending maps the times for which a backfill has yet to start a run to its name.
 	pending map[int64]string
 	// unknownBefore is the time before which runs may be absent because they were not retained.
@@ -123,21 +125,26 @@ type scheduleHistory struct {
 
 // loadScheduleHistory collects the runs of a schedule whose scheduled times are in [from, to].
 func loadScheduleHistory(ctx context.Context, s *base.Service, v *state.View, row *state.Schedule, from, to int64) (*scheduleHistory, error) {
-	h := &scheduleHistory{row: row, runs: map[int64][]apitype.ScheduleEntry{}, pending: pendingTimes(v, row)}
+	h := &scheduleHistory{row: row, runs: map[int64][]apitype.ScheduleEntry{}, namesakes: map[int64]bool{}}
+	identity := newScheduleIdentity(v, row)
+	h.pending = pendingTimes(v, row, identity)
 	belongs := func(schedule string, labels state.Labels, at int64) bool {
 		return row.HadName(schedule, at) || (schedule != "" && row.HadName(labels[state.BackfillLabel], at))
 	}
 	type scheduledRun struct {
 		apitype.RunSummary
-		at     int64
-		manual bool
+		at            int64
+		manual        bool
+		argumentsHash uint64
 	}
 	var scheduled []scheduledRun
 	filter, waiting := runs.RunFilter{Workspace: row.Workspace, Module: row.Plan.Module, Target: row.Plan.Target}, runs.NewWaitingRuns(v, row.Workspace)
 	oldest := v.Time() + 1 // when the oldest retained run of the workflow was created
 	for run := range filter.Live(v) {
 		if oldest = min(oldest, run.CreatedAt); belongs(run.Schedule, run.Labels, run.ScheduledAt) && run.ScheduledAt >= from && run.ScheduledAt <= to {
-			scheduled = append(scheduled, scheduledRun{waiting.Summary(v, run), run.ScheduledAt, run.RequestID != ""})
+			hash := archive.HashArguments(v.Step(state.StepID{Run: run.ID, Number: 1}).Arguments)
+			summary := waiting.Summary(v, run)
+			scheduled = append(scheduled, scheduledRun{summary, run.ScheduledAt, run.RequestID != "", hash})
 		}
 	}
 	filter.Since = from // no run is created before its scheduled time
@@ -166,11 +173,15 @@ func loadScheduleHistory(ctx context.Context, s *base.Service, v *state.View, ro
 		if at == 0 {
 			h.unknownBefore = max(h.unknownBefore, run.CreatedAt+1)
 		} else if at >= from && at <= to {
-			scheduled = append(scheduled, scheduledRun{runs.NewRunSummary(*run), at, run.Manual})
+			scheduled = append(scheduled, scheduledRun{runs.NewRunSummary(*run), at, run.Manual, run.ArgumentsHash})
 		}
 	}
 	slices.SortFunc(scheduled, func(a, b scheduledRun) int { return cmp.Compare(b.CreatedAt, a.CreatedAt) })
 	for _, run := range scheduled {
+		if identity.isOfNamesake(run.CreatedAt, run.argumentsHash) {
+			h.namesakes[run.at] = h.namesakes[run.at] || run.Status == runs.StatusCompleted
+			continue
+		}
 		entry := apitype.ScheduleEntry{RunID: run.RunID, Status: run.Status, Detail: run.Error, Manual: run.manual}
 		if !row.HadName(run.Schedule, run.at) {
 			entry.Backfill = run.Schedule
@@ -202,10 +213,13 @@ func noteRemovals(ctx context.Context, s *base.Service, v *state.View, h *schedu
 }
 
 // pendingTimes maps the times for which a backfill of a schedule has yet to start a run to its name.
-func pendingTimes(v *state.View, row *state.Schedule) map[int64]string {
+func pendingTimes(v *state.View, row *state.Schedule, identity scheduleIdentity) map[int64]string {
 	pending := map[int64]string{}
 	for b := range v.Schedules(row.Workspace) {
 		if each := b.Plan.Each; each != nil && row.HadName(each.Schedule, b.CreatedAt) {
+			if identity.isOfNamesake(b.CreatedAt, newScheduleIdentity(v, b).argumentsHash) {
+				continue
+			}
 			for n := range each.Values {
 				if isPendingValue(b, n) {
 					pending[schedules.BackfillTime(each, n)] = b.Name

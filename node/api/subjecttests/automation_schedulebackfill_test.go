@@ -244,3 +244,40 @@ func TestCronWarnings(t *testing.T) {
 		t.Errorf("on deploy: %q", notes)
 	}
 }
+
+// A backfill leaves out the work that has succeeded, also if the schedule was edited or recreated since.
+func TestBackfillAfterScheduleChanges(t *testing.T) {
+	t.Parallel()
+	at := func(day int) int64 { return time.Date(2025, 5, day, 6, 30, 0, 0, time.UTC).UnixMilli() }
+	region := func(name string) []state.Value { return []state.Value{{Data: []byte(`"` + name + `"`)}} }
+	for _, c := range []struct {
+		name, cron, region    string
+		createdAt             int64
+		runs, unknown, listed int
+	}{
+		{"unchanged", "30 6 * * *", "eu", at(10), 1, 0, 3},
+		{"later in the day", "0 7 * * *", "eu", at(10), 1, 0, 3},
+		{"earlier in the day", "0 1 * * *", "eu", at(10), 1, 0, 3},
+		{"twice a day", "0 7,19 * * *", "eu", at(10), 8, 8, 3},
+		{"recreated", "30 6 * * *", "eu", at(20), 1, 0, 3},
+		{"recreated for another region", "30 6 * * *", "us", at(20), 4, 0, 0},
+	} {
+		plan := state.Plan{Cron: c.cron, Arguments: region(c.region)}
+		r := newBackfillRig(t, state.Schedule{Plan: plan, CreatedAt: c.createdAt})
+		for day := 5; day <= 7; day++ {
+			run := archive.Run{Run: fmt.Sprint("R", day), Module: "m", Target: "t", CreatedAt: at(11), Outcome: "value"}
+			run.Schedule = "backfill"
+			run.ScheduledAt = at(day)
+			run.Labels = state.Labels{state.BackfillLabel: "s"}
+			run.ArgumentsHash = archive.HashArguments(region("eu"))
+			r.Archive.Runs = append(r.Archive.Runs, run)
+		}
+		doc := r.backfill("2025-05-05", "2025-05-08", `,"skipSucceeded":true,"dryRun":true`)
+		if doc.Runs != c.runs || doc.Unknown != c.unknown {
+			t.Errorf("%s: %+v", c.name, doc)
+		}
+		if entries := r.runs(fmt.Sprintf("&name=s&before=%d", at(9))).Entries; len(entries) != c.listed {
+			t.Errorf("%s: the schedule lists %+v", c.name, entries)
+		}
+	}
+}

@@ -59,7 +59,7 @@ func NewJob(v *state.View, run *state.Run, root, last *state.Execution) Job {
 	job := Job{Tries: tries(v, run), KeyHash: run.KeyHash}
 	hasEnded := last != nil && last.Result != nil
 	if step := v.Step(state.StepID{Run: run.ID, Number: 1}); step != nil && (hasEnded || len(job.Tries) > 1) {
-		job.ArgumentsHash = hashArguments(step.Arguments)
+		job.ArgumentsHash = HashArguments(step.Arguments)
 	}
 	if run.Period != nil {
 		if key := core.PeriodKeyOf(v, run); !key.IsZero() {
@@ -96,8 +96,8 @@ func hasUnfinishedCleanup(v *state.View, last *state.Execution) bool {
 // IsDismissed reports whether a user has dismissed the failure of the run, or those of its tasks.
 func (j *Job) IsDismissed() bool { return j.TasksDismissed || j.Failure != nil && j.Failure.Dismissed }
 
-// hashArguments returns a value that is stored in files, so it must never change.
-func hashArguments(arguments []state.Value) uint64 {
+// HashArguments returns a value that is stored in files, so it must never change.
+func HashArguments(arguments []state.Value) uint64 {
 	var b strings.Builder
 	for _, a := range arguments {
 		b.WriteString(cmp.Or(a.Canonical, a.Key, a.BlobKey+string(a.Data)+a.Pickle) + "\x00")

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
@@ -91,10 +92,17 @@ func (s *Snapshot) Durations(series Series, n int) (durations []int64) {
 	return durations
 }
 
-// CountScheduled counts the runs of a schedule, including those of its backfills and earlier names.
-func (s *Snapshot) CountScheduled(schedule *state.Schedule) (count int) {
+// CountScheduled counts the runs of a schedule, including those of its backfills and earlier names,
+// unless isExcluded reports them.
+func (s *Snapshot) CountScheduled(
+	schedule *state.Schedule, isExcluded func(createdAt int64, argumentsHash uint64) bool,
+) (count int) {
+	workflowHash := xxhash.Sum64String(schedule.Plan.Module + "/" + schedule.Plan.Target)
 	workflow := Series{Module: schedule.Plan.Module, Target: schedule.Plan.Target}
 	for r := range s.Runs(func(k *Kind) bool { return k.Schedule != "" && k.workflow() == workflow }) {
+		if isExcluded(r.CreatedAt, r.job^workflowHash) {
+			continue
+		}
 		if at := int64(r.scheduledAt) * 1000; schedule.HadName(r.Schedule, at) || schedule.HadName(r.backfills, at) {
 			count++
 		}
