@@ -16,6 +16,7 @@ var (
 	jenkinsHashPattern     = regexp.MustCompile(`\bh\b(?:\((\d+)-(\d+)\))?`)
 	twelveHourPattern      = regexp.MustCompile(`\b(\d{1,2})(am|pm)\b`)
 	numberedWeekdayPattern = regexp.MustCompile(` \d\S*$`)
+	weekdaysPattern        = regexp.MustCompile(`\bweek ?days?\b`)
 	yearFieldPattern       = regexp.MustCompile(`^(\*|\?|\d{4}([-,/]\d+)*)$`)
 )
 
@@ -28,6 +29,14 @@ func suggestSyntax(text string) string {
 	}
 	if text == "@reboot" {
 		return "a mesh has no boot event, so submit the workflow from a service on that machine"
+	}
+	if phrase := weekdaysPattern.ReplaceAllString(text, "working day"); phrase != text {
+		if _, err := parsePhrase(phrase); err == nil {
+			if strings.HasPrefix(phrase, "working") {
+				phrase = "every " + phrase
+			}
+			return fmt.Sprintf("write %q", phrase)
+		}
 	}
 	if match := zonePrefixPattern.FindStringSubmatch(text); match != nil && isValid(match[2]) {
 		return fmt.Sprintf("write %q, and specify the time zone separately", match[2])
@@ -70,6 +79,8 @@ func translate(text string) string {
 			parts = parts[1 : n-1]
 		case n == len(fields)+1 && yearFieldPattern.MatchString(last) && (last != "*" || parts[2] == "?" || parts[4] == "?"):
 			parts = parts[:n-1]
+		case n == len(fields)+1 && last == "*" && parts[3] == "*" && parts[4] != "*":
+			parts = parts[:n-1] // days of the week and a year are likelier than seconds and months
 		case n == len(fields)+1 && isValid(strings.Join(parts[1:], " ")):
 			parts = parts[1:]
 		default: // a crontab line followed by its command
