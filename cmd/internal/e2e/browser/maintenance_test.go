@@ -21,7 +21,11 @@ func TestMaintenance(t *testing.T) {
 		page.awaitText(text)
 		page.eval(`[...document.querySelectorAll(".node button")].find((b) => b.textContent === "` + text + `").click()`)
 	}
+	page.awaitText("Drain")
+	page.answerDialogs(true)
 	clickButton("Drain")
+	page.awaitQuestion("It is the last node in service")
+	page.awaitText("All nodes are drained")
 	page.awaitText("not accepting new work. No executions are running.", n.Name+" is drained")
 	run := e2e.SubmitNoWait(n, "labelled/invoice", "1")
 	n.GracefulStop()

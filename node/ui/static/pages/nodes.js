@@ -3,7 +3,7 @@
 import { errorMessage, post, topic, withQuery } from "../api.js";
 import { now } from "../connection.js";
 import { confirmAction } from "../dialog.js";
-import { bytes, count, duration, userName } from "../format.js";
+import { bytes, count, duration, timestamp, userName } from "../format.js";
 import { useLive } from "../live.js";
 import { machines } from "../machines.js";
 import { PageHeader } from "../page-header.js";
@@ -33,19 +33,23 @@ export function Nodes({ workspace }) {
   );
   const { nodes, workers } = machines(mesh);
   const longOfflineCount = nodes.filter((n) => n.past).length;
+  const online = [...nodes, ...workers].filter((node) => node.state === "alive");
+  const inService = online.filter((node) => !mesh.drains?.[node.name]);
+  const isAllDrained = online.length > 0 && inService.length === 0;
   const card = (node) => html`
     <${Node}
       key=${node.id}
       node=${node}
       isLeader=${node.id === mesh.leader}
       drain=${mesh.drains?.[node.name]}
+      isLast=${inService.length === 1 && inService[0] === node}
       running=${running.filter((e) => e.node === node.name)}
     />
   `;
   return html`
     <div class="page">
       <${PageHeader} />
-      <${FaultTolerance} mesh=${mesh} />
+      <${FaultTolerance} mesh=${mesh} isAllDrained=${isAllDrained} />
       ${
         mesh.insecure &&
         html`
@@ -83,12 +87,15 @@ export function Nodes({ workspace }) {
  * Shows how many node failures the mesh can tolerate. mesh.standing is its health summary.
  * @param {Props<{ mesh: API["Nodes"] }>} props
  */
-function FaultTolerance({ mesh }) {
+function FaultTolerance({ mesh, isAllDrained }) {
   if (!mesh.quorum) {
     const problem = mesh.fullDisks
       ? `The disk is full on ${mesh.fullDisks.join(", ")}. Free up space to resume work.`
       : "This node cannot reach a majority of the voting nodes.";
     return html`<p class="health bad"><b>${problem}</b></p>`;
+  }
+  if (isAllDrained) {
+    return html`<p class="health bad"><b>All nodes are drained, so no work starts.</b> Return one to service.</p>`;
   }
   const text = mesh.standing ? mesh.standing[0].toUpperCase() + mesh.standing.slice(1) : "";
   return html`
@@ -179,17 +186,19 @@ function Resources({ resources }) {
 }
 
 /** @param {Props<{ node: API["Node"] }>} props */
-function Node({ node, isLeader, drain, running }) {
+function Node({ node, isLeader, drain, isLast, running }) {
   const down = node.state !== "alive";
+  const marker = down ? "failed" : drain ? "waiting" : "completed";
   return html`
     <section class="card node">
       <header>
-        <i class=${`state ${down ? "failed" : "completed"}`} title=${node.state}></i>
+        <i class=${`state ${marker}`} title=${node.state}></i>
         <b>${node.name}</b>
         <span class="muted">
           ${[
             isLeader ? "leader" : node.role === "none" ? "not a member" : node.role,
             node.state,
+            drain && "drained",
             node.self && "this node",
             node.pool && `pool ${node.pool}`,
           ]
@@ -200,6 +209,15 @@ function Node({ node, isLeader, drain, running }) {
       ${
         node.state !== "gone" &&
         html`<${Slots} slots=${node.slots} used=${node.used} running=${running} />`
+      }
+      ${
+        node.state === "gone" &&
+        html`
+          <p class="problem">
+            Offline${node.since > 0 && ` since at least ${timestamp(node.since)}`}. Start it again, or remove it
+            with <code>coflux nodes remove ${node.name}</code>.
+          </p>
+        `
       }
       <${Running} running=${running} used=${node.used} />
       <${MachineUsage} usage=${node.machine} />
@@ -238,7 +256,8 @@ function Node({ node, isLeader, drain, running }) {
       ${
         node.role !== "other mesh" &&
         !node.leaving &&
-        html`<${Drain} name=${node.name} drain=${drain} />`
+        (drain || node.state !== "gone") &&
+        html`<${Drain} name=${node.name} drain=${drain} isLast=${isLast} />`
       }
       <footer class="muted"><span>${node.http}</span><span>${node.version}</span></footer>
     </section>
@@ -253,7 +272,7 @@ const MAX_STALLS = 3; // older ones are collapsed
  */
 function Stalls({ stalls }) {
   const item = (s) => {
-    const at = new Date(s.at).toLocaleTimeString();
+    const at = timestamp(s.at);
     const stalled = `Stalled for ${duration(s.durationMs)}${s.ongoing ? ", since" : " at"} ${at}`;
     const role = s.durationMs > 0 ? "mostly" : "in";
     return html`
@@ -366,14 +385,20 @@ function UnreachableWarning({ node }) {
  * Drains a node, or returns it to service.
  * @param {Props<{ drain: API["Drain"] }>} props
  */
-function Drain({ name, drain }) {
+function Drain({ name, drain, isLast }) {
   const [problem, setProblem] = useState("");
   const denied = useDeniedReason("operate");
-  const toggle = () =>
+  const effect = isLast
+    ? "It is the last node in service, so no work will start until you return one to service."
+    : "It takes no new work until you return it to service.";
+  const toggle = async () => {
+    const details = `${effect} Running work continues.`;
+    if (!drain && !(await confirmAction("Drain", `Drain ${name}?`, details))) return;
     post("/api/drain_node", { node: name, back: Boolean(drain) }).then(
       () => setProblem(""),
       (error) => setProblem(errorMessage(error)),
     );
+  };
   const status =
     drain &&
     `Drained${drain.by ? ` by ${userName(drain.by)}` : ""} ` +
