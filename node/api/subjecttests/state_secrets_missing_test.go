@@ -2,9 +2,11 @@ package subjecttests
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/apitest"
 	stateapi "github.com/coflux-mesh/coflux/node/api/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/testkit"
@@ -26,5 +28,25 @@ func TestMissingSecrets(t *testing.T) {
 		want,
 	) {
 		t.Errorf("missing secrets = %v, want %v", got, want)
+	}
+}
+
+func TestSecretsInUse(t *testing.T) {
+	t.Parallel()
+	m := apitest.NewMemoryNode(t)
+	s, w := m.Server(nil)
+	scope := `{"workspaceId":"` + w + `",`
+	for _, name := range []string{"USED", "UNUSED"} {
+		apitest.MustChange(t, s, "set_secret", scope+`"name":"`+name+`","value":"value of `+name+`"}`)
+	}
+	targets := []state.DeclaredTarget{{Module: "m", Name: "t", Secrets: "USED"}}
+	m.PutRow(&state.Session{ID: "S1", Workspace: w, Targets: targets})
+	body := apitest.DoRequest(s, "GET", "/topics/workspaces/"+w+"/secrets", "").Body.String()
+	if strings.Count(body, "neededBy") != 1 || !strings.Contains(body, `"name":"USED"`) {
+		t.Errorf("only USED is needed: %s", body)
+	}
+	res := apitest.DoRequest(s, "POST", "/api/change_env", scope+`"set":{"A":"the value of USED"},"refuseSecrets":true}`)
+	if res.Code != 400 || !strings.Contains(res.Body.String(), "the value of A contains the secret USED") {
+		t.Errorf("%d %s", res.Code, res.Body)
 	}
 }

@@ -1,6 +1,6 @@
 // Client for the HTTP API of the node that served the web UI.
 
-import { loginRequired, markReachable, markUnreachable, staleFor } from "./connection.js";
+import { loginRefusal, loginRequired, markReachable, markUnreachable, staleFor } from "./connection.js";
 import { confirmAction } from "./dialog.js";
 import { markUnknown, mayBeApplied, recordWrite, unresolvedID } from "./outcome.js";
 
@@ -89,7 +89,10 @@ async function request(path, options) {
   } catch {
     /* the body is not JSON */
   }
-  if (response.status === 401) loginRequired.value = true;
+  if (response.status === 401) {
+    loginRefusal.value = body.message ?? "";
+    loginRequired.value = true;
+  }
   // This role can only use the desk.
   if (body.details?.role === "desk") location.replace(nodeURL("/do/"));
   throw new APIError(response.status, body);

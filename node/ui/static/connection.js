@@ -14,6 +14,9 @@ export const staleFor = signal(null);
 /** Whether the node requires a token. */
 export const loginRequired = signal(false);
 
+/** The node's message when it last refused the session. */
+export const loginRefusal = signal("");
+
 const SKEW_TOLERANCE = 5000; // the Date header has one-second resolution, and responses have latency
 let skew = 0; // ms by which the browser's clock is ahead of the node's; 0 within the tolerance
 const nodeTime = () => Date.now() - skew;

@@ -1,6 +1,7 @@
 // The login form, shown when the mesh requires a token.
 
 import { errorMessage, get, nodeURL, post, rootPath } from "./api.js";
+import { loginRefusal } from "./connection.js";
 import { userName } from "./format.js";
 import { html, useEffect, useRef, useState } from "./view.js";
 
@@ -27,10 +28,21 @@ export function returnToDesk() {
   return Boolean(url);
 }
 
+/**
+ * Says why a session has ended, or returns "" if there was none.
+ * @param {string} refusal
+ * @param {boolean} isDesk
+ */
+function endedSessionText(refusal, isDesk) {
+  const [cause] = refusal.match(/was revoked|has expired/) ?? [];
+  if (!cause) return "";
+  return `You were logged out, because ${isDesk ? `your key ${cause}` : refusal}.`;
+}
+
 /** The login form. done is called once the node accepts a token. The desk uses simpler wording. */
 export function Login({ done, desk }) {
   const token = useRef(null);
-  const [problem, setProblem] = useState("");
+  const [problem, setProblem] = useState(() => endedSessionText(loginRefusal.peek(), desk));
   const [providers, setProviders] = useState([]);
   useEffect(() => {
     document.title = "Log in · coflux-node";

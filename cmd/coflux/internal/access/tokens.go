@@ -20,11 +20,12 @@ import (
 const TokensHelp = `A token grants a user or a program access to the mesh. Its role determines what it may do:
 
   read     view everything
-  submit   also start, cancel and rerun runs, answer questions, change schedules, register workflows
+  submit   also start, cancel and rerun runs, answer questions, change schedules, register workflows,
+           create workspaces
   worker   also deploy, run tasks ('coflux worker') and send any Python object; equivalent to a shell on
            every node
-  operate  like submit, plus manage secrets, limits, calendars, webhooks and workspaces,
-           repair steps, drain nodes, declare a machine lost
+  operate  like submit, plus manage secrets, limits, calendars and webhooks, pause, rename and archive
+           workspaces, repair steps, drain nodes, declare a machine lost
   admin    everything, including alerts, tokens, backups and mesh membership
   desk:GROUP  start the workflows with share="GROUP" at /do/, and view your own runs there;
               view the latest scheduled results of those with share="GROUP:latest";

@@ -105,8 +105,8 @@ export function Viewport({ width, height, label, children }) {
         </div>
       </div>
       <div class="zoom" role="group" aria-label="Zoom">
-        <button aria-label="Zoom out" title="Zoom out (-)" onClick=${zoomOut}>−</button>
-        <button aria-label="Zoom in" title="Zoom in (+)" onClick=${zoomIn}>+</button>
+        <button data-repeatable aria-label="Zoom out" title="Zoom out (-)" onClick=${zoomOut}>−</button>
+        <button data-repeatable aria-label="Zoom in" title="Zoom in (+)" onClick=${zoomIn}>+</button>
         <button title="Fit to the window (0)" onClick=${zoomToFit}>Fit</button>
       </div>
     </div>
