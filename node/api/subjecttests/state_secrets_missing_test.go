@@ -45,7 +45,8 @@ func TestSecretsInUse(t *testing.T) {
 	if strings.Count(body, "neededBy") != 1 || !strings.Contains(body, `"name":"USED"`) {
 		t.Errorf("only USED is needed: %s", body)
 	}
-	res := apitest.DoRequest(s, "POST", "/api/change_env", scope+`"set":{"A":"the value of USED"},"refuseSecrets":true}`)
+	change := scope + `"set":{"A":"the value of USED"},"refuseSecrets":true}`
+	res := apitest.DoRequest(s, "POST", "/api/change_env", change)
 	if res.Code != 400 || !strings.Contains(res.Body.String(), "the value of A contains the secret USED") {
 		t.Errorf("%d %s", res.Code, res.Body)
 	}

@@ -1,6 +1,12 @@
 // Client for the HTTP API of the node that served the web UI.
 
-import { loginRefusal, loginRequired, markReachable, markUnreachable, staleFor } from "./connection.js";
+import {
+  loginRefusal,
+  loginRequired,
+  markReachable,
+  markUnreachable,
+  staleFor,
+} from "./connection.js";
 import { confirmAction } from "./dialog.js";
 import { markUnknown, mayBeApplied, recordWrite, unresolvedID } from "./outcome.js";
 

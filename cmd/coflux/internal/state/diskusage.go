@@ -116,7 +116,8 @@ func printRetentionPreview(a *cli.App, p client.RetentionPreview) {
 		fmt.Fprintf(out, "Finished runs use %s. The change removes nothing now.\n", FormatBytes(p.Bytes))
 		return
 	}
-	fmt.Fprintf(out, "Finished runs use %s. The change removes %s now:\n", FormatBytes(p.Bytes), FormatBytes(p.FreedBytes))
+	fmt.Fprintf(out, "Finished runs use %s. The change removes %s now:\n",
+		FormatBytes(p.Bytes), FormatBytes(p.FreedBytes))
 	if p.ExpiredRuns > 0 {
 		fmt.Fprintf(out, "  the large values, files and assets of %s, finished by %s\n", human.Count(p.ExpiredRuns, "run"), human.FormatTime(p.ExpiredUntil))
 	}

@@ -100,7 +100,8 @@ func (o *HistorySetOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.keepDisk, "keep-disk", "", "limit the values, files, assets, logs and records of finished runs to `SIZE` (50G), or off; this always applies to the whole mesh")
 	f.StringVar(&o.keepValues, "keep-values", "", "remove large values, files and assets `TIME` after their runs finish (12h, 7d), or off")
 	f.BoolVar(&o.dryRun, "dry-run", false, "show what the change would remove, and change nothing")
-	f.BoolVar(&o.clear, "clear", false, "remove the limits of the workspace, of --workflow or of --mesh, except --keep-disk")
+	f.BoolVar(&o.clear, "clear", false,
+		"remove the limits of the workspace, of --workflow or of --mesh, except --keep-disk")
 	f.BoolVarP(
 		&o.yes,
 		"yes",

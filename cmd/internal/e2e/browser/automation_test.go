@@ -28,7 +28,8 @@ func (b *tab) doubleClick(text string) {
 	button := `[...document.querySelectorAll("button")].find((b) => b.innerText === ` + strconv.Quote(text) + `)`
 	b.awaitEval("true", "Boolean("+button+")")
 	var x, y float64
-	center := b.eval(`((r) => [r.x + r.width / 2, r.y + r.height / 2].join(" "))(` + button + `.getBoundingClientRect())`)
+	rectangle := button + ".getBoundingClientRect()"
+	center := b.eval(`((r) => [r.x + r.width / 2, r.y + r.height / 2].join(" "))(` + rectangle + `)`)
 	if _, err := fmt.Sscan(center, &x, &y); err != nil {
 		b.t.Fatal(err)
 	}

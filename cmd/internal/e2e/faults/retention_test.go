@@ -181,9 +181,9 @@ func TestDiskLimitFreesFullDisks(t *testing.T) {
 		fillDisk(n, 24<<20)
 	}
 	n.ExpectCLI("1 run deleted. 1.0MiB", "runs", "delete", "--yes", deleted)
-	n.ExpectOutput(2, "(?s)--yes.*remove 1.0MiB", "history", "set", "--keep-disk", "1500K")
+	n.ExpectOutput(2, "(?s)--yes.*removes 1.0MiB", "history", "set", "--keep-disk", "1500K")
 	n.ExpectOutput(2, "(?s)--yes.*whole run", "history", "set", "--keep-runs", "1")
-	n.ExpectCLI("remove 1.0MiB", "history", "set", "--keep-disk", "1500K", "--archive-after", "1s", "--yes")
+	n.ExpectCLI("removes 1.0MiB", "history", "set", "--keep-disk", "1500K", "--archive-after", "1s", "--yes")
 	awaitReclaimed(m, "a")
 	awaitReclaimed(m, "b")
 	for _, n := range m.Nodes {

@@ -58,7 +58,8 @@ export function Environment({ workspace }) {
           `set it under Secrets, and list it in pyproject.toml: [tool.coflux] secrets = ["${name}"]`,
       );
     if (LOOKS_SECRET.test(`${name}=${value}`) && !(await mayReveal(""))) return null;
-    const send = (refuseSecrets) => change(`Set ${name}`, { set: { [name]: value }, refuseSecrets });
+    const send = (refuseSecrets) =>
+      change(`Set ${name}`, { set: { [name]: value }, refuseSecrets });
     const lines = await send(true).catch(async (error) => {
       if (error.details?.set !== "secret") throw error;
       return (await mayReveal(`Warning: ${error.message}.`)) && send(undefined);

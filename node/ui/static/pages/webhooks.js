@@ -223,7 +223,11 @@ function Sender({ workspace, hook: h, denied, onChange }) {
     return senderFields(hooks.find((other) => other.name === h.name) ?? h);
   };
   const write = async (fields) => {
-    await postIdempotent("/api/update_webhook", { workspaceId: workspace, name: h.name, ...fields });
+    await postIdempotent("/api/update_webhook", {
+      workspaceId: workspace,
+      name: h.name,
+      ...fields,
+    });
     await onChange();
   };
   const onSubmit = (event) => {

@@ -12,7 +12,14 @@ import { Table } from "../table.js";
 import { html, useState } from "../view.js";
 import { LatestRuns } from "./latest-runs.js";
 import { RunHeadings, RunRow } from "./run-row.js";
-import { argumentsText, NextRun, Notices, ScheduleButtons, scheduleURL, Timing } from "./schedule-parts.js";
+import {
+  argumentsText,
+  NextRun,
+  Notices,
+  ScheduleButtons,
+  scheduleURL,
+  Timing,
+} from "./schedule-parts.js";
 import { Start } from "./start.js";
 import { TriggerStatus } from "./triggers.js";
 
