@@ -1,9 +1,11 @@
 package alerting
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/telemetry/notify"
 	"github.com/coflux-mesh/coflux/node/testkit"
 )
 
@@ -21,5 +23,18 @@ func TestProjectWideAlertsFindTheirWorkflow(t *testing.T) {
 		if got != want {
 			t.Errorf("%s runs in %q, want %q", target, got, want)
 		}
+	}
+}
+
+func TestRemovedWorkflowGetsNoNotification(t *testing.T) {
+	t.Parallel()
+	store, _ := testkit.Store(t, &state.Workspace{ID: "W", Project: "p", Name: "w"})
+	n := &Notifier{handlerStarts: make(chan struct{}, 1)}
+	n.cfg.Store = store
+	n.cfg.LeaderClock = func() (func() int64, error) { return nil, nil }
+	destination := notify.Address{Module: "ops", Target: "page"}
+	err := n.startForNotification(t.Context(), &state.Alert{Workspace: "W"}, destination, &state.Notification{})
+	if err == nil || !strings.Contains(err.Error(), "cannot start") {
+		t.Errorf("got %v", err)
 	}
 }

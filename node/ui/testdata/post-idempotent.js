@@ -29,5 +29,13 @@ assert.deepEqual(
 );
 assert.notEqual(sent[0].requestId, sent[1].requestId);
 assert.equal(sent[1].requestId, sent[2].requestId);
+
+// An equal call shares the request only while that is in flight.
+const send = () => postIdempotent("/api/x", { name: "b" });
+const accepted = () => sent.filter((r) => r.name === "b" && timeOf(r.requestId) === meshTime);
+await Promise.all([send(), send()]);
+assert.equal(accepted().length, 1);
+await send();
+assert.equal(accepted().length, 2);
 process.stdout.write("passed");
 process.exit();
