@@ -99,7 +99,7 @@ func samples() []core.Request {
 			Report:   &state.CodeReport{Python: "3.12.1", Platform: "p", Errors: map[string]string{"c": "e"}}},
 		&core.LoseSession{Session: "S", Reason: "r"},
 		&workspaces.CreateWorkspace{RequestID: "01HF7YAT00000000000000000A", Project: "p", Name: "w", Base: "W", Ensure: true, Seed: true},
-		&core.PutSetting{Name: "voters", Value: 5, Seed: true},
+		&core.PutSetting{Name: "voters", Value: 5, Seed: true, Remove: true},
 		&calls.RegisterGroup{Session: "S", Execution: "R:1:1", ID: 3, Name: "g"},
 		&calls.AddDependency{Session: "S", Execution: "R:1:1", On: []string{"R:2:1"}, Requested: []string{"R:3:1"},
 			Waived: []string{"R:4:1"}},

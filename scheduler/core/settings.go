@@ -15,7 +15,7 @@ type PutSetting struct {
 	// Seed leaves the setting unchanged if it already has a value.
 	Seed bool
 	// Remove deletes a retention limit, so that the next wider one applies.
-	Remove bool
+	Remove bool `codec:",omitempty"`
 }
 
 // SettingRanges holds the valid range of each setting. Other settings are refused.
