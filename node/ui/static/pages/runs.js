@@ -35,7 +35,8 @@ export function Runs({ workspace, query }) {
   const filterText = query.q ?? "";
   const { filter, filterError } = useFilter(filterText, query.tz);
   const limit = query.all ? MAX_RUNS : PAGE_SIZE;
-  const [selected, setSelected] = useState(new Map());
+  const [ticked, setSelected] = useState(new Map());
+  useEffect(() => setSelected(new Map()), [filterText]);
   const params = { workspaceId: workspace, ...(filter && toParams(filter)) };
   // To count the results of a search, the node reads every run. The rows do not wait for that.
   const isSearch = "search" in params;
@@ -58,6 +59,8 @@ export function Runs({ workspace, query }) {
   const last = useRef(null);
   if (value) last.current = value; // keep the old rows until the new ones load
   const doc = last.current;
+  // An action never applies to a run that has left the list.
+  const selected = new Map(doc?.runs.filter((r) => ticked.has(r.runId)).map((r) => [r.runId, r]));
   const onSelect = (runs, checked) =>
     setSelected(
       (old) =>
@@ -136,9 +139,7 @@ export function Runs({ workspace, query }) {
         html`
           <${BulkActions}
             workspace=${workspace}
-            runs=${[...selected.values()].map(
-              (r) => doc.runs.find((d) => d.runId === r.runId) ?? r,
-            )}
+            runs=${[...selected.values()]}
             done=${() => {
               setSelected(new Map());
               refresh();
