@@ -30,6 +30,7 @@ var unscopedRoutes = []string{
 	"POST /api/release_blobs",                                                                                // only the uploader knows the name of a claim
 	"GET /api/desk", "GET /api/desk/run", "GET /api/desk/file", "POST /api/desk/stop", "POST /api/desk/mail", // limited to the caller's own runs
 	"GET /api/worker",       // checks the workspace in the first frame: TestRelayRefuses, TestRequestsRequireWorkspaceAccess
+	"POST /api/parse_value", // reads no state
 	"GET /topics/calendars", // schedules in any workspace may reference calendars
 }
 

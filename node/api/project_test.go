@@ -18,6 +18,7 @@ var projectlessRoutes = map[string]string{
 	"POST /api/remove_node": "nodes belong to the whole mesh", "POST /api/create_join_token": "likewise", "POST /api/rotate_secret": "likewise",
 	"POST /api/resume": "resumes the whole mesh", "POST /api/rotate_epoch": "does nothing", "POST /api/rotate_logs": "does nothing",
 	"POST /api/lose_node": "nodes belong to the whole mesh", "POST /api/drain_node": "likewise", "POST /api/set_lease": "applies to the whole mesh",
+	"POST /api/parse_value":   "reads no state",
 	"GET /api/value_formats":  "applies to the whole mesh",
 	"GET /api/worker":         "a worker attaches to the project that it specifies: TestWorkerConnects",
 	"POST /api/hold_blobs":    "a blob is accessible to anyone who knows the hash of its content",

@@ -331,6 +331,9 @@ var Sections = []section{
 		call("/api/get_input", base.PermRead, runs.GetInput,
 			"a question, and its answer if there is one").
 			withTraits(base.Unaudited),
+		call("/api/check_answer", base.PermSubmit, runs.CheckAnswer,
+			"validate an answer without sending it").
+			withTraits(base.Unaudited),
 		call("/api/respond_input", base.PermSubmit, runs.RespondInput,
 			"answer a question"),
 		call("/api/dismiss_input", base.PermSubmit, runs.DismissInput,
@@ -382,6 +385,9 @@ var Sections = []section{
 			withQuery(apitype.PutBlobQuery{}).withBody(Content("application/octet-stream")),
 		get("/api/value_formats", base.PermRead, values.ValueFormats,
 			"the formats in which a Python client may send values"),
+		call("/api/parse_value", base.PermDesk, values.ParseValue,
+			"convert text to JSON, as the CLI does for a parameter without a type").
+			withTraits(base.Unaudited),
 		raw("PUT", "/api/upload_file", base.PermDesk, values.UploadFile,
 			"upload a file for use as an argument").
 			withTraits(base.ClaimsBlobs).
@@ -392,7 +398,7 @@ var Sections = []section{
 		get("/api/desk", base.PermDesk, access.Desk,
 			"the workflows that the caller may start at the desk, and the runs that the caller started there").
 			withQuery(apitype.ReadQuery{}).
-			withNotes("The roles desk:GROUP and link:MODULE/NAME allow only the requests in this section and upload_file. The submit role allows them for all workflows."),
+			withNotes("The roles desk:GROUP and link:MODULE/NAME allow only the requests in this section, upload_file and parse_value. The submit role allows them for all workflows."),
 		callUnchecked("/api/desk/start", base.PermDesk, access.StartAtDesk,
 			"start a run that belongs to the caller"),
 		getQuery("/api/desk/run", base.PermDesk, access.DeskRun,

@@ -40,6 +40,7 @@ type DeskResult struct {
 	Result     *DeskValue  `json:"result"`
 	Problem    string      `json:"problem,omitempty"`    // error message of a ValueError, or of an exception that the workflow's own package defines
 	Warnings   []string    `json:"warnings,omitempty"`   // warnings about the uploaded files, once the run has completed or failed
+	RunPath    string      `json:"runPath,omitempty"`    // path of the run's page in the web UI, if the caller may read it
 	CanMail    bool        `json:"canMail"`              // whether the workspace has a mail server
 	MailTo     string      `json:"mailTo,omitempty"`     // recipient of the email that is sent when the run finishes
 	MailFailed bool        `json:"mailFailed,omitempty"` // the email could not be delivered yet
@@ -91,6 +92,7 @@ type DeskFiles struct {
 	Files   []DeskFile `json:"files"`
 	More    int        `json:"more,omitempty"`    // number of files not listed
 	Expired bool       `json:"expired,omitempty"` // retention has removed the content
+	Text    string     `json:"text,omitempty"`    // NaN, Infinity or -Infinity, if the reference is that float
 }
 
 // DeskFile is a file of a desk run.

@@ -85,6 +85,12 @@ type RespondInputRequest struct {
 	Idempotent
 }
 
+// CheckAnswerRequest is the body of POST /api/check_answer.
+type CheckAnswerRequest struct {
+	InputID string          `json:"inputId" check:"text"`
+	Value   json.RawMessage `json:"value,omitempty"` // defaults to null
+}
+
 // DismissInputRequest is the body of POST /api/dismiss_input.
 type DismissInputRequest struct {
 	InputID string `json:"inputId" check:"text"`

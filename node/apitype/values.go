@@ -74,6 +74,16 @@ type LogAsset struct {
 	TotalSize  int64   `json:"totalSize"`
 }
 
+// ParseValueRequest is the body of POST /api/parse_value.
+type ParseValueRequest struct {
+	Text string `json:"text"` // what a user has typed
+}
+
+// ParsedValue is the reply to POST /api/parse_value.
+type ParsedValue struct {
+	JSON string `json:"json"` // the text if it is JSON, and otherwise the text as a JSON string
+}
+
 // JoinedKeysHeader is the request header with which a client says that it accepts a joinedKey as a
 // blobKey ("true"), or that it loads the parts of pickles itself ("parts").
 const JoinedKeysHeader = "Coflux-Joined-Keys"
@@ -88,6 +98,7 @@ type FragmentReference struct {
 	Metadata  json.RawMessage `json:"metadata"`
 	JoinedKey string          `json:"joinedKey,omitempty"` // for a pickle with separately stored parts: a key that downloads the complete pickle for as long as the value exists
 	TotalSize int64           `json:"totalSize,omitempty"` // the size of such a pickle and its parts
+	Text      string          `json:"text,omitempty"`      // NaN, Infinity or -Infinity, if the fragment is that float
 }
 
 // AssetSummary holds the details of an asset that are available without reading its list of files.

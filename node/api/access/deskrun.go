@@ -62,6 +62,10 @@ func loadDeskRun(s *base.Service, w http.ResponseWriter, r *http.Request, id str
 	if err != nil {
 		return doc, err
 	}
+	workspace := v.Workspace(row.Workspace)
+	if workspace != nil && base.PrincipalFromContext(r.Context()).Allows(core.RoleRead) {
+		doc.RunPath = "/#/run/" + id + "?workspace=" + url.QueryEscape(workspace.Name)
+	}
 	doc.CanMail, doc.MailTo = v.InheritedSecret(row.Workspace, notify.DeskSecret) != nil, row.Email
 	if n := v.Notification(row.NotificationID); n != nil {
 		doc.MailFailed = n.LastError != ""
@@ -104,7 +108,7 @@ func deskValue(ctx context.Context, s *base.Service, v *state.View, in *state.Va
 	doc = apitype.DeskValue{Data: values.RawJSON(in.Data), Key: in.BlobKey, Size: in.Size, References: []apitype.DeskFiles{}}
 	references, _ := in.SplitExtras()
 	for _, ref := range references {
-		files := apitype.DeskFiles{Files: []apitype.DeskFile{}}
+		files := apitype.DeskFiles{Files: []apitype.DeskFile{}, Text: values.NonFiniteName(ref.BlobKey)}
 		switch a := v.Asset(ref.ID); {
 		case ref.BlobKey == state.ExpiredKey:
 			files.Expired = true

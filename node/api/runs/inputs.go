@@ -256,6 +256,20 @@ func RespondInput(s *base.Service, w http.ResponseWriter, r *http.Request, req *
 	return &struct{}{}, err
 }
 
+// CheckAnswer refuses an answer that [RespondInput] would refuse as invalid.
+func CheckAnswer(
+	s *base.Service,
+	_ http.ResponseWriter,
+	r *http.Request,
+	req *apitype.CheckAnswerRequest,
+) (*struct{}, error) {
+	in, err := findInput(s, r, req.InputID)
+	if err != nil {
+		return nil, err
+	}
+	return &struct{}{}, checkAnswer(in, values.RawJSON(req.Value))
+}
+
 // checkAnswer refuses an answer that does not match the input's schema. Package schema fetches
 // nothing, and bounds the size of numbers (its arithmetic is exact), the work done by patterns
 // (node/internal/regex) and the duration of a check.

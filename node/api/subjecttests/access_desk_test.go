@@ -30,8 +30,9 @@ import (
 // returns when another user's objects are requested. A route added here must show users only what
 // they have started.
 var deskRoutes = map[string]int{
-	"GET /api/desk/latest": 404,
-	"GET /api/desk":        200, "PUT /api/upload_file": 200,
+	"POST /api/parse_value": 200,
+	"GET /api/desk/latest":  404,
+	"GET /api/desk":         200, "PUT /api/upload_file": 200,
 	"POST /api/desk/start": 404, "GET /api/desk/run": 404, "GET /api/desk/file": 404, "POST /api/desk/stop": 404, "POST /api/desk/mail": 404,
 }
 

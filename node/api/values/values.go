@@ -41,7 +41,14 @@ func newReference(v *state.View, ref state.Reference) any {
 		if len(ref.Metadata) > 0 {
 			metadata = RawJSON(ref.Metadata)
 		}
-		return apitype.FragmentReference{Type: ref.Kind, Format: ref.Format, BlobKey: ref.BlobKey, Size: ref.Size, Metadata: metadata}
+		return apitype.FragmentReference{
+			Type:     ref.Kind,
+			Format:   ref.Format,
+			BlobKey:  ref.BlobKey,
+			Size:     ref.Size,
+			Metadata: metadata,
+			Text:     NonFiniteName(ref.BlobKey),
+		}
 	}
 	if ref.Kind == state.KindAsset {
 		return NewAssetReference(v, ref)

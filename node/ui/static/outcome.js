@@ -4,7 +4,7 @@ const MAY_BE_APPLIED = "the change may have been applied, or may be applied late
 
 /** The POST routes whose outcome is not reported, because they change no workspace or node. */
 const UNREPORTED =
-  /^\/api\/(check_run|compare_automation|test_trigger|preview_history|login|open_link)\b/;
+  /^\/api\/(check_run|check_answer|parse_value|compare_automation|test_trigger|preview_history|login|open_link)\b/;
 
 /** Reports whether a POST request may be applied despite its error. */
 export function mayBeApplied(path, { status, outcome }) {

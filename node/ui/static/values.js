@@ -101,6 +101,7 @@ function formatReference(ref) {
     case "input":
       return `<input ${ref.inputId}>`;
     case "fragment":
+      if (ref.text) return ref.text;
       return `<${ref.metadata?.type ?? ref.format}, ${bytes(ref.totalSize ?? ref.size)}${ref.blobKey === EXPIRED_KEY ? ", expired" : ""}>`;
   }
   return "<reference>";

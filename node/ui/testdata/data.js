@@ -20,6 +20,10 @@ assert.deepEqual(asTable([dict("a", 1, "b", 2), dict("b", 3)]).rows, [
   [undefined, 3],
 ]);
 assert.equal(asTable(Array(1000).fill(dict("a", 1))).rows.length, 200);
+const wide = dict(...Array.from({ length: 150 }, (_, i) => [`column ${i}`, i]).flat());
+const withTotal = [wide, wide, dict("column 0", "Total")];
+assert.deepEqual([asTable(withTotal).columns.length, asTable(withTotal).width], [100, 150]);
+assert.equal(asTable(withTotal, true).rows[0].length, 150);
 const none = [
   null,
   "text",
@@ -29,7 +33,7 @@ const none = [
   [dict("a", 1), 2],
   [dict(1, 2)],
   dict("a", 1),
-  [dict("a", 1), dict("b", 1), dict("c", 1)],
+  Array.from({ length: 30 }, (_, i) => dict(`key ${i}`, 1)),
   { type: "ref", index: 0 },
 ];
 for (const data of none) assert.equal(asTable(data), null, JSON.stringify(data));

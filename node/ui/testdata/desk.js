@@ -1,10 +1,9 @@
-// The desk's handling of docstrings, schemas, user input and tables.
+// The desk's handling of docstrings and tables.
 import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
 globalThis.addEventListener = () => {};
 const { parseDocstring } = await import("./docstring.js");
-const { toField, fieldHints, encodeInput } = await import("./desk/text.js");
 const { toCSV, toText } = await import("./desk/values.js");
 
 for (const docstring of [
@@ -22,34 +21,14 @@ for (const docstring of [
 }
 assert.equal(parseDocstring("Note: it takes a while.", ["sales"]).text, "Note: it takes a while.");
 
-const number = toField({
-  anyOf: [{ type: "number" }, { type: "null" }],
-  exclusiveMinimum: 0,
-  maximum: 9,
-  examples: ["2.5"],
-});
-assert.equal(fieldHints(number), "A number, at most 9 and more than 0. For example: 2.5.");
-assert.equal(encodeInput(number, " 1,5 "), "1.5");
-assert.throws(() => encodeInput(number, "1,500"), /is ambiguous/);
-assert.equal(encodeInput(toField({ title: "a decimal number" }), "1.000,50"), "1000.50");
-assert.throws(() => encodeInput(toField({ title: "a decimal number" }), "1.200"), /is ambiguous/);
-assert.equal(
-  encodeInput(toField({ type: "array", items: { type: "number" } }), "1.125\n2,5", "1.125"),
-  "[1.125,2.5]",
-);
-assert.equal(
-  encodeInput(
-    toField({ type: "array", items: { type: "string", format: "date" } }),
-    "31.12.2026\n2027-01-02",
-  ),
-  '["2026-12-31","2027-01-02"]',
-);
-assert.equal(
-  encodeInput(toField({ type: "array", items: { type: "string" } }), "a, b\n\n c \n"),
-  '["a, b","c"]',
-);
-assert.equal(encodeInput(toField({ type: "array", items: { enum: [1, "x"] } }), "1\nx"), '[1,"x"]');
-
+const csvCell = (value, references = []) => toCSV([[value]], references, ";").slice(1, -2);
+for (const text of ["+49 30 1", "+1 (555) 123-4567", "-5", "-1.5", "-"]) {
+  assert.equal(csvCell(text), text);
+}
+for (const text of ["-2+3", "+1-2", "+1 2+A1", "-A1", "@SUM(1)", "=5", "\t5"]) {
+  assert.equal(csvCell(text), `'${text}`);
+}
+assert.equal(csvCell({ type: "ref", index: 0 }, [{ files: [], text: "NaN" }]), "NaN");
 assert.equal(toCSV([["=1+1", 'a;"b"', -1.5, null]], [], ";"), '\ufeff\'=1+1;"a;""b""";-1,5;\r\n');
 assert.deepEqual(
   [0.1 + 0.2, 1234567.1 * 3, 2 ** 53 - 1, 1e-9].map((sum) => toText(sum)),

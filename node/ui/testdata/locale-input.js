@@ -1,7 +1,7 @@
 // Numbers and dates in the formats of different locales.
 import assert from "node:assert/strict";
 
-const { parseDate, parseNumber } = await import("./locale-input.js");
+const { parseDate, parseNumber } = await import("./form/locale-input.js");
 
 for (const [input, number] of Object.entries({
   "1.234,56": "1234.56",

@@ -272,7 +272,8 @@ func (b *tab) checkPrompts(n *e2e.Node) {
 	}
 	second := submitOrder()
 	e2e.Await(b.t, e2e.WaitTimeout, func() string {
-		if b.eval(`document.querySelector("form[data-input='`+second+`/i1'] .dismiss")?.click() ?? document.querySelectorAll("form").length`) != "1" {
+		dismiss := `document.querySelector("form[data-input='` + second + `/i1'] .dismiss")`
+		if b.eval(dismiss+`?.click(), `+dismiss+` !== null`) != "true" {
 			return "the question is not shown"
 		}
 		return ""

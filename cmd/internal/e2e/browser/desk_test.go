@@ -89,7 +89,8 @@ func (s fakeMailServer) Data(r io.Reader) error {
 func (b *tab) chooseFiles(field string, files ...string) {
 	b.t.Helper()
 	var element struct{ Result struct{ ObjectID string } }
-	if err := json.Unmarshal(b.call("Runtime.evaluate", map[string]any{"expression": `document.getElementById("field-` + field + `")`}), &element); err != nil {
+	reply := b.call("Runtime.evaluate", map[string]any{"expression": `document.getElementById("` + field + `")`})
+	if err := json.Unmarshal(reply, &element); err != nil {
 		b.t.Fatal(err)
 	}
 	b.call("DOM.setFileInputFiles", map[string]any{"objectId": element.Result.ObjectID, "files": files})
@@ -192,18 +193,18 @@ func TestDesk(t *testing.T) {
 	page.fillAndClick("Monthly report")
 	page.awaitText("The export of the shop. Accepts .csv, .xlsx.", "A whole number, from 1 to 5.")
 	page.awaitEval("/flows/do/monthly-report", "location.pathname")
-	page.chooseFiles("sales", file("letter.txt", "x"))
+	page.chooseFiles("field-sales", file("letter.txt", "x"))
 	page.fillAndClick("Start")
 	page.awaitText("This file type is not accepted", "Fill this in.")
 	page.checkAccessibility(axe, "form")
-	page.chooseFiles("sales", empty)
+	page.chooseFiles("field-sales", empty)
 	page.fillAndClick("Start", "field-month", "2026-12-01", "field-copies", "9")
-	page.awaitText("This must be a whole number (at least 1, at most 5), not 9.")
+	page.awaitText("This must be from 1 to 5, not 9.")
 	page.fillAndClick("Start", "field-copies", "2", "field-discount", "1,10")
 	page.awaitText("It did not work", "empty.csv is empty.")
 	page.fillAndClick("Change something and try again")
-	page.chooseFiles("sales", sales)
-	page.chooseFiles("more", sales, file("b.bin", "b"))
+	page.chooseFiles("field-sales", sales)
+	page.chooseFiles("field-more", sales, file("b.bin", "b"))
 	page.fillAndClick("Start")
 	page.awaitText("Working on it")
 	page.fillAndClick("Notify me when it is done", "to", "ann@example.com")

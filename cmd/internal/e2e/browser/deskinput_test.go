@@ -70,9 +70,9 @@ func TestDeskInput(t *testing.T) {
 	}
 	page.call("Network.enable", nil)
 	setOffline(true)
-	page.chooseFiles("sales", file("thousands.csv", "Amount;Due\r\n1.200;\r\n3.450;\r\n"))
+	page.chooseFiles("field-sales", file("thousands.csv", "Amount;Due\r\n1.200;\r\n3.450;\r\n"))
 	page.fillAndClick("Start", "field-fee", "1.234,56", "field-days", "31.12.2026")
-	page.awaitText("Press Start to try again")
+	page.awaitText("A file was not uploaded")
 	setOffline(false)
 	page.fillAndClick("Start")
 	page.awaitText("It did not work", `Row 2 of thousands.csv has "1.200" in the column amount, which can mean 1200 or 1.2`)
@@ -81,7 +81,7 @@ func TestDeskInput(t *testing.T) {
 	const warning = "The column due of sales.csv has two-digit years"
 	for _, button := range []string{"Change something and try again", "Back to the form"} {
 		page.fillAndClick(button)
-		page.chooseFiles("sales", file("sales.csv", "Amount;Due\r\n1.200;31.12.26\r\n3.450,00;\r\n"))
+		page.chooseFiles("field-sales", file("sales.csv", "Amount;Due\r\n1.200;31.12.26\r\n3.450,00;\r\n"))
 		page.fillAndClick("Start")
 		page.awaitText("Done", "5884.56", "2026-12-31", "Please check", warning)
 		page.awaitEval("false", `/for programmers|0\.30000/.test(document.body.innerText)`)

@@ -186,7 +186,7 @@ func TestObjectFormOnWorker(t *testing.T) {
 	page.checkLayouts("workers")
 	page.eval(`location.hash = "#/workflows/shop/checkout"`)
 	page.typeAndPress("Run", "total", "1.10")
-	page.awaitText("number: This field is required")
+	page.awaitText("Fill this in.")
 	page.typeAndPress("Run", "number", "7")
 	page.awaitText("order 7 for 1.10, none")
 	page.clickText("a", "Run again…")

@@ -181,7 +181,7 @@ func TestEveryPage(t *testing.T) {
 	page.search(run+":1:1", run)
 	page.awaitText("Hello, Joe!")
 	page.search("run again", "Run again…")
-	page.awaitEval(`"Joe"`, `document.getElementById("argument-0")?.value`)
+	page.awaitEval(`Joe`, `document.getElementById("argument-0")?.value`)
 	if len(page.scriptErrors) > 0 {
 		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
 	}

@@ -77,7 +77,10 @@ func TestWorkflowOverview(t *testing.T) {
 	page.eval(`location.hash = "#/workflows/rides/report"`)
 	page.awaitText("declared in code", "none: paused", "webhook reports", "50 % failed", "1 of 2 runs", "median duration", "no such city")
 	page.awaitEval("Builds the ride report.", `document.querySelector(".prompt").innerText`)
-	page.awaitEval("whose <b>stations</b> to include, such as oslo", `document.getElementById("argument-0-help").innerText`)
+	page.awaitEval(
+		"Whose <b>stations</b> to include, such as oslo.",
+		`document.getElementById("argument-0-help").innerText`,
+	)
 	page.checkLayouts("workflow")
 	page.fillAndClick("Resume")
 	page.awaitText("-02-29")

@@ -70,13 +70,11 @@ function ResultTable({ run, name, data, table, references }) {
   const [href, setHref] = useState(null);
   useEffect(() => {
     if (!Array.isArray(data)) return undefined;
-    const rows = data
-      .map((row) => new Map(toPairs(row)))
-      .map((row) => table.columns.map((column) => row.get(column)));
+    const { columns, rows } = asTable(data, true);
     // The separator that spreadsheets expect in this locale.
     const separator = (1.5).toLocaleString().includes(",") ? ";" : ",";
     const url = URL.createObjectURL(
-      new Blob([toCSV([table.columns, ...rows], references, separator)], { type: "text/csv" }),
+      new Blob([toCSV([columns, ...rows], references, separator)], { type: "text/csv" }),
     );
     setHref(url);
     return () => URL.revokeObjectURL(url);

@@ -34,7 +34,7 @@ export async function openLink() {
 
 function withQuery(path, query) {
   const text = String(new URLSearchParams(Object.entries(query).filter(([, value]) => value)));
-  return text ? `${path}?${text}` : path;
+  return text ? `${path}${path.includes("?") ? "&" : "?"}${text}` : path;
 }
 
 /** Returns the path of an API request. */

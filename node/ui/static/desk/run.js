@@ -1,6 +1,6 @@
 // The desk's run view: status, result and inputs.
 
-import { post, rootPath } from "../api.js";
+import { nodeURL, post, rootPath } from "../api.js";
 import { confirmAction } from "../dialog.js";
 import { html, useState } from "../view.js";
 import { Inputs, Result } from "./result.js";
@@ -146,6 +146,7 @@ export function Run({ id, formURL }) {
         `
       }
       ${run && !finished && html`<button onClick=${stop}>Stop it</button>`}
+      ${run?.runPath && html`<a href=${nodeURL(run.runPath)}>Open the run and its logs</a>`}
     </p>
     <p class="problem" role="alert">${problem}</p>
   `;

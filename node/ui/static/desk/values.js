@@ -39,9 +39,21 @@ export function toText(data, references) {
   if (references[data.index]?.expired) return data.text ?? "(expired)";
   return (
     data.text ??
+    references[data.index]?.text ??
     (references[data.index]?.files.map((file) => file.path).join(", ") ||
       "(this cannot be shown here)")
   );
+}
+
+/**
+ * Reports whether a spreadsheet would evaluate a string. A signed number stays as it is, and so does
+ * a phone number, whose spaces make it invalid as a formula.
+ * @param {string} text
+ */
+function isFormula(text) {
+  const isNumber = /^[-+](\d[\d.,]*|Infinity)?$/.test(text);
+  const isPhoneNumber = /^\+[\d ()./-]+$/.test(text) && /\d\)? \(?\d/.test(text);
+  return /^[-+=@\t\r]/.test(text) && !isNumber && !isPhoneNumber;
 }
 
 /** Formats rows as CSV. Strings that spreadsheets would treat as formulas are escaped. */
@@ -51,7 +63,7 @@ export function toCSV(rows, references, separator) {
     if (typeof value === "number" || value instanceof ExactNumber || value?.type === "decimal") {
       return separator === ";" ? text.replace(".", ",") : text;
     }
-    if (/^[-+=@\t\r]/.test(text)) text = `'${text}`;
+    if (isFormula(text)) text = `'${text}`;
     return /[",;\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
   };
   return `\ufeff${rows.map((row) => `${row.map(cell).join(separator)}\r\n`).join("")}`;

@@ -3,6 +3,7 @@
 import { errorMessage, get, postIdempotent, topic } from "../api.js";
 import { confirmAction } from "../dialog.js";
 import { focusContainer } from "../focus.js";
+import { encodeUntyped } from "../form/text.js";
 import { count, escapeInvisible, timestamp, userName } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
@@ -151,7 +152,8 @@ export function EventSender({ workspace, run, eventKey, focus, done }) {
     try {
       const key = run ? eventKey : fields.get("key");
       const rest = JSON.stringify({ workspaceId: workspace, key }).slice(1);
-      const body = `{"value":${toJSON(fields.get("value"))},${rest}`;
+      const value = await encodeUntyped(String(fields.get("value")) || "null");
+      const body = `{"value":${value},${rest}`;
       if (!run || (await confirmRecipient(workspace, run, key))) {
         const sent = await postIdempotent("/api/send_event", body);
         setOutcome({
@@ -160,7 +162,7 @@ export function EventSender({ workspace, run, eventKey, focus, done }) {
         done?.();
       }
     } catch (error) {
-      setOutcome({ problem: errorMessage(error) });
+      setOutcome({ problem: error.cause ? error.message : errorMessage(error) });
     }
     setBusy(false);
   };
@@ -193,15 +195,4 @@ async function confirmRecipient(workspace, run, key) {
       `Run ${oldest.runId} has waited longer for ${key}, and will get this event.`,
     )
   );
-}
-
-/** Converts a value to JSON, as the CLI does. Numbers keep their full precision. */
-function toJSON(text) {
-  try {
-    JSON.parse(text || "null");
-    return text || "null";
-  } catch {
-    if (/^\s*[{["]/.test(text)) throw new Error("The value looks like JSON, but is not valid JSON");
-    return JSON.stringify(text);
-  }
 }

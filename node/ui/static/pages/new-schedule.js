@@ -14,8 +14,15 @@ import { duplicateQuestion } from "./duplicate-schedules.js";
 const LOCAL_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /**
- * readArguments returns the start form's values and validation errors. If isPrimary is set, this is
- * the form's only action, and is not collapsed.
+ * Converts JSON values by name to the arguments of a request.
+ * @param {Record<string, string>} values
+ */
+export const toNamedArguments = (values) =>
+  Object.fromEntries(Object.entries(values).map(([name, json]) => [name, ["json", json]]));
+
+/**
+ * form is the start form. If isPrimary is set, this is its only action, and is not collapsed.
+ * @param {Props<{ form: ReturnType<typeof import("../form/fields.js").useForm> }>} props
  */
 export function NewSchedule({
   workspace,
@@ -24,7 +31,7 @@ export function NewSchedule({
   parameters,
   scheduleCount,
   isPrimary,
-  readArguments,
+  form,
 }) {
   const [name, setName] = useState(target);
   const [problem, setProblem] = useState("");
@@ -35,15 +42,8 @@ export function NewSchedule({
   const timing = parseTiming(when);
   // The zone determines when days start.
   const needsZone = timing.cron !== undefined || calendarFields.calendar !== "";
-  const create = async (event) => {
-    event.preventDefault(); // submitting the enclosing form would start the workflow
-    const { values: named, errors } = readArguments();
-    if (Object.keys(errors).length > 0) {
-      return setProblem(`Fix these arguments first: ${Object.keys(errors).join(", ")}.`);
-    }
-    const namedArguments = Object.fromEntries(
-      Object.entries(named).map(([argument, text]) => [argument, ["json", text]]),
-    );
+  const create = form.submitWith(async (named) => {
+    setProblem("");
     try {
       const schedules = await get(topic("workspaces", workspace, "schedules"));
       const question = duplicateQuestion(schedules, { module, target, parameters, named });
@@ -54,7 +54,7 @@ export function NewSchedule({
         question &&
         !(await confirmAction("Create the schedule", "Duplicate schedule", question))
       ) {
-        return undefined;
+        return;
       }
       await postIdempotent("/api/create_schedule", {
         workspaceId: workspace,
@@ -62,7 +62,7 @@ export function NewSchedule({
         module,
         target,
         arguments: [],
-        namedArguments,
+        namedArguments: toNamedArguments(named),
         ...timing,
         ...calendarFields,
         ...(needsZone && { timezone: zone }),
@@ -71,8 +71,7 @@ export function NewSchedule({
     } catch (error) {
       setProblem(errorMessage(error));
     }
-    return undefined;
-  };
+  });
   // Otherwise Enter would submit the enclosing form and start the workflow.
   const onKeyDown = (event) => {
     if (event.key !== "Enter" || !event.target.matches("input")) return;
@@ -151,7 +150,7 @@ export function NewSchedule({
         <button
           type=${isPrimary ? "submit" : "button"}
           class=${isPrimary ? "primary" : ""}
-          disabled=${denied !== ""}
+          disabled=${form.busy || denied !== ""}
           title=${denied}
           onClick=${create}
         >

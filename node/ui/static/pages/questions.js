@@ -1,22 +1,27 @@
 // The workspace's open questions, each with a form for the answer.
 
-import { postIdempotent, topic, withQuery } from "../api.js";
+import { parse, post, postIdempotent, topic, withQuery } from "../api.js";
 import { now } from "../connection.js";
-import { Field, encode, fieldForSchema, resolveRef, toInputValue } from "../fields.js";
 import { focusContainer } from "../focus.js";
-import { count, duration, timestamp } from "../format.js";
+import { useForm } from "../form/fields.js";
+import { capitalize } from "../form/hints.js";
+import { joinObject } from "../form/read.js";
+import { canShow, fieldForSchema, memberEntries } from "../form/schema.js";
+import { count, duration, timestamp, userName } from "../format.js";
 import { useLive } from "../live.js";
 import { Markdown } from "../markdown.js";
 import { PageHeader } from "../page-header.js";
 import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { Attachments } from "../run/preview.js";
+import { useSteadyList } from "../steady-list.js";
 import { undoable } from "../toasts.js";
 import { inlineValue } from "../values.js";
-import { html, useMemo, useRef, useState } from "../view.js";
+import { html, useEffect, useRef, useState } from "../view.js";
 
 const PAGE_SIZE = 100;
 const MAX_LISTED = 10_000; // by the node
+const MAX_QUOTE_LENGTH = 120;
 
 export function Questions({ workspace }) {
   const [limit, setLimit] = useState(PAGE_SIZE);
@@ -31,9 +36,17 @@ export function Questions({ workspace }) {
   const open = Object.entries(value ?? {}).sort(
     ([a, x], [b, y]) => x.createdAt - y.createdAt || a.localeCompare(b),
   );
+  const [shown, container] = useSteadyList(open.map(([id]) => id));
+  const card = (id) => {
+    const runId = id.split("/")[0];
+    const run = waiting?.runs.find((r) => r.runId === runId) ?? { runId };
+    return html`<${Question} key=${id} id=${id} run=${run} closed=${!value[id]} done=${refresh} />`;
+  };
+  // Messages come last, so that they do not move the cards.
   return html`
     <div class="page">
       <${PageHeader} />
+      <div ref=${container}>${shown.map(card)}</div>
       ${problem && html`<p class="problem">${problem}</p>`}
       ${value && open.length === 0 && html`<p class="muted">No runs are waiting for an answer.</p>`}
       ${
@@ -46,130 +59,120 @@ export function Questions({ workspace }) {
           </p>
         `
       }
-      ${open.map(
-        ([id, { runId }]) => html`
-          <${Question}
-            key=${id}
-            id=${id}
-            run=${waiting?.runs.find((r) => r.runId === runId) ?? { runId }}
-            done=${refresh}
-          />
-        `,
-      )}
     </div>
   `;
 }
 
 /**
- * Returns the fields of an answer: one per property of an object, or a single unnamed field.
+ * Returns the entries of an answer: one per property of an object, or a single unnamed entry.
+ * @param {API["Input"]} doc
+ * @param {string} id
+ * @returns {import("../form/schema.js").FormEntry[]}
+ */
+function answerEntries(doc, id) {
+  const field = fieldForSchema(doc.schema ? parse(doc.schema) : undefined);
+  const initial = doc.initial ?? field.schema.default;
+  const value = initial === "" ? undefined : initial;
+  // Without a schema, the button alone is an answer.
+  const answer = { id: `${id}-answer`, name: "", field, value, optional: !doc.schema };
+  if (!field.members || !canShow(field, value)) return [answer];
+  return memberEntries(answer);
+}
+
+/** @param {import("../form/schema.js").FormEntry} entry */
+const answerLabel = ({ name, field }) => (name ? (field.schema.title ?? name) : "Answer");
+
+/** @param {API["Input"]} doc */
+const questionText = ({ template, placeholders }) =>
+  template.replace(/\{{1,3}(\w+)\}{1,3}/g, (match, name) =>
+    name in placeholders ? inlineValue(placeholders[name]) : match,
+  );
+
+/**
+ * Returns the beginning of a question on one line.
  * @param {API["Input"]} doc
  */
-function answerFields(doc, id) {
-  const schema = doc.schema === null ? undefined : JSON.parse(doc.schema);
-  const s = resolveRef(schema, schema);
-  const field = (name, property, value) => {
-    const spec = fieldForSchema(property, schema);
-    return {
-      name,
-      field: spec,
-      id: `${id}-${name || "answer"}`,
-      initial: toInputValue(spec, value ?? property?.default),
-      label: property?.title ?? name,
-      help: property?.description,
-      optional: Boolean(name) && !s.required?.includes(name),
-    };
-  };
-  if (s?.type === "object" && s.properties) {
-    const fields = Object.entries(s.properties).map(([name, property]) =>
-      field(name, property, doc.initial?.[name]),
-    );
-    if (fields.every((f) => f.field.kind !== "json")) return fields;
-  }
-  return [field("", schema, doc.initial ?? undefined)];
+function quote(doc) {
+  const text = questionText(doc)
+    .replace(/\*\*|`|^#+ /gm, "")
+    .replace(/\s+/g, " ")
+    .trim();
+  return `“${text.slice(0, MAX_QUOTE_LENGTH)}${text.length > MAX_QUOTE_LENGTH ? "…" : ""}”`;
 }
 
-/** Returns an answer as JSON. */
-function encodeAnswer(fields, elements) {
-  if (!fields[0].name) {
-    return encode(fields[0].field, elements[fields[0].id].value, fields[0].initial);
-  }
-  const parts = [];
-  for (const f of fields) {
-    const text = elements[f.id].value;
-    if (text !== "" || !f.optional) {
-      parts.push(`${JSON.stringify(f.name)}:${encode(f.field, text, f.initial)}`);
-    }
-  }
-  return `{${parts.join(",")}}`;
+/**
+ * Says how a question was closed.
+ * @param {API["Input"]} doc
+ */
+function closedText({ response }) {
+  const verb = { value: "Answered", dismissed: "Dismissed" }[response?.type ?? ""];
+  if (!response || !verb) return "No longer open";
+  const answer = typeof response.value === "boolean" && (response.value ? "Yes" : "No");
+  const user = userName(response.createdBy?.name) || "someone";
+  return [verb, answer, "by", user].filter(Boolean).join(" ");
 }
 
-/** A question and its form. done is called once it has been answered. */
-export function Question({ id, run, done }) {
-  const { value: doc } = useLive(topic("inputs", id), 60_000);
-  const form = useRef(null);
-  const [problem, setProblem] = useState("");
-  const [busy, setBusy] = useState(false);
+/**
+ * A question and its form. done is called once it has been answered. A closed question keeps its
+ * size, so that those below it stay in place.
+ */
+export function Question({ id, closed, ...props }) {
+  const { value: doc, refresh } = useLive(topic("inputs", id), 60_000);
+  useEffect(() => {
+    if (closed) refresh();
+  }, [closed]);
+  return (
+    doc &&
+    html`<${QuestionForm} ...${props} id=${id} doc=${doc} closed=${closed || !!doc.response} />`
+  );
+}
+
+/** @param {Props<{ doc: API["Input"] }>} props */
+function QuestionForm({ id, doc, run, closed, done }) {
+  const entries = answerEntries(doc, id);
+  const isBoolean = entries[0].name === "" && entries[0].field.schema.type === "boolean";
+  const form = useForm(isBoolean ? [] : entries, {
+    label: answerLabel,
+    errorText: (error) => `${capitalize(error.message)}.`,
+  });
+  const [isSending, setSending] = useState(false);
+  const busy = isSending || form.busy;
   const denied = useDeniedReason("submit");
-  const fields = useMemo(() => doc && answerFields(doc, id), [doc]);
-  if (!doc) return null;
-  const respondWith = async (endpoint, text, description) => {
-    setProblem("");
-    focusContainer(form.current.closest(".outcome-area, main"));
-    setBusy(true);
-    const toast = `${doc.title ?? run.target ?? id}: ${description}`;
-    const sent = await undoable(toast, () =>
-      postIdempotent(
-        `/api/${endpoint}`,
-        `{"inputId":${JSON.stringify(id)}${text === undefined ? "" : `,"value":${text}`}}`,
-      ),
-    );
+  const height = useRef(undefined);
+  height.current = closed
+    ? (height.current ?? form.ref.current?.getBoundingClientRect().height)
+    : undefined;
+  const body = (json) =>
+    `{"inputId":${JSON.stringify(id)}${json === undefined ? "" : `,"value":${json}`}}`;
+  const respondWith = async (endpoint, json, description) => {
+    focusContainer(form.ref.current?.closest(".outcome-area, main"));
+    setSending(true);
+    const toast = `${doc.title ?? run.target ?? id}: ${quote(doc)}: ${description}`;
+    const sent = await undoable(toast, () => postIdempotent(`/api/${endpoint}`, body(json)));
     if (sent) done();
-    else setBusy(false);
+    else setSending(false);
   };
-  const onSubmit = (event) => {
-    event.preventDefault();
-    let text;
-    try {
-      text = encodeAnswer(fields, form.current.elements);
-    } catch (error) {
-      setProblem(error.message);
-      return;
-    }
-    respondWith("respond_input", text, "sending your answer");
+  const answer = async (values) => {
+    const json = entries[0].name === "" ? (values[""] ?? "null") : joinObject(values);
+    await post("/api/check_answer", body(json));
+    await respondWith("respond_input", json, "sending your answer");
   };
   const [respondLabel, dismissLabel] = doc.actions ?? ["Answer", "Dismiss"];
-  const isBoolean = fields.length === 1 && !fields[0].name && fields[0].field.kind === "switch";
   return html`
-    <form ref=${form} class="card question" data-input=${id} onSubmit=${onSubmit}>
+    <form
+      ref=${form.ref}
+      class=${closed ? "card question closed" : "card question"}
+      style=${{ height: height.current && `${height.current}px` }}
+      data-input=${id}
+      novalidate
+      onSubmit=${form.submitWith(answer)}
+    >
       <div>
         ${doc.title && html`<h2>${doc.title}</h2>`}
-        <${Markdown}
-          text=${doc.template.replace(/\{{1,3}(\w+)\}{1,3}/g, (match, name) =>
-            name in doc.placeholders ? inlineValue(doc.placeholders[name]) : match,
-          )}
-        />
-        ${
-          !isBoolean &&
-          fields.map(
-            (f) => html`
-              <div class="field" key=${f.id}>
-                ${
-                  f.label
-                    ? html`
-                      <label for=${f.id}>
-                        ${f.label}
-                        ${f.optional && html`<span class="muted"> (optional)</span>`}
-                      </label>
-                    `
-                    : html`<label for=${f.id} class="muted">Answer</label>`
-                }
-                <${Field} id=${f.id} field=${f.field} initial=${f.initial} />
-                ${f.help && html`<small class="muted">${f.help}</small>`}
-              </div>
-            `,
-          )
-        }
-        <p class="metadata">
+        <${Markdown} text=${questionText(doc)} />
+        <div hidden=${closed}>${form.fields}</div>
+        ${closed && html`<p class="metadata" role="status"><b>${closedText(doc)}</b></p>`}
+        <p class="metadata" hidden=${closed}>
           ${
             isBoolean
               ? html`
@@ -207,7 +210,7 @@ export function Question({ id, run, done }) {
             ${dismissLabel}
           </button>
         </p>
-        <p class="problem" role="alert">${problem}</p>
+        <p class="problem" role="alert">${form.problem}</p>
         ${denied && html`<p class="muted">${denied}</p>`}
         <p class="metadata muted asked">
           <a href=${href("run", [run.runId])}>

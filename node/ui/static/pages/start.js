@@ -1,17 +1,17 @@
 // The form that starts a workflow, generated from its parameters' annotations.
 
-import { errorMessage, get, postIdempotent, topic } from "../api.js";
-import { Field, encode, fieldForSchema, toInputValue } from "../fields.js";
-import { withCodeSpans } from "../markdown.js";
-import { ObjectField, canShow, objectMembers, readObject } from "../object-field.js";
+import { get, postIdempotent, topic } from "../api.js";
+import { useForm } from "../form/fields.js";
+import { readEntries } from "../form/read.js";
+import { canShow, parameterEntry, takesFiles } from "../form/schema.js";
 import { useDeniedReason } from "../permissions.js";
 import { plainJSON } from "../plain-json.js";
 import { href } from "../router.js";
 import { showToast } from "../toasts.js";
 import { isExpired } from "../values.js";
-import { html, useEffect, useLayoutEffect, useRef, useState } from "../view.js";
+import { html, useEffect, useState } from "../view.js";
 import { Commands } from "./commands.js";
-import { NewSchedule } from "./new-schedule.js";
+import { NewSchedule, toNamedArguments } from "./new-schedule.js";
 import { RefreshField, readRefresh } from "./refresh.js";
 
 /**
@@ -37,174 +37,86 @@ function useArguments(workspace, run) {
   return args;
 }
 
+/**
+ * Prefills an entry with the argument of an earlier run, or says why it cannot.
+ * @param {import("../form/schema.js").Entry} entry
+ * @param {API["Value"] | undefined} earlier
+ * @returns {import("../form/schema.js").Entry}
+ */
+function withEarlierValue(entry, earlier) {
+  if (!earlier || earlier.data?.type === "default") return entry;
+  if (isExpired(earlier)) return { ...entry, note: "The value from the earlier run has expired." };
+  if (earlier.masked) {
+    return { ...entry, note: "In the earlier run, this held a secret. Enter it again." };
+  }
+  const value = plainJSON(earlier, takesFiles(entry.field));
+  if (value !== undefined) return { ...entry, value, isDefault: false };
+  return { ...entry, note: "The value from the earlier run cannot be reused here." };
+}
+
+const PREVIEW_DELAY = 200; // ms without input before the commands are updated
+
 /** @param {Props<{ parameters: API["Parameter"][], previous: API["Value"][] }>} props */
 function Form({ workspace, module, target, parameters, help, scheduleCount, previous, recurring }) {
-  const form = useRef(null);
-  const initialValues = useRef({}); // as normalized by the browser
-  const [problems, setProblems] = useState({});
   const [named, setNamed] = useState({});
+  const [edits, setEdits] = useState(0);
   const [refresh, setRefresh] = useState();
   const denied = useDeniedReason("submit");
-  const [busy, setBusy] = useState(false);
   const [asJSON, setAsJSON] = useState({}); // by name, for objects
-  const fields = parameters.map((p, i) => {
-    const field = fieldForSchema(p.schema);
-    const value = previous[i] && !previous[i].masked ? plainJSON(previous[i]) : undefined;
-    const initial = toInputValue(field, value);
-    // Sent unchanged unless the field is edited.
-    const original =
-      value === null || typeof value === "string" ? JSON.stringify(value) : undefined;
-    const members = objectMembers(p.schema);
-    return {
-      ...p,
-      value,
-      members: members && canShow(members, value) ? members : null,
+  const entries = parameters.map((p, i) => {
+    const entry = {
+      ...withEarlierValue(parameterEntry(p), previous[i]),
       id: `argument-${i}`,
-      field,
-      initial,
-      original,
-      fallback:
-        (initial === "" ? original : undefined) ??
-        p.default ??
-        (p.optional ? "the default" : undefined),
-      expired: isExpired(previous[i]),
-      masked: previous[i]?.masked,
-      unsupported: previous[i] && value === undefined && previous[i].data?.type !== "default",
+      label: html`${p.name} <span class="muted">${typeHint(p)}</span>`,
+      help: help.get(p.name),
     };
+    if (entry.field.kind !== "object" || !canShow(entry.field, entry.value)) return entry;
+    const toggle = html`
+      <button type="button" class="link input-mode" onClick=${() => setAsJSON({ ...asJSON, [p.name]: !asJSON[p.name] })}>
+        ${asJSON[p.name] ? "Use the fields instead" : "Enter JSON instead"}
+      </button>
+    `;
+    return { ...entry, footer: toggle, asJSON: asJSON[p.name] };
   });
-  const showsMembers = (f) => f.members && !asJSON[f.name];
-  /** Returns the entered values as JSON and the validation errors, both keyed by name. */
-  const readArguments = () => {
-    const values = {};
-    const errors = {};
-    let firstInvalid; // the ID of an input
-    for (const f of fields) {
-      const text = form.current.elements[f.id].value;
-      try {
-        if (showsMembers(f)) {
-          const object = readObject(
-            { ...f, optional: f.fallback !== undefined },
-            `${f.id}-members`,
-            f.value,
-          );
-          if (object !== undefined) values[f.name] = object;
-        } else if (f.original !== undefined && text === initialValues.current[f.name]) {
-          values[f.name] = f.original;
-        } else if (text.trim() !== "") {
-          values[f.name] = encode(f.field, text, f.initial);
-        } else if (f.fallback === undefined) {
-          throw new Error("This field is required.");
-        }
-      } catch (error) {
-        errors[f.name] = error.message;
-        firstInvalid ??= error.inputId ?? f.id;
-      }
-    }
-    return { values, errors, firstInvalid };
-  };
-  // Runs before the user can submit.
-  useLayoutEffect(() => {
-    initialValues.current = Object.fromEntries(
-      fields.map((f) => [f.name, form.current.elements[f.id].value]),
-    );
-  }, []);
-  useLayoutEffect(() => setNamed(readArguments().values), [asJSON]);
+  const form = useForm(entries, { workspace });
+  useEffect(() => {
+    let isCurrent = true;
+    const preview = async () => {
+      const { values } = await readEntries(form.entries);
+      if (isCurrent) setNamed(values);
+    };
+    const timer = setTimeout(preview, PREVIEW_DELAY);
+    return () => {
+      isCurrent = false;
+      clearTimeout(timer);
+    };
+  }, [edits, asJSON, parameters]);
   const onInput = () => {
-    const { values, errors } = readArguments();
-    setNamed(values);
-    setRefresh(readRefresh(form.current));
-    // New errors only appear on submit.
-    setProblems((old) => Object.fromEntries(Object.entries(old).filter(([name]) => errors[name])));
+    setEdits(edits + 1);
+    setRefresh(readRefresh(form.ref.current));
   };
-  const onSubmit = async (event) => {
-    event.preventDefault();
-    const { values, errors, firstInvalid } = readArguments();
-    setProblems(errors);
-    if (firstInvalid) {
-      form.current.elements[firstInvalid].focus();
-      return;
-    }
-    setBusy(true);
-    try {
-      const namedArguments = Object.fromEntries(
-        Object.entries(values).map(([name, text]) => [name, ["json", text]]),
-      );
-      const run = await postIdempotent("/api/submit_workflow", {
-        workspaceId: workspace,
-        module,
-        target,
-        arguments: [],
-        namedArguments,
-        refresh: readRefresh(form.current),
-      });
-      if (run.warning) showToast("Warning", `${run.warning}.`);
-      location.hash = href("run", [run.runId]);
-    } catch (error) {
-      const field = Object.keys(error.details ?? {})
-        .map((key) => key.match(/^namedArguments\.(.*)$/)?.[1])
-        .find(Boolean);
-      setProblems({ [field ?? ""]: field ? error.message : errorMessage(error) });
-      setBusy(false);
-    }
+  const start = async (values) => {
+    const run = await postIdempotent("/api/submit_workflow", {
+      workspaceId: workspace,
+      module,
+      target,
+      arguments: [],
+      namedArguments: toNamedArguments(values),
+      refresh: readRefresh(form.ref.current),
+    });
+    if (run.warning) showToast("Warning", `${run.warning}.`);
+    location.hash = href("run", [run.runId]);
   };
   return html`
-    <form ref=${form} class="start" onSubmit=${onSubmit} onInput=${onInput}>
-      ${fields.map(
-        (f) => html`
-          <div class="field" key=${f.name}>
-            <label for=${f.id}>${f.name} <span class="muted">${typeHint(f)}</span></label>
-            <div hidden=${showsMembers(f)}>
-              <${Field}
-                id=${f.id}
-                field=${f.field}
-                initial=${f.initial}
-                fallback=${f.fallback}
-                describedBy=${`${f.id}-help ${f.id}-problem`}
-              />
-            </div>
-            ${
-              f.members &&
-              html`
-                <div hidden=${!showsMembers(f)}>
-                  <${ObjectField}
-                    id=${`${f.id}-members`}
-                    name=${f.name}
-                    members=${f.members}
-                    initial=${f.value}
-                    describedBy=${`${f.id}-help ${f.id}-problem`}
-                  />
-                </div>
-                <button type="button" class="link input-mode" onClick=${() => setAsJSON({ ...asJSON, [f.name]: !asJSON[f.name] })}>
-                  ${showsMembers(f) ? "Enter JSON instead" : "Use the fields instead"}
-                </button>
-              `
-            }
-            <small class="muted" id=${`${f.id}-help`}>${withCodeSpans(help.get(f.name))}</small>
-            ${
-              f.unsupported &&
-              html`
-                <small class="wait">
-                  ${
-                    f.expired
-                      ? "The value from the earlier run has expired."
-                      : f.masked
-                        ? "In the earlier run, this held a secret. Enter it again."
-                        : "In the earlier run, this was a file or a Python object, which cannot be entered as text."
-                  }
-                </small>
-              `
-            }
-            <small class="problem" id=${`${f.id}-problem`} role="alert">${problems[f.name]}</small>
-          </div>
-        `,
-      )}
+    <form ref=${form.ref} class="start" novalidate onSubmit=${form.submitWith(start)} onInput=${onInput}>
+      ${form.fields}
       ${
         !recurring &&
         html`
           <${RefreshField} />
-          <p class="problem" role="alert">${problems[""]}</p>
+          <p class="problem" role="alert">${form.problem}</p>
           <p>
-            <button class="primary" disabled=${busy || denied !== ""} title=${denied}>Run</button>
+            <button class="primary" disabled=${form.busy || denied !== ""} title=${denied}>Run</button>
             ${" "}<span class="muted">${denied}</span>
           </p>
         `
@@ -216,7 +128,7 @@ function Form({ workspace, module, target, parameters, help, scheduleCount, prev
         parameters=${parameters}
         scheduleCount=${scheduleCount}
         isPrimary=${Boolean(recurring)}
-        readArguments=${readArguments}
+        form=${form}
       />
       ${
         !recurring &&
@@ -226,7 +138,7 @@ function Form({ workspace, module, target, parameters, help, scheduleCount, prev
             module=${module}
             target=${target}
             named=${named}
-            fields=${fields}
+            fields=${entries}
             refresh=${refresh}
           />
         `
@@ -235,10 +147,13 @@ function Form({ workspace, module, target, parameters, help, scheduleCount, prev
   `;
 }
 
-/** Formats an annotation as it appears in source code. */
-function typeHint({ annotation, fallback }) {
+/**
+ * Formats an annotation as it appears in source code.
+ * @param {API["Parameter"]} parameter
+ */
+function typeHint({ annotation, optional, default: defaultJSON }) {
   const text = (annotation ?? "")
     .replace(/^<class '(?:\w+\.)*(\w+)'>$/, "$1")
     .replace(/\btyping\./g, "");
-  return [text, fallback === undefined && "required"].filter(Boolean).join(", ");
+  return [text, !optional && !defaultJSON && "required"].filter(Boolean).join(", ");
 }

@@ -1,17 +1,17 @@
 // The state view: the values that workflows keep between runs, their locks and their history.
 
-import { errorMessage, get, postIdempotent, topic } from "../api.js";
+import { errorMessage, get, parse, postIdempotent, topic } from "../api.js";
 import { ItemButton, Report, useChanges } from "../changes.js";
 import { confirmAction } from "../dialog.js";
-import { toJSON } from "../fields.js";
 import { count, escapeInvisible, timestamp, userName } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
 import { RoleNote, useDeniedReason } from "../permissions.js";
-import { plainJSON } from "../plain-json.js";
+import { plainJSON, toJSON } from "../plain-json.js";
 import { href } from "../router.js";
 import { Value } from "../run/value.js";
 import { Table } from "../table.js";
+import { withTypes } from "../typed-edit.js";
 import { html, useState } from "../view.js";
 
 const MAX_STATES = 200; // the rest are reachable through the filter
@@ -160,7 +160,7 @@ const versionKey = (current) => (current ? `${current.workspaceId}/${current.ver
  * @param {Props<{ current: API["StateVersion"] }>} props
  */
 function Editor({ workspace, name, current, done }) {
-  const [edit, setEdit] = useState(null); // { text, base }; base is the version when editing began
+  const [edit, setEdit] = useState(null); // { text, base }; base is current when editing began
   const initial = editableJSON(current?.content);
   const text = edit?.text ?? initial;
   const deletable = current?.workspaceId === workspace;
@@ -185,19 +185,20 @@ function Editor({ workspace, name, current, done }) {
       setProblem('The value is not valid JSON. Put a string in double quotes: "2026-01-31".');
       return;
     }
-    // JSON would turn an unedited tuple into a list, or a date into a string.
     if (text === initial) {
       setEdit(null);
       setProblem("Nothing to set: this is the current value.");
       return;
     }
     try {
-      if (!(await confirmOverwrite(workspace, name, edit.base))) return;
+      const content = edit.base?.content;
+      const data = withTypes(parse(text), editableJSON(content) ? content.value.data : undefined);
+      if (!(await confirmOverwrite(workspace, name, versionKey(edit.base)))) return;
+      if (hasHiddenTypes(content) && !(await confirmLostTypes(name))) return;
+      send("/api/set_state", { workspaceId: workspace, name, pythonValue: toJSON({ data }) });
     } catch (error) {
       setProblem(errorMessage(error));
-      return;
     }
-    send("/api/set_state", `${target.slice(0, -1)},"value":${text}}`); // preserves precision
   };
   const remove = async () => {
     if (await confirmAction("Delete", `Delete the value of ${name}?`)) {
@@ -211,7 +212,7 @@ function Editor({ workspace, name, current, done }) {
           aria-label="New value as JSON"
           placeholder="New value as JSON"
           value=${text}
-          onInput=${(event) => setEdit({ text: event.target.value, base: edit?.base ?? versionKey(current) })}
+          onInput=${(event) => setEdit({ text: event.target.value, base: edit ? edit.base : current })}
         />${" "}
         <button disabled=${denied !== ""} title=${denied}>Set</button>${" "}
         <button type="button" disabled=${denied !== "" || !deletable} title=${denied} onClick=${remove}>
@@ -222,6 +223,22 @@ function Editor({ workspace, name, current, done }) {
     </section>
   `;
 }
+
+/**
+ * Reports whether an editable value has types that only its pickle records.
+ * @param {API["StateVersion"]["content"] | undefined} content
+ */
+const hasHiddenTypes = (content) =>
+  editableJSON(content) !== "" && Boolean(content?.exact || content?.value.references?.length);
+
+/** @param {string} name */
+const confirmLostTypes = (name) =>
+  confirmAction(
+    "Set",
+    "Replace Python objects with plain values?",
+    `${name} contains objects that JSON cannot express, such as a dataclass or an enum. ` +
+      "Only those that the state's type declares are restored.",
+  );
 
 /** Asks before replacing a version other than base. The page may not show the newest one yet. */
 async function confirmOverwrite(workspace, name, base) {

@@ -54,11 +54,6 @@ export function Workflow({ workspace, module, target, like, recurring }) {
   `;
   const form = parameters
     ? html`
-      ${
-        !recurring &&
-        JSON.stringify(parameters).includes('"title":"a file"') &&
-        html`<p>This workflow accepts files, which you can upload in <a class="inline" href=${deskURL}>the desk</a>.</p>`
-      }
       <${Start}
         workspace=${workspace}
         module=${module}

@@ -8,29 +8,29 @@ import { html, useState } from "../view.js";
 import { ReferencedAssets } from "./assets.js";
 
 const MAX_ROWS = 200;
-const MAX_COLUMNS = 50;
+const MAX_COLUMNS = 100;
+const MIN_FILL = 0.05; // the share of cells with a value; dicts with fewer common keys are not rows
 
 /**
  * Returns encoded data as a table, { columns, rows, total, width }, if it is the head of a
- * DataFrame or a list of dicts with similar keys. Otherwise returns null.
+ * DataFrame or a list of dicts. Otherwise returns null. Only the first rows and columns are included,
+ * unless whole is set.
  */
-export function asTable(data) {
+export function asTable(data, whole = false) {
   if (data?.type === "ref") return data.table ?? null;
-  if (!Array.isArray(data) || data.length === 0) return null;
-  const records = data.map(fields);
-  const columns = [...new Set(records.flatMap((record) => [...(record?.keys() ?? [])]))];
-  if (
-    columns.length === 0 ||
-    columns.length > MAX_COLUMNS ||
-    !records.every((record) => record?.size >= columns.length / 2)
-  ) {
-    return null;
-  }
+  if (!Array.isArray(data)) return null;
+  const records = data.map(fields).filter((record) => record !== null);
+  if (records.length < data.length) return null;
+  const keys = records.flatMap((record) => [...record.keys()]);
+  const allColumns = [...new Set(keys)];
+  if (keys.length === 0 || keys.length < MIN_FILL * allColumns.length * records.length) return null;
+  const columns = whole ? allColumns : allColumns.slice(0, MAX_COLUMNS);
+  const rows = whole ? records : records.slice(0, MAX_ROWS);
   return {
     columns,
-    rows: records.slice(0, MAX_ROWS).map((record) => columns.map((name) => record.get(name))),
+    rows: rows.map((record) => columns.map((name) => record.get(name))),
     total: data.length,
-    width: columns.length,
+    width: allColumns.length,
   };
 }
 

@@ -8,6 +8,7 @@ import { useLive } from "../live.js";
 import { EventSender } from "../pages/events.js";
 import { Question } from "../pages/questions.js";
 import { href } from "../router.js";
+import { useSteadyList } from "../steady-list.js";
 import { Truncated } from "../truncated.js";
 import { html, signal } from "../view.js";
 import { batchFailuresText } from "./calls.js";
@@ -35,18 +36,19 @@ export function Outcome(props) {
 }
 
 function OutcomeCard({ workspace, run, model, root, onSelectStep }) {
-  const questions = model.summary.questions;
-  if (questions.length > 0) {
-    return html`<${Truncated}
+  const open = model.summary.questions;
+  const [questions, container] = useSteadyList(open);
+  if (open.length > 0) {
+    return html`<div class="questions" ref=${container}><${Truncated}
       items=${questions}
       limit=${MAX_QUESTIONS}
       noun="question"
       row=${(id) => html`
         <div key=${id} class="outcome waiting">
-          <${Question} id=${id} run=${{ runId: run }} done=${() => {}} />
+          <${Question} id=${id} run=${{ runId: run }} closed=${!open.includes(id)} done=${() => {}} />
         </div>
       `}
-    />`;
+    /></div>`;
   }
   if (model.summary.eventKeys.length > 0 && !model.root.finished) {
     return html`<${AwaitedEvents} workspace=${workspace} run=${run} keys=${[...new Set(model.summary.eventKeys)]} />`;

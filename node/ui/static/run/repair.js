@@ -1,8 +1,12 @@
 // Reruns a step with different arguments, or provides its result manually.
 
-import { ExactNumber, errorMessage, postIdempotent } from "../api.js";
+import { postIdempotent, topic } from "../api.js";
 import { confirmAction } from "../dialog.js";
+import { useForm } from "../form/fields.js";
+import { fieldForSchema, takesFiles } from "../form/schema.js";
 import { userName } from "../format.js";
+import { useLive } from "../live.js";
+import { plainJSON, toJSON } from "../plain-json.js";
 import { pretty } from "../values.js";
 import { html, useLayoutEffect, useRef, useState } from "../view.js";
 import { confirmRerun } from "./confirm-rerun.js";
@@ -24,69 +28,74 @@ export function repairText({ repair, by }) {
   return `${label}${by ? ` by ${userName(by)}` : ""}${repair.note ? `: ${repair.note}` : ""}`;
 }
 
-/**
- * Converts input to JSON. Input that is not JSON becomes a string, unless it looks like malformed
- * JSON, which is rejected.
- */
-function encodeInput(label, text, wasString) {
-  if (wasString) return JSON.stringify(text);
-  try {
-    JSON.parse(text);
-  } catch {
-    if (!/^\s*[[{"]/.test(text)) return JSON.stringify(text);
-    throw new Error(
-      `${label} is not valid JSON. Strings and keys need double quotes: {"a": ["b", 1]}`,
-    );
-  }
-  return text;
-}
+/** @typedef {import("../form/schema.js").FormEntry} FormEntry */
 
-/** Serializes encoded data as JSON, or returns undefined if JSON cannot represent it. */
-function toJSON(data) {
-  if (data instanceof ExactNumber) return data.text;
-  if (data === null || typeof data !== "object") return JSON.stringify(data);
-  const isList = Array.isArray(data);
-  const items = isList
-    ? data
-    : data.type === "dict"
-      ? data.items
-      : "type" in data
-        ? undefined
-        : Object.entries(data).flat();
-  const parts = items?.map(toJSON);
-  if (
-    !parts ||
-    parts.includes(undefined) ||
-    (!isList && items.some((key, i) => i % 2 === 0 && typeof key !== "string"))
-  ) {
-    return undefined;
-  }
-  return isList
-    ? `[${parts.join(", ")}]`
-    : `{${parts.flatMap((part, i) => (i % 2 ? [] : `${part}: ${parts[i + 1]}`)).join(", ")}}`;
+/** @type {FormEntry} */
+const RESULT = {
+  id: "repair-result",
+  name: "result",
+  label: "Result",
+  field: fieldForSchema(),
+  placeholder: 'text, a number or JSON: {"paid": true}',
+};
+
+/**
+ * Returns an argument as JSON data, or undefined if JSON would change one of its types, or if it may
+ * contain a redacted secret.
+ * @param {API["Value"]} argument
+ * @param {boolean} isTyped whether an annotation restores the types
+ */
+function editableValue(argument, isTyped) {
+  const encoded = toJSON(argument.data ?? null);
+  const losesTypes = !isTyped && /\{"type":"(?!dict")/.test(encoded);
+  return losesTypes || encoded.includes("***") ? undefined : plainJSON(argument);
 }
 
 /**
- * Returns the initial text of an argument's field. It is empty if one line cannot hold the value
- * exactly, or if the value may contain a redacted secret.
+ * Returns an entry for each argument of a step, named by its position. An unchanged one is omitted.
+ * @param {API["Step"]} doc
+ * @param {{ repair?: API["ShortAttempt"]["repair"] }[]} attempts
+ * @param {API["Parameter"][]} parameters those of the workflow, if the step runs one
+ * @returns {FormEntry[]}
  */
-function initialText(v, wasString) {
-  const text = v.type === "blob" ? "" : wasString && isString(v) ? v.data : (toJSON(v.data) ?? "");
-  return /[\r\n]|\*\*\*/.test(text) ? "" : text;
+function argumentEntries(doc, attempts, parameters) {
+  return doc.arguments.map((argument, i) => {
+    const position = i + 1;
+    const name = doc.parameters?.[i];
+    const repair = attempts.find((a) => a.repair?.arguments?.includes(position))?.repair;
+    // Use the original type, because an earlier repair may have changed it by mistake.
+    const wasString = repair ? repair.texts?.includes(position) : typeof argument.data === "string";
+    const declared = fieldForSchema(parameters.find((p) => p.name === name)?.schema, {});
+    const isTyped = declared.kind !== "json" && !takesFiles(declared);
+    const inferred = wasString
+      ? { ...fieldForSchema({ type: "string" }), inferred: true }
+      : fieldForSchema();
+    const current =
+      argument.type === "blob" ? "a large value" : pretty(argument.data, argument.references);
+    return {
+      id: `repair-${position}`,
+      name: String(position),
+      label: name ?? `Argument ${position}`,
+      field: isTyped ? declared : inferred,
+      optional: true,
+      value: editableValue(argument, isTyped),
+      // Resend earlier manual values, because a repair drops the arguments that a failed repair added.
+      isDefault: !repair,
+      placeholder: current.replace(/\s+/g, " ").slice(0, 200),
+    };
+  });
 }
-
-const isString = (v) => typeof v.data === "string";
-const placeholderFor = (v) =>
-  v.type === "blob"
-    ? "a large value"
-    : isString(v)
-      ? v.data
-      : pretty(v.data, v.references).replace(/\s+/g, " ");
 
 /** mode is "arguments" or "result". path is the path of the run's steps. */
 export function RepairDialog({ workspace, run, path, step, mode, onClose }) {
   const dialog = useRef(null);
   const { doc, problem } = useDetails(path, step);
+  const mayBeTyped = doc && mode === "arguments" && step.number === 1;
+  const workflow = useLive(
+    mayBeTyped ? topic("workspaces", workspace, "workflows", doc.module, doc.target) : "",
+    60_000,
+  );
+  const isLoaded = doc && (!mayBeTyped || workflow.value || workflow.problem);
   useLayoutEffect(() => dialog.current.showModal(), []);
   const close = () => dialog.current?.close();
   return html`
@@ -94,13 +103,14 @@ export function RepairDialog({ workspace, run, path, step, mode, onClose }) {
       <h2 id="repair-title">${mode === "result" ? "Provide the result" : "Change arguments"}</h2>
       <p class="muted">Step ${step.number}: ${step.call}</p>
       ${
-        doc
+        isLoaded
           ? html`
             <${RepairForm}
               workspace=${workspace}
               run=${run}
               step=${step}
               doc=${doc}
+              parameters=${workflow.value?.parameters ?? []}
               mode=${mode}
               close=${close}
             />
@@ -114,86 +124,34 @@ export function RepairDialog({ workspace, run, path, step, mode, onClose }) {
   `;
 }
 
-/** @param {Props<{ doc: API["Step"] }>} props */
-function RepairForm({ workspace, run, step, doc, mode, close }) {
-  const [edits, setEdits] = useState({});
+/** @param {Props<{ doc: API["Step"], parameters: API["Parameter"][] }>} props */
+function RepairForm({ workspace, run, step, doc, parameters, mode, close }) {
   const [note, setNote] = useState("");
-  const [problem, setProblem] = useState("");
-  const [busy, setBusy] = useState(false);
-  const form = useRef(null);
-  useLayoutEffect(() => form.current.querySelector("input").focus(), []);
-  const firstRepair = (position) =>
-    step.attempts.find((a) => a.repair?.arguments?.includes(position))?.repair;
-  // Use the original type, because an earlier repair may have changed it by mistake.
-  const wasString = (position) =>
-    firstRepair(position)
-      ? firstRepair(position).texts?.includes(position)
-      : isString(doc.arguments[position - 1]);
-  const initial =
-    mode === "arguments"
-      ? Object.fromEntries(doc.arguments.map((v, i) => [i + 1, initialText(v, wasString(i + 1))]))
-      : {};
-  const values = { ...initial, ...edits };
-  // Resend earlier manual values, because a repair drops the arguments that a failed repair added.
-  const filled = Object.entries(values).filter(
-    ([key, text]) => text !== "" && (text !== initial[key] || firstRepair(Number(key))),
+  const form = useForm(
+    mode === "result" ? [RESULT] : argumentEntries(doc, step.attempts, parameters),
   );
-  const onSubmit = async (event) => {
-    event.preventDefault();
-    const change = () =>
-      mode === "result"
-        ? { result: encodeInput("The result", edits.result ?? "") }
-        : {
-            arguments: Object.fromEntries(
-              filled.map(([position, text]) => [
-                position,
-                encodeInput(`Argument ${position}`, text, wasString(Number(position))),
-              ]),
-            ),
-          };
-    const request = async (repeat) =>
+  useLayoutEffect(() => form.ref.current.querySelector("input, select, textarea").focus(), []);
+  const repair = async (values) => {
+    if (Object.keys(values).length === 0) throw new Error("Change at least one argument");
+    const request = (repeat) =>
       postIdempotent("/api/repair_step", {
         workspaceId: workspace,
         stepId: `${run}:${step.number}`,
         note,
         repeat,
-        ...change(),
+        ...(mode === "result" ? { result: values.result } : { arguments: values }),
       });
     if (!(await confirmRerun(workspace, run, 1))) return;
-    setBusy(true);
-    try {
-      const response = await request(false).catch(async (error) => {
-        if (error.code !== "would_repeat") throw error;
-        const details = `${error.message.replace(/^t/, "T")}.`;
-        return (await confirmAction("Repair", "Repair the step anyway?", details)) && request(true);
-      });
-      if (response) close();
-    } catch (error) {
-      setProblem(errorMessage(error));
-    }
-    setBusy(false);
+    const response = await request(false).catch(async (error) => {
+      if (error.code !== "would_repeat") throw error;
+      const details = `${error.message.replace(/^t/, "T")}.`;
+      return (await confirmAction("Repair", "Repair the step anyway?", details)) && request(true);
+    });
+    if (response) close();
   };
-  const field = (key, label, placeholder) => html`
-    <div class="field" key=${key}>
-      <label for=${`repair-${key}`}>${label}</label>
-      <input
-        id=${`repair-${key}`}
-        type="text"
-        placeholder=${placeholder}
-        value=${values[key] ?? ""}
-        onInput=${(event) => setEdits({ ...edits, [key]: event.target.value })}
-      />
-    </div>
-  `;
   return html`
-    <form ref=${form} onSubmit=${onSubmit}>
-      ${
-        mode === "result"
-          ? field("result", "Result", 'text, a number or JSON: {"paid": true}')
-          : doc.arguments.map((v, i) =>
-              field(i + 1, `Argument ${i + 1}`, placeholderFor(v).slice(0, 200)),
-            )
-      }
+    <form ref=${form.ref} novalidate onSubmit=${form.submitWith(repair)}>
+      ${form.fields}
       <div class="field">
         <label for="repair-note">Reason</label>
         <input
@@ -209,9 +167,9 @@ function RepairForm({ workspace, run, step, doc, mode, close }) {
         ${!step.finished && "The current attempt will be stopped. "}A failed workflow resumes
         afterward.
       </p>
-      <p class="problem" role="alert">${problem}</p>
+      <p class="problem" role="alert">${form.problem}</p>
       <p class="buttons">
-        <button class="primary" disabled=${busy || filled.length === 0}>
+        <button class="primary" disabled=${form.busy}>
           ${mode === "result" ? "Submit the result" : "Run the step"}
         </button>
         <button type="button" onClick=${close}>Close</button>

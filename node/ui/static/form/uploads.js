@@ -1,11 +1,12 @@
 // The drop zone for a file parameter. Files are uploaded one at a time as soon as they are
 // selected, and the browser streams them from disk.
 
-import { APIError, nodeURL } from "../api.js";
+import { APIError, errorMessage, nodeURL } from "../api.js";
 import { bytes } from "../format.js";
-import { html, signal, useState } from "../view.js";
-import { apiPath } from "./router.js";
-import { friendlyError } from "./text.js";
+import { RecordedFile } from "../plain-json.js";
+import { html, signal, useLayoutEffect, useRef, useSignal, useState } from "../view.js";
+
+/** @typedef {import("./fields.js").FormOptions} FormOptions */
 
 const MAX_FILE_BYTES = 5 * 2 ** 30;
 const MAX_NAME_BYTES = 255;
@@ -25,10 +26,17 @@ class Upload {
   asset = signal("");
   problem = signal("");
 
-  constructor(file, extensions, workspace) {
+  /**
+   * @param {File | RecordedFile} file
+   * @param {string[]} extensions
+   * @param {FormOptions} options
+   */
+  constructor(file, extensions, options) {
     this.file = file;
-    this.workspace = workspace;
-    if (
+    this.options = options;
+    if (file instanceof RecordedFile) {
+      this.asset.value = file.asset;
+    } else if (
       extensions.length > 0 &&
       !extensions.some((extension) => file.name.toLowerCase().endsWith(extension))
     ) {
@@ -56,15 +64,9 @@ class Upload {
   send() {
     // Fetch does not report upload progress.
     const request = (this.request = new XMLHttpRequest());
-    request.open(
-      "PUT",
-      nodeURL(
-        apiPath("/api/upload_file", {
-          workspaceId: this.workspace,
-          name: this.file.name.normalize(),
-        }),
-      ),
-    );
+    const { workspace = "", apiPath = String, errorText = errorMessage } = this.options;
+    const query = new URLSearchParams({ workspaceId: workspace, name: this.file.name.normalize() });
+    request.open("PUT", nodeURL(apiPath(`/api/upload_file?${query}`)));
     request.responseType = "json";
     request.upload.onprogress = (event) => {
       this.sent.value = event.loaded;
@@ -83,11 +85,11 @@ class Upload {
           this.problem.value =
             status === 413
               ? "This file is too large to upload here."
-              : friendlyError(new APIError(status, response ?? {}));
+              : errorText(new APIError(status, response ?? {}));
         }
         resolve();
       };
-      request.send(this.file);
+      request.send(/** @type {File} */ (this.file));
     });
   }
 
@@ -112,7 +114,7 @@ function Row({ upload, remove }) {
         <small>
           ${
             asset
-              ? `${bytes(size)}, sent`
+              ? `${bytes(size)}, ${upload.done ? "sent" : "from the earlier run"}`
               : !uploading
                 ? bytes(size)
                 : sent >= size
@@ -140,30 +142,72 @@ function Row({ upload, remove }) {
   `;
 }
 
-/** selection is a signal that holds the uploads. setError shows an error next to the field. */
-export function Uploads({
-  id,
-  field: { multiple, extensions },
-  workspace,
-  selection,
-  describedBy,
-  setError,
-}) {
+/** @type {WeakMap<Element, { value: Upload[] }>} the uploads of each file input */
+const selections = new WeakMap();
+
+/** @param {Element} input */
+const uploadsOf = (input) => selections.get(input)?.value ?? [];
+
+/** @param {Element} input */
+export const hasFiles = (input) => uploadsOf(input).length > 0;
+
+/**
+ * Returns the arguments for an input's files. Throws a user-facing error if one is not uploaded.
+ * @param {Element} input
+ */
+export function readFiles(input) {
+  const failed = uploadsOf(input).filter((upload) => !upload.asset.value);
+  if (failed.some((upload) => !upload.retryable)) {
+    throw new Error("Remove the file that has a problem, or choose another one.");
+  }
+  if (failed.length > 0) throw new Error("A file was not uploaded. Try again.");
+  return uploadsOf(input).map((upload) => ({ asset: upload.asset.value }));
+}
+
+/**
+ * Retries the uploads of a form that may have failed temporarily, and waits for all its uploads.
+ * @param {Element} form
+ */
+export async function finishUploads(form) {
+  const uploads = [...form.querySelectorAll("input[type=file]")].flatMap(uploadsOf);
+  for (const upload of uploads) if (upload.problem.value && upload.retryable) upload.enqueue();
+  await Promise.all(uploads.map((upload) => upload.done));
+}
+
+/**
+ * setError shows an error next to the field.
+ * @param {Props<{ entry: import("./schema.js").FormEntry, options: FormOptions }>} props
+ */
+export function Uploads({ entry: { id, field, value }, options, describedBy, setError }) {
+  const { multiple, extensions = [] } = field;
   const [dragging, setDragging] = useState(false);
+  const input = useRef(null);
+  const recorded = [value].flat().filter((file) => file instanceof RecordedFile);
+  const selection = useSignal(recorded.map((file) => new Upload(file, extensions, options)));
+  useLayoutEffect(() => {
+    selections.set(input.current, selection);
+  }, []);
+  /** @param {Upload[]} uploads */
+  const select = (uploads) => {
+    selection.value = uploads;
+    input.current.dataset.edited = "true";
+  };
   const add = (files) => {
     if (files.length === 0) return;
     setError(files.length > 1 && !multiple ? "Only one file is allowed here." : "");
     if (files.length > 1 && !multiple) return;
     if (!multiple) selection.value[0]?.remove();
-    selection.value = [
-      ...(multiple ? selection.value : []),
-      ...files.map((file) => new Upload(file, extensions, workspace)),
-    ];
+    const added = files.map((file) => new Upload(file, extensions, options));
+    select(multiple ? [...selection.value, ...added] : added);
   };
   const remove = (upload) => {
     upload.remove();
-    selection.value = selection.value.filter((other) => other !== upload);
-    document.getElementById(id).focus();
+    select(selection.value.filter((other) => other !== upload));
+    input.current.focus();
+  };
+  const onDragOver = (event) => {
+    event.preventDefault();
+    setDragging(true);
   };
   const onDrop = (event) => {
     event.preventDefault();
@@ -173,13 +217,14 @@ export function Uploads({
   return html`
     <div
       class=${dragging ? "drop over" : "drop"}
-      onDragOver=${() => setDragging(true)}
+      onDragOver=${onDragOver}
       onDragLeave=${() => setDragging(false)}
       onDrop=${onDrop}
     >
       <b>Choose ${multiple ? "files" : "a file"}</b> or drag ${multiple ? "them" : "it"} here
       <input
         id=${id}
+        ref=${input}
         type="file"
         multiple=${multiple}
         accept=${extensions.join() || null}
@@ -193,7 +238,7 @@ export function Uploads({
     ${
       selection.value.length > 0 &&
       html`
-        <ul class="rows">
+        <ul class="uploads">
           ${selection.value.map(
             (upload) => html`
               <${Row} key=${upload} upload=${upload} remove=${() => remove(upload)} />
