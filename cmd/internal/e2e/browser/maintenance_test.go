@@ -41,3 +41,16 @@ func TestMaintenance(t *testing.T) {
 	n.ExpectCLI("", "nodes", "back", n.Name)
 	n.ExpectCLI("^R", "submit", "labelled/invoice", "2")
 }
+
+func TestOfflineNodeInWebUI(t *testing.T) {
+	t.Parallel()
+	chromium(t)
+	m := e2e.StartMesh(t, 3)
+	page := openTab(t, "http://"+m.Nodes[0].Host()+"/#/nodes")
+	const drainButtons = `document.querySelectorAll(".node [aria-label^=Drain]").length`
+	page.awaitEval("3", drainButtons)
+	m.Nodes[2].HardKill()
+	page.awaitText("Offline since", "Start it again, or remove it with coflux nodes remove "+m.Nodes[2].Name)
+	page.awaitEval("2", drainButtons)
+	page.checkLayouts("offline-node")
+}
