@@ -137,7 +137,7 @@ export async function getText(path, options) {
  */
 export async function get(path, options) {
   const text = await getText(path, options);
-  return text ? parse(text) : null;
+  return parse(text || "null");
 }
 
 /**
@@ -264,14 +264,17 @@ const HIDDEN_CLOSE_DELAY = 3000; // ms before a hidden tab closes its streams
  * connection ends, and falls back to the node's local state without a quorum. decode parses each
  * message. onError is called when the node rejects the stream.
  */
-export function subscribe(path, { onOpen = null, onEvent, onError = null, decode = parse }) {
+export function subscribe(
+  path,
+  { onOpen = () => {}, onEvent, onError = () => {}, decode = parse },
+) {
   let source = null;
   let timer = null;
   let retries = 0;
   const open = () => {
     source = new EventSource(nodeURL(retries % 2 ? withStaleRead(path) : path));
     source.onopen = () => {
-      onOpen?.();
+      onOpen();
     };
     source.onmessage = (message) => {
       retries = 0;
@@ -283,7 +286,7 @@ export function subscribe(path, { onOpen = null, onEvent, onError = null, decode
       source = null;
       clearTimeout(timer);
       retries++;
-      onError?.();
+      onError();
       if (!document.hidden) timer = setTimeout(open, Math.min(500 * retries, 5000));
     };
   };

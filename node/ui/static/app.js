@@ -97,6 +97,6 @@ function App() {
 
 restoreChanges();
 rememberScrollPositions();
-const root = document.getElementById("app");
+const root = /** @type {HTMLElement} */ (document.getElementById("app"));
 root.replaceChildren();
 if (!returnToDesk()) render(html`<${App} />`, root);

@@ -3,13 +3,13 @@
 import { signal } from "./view.js";
 
 /** When this node last responded, in ms; null while it is reachable. */
-export const unreachableSince = signal(null);
+export const unreachableSince = signal(/** @type {number | null} */ (null));
 
 /**
  * The age in ms of the local state that this node serves without a quorum; null with a quorum, and
  * -1 if the node has no state.
  */
-export const staleFor = signal(null);
+export const staleFor = signal(/** @type {number | null} */ (null));
 
 /** Whether the node requires a token. */
 export const loginRequired = signal(false);

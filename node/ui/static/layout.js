@@ -121,7 +121,7 @@ function MeshStatus({ mesh }) {
             <span key=${n.id} class="cells" title=${n.name}>
               ${Array.from(
                 { length: n.slots ?? 0 },
-                (_, i) => html`<i class=${i < n.used ? "used" : ""}></i>`,
+                (_, i) => html`<i class=${i < (n.used ?? 0) ? "used" : ""}></i>`,
               )}
             </span>
           `,
@@ -274,7 +274,7 @@ export function Layout({ children }) {
   const mesh = useLive("/api/nodes", 2000).value;
   const discovery = useLive("/api/discover", 60_000).value;
   const inputs = useLive(
-    selected && withQuery(topic("workspaces", selected.id, "inputs"), { limit: 1 }),
+    selected ? withQuery(topic("workspaces", selected.id, "inputs"), { limit: 1 }) : "",
     3000,
   );
   const questions = Object.keys(inputs.value ?? {}).length + inputs.omitted;
@@ -283,7 +283,7 @@ export function Layout({ children }) {
   }, [mesh?.quorum]);
   const { name, parts } = route.value;
   const current = sectionOf(name);
-  const title = current.pages.find((p) => p.name === name)?.title;
+  const title = current?.pages.find((p) => p.name === name)?.title;
   useEffect(() => {
     document.title = `${questions ? `(${questions}) ` : ""}${title ?? (pageTitle.value || parts[0])} · coflux-node`;
   }, [questions, title, parts[0], pageTitle.value]);

@@ -16,7 +16,7 @@ class LiveDocument {
   stale = signal(false); // whether the value is left over from an earlier subscription
   #text = "";
   #intervals = [];
-  #timer = null;
+  #timer = 0;
   #fetching = false;
   #refetch = false;
 
@@ -97,7 +97,7 @@ export function live(path) {
  * empty path fetches nothing.
  * @template {string} Path
  * @param {Path} path
- * @returns {{ value: Reply<Path>, omitted: number, problem: string, refresh: () => void }}
+ * @returns {{ value: Reply<Path> | null, omitted: number, problem: string, refresh: () => void }}
  */
 export function useLive(path, interval = 2000) {
   const doc = path ? live(path) : null;

@@ -2,7 +2,7 @@
 
 /**
  * Returns the nodes and the workers of a mesh. The API also lists an unreachable worker as a node.
- * @param {API["Nodes"]} mesh
+ * @param {API["Nodes"] | null} mesh
  */
 export function machines(mesh) {
   const workers = mesh?.workers ?? [];

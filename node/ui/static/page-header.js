@@ -1,12 +1,12 @@
 // The header of a page: the title of its section, the section's tabs, and the page's actions.
 
 import { pageHref, route } from "./router.js";
-import { sectionOf } from "./routes.js";
+import { sectionOf, sections } from "./routes.js";
 import { html } from "./view.js";
 
 export function PageHeader({ children }) {
   const { name } = route.value;
-  const { title, hint, pages } = sectionOf(name);
+  const { title, hint, pages } = sectionOf(name) ?? sections[0];
   return html`
     <div class="top page-header">
       <h1>${title}</h1>

@@ -9,12 +9,14 @@ const LEVELS = ["debug", "stdout", "info", "stderr", "warn", "error"];
 const PREFETCH_DISTANCE = 2000; // load more lines within this many pixels of either end
 
 export class Rows {
-  source = null;
+  /** @type {import("./source.js").Source} */
+  source;
   #frame = 0;
   #first = 0; // number of the first line at the last draw
   #following = true;
   #followedTop = 0; // scrollTop after the last automatic scroll to the bottom
-  #selected = null; // { from, to }: line numbers, in selection order
+  /** @type {{ from: number, to: number } | null} */
+  #selected = null; // line numbers, in selection order
   #listeners = new AbortController();
 
   /**
@@ -211,8 +213,8 @@ export class Rows {
       dragged = true;
       // Disables native text selection during the drag.
       this.scroller.classList.add("dragged");
-      getSelection().removeAllRanges();
-      if (this.#selected?.from !== n || this.#selected.to !== to) this.#select({ from: n, to });
+      getSelection()?.removeAllRanges();
+      if (this.#selected?.from !== n || this.#selected?.to !== to) this.#select({ from: n, to });
     };
     // Keeps scrolling while the mouse is held beyond an edge.
     const timer = setInterval(extend, 50);
@@ -230,7 +232,7 @@ export class Rows {
         clearInterval(timer);
         drag.abort();
         this.scroller.classList.remove("dragged");
-        if (!dragged) this.#select(getSelection().toString() ? null : { from: n, to: n });
+        if (!dragged) this.#select(getSelection()?.toString() ? null : { from: n, to: n });
       },
       { signal: drag.signal },
     );
@@ -253,7 +255,7 @@ export class Rows {
   #onCopy(event) {
     if (
       !this.#selected ||
-      getSelection().toString() ||
+      getSelection()?.toString() ||
       document.activeElement?.matches("input, textarea")
     ) {
       return;

@@ -39,7 +39,9 @@ export class Source {
   atNewest = false; // whether the last line is the newest one
   following = true; // whether the user is viewing the newest lines
   #ids = new Set();
+  /** @type {Record<string, any> | null} */
   #earlier = {}; // parameters for earlier lines; null if there are none
+  /** @type {Record<string, any> | null} */
   #later = null; // parameters for later lines
   #busy = { loadEarlier: false, loadLater: false };
   #timer = 0;
@@ -148,7 +150,7 @@ export class Source {
         const page = await this.#fetchPage(this.#later);
         if (page.more && live && this.following) return this.#skipToEnd();
         this.unreachable = page.silent ?? 0;
-        this.#later = { ...this.#later, after: page.cursor ?? page.later ?? this.#later.after };
+        this.#later = { ...this.#later, after: page.cursor ?? page.later ?? this.#later?.after };
         this.atNewest = !page.more;
         if (this.atNewest) delete this.#later.from; // include lines that arrive late
         const newLines = this.#toLines(page.logs, (this.lines.at(-1)?.n ?? 0) + 1, 1);

@@ -44,10 +44,10 @@ export function Compare({ workspace, parts: [run], query }) {
   const earlier = useOtherRuns(workspace, run, step, { until: createdAt });
   const later = useOtherRuns(workspace, run, step, { since: createdAt });
   const runs = earlier.runs && later.runs && [...later.runs, ...earlier.runs];
-  const preferred = (list) => list.find((r) => r.status === "completed") ?? list[0];
+  const preferred = (list = []) => list.find((r) => r.status === "completed") ?? list[0];
   const other =
     query.with ??
-    (runs && (preferred(earlier.runs) ?? preferred(later.runs.toReversed())))?.runId ??
+    (runs && (preferred(earlier.runs) ?? preferred(later.runs?.toReversed())))?.runId ??
     "";
   const before = useComparedRun(workspace, other);
   useEffect(() => {

@@ -93,7 +93,7 @@ export function Costs({ workspace, query }) {
           <a class="button" href=${`api/costs.csv?${params}`} download>Download CSV</a>
         </span>
       </div>
-      <p class="muted">${sectionOf("costs").hint}.</p>
+      <p class="muted">${sectionOf("costs")?.hint}.</p>
       <div class="filter">
         <span role="group" aria-label="Group by">
           ${Object.entries(GROUPINGS).map(([kind, name]) => chip(`By ${name.toLowerCase()}`, by.split(":")[0] === kind, { by: kind }))}
@@ -106,7 +106,8 @@ export function Costs({ workspace, query }) {
       ${problem && html`<p class="problem">${problem}</p>`}
       ${doc?.rows.length === 0 && html`<p class="muted">No attempts finished in this period.</p>`}
       ${
-        doc?.rows.length > 0 &&
+        doc &&
+        doc.rows.length > 0 &&
         html`
           <div class="wide" tabindex="0" role="region" aria-label="Costs">
             <table>

@@ -79,6 +79,7 @@ export function Days({ workspace }) {
       ${problem && html`<p class="problem">${problem}</p>`}
       ${doc && rows.length === 0 && html`<p class="muted">No runs in this period.</p>`}
       ${
+        doc &&
         rows.length > 0 &&
         html`
           <${Legend} />

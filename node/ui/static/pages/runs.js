@@ -201,11 +201,11 @@ function useShortcuts() {
         rows
           .at(event.key === "j" ? Math.min(index + 1, rows.length - 1) : Math.max(index - 1, 0))
           ?.querySelector("a")
-          .focus();
+          ?.focus();
       } else if (event.key === "x") {
-        rows[index]?.querySelector("input").click();
+        rows[index]?.querySelector("input")?.click();
       } else if (event.key === "/") {
-        document.getElementById("filter").focus();
+        document.getElementById("filter")?.focus();
       } else {
         return;
       }

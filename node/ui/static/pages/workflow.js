@@ -97,7 +97,7 @@ export function Workflow({ workspace, module, target, like, recurring }) {
 
 function OpenFailures({ workspace, name }) {
   const path = withQuery("/api/failures", { workspaceId: workspace, workflow: name });
-  const { total, retryingTotal } = useLive(path, 5000).value ?? {};
+  const { total = 0, retryingTotal = 0 } = useLive(path, 5000).value ?? {};
   const parts = [
     total > 0 && count(total, "open failure"),
     retryingTotal > 0 && `${count(retryingTotal, "run")} retrying`,
@@ -196,15 +196,16 @@ function RecentRuns({ workspace, name }) {
   });
   const { value, problem } = useLive(path, 5000);
   const all = {
-    text: value?.total > MAX_RUNS ? `All ${count(value.total, "run")}` : "Show runs",
+    text: value?.total && value.total > MAX_RUNS ? `All ${count(value.total, "run")}` : "Show runs",
     to: href("runs", [], { q: `workflow:${name}` }),
   };
   return html`
     <${Section} title="Recent runs" all=${all} problem=${problem || summaries.problem}>
-      ${summary?.runs.length > 0 && html`<${Statistics} summary=${summary} />`}
+      ${summary && summary.runs.length > 0 && html`<${Statistics} summary=${summary} />`}
       ${value?.runs.length === 0 && html`<p class="muted">This workflow has no recent runs.</p>`}
       ${
-        value?.runs.length > 0 &&
+        value &&
+        value.runs.length > 0 &&
         html`
           <${RunHeadings} />
           <div class="rows" role="list">
@@ -218,7 +219,7 @@ function RecentRuns({ workspace, name }) {
 
 /** @param {Props<{ summary: API["WorkflowSummary"] }>} props */
 function Statistics({ summary: { runs, finished = 0, success, medianMs } }) {
-  const failed = Math.round((1 - success) * finished);
+  const failed = Math.round((1 - (success ?? 1)) * finished);
   const completed = runs.filter((r) => r.status === "completed");
   const unhandled = completed.filter((r) => r.unhandledFailures).length;
   return html`

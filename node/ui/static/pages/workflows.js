@@ -34,8 +34,8 @@ function List({ workspace }) {
   const nextDue = (workflow) =>
     Math.min(
       ...schedules
-        .filter((s) => s.module === workflow.module && s.target === workflow.target && s.next)
-        .map((s) => s.next),
+        .filter((s) => s.module === workflow.module && s.target === workflow.target)
+        .map((s) => s.next || Infinity),
     );
   return html`
     <div class="page">

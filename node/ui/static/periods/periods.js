@@ -94,7 +94,12 @@ function Section({ workspace, workflow, calendar, refresh }) {
     PROBLEMS.some((status) => row.counts[status] > 0),
   );
 
-  const undated = useUndated(workspace, workflow, own.undated.count > 0, pollInterval(calendar));
+  const undated = useUndated(
+    workspace,
+    workflow,
+    Boolean(own?.undated.count),
+    pollInterval(calendar),
+  );
   const query = selection && !selection.ids && rangeQuery(workspace, selection);
   const inRange = usePeriods(query, MAX_EXPLAINED, pollInterval(calendar));
   const ids = new Set(selection?.ids);
@@ -130,7 +135,7 @@ function Section({ workspace, workflow, calendar, refresh }) {
     <section class="periods" aria-label="Periods" onKeyDown=${onKeyDown}>
       <header>
         <h2>Periods</h2>
-        <${Counts} counts=${own.counts} />
+        ${own && html`<${Counts} counts=${own.counts} />`}
         ${hasProblems && runButton("Run outdated…", runOutdated)}
         ${hasColumns && html`<${Navigation} calendar=${calendar} />`}
       </header>
