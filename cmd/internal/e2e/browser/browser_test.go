@@ -38,7 +38,7 @@ type tab struct {
 	t             *testing.T
 	conn          *websocket.Conn
 	lastRequestID int
-	// scriptErrors holds the exceptions thrown by scripts since Runtime.enable was called.
+	// scriptErrors holds uncaught exceptions and console errors. Any of them fails the test.
 	scriptErrors []string
 }
 
@@ -67,7 +67,14 @@ func openTab(t *testing.T, url string, flags ...string) *tab {
 	}
 	conn.SetReadLimit(16 << 20)
 	t.Cleanup(func() { _ = conn.CloseNow() })
-	return &tab{t: t, conn: conn}
+	page := &tab{t: t, conn: conn}
+	page.call("Runtime.enable", nil) // also reports the errors so far
+	t.Cleanup(func() {
+		if len(page.scriptErrors) > 0 {
+			t.Errorf("script errors:\n%s", strings.Join(page.scriptErrors, "\n"))
+		}
+	})
+	return page
 }
 
 // pageSocket returns the DevTools WebSocket URL of the browser's page, or "" if it is not available
@@ -116,7 +123,7 @@ func (b *tab) call(method string, params map[string]any) json.RawMessage {
 			b.t.Fatal(err)
 		}
 		switch {
-		case response.Method == "Runtime.exceptionThrown":
+		case response.Method == "Runtime.exceptionThrown", isConsoleError(response.Method, response.Params):
 			b.scriptErrors = append(b.scriptErrors, string(response.Params))
 		case response.ID == b.lastRequestID && response.Error != nil && strings.Contains(response.Error.Message, "navigated"):
 			return json.RawMessage("{}") // this or an earlier expression navigated away
@@ -126,6 +133,11 @@ func (b *tab) call(method string, params map[string]any) json.RawMessage {
 			return response.Result
 		}
 	}
+}
+
+func isConsoleError(method string, params json.RawMessage) bool {
+	var call struct{ Type string }
+	return method == "Runtime.consoleAPICalled" && json.Unmarshal(params, &call) == nil && call.Type == "error"
 }
 
 // eval evaluates an expression in the page and returns the result as a string.

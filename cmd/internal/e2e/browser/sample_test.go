@@ -25,7 +25,8 @@ func startSampleNode(t *testing.T) *e2e.Node {
 	if err := os.Rename(filepath.Join(sample, "data"), filepath.Join(m.Dir, "n1")); err != nil {
 		t.Fatal(err)
 	}
-	n := m.Add("--repo", "flows")
+	m.Write("extremes.py", extremesModule)
+	n := m.Add("--repo", "flows", "--repo", "extremes")
 	m.Ready()
 	return n
 }
