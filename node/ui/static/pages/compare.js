@@ -229,7 +229,7 @@ function Values({ steps }) {
         ? html`
           <tr class=${texts[0] === texts[1] ? "" : "differs"}>
             <th scope="row">Result</th>
-            ${results.map((result) => html`<td><${Outcome} result=${result} /></td>`)}
+            ${results.map((result) => html`<td><div class="whole"><${Outcome} result=${result} /></div></td>`)}
           </tr>
         `
         : html`<${ComparedValue} name="Result" values=${values} absent="None" />`

@@ -93,7 +93,12 @@ export function Limits({ workspace }) {
   `;
 }
 
-/** Returns a question if bound would add a second kind of limit instead of changing the current one. */
+/**
+ * Returns a question if bound would add a second kind of limit instead of changing the current one.
+ * @param {string} name
+ * @param {{ limit?: number, rate?: string }} bound
+ * @param {{ limit?: number | null, rate?: string | null }} [current]
+ */
 function otherKindQuestion(name, bound, { limit = null, rate = null } = {}) {
   if (bound.rate && rate === null && limit !== null) {
     return (

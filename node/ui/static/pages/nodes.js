@@ -13,6 +13,11 @@ import { html, useState } from "../view.js";
 import { MachineUsage } from "./machine.js";
 import { Pools } from "./pools.js";
 
+/** @param {number | null | undefined} at */
+function since(at) {
+  return duration(at ? now.value - at : 0);
+}
+
 export function Nodes({ workspace }) {
   const { value: mesh, problem } = useLive("/api/nodes", 1000);
   const [showAll, setShowAll] = useState(false);
@@ -124,8 +129,7 @@ function Slots({ slots, used, running }) {
       ${Array.from({ length: slots }, (_, i) => {
         const e = i < used && running[i];
         const text =
-          e &&
-          `${e.module}/${e.target}, step ${e.stepNumber}, for ${duration(now.value - e.assignedAt)}`;
+          e && `${e.module}/${e.target}, step ${e.stepNumber}, for ${since(e.assignedAt)}`;
         return e
           ? html`
             <a
@@ -158,7 +162,7 @@ function Running({ running, used }) {
           (e) => html`
             <li key=${`${e.runId}:${e.stepNumber}`}>
               <a href=${href("run", [e.runId])}>${e.target}</a>${" "}
-              <span class="muted">for ${duration(now.value - e.assignedAt)}</span>
+              <span class="muted">for ${since(e.assignedAt)}</span>
             </li>
           `,
         )}
@@ -172,9 +176,9 @@ function Running({ running, used }) {
  * A node's resources, and how much of each is reserved.
  * @param {Props<{ resources: API["Node"]["resources"] }>} props
  */
-function Resources({ resources }) {
+function Resources({ resources = {} }) {
   const text = (name, n) => (name === "memory" ? bytes(n) : n);
-  const parts = Object.keys(resources ?? {})
+  const parts = Object.keys(resources)
     .sort()
     .map(
       (name) => `${name} ${text(name, resources[name].used)} of ${text(name, resources[name].has)}`,
@@ -234,7 +238,7 @@ function Node({ node, isLeader, drain, isLast, running }) {
         html`<p class="wait">Under ${node.pressure} pressure: taking little new work.</p>`
       }
       ${
-        node.pausedTasks > 0 &&
+        Boolean(node.pausedTasks) &&
         html`<p class="wait">Tasks paused until the mesh confirms them: ${node.pausedTasks}.</p>`
       }
       <${Stalls} stalls=${node.stalls ?? []} />
@@ -306,7 +310,7 @@ const MAX_MODULES = 4; // longer lists are collapsed
  * @param {Props<{ allModules: API["NodeModule"][] }>} props
  */
 function Modules({ allModules }) {
-  const unhealthy = allModules.filter((m) => m.error || !m.serving || m.refused?.length > 0);
+  const unhealthy = allModules.filter((m) => m.error || !m.serving || m.refused?.length);
   const list = (modules) => html`
     <ul>${modules.map((m) => html`<${Module} key=${m.name} module=${m} />`)}</ul>
   `;
@@ -372,7 +376,7 @@ function UnreachableWarning({ node }) {
   };
   return html`
     <p class="wait">
-      Unreachable for ${duration(now.value - node.silentSince)}.${" "}
+      Unreachable for ${since(node.silentSince)}.${" "}
       <button disabled=${denied !== ""} title=${denied || `If its machine is off: coflux nodes lost ${node.name}`} onClick=${markLost}>
         Declare it lost
       </button>${" "}

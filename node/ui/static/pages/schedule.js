@@ -135,7 +135,7 @@ export function SchedulePage({ workspace, name }) {
       <div class="top">
         <h3>${s.each ? "Values" : "Runs and missing times"}</h3>
         ${
-          (only || s.each?.failed.length > 0) &&
+          (only || Boolean(s.each?.failed.length)) &&
           html`
             <label>
               <input type="checkbox" checked=${Boolean(only)} onChange=${() => updateQuery({ only: only ? "" : "failed" })} />

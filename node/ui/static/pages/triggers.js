@@ -292,10 +292,11 @@ function Unmatched({ trigger: t, button, onDiscard }) {
     onDiscard();
   };
   const pending = t.waiting > 0 ? ` and ${count(t.waiting, "pending run")}` : "";
+  const { unmatched = [], unmatchedCount = 0 } = t;
   return html`
     <div>
       <h3>Unmatched successes</h3>
-      ${t.unmatched.map(
+      ${unmatched.map(
         (p) => html`
           <p key=${p.period}>
             <b>${escapeInvisible(p.period)}</b>${" "}
@@ -307,10 +308,10 @@ function Unmatched({ trigger: t, button, onDiscard }) {
         `,
       )}
       ${
-        t.unmatchedCount > t.unmatched.length &&
+        unmatchedCount > unmatched.length &&
         html`
           <p class="muted">
-            ${t.unmatched.length} of ${t.unmatchedCount} periods.${" "}
+            ${unmatched.length} of ${unmatchedCount} periods.${" "}
             <a href=${href("workflows", [t.module, t.target])}>The workflow's page</a> has all.
           </p>
         `

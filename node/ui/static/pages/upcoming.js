@@ -26,7 +26,7 @@ export function Upcoming({ workspace }) {
       ([name, planned]) => /** @type {const} */ ([`${name} (once)`, planned]),
     ),
   ].sort(([, a], [, b]) => a.times[0] - b.times[0]);
-  if (rows.length === 0) return null;
+  if (!doc || rows.length === 0) return null;
   const position = (at) => `${(100 * (at - doc.from)) / (doc.until - doc.from)}%`;
   const first = new Date(doc.from).setMinutes(60, 0, 0);
   const hours = Array.from({ length: 8 }, (_, i) => first + 3 * i * HOUR).filter(

@@ -29,7 +29,8 @@ export function Webhooks({ workspace }) {
         `
       }
       ${
-        value?.length > 0 &&
+        value &&
+        value.length > 0 &&
         html`
           <div class="flows" role="list">
             <${Headings} class="trigger" names=${["Name", "Target", "Last request", "Status"]} />
@@ -114,7 +115,7 @@ function Webhook({ workspace, hook: h, onChange }) {
               <${RequestSettings} hook=${h} />
               ${
                 h.calledAt &&
-                h.refusedAt > h.calledAt &&
+                wasLastRefused(h) &&
                 html`<p>Last accepted request, <${LastDelivery} hook=${h} /></p>`
               }
               ${
@@ -147,9 +148,14 @@ function Webhook({ workspace, hook: h, onChange }) {
  * @param {Props<{ hook: API["Webhook"] }>} props
  */
 function LastRequest({ hook: h }) {
-  return h.refusedAt > h.calledAt
+  return wasLastRefused(h)
     ? html`<span>${timestamp(h.refusedAt)}: refused</span>`
     : html`<${LastDelivery} hook=${h} />`;
+}
+
+/** @param {API["Webhook"]} hook */
+function wasLastRefused({ refusedAt, calledAt }) {
+  return (refusedAt ?? 0) > (calledAt ?? 0);
 }
 
 /**
@@ -187,7 +193,7 @@ function LastDelivery({ hook: h }) {
  * @param {Props<{ hook: API["Webhook"] }>} props
  */
 function FirstRun({ hook: h }) {
-  const failed = ["failed", "abandoned", "cancelled"].includes(h.repeatedStatus);
+  const failed = ["failed", "abandoned", "cancelled"].includes(h.repeatedStatus ?? "");
   return html`
     no new run;${" "}
     <a class=${failed ? "bad" : ""} href=${href("run", [h.repeatedRunId])}>
