@@ -228,8 +228,9 @@ func (b *tab) compareWithCLI(n *e2e.Node) {
 		b.t.Helper()
 		b.visit(view)
 		e2e.Await(b.t, e2e.WaitTimeout, func() string {
-			if got, want := b.eval(expression), want(); got != want {
-				return fmt.Sprintf("%s shows %s, and the CLI %s", view, got, want)
+			inCLI := want()
+			if got := b.eval(expression); got != inCLI {
+				return fmt.Sprintf("%s shows %s, and the CLI %s", view, got, inCLI)
 			}
 			return ""
 		})
