@@ -72,11 +72,25 @@ func simulate(t *testing.T, seed uint64) {
 			t.Fatalf("edit %q: the run has succeeded without effect %s: %v", kind.name, purpose, w.effects)
 		}
 	}
-	if !succeeded {
-		if w.rerun(core.RerunStep{AcceptChanges: true}); !w.finish() {
-			t.Fatalf("edit %q: --accept-changes does not continue the run", kind.name)
-		}
+	if succeeded {
+		return
 	}
+	stops := len(w.stops)
+	w.rerun(core.RerunStep{AcceptChanges: true})
+	if !w.finish() && len(w.stops) == stops {
+		// A strict run keeps a failure that a call has followed, even if that was another thread's call after
+		// a crash.
+		w.rerun(core.RerunStep{KeepFailures: new(false)})
+	}
+	if !w.finish() {
+		t.Fatalf("edit %q: --accept-changes does not continue the run", kind.name)
+	}
+}
+
+// In this history, a failure counts as handled because of a crash.
+func TestStrictRunWithKeptFailure(t *testing.T) {
+	t.Parallel()
+	simulate(t, 9098)
 }
 
 // purposeOf identifies a statement across edits, by the number in its argument. The rule sees only
