@@ -54,6 +54,16 @@ def advance():
 
 
 @workflow()
+def promote():
+    State("levels", default={}).set({"ann": Level.LOW, "n": 1})
+
+
+@workflow()
+def split(total: float, parts: int):
+    return f"{total / parts} each"
+
+
+@workflow()
 def refunds():
     refund = Prompt("Refund {amount} EUR?", bool)
     handles = [refund.submit(amount=81), refund.submit(amount=9000)]
@@ -78,6 +88,7 @@ func TestForms(t *testing.T) {
 	page.call("Runtime.enable", nil)
 	page.checkStartForm()
 	page.checkStateTypes(n)
+	page.checkTypedRepair(n)
 	page.checkQuestionsStayInPlace(n)
 	page.checkAnswersAreValidated(n)
 
@@ -131,6 +142,28 @@ func (b *tab) checkStateTypes(n *e2e.Node) {
 		advance(),
 		`'day': datetime.date\(2027, 1, 5\), 'seen': {1, 2}, 'pair': \(Decimal\('1.10'\), 2\), 'n': 5`,
 	)
+
+	n.ExpectCLI("", "submit", "forms/promote")
+	b.eval(`location.hash = "#/state/levels"`)
+	b.awaitText("ann")
+	b.answerDialogs(true)
+	b.typeAndPress("Set", "New value", `{"ann":1,"n":2}`)
+	b.awaitQuestion("Replace Python objects with plain values?")
+}
+
+func (b *tab) checkTypedRepair(n *e2e.Node) {
+	b.t.Helper()
+	run := e2e.Document[struct{ RunID string }](n, "submit", "forms/split", "1", "0", "--no-wait").RunID
+	b.eval(`location.hash = "#/run/` + run + `"`)
+	b.awaitText("ZeroDivisionError")
+	b.eval(`document.querySelector("[role=tree]").focus()`)
+	b.press("Home")
+	b.clickText("button", "Change arguments…")
+	b.awaitText("A whole number.")
+	b.fillAndClick("Run the step", "repair-1", "1.200", "repair-2", "2")
+	b.awaitText("is ambiguous")
+	b.fillAndClick("Run the step", "repair-1", "1,5")
+	b.awaitText("0.75 each")
 }
 
 // checkQuestionsStayInPlace points at a question while someone else answers it.

@@ -31,7 +31,7 @@ func TestSchedulingInWebUI(t *testing.T) {
 	}
 	fill("schedule-when", "3h")
 	clickButton("Create the schedule")
-	page.awaitText("Fix these arguments first")
+	page.awaitText("Fill this in.")
 	fill("argument-0", "Joe")
 	fill("schedule-name", "greetings")
 	page.awaitText(`@workflow(every="3h")`)
