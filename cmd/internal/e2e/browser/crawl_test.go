@@ -85,6 +85,7 @@ func addExtremes(n *e2e.Node) (views []string) {
 const trackRequests = `(() => {
   const loaded = new Set();
   let pending = 0;
+  addEventListener("hashchange", () => loaded.clear());
   const realFetch = fetch;
   window.fetch = async (url, options) => {
     const isFirst = !loaded.has(String(url));
