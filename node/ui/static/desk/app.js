@@ -43,7 +43,7 @@ function workflowURL(all, workflow, query = {}) {
       (candidate) =>
         matchWorkflows(all, candidate[0], candidate[1]).length === 1 &&
         matchWorkflows(all, candidate[0], candidate[1])[0] === workflow,
-    ) ?? candidates.at(-1);
+    ) ?? candidates[candidates.length - 1];
   return viewURL(name, { workspace, ...query });
 }
 
@@ -247,4 +247,4 @@ addEventListener("hashchange", () => location.reload()); // a different link was
 await openLink().catch(() => {
   loginRequired.value = true;
 });
-render(html`<${Desk} />`, document.getElementById("desk"));
+render(html`<${Desk} />`, /** @type {HTMLElement} */ (document.getElementById("desk")));

@@ -5,7 +5,7 @@ import { get, post } from "../api.js";
 import { html, signal, useEffect, useState } from "../view.js";
 
 const parseLocation = () => ({
-  name: decodeURIComponent(location.pathname.split("/").pop()),
+  name: decodeURIComponent(location.pathname.split("/").pop() ?? ""),
   query: new URLSearchParams(location.search),
 });
 
@@ -67,7 +67,7 @@ export function Link({ to, children, ...rest }) {
  * @param {Path} path
  * @returns {{ value?: Reply<Path>, error?: any }}
  */
-export function usePolling(path, interval, version) {
+export function usePolling(path, interval, version = 0) {
   const [state, setState] = useState({});
   useEffect(() => {
     let timer = null;

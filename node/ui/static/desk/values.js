@@ -28,10 +28,9 @@ export function toText(data, references) {
       .map((item) => toText(item, references))
       .join(", ");
   }
-  if (toPairs(data)) {
-    return toPairs(data)
-      .map((pair) => pair.map((part) => toText(part, references)).join(": "))
-      .join("; ");
+  const pairs = toPairs(data);
+  if (pairs) {
+    return pairs.map((pair) => pair.map((part) => toText(part, references)).join(": ")).join("; ");
   }
   if (data.type === "duration") return `${toText(data.value)} seconds`;
   if (data.type === "datetime") return data.value.replace("T", " ");

@@ -87,7 +87,7 @@ class Upload {
               ? "This file is too large to upload here."
               : errorText(new APIError(status, response ?? {}));
         }
-        resolve();
+        resolve(undefined);
       };
       request.send(/** @type {File} */ (this.file));
     });

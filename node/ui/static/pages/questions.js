@@ -226,7 +226,8 @@ function QuestionForm({ id, doc, run, closed, done }) {
       </div>
       ${doc.files && html`<${Attachments} assets=${doc.files} />`}
       ${
-        doc.fileCount > doc.files?.length &&
+        doc.files &&
+        (doc.fileCount ?? 0) > doc.files.length &&
         html`<p class="muted">Previews cover the latest ${doc.files.length} of ${doc.fileCount} assets. The run's Files tab has them all.</p>`
       }
     </form>

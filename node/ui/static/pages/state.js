@@ -114,7 +114,7 @@ function Details({ workspace, name }) {
                 ? html`
                   <${Value}
                     key=${versionKey(current)}
-                    value=${current.content.value}
+                    value=${current.content?.value}
                     eager
                   />
                   <p>Changed ${html`<${Change} workspace=${workspace} version=${current} />`}</p>

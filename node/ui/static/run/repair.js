@@ -17,6 +17,7 @@ import { useDetails } from "./details.js";
  * @param {API["ShortAttempt"]} attempt
  */
 export function repairText({ repair, by }) {
+  if (!repair) return "";
   // In the API, handedIn means that the result was provided manually.
   const label = repair.handedIn
     ? "Result provided"

@@ -32,7 +32,7 @@ export function Value({ value: v, eager }) {
     }
   };
   useEffect(() => {
-    if (eager && v?.key && !isExpired(v) && v.size <= MAX_LOAD_BYTES) load();
+    if (eager && v?.key && !isExpired(v) && (v.size ?? 0) <= MAX_LOAD_BYTES) load();
   }, [eager, v?.key]);
   if (!v) return html`<pre>None</pre>`;
   if (isExpired(v)) {
@@ -55,7 +55,7 @@ export function Value({ value: v, eager }) {
   if (loaded) return loaded;
   return html`
     <p class="blob muted">
-      ${bytes(v.size)} ${v.size <= MAX_LOAD_BYTES && html`<button onClick=${load}>Show</button>`}${" "}
+      ${bytes(v.size)} ${(v.size ?? 0) <= MAX_LOAD_BYTES && html`<button onClick=${load}>Show</button>`}${" "}
       <a class="inline" href=${`blobs/${v.key}`} download=${`${v.key}.json`}>Download</a>
     </p>
     ${assets}
@@ -78,8 +78,8 @@ export function StreamLink({ id, children }) {
  */
 export function Images({ value }) {
   const images = (value?.references ?? [])
-    .map((r) => "asset" in r && r.asset?.entry)
-    .filter((entry) => entry && IMAGE.test(entry.path));
+    .flatMap((r) => ("asset" in r && r.asset?.entry) || [])
+    .filter((entry) => IMAGE.test(entry.path));
   return images.map(
     (entry) => html`
       <a
@@ -99,11 +99,12 @@ export function Images({ value }) {
  * @param {Props<{ error: API["Failure"] }>} props
  */
 export function Failure({ error }) {
+  /** @type {{ library: boolean, frames: API["Frame"][] }[]} */
   const parts = [];
   for (const f of error.frames.toReversed()) {
     const library = Boolean(f.file) && LIBRARY.test(f.file);
     if (!library || !parts.at(-1)?.library) parts.push({ library, frames: [] });
-    parts.at(-1).frames.push(f);
+    parts.at(-1)?.frames.push(f);
   }
   return html`
     <div class="failure">
