@@ -2,6 +2,7 @@ package core
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -104,6 +105,9 @@ func (r *RerunStep) check(d *Decision, id state.StepID, isByCaller bool) error {
 		if err := d.CheckArguments(d.Step(id), latest, r.Workspace); err != nil {
 			return err
 		}
+		if err := d.checkStillDeployed(latest, r.Workspace); err != nil && !isByCaller {
+			return err
+		}
 	}
 	if parent != nil && baseWorkspace == r.Workspace && d.IsBeingCancelled(parent) {
 		// Whether the sweep would cancel the new attempt depends on how far it has progressed.
@@ -118,6 +122,35 @@ func (r *RerunStep) check(d *Decision, id state.StepID, isByCaller bool) error {
 		return d.CheckCleanup(previous, r.forgetsFailures() || d.HasFailedCleanup(previous))
 	}
 	return nil
+}
+
+// checkStillDeployed refuses another attempt of a deployed workflow that the current code lacks, because it
+// would stay queued.
+func (d *Decision) checkStillDeployed(latest *state.Execution, workspace string) error {
+	deployment, _ := d.DeploymentByCode(latest.Workspace, latest.Code)
+	if latest.Step != 1 || deployment == nil || d.Workflow(workspace, latest.Module, latest.Target) != nil {
+		return nil
+	}
+	class := latest.Class()
+	class.Workspace = workspace
+	class.Code = d.CodeForModule(workspace, latest.Module)
+	isKnown := class.Code == "" // otherwise only a node that has imported the code knows its targets
+	for s := range d.SessionsByWorkspace(workspace) {
+		if s.State != state.SessionLost && s.Serves(class) {
+			return nil
+		}
+		isKnown = isKnown || slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool {
+			return t.Module == class.Module && t.Code == class.Code && !t.Partial
+		})
+	}
+	if !isKnown || class.Code == latest.Code {
+		return nil
+	}
+	return &Error{
+		Code:    CodeBadRequest,
+		Message: "it cannot start, because " + DescribeTarget(class) + " is no longer deployed",
+		Hint:    "deploy it again, or use 'coflux runs rerun --same-version " + latest.Run + "'",
+	}
 }
 
 func (r *RerunStep) forgetsFailures() bool { return r.KeepFailures != nil && !*r.KeepFailures }
