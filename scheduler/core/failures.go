@@ -36,11 +36,33 @@ func (g *GroupVersions) Add(deployment string, version int) {
 }
 
 // RememberedVersions returns the versions of a group, which are zero if it is not remembered.
-func RememberedVersions(v *state.View, workspace, group string) (g GroupVersions) {
+func RememberedVersions(v *state.View, workspace, group string) GroupVersions {
 	if row := v.Request(state.RequestFailureGroup, workspace, group); row != nil {
-		_, _ = fmt.Sscan(row.Result, &g.Deployment, &g.First, &g.Last, &g.Returned) // only rememberGroup writes it
+		return parseGroupVersions(row)
 	}
+	return GroupVersions{}
+}
+
+func parseGroupVersions(row *state.Request) (g GroupVersions) {
+	_, _ = fmt.Sscan(row.Result, &g.Deployment, &g.First, &g.Last, &g.Returned) // only rememberGroup writes it
 	return g
+}
+
+// HasFixedError reports whether the code of a version has had an error that the current code has not
+// had. A rollback to that version would bring the error back.
+func HasFixedError(v *state.View, deployment *state.Deployment, number int) bool {
+	codes := map[int]string{}
+	for version := range v.Versions(deployment) {
+		codes[version.Number] = version.Code
+	}
+	for row := range v.Requests(state.RequestFailureGroup, deployment.Workspace) {
+		g := parseGroupVersions(row)
+		hadError := codes[g.First] == codes[number] || codes[g.Last] == codes[number]
+		if g.Deployment == deployment.Name && hadError && codes[g.Last] != deployment.Current().Code {
+			return true
+		}
+	}
+	return false
 }
 
 // RecordFailure records an attempt that has just failed.
@@ -50,7 +72,8 @@ func (d *Decision) RecordFailure(e *state.Execution) {
 	history.FailedAttempts++
 	d.Put(&history)
 	origin := OriginOfAttempt(&d.View, e)
-	if deployment, version := ExecutedVersion(&d.View, origin); version != nil {
+	deployment, version := ExecutedVersion(&d.View, origin)
+	if version != nil && e.Result.Type != state.ResultAbandoned { // a lost node says nothing about the code
 		run := d.Run(e.Run)
 		group := NewErrorKey(e.Result, origin).GroupID(run.Module, run.Target)
 		d.rememberGroup(group, deployment, version.Number)

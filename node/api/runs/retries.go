@@ -152,7 +152,8 @@ const (
 func (x *IndexedRuns) DescribeGroup(module, target string, key core.ErrorKey) apitype.FailureGroup {
 	g := apitype.FailureGroup{ID: key.GroupID(module, target), Module: module, Target: target, ErrorType: key.Type, Task: key.Task}
 	versions := x.GroupVersions(g.ID)
-	if versions.Deployment == "" {
+	// A lost node says nothing about the code.
+	if versions.Deployment == "" || key.Type == state.ResultAbandoned.String() {
 		return g
 	}
 	g.FirstVersion = &apitype.VersionName{Deployment: versions.Deployment, Version: versions.First}
@@ -161,8 +162,8 @@ func (x *IndexedRuns) DescribeGroup(module, target string, key core.ErrorKey) ap
 		for version := range x.View.VersionsWithCode(d, d.Current().Code) {
 			g.InCurrentVersion = g.InCurrentVersion || version.Number == versions.First || version.Number == versions.Last
 		}
-		if key.Type != state.ResultAbandoned.String() { // a lost node says nothing about the code
-			g.RollbackTo = RollbackTarget(x.View, d, versions, x.Now)
+		if to := RollbackTarget(x.View, d, versions, x.Now); to != 0 && !core.HasFixedError(x.View, d, to) {
+			g.RollbackTo = to
 		}
 	}
 	return g
