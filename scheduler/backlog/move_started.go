@@ -118,6 +118,9 @@ func CountStarted(v *state.View, deployment *state.Deployment, restored int) (s 
 		if version == nil || sweep != nil && m.isSwept(sweep, e) {
 			continue
 		}
+		if isPendingRoot(e) && e.Attempt == 1 && m.isUnstarted(e) {
+			continue // CountBacklog counts it
+		}
 		versions[version.Number] = true
 		earlier, isCounted := obstacles[e.Run]
 		if !isCounted {

@@ -17,6 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/runs"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
+	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
@@ -326,6 +327,38 @@ func TestFailedRetryKeepsFirstVersion(t *testing.T) {
 		q.Finish("s1", run+":1:2", raised("OSError", "", 1))
 		if g := q.failures().Groups[0]; g.Count != 2 || g.FirstVersion.Version != 1 {
 			t.Errorf("%d runs since %+v", g.Count, g.FirstVersion)
+		}
+	})
+}
+
+func TestLostNodeHasNoVersion(t *testing.T) {
+	withJobQueue(t, func(t *testing.T, q *jobQueue) {
+		q.deploy()
+		q.deploy()
+		q.job(1, state.Result{Type: state.ResultAbandoned})
+		if g := q.failures().Groups[0]; g.FirstVersion != nil || g.RollbackTo != 0 {
+			t.Errorf("a lost run began in %+v, and suggests version %d", g.FirstVersion, g.RollbackTo)
+		}
+	})
+}
+
+func TestDelayedRunIsNotStarted(t *testing.T) {
+	withJobQueue(t, func(t *testing.T, q *jobQueue) {
+		q.deploy()
+		q.start("mail", 1)
+		q.Must(&core.SubmitRun{
+			RequestID: apitest.RequestIDAt(q.Now()), Workspace: q.w, Module: "m", Target: "mail",
+			Options: state.Options{Delay: runs.Hour},
+		})
+		q.deploy()
+		v := q.Store.View()
+		started := backlog.CountStarted(v, v.Deployment(q.w, "shop"), 2)
+		total := started.Movable + started.Moving
+		for _, staying := range started.Staying {
+			total += staying.Count
+		}
+		if total != 1 {
+			t.Errorf("the started runs are %+v, want 1", started)
 		}
 	})
 }
