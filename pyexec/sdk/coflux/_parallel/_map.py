@@ -67,6 +67,7 @@ GRACE_PERIOD = 2.0
 # run ends.
 GROW_AFTER_STEPS = 1000
 
+_WARNING = 4  # the log level
 _LOSSES = _errors.ExecutionAbandoned, _errors.ExecutionCrashed
 
 _PAUSED = (
@@ -187,10 +188,22 @@ class ParallelMap:
             raise
         except Exception as exc:
             hide_frames(exc)
+            self._ended = True
+            self._log_unstarted(total)
             raise
         finally:
             self._ended = True
             self._credits.put(None)  # wake the submitting thread
+
+    def _log_unstarted(self, total: int | None) -> None:
+        if total is None or self._submitted_items >= total or not _context.active():
+            return
+        _context.execution().log(
+            _WARNING,
+            f"The map of {self._target.name} has stopped at an error, so"
+            f" {total - self._submitted_items:,} of its {total:,} items never started.",
+            {},
+        )
 
     # Submission. It runs in its own thread if the items come from a generator or a stream.
 
