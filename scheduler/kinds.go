@@ -191,6 +191,7 @@ var kinds = []requestKind{
 	{232, "forget_periods", new(periods.Forget), inMesh(core.RoleAdmin), ordinary},
 	{236, "read_time", new(schedules.ReadTime), inMesh(core.RoleAdmin), ordinary},
 	{237, "dismiss_missing", new(schedules.DismissMissing), inWorkspace(core.RoleSubmit), ordinary},
+	{239, "resolve_outcome", new(repair.ResolveOutcome), inWorkspace(core.RoleOperate), newWork},
 	{241, "adopt_successes", new(triggers.AdoptSuccesses), inMesh(core.RoleAdmin), ordinary},
 	{249, "record_inline", new(calls.RecordInline), inMesh(core.RoleAdmin), ordinary},
 }

@@ -299,6 +299,10 @@ func samples() []core.Request {
 		},
 		&schedules.ReadTime{Session: "S", Execution: "R:2:1"},
 		&schedules.DismissMissing{Workspace: "W", Name: "s", From: 1, To: 2},
+		&repair.ResolveOutcome{
+			RequestID: "I", Workspace: "W", Step: "R:2", Result: &state.Value{Data: []byte("1")},
+			At: 1, Run: "S", Note: "n", Repeat: true,
+		},
 	}
 }
 

@@ -127,6 +127,11 @@ func viewCommands() []cli.Command {
 		{Name: "queue", HasListAlias: true, Short: "Show what is queued and running", Make: func() cli.Options { return cli.WorkspaceCommand{WorkspaceOptions: &runs.QueueOptions{}} }},
 		{Name: "failures", HasListAlias: true, Short: "List the failed runs that nobody has dealt with, by workflow and error", Long: monitoring.FailuresHelp, Make: func() cli.Options { return cli.WorkspaceCommand{WorkspaceOptions: &monitoring.FailuresOptions{}} }},
 		{Name: "failures retry", Args: "[GROUP|RUN...]", Short: "Retry failed runs, however many", Long: monitoring.FailuresRetryHelp, Max: -1, Make: func() cli.Options { return &monitoring.ChangeFailuresOptions{Action: "retry", PastTense: "retried"} }},
+		{
+			Name: "failures resolve", Args: "STEP", Min: 1, Max: 1, Long: control.ResolveHelp,
+			Short: "Report whether a call with an unknown outcome has happened, and continue its run",
+			Make:  func() cli.Options { return &control.ResolveOptions{} },
+		},
 		{Name: "failures dismiss", Args: "[GROUP|RUN...|STEP...]", Short: "Stop listing failed runs, without retrying them", Long: monitoring.FailuresDismissHelp, Max: -1, Make: func() cli.Options {
 			return &monitoring.ChangeFailuresOptions{Action: "dismiss", PastTense: "dismissed"}
 		}},

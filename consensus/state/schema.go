@@ -47,6 +47,7 @@ var Introduced = Formats{
 		Request: "put_schedule",
 		Field:   "Plan.Each.Periods",
 	},
+	{Schema: 8, Release: "0.7.0", Feature: "resolving an unknown outcome", Request: "resolve_outcome"},
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Request: "forget_periods"},
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableRuns, Field: "Period"},
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableTriggers, Field: "OpenRound"},

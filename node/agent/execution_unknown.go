@@ -1,8 +1,6 @@
 package agent
 
 import (
-	"strings"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -14,33 +12,25 @@ import (
 func (e *execution) stopWithUnknown(o *wire.Outcome) bool {
 	switch {
 	case o.Stop != "":
-		e.do(func() { e.stopAtUnknown(o.Stop) })
+		e.do(func() { e.failUnknown(o.Stop) })
 	case o.Result.ReasonCode() == state.ReasonUnknownCall && o.Result.Error != nil:
-		e.do(func() { e.failUnknown(e.describeCalleeStop(o.Result.Error.Message)) })
+		e.do(func() { e.failUnknown(o.Result.Error.Message) })
 	default:
 		return false
 	}
 	return true
 }
 
-// stopAtUnknown fails the execution with a result of core.CallerStop. It is called only from the effects queue.
-func (e *execution) stopAtUnknown(reason string) {
-	lines := []string{e.assign.Target + " was stopped, because the outcome of a call is unknown.", reason}
-	if e.cleanup.interruption == nil { // otherwise the leader says how to finish the clean-up
-		lines = append(lines, "Then continue with 'coflux runs rerun "+e.run+"'.")
-	}
-	e.failUnknown(strings.Join(lines, "\n"))
-}
-
 // stopCleanup fails the execution if its clean-up would act on a guess, and reports whether it did so. A
 // workflow that makes no call after its interruption needs no stop. It is called only from the effects queue.
 func (e *execution) stopCleanup() bool {
 	if e.cleanup.stop != "" {
-		e.stopAtUnknown(e.cleanup.stop)
+		e.failUnknown(e.cleanup.stop)
 	}
 	return e.cleanup.stop != ""
 }
 
+// failUnknown fails the execution with a result of core.CallerStop. It is called only from the effects queue.
 func (e *execution) failUnknown(message string) {
 	e.abortWith(core.ErrorEffectUnknown, message, state.ReasonUnknownCall.Text())
 }

@@ -58,6 +58,9 @@ var Sections = []section{
 		callUnchecked("/api/change_runs", base.PermSubmit, control.ChangeRuns,
 			"retry, dismiss, cancel or move all runs that match a filter").
 			withNotes("A request without a cursor only counts the runs. Repeat it with the cursor of each reply until that is null. Any cursor can be used again, on any node, and no run is retried twice."),
+		call("/api/resolve_outcome", base.PermOperate, control.ResolveOutcome,
+			"report whether a call with an unknown outcome has had its effect, and continue its run").
+			withNotes("If successful steps would be rerun, the error is would_repeat."),
 		action("/api/dismiss_outcome", base.PermSubmit, control.DismissOutcome,
 			"stop listing the unknown outcome of a step with restart=False"),
 		action("/api/dismiss_missing", base.PermSubmit, control.DismissMissing,
@@ -83,6 +86,9 @@ var Sections = []section{
 			withNotes("Use this for lists and timelines of runs with thousands of steps."),
 		get("/topics/workspaces/{workspace}/runs/{run}/steps/{step}", base.PermRead, runs.Step,
 			"one step of a run, with all its attempts").
+			withQuery(apitype.ReadQuery{}),
+		get("/topics/workspaces/{workspace}/runs/{run}/unknown_outcomes", base.PermRead, monitoring.RunUnknownEffects,
+			"the unknown outcomes that concern a run").
 			withQuery(apitype.ReadQuery{}),
 		get("/topics/workspaces/{workspace}/runs/{run}/steps/{step}/observations", base.PermRead, runs.StepObservations,
 			"the observations that a step of a durable run replays").

@@ -51,6 +51,8 @@ type RunGroup struct {
 	Count  int        `json:"count"`            // number of runs
 	Since  int64      `json:"since"`            // when the first run failed or was queued
 	Reason string     `json:"reason,omitempty"` // why the queued run has not started
+	// Blocked reports that no node could start the queued run, even with a free slot.
+	Blocked bool `json:"blocked,omitempty"`
 	// Trigger or Webhook is set if each failed run is for an event of the workflow's trigger, or
 	// for a request to that webhook.
 	Trigger bool   `json:"trigger,omitempty"`
@@ -59,6 +61,9 @@ type RunGroup struct {
 
 // ActiveRun is a run in progress.
 type ActiveRun struct {
+	// Blocked reports that no node could start the step in Reason, even with a free slot.
+	Blocked bool `json:"blocked,omitempty"`
+
 	Run   RunSummary `json:"run"`
 	Nodes []string   `json:"nodes"` // names of the nodes and workers that are executing its steps
 	// Reason explains what the run is waiting for, if at most one of its steps is executing.

@@ -138,6 +138,8 @@ type Execution struct {
 	Repair     *Repair   `json:"repair"`
 	Deployment *Deployed `json:"deployment"`
 	Files      string    `json:"files"`
+	// Released reports that a durable workflow has given up its process while it waits for its calls.
+	Released bool `json:"released,omitempty"`
 	// CachedFrom is nil unless it has used a cached result.
 	CachedFrom *CacheOrigin `json:"cachedFrom,omitempty"`
 	// Warnings report where a durable run may have repeated or dropped a call.
@@ -165,6 +167,8 @@ type ExecutionDoc struct {
 	Inputs       map[string]InputStatus  `json:"inputs"`       // questions that it asked, by id
 	Result       any                     `json:"result"`       // null until it has ended
 	Metrics      map[string]any          `json:"metrics"`      // how its metrics are plotted, by name
+	// Released reports that a durable workflow has given up its process while it waits for its calls.
+	Released bool `json:"released,omitempty"`
 	// Reason explains why no session could run this execution, or the one that it waits for, even
 	// with free slots.
 	Reason string `json:"reason,omitempty"`

@@ -42,15 +42,16 @@ type ShortStep struct {
 	Target string `json:"target"`
 	// Arguments is a preview of the call's arguments, such as `30, "eu"`. A batch has none.
 	Arguments string         `json:"arguments,omitempty"`
-	Parent    int            `json:"parent,omitempty"`   // the number of the step that called it
-	RerunAt   int64          `json:"rerunAt,omitempty"`  // step 1 only: when a user last reran the workflow, ms
-	RerunBy   string         `json:"rerunBy,omitempty"`  // who reran it
-	WaitedMs  int64          `json:"waitedMs,omitempty"` // step 1 only: how long the run was idle, as in the list of runs
-	Items     int            `json:"items,omitempty"`    // number of sequential calls, for a batch of task.map()
-	Item      *BatchItem     `json:"item,omitempty"`     // set if the step represents an item from an earlier batch
-	Replaces  int            `json:"replaces,omitempty"` // the number of a failed step whose call a rerun repeated
-	Uses      []int          `json:"uses,omitempty"`     // the numbers of steps whose results are among its arguments, at most 100
-	Attempts  []ShortAttempt `json:"attempts"`           // oldest first
+	Parent    int            `json:"parent,omitempty"`    // the number of the step that called it
+	RunStatus string         `json:"runStatus,omitempty"` // step 1 only: the status of the run, as in the list of runs
+	RerunAt   int64          `json:"rerunAt,omitempty"`   // step 1 only: when a user last reran the workflow, ms
+	RerunBy   string         `json:"rerunBy,omitempty"`   // who reran it
+	WaitedMs  int64          `json:"waitedMs,omitempty"`  // step 1 only: how long the run was idle, as in the list of runs
+	Items     int            `json:"items,omitempty"`     // number of sequential calls, for a batch of task.map()
+	Item      *BatchItem     `json:"item,omitempty"`      // set if the step represents an item from an earlier batch
+	Replaces  int            `json:"replaces,omitempty"`  // the number of a failed step whose call a rerun repeated
+	Uses      []int          `json:"uses,omitempty"`      // the numbers of steps whose results are among its arguments, at most 100
+	Attempts  []ShortAttempt `json:"attempts"`            // oldest first
 	// ParentAttempt is the attempt of the parent that made the call. It is omitted for the first.
 	ParentAttempt int `json:"parentAttempt,omitempty"`
 	// Memoized reports that later attempts of the parent may reuse the step.

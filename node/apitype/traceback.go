@@ -76,4 +76,9 @@ func formatFrame(f Frame) string {
 }
 
 // TypeName returns the error's type as Python prints it. Built-in types have no module prefix.
-func (f *Failure) TypeName() string { return strings.TrimPrefix(f.Type, "builtins.") }
+func (f *Failure) TypeName() string {
+	if strings.HasPrefix(f.Type, "coflux._") { // users import it from coflux
+		return f.Type[strings.LastIndexByte(f.Type, '.')+1:]
+	}
+	return strings.TrimPrefix(f.Type, "builtins.")
+}

@@ -23,7 +23,9 @@ type UnknownEffect struct {
 	// a key outlives.
 	Workflow  string `json:"workflow,omitempty"`
 	RunStatus string `json:"runStatus,omitempty"`
-	// Remedies are alternatives. Each removes the entry, and none reruns the workflow that made the call.
+	// StoppedRunID is set in RunUnknownEffects if that run has stopped at the key of another run's step.
+	StoppedRunID string `json:"stoppedRunId,omitempty"`
+	// Remedies are alternatives. Each removes the entry, and all but a dismissal continue a failed run.
 	Remedies []Remedy `json:"remedies"`
 }
 
@@ -37,4 +39,32 @@ type Remedy struct {
 type DismissOutcomeRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
 	StepID      string `json:"stepId"` // a step with restart=False
+}
+
+// ResolveOutcomeRequest is the body of POST /api/resolve_outcome.
+type ResolveOutcomeRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	StepID      string `json:"stepId"`
+	// Pass either Result, the JSON of what the call would have returned, or NoEffect.
+	Result   string `json:"result,omitempty"`
+	NoEffect bool   `json:"noEffect,omitempty"`
+	// At is that of the UnknownEffect. If it is set, the request does not apply to a later attempt.
+	At int64 `json:"at,omitempty"`
+	// RunID continues instead of the step's own run. It must have stopped at the same key.
+	RunID  string `json:"runId,omitempty"`
+	Note   string `json:"note,omitempty"`
+	Repeat bool   `json:"repeat,omitempty"` // continue even if successful steps would run again
+	Idempotent
+}
+
+// ResolvedOutcome is the response to POST /api/resolve_outcome.
+type ResolvedOutcome struct {
+	RunID  string `json:"runId,omitempty"`  // the outermost run that continues
+	Reason string `json:"reason,omitempty"` // otherwise, why the run does not
+}
+
+// RunUnknownEffects lists the unknown outcomes of a run and of the runs that it has called, and those
+// of other runs at whose keys it has stopped.
+type RunUnknownEffects struct {
+	Effects []UnknownEffect `json:"effects"`
 }

@@ -56,9 +56,9 @@ func (r *keyRig) expectStop(execution string, window int64) {
 		if err == nil || err.Code != once.CodeOnceUnknown {
 			r.Fatalf("%s was not stopped: %+v", execution, reply)
 		}
-		for _, want := range []string{"once_window= has ended", "coflux runs repair " + r.key().Owner().StepID().String(), "coflux once forget --undone --generation 1 'k'"} {
-			if !strings.Contains(err.Hint, want) {
-				r.Errorf("the hint lacks %q: %s", want, err.Hint)
+		for _, want := range []string{"once_window= has ended", "coflux failures resolve " + r.key().Owner().StepID().String()} {
+			if !strings.Contains(err.Message, want) {
+				r.Errorf("the error lacks %q: %s", want, err.Message)
 			}
 		}
 	}

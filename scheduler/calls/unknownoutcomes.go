@@ -133,12 +133,9 @@ func recordNotRepeated(d *core.Decision, c *stepCall, e *state.Execution) {
 		return
 	}
 	if k := once.UnknownOnceKey(d, e); k != nil {
-		refusal := once.RefuseUnknown(d, k)
-		reason := refusal.Message + "."
-		if core.CallerStop(&d.View, core.Last(&d.View, e.ID())) == "" { // otherwise the run's error has the advice
-			reason += " " + refusal.Hint
+		if core.CallerStop(&d.View, core.Last(&d.View, e.ID())) == "" { // otherwise the run's error says so
+			warnNotRepeated(d, c, once.RefuseUnknown(d, k).Message)
 		}
-		warnNotRepeated(d, c, reason)
 		return
 	}
 	if core.HasKnownOutcome(outcome) || !staysUnknown(d, core.LastAttempt(&d.View, e), c) {
@@ -149,9 +146,7 @@ func recordNotRepeated(d *core.Decision, c *stepCall, e *state.Execution) {
 		d.Put(&step)
 	}
 	if c.Replay.Execution == "" { // otherwise the caller has handled the failure
-		warnNotRepeated(d, c, fmt.Sprintf("it was called with restart=False or once=, and may already have had its effect. "+
-			"While step %s has no result, either provide one with 'coflux runs repair %[1]s --value VALUE', or, if it had no effect, run 'coflux runs rerun %[1]s', and then rerun the workflow.",
-			e.ID().StepID()))
+		warnNotRepeated(d, c, "it may or may not have had its effect: "+core.ResolveAdvice(e.ID().StepID()))
 	}
 }
 

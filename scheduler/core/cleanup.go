@@ -230,7 +230,7 @@ func (d *Decision) cleanupProblem(e *state.Execution, result *state.Result) stri
 	calls := d.cleanupCalls(e)
 	switch returned, raised := result.Type == state.ResultValue, e.Interruption.Raised; {
 	case result.ReasonCode() == state.ReasonUnknownCall:
-		return "The clean-up was stopped. " + result.Error.Message
+		return "The clean-up was stopped at an unknown outcome.\n" + result.Error.Message
 	case returned && !raised:
 		return e.Target + " had finished its work before it could be interrupted."
 	case !raised:
@@ -254,7 +254,7 @@ func (d *Decision) cleanupProblem(e *state.Execution, result *state.Result) stri
 
 func describeFailure(r *state.Result) string {
 	if r.Error != nil {
-		return r.Error.Type + ": " + r.Error.Message
+		return r.Error.Summary()
 	}
 	return r.Reason
 }

@@ -2,7 +2,6 @@ package core
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -75,20 +74,41 @@ func wasInterrupted(r *state.Result) bool {
 	return r != nil && r.Type != state.ResultSuspended && !HasKnownOutcome(r)
 }
 
+// HasUnknownEffect reports whether a user has to find out if the call of a key has had its effect.
+func HasUnknownEffect(v *state.View, k *state.OnceKey) bool {
+	if k.Status != state.OnceFailed {
+		return k.Status == state.OnceUnknown
+	}
+	last := v.LatestAttempt(k.Owner().StepID())
+	return last != nil && last.Result != nil && keyInDoubt(v, last) != nil
+}
+
+// ResolveAdvice returns the end of a sentence about the unknown outcome of a step. The command is
+// refused once the outcome is known, so it does no harm in an old error.
+func ResolveAdvice(step state.StepID) string {
+	return "check that, and report it with 'coflux failures resolve " + step.String() + "'."
+}
+
+// StepToResolve returns the step of the ResolveAdvice in a message.
+func StepToResolve(message string) (step state.StepID, ok bool) {
+	_, rest, _ := strings.Cut(message, "'coflux failures resolve ")
+	id, _, _ := strings.Cut(rest, "'")
+	return state.ParseStepID(id)
+}
+
 func describeKeyInDoubt(v *state.View, k *state.OnceKey, canResend bool) string {
-	step, cause := k.Owner().StepID(), ""
+	text := fmt.Sprintf("%s, with the key %q, may or may not have had its effect", k.Target, k.Key)
 	// A later attempt has only been refused, so its error would repeat this one.
-	if owner := v.Execution(k.Owner()); owner != nil && owner.Result != nil && describeFailure(owner.Result) != "" {
-		failure, _, _ := strings.Cut(describeFailure(owner.Result), "\n")
-		cause = " (" + failure + ")"
+	if owner := v.Execution(k.Owner()); owner != nil && owner.Result != nil {
+		if cause, _, _ := strings.Cut(describeFailure(owner.Result), "\n"); cause != "" {
+			text += " (" + strings.TrimSuffix(strings.TrimPrefix(cause, "EffectUnknown: "), ".") + ")"
+		}
 	}
-	text := fmt.Sprintf("%s, step %s, with the key %s, may or may not have had its effect%s.\n", k.Target, step, strconv.Quote(k.Key), cause)
-	text += DescribeEndedWindow(k)
+	text += ": "
 	if canResend {
-		text += "It has read its idempotency key, so a rerun can safely send it again. Otherwise:\n"
+		text += "retry the run, which sends the same idempotency key, or "
 	}
-	return text + fmt.Sprintf("Find out what has happened. If it has had its effect, provide its result with 'coflux runs repair %s --value VALUE'. If it has had none, run: coflux %s",
-		step, UndoCommand(k))
+	return text + ResolveAdvice(k.Owner().StepID()) + DescribeEndedWindow(k)
 }
 
 // cleanupStop returns why a clean-up must not make calls, or "".

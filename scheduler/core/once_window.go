@@ -18,5 +18,5 @@ func DescribeEndedWindow(k *state.OnceKey) string {
 	if k.FirstTryAt != 0 {
 		firstTry = "its first try was at " + FormatUTCTime(k.FirstTryAt)
 	}
-	return "Its once_window= has ended (" + firstTry + "), so the receiver may have forgotten its idempotency key. "
+	return " Its once_window= has ended (" + firstTry + "), so the receiver may have forgotten its idempotency key."
 }

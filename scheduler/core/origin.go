@@ -29,12 +29,22 @@ func Origin(v *state.View, run string) (first *state.Execution) {
 
 // stoppingCall returns the last call of a run that may have stopped its callers, or nil. It ignores the
 // keys, so that the result stays the same once a user has resolved them.
-func stoppingCall(v *state.View, run string) (last *state.Execution) {
+func stoppingCall(v *state.View, run string) *state.Execution {
+	var last, claimed *state.Execution
 	for e := range v.RunExecutions(run, 2) {
 		hasFailed := e.Result != nil && e.Result.Type != state.ResultValue && e.Result.Retry == 0
-		if hasFailed && FactsOf(e).StopsCallers && (last == nil || e.CompletedAt > last.CompletedAt) {
+		if !hasFailed || !FactsOf(e).StopsCallers {
+			continue
+		}
+		if last == nil || e.CompletedAt > last.CompletedAt {
 			last = e
 		}
+		if FactsOf(e).Claimed && (claimed == nil || e.CompletedAt > claimed.CompletedAt) {
+			claimed = e
+		}
+	}
+	if claimed != nil && claimed.Target == last.Target { // a rerun that the key has refused is the same failure
+		return claimed
 	}
 	return last
 }

@@ -209,8 +209,10 @@ func refuseOnce(d *core.Decision, k *state.OnceKey, code, problem string) *core.
 		err.Hint = "That call is still running. Wait for its outcome, and then try again."
 	case k.Resumes && k.Status != state.OnceSucceeded:
 		err.Hint = "That workflow has not succeeded. To finish it, use 'coflux runs rerun " + k.Owner().Run + "'. If its calls have had no effect, or you have undone them, " + undo
+	case core.HasUnknownEffect(&d.View, k):
+		err.Message += ": " + core.ResolveAdvice(k.Owner().StepID()) + core.DescribeEndedWindow(k)
 	case k.InDoubt():
-		err.Hint = core.DescribeEndedWindow(k) + "Find out what has happened. " +
+		err.Hint = "Find out what has happened. " +
 			"If it has had its effect, provide its result with 'coflux runs repair " + step +
 			" --value VALUE'. If it has had none, " + undo
 	case k.Status == state.OnceFailed:

@@ -78,7 +78,7 @@ func (r *RecordOnce) Decide(d *core.Decision) (core.Response, error) {
 				resp.Skipped[k.Key] = k.Status
 			}
 		} else if recorded == "" {
-			if err := recordOnce(d, r.Workspace, entry); err != nil {
+			if err := RecordKey(d, r.Workspace, entry); err != nil {
 				return core.Response{}, err
 			}
 		}
@@ -111,7 +111,8 @@ func CheckRecordedKey(entry RecordedKey) error {
 	return CheckOnceKey(entry.Key)
 }
 
-func recordOnce(d *core.Decision, workspace string, entry RecordedKey) error {
+// RecordKey sets a key as succeeded or closed.
+func RecordKey(d *core.Decision, workspace string, entry RecordedKey) error {
 	if err := CheckRecordedKey(entry); err != nil {
 		return err
 	}

@@ -187,6 +187,12 @@ type undo struct {
 	cause string
 }
 
+// UndoKey starts a new generation of a key, because the request with an ID reports that it has had no effect.
+func UndoKey(d *core.Decision, k *state.OnceKey, requestID string) error {
+	_, err := undoOnce(d, undo{workspace: k.Workspace, key: k.Key, cause: requestID})
+	return err
+}
+
 func undoOnce(d *core.Decision, u undo) (*core.OnceResponse, error) {
 	if err := CheckOnceKey(u.key); err != nil {
 		return nil, err

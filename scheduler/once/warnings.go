@@ -37,7 +37,7 @@ func warnAboutResumption(d *core.Decision, e *state.Execution, k *state.OnceKey,
 	for nested := range d.OnceKeysByRun(ended.Run) {
 		if nested.Status == state.OnceUnknown {
 			refusal := refuseOnce(d, nested, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
-			d.Warn(e, fmt.Sprintf("This run resumes run %s, but %s. %s", ended.Run, refusal.Message, refusal.Hint))
+			d.Warn(e, fmt.Sprintf("This run resumes run %s, but %s", ended.Run, refusal.Message))
 			break
 		}
 	}

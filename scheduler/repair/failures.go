@@ -33,7 +33,7 @@ func skip(reason, message string) error {
 
 func errUnknownOutcome() error {
 	return skip(SkippedUnknown, "a call that must not repeat may or may not have had its effect: check that, "+
-		"and then repair or rerun its step, or resolve its key as 'coflux failures' shows")
+		"and then resolve it as 'coflux failures' shows")
 }
 
 // SkipEqualSuccess returns the refusal to retry a run whose work another may have done.

@@ -89,16 +89,21 @@ func provideLateResult(d *core.Decision, e *state.Execution, value *state.Value)
 	next.DeferKey = ""
 	next.Wait = state.WaitNone
 	if isWithheld && e.Step > 1 && !isInterrupted(d, e.Run) {
-		linked := latest.WithFacts(func(f *state.Facts) { f.Unrequested = false })
-		linked.Result = new(*latest.Result)
-		linked.Result.Retry = next.Attempt
-		d.Put(linked)
+		forwardOutcome(d, latest, next.Attempt)
 	}
 	if !isWithheld && latest.Result != nil && e.Step > 1 {
 		d.WarnRun(e, e.Target+" has had its effect after all: its result has arrived after its call had failed.")
 	}
 	d.End(next, &state.Result{Type: state.ResultValue, Value: value}, nil, 0)
 	supersede(d, latest, next)
+}
+
+// forwardOutcome makes the callers that have yet to ask for the outcome of e get that of a later attempt.
+func forwardOutcome(d *core.Decision, e *state.Execution, attempt int) {
+	linked := e.WithFacts(func(f *state.Facts) { f.Unrequested = false })
+	linked.Result = new(*e.Result)
+	linked.Result.Retry = attempt
+	d.Put(linked)
 }
 
 func isInterrupted(d *core.Decision, run string) bool {

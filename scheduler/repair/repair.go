@@ -53,6 +53,15 @@ func (r *RepairStep) Decide(d *core.Decision) (core.Response, error) {
 		execution, run, _ := strings.Cut(recorded, " ")
 		return core.Response{ExecutionID: execution, RunID: run}, err
 	}
+	resp, err := r.apply(d)
+	if err == nil && !r.Check {
+		d.RecordResponse(r.RequestID, resp.ExecutionID+" "+resp.RunID)
+	}
+	return resp, err
+}
+
+// apply is Decide without the deduplication.
+func (r *RepairStep) apply(d *core.Decision) (core.Response, error) {
 	chain, err := r.chain(d)
 	if err != nil {
 		return core.Response{}, err
@@ -70,7 +79,22 @@ func (r *RepairStep) Decide(d *core.Decision) (core.Response, error) {
 	if err := cmp.Or(r.checkNotReplaced(d, chain), r.check(d, chain, signature)); err != nil || r.Check {
 		return core.Response{}, err
 	}
-	var resp core.Response
+	resp := r.addAttempts(d, chain, signature)
+	for _, root := range cleanups {
+		if _, err := (&core.RerunStep{Workspace: r.Workspace}).Start(d, root.ID().StepID()); err != nil {
+			return core.Response{}, err
+		}
+		resp.RunID = root.Run
+	}
+	return resp, nil
+}
+
+// addAttempts gives each step of a chain a new attempt.
+func (r *RepairStep) addAttempts(
+	d *core.Decision,
+	chain []*state.Execution,
+	signature state.Signature,
+) (resp core.Response) {
 	var callee *state.Execution
 	for i, old := range chain {
 		step := *d.Step(old.ID().StepID())
@@ -106,14 +130,7 @@ func (r *RepairStep) Decide(d *core.Decision) (core.Response, error) {
 			resp.RunID = e.Run
 		}
 	}
-	for _, root := range cleanups {
-		if _, err := (&core.RerunStep{Workspace: r.Workspace}).Start(d, root.ID().StepID()); err != nil {
-			return core.Response{}, err
-		}
-		resp.RunID = root.Run
-	}
-	d.RecordResponse(r.RequestID, resp.ExecutionID+" "+resp.RunID)
-	return resp, nil
+	return resp
 }
 
 // chain returns the latest attempts of the steps that get a new attempt, innermost first.
@@ -173,11 +190,7 @@ func (r *RepairStep) chain(d *core.Decision) ([]*state.Execution, error) {
 // splitAtCleanup keeps a provided result from continuing the work of a workflow whose clean-up has yet to
 // finish. It returns the steps that get a new attempt, and the workflows that resume their clean-up instead.
 func (r *RepairStep) splitAtCleanup(d *core.Decision, chain []*state.Execution) (steps, cleanups []*state.Execution) {
-	for _, e := range chain[1:] {
-		if d.HasFailedCleanup(e) {
-			cleanups = append(cleanups, e)
-		}
-	}
+	cleanups = failedCleanups(d, chain[1:])
 	if r.Result == nil || len(cleanups) == 0 {
 		return chain, nil
 	}
@@ -237,15 +250,25 @@ func (r *RepairStep) check(d *core.Decision, chain []*state.Execution, signature
 		if caller := core.ParentOf(&d.View, e.ID().StepID()); caller != nil && d.IsBeingCancelled(caller) {
 			return core.Refuse(core.CodeCancelled, "step %s is being cancelled through an ancestor: repair it once the cancellation has finished", r.Step)
 		}
-		if s := d.Step(e.ID().StepID()); r.Manual() && (i < len(chain)-1 || r.Alone) && s.Parent != "" && (s.MemoKey == "" || core.WasRepaired(s)) && calls.RefersToCalls(s) {
-			return &core.Error{Code: core.CodeBadRequest, Message: "the workflow is not durable, and has passed handles to step " + s.ID().String() + ", so it would not reuse the repaired step",
-				Hint: "repair a step above it, such as the workflow itself, " + s.Run + ":1"}
+		if r.Manual() && (i < len(chain)-1 || r.Alone) {
+			if err := checkReusable(d.Step(e.ID().StepID())); err != nil {
+				return err
+			}
 		}
 	}
 	if repeats := r.countRepeatedCalls(d, chain); len(repeats) > 0 && !r.Repeat {
 		return &core.Error{Code: CodeWouldRepeat, Message: "these steps have succeeded and would run again, because they were neither durable nor memoized when they ran, which no code change can fix: " + core.FormatCounts(repeats)}
 	}
 	return nil
+}
+
+// checkReusable refuses a step that a rerun of its caller would not recognize.
+func checkReusable(s *state.Step) error {
+	if s.Parent == "" || (s.MemoKey != "" && !core.WasRepaired(s)) || !calls.RefersToCalls(s) {
+		return nil
+	}
+	return &core.Error{Code: core.CodeBadRequest, Message: "the workflow is not durable, and has passed handles to step " + s.ID().String() + ", so it would not reuse the repaired step",
+		Hint: "repair a step above it, such as the workflow itself, " + s.Run + ":1"}
 }
 
 // countRepeatedCalls counts, by target, the calls made by the chain that have succeeded or may

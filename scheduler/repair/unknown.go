@@ -3,9 +3,11 @@ package repair
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // An effect that must not repeat, and may or may not have happened, stays an open failure until a user
@@ -82,22 +84,60 @@ func countItemSteps(v *state.View, run string) map[int]int {
 // HasUnknownOutcome reports whether a run, or a workflow that it has called, has an effect that a user
 // must check before the run is retried. A dismissed step counts, because its outcome is still unknown.
 func HasUnknownOutcome(v *state.View, workspace, run string) bool {
+	return slices.ContainsFunc(WithCalledRuns(v, workspace, run), func(run string) bool {
+		return hasUnknownKey(v, workspace, run) || hasUnknownStep(v, workspace, run)
+	})
+}
+
+// WithCalledRuns returns a run, followed by those that it has called directly or indirectly.
+func WithCalledRuns(v *state.View, workspace, run string) []string {
+	runs := []string{run}
 	seen := map[string]bool{run: true}
-	for pending := []string{run}; len(pending) > 0; pending = pending[1:] {
-		if hasUnknownKey(v, workspace, pending[0]) || hasUnknownStep(v, workspace, pending[0]) {
-			return true
-		}
-		for e := range v.RunExecutions(pending[0], 0) {
+	for i := 0; i < len(runs); i++ {
+		for e := range v.RunExecutions(runs[i], 0) {
 			if e.Workspace != workspace || e.Result == nil || e.Result.Type != state.ResultSpawned {
 				continue
 			}
 			if called := state.ExtractRunID(e.Result.Link); !seen[called] {
 				seen[called] = true
-				pending = append(pending, called)
+				runs = append(runs, called)
 			}
 		}
 	}
-	return false
+	return runs
+}
+
+// UnknownKeys returns the keys with an unknown outcome that a run owns, or at which it has stopped.
+func UnknownKeys(v *state.View, workspace, run string) (keys []*state.OnceKey) {
+	for k := range v.OnceKeysByRun(run) {
+		if k.Workspace == workspace && core.HasUnknownEffect(v, k) {
+			keys = append(keys, k)
+		}
+	}
+	for k := range v.UnknownOnceKeys(workspace) {
+		if k.Owner().Run != run && slices.Contains(once.StoppedRuns(v, workspace, k.Key), run) {
+			keys = append(keys, k)
+		}
+	}
+	return keys
+}
+
+// CurrentWarnings returns the warnings of e, without the lines about outcomes that are no longer unknown.
+func CurrentWarnings(v *state.View, e *state.Execution) (warnings []string) {
+	isResolved := func(line string) bool {
+		step, ok := core.StepToResolve(line)
+		if !ok {
+			return false
+		}
+		_, at := unknownCall(v, e.Workspace, step)
+		return at == 0
+	}
+	for _, warning := range e.Warnings {
+		if lines := slices.DeleteFunc(strings.Split(warning, "\n"), isResolved); len(lines) > 0 {
+			warnings = append(warnings, strings.Join(lines, "\n"))
+		}
+	}
+	return warnings
 }
 
 func hasUnknownKey(v *state.View, workspace, run string) bool {
@@ -150,8 +190,7 @@ func (r *DismissOutcome) Decide(d *core.Decision) (core.Response, error) {
 	for k := range d.OnceKeysByStep(id) {
 		if k.Workspace == r.Workspace && k.Status == state.OnceUnknown {
 			return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "step " + r.Step + " has the key " + strconv.Quote(k.Key) + ", whose later calls fail until its outcome is known",
-				Hint: "if it has had its effect, run: coflux once record --value VALUE " + core.ShellQuote(k.Key) +
-					". If it has had none, run: coflux " + core.UndoCommand(k)}
+				Hint: core.ResolveAdvice(id)}
 		}
 	}
 	if err := d.RequireUnpacked(r.Workspace, id.Run); err != nil {

@@ -78,7 +78,7 @@ func TestRerunDoesNotRepeatAdviceOfItsError(t *testing.T) {
 	rerun := r.RerunAfterFailure(root)
 	r.DurableCall(rerun, 1, "1", 0)
 	warnings := strings.Join(r.Execution(rerun).Warnings, " ")
-	if !strings.Contains(warnings, "did not call") || strings.Contains(warnings, "coflux") {
+	if warnings != "" {
 		t.Errorf("the warnings are %q", warnings)
 	}
 }

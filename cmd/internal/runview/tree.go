@@ -91,7 +91,7 @@ var bullets = map[string]term.Span{
 // because it suspended or recurred) or failed.
 func State(e *client.Execution) string {
 	switch {
-	case e == nil || e.Result == nil && e.AssignedAt == nil:
+	case isQueued(e):
 		return "queued"
 	case e.Result == nil || e.Result.Open():
 		return "running"
@@ -101,6 +101,10 @@ func State(e *client.Execution) string {
 		return "done"
 	}
 	return "failed"
+}
+
+func isQueued(e *client.Execution) bool {
+	return e == nil || (e.Result == nil && e.AssignedAt == nil && !e.Released)
 }
 
 func (t *tree) stepLine(s *client.Step, depth int) term.Line {
@@ -222,7 +226,7 @@ func Annotation(e *client.Execution, now time.Time) string {
 		return "Queued: " + e.Reason
 	case e != nil && e.CleanupDeadline != 0 && e.SilentSince == nil:
 		return "Cleaning up..."
-	case e == nil || e.Result == nil && e.AssignedAt == nil:
+	case isQueued(e):
 		return "Queued"
 	case e.Result == nil && e.SilentSince != nil:
 		return OutOfContact(*e.SilentSince)

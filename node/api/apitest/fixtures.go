@@ -180,6 +180,7 @@ const issuerKey = `{"keys":[{"kty":"EC","crv":"P-256","x":"MKBCTNIcKUSDii11ySs35
 var RouteOverrides = map[string]FieldValues{
 	"POST /api/submit_workflow":   {"workspaceId": nil},
 	"POST /api/change_runs":       {"action": "cancel", "cursor": "99999999999999.0.R"},
+	"POST /api/resolve_outcome":   {"noEffect": true},
 	"POST /api/inspect_celery":    {"subject": "active", "cursor": "R:1:1"},
 	"POST /api/send_event":        {"workspaceId": nil},
 	"POST /api/create_schedule":   {"cron": "@daily", "name": "new"},
@@ -280,7 +281,7 @@ func (b *RequestBuilder) MinimalValue(name string, schema Object) any {
 	if name == "runId" && (b.Route.Path == "/api/submit_calls" || b.Route.Path == "/api/close_connection") {
 		name = "connection"
 	}
-	if name == "stepId" && b.Route.Path == "/api/dismiss_outcome" {
+	if name == "stepId" && strings.HasSuffix(b.Route.Path, "_outcome") {
 		name = "unknownStep"
 	}
 	if value := b.Value(name); value != nil {

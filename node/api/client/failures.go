@@ -42,6 +42,18 @@ func (c *Client) DismissOutcome(ctx context.Context, workspace, step string) err
 	return c.post(ctx, call{path: "/api/dismiss_outcome", body: body, idempotent: true}, nil)
 }
 
+// The resolution of an unknown outcome.
+type (
+	ResolveOutcomeRequest = apitype.ResolveOutcomeRequest
+	ResolvedOutcome       = apitype.ResolvedOutcome
+)
+
+// ResolveOutcome reports whether a call with an unknown outcome has had its effect, and continues its run.
+func (c *Client) ResolveOutcome(ctx context.Context, req ResolveOutcomeRequest) (out ResolvedOutcome, err error) {
+	err = c.change(ctx, "/api/resolve_outcome", req, &out)
+	return out, err
+}
+
 // Missing times of schedules.
 type (
 	MissingTimes          = apitype.MissingTimes

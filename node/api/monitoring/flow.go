@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 type flowPeriod struct {
@@ -43,9 +44,24 @@ func Flow(s *base.Service, w http.ResponseWriter, r *http.Request, params *apity
 		return nil, err
 	}
 	doc := runs.Flow(inQueue(&filter, params.Queue), runindex.NewTimeAxis(runs.Now, period.stepMS, period.steps))
+	if doc.DoneAt != 0 && hasBlockedRuns(runs.View, &filter) {
+		doc.DoneAt = 0
+	}
 	addQueues(doc, runs.Snapshot, filter)
 	doc.Deploys, doc.ArchiveError = deploysSince(runs.View, filter.Workspace, filter.Module, doc.Start), runs.ArchiveError()
 	return doc, nil
+}
+
+// hasBlockedRuns reports whether a workflow that matches is queued, and no node could start it.
+func hasBlockedRuns(v *state.View, filter *runs.RunFilter) bool {
+	for c := range v.Classes() {
+		kind := runindex.Kind{Series: runindex.Series{Module: c.Module, Target: c.Target}}
+		matches := c.Workspace == filter.Workspace && c.Type == state.TypeWorkflow && filter.MatchesWorkflow(&kind)
+		if matches && core.NoSessionReason(v, c) != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // deploysSince returns the deploys that contain a module, or all if it is "".

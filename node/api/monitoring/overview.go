@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
@@ -163,14 +164,15 @@ func (a *activeRuns) add(run *state.Run, status string, root, last *state.Execut
 }
 
 // blocker returns the first cause, as in 'coflux why', that keeps an execution or one of its calls
-// from starting. It returns "" if there is none.
-func (a *activeRuns) blocker(e *state.Execution) string {
+// from starting. It returns "" if there is none. isBlocked reports that a free slot would not help.
+func (a *activeRuns) blocker(e *state.Execution) (reason string, isBlocked bool) {
 	for _, c := range a.explainer.Causes(e.ID(), a.view.Time()) {
 		if c.Execution.Session == "" || c.Kind != why.CauseRunning {
-			return c.Execution.Target + " " + c.Reason
+			isBlocked = c.Execution.Queued() && core.NoSessionReason(a.view, c.Execution.Class()) != ""
+			return c.Execution.Target + " " + c.Reason, isBlocked
 		}
 	}
-	return ""
+	return "", false
 }
 
 func (a *activeRuns) listQueued() (list []apitype.RunGroup, total int) {
@@ -180,7 +182,9 @@ func (a *activeRuns) listQueued() (list []apitype.RunGroup, total int) {
 	for _, q := range firstEntries(queues) {
 		run := a.view.Run(q.first)
 		_, last := repair.LatestRoot(a.view, run)
-		list = append(list, apitype.RunGroup{Run: a.waiting.Summary(a.view, run), Count: q.count, Since: q.since, Reason: a.blocker(last)})
+		group := apitype.RunGroup{Run: a.waiting.Summary(a.view, run), Count: q.count, Since: q.since}
+		group.Reason, group.Blocked = a.blocker(last)
+		list = append(list, group)
 	}
 	return apitype.OrEmpty(list), len(queues)
 }
@@ -213,7 +217,7 @@ func (a *activeRuns) listRunning(runs *runs.IndexedRuns) (list []apitype.ActiveR
 		nodes := slices.Compact(slices.Sorted(slices.Values(a.nodes[run.ID])))
 		entry := apitype.ActiveRun{Run: a.waiting.Summary(a.view, run.Run), Nodes: apitype.OrEmpty(nodes), MedianMs: run.median}
 		if len(a.nodes[run.ID]) <= 1 {
-			entry.Reason = a.blocker(run.last)
+			entry.Reason, entry.Blocked = a.blocker(run.last)
 		}
 		list = append(list, entry)
 	}

@@ -1,12 +1,16 @@
 package monitoring
 
 import (
+	"net/http"
+
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/runs"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/node/text/escape"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
 // unknownEffects returns the unknown outcomes of the runs that match, or nil if there are none. Those
@@ -51,15 +55,41 @@ func NewUnknownEffect(v *state.View, workspace string, o *runindex.UnknownOutcom
 		add("after checking it", "failures dismiss "+doc.StepID)
 		return doc
 	}
-	if o.Key != "" {
-		add("if it had its effect", "once record --value VALUE "+core.ShellQuote(o.Key))
-		add("if it had none", core.UndoCommand(v.OnceKey(workspace, o.Key)))
-		return doc
+	if o.Items == 0 { // a batch cannot be given a result
+		add("if it happened", "failures resolve "+doc.StepID+" --value VALUE")
 	}
-	if o.Items == 0 { // a batch cannot be repaired
-		add("if it had its effect", "runs repair "+doc.StepID+" --alone --value VALUE")
+	add("if it did not happen", "failures resolve "+doc.StepID+" --no-effect")
+	if o.Key == "" {
+		add("to leave it as it is", "failures dismiss "+doc.StepID)
 	}
-	add("to run it again", "runs rerun "+doc.StepID)
-	add("to leave it as it is", "failures dismiss "+doc.StepID)
 	return doc
+}
+
+// RunUnknownEffects serves the unknown outcomes that concern a run.
+func RunUnknownEffects(s *base.Service, w http.ResponseWriter, r *http.Request) (*apitype.RunUnknownEffects, error) {
+	v, run, err := runs.ReadVisibleRun(s, w, r)
+	if err != nil {
+		return nil, err
+	}
+	doc := &apitype.RunUnknownEffects{Effects: []apitype.UnknownEffect{}}
+	workspace := run.ViewedFrom
+	seen := map[string]bool{}
+	for _, id := range repair.WithCalledRuns(v, workspace, run.ID) {
+		for _, k := range repair.UnknownKeys(v, workspace, id) {
+			if seen[k.Key] {
+				continue
+			}
+			seen[k.Key] = true
+			effect := NewUnknownEffect(v, workspace, new(runindex.NewUnknownKey(k)))
+			if k.Owner().Run != id {
+				effect.StoppedRunID = id
+			}
+			doc.Effects = append(doc.Effects, effect)
+		}
+		for _, e := range repair.UnknownSteps(v, workspace, id) {
+			outcome := &runindex.UnknownOutcome{UnknownStep: archive.NewUnknownStep(v, e), RunID: id}
+			doc.Effects = append(doc.Effects, NewUnknownEffect(v, workspace, outcome))
+		}
+	}
+	return doc, nil
 }

@@ -70,6 +70,19 @@ func (r VisibleRun) Latest(v *state.View, step int) (latest *state.Execution) {
 	return latest
 }
 
+// Status returns the status that the list of runs shows, or that of a rerun in the viewing workspace.
+func (r VisibleRun) Status(v *state.View) string {
+	root := r.Latest(v, 1)
+	if root == nil {
+		return StatusQueued
+	}
+	last := core.Last(v, root.ID())
+	if last == nil || last.Result != nil {
+		return RunStatus(last)
+	}
+	return NewWaitingRuns(v, root.Workspace).statusOf(r.ID, last)
+}
+
 // NewRunDoc builds the full run document. It returns nil if the run is not visible from the
 // workspace.
 func NewRunDoc(v *state.View, workspace, id string) *apitype.RunDoc {
@@ -187,8 +200,11 @@ func newExecutionDoc(v *state.View, e *state.Execution) *apitype.ExecutionDoc {
 		ExecutionID: e.ID().String(), WorkspaceID: e.Workspace, Node: nodeName(v, e.Node), SilentSince: contactLostAt(v, e), CreatedAt: e.CreatedAt, CreatedBy: values.NewActor(v, e.CreatedBy),
 		ExecuteAfter: base.TimeOrNil(e.ExecuteAfter), AssignedAt: base.TimeOrNil(e.AssignedAt), CompletedAt: base.TimeOrNil(e.CompletedAt),
 		Groups: map[string]*string{}, Assets: values.ExecutionAssets(v, e.ID()), Dependencies: map[string]any{},
-		Children: []apitype.Child{}, Inputs: submittedInputs(v, e.ID()), Result: values.NewResultDoc(v, e.Result), Metrics: map[string]any{}, Used: newUsageDoc(e), FailedItems: e.FailedItems, Warnings: e.Warnings, Repair: newRepairDoc(e.Repair),
+		Children: []apitype.Child{}, Inputs: submittedInputs(v, e.ID()),
+		Result: values.NewResultDoc(v, e.Result), Metrics: map[string]any{}, Used: newUsageDoc(e),
+		FailedItems: e.FailedItems, Warnings: repair.CurrentWarnings(v, e), Repair: newRepairDoc(e.Repair),
 		CleanupDeadline: cleanupDeadline(e), CachedFrom: newCacheOrigin(v, e), Inline: e.InlineIn != 0,
+		Released: e.IsReleased(),
 	}
 	if deployment, version := core.ExecutedVersion(v, e); version != nil {
 		doc.Deployment = &apitype.Deployed{Name: deployment.Name, Version: version.Number, By: version.By, At: version.At, Git: (*apitype.GitCommit)(version.Git)}

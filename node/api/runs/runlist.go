@@ -300,10 +300,14 @@ func (w WaitingRuns) Status(v *state.View, run *state.Run) (status string, root,
 	if root = (VisibleRun{run, run.Workspace}).Latest(v, 1); root != nil {
 		last = core.Last(v, root.ID())
 	}
-	if status = RunStatus(last); w[run.ID] != nil && (last == nil || last.Result == nil) {
-		status = StatusWaiting
+	return w.statusOf(run.ID, last), root, last
+}
+
+func (w WaitingRuns) statusOf(run string, last *state.Execution) string {
+	if w[run] != nil && (last == nil || last.Result == nil) {
+		return StatusWaiting
 	}
-	return status, root, last
+	return RunStatus(last)
 }
 
 // Summary returns the summary of an unarchived run, without the field Writes.

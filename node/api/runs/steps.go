@@ -18,6 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
 const (
@@ -195,6 +196,7 @@ func newShortStep(v *state.View, run VisibleRun, s *state.Step, queueReasons rea
 		}
 	}
 	if s.Number == 1 && last != nil {
+		doc.RunStatus = run.Status(v)
 		doc.RerunAt, doc.RerunBy = archive.RerunAt(v, last), archive.RerunBy(v, last)
 		doc.WaitedMs = archive.IdleTime(v, run.Run, max(run.CreatedAt, doc.RerunAt), core.Last(v, last.ID()))
 	}
@@ -223,9 +225,12 @@ func isRepeatedCall(v *state.View, s *state.Step) bool {
 }
 
 func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) apitype.ShortAttempt {
-	doc := apitype.ShortAttempt{Number: e.Attempt, FailedItems: e.FailedItems, Warnings: e.Warnings, CreatedAt: e.CreatedAt, AssignedAt: e.AssignedAt, CompletedAt: e.CompletedAt, StartsAt: StartsAt(e), SilentSince: contactLostAt(v, e),
-		Repair: newRepairDoc(e.Repair), Reason: queueReasons.forExecution(e), Assets: values.ExecutionAssets(v, e.ID()), By: archive.Creator(v, e.CreatedBy), Answered: answeredInputs(v, e.ID()),
+	doc := apitype.ShortAttempt{Number: e.Attempt, FailedItems: e.FailedItems, CreatedAt: e.CreatedAt,
+		AssignedAt: e.AssignedAt, CompletedAt: e.CompletedAt, StartsAt: StartsAt(e),
+		SilentSince: contactLostAt(v, e),
+		Repair:      newRepairDoc(e.Repair), Reason: queueReasons.forExecution(e), Assets: values.ExecutionAssets(v, e.ID()), By: archive.Creator(v, e.CreatedBy), Answered: answeredInputs(v, e.ID()),
 		CleanupDeadline: cleanupDeadline(e)}
+	doc.Warnings = repair.CurrentWarnings(v, e)
 	if node := nodeName(v, e.Node); node != nil {
 		doc.Node = *node
 	}
@@ -238,7 +243,7 @@ func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) ap
 		}
 	}
 	switch {
-	case e.Result == nil && !e.HasStarted():
+	case e.Result == nil && !e.HasStarted() && !e.IsReleased():
 		doc.Status = StatusQueued
 	case result == nil:
 		doc.Status = StatusRunning

@@ -141,6 +141,8 @@ type runWatch struct {
 	// reasons holds the reason why each queued execution cannot start. It changes as sessions
 	// change.
 	reasons map[state.ExecutionID]string
+	// status is that of the run, which also depends on the workflows that it has called.
+	status string
 	// ignoreChildren omits steps whose only change is that they called other steps.
 	ignoreChildren bool
 }
@@ -184,6 +186,10 @@ func (w *runWatch) Scan(v *state.View) ([]*state.Step, *state.Watch) {
 		}
 	}
 	w.relatedCounts = relatedCounts
+	if status := w.run.Status(v); status != w.status {
+		w.status = status
+		dirty[state.StepID{Run: w.run.ID, Number: 1}] = true
+	}
 	var steps []*state.Step
 	for id := range dirty {
 		if s := v.Step(id); s != nil {

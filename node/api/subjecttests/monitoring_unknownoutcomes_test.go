@@ -34,18 +34,19 @@ func TestFailuresListUnknownOutcomes(t *testing.T) {
 	}
 }
 
-func TestRemediesNameTheWorkspaceAndGeneration(t *testing.T) {
+func TestRemediesNameTheWorkspace(t *testing.T) {
 	t.Parallel()
 	scratch := state.New().Scratch()
 	if err := scratch.Try(func(tx *state.Tx) error {
 		tx.Put(&state.Workspace{ID: "w", Name: "prod"})
-		tx.Put(&state.OnceKey{Workspace: "w", Key: "-it's", Status: state.OnceUnknown, EndedGenerations: 2})
 		return nil
 	}); err != nil {
 		t.Fatal(err)
 	}
-	got := monitoring.NewUnknownEffect(scratch.View(), "w", &runindex.UnknownOutcome{Key: "-it's"}).Remedies[1].Command
-	if want := "coflux -w prod once forget --undone --generation 3 " + `-- '-it'\''s'`; got != want {
+	outcome := &runindex.UnknownOutcome{Key: "k", RunID: "R"}
+	outcome.Step = 2
+	got := monitoring.NewUnknownEffect(scratch.View(), "w", outcome).Remedies[1].Command
+	if want := "coflux -w prod failures resolve R:2 --no-effect"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -18,11 +18,16 @@ type UnknownOutcome struct {
 	Run Run
 }
 
+// NewUnknownKey describes the unknown outcome of a key, without its Run.
+func NewUnknownKey(k *state.OnceKey) UnknownOutcome {
+	step := archive.UnknownStep{Step: k.Owner().Step, Target: k.Target, At: k.UsedAt}
+	return UnknownOutcome{UnknownStep: step, Key: k.Key, RunID: k.Owner().Run}
+}
+
 // UnknownOutcomes returns the unknown outcomes of the workspace, oldest first.
 func (s *Snapshot) UnknownOutcomes() (all []UnknownOutcome) {
 	for k := range s.View.UnknownOnceKeys(s.Workspace) {
-		step := archive.UnknownStep{Step: k.Owner().Step, Target: k.Target, At: k.UsedAt}
-		all = append(all, UnknownOutcome{UnknownStep: step, Key: k.Key, RunID: k.Owner().Run})
+		all = append(all, NewUnknownKey(k))
 	}
 	for _, e := range repair.UnknownSteps(s.View, s.Workspace, "") {
 		all = append(all, UnknownOutcome{UnknownStep: archive.NewUnknownStep(s.View, e), RunID: e.Run})

@@ -96,15 +96,10 @@ class Claim:
 
     def _unknown_outcome(self, context: Context, cause: BaseException, reason: str) -> Exception:
         """Returns an EffectUnknown with advice, which core.describeKeyInDoubt replaces."""
-        from shlex import quote
-
         step = context.execution_id.rpartition(":")[0]
-        key = "-- " * self.key.startswith("-") + quote(self.key)
-        generation = f"--generation {self.generation} " if self.generation else ""
         unknown = _errors.EffectUnknown(
-            f"{self.target.name} {reason}.\nFind out what has happened. If it has had its"
-            f" effect, provide its result with 'coflux runs repair {step} --value VALUE'. If it has"
-            f" had none, run: coflux once forget --undone {generation}{key}"
+            f"{self.target.name} {reason}.\nCheck whether it has had its effect, and report that"
+            f" with 'coflux failures resolve {step}'."
         )
         return _caused_by(cause, unknown)
 

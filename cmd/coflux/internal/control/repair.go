@@ -107,8 +107,8 @@ func (o *RunsRepairOptions) Run(ctx context.Context, a *cli.App, args []string) 
 	if len(o.named) > 0 {
 		message = "Step %s, %s, is running with the new arguments."
 		r.Arguments, err = replacedArguments(ctx, c, workspace, step.Step, o.named)
-	} else if r.Result, err = values.ParseArgument(o.value, client.Parameter{}); err != nil {
-		err = fmt.Errorf("--value is not valid JSON: %w", err)
+	} else {
+		r.Result, err = values.ParseResult(o.value)
 	}
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 const FailuresDismissHelp = `
 A dismissed run keeps its status. Dismissing it does not dismiss its unknown outcomes. For a step with
 restart=False, check its effect, and then pass the step. Its outcome stays unknown, so no retry of the
-workflow repeats it. A key of once= cannot be dismissed: record or forget it.
+workflow repeats it. A key of once= cannot be dismissed: use 'coflux failures resolve'.
 
   coflux failures dismiss --until 7d
   coflux failures dismiss RUN:3

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
+	"github.com/coflux-mesh/coflux/cmd/coflux/internal/values"
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -117,6 +118,9 @@ func (o *OnceRecordOptions) defaultValue(args []string) (string, error) {
 		return "", nil
 	case o.closed:
 		return "", errors.New("--value cannot be combined with --closed: a closed key has no result")
+	}
+	if err := values.RefusePlaceholder(o.value); err != nil {
+		return "", err
 	}
 	value, err := parseOnceValue(o.value)
 	if err != nil {

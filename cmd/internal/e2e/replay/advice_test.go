@@ -329,8 +329,8 @@ func TestRerunAfterException(t *testing.T) {
 
 	n.AwaitFailure(unknown, "EffectUnknown")
 	n.ExpectFailure("did not call wire again", "runs", "rerun", unknown)
-	command := regexp.MustCompile(`runs repair \S+ --value`).FindString(warningsOf(n, unknown))
-	n.ExpectCLI("", strings.Fields(command+" null")...)
+	command := regexp.MustCompile(`failures resolve \S+\d`).FindString(warningsOf(n, unknown))
+	n.ExpectCLI("", strings.Fields(command+" --value null")...)
 	expectEffects(t, log("unknown"), "wire")
 }
 

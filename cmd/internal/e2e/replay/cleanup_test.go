@@ -169,7 +169,7 @@ func TestUnknownOutcomeStopsCleanup(t *testing.T) {
 			s.ExpectCLI(``, "once", "record", "--value", "paid", "charge:"+c.how)
 			s.ExpectCLI(``, "failures", "retry", "--all", "--yes")
 		default:
-			s.CLI(s.advice(run, "runs repair")...)
+			s.CLI(append(s.advice(run, "failures resolve"), "--value", "paid")...)
 		}
 		s.expectEffects(c.effects)
 		s.AwaitMention("No open failures", "failures")

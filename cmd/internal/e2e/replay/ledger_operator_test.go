@@ -3,6 +3,7 @@
 package replay
 
 import (
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
@@ -16,10 +17,13 @@ import (
 // product's messages and operating.md give. A run that has no such message gets a rerun.
 
 var (
-	unknownOutcomeAdvice = regexp.MustCompile(`provide its result with 'coflux (runs repair \S+ --value) VALUE'. If it has had none, run: coflux (once forget --undone --generation \d+) '?([^'\s]+)`)
-	failedUndoAdvice     = regexp.MustCompile(`coflux once record --value VALUE '([^']+)'\nIf it is gone, run: coflux once forget --undone (--generation \d+)`)
-	finishAdvice         = regexp.MustCompile(`To finish it, use 'coflux runs rerun (\w+)'`)
-	startOverAdvice      = regexp.MustCompile(
+	unknownOutcomeAdvice = regexp.MustCompile(`key "([^"]+)"[^\n]*'coflux (failures resolve [^']+)'`)
+	failedCallAdvice     = regexp.MustCompile(
+		`provide its result with 'coflux (runs repair \S+ --value) VALUE'. If it has had none, run: coflux (once forget --undone --generation \d+) '?([^'\s]+)`,
+	)
+	failedUndoAdvice = regexp.MustCompile(`coflux once record --value VALUE '([^']+)'\nIf it is gone, run: coflux once forget --undone (--generation \d+)`)
+	finishAdvice     = regexp.MustCompile(`To finish it, use 'coflux runs rerun (\w+)'`)
+	startOverAdvice  = regexp.MustCompile(
 		`(?:run this and submit again|remains of its work, run): coflux (once forget --undone --generation \d+) '([^']+)`,
 	)
 	undoneRunAdvice   = regexp.MustCompile(`coflux runs cancel (R\w+)`)
@@ -60,7 +64,8 @@ func (s *shop) attend(o *shopOrder, run string) {
 		if result.Type == "value" || result.Type == "cancelled" {
 			return
 		}
-		isInDoubt := unknownOutcomeAdvice.MatchString(messages) || failedUndoAdvice.MatchString(messages)
+		isInDoubt := unknownOutcomeAdvice.MatchString(messages) || failedCallAdvice.MatchString(messages) ||
+			failedUndoAdvice.MatchString(messages)
 		o.wasInDoubt = o.wasInDoubt || isInDoubt
 		o.wasAttended = o.wasAttended || isInDoubt || !finalAdvice.MatchString(messages)
 		if advice := recomputeAdvice.FindStringSubmatch(messages); advice != nil {
@@ -74,7 +79,11 @@ func (s *shop) attend(o *shopOrder, run string) {
 		} else if earlyReturnAdvice.MatchString(messages) {
 			s.update(o.name, func(a *account) { a.guardRemoved = true })
 		} else if advice := unknownOutcomeAdvice.FindStringSubmatch(messages); advice != nil {
-			s.resolve(o.name, advice)
+			if s.resolve(o.name, advice[1], advice[2]) == run {
+				continue
+			}
+		} else if advice := failedCallAdvice.FindStringSubmatch(messages); advice != nil {
+			s.resolveFailedCall(o.name, advice)
 		} else if advice := failedUndoAdvice.FindStringSubmatch(messages); advice != nil {
 			s.resolveRefund(o, advice[1], strings.Fields(advice[2]))
 		} else if advice := finishAdvice.FindStringSubmatch(messages); advice != nil && advice[1] != run {
@@ -94,7 +103,7 @@ func (s *shop) resolveCleanup(o *shopOrder, run string) {
 	warnings := strings.Join(s.warnings(run), "\n")
 	s.logf(o.name, "%s has the warnings: %s", run, warnings)
 	if advice := unknownOutcomeAdvice.FindStringSubmatch(warnings); advice != nil {
-		s.resolve(o.name, advice)
+		s.resolve(o.name, advice[1], advice[2])
 	}
 }
 
@@ -117,8 +126,25 @@ func (s *shop) startOver(o *shopOrder, message string) bool {
 	return advice != nil
 }
 
-// resolve finds out whether a call has had its effect, and runs the matching command.
-func (s *shop) resolve(order string, advice []string) {
+// resolve finds out whether the call of a key has had its effect, and reports that with a command. It
+// returns the run that continues, or "".
+func (s *shop) resolve(order, key, command string) string {
+	answer := "--no-effect"
+	k := s.inspect(order, key)
+	for _, r := range s.records(order) {
+		if r.reference == k.IdempotencyKey && r.id != "" {
+			answer = "--value=" + r.id
+			break
+		}
+	}
+	out := s.command(order, append(strings.Fields(command), answer, "--no-wait", "--yes", "-o", "json")...)
+	var resolved client.ResolvedOutcome
+	_ = json.Unmarshal([]byte(out.Stdout), &resolved) // it is refused if another run has had the same message
+	return resolved.RunID
+}
+
+// resolveFailedCall is like resolve, for a call that has raised an exception.
+func (s *shop) resolveFailedCall(order string, advice []string) {
 	repair, undo, key := strings.Fields(advice[1]), strings.Fields(advice[2]), advice[3]
 	k := s.inspect(order, key)
 	if k.Status != "unknown" && k.Status != "failed" {

@@ -249,7 +249,7 @@ func TestOnceTasks(t *testing.T) {
 		n.ExpectCLI("charge:"+order, "once", "list", "--status", "unknown")
 		n.ExpectOutput(0, "1 key with an unknown outcome.\n.*'coflux once forget --undone KEY'", "once", "forget", "--prefix", "charge:"+order, "--dry-run")
 		if order == "lost" {
-			followHint(t, n, second, `runs repair \S+ --value VALUE`, "VALUE", "7 --alone")
+			followHint(t, n, second, `failures resolve \S+\d`, "failures resolve", "runs repair --value 7 --alone")
 			n.AwaitFailure(submit("pay", order), "'int' object has no attribute")
 		}
 		expect(order, "charge")

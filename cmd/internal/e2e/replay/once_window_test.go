@@ -114,14 +114,13 @@ func TestOnceWindowEndsRetries(t *testing.T) {
 	s.ExpectResult(s.pay("mail", "a"), `"mailed"`) // it has not read its idempotency key
 
 	s.AwaitFailure(paid, windowError)
-	followHint(t, s.Node, paid, `runs repair \S+ --value VALUE`, "VALUE", "7")
+	followHint(t, s.Node, paid, `failures resolve \S+\d`, "resolve", "resolve --value 7")
 	s.ExpectResult(s.pay("charge", "paid"), "7")
 	s.expectSent("paid", "sent 1")
 
 	s.AwaitFailure(unpaid, windowError)
 	s.ExpectFailure("EffectUnknown", "runs", "rerun", unpaid, "--yes")
-	followHint(t, s.Node, unpaid, undoHint)
-	s.ExpectCLI("", "runs", "rerun", unpaid, "--yes")
+	followHint(t, s.Node, unpaid, `failures resolve \S+\d`, "resolve", "resolve --no-effect")
 	s.expectSent("unpaid", "sent 1, sent 2")
 }
 
@@ -169,7 +168,6 @@ func TestOnceWindowAddedByDeploy(t *testing.T) {
 	run := s.pay("transfer", "a")
 	s.AwaitFailure(run, windowError)
 	s.ExpectCLI(`Status: +unknown`, "once", "inspect", "transfer:a")
-	followHint(t, s.Node, run, undoHint)
-	s.ExpectCLI("", "runs", "rerun", run, "--yes")
+	followHint(t, s.Node, run, `failures resolve \S+\d`, "resolve", "resolve --no-effect")
 	s.expectSent("a", "sent 1, sent 1, sent 2")
 }

@@ -91,10 +91,10 @@ func TestHandledUnknownOutcomes(t *testing.T) {
 	n, deploy, log := startAdviceMesh(t, "--archive-after", "1s")
 	deploy(shopTasks + strings.Replace(unknownTasks, `"card:{log}"`, `"card:{log}", on_unknown="raise"`, 1))
 	cases := []struct{ task, when, effects string }{
-		{"card", "if it had its effect", "pay, fallback"},
-		{"card", "if it had none", "pay, fallback"},
-		{"wire", "if it had its effect", "pay, fallback"},
-		{"wire", "to run it again", "pay, fallback, pay"},
+		{"card", "if it happened", "pay, fallback"},
+		{"card", "if it did not happen", "pay, fallback"},
+		{"wire", "if it happened", "pay, fallback"},
+		{"wire", "if it did not happen", "pay, fallback"},
 		{"wire", "to leave it as it is", "pay, fallback"},
 	}
 	var runs []string
@@ -148,9 +148,8 @@ func TestBulkRetryLeavesUnknownOutcomes(t *testing.T) {
 		}
 	}
 	for _, run := range runs[:3] {
-		applyRemedy(n, run, "if it had its effect")
+		applyRemedy(n, run, "if it happened")
 	}
-	n.ExpectCLI("3 runs retried", "failures", "retry", "--yes", runs[0], runs[1], runs[2])
 	for i, run := range runs[:3] {
 		n.ExpectResult(run, "null")
 		expectEffects(t, log(fmt.Sprint(i)), "pay, ship")
@@ -167,7 +166,7 @@ func TestUnknownOutcomeOfBatch(t *testing.T) {
 	deploy(shopTasks + unknownTasks)
 	run := e2e.SubmitNoWait(n, "shop/maps", log("map"))
 	n.ExpectResult(run, "null")
-	n.ExpectCLI(`^1 unknown outcome\. (?s:.*)wire for a batch of 2 items .*\n  to run it again`, "failures")
+	n.ExpectCLI(`^1 unknown outcome\. (?s:.*)wire for a batch of 2 items .*\n  if it did not happen`, "failures")
 	applyRemedy(n, run, "to leave it as it is")
 	n.ExpectCLI("^No open failures", "failures")
 }
@@ -262,14 +261,12 @@ func TestUnknownOutcomeStopsRun(t *testing.T) {
 	s := startSagaShop(t)
 	for _, how := range []string{"doubt", "crash", "keyed"} {
 		run := e2e.SubmitNoWait(s.Node, "shop/order", s.log, how)
-		s.AwaitFailure(run, "the outcome of a call is unknown")
+		s.AwaitFailure(run, "may or may not have had its effect")
 		s.expectEffects("charge")
 		if how != "keyed" { // a later call is not run, and stops its caller too
-			s.AwaitFailure(e2e.SubmitNoWait(s.Node, "shop/plain", s.log, how), "the outcome of a call is unknown")
+			s.AwaitFailure(e2e.SubmitNoWait(s.Node, "shop/plain", s.log, how), "may or may not have had its effect")
 		}
-		rerun := s.advice(run, "runs rerun")
-		s.ExpectCLI(``, s.advice(run, "runs repair")...)
-		s.CLI(rerun...)
+		s.ExpectCLI(``, append(s.advice(run, "failures resolve"), "--value", "paid")...)
 		s.ExpectResult(run, `"paid"`)
 		s.expectEffects("ship")
 	}
@@ -289,9 +286,9 @@ func TestDoubtfulExceptionStopsRun(t *testing.T) {
 	}
 	for how, effects := range cases {
 		run := e2e.SubmitNoWait(s.Node, "shop/retrying", s.log, how)
-		s.AwaitFailure(run, "the outcome of a call is unknown")
+		s.AwaitFailure(run, "may or may not have had its effect")
 		s.expectEffects(effects)
-		s.ExpectCLI(``, s.advice(run, "runs repair")...)
+		s.ExpectCLI(``, append(s.advice(run, "failures resolve"), "--value", "paid")...)
 		s.ExpectResult(run, `"paid"`)
 		s.expectEffects("ship")
 	}
@@ -301,9 +298,9 @@ func TestDoubtfulExceptionStopsRun(t *testing.T) {
 	// Each cause has its own group, so that a bad deploy does not hide behind an earlier crash.
 	for _, how := range []string{"crash", "second reset"} {
 		run := e2e.SubmitNoWait(s.Node, "shop/retrying", s.log, how)
-		s.AwaitFailure(run, "the outcome of a call is unknown")
+		s.AwaitFailure(run, "may or may not have had its effect")
 		o := s.CLI("runs", "result", run)
-		for _, text := range []string{"may or may not have had its effect", "Find out what has happened"} {
+		for _, text := range []string{"may or may not have had its effect", "coflux failures resolve"} {
 			if strings.Count(o.Stdout, text) != 1 {
 				t.Errorf("%q must appear once: %s", text, o)
 			}

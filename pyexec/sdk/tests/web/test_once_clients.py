@@ -165,7 +165,7 @@ def pay(mesh, deployed, tmp_path):
             try:
                 coflux.Client().submit("once_clients/order", *call).result(timeout=300)
             except coflux.EffectUnknown as error:
-                assert str(error).count("coflux once forget --undone") == 1
+                assert str(error).count("coflux failures resolve") == 1
                 return provider.effects, str(error)
             return provider.effects, ""
 

@@ -1,0 +1,211 @@
+//go:build e2e
+
+package replay
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+// resolvedTasks extends shopTasks. A payment crashes the first time: after its effect if its log ends
+// with "happened", and otherwise before it.
+const resolvedTasks = `
+import time
+
+def pay(log):
+    if not os.path.exists(log + ".crashed"):
+        open(log + ".crashed", "w").close()
+        if log.endswith("happened"):
+            note(log, "pay")
+        os.kill(os.getpid(), 9)
+    note(log, "pay")
+    return "receipt"
+
+@task(once="card:{log}")
+def card(log):
+    return pay(log)
+
+@task(once="token:{log}", on_unknown="raise")
+def token(log):
+    return pay(log)
+
+@task(restart=False)
+def wire(log):
+    return pay(log)
+
+@task
+def deliver(log, receipt):
+    note(log, "ship")
+    return receipt
+
+@task
+def pay_with(log, name):
+    return globals()[name](log)
+
+@workflow(strict=True)
+def strict(log, name):
+    return deliver(log, globals()[name](log))
+
+@workflow(durable=False, strict=False)
+def plain(log, name):
+    return deliver(log, globals()[name](log))
+
+@workflow(strict=True)
+def nested(log, name):
+    return deliver(log, pay_with(log, name))
+
+@workflow(durable=False, strict=False)
+def plain_nested(log, name):
+    return deliver(log, pay_with(log, name))
+
+@workflow(strict=True)
+def parent(log, name):
+    return strict(log, name)
+
+@workflow(durable=False, strict=False)
+def plain_parent(log, name):
+    return plain(log, name)
+
+@workflow(strict=True, once="order:{log}")
+def keyed(log, name):
+    return deliver(log, globals()[name](log))
+
+@workflow(strict=True)
+def both(log):
+    handles = [card.submit(log + "-happened"), card.submit(log + "-lost")]
+    while not all(os.path.exists(log + end) for end in ("-happened.crashed", "-lost.crashed")):
+        time.sleep(0.05)
+    return deliver(log, [handle.result() for handle in handles][0])
+
+@workflow(strict=True)
+def handles(log, name):
+    try:
+        globals()[name](log)
+    except Exception:
+        note(log, "fallback")
+
+@workflow(strict=True)
+def forgets(log, name):
+    globals()[name].submit(log)
+
+@workflow(durable=False, strict=False)
+def repeats(log):
+    deliver(log, None)
+    card(log)
+`
+
+// awaitUnknownStep returns the step of the only unknown outcome of a node.
+func awaitUnknownStep(n *e2e.Node) (step string) {
+	n.Mesh.T.Helper()
+	e2e.Await(n.Mesh.T, e2e.WaitTimeout, func() string {
+		unknown := unknownEffects(n)
+		if unknown.Total != 1 {
+			return fmt.Sprintf("the unknown outcomes are %+v", unknown)
+		}
+		step = unknown.Effects[0].StepID
+		return ""
+	})
+	return step
+}
+
+// Either answer pays once and ships once, whatever is between the call and its workflow, and even if a
+// user has first tried a rerun.
+func TestResolvedOutcomeContinuesRun(t *testing.T) {
+	t.Parallel()
+	for _, task := range []string{"card", "token", "wire"} {
+		t.Run(task, func(t *testing.T) {
+			t.Parallel()
+			n, deploy, log := startAdviceMesh(t)
+			deploy(shopTasks + resolvedTasks)
+			answers := map[string]string{"happened": "--value=receipt", "lost": "--no-effect"}
+			workflows := "strict plain nested plain_nested parent plain_parent keyed strict+rerun nested+rerun"
+			for name := range strings.FieldsSeq(workflows) {
+				for outcome, answer := range answers {
+					workflow, isRerun := strings.CutSuffix(name, "+rerun")
+					ledger := log(name + "-" + outcome)
+					run := e2e.SubmitNoWait(n, "shop/"+workflow, ledger, task)
+					n.AwaitFailure(run, "")
+					if isRerun {
+						n.CLI("runs", "rerun", run, "--yes")
+					}
+					step := awaitUnknownStep(n)
+					o := n.CLI("failures", "resolve", step, answer)
+					if o.Status != 0 || !strings.Contains(o.Stderr, "Run "+run+" has completed") {
+						t.Fatalf("%s, %s: %s", name, outcome, o)
+					}
+					n.ExpectResult(run, `"receipt"`)
+					n.ExpectFailure("is not unknown", "failures", "resolve", step, "--no-effect")
+					expectEffects(t, ledger, "pay, ship")
+					if warnings := warningsOf(n, run); strings.Contains(warnings, "may or may not") {
+						t.Errorf("%s, %s: the advice remains: %s", name, outcome, warnings)
+					}
+				}
+			}
+			n.ExpectCLI("^No open failures", "failures")
+		})
+	}
+}
+
+func TestResolvedOutcomeRepeatsNothing(t *testing.T) {
+	t.Parallel()
+	n, deploy, log := startAdviceMesh(t)
+	deploy(shopTasks + resolvedTasks)
+
+	for _, task := range []string{"token", "wire"} {
+		n.ExpectResult(e2e.SubmitNoWait(n, "shop/handles", log(task), task), "null")
+		step := awaitUnknownStep(n)
+		n.ExpectCLI("not continued: it has already completed", "failures", "resolve", step, "--no-effect")
+		expectEffects(t, log(task), "fallback")
+	}
+
+	for _, task := range []string{"card", "wire"} { // nothing has received the error
+		n.ExpectResult(e2e.SubmitNoWait(n, "shop/forgets", log("unseen-"+task), task), "null")
+		n.ExpectCLI("", "failures", "resolve", awaitUnknownStep(n), "--no-effect")
+		e2e.Await(t, e2e.WaitTimeout, func() string {
+			if effects := e2e.EffectsIn(log("unseen-" + task)); effects != "pay" {
+				return "the effects are " + effects
+			}
+			return ""
+		})
+	}
+
+	run := e2e.SubmitNoWait(n, "shop/repeats", log("repeats"))
+	n.AwaitFailure(run, "")
+	step := awaitUnknownStep(n)
+	for _, command := range []string{"failures resolve " + step, "runs repair " + step, "once record card:a"} {
+		n.ExpectFailure("is a placeholder", append(strings.Fields(command), "--value", "VALUE")...)
+	}
+	n.ExpectFailure("would run again.*deliver", "failures", "resolve", step, "--no-effect")
+	n.ExpectCLI("", "failures", "dismiss", run, "--yes")
+	n.ExpectCLI("not continued: it was dismissed", "failures", "resolve", step, "--no-effect")
+	expectEffects(t, log("repeats"), "ship")
+
+	run = e2e.SubmitNoWait(n, "shop/both", log("both"))
+	n.AwaitFailure(run, "")
+	n.AwaitMention("2 unknown outcomes", "failures")
+	n.ExpectCLI("another unknown outcome", "failures", "resolve", run+":2", "--value", "receipt")
+	n.ExpectCLI("", "failures", "resolve", run+":3", "--no-effect")
+	for name, want := range map[string]string{"both-happened": "pay", "both-lost": "pay", "both": "ship"} {
+		expectEffects(t, log(name), want)
+	}
+}
+
+// A rerun that the key refuses is the same failure, and the error is one sentence.
+func TestErrorOfUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	n, deploy, log := startAdviceMesh(t)
+	deploy(shopTasks + unknownTasks)
+	var run string
+	for _, name := range []string{"a", "b"} {
+		run = e2e.SubmitNoWait(n, "shop/fails", log(name), "lost")
+		n.AwaitFailure(run, "")
+	}
+	sentence := `(?m)^EffectUnknown: lost, with the key "[^"]+", may or may not have had its effect \(no answer\): ` +
+		`check that, and report it with 'coflux failures resolve ` + run + `:2'\.$`
+	n.ExpectOutput(1, sentence, "runs", "result", run)
+	n.ExpectFailure("was not run again", "runs", "rerun", run+":2", "--yes")
+	n.ExpectCLI(`"groupCount": 1`, "failures", "-o", "json")
+}
