@@ -18,7 +18,8 @@ const messages = signal([]);
 /** Shows a message at the bottom of every view until it is dismissed, or briefly if temporary. */
 export function showToast(title, text, { temporary = false } = {}) {
   const message = { title, text };
-  messages.value = [...messages.value, message];
+  const others = messages.value.filter((other) => other.title !== title || other.text !== text);
+  messages.value = [...others, message];
   if (temporary) setTimeout(() => dismiss(message), TEMPORARY_DURATION);
 }
 

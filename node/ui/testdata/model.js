@@ -189,4 +189,45 @@ approval.merge({
 });
 assert.deepEqual(approval.skippedPeriods(WEEK + 900), [{ from: 2000, to: WEEK, isWait: true }]);
 
+// The workflow has the status of its run, whatever that of its attempt.
+const released = new Model();
+released.merge({
+  run: { createdAt: 1000 },
+  steps: { 1: { ...flow({ number: 1, status: "queued" }), runStatus: "running" } },
+});
+assert.equal(released.root.state, "running");
+
+// A failed item is listed once, and its batch stops reporting it once it has succeeded.
+const mapped = new Model();
+const item = (index, ...attempts) => read(attempts, { item: { batch: 2, index } });
+mapped.merge({
+  run: { createdAt: 1000 },
+  steps: {
+    1: flow(failed(1, 1000, 2000)),
+    2: read([{ ...attempt(1, 1100, 1200), failedItems: 2 }], { items: 10 }),
+    3: item(0, failed(1, 1200, 1200)),
+  },
+});
+const listed = () => [
+  mapped.failures.map((step) => step.number),
+  mapped.failedCalls,
+  mapped.stillFailedItems(mapped.steps.get(2)),
+];
+assert.deepEqual(listed(), [[2, 3], 2, 2]);
+mapped.merge({ steps: { 4: item(5, failed(1, 1200, 1200)) } });
+assert.deepEqual(listed(), [[3, 4], 2, 2]);
+mapped.merge({ steps: { 4: item(5, failed(1, 1200, 1200), attempt(2, 1300, 1400)) } });
+assert.deepEqual(listed(), [[3], 1, 1]);
+
+// The cause of a run that was stopped at an unknown outcome is the call, not the workflow.
+const stopped = new Model();
+stopped.merge({
+  run: { createdAt: 1000 },
+  steps: {
+    1: flow({ ...failed(1, 1000, 2000), error: { type: "coflux._errors.EffectUnknown" } }),
+    2: read([failed(1, 1100, 1200)]),
+  },
+});
+assert.equal(stopped.cause.step.number, 2);
+
 process.stdout.write("passed");

@@ -9,7 +9,7 @@ const BATCH_TIMEOUT = 60_000;
 const RETRY_DELAY = 1000;
 const RETRY_WINDOW = 120_000; // without progress for this long, a change waits for the user
 
-/** The changes of this tab, until the user closes their reports. */
+/** The changes of this tab, until the user closes their reports. A new one replaces those that are done. */
 export const bulkChanges = signal([]);
 
 /** Counts the runs that a request selects, and returns { total, cursor }. Changes nothing. */
@@ -39,7 +39,7 @@ export async function dismissRuns(workspaceId, runIds) {
 /** Starts a change from its preview. subject describes its runs. Resolves when it ends or stops. */
 export function startChange(request, subject, { total = 0, cursor }) {
   const change = { request, subject, total, cursor, firstCursor: cursor, changed: 0, skipped: [] };
-  bulkChanges.value = [...bulkChanges.value, change];
+  bulkChanges.value = [...bulkChanges.value.filter(({ state }) => state !== "done"), change];
   return resumeChange(change);
 }
 

@@ -115,28 +115,6 @@ function withdrawnItems({ deployments }) {
     }));
 }
 
-/** @param {API["UnknownEffect"]} effect */
-export function effectText({ conflict, items, workflow, runStatus }) {
-  const subject = items ? `A batch of ${count(items, "item")}` : "It";
-  const run = workflow ? ` Run of ${workflow}: ${runStatus}.` : "";
-  if (conflict) return `${conflict}${run}`;
-  return `${subject} may or may not have had its effect.${run}`;
-}
-
-/** @param {API["UnknownEffect"]} effect */
-function unknownItem(effect) {
-  return {
-    name: effect.target,
-    note: effect.key ?? effect.stepId,
-    text: effectText(effect),
-    remedy: effect.remedies
-      .map(({ when, command }) => `${capitalize(when)}: ${command}`)
-      .join("\n"),
-    since: effect.at,
-    link: effect.workflow ? runLink(effect.stepId.split(":")[0]) : { view: "failures" },
-  };
-}
-
 /**
  * Returns why a schedule is not starting its runs, or undefined if it is.
  * @param {API["Schedule"]} s
@@ -225,7 +203,6 @@ export function assess(docs, workspace, now) {
     }));
   const retrying = docs.failures?.retrying ?? [];
   const result = {
-    unknown: (docs.failures?.unknown?.effects ?? []).map(unknownItem),
     failing: [],
     keepFailing: retrying.filter((group) => group.retries.keepsFailing).map(retryingItem),
     retrying: retrying.filter((group) => !group.retries.keepsFailing).map(retryingItem),
@@ -322,12 +299,14 @@ export function assess(docs, workspace, now) {
     if (trouble)
       result.failing.push({ name, note: "alert", text: trouble, link: { view: "alerts" } });
   }
-  for (const { run, count: runs, since, reason } of overview?.queued ?? []) {
-    if (now - since < MAX_QUEUE_TIME) continue;
+  for (const { run, count: runs, since, reason, blocked } of overview?.queued ?? []) {
+    if (!blocked && now - since < MAX_QUEUE_TIME) continue;
     const [note, text] = [`${count(runs, "run")} queued`, reason ?? "Has not started"];
     addLate({ name: runName(run), note, text, since, link: runLink(run.runId) });
   }
-  for (const { run, medianMs } of overview?.running ?? []) {
+  for (const { run, medianMs, reason, blocked } of overview?.running ?? []) {
+    if (blocked)
+      addLate({ name: runName(run), note: "stuck", text: reason, link: runLink(run.runId) });
     if (!medianMs) continue;
     const text = `Has not finished, but usually takes ${duration(medianMs)}`;
     const link = runLink(run.runId);

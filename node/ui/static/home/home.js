@@ -7,6 +7,7 @@ import { ago, count, dueTime, duration, runName, timestamp, timeUntil } from "..
 import { useCurrent, useLive } from "../live.js";
 import { stripColors } from "../log/ansi.js";
 import { PageHeader } from "../page-header.js";
+import { UnknownEffects } from "../pages/unknown-effects.js";
 import { Welcome } from "../pages/welcome.js";
 import { href } from "../router.js";
 import { html, useEffect, useRef, useState } from "../view.js";
@@ -107,14 +108,14 @@ export function Home({ workspace }) {
           `
       }
       ${unchecked.map((message) => html`<p key=${message} class="problem">${message}</p>`)}
-      <${Items}
-        title="Unknown outcomes"
-        state="failed"
-        headings=${["Call", "Problem and remedies", "Open for"]}
-        items=${items.unknown}
-        omitted=${unknown && unknown.total - unknown.effects.length}
-        all=${{ text: "All unknown outcomes", to: href("failures") }}
-      />
+      ${
+        unknown &&
+        html`
+          <${UnknownEffects} workspace=${workspace} ...${unknown} refresh=${sources.failures.refresh}>
+            <a class="inline" href=${href("failures")}>All unknown outcomes</a>
+          <//>
+        `
+      }
       <${Items}
         title="Failing despite retries"
         state="failed"

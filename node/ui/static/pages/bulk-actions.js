@@ -12,7 +12,7 @@ import { html, useState } from "../view.js";
 
 const ACTIVE_STATES = ["queued", "running", "waiting"];
 const CONCURRENCY = 6;
-const CONFIRM_THRESHOLD = 10; // number of runs that requires confirmation
+const CONFIRM_THRESHOLD = 10; // fewer runs are cancelled after an undo window instead
 
 /**
  * Applies an action to each run, with limited concurrency, and returns the error messages. A
@@ -53,6 +53,17 @@ export function rerunnable(runs) {
   const finished = runs.filter((r) => !ACTIVE_STATES.includes(r.status));
   const ids = new Set(finished.map((r) => r.runId));
   return finished.filter((r) => !ids.has(r.parent));
+}
+
+/** @param {API["RunSummary"][]} runs */
+function confirmRunAgain(runs) {
+  const completed = runs.filter((run) => run.status === "completed").length;
+  const label = `Run ${count(runs.length, "run")} again`;
+  const details = [
+    completed > 0 && `${count(completed, "run has", "runs have")} already completed.`,
+    "Each workflow starts from the beginning, and repeats its side effects. Unless it is durable, so do the steps that succeeded.",
+  ];
+  return confirmAction("Run again", `${label}?`, details.filter(Boolean).join("\n\n"));
 }
 
 /** @param {Props<{ runs: API["RunSummary"][] }>} props */
@@ -100,8 +111,7 @@ export function BulkActions({ workspace, runs, done }) {
     (await confirmRerun(workspace, run.runId, 1, { inBulk: true })) &&
     postIdempotent("/api/rerun_step", { workspaceId: workspace, stepId: `${run.runId}:1` });
   const rerunAll = async () =>
-    (finished.length < CONFIRM_THRESHOLD ||
-      (await confirmAction("Run again", `Run ${finished.length} runs again?`))) &&
+    (await confirmRunAgain(finished)) &&
     (await confirmFileRuns(finished)) &&
     runAction(() => forEachRun(finished, rerun));
   return html`

@@ -64,6 +64,14 @@ function List({ workspace, workflow, queue }) {
       <${RoleNote} role="submit" action="Retrying or dismissing runs" />
       ${problem && html`<p class="problem">${problem}</p>`}
       ${value?.archiveError && html`<p class="problem">Some failures may be missing: ${value.archiveError}</p>`}
+      ${
+        value?.unknown &&
+        html`
+          <${UnknownEffects} workspace=${workspace} ...${value.unknown} refresh=${refresh}>
+            ${limit < MAX_GROUPS ? html`<button onClick=${() => setLimit(MAX_GROUPS)}>Load more</button>` : "'coflux failures --limit' shows more."}
+          <//>
+        `
+      }
       ${cards}
       ${value && groups.length === 0 && !value.unknown && !value.missing && !value.archiveError && html`<p>There are no open failures, and nothing is retrying.</p>`}
       ${
@@ -71,7 +79,7 @@ function List({ workspace, workflow, queue }) {
         html`
           <div class="matching">
             <p><b>${count(total, "failed run")}</b> in ${count(groupCount, "group")}</p>
-            <${BulkButton} ...${all} action="retry" primary=${primary && total >= retryingTotal}>Retry all<//>
+            <${BulkButton} ...${all} action="retry" primary=${primary && !value.unknown && total >= retryingTotal}>Retry all<//>
             <${BulkButton} ...${all} action="dismiss">Dismiss all<//>
           </div>
         `
@@ -107,14 +115,6 @@ function List({ workspace, workflow, queue }) {
         `
       }
       ${value && html`<${MissingTimes} workspace=${workspace} failures=${value} refresh=${refresh} />`}
-      ${
-        value?.unknown &&
-        html`
-          <${UnknownEffects} unknown=${value.unknown}>
-            ${limit < MAX_GROUPS ? html`<button onClick=${() => setLimit(MAX_GROUPS)}>Show more</button>` : "'coflux failures --limit' shows more."}
-          <//>
-        `
-      }
     </div>
   `;
 }

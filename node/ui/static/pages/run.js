@@ -1,13 +1,13 @@
 // The run view: the outcome, the timeline of steps, the selected step and the output.
 
-import { get } from "../api.js";
+import { get, topic, withQuery } from "../api.js";
 import { now } from "../connection.js";
 import { useLive } from "../live.js";
 import { Log } from "../log/log.js";
 import { href, pageTitle, updateQuery } from "../router.js";
 import { Actions } from "../run/actions.js";
 import { findUnhandled } from "../run/causes.js";
-import { outcome, useDetails } from "../run/details.js";
+import { useDetails } from "../run/details.js";
 import { Files } from "../run/files.js";
 import { Graph } from "../run/graph.js";
 import { Header } from "../run/header.js";
@@ -38,6 +38,7 @@ export function Run({ workspace, parts: [run], query }) {
   const version = changed.value;
   const step = model.root;
   const root = useDetails(path, step).doc;
+  const unknown = useUnknownEffects(workspace, run, model);
   const typical = useLive(
     step &&
       `/api/usual?${new URLSearchParams({ workspaceId: workspace, workflow: `${step.module}/${step.name}` })}`,
@@ -49,7 +50,7 @@ export function Run({ workspace, parts: [run], query }) {
       pageTitle.value = "";
     };
   }, [step?.name, step?.state]);
-  useEffect(() => watchWhileHidden(`${path}/1`, model), [path, step?.state]);
+  useEffect(() => watchWhileHidden(workspace, run, model), [path, step?.state]);
   useShortcuts();
   useEffect(() => {
     if (!model.complete || item) return;
@@ -128,6 +129,7 @@ export function Run({ workspace, parts: [run], query }) {
           model=${model}
           version=${version}
           selected=${selectedStep}
+          unknown=${unknown.effects}
         />
       <//>
       <div class="outcome-area">
@@ -137,6 +139,7 @@ export function Run({ workspace, parts: [run], query }) {
           model=${model}
           version=${version}
           root=${root}
+          unknown=${unknown}
           onSelectStep=${revealStep}
         />
       </div>
@@ -205,18 +208,31 @@ export function Run({ workspace, parts: [run], query }) {
 }
 
 /**
+ * Polls the unknown outcomes of a run that has unsuccessful steps. Keys change outside of its stream.
+ * @param {string} workspace
+ * @param {string} run
+ * @param {import("../run/model.js").Model} model
+ */
+function useUnknownEffects(workspace, run, model) {
+  const { failed, abandoned, cancelled } = model.root ? model.summary.counts : {};
+  const path = topic("workspaces", workspace, "runs", run, "unknown_outcomes");
+  const { value, refresh } = useLive(failed || abandoned || cancelled ? path : "", 3000);
+  return { effects: value?.effects ?? [], refresh };
+}
+
+/**
  * Polls while the tab is hidden and its stream is closed, so that the title shows when the run
  * finishes.
  */
-function watchWhileHidden(path, model) {
+function watchWhileHidden(workspaceId, run, model) {
   if (!model.root || model.root.finished) return undefined;
   const timer = setInterval(async () => {
     if (!document.hidden) return;
-    const doc = await get(path).catch(() => null);
-    const last = doc && Object.values(doc.executions).at(-1);
-    if (last?.completedAt) {
-      pageTitle.value = `${model.name} ${{ value: "completed", cancelled: "cancelled" }[outcome(last.result).type] ?? "failed"}`;
-    }
+    const { createdAt } = model.metadata;
+    const query = { workspaceId, since: createdAt, until: createdAt + 1, limit: 500 };
+    const page = await get(withQuery("/api/runs", query)).catch(() => null);
+    const status = page?.runs.find(({ runId }) => runId === run)?.status;
+    if (status) pageTitle.value = `${model.name} ${status}`;
   }, 15_000);
   return () => clearInterval(timer);
 }

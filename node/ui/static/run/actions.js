@@ -9,6 +9,7 @@ import { RoleNote, useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { undoable } from "../toasts.js";
 import { html, useLayoutEffect, useRef, useState } from "../view.js";
+import { confirmUnknown } from "./confirm-rerun.js";
 import { useDetails } from "./details.js";
 import { RepairDialog } from "./repair.js";
 import {
@@ -27,8 +28,11 @@ import {
 } from "./rerun.js";
 import { SplitButton } from "./split-button.js";
 
-/** selected is the step that the inspector shows, if any. */
-export function Actions({ workspace, run, path, model, selected }) {
+/**
+ * selected is the step that the inspector shows, if any.
+ * @param {Props<{ unknown: API["UnknownEffect"][] }>} props
+ */
+export function Actions({ workspace, run, path, model, selected, unknown }) {
   const [problem, setProblem] = useState("");
   const [busy, setBusy] = useState(false);
   const [repair, setRepair] = useState(null); // { step, mode }
@@ -77,7 +81,9 @@ export function Actions({ workspace, run, path, model, selected }) {
         ? "Keeps the results of the steps that succeeded"
         : "Runs all steps again. Workflows with durable=True or memo=True resume from the failure",
       denied,
-      onClick: perform(() => rerunWorkflow(workspace, run, model)),
+      onClick: perform(async () => {
+        if (await confirmUnknown(unknown)) await rerunWorkflow(workspace, run, model);
+      }),
     };
   // Code from a notebook or script has no registered workflow.
   const newRun = !root.client &&
@@ -90,6 +96,7 @@ export function Actions({ workspace, run, path, model, selected }) {
     };
   const similar = model.cause?.similar ?? [];
   const rerunFailed = canRerun &&
+    unknown.length === 0 &&
     similar.length > 1 && {
       label: `Run ${count(similar.length, "failed step")} again`,
       hint: "The workflow's own outcome does not change",
@@ -155,8 +162,11 @@ export function Actions({ workspace, run, path, model, selected }) {
         onClick: () => setRepair({ step, mode: "arguments" }),
       },
     !step.items && {
-      label: "Provide the result…",
-      hint: "Skips the step, and resumes a failed workflow",
+      label: step === root ? "End the run with a result…" : "Provide the result…",
+      hint:
+        step === root
+          ? "The rest of the workflow does not run"
+          : "Skips the step, and resumes a failed workflow",
       denied: repairDenied,
       onClick: () => setRepair({ step, mode: "result" }),
     },
@@ -165,7 +175,11 @@ export function Actions({ workspace, run, path, model, selected }) {
   const runActions = [...decisions, rerunFailed, retry && newRun].filter(Boolean);
   /** @type {Props<{ actions: object[] }>[]} */
   const sections = [{ title: "This run", actions: runActions }];
-  if (canRerun && selected && !selected.replacedBy && !selected.client) {
+  // The card of an unknown outcome has the actions that are safe.
+  const awaitsAnswer =
+    unknown.some(({ stepId }) => stepId === `${run}:${selected?.number}`) ||
+    (unknown.length > 0 && selected === root && hasFailed);
+  if (canRerun && selected && !selected.replacedBy && !selected.client && !awaitsAnswer) {
     sections.push({
       title: `Step ${selected.number}: ${selected.call}`,
       actions: stepActions(selected).filter(Boolean),
@@ -198,7 +212,7 @@ export function Actions({ workspace, run, path, model, selected }) {
       </a>
       <${SplitButton}
         main=${retry || newRun || null}
-        primary=${Boolean(retry)}
+        primary=${Boolean(retry) && unknown.length === 0}
         menuLabel="Rerun options"
         sections=${sections}
         busy=${busy}

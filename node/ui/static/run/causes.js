@@ -18,6 +18,9 @@ export function isFailed(step) {
   return step.state === "failed" || step.state === "abandoned";
 }
 
+/** Returns whether a step has ended at an unknown outcome, which may be that of another call. */
+export const isUnknown = (step) => step.last.error?.type.endsWith(".EffectUnknown") ?? false;
+
 /**
  * Returns { step, similar, similarCount, total }: a failed step, the steps with the same failure
  * (including itself), the number of their calls, and the number of calls to its task. Prefers the
@@ -35,9 +38,11 @@ export function findRootCause(steps, root) {
     if (!groups.has(key)) groups.set(key, []);
     groups.get(key).push(step);
   }
+  // The error of a workflow that was stopped by a call is not that of the call.
+  const isStopped = /^coflux\..*\.(EffectUnknown|Execution\w+)$/.test(root.last.error?.type ?? "");
   const sorted = [...groups.values()].sort((a, b) => b.length - a.length);
   const group = sorted.find(([step]) => signature(step.last) === signature(root.last)) ??
-    (root.last.error ? null : sorted[0]) ?? [root];
+    (root.last.error && !isStopped ? null : sorted[0]) ?? [root];
   const { module, name } = group[0];
   return {
     step: group[0],

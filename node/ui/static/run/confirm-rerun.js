@@ -3,6 +3,7 @@
 
 import { get, post, topic } from "../api.js";
 import { confirmAction } from "../dialog.js";
+import { count } from "../format.js";
 
 /** Returns whether to proceed. In bulk, it throws for a run with an unknown outcome. */
 export async function confirmRerun(workspace, run, step, { inBulk = false } = {}) {
@@ -46,6 +47,23 @@ export async function confirmFileRuns(runs) {
       "Retry the run of a file?",
       `If ${name} has been corrected, the trigger starts a new run for it, ` +
         "and retrying the old run would process it twice.",
+    )
+  );
+}
+
+/**
+ * Asks for confirmation if a rerun could repeat calls with unknown outcomes, which have no key to
+ * prevent that. Returns whether to proceed.
+ * @param {API["UnknownEffect"][]} effects
+ */
+export async function confirmUnknown(effects) {
+  const calls = effects.filter(({ key, conflict }) => !key && !conflict).length;
+  return (
+    calls === 0 ||
+    confirmAction(
+      "Retry",
+      `Retry with ${count(calls, "unknown outcome")}?`,
+      "Unless the run is durable, it repeats calls that may have happened. Say first whether they did.",
     )
   );
 }

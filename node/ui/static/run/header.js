@@ -13,6 +13,7 @@ import { countStates } from "./calls.js";
 import { repairText } from "./repair.js";
 
 const MAX_WARNINGS = 5;
+const ONLY_ADVICE = /^.*'coflux failures resolve .*$/; // the card of the unknown outcome replaces it
 
 const STATE_LABELS = {
   completed: "Completed in",
@@ -45,9 +46,7 @@ function Status({ model }) {
             ? html`<b>Queued for</b> ${duration(now.value - step.last.createdAt)}`
             : step.state === "running" && step.client
               ? html`<b>Connected for</b> ${duration(elapsed)}`
-              : step.state === "running" && !model.summary.active
-                ? html`<b>Waiting for</b> ${duration(now.value - model.lastActivityAt)}`
-                : html`<b>${STATE_LABELS[step.state] ?? step.state}</b> ${duration(elapsed)}`;
+              : html`<b>${STATE_LABELS[step.state] ?? step.state}</b> ${duration(elapsed)}`;
   return html`
     <span>${cleanup ?? text}</span>
     ${
@@ -68,7 +67,8 @@ const versionHref = (code) => href("runs", [], { q: withTerm("", "version", code
  * @param {Props<{ root: API["Step"] }>} props
  */
 function Code({ root }) {
-  const last = root && Object.values(root.executions).at(-1);
+  // An attempt that has released its process has not run any code.
+  const last = root && Object.values(root.executions).findLast((e) => e.deployment || e.files);
   if (last?.deployment) {
     return html`
       <span
@@ -149,7 +149,7 @@ export function Header({ run, model, version, root, onToggleFailures, children }
         }
         ${(step.client || step.sent) && html`<span>from a notebook or script</span>`}
         <${Code} root=${root} />
-        ${canReadSource && root && Object.values(root.executions).at(-1).deployment && html`<a href=${href("source", [run, 1])}>Source</a>`}
+        ${canReadSource && root && Object.values(root.executions).some((e) => e.deployment) && html`<a href=${href("source", [run, 1])}>Source</a>`}
         ${
           priority !== undefined &&
           html`
@@ -221,7 +221,7 @@ export function Header({ run, model, version, root, onToggleFailures, children }
         `
       }
       <${Truncated}
-        items=${[...warnings]}
+        items=${[...warnings].filter((text) => !ONLY_ADVICE.test(text))}
         limit=${MAX_WARNINGS}
         noun="warning"
         row=${(text) => html`<p key=${text} class="wait run-warning" role="status">${text}</p>`}

@@ -1,7 +1,6 @@
 // The client-side model of a run. Events update it, and each frame draws the visible part.
 
 import { runName } from "../format.js";
-import { countStates } from "./calls.js";
 import { findRootCause, isFailed } from "./causes.js";
 import { findIdleGaps, findWaits, withLongWaits, withoutGaps } from "./idle-gaps.js";
 import { MIN_GROUP_SIZE, StepGroup, groupKey } from "./step-group.js";
@@ -30,6 +29,7 @@ class Step {
     parent,
     parentAttempt,
     memoized,
+    runStatus,
     rerunAt,
     rerunBy,
     waitedMs,
@@ -67,6 +67,7 @@ class Step {
     this.kind ??= `${module}/${target}`;
     this.questions = this.finished ? [] : attempts.flatMap((a) => a.questions ?? []);
     if (this.questions.length > 0) this.state = "waiting";
+    if (runStatus) this.state = runStatus;
     this.from = attempts.find((a) => a.assignedAt)?.assignedAt ?? 0;
     this.to = last.completedAt ?? 0; // 0 while running
     // A batch with failed items still counts as completed.
@@ -250,16 +251,36 @@ export class Model {
   get failures() {
     const { current } = this;
     const hasFailure = (s) => current.has(s) && (isFailed(s) || s.failedItems > 0);
-    return (this.summary.failures ??= [...current].filter(
-      (s) => hasFailure(s) && (s.failedItems > 0 || !s.callees.some(hasFailure)),
+    return (this.summary.failures ??= [...current].filter((s) =>
+      s.failedItems > 0
+        ? s.failedItems > this.#itemSteps(s).size
+        : hasFailure(s) && !s.callees.some(hasFailure),
     ));
+  }
+
+  /** Returns the latest step of each item of a batch that has one, by index. */
+  #itemSteps(batch) {
+    if (!this.summary.itemSteps) {
+      const batches = Map.groupBy(this.steps.values(), (step) => step.fromBatch?.batch);
+      batches.delete(undefined);
+      const byIndex = (steps) => new Map(steps.map((step) => [step.fromBatch.index, step]));
+      this.summary.itemSteps = new Map([...batches].map(([n, steps]) => [n, byIndex(steps)]));
+    }
+    return this.summary.itemSteps.get(batch.number) ?? new Map();
+  }
+
+  /** Returns the number of items that have failed in a batch, and have not succeeded since. */
+  stillFailedItems(batch) {
+    if (!batch.failedItems) return 0;
+    const recovered = [...this.#itemSteps(batch).values()].filter((s) => s.state === "completed");
+    return Math.max(0, batch.failedItems - recovered.length);
   }
 
   /** The number of calls in failures. */
   get failedCalls() {
-    const items = [...this.current].filter((s) => s.fromBatch && !isFailed(s));
-    const { failed = 0, abandoned = 0 } = countStates([...this.failures, ...items]);
-    return failed + abandoned;
+    const unlisted = (s) =>
+      s.failedItems > 0 ? s.failedItems - this.#itemSteps(s).size : (s.items ?? 1);
+    return this.failures.reduce((sum, step) => sum + unlisted(step), 0);
   }
 
   /**

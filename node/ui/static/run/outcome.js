@@ -7,12 +7,13 @@ import { count, duration, timestamp, userName } from "../format.js";
 import { useLive } from "../live.js";
 import { EventSender } from "../pages/events.js";
 import { Question } from "../pages/questions.js";
+import { UnknownEffects } from "../pages/unknown-effects.js";
 import { href } from "../router.js";
 import { useSteadyList } from "../steady-list.js";
 import { Truncated } from "../truncated.js";
 import { html, signal } from "../view.js";
 import { batchFailuresText } from "./calls.js";
-import { findUnhandled } from "./causes.js";
+import { findUnhandled, isUnknown } from "./causes.js";
 import { outcome } from "./details.js";
 import { StateWait } from "./state-wait.js";
 import { Items } from "./streams.js";
@@ -27,7 +28,10 @@ const MAX_QUESTIONS = 3;
  * timeline.
  */
 export function Outcome(props) {
+  const { workspace, run, unknown } = props;
   return [
+    unknown.effects.length > 0 &&
+      html`<${UnknownEffects} workspace=${workspace} run=${run} ...${unknown} />`,
     html`<${UnhandledFailures} ...${props} />`,
     html`<${OutcomeCard} ...${props} />`,
     html`<${BlockedSteps} model=${props.model} onSelectStep=${props.onSelectStep} />`,
@@ -35,7 +39,7 @@ export function Outcome(props) {
   ];
 }
 
-function OutcomeCard({ workspace, run, model, root, onSelectStep }) {
+function OutcomeCard({ workspace, run, model, root, unknown, onSelectStep }) {
   const open = model.summary.questions;
   const [questions, container] = useSteadyList(open);
   if (open.length > 0) {
@@ -65,6 +69,7 @@ function OutcomeCard({ workspace, run, model, root, onSelectStep }) {
     `;
   }
   const cause = model.cause;
+  if (cause && isExplainedBy(unknown.effects, run, cause.step)) return null;
   if (cause) {
     return html`
       <${Cause} ...${cause} model=${model} onSelectStep=${onSelectStep} />
@@ -75,6 +80,16 @@ function OutcomeCard({ workspace, run, model, root, onSelectStep }) {
   }
   if (!step.finished || !root) return null;
   return html`<${Result} workspace=${workspace} last=${Object.values(root.executions).at(-1)} />`;
+}
+
+/**
+ * Reports whether the card of an unknown outcome replaces the error of a step.
+ * @param {API["UnknownEffect"][]} effects
+ * @param {string} run
+ */
+function isExplainedBy(effects, run, step) {
+  const isOwn = effects.some(({ stepId }) => stepId === `${run}:${step.number}`);
+  return step.state !== "cancelled" && (isOwn || (effects.length > 0 && isUnknown(step)));
 }
 
 /** Polls the run's summary, because the event stream has the count only in its first event. */
@@ -144,7 +159,7 @@ function Stuck({ workspace, run, model, onSelectStep }) {
       <div>
         <h2>
           ${
-            model.root.state === "queued"
+            model.root.last.status === "queued"
               ? "Cannot start yet"
               : `No progress for ${duration(idleMs)}`
           }

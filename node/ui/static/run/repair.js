@@ -165,8 +165,8 @@ function RepairForm({ workspace, run, step, doc, parameters, mode, close }) {
       </div>
       <p class="muted">
         ${mode === "arguments" && "Only the arguments that you change are replaced. "}
-        ${!step.finished && "The current attempt will be stopped. "}A failed workflow resumes
-        afterward.
+        ${!step.finished && "The current attempt will be stopped. "}
+        ${mode === "result" && step.number === 1 ? "This ends the run: the rest of the workflow does not run." : "A failed workflow resumes afterward."}
       </p>
       <p class="problem" role="alert">${form.problem}</p>
       <p class="buttons">

@@ -7,8 +7,6 @@ import { tryEachRun } from "../pages/bulk-actions.js";
 import { confirmDifferences, confirmFileRuns, confirmRerun } from "./confirm-rerun.js";
 import { outcome } from "./details.js";
 
-const CONFIRM_THRESHOLD = 10; // number of steps that requires confirmation
-
 const postRerun = (workspaceId, stepId, options = {}) =>
   postIdempotent("/api/rerun_step", { workspaceId, stepId, ...options });
 
@@ -18,7 +16,7 @@ export const canResume = (model) => model.metadata.resumes && model.root.state !
 /** Reruns the workflow within its run. */
 export async function rerunWorkflow(workspace, run, model) {
   if (!(await confirmFileRuns([model.metadata]))) return;
-  const repeated = model.repeatableSteps;
+  const repeated = model.repeatableSteps + Number(model.root.state === "completed");
   if (
     repeated > 0 &&
     !(await confirmAction(
@@ -106,18 +104,15 @@ export async function acceptChanges(workspace, run) {
 }
 
 export async function rerunStep(workspace, run, step) {
-  const partlyFailed = step.items > 1 && step.state === "completed" && step.failedItems > 0;
-  if (
-    partlyFailed &&
-    !(await confirmAction(
-      "Run again",
-      "Run the whole batch again?",
-      "This reruns every item in the batch, including items that succeeded. " +
-        "To rerun a single failed item, select that item's step.",
-    ))
-  ) {
-    return;
-  }
+  const [question, details] =
+    step.items > 1
+      ? [
+          `Run the whole batch of ${count(step.items, "item")} again?`,
+          "This includes the items that succeeded. To rerun a single failed item, select its step.",
+        ]
+      : ["Repeat 1 step that succeeded?", `${step.call} runs again, with its side effects.`];
+  const isRepetition = step.number > 1 && step.state === "completed";
+  if (isRepetition && !(await confirmAction("Run again", question, details))) return;
   if (await confirmRerun(workspace, run, step.number)) {
     await postRerun(workspace, `${run}:${step.number}`);
   }
@@ -125,12 +120,9 @@ export async function rerunStep(workspace, run, step) {
 
 /** Reruns several steps. If some are refused, it tries the others before it throws. */
 export async function rerunSteps(workspace, run, steps) {
-  if (
-    steps.length >= CONFIRM_THRESHOLD &&
-    !(await confirmAction("Run again", `Run ${count(steps.length, "step")} again?`))
-  ) {
+  const details = "Whatever they did before their errors happens again.";
+  if (!(await confirmAction("Run again", `Run ${count(steps.length, "step")} again?`, details)))
     return;
-  }
   const errors = await tryEachRun(
     steps.map((step) => ({ runId: `${run}:${step.number}` })),
     ({ runId }) => postRerun(workspace, runId),

@@ -1,11 +1,12 @@
 // The timeline: pooled rows over a single canvas, drawn at most once per frame.
 
 import { now } from "../connection.js";
-import { count, duration, escapeInvisible } from "../format.js";
+import { count, duration, escapeInvisible, timestamp } from "../format.js";
 import { html, useEffect, useLayoutEffect, useRef } from "../view.js";
 import { STATES, callCountText, stateCountsText } from "./calls.js";
 import { chartArea, drawAxis, drawChart } from "./chart.js";
 import { Pool, setIfChanged } from "./pool.js";
+import { errorText } from "./value.js";
 
 const ROW_HEIGHT = 28;
 
@@ -149,7 +150,7 @@ class View {
     setIfChanged(
       note,
       "className",
-      `note ${item.counts?.failed || item.counts?.abandoned || item.failedItems ? "bad" : ""} ${noteText.startsWith("(") ? "arguments" : ""}`,
+      `note ${item.counts?.failed || item.counts?.abandoned || this.model.stillFailedItems(item) ? "bad" : ""} ${noteText.startsWith("(") ? "arguments" : ""}`,
     );
     const ms = this.model.elapsed(item, now.peek());
     const slow = this.model.slowdownFactor(item, ms);
@@ -215,12 +216,14 @@ class View {
 function rowNote(item, model) {
   if (!item.steps) {
     if (item.last.silentSince) {
-      return `node unreachable since ${new Date(item.last.silentSince).toLocaleTimeString([], { hour12: false })}`;
+      return `node unreachable since ${timestamp(item.last.silentSince)}`;
     }
+    const failedItems = model.stillFailedItems(item);
     return [
       item.argumentsText && `(${escapeInvisible(item.distinctArguments ?? item.argumentsText)})`,
       item.items && callCountText([item]),
-      item.failedItems > 0 && `${count(item.failedItems, "item")} failed`,
+      failedItems > 0 && `${count(failedItems, "item")} failed`,
+      model.onlyFailures && escapeInvisible(failureText(item.last)),
       item.last.cached && "cached",
       item.last.inline && "inline",
       attemptText(item),
@@ -246,6 +249,12 @@ function rowNote(item, model) {
     .filter(Boolean)
     .join(" · ");
 }
+
+/**
+ * Returns the first line of an attempt's error, or why it has no result.
+ * @param {API["ShortAttempt"]} attempt
+ */
+const failureText = ({ error, reason = "" }) => (error ? errorText(error) : reason).split("\n")[0];
 
 /** Describes the latest attempt of a step, or returns "" if it is an ordinary first attempt. */
 function attemptText({ attempts, last, retried, resultProvided }) {

@@ -145,7 +145,7 @@ export function errorText({ type, message }) {
   const text = stripColors(message ?? "");
   return type === "internal" && text
     ? text
-    : `${type.replace(/^builtins\./, "")}${text ? `: ${text}` : ""}`;
+    : `${type.replace(/^(builtins|coflux\._[\w.]+)\./, "")}${text ? `: ${text}` : ""}`;
 }
 
 export function shortFile(file) {
