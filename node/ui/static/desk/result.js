@@ -186,9 +186,12 @@ function ResultValue({ data, name, ...props }) {
 
 /** @param {Props<{ run: API["DeskResult"] | API["DeskScheduledRun"] }>} props */
 export function Result({ run }) {
-  const { data, key, size, references } = /** @type {NonNullable<typeof run.result>} */ (
-    run.result
-  );
+  const {
+    data,
+    key,
+    size = 0,
+    references,
+  } = /** @type {NonNullable<typeof run.result>} */ (run.result);
   const [loaded, setLoaded] = useState(key ? {} : { data });
   useEffect(() => {
     if (key && key !== EXPIRED_KEY && size <= MAX_VALUE_BYTES) {

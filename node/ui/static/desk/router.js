@@ -65,9 +65,10 @@ export function Link({ to, children, ...rest }) {
  * 0 to stop. Changing version triggers an immediate fetch.
  * @template {string} Path
  * @param {Path} path
+ * @param {unknown} [version]
  * @returns {{ value?: Reply<Path>, error?: any }}
  */
-export function usePolling(path, interval, version = 0) {
+export function usePolling(path, interval, version = null) {
   const [state, setState] = useState({});
   useEffect(() => {
     let timer = null;
