@@ -48,7 +48,6 @@ func openAutomation(t *testing.T) (*e2e.Mesh, *e2e.Node, *tab) {
 	n := m.Add("--repo", "shop")
 	m.Ready()
 	page := openTab(t, "http://"+n.Host()+"/#/schedules")
-	page.call("Runtime.enable", nil)
 	return m, n, page
 }
 

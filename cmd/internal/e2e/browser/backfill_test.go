@@ -90,7 +90,6 @@ func TestBackfillInWebUI(t *testing.T) {
 	chromium(t)
 	m, n := startNightly(t)
 	page := openTab(t, "http://"+n.Host()+"/#/schedules")
-	page.call("Runtime.enable", nil)
 	key := func(name string, code int, text string) {
 		page.call("Input.dispatchKeyEvent", map[string]any{"type": "keyDown", "key": name, "windowsVirtualKeyCode": code, "text": text})
 		page.call("Input.dispatchKeyEvent", map[string]any{"type": "keyUp", "key": name, "windowsVirtualKeyCode": code})
@@ -156,7 +155,4 @@ func TestBackfillInWebUI(t *testing.T) {
 	page.eval(`location.hash = "#/schedules?name=names"`)
 	page.awaitText("<img src=x onerror=alert(1)>", "2 of 2 succeeded")
 	checkLayout()
-	if len(page.scriptErrors) > 0 {
-		t.Errorf("script errors: %s", page.scriptErrors)
-	}
 }

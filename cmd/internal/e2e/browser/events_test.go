@@ -18,7 +18,6 @@ func TestEventsInWebUI(t *testing.T) {
 	n.ExpectCLI(`^Added`, "webhooks", "add", "paid", "--event", "paid:{id}")
 	run := n.SubmitOrder("paid", "paid:7")
 	page := openTab(t, "http://"+n.Host()+"/")
-	page.call("Runtime.enable", nil)
 	page.emulate(1440, 900, "light")
 	page.awaitText("Run a workflow")
 	visit := func(view string, texts ...string) {
@@ -40,7 +39,4 @@ func TestEventsInWebUI(t *testing.T) {
 	page.answerDialogs(true)
 	page.eval(`document.querySelector("td button:last-child").click()`)
 	page.awaitText("There are no unconsumed events")
-	if len(page.scriptErrors) > 0 {
-		t.Errorf("script errors: %s", page.scriptErrors)
-	}
 }

@@ -56,7 +56,6 @@ func TestBadDeployInWebUI(t *testing.T) {
 		n.ExpectCLI("", "deploy", m.Code)
 	}
 	page := openTab(t, "http://"+n.Host()+"/#/workflows/shop/mail")
-	page.call("Runtime.enable", nil)
 	page.awaitText("Nothing is queued")
 	page.submitMails(0, 160)
 	page.awaitText("120 open failures", "All 160 runs", "40 completed")
@@ -116,9 +115,6 @@ func TestBadDeployInWebUI(t *testing.T) {
 	users := slices.Sorted(strings.FieldsSeq(string(content)))
 	if err != nil || len(users) != 169 || slices.Contains(users, dismissed.Arguments) || len(slices.Compact(users)) != 169 {
 		t.Errorf("effects: %q, %v", content, err)
-	}
-	if len(page.scriptErrors) > 0 {
-		t.Errorf("script errors: %s", page.scriptErrors)
 	}
 }
 

@@ -85,7 +85,6 @@ func TestForms(t *testing.T) {
 	n := m.Add("--repo", "forms")
 	m.Ready()
 	page := openTab(t, "http://"+n.Host()+"/#/workflows/forms/load")
-	page.call("Runtime.enable", nil)
 	page.checkStartForm()
 	page.checkStateTypes(n)
 	page.checkTypedRepair(n)

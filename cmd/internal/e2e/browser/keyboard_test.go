@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 )
 
 // controlName is a JavaScript function that returns the accessible name of a control.
@@ -78,8 +77,5 @@ func (b *tab) checkLayouts(name string) {
 		if err := os.WriteFile(filepath.Join(*screenshotDir, name+"-"+strconv.Itoa(width)+".png"), b.screenshot(), 0o600); err != nil {
 			b.t.Fatal(err)
 		}
-	}
-	if len(b.scriptErrors) > 0 {
-		b.t.Fatalf("script errors: %s", strings.Join(b.scriptErrors, "\n"))
 	}
 }

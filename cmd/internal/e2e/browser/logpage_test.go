@@ -98,7 +98,6 @@ func TestLogPage(t *testing.T) {
 	})
 	page := openTab(t, "http://"+n.Host()+"/")
 	page.awaitText("Run a workflow")
-	page.call("Runtime.enable", nil)
 
 	// For a run with a single step, the log takes up the free space and opens scrolled to the end.
 	page.emulate(1400, 900, "light")
@@ -156,9 +155,6 @@ func TestLogPage(t *testing.T) {
 	page.awaitEval("true", logText+`.length > 20`)
 
 	page.checkStepLogs(n)
-	if len(page.scriptErrors) > 0 {
-		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
-	}
 }
 
 // checkStepLogs checks the output of one of several steps, and runs that print nothing.

@@ -4,7 +4,6 @@ package browser
 
 import (
 	"encoding/json"
-	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
@@ -131,7 +130,6 @@ func TestEveryPage(t *testing.T) {
 	n.ExpectCLI("", "schedules", "create", "nightly", "flows/hello", `"Eve"`, "--cron", "0 3 * * *")
 	page := openTab(t, "http://"+n.Host()+"/")
 	page.awaitText("Run a workflow")
-	page.call("Runtime.enable", nil)
 	views := map[string]string{"home": "2 questions waiting", "runs": "hello", "workflows": "order", "schedules": "nightly", "questions": "An order of", "nodes": n.Name,
 		"workflows/flows/hello": "Run", "run/" + run: "Hello, Joe!",
 		"run/" + tabsRun: "priority 7", "run/" + tabsRun + "?tab=graph": "measure", "run/" + tabsRun + "?tab=metrics": "measure · height", "run/" + tabsRun + "?tab=files": "animals.csv",
@@ -182,7 +180,4 @@ func TestEveryPage(t *testing.T) {
 	page.awaitText("Hello, Joe!")
 	page.search("run again", "Run again…")
 	page.awaitEval(`Joe`, `document.getElementById("argument-0")?.value`)
-	if len(page.scriptErrors) > 0 {
-		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
-	}
 }

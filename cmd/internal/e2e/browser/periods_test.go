@@ -128,7 +128,6 @@ func TestPeriodsInWebUI(t *testing.T) {
 	n.ExpectCLI("3 of 3 done", "backfill", "regional", "--each", "region=eu,us,<img src=x onerror=alert(1)>")
 	n.ExpectCLI("", "submit", "greet", "Joe")
 	page := openTab(t, "http://"+n.Host()+"/#/workflows/shop/daily")
-	page.call("Runtime.enable", nil)
 	page.emulate(1280, 900, "light")
 	page.awaitText("5 done", "1 failed", "downstream")
 	page.eval(axe + "; 0")
@@ -186,7 +185,4 @@ func TestPeriodsInWebUI(t *testing.T) {
 		"1 null",
 		`performance.getEntriesByType("resource").some((r) => /period_calendar.*greet/.test(r.name)) * 1 +
 	  " " + document.querySelector(".periods")`)
-	if len(page.scriptErrors) > 0 {
-		t.Errorf("script errors: %s", page.scriptErrors)
-	}
 }

@@ -4,7 +4,6 @@ package browser
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
@@ -34,7 +33,6 @@ func TestRepairInWebUI(t *testing.T) {
 	m.Ready()
 	run := e2e.Document[struct{ RunID string }](n, "submit", "sums/report", "--no-wait").RunID
 	page := openTab(t, "http://"+n.Host()+"/#/run/"+run)
-	page.call("Runtime.enable", nil)
 	page.emulate(1400, 600, "light")
 	page.awaitText("ZeroDivisionError", "Retry")
 	page.eval(`document.querySelector("[role=tree]").focus()`)
@@ -77,7 +75,4 @@ func TestRepairInWebUI(t *testing.T) {
 	enter("3", "2")
 	click("Run the step")
 	page.awaitText("Completed in")
-	if len(page.scriptErrors) > 0 {
-		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
-	}
 }

@@ -37,7 +37,6 @@ func TestRetryingOutageInWebUI(t *testing.T) {
 	deploy("False", "")
 	deploy("True", "")
 	page := openTab(t, "http://"+n.Host()+"/#/runs?q=retrying")
-	page.call("Runtime.enable", nil)
 	page.awaitText("No runs match")
 	page.submitMails(0, 4)
 	page.awaitText("4 runs match", "421 <b>try later</b>", "retry in ")

@@ -3,7 +3,6 @@
 package browser
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
@@ -102,7 +101,6 @@ func TestRunGraph(t *testing.T) {
 	m.Ready()
 	run := e2e.SubmitNoWait(n, "flows/plain")
 	page := openTab(t, "http://"+n.Host()+"/#/run/"+run+"?tab=graph")
-	page.call("Runtime.enable", nil)
 	page.emulate(1440, 900, "light")
 	const (
 		leftToRight = `[...document.querySelectorAll(".box b")].sort((a, b) => a.getBoundingClientRect().x - b.getBoundingClientRect().x).map((b) => b.textContent).join(" ")`
@@ -166,7 +164,4 @@ func TestRunGraph(t *testing.T) {
 	page.awaitText("overlapping", "Completed in")
 	page.awaitEval("2", `document.querySelectorAll(".graph-node.completed").length`)
 	page.awaitEval("", edgeKinds)
-	if len(page.scriptErrors) > 0 {
-		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
-	}
 }

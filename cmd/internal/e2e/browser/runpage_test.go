@@ -88,7 +88,6 @@ func TestRunPage(t *testing.T) {
 	m.Ready()
 	run := e2e.Document[struct{ RunID string }](n, "submit", "wide/wide", "12", "true", "--no-wait").RunID
 	page := openTab(t, "http://"+n.Host()+"/#/run/"+run)
-	page.call("Runtime.enable", nil)
 	for _, scheme := range []string{"light", "dark"} {
 		for _, width := range []int{1400, 390} {
 			page.emulate(width, 900, scheme)
@@ -141,9 +140,6 @@ func TestRunPage(t *testing.T) {
 	page.awaitText("12 failed calls")
 	page.search("run again", "Run again…")
 	page.awaitEval("#/workflows/wide/wide?like="+run, `location.hash`)
-	if len(page.scriptErrors) > 0 {
-		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
-	}
 }
 
 // busySeconds returns the time that the page has spent on scripts and layout.

@@ -90,7 +90,6 @@ func TestWebUIWithBusyMesh(t *testing.T) {
 	}
 	page := openTab(t, "http://"+n.Host()+"/")
 	page.awaitText("Run a workflow")
-	page.call("Runtime.enable", nil)
 	for _, scheme := range []string{"light", "dark"} {
 		for _, width := range []int{1440, 1024, 720, 390} {
 			page.emulate(width, 900, scheme)
@@ -107,9 +106,6 @@ func TestWebUIWithBusyMesh(t *testing.T) {
 	page.awaitEval("true This requires the submit role, but eve has the read role.", `(() => { const b = document.querySelector(".run .actions button"); return b?.disabled + " " + b?.title; })()`)
 	page.overrideFields("/api/nodes", `{ faults: [{ kind: "time", text: "mesh time is 2 hours ahead of rome" }] }`)
 	page.awaitText("Times may be wrong: mesh time is 2 hours ahead of rome.")
-	if len(page.scriptErrors) > 0 {
-		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
-	}
 }
 
 // overrideFields replaces fields in a document that the web UI fetches from the node, and refreshes

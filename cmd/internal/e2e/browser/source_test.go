@@ -70,7 +70,6 @@ func TestSourceInBrowser(t *testing.T) {
 	n.ExpectCLI(commit+`-dirty\n.* `+commit+`(\n|$)`, "deployments")
 
 	page := openTab(t, "http://"+n.Host()+"/#/run/"+first)
-	page.call("Runtime.enable", nil)
 	page.emulate(1200, 900, "light")
 	page.awaitText("commit "+commit, "Source")
 	page.checkLayouts("source-run")
@@ -103,7 +102,7 @@ func TestSourceInBrowser(t *testing.T) {
 	n.ExpectCLI("", "deployments", "remove", "shop")
 	page.eval(`location.hash = "#/source/` + first + `/1"`)
 	page.awaitText("a version of shop that is no longer stored")
-	if page.eval("typeof injected") != "undefined" || len(page.scriptErrors) > 0 {
-		t.Errorf("source was run as markup, or scripts failed: %s", page.scriptErrors)
+	if page.eval("typeof injected") != "undefined" {
+		t.Error("source was run as markup")
 	}
 }

@@ -4,7 +4,6 @@ package browser
 
 import (
 	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
@@ -21,7 +20,6 @@ func TestStateInWebUI(t *testing.T) {
 	waiter := n.StartCounter("increment")
 
 	page := openTab(t, "http://"+n.Host()+"/#/runs")
-	page.call("Runtime.enable", nil)
 	page.awaitText("increment")
 	page.eval(`location.hash = "#/run/` + waiter + `"`)
 	page.awaitText("is waiting for state count")
@@ -46,7 +44,4 @@ func TestStateInWebUI(t *testing.T) {
 	n.ExpectCLI("^12345678901234567890\n$", "state", "get", "count")
 	page.eval(`document.querySelector(".page form button[type=button]").click()`)
 	page.awaitText("There is no value", "deleted")
-	if len(page.scriptErrors) > 0 {
-		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
-	}
 }

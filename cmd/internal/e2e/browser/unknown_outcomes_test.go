@@ -51,7 +51,6 @@ func TestUnknownOutcomeCard(t *testing.T) {
 	shopProject(m, fmt.Sprintf(unknownOutcomeCode, ledgers))
 	n.ExpectCLI("", "deploy", m.Code)
 	page := openTab(t, "http://"+n.Host()+"/#/home")
-	page.call("Runtime.enable", nil)
 	page.awaitText("Home")
 	page.answerDialogs(true)
 	for _, view := range []string{"run", "home", "failures"} {

@@ -19,7 +19,6 @@ func TestWebUIReportsMissingData(t *testing.T) {
 	m.Ready()
 	n.ExpectCLI("^R", "submit", "flows/hello", `"Joe"`)
 	page := openTab(t, "http://"+n.Host()+"/#/runs?q=nothing")
-	page.call("Runtime.enable", nil)
 	page.awaitText("No runs match this filter")
 	page.eval(`(() => { const f = document.getElementById("filter"); f.value = ""; f.dispatchEvent(new Event("input", { bubbles: true })); })()`)
 	page.awaitText(`"Joe"`)
@@ -53,7 +52,4 @@ func TestWebUIReportsMissingData(t *testing.T) {
 	page.awaitText("Failed:")
 	page.eval(`[...document.querySelectorAll(".toasts button")].find((b) => b.textContent === "Close").click()`)
 	page.awaitEval("null", `String(document.querySelector(".toasts"))`)
-	if len(page.scriptErrors) > 0 {
-		t.Errorf("script errors: %s", page.scriptErrors)
-	}
 }

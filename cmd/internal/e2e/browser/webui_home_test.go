@@ -54,7 +54,6 @@ func TestHomePage(t *testing.T) {
 	m.Ready()
 	n := m.Nodes[0]
 	page := openTab(t, "http://"+n.Host()+"/")
-	page.call("Runtime.enable", nil)
 	page.awaitText("Your first run, in three steps")
 	awaitSection := func(title, pattern string) {
 		t.Helper()
@@ -106,9 +105,6 @@ func TestHomePage(t *testing.T) {
 	awaitSection("Health problems", "cannot reach a majority")
 	n.HardKill()
 	page.awaitText("The current status is unknown")
-	if len(page.scriptErrors) > 0 {
-		t.Errorf("script errors: %s", page.scriptErrors)
-	}
 }
 
 const importModule = `

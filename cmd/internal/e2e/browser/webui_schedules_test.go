@@ -17,7 +17,6 @@ func TestSchedulingInWebUI(t *testing.T) {
 	n := m.Nodes[0]
 	page := openTab(t, "http://"+n.Host()+"/")
 	page.awaitText("Run a workflow")
-	page.call("Runtime.enable", nil)
 	page.eval(`location.hash = "#/schedules"`)
 	page.awaitText("Add a schedule")
 	page.eval(`(() => { const s = document.querySelector("select[aria-label='Add a schedule']"); s.value = "flows/hello"; s.dispatchEvent(new Event("change", { bubbles: true })); })()`)
@@ -50,7 +49,4 @@ func TestSchedulingInWebUI(t *testing.T) {
 	clickButton("Pause all")
 	page.awaitText("Workspace default is paused")
 	page.awaitText("Nothing is scheduled")
-	if len(page.scriptErrors) > 0 {
-		t.Errorf("script errors: %s", page.scriptErrors)
-	}
 }

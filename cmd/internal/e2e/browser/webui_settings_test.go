@@ -106,7 +106,6 @@ func TestSettingsInBrowser(t *testing.T) {
 	n.ExpectCLI("", "deploy", m.Code)
 	n.ExpectCLI("", "triggers", "pause", "shop/later")
 	page := openTab(t, "http://"+n.Host()+"/#/deployments")
-	page.call("Runtime.enable", nil)
 	page.awaitText("Earlier versions")
 	open := func(view, text string) {
 		t.Helper()
@@ -299,7 +298,6 @@ func TestChoresInBrowser(t *testing.T) {
 	n.ExpectCLI("", "submit", "shop/advance", "1")
 	n.ExpectCLI("", "submit", "shop/advance", "2")
 	page := openTab(t, "http://"+n.Host()+"/#/state/cursor")
-	page.call("Runtime.enable", nil)
 	open := func(view string, texts ...string) {
 		t.Helper()
 		page.eval(`location.hash = "#/` + view + `"`)

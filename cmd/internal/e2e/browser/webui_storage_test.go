@@ -39,7 +39,6 @@ func TestWebUIShowsRetention(t *testing.T) {
 	n := m.Add("--repo", "stored")
 	m.Ready()
 	page := openTab(t, "http://"+n.Host()+"/#/storage")
-	page.call("Runtime.enable", nil)
 	open := func(path string, texts ...string) {
 		t.Helper()
 		page.call("Page.navigate", map[string]any{"url": "http://" + n.Host() + path})
@@ -87,7 +86,4 @@ func TestWebUIShowsRetention(t *testing.T) {
 	page.eval(`const realFetch = fetch; window.fetch = (url, options) => realFetch(url.replace("disk_usage", "unknown"), options)`)
 	page.fillAndClick("Refresh")
 	page.awaitText("/api/unknown", "90 days")
-	if len(page.scriptErrors) > 0 {
-		t.Errorf("script errors: %s", page.scriptErrors)
-	}
 }

@@ -62,7 +62,6 @@ func openRides(t *testing.T) (*e2e.Node, *tab) {
 	m.Ready()
 	page := openTab(t, "http://"+n.Host()+"/")
 	page.awaitText("Run a workflow")
-	page.call("Runtime.enable", nil)
 	return n, page
 }
 
