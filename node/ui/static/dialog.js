@@ -16,7 +16,7 @@ export function showDialog(options) {
 }
 
 /** Resolves to whether the user confirms an action. See showDialog. */
-export async function confirmAction(action, question, details = "", decline = undefined) {
+export async function confirmAction(action, question, details = "", decline = "Cancel") {
   return (await showDialog({ action, question, details, decline })) !== null;
 }
 
@@ -61,5 +61,5 @@ function open({ action, question, details = "", fields = null, decline = "Cancel
     `,
     container,
   );
-  container.querySelector("dialog").showModal();
+  container.querySelector("dialog")?.showModal();
 }

@@ -7,13 +7,13 @@ const UNDO_WINDOW = 5000;
 const TEMPORARY_DURATION = 8000;
 
 /** Pending actions: { text, at, commit(), undo() }. */
-const pending = signal([]);
+const pending = signal(/** @type {Record<string, any>[]} */ ([]));
 
 /**
  * Errors and warnings, as { title, text }. They stay until dismissed, even after the user leaves the
  * view that caused them.
  */
-const messages = signal([]);
+const messages = signal(/** @type {{ title: string, text: string }[]} */ ([]));
 
 /** Shows a message at the bottom of every view until it is dismissed, or briefly if temporary. */
 export function showToast(title, text, { temporary = false } = {}) {

@@ -6,9 +6,13 @@ import { html } from "../static/view.js";
 
 /** @param {Props<{ node: API["Node"] }>} props */
 export async function Mistakes({ workspace, node }) {
-  const { runs } = useLive(
-    workspace ? withQuery("/api/runs", { workspaceId: workspace }) : "",
-  ).value;
+  const { value } = useLive(workspace ? withQuery("/api/runs", { workspaceId: workspace }) : "");
+  // @ts-expect-error: it is null until loaded
+  value.runs;
+  if (!value) return;
+  const { runs, total } = value;
+  // @ts-expect-error: it is not always present
+  total.toLocaleString();
   // @ts-expect-error: runId
   runs.map((run) => html`<p>${run.runID}</p>`);
   const schedules = useCurrent(topic("workspaces", workspace, "schedules")).value;

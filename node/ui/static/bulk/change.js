@@ -10,7 +10,7 @@ const RETRY_DELAY = 1000;
 const RETRY_WINDOW = 120_000; // without progress for this long, a change waits for the user
 
 /** The changes of this tab, until the user closes their reports. A new one replaces those that are done. */
-export const bulkChanges = signal([]);
+export const bulkChanges = signal(/** @type {any[]} */ ([]));
 
 /** Counts the runs that a request selects, and returns { total, cursor }. Changes nothing. */
 export async function previewChange(request) {

@@ -37,7 +37,7 @@ export function useAdvice(workspace, groups) {
     primary:
       moves.length === 0 &&
       !rollbacks.some((advice) => advice.primary) &&
-      !Object.values(deployments).some(({ started }) => started?.movable > 0),
+      !Object.values(deployments).some(({ started }) => started?.movable),
   };
 }
 

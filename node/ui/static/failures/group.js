@@ -80,7 +80,7 @@ function Runs({ workspace, group, disabled, primary }) {
           <p>
             <a class="inline" href=${links.retrying}><b>${count(retrying, "run")} retrying</b></a>,${" "}
             next attempt <${NextAttempt} retries=${retries} />.${" "}
-            ${retries.keepsFailing && html`<span class="bad">The group keeps failing.</span>`}
+            ${retries?.keepsFailing && html`<span class="bad">The group keeps failing.</span>`}
           </p>
           <${BulkButton} ...${bulk} filter=${{ failure: id, status: "retrying" }} action="retry" primary=${primary && open < retrying}>Retry now<//>
         </div>

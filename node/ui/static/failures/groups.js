@@ -61,6 +61,7 @@ export function rollbackAdvice(groups) {
     const { rollbackTo: version, firstVersion, errorType } = group;
     // A strict run also stops at a correct fix.
     if (!version || errorType === "cancelled" || errorType === "NondeterminismError") continue;
+    if (!firstVersion) continue;
     const name = firstVersion.deployment;
     const key = `${name}@${version}`;
     const advice = byVersion.get(key) ?? {
@@ -105,7 +106,8 @@ export function isUrgent(advice, groups, deployment) {
 export function moveAdvice(groups, deployments) {
   const byName = new Map();
   for (const { retries, inCurrentVersion } of groups) {
-    const name = retries?.moveVersion?.deployment;
+    if (!retries?.moveVersion) continue;
+    const name = retries.moveVersion.deployment;
     const deployment = deployments[name];
     if (!deployment || deployment.started || inCurrentVersion) continue;
     const calls = (byName.get(name)?.calls ?? 0) + retries.outdated;

@@ -112,7 +112,7 @@ function Charts({ flow, period, retrying, workflow, queue }) {
         <h3>Waiting time</h3>
         <p><b>${duration(pick(waitMs, waitMs[lastStart])) || "–"}</b> on average</p>
         ${caption(lastStart < 0 ? "No runs have started" : range(lastStart))}
-        ${chart({ label: `At most ${duration(Math.max(...waitMs))} on average`, isDuration: true, series: [{ values: waitMs, color: "--wait", bars: true }] })}
+        ${chart({ label: `At most ${duration(Math.max(...waitMs.map((ms) => ms ?? 0)))} on average`, isDuration: true, series: [{ values: waitMs, color: "--wait", bars: true }] })}
       </div>
     </div>
     ${sum(failed) > 0 && html`<p class="muted footnote">Finished runs include the failures of runs that have since been retried.</p>`}

@@ -22,7 +22,13 @@ export const sum = (values) => values.reduce((a, b) => a + b, 0);
  * Returns the period to show, given the series of the last hour.
  * @param {Partial<API["Flow"]>} hour
  */
-export function defaultPeriod({ stepMs, failed, retried = [], completed = [], backlog = [] }) {
+export function defaultPeriod({
+  stepMs = 60_000,
+  failed,
+  retried = [],
+  completed = [],
+  backlog = [],
+}) {
   const total = (series) => sum(series.flat());
   const recent = (series) => total(series.map((values) => values.slice(-(15 * 60_000) / stepMs)));
   const failures = [failed, retried];

@@ -77,8 +77,8 @@ function failedItems(group, { overview, failures }) {
   const errors = failures?.groups.filter(isSame) ?? [];
   const canSplit =
     errors.length > 0 &&
-    failures.groups.length === failures.groupCount &&
-    overview.failing.filter(isSame).length === 1;
+    failures?.groups.length === failures?.groupCount &&
+    overview?.failing.filter(isSame).length === 1;
   const groups = canSplit
     ? errors.map((e) => ({ ...e, since: e.firstAt })).sort((a, b) => b.since - a.since)
     : [group];
@@ -109,7 +109,7 @@ function withdrawnItems({ deployments }) {
       runs: leftBehind(started),
       name,
       note: "deployment",
-      text: `The rollback has left ${count(leftBehind(started), "started run")} on ${versionsText(started.versions)}`,
+      text: `The rollback has left ${count(leftBehind(started), "started run")} on ${versionsText(started?.versions)}`,
       since: versions[0].createdAt,
       link: { view: "deployments" },
     }));
@@ -127,7 +127,7 @@ function lateSchedule(name, s, hasCaughtUp) {
   if (s.blocked) return { ...item, text: `Cannot start: ${s.blocked}` };
   if (s.stranded) return { ...item, text: s.stranded.reason, link: runLink(s.stranded.runId) };
   const last = s.past.at(-1);
-  if (hasCaughtUp || !Object.hasOwn(LATE_REASONS, last?.skipped)) return undefined;
+  if (hasCaughtUp || !last?.skipped || !Object.hasOwn(LATE_REASONS, last.skipped)) return undefined;
   const text = `Skipped the run due ${dueTime(last.at, s.timezone)}: ${LATE_REASONS[last.skipped]}`;
   return { ...item, text, since: last.at };
 }
@@ -202,10 +202,11 @@ export function assess(docs, workspace, now) {
       link: { view: "alerts" },
     }));
   const retrying = docs.failures?.retrying ?? [];
+  /** @type {Record<string, Record<string, any>[]>} */
   const result = {
     failing: [],
-    keepFailing: retrying.filter((group) => group.retries.keepsFailing).map(retryingItem),
-    retrying: retrying.filter((group) => !group.retries.keepsFailing).map(retryingItem),
+    keepFailing: retrying.filter((group) => group.retries?.keepsFailing).map(retryingItem),
+    retrying: retrying.filter((group) => !group.retries?.keepsFailing).map(retryingItem),
     withdrawn: withdrawnItems(docs),
     unhandled: [],
     late: [],
@@ -221,7 +222,8 @@ export function assess(docs, workspace, now) {
     if (!runId || !result.late.some((i) => i.link.parts?.[0] === runId)) result.late.push(item);
   };
   for (const group of overview?.failing ?? []) {
-    if (!schedules?.[group.run.schedule]?.each) result.failing.push(...failedItems(group, docs));
+    if (!schedules?.[group.run.schedule ?? ""]?.each)
+      result.failing.push(...failedItems(group, docs));
   }
   for (const { run, count: runs, since } of overview?.unhandled ?? []) {
     const note = runs > 1 ? count(runs, "run") : run.arguments;
@@ -242,7 +244,7 @@ export function assess(docs, workspace, now) {
     if (check.name === "quorum") continue; // running a single node is a choice
     for (const note of check.notes ?? []) {
       const { schedule: name, reason, since, runId } = note.subject ?? {};
-      if (name && note.subject.workspace === workspace) {
+      if (name && note.subject?.workspace === workspace) {
         stalled.add(name);
         const link = runId ? runLink(runId) : scheduleLink(name);
         addLate({ name, note: "schedule", text: capitalize(reason), since, link });
@@ -256,11 +258,11 @@ export function assess(docs, workspace, now) {
       const { subject } = finding;
       const link = findingLink(check.name, subject);
       const isLocal = subject?.workspace === workspace;
-      if (isLocal && subject.runId) {
+      if (isLocal && subject?.runId) {
         const run = knownRuns.find((r) => r.runId === subject.runId);
         const name = run ? runName(run) : subject.runId;
         addLate({ name, note: "stuck", text: subject.reason, since: subject.since, link });
-      } else if (isLocal && subject.trigger) {
+      } else if (isLocal && subject?.trigger) {
         const { kind, reason } = subject;
         const text = capitalize(kind === "failing" ? reason : `${kind}: ${reason}`);
         const list = kind === "overdue" || kind === "waiting" ? result.late : result.failing;
@@ -273,7 +275,7 @@ export function assess(docs, workspace, now) {
     }
   }
   for (const [name, s] of Object.entries(schedules ?? {})) {
-    if (s.each?.failed.length > 0) {
+    if (s.each?.failed.length) {
       const text = `${s.each.failed.length} of ${count(s.each.total, "value")} failed`;
       result.failing.push({ name, note: "backfill", text, link: scheduleLink(name) });
     }
@@ -283,7 +285,7 @@ export function assess(docs, workspace, now) {
   for (const hook of webhooks ?? []) {
     if (hook.pausedAt) continue;
     const item = { name: hook.name, note: "webhook", link: { view: "webhooks" } };
-    const isCurrent = (at) => at > hook.calledAt && now - at < REFUSAL_WINDOW;
+    const isCurrent = (at) => at > (hook.calledAt ?? 0) && now - at < REFUSAL_WINDOW;
     if (hook.trouble) {
       result.failing.push({ ...item, text: hook.trouble });
     } else if (isCurrent(hook.rejectedAt)) {
@@ -349,10 +351,12 @@ export function uncheckedParts({ overview, failures, health }) {
  * that the node did not list, failedRuns the open failures, and retryingRuns the runs between
  * attempts. unknown is that of /api/failures. The level is "good" only if nothing is loading,
  * unchecked or retrying.
+ * @param {ReturnType<typeof assess>} items
+ * @param {Props<{ unknown?: API["Failures"]["unknown"] }>} counts
  */
 export function verdict(
   items,
-  { omitted, failedRuns = 0, retryingRuns = 0, unknown = undefined, loading, unchecked },
+  { omitted, failedRuns = 0, retryingRuns = 0, unknown, loading, unchecked },
 ) {
   const { failing, late, questions, health } = items;
   const paused = items.paused.length > 0 ? [`${items.paused.length} paused`] : [];
@@ -373,7 +377,7 @@ export function verdict(
     failures > 0 && `${failures.toLocaleString("en")} failing${runs}`,
     failures === 0 && failedRuns > 0 && count(failedRuns, "failed run"),
     unhandled > 0 && `${count(unhandled, "run")} with failed tasks`,
-    outcomes > 0 && count(outcomes, `${unknown.inFailedRuns ? "other " : ""}unknown outcome`),
+    outcomes > 0 && count(outcomes, `${unknown?.inFailedRuns ? "other " : ""}unknown outcome`),
     withdrawn > 0 && `${count(withdrawn, "run")} on rolled-back code`,
     late.length > 0 && `${late.length} late or stuck`,
     waiting > 0 && `${count(waiting, "question")} waiting`,

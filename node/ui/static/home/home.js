@@ -82,7 +82,7 @@ export function Home({ workspace }) {
           failedRuns: docs.failures?.total,
           retryingRuns: docs.failures?.retryingTotal,
           unknown,
-          loading: !name || Object.values(docs).includes(null),
+          loading: !name || Object.values(sources).some((source) => source.value === null),
           unchecked: unchecked.length > 0,
         });
   const onboarding = useRef(false); // keep the welcome steps until the user navigates away
@@ -103,7 +103,7 @@ export function Home({ workspace }) {
                 <p role="status">${text.split(/(?<=,) /).map((part) => html`<span>${part}</span>${" "}`)}</p>
                 ${overview && html`<${LastDay} overview=${overview} />`}
               </div>
-              ${(docs.failures?.total > 0 || items.keepFailing.length > 0 || unknown || docs.failures?.missing) && html`<a class="button" href=${href("failures")}>Review failures</a>`}
+              ${(Boolean(docs.failures?.total) || items.keepFailing.length > 0 || unknown || docs.failures?.missing) && html`<a class="button" href=${href("failures")}>Review failures</a>`}
             </div>
           `
       }
@@ -171,7 +171,7 @@ export function Home({ workspace }) {
         state="retrying"
         headings=${["Name", "Latest error", "Elapsed"]}
         items=${items.retrying}
-        omitted=${docs.failures?.retryingGroupCount - docs.failures?.retrying?.length}
+        omitted=${(docs.failures?.retryingGroupCount ?? 0) - (docs.failures?.retrying?.length ?? 0)}
         all=${{ text: "All retrying runs", to: href("runs", [], { q: "retrying" }) }}
       />
       <${Items}
@@ -302,13 +302,14 @@ function Running({ overview: { running, runningCount, queued, queuedCount } }) {
     mesh?.nodes.some((n) => n.name === name && n.state !== "alive") ? `${name} (offline)` : name;
   /** @param {API["ActiveRun"]} entry */
   const location = ({ run, nodes, reason }) => {
-    const isBackingOff = run.retry?.nextAt > now.value;
+    const { retry } = run;
+    const isBackingOff = retry !== undefined && retry.nextAt > now.value;
     const blocker = run.cleanupDeadline
       ? "cleaning up"
       : run.event
         ? `waiting for the event ${run.event}`
         : isBackingOff
-          ? `retry ${timeUntil(run.retry.nextAt - now.value)}, after ${stripColors(run.retry.error)}`
+          ? `retry ${timeUntil(retry.nextAt - now.value)}, after ${stripColors(retry.error)}`
           : reason;
     return html`
       ${nodes.map(nodeLabel).join(", ") || (!blocker && html`<span class="muted">suspended</span>`)}
@@ -367,7 +368,7 @@ function UpNext({ workspace, paused }) {
       to: href("runs", [], { q: `queued workflow:${name}` }),
     })),
   ]
-    .map((row) => ({ ...row, at: row.times.find((at) => at > now.value) }))
+    .map((row) => ({ ...row, at: row.times.find((at) => at > now.value) ?? 0 }))
     .filter(({ at }) => at && !paused)
     .sort((a, b) => a.at - b.at);
   const rows = upcoming.slice(0, MAX_UPCOMING).map(({ at, ...row }) => {

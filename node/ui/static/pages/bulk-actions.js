@@ -52,7 +52,7 @@ async function forEachRun(runs, action) {
 export function rerunnable(runs) {
   const finished = runs.filter((r) => !ACTIVE_STATES.includes(r.status));
   const ids = new Set(finished.map((r) => r.runId));
-  return finished.filter((r) => !ids.has(r.parent));
+  return finished.filter((r) => !ids.has(r.parent ?? ""));
 }
 
 /** @param {API["RunSummary"][]} runs */

@@ -40,7 +40,7 @@ function List({ workspace, workflow, queue }) {
     2000,
   );
   const groups = mergeGroups(value?.groups, value?.retrying);
-  const { total, groupCount, retryingTotal = 0, retryingGroupCount = 0 } = value ?? {};
+  const { total = 0, groupCount = 0, retryingTotal = 0, retryingGroupCount = 0 } = value ?? {};
   const { cards, disabled, primary } = useAdvice(workspace, groups);
   const all = {
     disabled,
@@ -73,13 +73,13 @@ function List({ workspace, workflow, queue }) {
         `
       }
       ${cards}
-      ${value && groups.length === 0 && !value.unknown && !value.missing && !value.archiveError && html`<p>There are no open failures, and nothing is retrying.</p>`}
+      ${value && groups.length === 0 && !value?.unknown && !value.missing && !value.archiveError && html`<p>There are no open failures, and nothing is retrying.</p>`}
       ${
         total > 0 &&
         html`
           <div class="matching">
             <p><b>${count(total, "failed run")}</b> in ${count(groupCount, "group")}</p>
-            <${BulkButton} ...${all} action="retry" primary=${primary && !value.unknown && total >= retryingTotal}>Retry all<//>
+            <${BulkButton} ...${all} action="retry" primary=${primary && !value?.unknown && total >= retryingTotal}>Retry all<//>
             <${BulkButton} ...${all} action="dismiss">Dismiss all<//>
           </div>
         `

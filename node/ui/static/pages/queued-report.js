@@ -11,7 +11,7 @@ import { html } from "../view.js";
  * @param {Reply<"/api/rollback", "post">["queued"]} queued
  */
 export function queuedReport(workspace, queued) {
-  const { moved, movable, staying } = queued ?? {};
+  const { moved = 0, movable = 0, staying } = queued ?? {};
   return [
     moved > 0 && `${count(moved, "queued run")} will start with this change.`,
     movable > 0 && {

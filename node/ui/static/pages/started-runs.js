@@ -16,7 +16,7 @@ const BATCH_TIMEOUT = 10 * 60_000;
  */
 export function startedReport(started) {
   const runs = leftBehind(started);
-  if (runs === 0) return [];
+  if (!started || runs === 0) return [];
   const subject = count(runs, "started run keeps", "started runs keep");
   return [warning(`${subject} ${versionsText(started.versions)}.`)];
 }

@@ -67,7 +67,7 @@ function callText({ target, items }, step) {
  * @param {API["UnknownEffect"]} effect
  * @param {{ result: string } | { noEffect: true }} answer
  */
-async function resolve(workspaceId, { stepId, at, stoppedRunId, target }, answer) {
+async function resolve(workspaceId, { stepId = "", at, stoppedRunId, target }, answer) {
   const request = { workspaceId, stepId, at, runId: stoppedRunId, ...answer };
   const send = (repeat) => postIdempotent("/api/resolve_outcome", { ...request, repeat });
   const resolved = await send(false).catch(async (error) => {

@@ -39,7 +39,7 @@ export function Actions({ workspace, run, path, model, selected, unknown }) {
   const denied = useDeniedReason("submit");
   const repairDenied = useDeniedReason("operate");
   const { doc } = useDetails(path, selected);
-  const hasArguments = Boolean(selected?.argumentsText) || doc?.arguments.length > 0;
+  const hasArguments = Boolean(selected?.argumentsText) || Boolean(doc?.arguments.length);
   const { root } = model;
   const buttons = useRef(null);
   const perform = (action) => async () => {

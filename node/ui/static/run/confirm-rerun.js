@@ -13,7 +13,7 @@ export async function confirmRerun(workspace, run, step, { inBulk = false } = {}
     if (inBulk) throw error;
     return null;
   });
-  if (inBulk && observations.unknownOutcome) {
+  if (inBulk && observations?.unknownOutcome) {
     throw new Error("It has an unknown outcome: resolve that on the failures page first.");
   }
   if (!observations?.handledFailure || observations.strict) return true;
@@ -31,7 +31,8 @@ export async function confirmDifferences(workspaceId, runId) {
   const request = { workspaceId, runId, rerun: true, onlyChanged: true };
   const check = await post("/api/check_run", request).catch(() => null);
   return (
-    !["repeats", "differs"].includes(check?.status) ||
+    !check ||
+    !["repeats", "differs"].includes(check.status) ||
     confirmAction("Run again", "Run it again with the changed code?", check.message)
   );
 }

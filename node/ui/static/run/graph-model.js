@@ -39,6 +39,7 @@ export function buildGraph(steps) {
       return { root: nodes[0], nodes, level: level.name };
     }
   }
+  throw new Error("the last level must accept any graph");
 }
 
 const byNumber = (a, b) => a.number - b.number;
@@ -136,10 +137,11 @@ function withRecursiveCalls(calls, kind, callees) {
  * group for all of its calls.
  */
 function splitStages(calls) {
+  /** @type {any[][]} */
   const stages = [];
   for (const [i, step] of calls.entries()) {
     if (calls[i - 1]?.kind !== step.kind) stages.push([]);
-    stages.at(-1).push(step);
+    stages.at(-1)?.push(step);
   }
   const looping = loopingKinds(stages.map(([step]) => step.kind));
   const loops = groupBy(

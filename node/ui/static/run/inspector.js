@@ -115,7 +115,7 @@ function Attempt({ attempt: a, source, usage }) {
             ? a.error.type
                 .split(".")
                 .pop()
-                .replace(/^internal$/, "failed")
+                ?.replace(/^internal$/, "failed")
             : a.status === "completed"
               ? ""
               : (a.reason ?? a.status)
@@ -134,14 +134,13 @@ function Attempt({ attempt: a, source, usage }) {
 
 /** @param {Props<{ doc: API["Step"] }>} props */
 function Details({ doc }) {
-  const last = Object.values(doc.executions).at(-1);
+  const executions = Object.values(doc.executions);
+  const last = executions[executions.length - 1];
   const result = outcome(last.result);
   const lastFailure =
     result?.type === "error"
       ? result
-      : Object.values(doc.executions)
-          .map((e) => outcome(e.result))
-          .findLast((r) => r?.type === "error");
+      : executions.map((e) => outcome(e.result)).findLast((r) => r?.type === "error");
   const linked = last.result && "execution" in last.result && last.result.execution;
   const written = Object.entries(doc.streams ?? {});
   const consumed = last.result
@@ -157,7 +156,7 @@ function Details({ doc }) {
       linked &&
       html`
         <h3>
-          ${{ cached: "Cached result", spawned: "Runs as", deferred: "Continued by" }[last.result.type]}
+          ${{ cached: "Cached result", spawned: "Runs as", deferred: "Continued by" }[last.result?.type ?? ""]}
         </h3>
         <p>
           <a href=${href("run", [linked.executionId.split(":")[0]])}>

@@ -42,7 +42,7 @@ class Step {
     sent,
     client,
   }) {
-    const last = attempts.at(-1);
+    const last = attempts[attempts.length - 1];
     this.module = module;
     this.name = target;
     this.argumentsText = argumentsText;
@@ -89,15 +89,15 @@ class Step {
   }
 
   get finished() {
-    return Boolean(this.last.completedAt);
+    return Boolean(this.last?.completedAt);
   }
 
   /** Whether a node is executing the step, as opposed to waiting for its children. */
   get active() {
     return (
       this.state === "running" &&
-      !this.last.silentSince &&
-      !this.last.reason &&
+      !this.last?.silentSince &&
+      !this.last?.reason &&
       this.children.every((child) => child.finished)
     );
   }
@@ -105,13 +105,16 @@ class Step {
 
 export class Model {
   /** @type {API["RunInfo"]} */
-  metadata = null; // the run's creation time, creator and so on
+  metadata; // the run's creation time, creator and so on; the first event sets it
   steps = new Map(); // by number
+  /** @type {Record<string, { medianMs?: number }> | null} */
   typical = null; // typical task durations, by module/name
   complete = false; // whether the initial snapshot has fully arrived
   #expanded = new Map(); // row key → whether the user expanded it
+  /** @type {any[] | null} */
   #rows = null;
   #onlyFailures = false;
+  /** @type {Record<string, any> | null} */
   #summary = null;
 
   /**
@@ -195,6 +198,7 @@ export class Model {
    */
   get summary() {
     if (this.#summary) return this.#summary;
+    /** @type {Record<string, any>} */
     const summary = {
       counts: {},
       nodes: new Set(),
@@ -371,6 +375,7 @@ export class Model {
       return (this.#rows = this.failures.map((item) => ({ item, depth: 0 })));
     }
     const rows = [];
+    /** @type {any[]} */
     const stack = this.root ? [{ item: this.root, depth: 0 }] : [];
     // Iterative, because calls can be deeply nested.
     while (stack.length > 0) {

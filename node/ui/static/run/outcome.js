@@ -165,7 +165,7 @@ function Stuck({ workspace, run, model, onSelectStep }) {
           }
         </h2>
         ${causes.map((c) => html`<${WaitReason} key=${c.sentence} cause=${c} />`)}
-        ${why.truncated && html`<p class="muted">Not every step was examined. <code>coflux why ${run}:STEP</code> explains any other.</p>`}
+        ${why?.truncated && html`<p class="muted">Not every step was examined. <code>coflux why ${run}:STEP</code> explains any other.</p>`}
       </div>
       <span class="buttons">
         ${
@@ -221,7 +221,7 @@ const MAX_ANSWERS = 5;
  */
 function Answered({ answers }) {
   if (answers.length === 0) return null;
-  const newest = [...answers].sort((a, b) => b.endedAt - a.endedAt);
+  const newest = [...answers].sort((a, b) => (b.endedAt ?? 0) - (a.endedAt ?? 0));
   return html`
     <div class="answered">
       <${Truncated}

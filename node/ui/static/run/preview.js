@@ -17,7 +17,8 @@ export const isImage = (path) => IMAGE.test(path) || /\.svg$/i.test(path);
 /** Fetches the start of a file as { text, complete }. text is null for binary files. */
 async function fetchHead(path, url) {
   const response = await fetch(url);
-  if (!response.ok) throw new Error(`the node responded with status ${response.status}`);
+  if (!response.ok || !response.body)
+    throw new Error(`the node responded with status ${response.status}`);
   const reader = response.body.getReader();
   const parts = [];
   let complete = false;
@@ -80,7 +81,7 @@ export function indentJSON(text) {
   try {
     return JSON.stringify(
       parse(text),
-      (_, value) => (value instanceof ExactNumber ? JSON.rawJSON(value.text) : value),
+      (_, value) => (value instanceof ExactNumber ? JSON.rawJSON?.(value.text) : value),
       2,
     );
   } catch {
@@ -102,8 +103,9 @@ function Cells({ rows: [head, ...rows] }) {
 function Text({ path, text, complete }) {
   const separator = detectDelimiter(path, text);
   const rows = separator && parseDelimited(text, separator);
-  if (rows?.length > 0) {
-    const truncated = complete && parseDelimited(text, separator, MAX_ROWS + 1)?.length > MAX_ROWS;
+  if (rows?.length) {
+    const truncated =
+      complete && (parseDelimited(text, separator, MAX_ROWS + 1)?.length ?? 0) > MAX_ROWS;
     return html`
       <${Cells} rows=${complete || rows.length === MAX_ROWS ? rows : rows.slice(0, -1)} />
       ${truncated && html`<p class="muted">Showing the first ${MAX_ROWS} rows. Download the file for the rest.</p>`}

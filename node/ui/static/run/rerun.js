@@ -42,7 +42,7 @@ export const rerunWithOldCode = (workspace, run) =>
 async function stopMessage(workspace, run) {
   const root = await get(topic("workspaces", workspace, "runs", run, "steps", 1));
   const last = Object.values(root.executions).at(-1);
-  return outcome(last.result).error.message;
+  return outcome(last?.result).error.message;
 }
 
 /** Returns the ID of the rollback at whose bad results a run has stopped, if any. */

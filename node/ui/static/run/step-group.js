@@ -40,7 +40,7 @@ export class StepGroup {
     this.current = current;
     this.retried = current.filter((s) => s.retried).length;
     this.counts = countStates(current);
-    this.state = STATES.find((state) => this.counts[state]) ?? "completed";
+    this.state = STATES.find((state) => this.counts?.[state]) ?? "completed";
     this.from = Math.min(...current.filter((s) => s.from).map((s) => s.from));
     if (!Number.isFinite(this.from)) this.from = 0;
     this.to = current.some((s) => !s.to) ? 0 : current.reduce((to, s) => Math.max(to, s.to), 0);

@@ -116,7 +116,7 @@ export function Items({ workspace, id }) {
     resizeObserver.observe(box.current);
     return () => resizeObserver.disconnect();
   }, [Boolean(shown), pinned]);
-  if (!shown) return html`<p class=${problem ? "problem" : "muted"}>${problem || "Loading…"}</p>`;
+  if (!newest) return html`<p class=${problem ? "problem" : "muted"}>${problem || "Loading…"}</p>`;
   const { first, items } = shown;
   const loadEarlier = () =>
     get(`${path}?before=${first}`).then(

@@ -121,7 +121,7 @@ class View {
     element.addEventListener("click", (event) => {
       const isToggle = event.target === element.querySelector(".toggle");
       // The user is selecting text.
-      if (getSelection().toString() && !isToggle) return;
+      if (getSelection()?.toString() && !isToggle) return;
       const { row } = element;
       if (isToggle || row.item === this.selected || row.item.steps) {
         this.#setOpen(row, !row.open);
