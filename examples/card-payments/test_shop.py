@@ -48,7 +48,7 @@ def test_refunded_order_is_paid_again(coflux_mesh: Mesh, provider: Provider) -> 
 def test_decline_after_a_lost_response(coflux_mesh: Mesh, provider: Provider) -> None:
     provider.lose_response = {"charge"}
     for card in ("expired", "visa"):
-        with pytest.raises(EffectUnknown, match="once forget --undone"):
+        with pytest.raises(EffectUnknown, match="coflux failures resolve"):
             coflux_mesh.run(place, "A1", 2500, card, "1 Main St")
     assert actions(provider) == []
 

@@ -133,7 +133,7 @@ func TestOnceUnderChange(t *testing.T) {
 	n.Mesh.Write("shop.py", version(2))
 	n.ExpectCLI("", "deploy", n.Mesh.Code, "--change-key", "shop/changes_key,shop/loses_key")
 	for _, name := range []string{"gains_key", "changes_key", "loses_key", "crashes"} {
-		n.ExpectFailure("did not call "+name+" again", "runs", "rerun", runs[name])
+		n.ExpectFailure(name+".* may or may not have had its effect", "runs", "rerun", runs[name])
 		expectEffects(t, log(name), "pay")
 	}
 	n.ExpectCLI("", "once", "forget", "both:"+log("crashes"))
