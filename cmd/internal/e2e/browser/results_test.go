@@ -107,7 +107,9 @@ func TestRerunAllFailedSteps(t *testing.T) {
 	  window.fetch = async (url, options) => url.endsWith("api/rerun_step")
 	    ? Response.json({ error: "conflict", message: "refused by the test" }, { status: 409 })
 	    : realFetch(url, options);`)
+	page.answerDialogs(true)
 	page.eval(button + `.click()`)
+	page.awaitQuestion("Run 4 steps again?")
 	page.awaitText("4 steps could not be rerun.", "refused by the test")
 	page.awaitEval("false", button+`.disabled`)
 

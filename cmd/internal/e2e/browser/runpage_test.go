@@ -93,7 +93,7 @@ func TestRunPage(t *testing.T) {
 			page.emulate(width, 900, scheme)
 			page.call("Page.reload", nil)
 			page.awaitText("ValueError: part ", "The same error in", "wide.py:", `raise ValueError(f"part {i} is bad")`, "× 12", "Retry")
-			page.awaitEval("true", `document.documentElement.scrollWidth <= innerWidth`)
+			page.awaitEval("true", `document.documentElement?.scrollWidth <= innerWidth`)
 		}
 	}
 	page.emulate(1400, 900, "light")

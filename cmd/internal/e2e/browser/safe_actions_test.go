@@ -20,12 +20,12 @@ def bill(customer):
 
 @task
 def parse(i):
-    if i == 17:
+    if i == 0:
         raise ValueError("bad row")
 
 @workflow
 def rows():
-    parse.map(range(500), chunksize=1)
+    parse.map(range(50_000), chunksize=1)
 `
 
 func TestRunAgainAsksAndHidesNoSelection(t *testing.T) {
@@ -60,12 +60,14 @@ func TestRunAgainAsksAndHidesNoSelection(t *testing.T) {
 		}
 	}
 
-	page.eval(`location.hash = "#/run/` + e2e.SubmitNoWait(n, "shop/rows") + `"`)
+	rows := e2e.SubmitNoWait(n, "shop/rows")
+	n.AwaitFailure(rows, "bad row")
+	page.eval(`location.hash = "#/run/` + rows + `"`)
 	page.awaitText("Failed after")
 	page.clickText("button", "All steps")
-	page.awaitText("of its 500 items never started")
+	page.awaitText("of its 50,000 items never started")
 	page.clickText("button", "1 failed call")
-	page.awaitText("(17) · ValueError: bad row")
+	page.awaitText("(0) · ValueError: bad row")
 }
 
 const releasedCode = `

@@ -65,7 +65,8 @@ function report(change, workspace) {
     running: `${active} ${count(total, "run")}`,
     stopping: "Stopping…",
     stopped: `Stopped: ${past.toLowerCase()} ${amount}`,
-    done: changed === 0 ? `No run was ${past.toLowerCase()}` : `${past} ${amount}`,
+    done:
+      changed === 0 && handled >= total ? `No run was ${past.toLowerCase()}` : `${past} ${amount}`,
   }[state];
   const close = () => {
     focusContainer(document.getElementById("main"));

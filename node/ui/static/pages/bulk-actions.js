@@ -111,8 +111,8 @@ export function BulkActions({ workspace, runs, done }) {
     (await confirmRerun(workspace, run.runId, 1, { inBulk: true })) &&
     postIdempotent("/api/rerun_step", { workspaceId: workspace, stepId: `${run.runId}:1` });
   const rerunAll = async () =>
-    (await confirmRunAgain(finished)) &&
     (await confirmFileRuns(finished)) &&
+    (await confirmRunAgain(finished)) &&
     runAction(() => forEachRun(finished, rerun));
   return html`
     <div class="selected" role="toolbar" aria-label="Selected runs">
