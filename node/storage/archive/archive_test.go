@@ -41,7 +41,7 @@ func newArchiveFixture(t *testing.T) *archiveFixture {
 	k := &archiveFixture{T: t, store: state.New(), random: rand.New(rand.NewPCG(1, 2))}
 	start := time.Now()
 	k.archiver = NewArchiver(t.Context(), Config{Reader: NewReader(local, t.TempDir()), State: k.store, Do: k.decide, DoIf: k.decideIf, LogTime: func() int64 { return time.Now().UnixMilli() },
-		OpenFailures: func(context.Context, *state.View, string) []FinishedRun { return nil },
+		OpenFailures: func(context.Context, *state.View, string) ([]FinishedRun, []*state.Pack) { return nil, nil },
 		Clock:        func() time.Duration { return time.Since(start) }, Logger: hclog.NewNullLogger()})
 	k.workspace = k.do(&workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
 	return k

@@ -55,8 +55,9 @@ type Config struct {
 	// DoIf is like Do, but first calls check with the state on which the request will be decided. If
 	// check returns an error, so does DoIf.
 	DoIf func(ctx context.Context, r core.Request, check func(*state.View) error) (core.Reply, error)
-	// OpenFailures returns the runs of a workspace whose failures nobody has dealt with.
-	OpenFailures func(ctx context.Context, v *state.View, workspace string) []FinishedRun
+	// OpenFailures returns the runs of a workspace whose failures nobody has dealt with, and the
+	// packs that it could not read.
+	OpenFailures func(ctx context.Context, v *state.View, workspace string) ([]FinishedRun, []*state.Pack)
 	// LogTime returns the current log time in milliseconds. Clock returns the time since the
 	// machine booted.
 	LogTime func() int64

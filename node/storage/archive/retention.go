@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -78,7 +79,12 @@ func (p *Archiver) Excess(
 		decided:    map[string]bool{},
 		packs:      map[string]*packTally{},
 	}
-	failures := p.OpenFailures(ctx, limits.View, workspace)
+	failures, unread := p.OpenFailures(ctx, limits.View, workspace)
+	for _, pack := range unread {
+		if !p.Reader.isFileLost(ctx, limits.View, pack) {
+			return nil, fmt.Errorf("cannot find the open failures in the archive file %s yet", pack.ID)
+		}
+	}
 	slices.SortStableFunc(failures, func(a, b FinishedRun) int { return cmp.Compare(b.FinishedAt, a.FinishedAt) })
 	for _, run := range failures {
 		if run.Pack != nil || len(unarchived) > 0 {

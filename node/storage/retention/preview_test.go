@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"testing"
@@ -50,6 +51,19 @@ func TestOpenFailuresGoLast(t *testing.T) {
 	}
 	f.limit(state.SettingKeepDisk, 2.5*mib)
 	f.expectKept("ae")
+}
+
+func TestNothingIsDeletedWhileOpenFailuresAreUnknown(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.check(f.m.ArchiveNow(t.Context(), f.failureAndSuccesses()))
+	f.m.OpenFailures = func(_ context.Context, v *state.View, workspace string) ([]archive.FinishedRun, []*state.Pack) {
+		return nil, slices.Collect(v.PacksByWorkspace(workspace))
+	}
+	limits := archive.Limits{View: f.store.View(), Changes: map[string]int64{state.SettingKeepRuns: 2}}
+	if excess, err := f.m.Excess(t.Context(), limits, f.workspace, nil); err == nil {
+		t.Errorf("the excess is %v", excess)
+	}
 }
 
 func TestPreviewOfOwnLimits(t *testing.T) {

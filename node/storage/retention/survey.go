@@ -83,7 +83,8 @@ func (m *Manager) survey(ctx context.Context) (*survey, error) {
 	s.sortByAge()
 	s.openFailures = map[string]bool{}
 	for workspace := range s.view.WorkspacesOfAllProjects() {
-		for _, failure := range m.OpenFailures(ctx, s.view, workspace.ID) {
+		failures, _ := m.OpenFailures(ctx, s.view, workspace.ID) // the disk limit cannot wait for unread files
+		for _, failure := range failures {
 			s.openFailures[failure.ID] = true
 		}
 	}

@@ -36,12 +36,15 @@ func (s *Snapshot) OpenFailures(matches func(*Kind) bool) iter.Seq[Run] {
 }
 
 // OpenFailures implements archive.Config.OpenFailures.
-func (x *Index) OpenFailures(ctx context.Context, v *state.View, workspace string) (runs []archive.FinishedRun) {
-	for r := range x.Snapshot(ctx, v, Query{Workspace: workspace}).OpenFailures(nil) {
+func (x *Index) OpenFailures(
+	ctx context.Context, v *state.View, workspace string,
+) (runs []archive.FinishedRun, unread []*state.Pack) {
+	snapshot := x.Snapshot(ctx, v, Query{Workspace: workspace})
+	for r := range snapshot.OpenFailures(nil) {
 		workflow := r.Module + "/" + r.Target
 		runs = append(runs, archive.FinishedRun{ID: r.ID(), Workflow: workflow, FinishedAt: r.EndedAt, Pack: r.Pack()})
 	}
-	return runs
+	return runs, snapshot.unread
 }
 
 // IsUnhandled is like IsOpen, for the recent runs with failed tasks that nothing waits for.

@@ -86,6 +86,7 @@ type Snapshot struct {
 	// with them. Err is why a file could not be read.
 	Incomplete bool
 	Err        error
+	unread     []*state.Pack // left out for either reason
 
 	segments  []*segment // roughly oldest first
 	successes *successes // nil until it is needed, like the next field
@@ -128,6 +129,7 @@ func (x *Index) addArchived(ctx context.Context, c *cache, s *Snapshot, q Query)
 		case current:
 		case ctx.Err() != nil || !q.Deadline.IsZero() && time.Now().After(q.Deadline):
 			s.Incomplete = true
+			s.unread = append(s.unread, pack)
 			continue
 		default:
 			f = x.read(ctx, pack)
@@ -137,6 +139,8 @@ func (x *Index) addArchived(ctx context.Context, c *cache, s *Snapshot, q Query)
 		}
 		if s.Err = cmp.Or(s.Err, f.err); f.err == nil {
 			s.segments = append(s.segments, f.segment)
+		} else {
+			s.unread = append(s.unread, pack)
 		}
 	}
 	slices.Reverse(s.segments)
