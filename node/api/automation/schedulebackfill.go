@@ -169,8 +169,8 @@ func (h *scheduleHistory) selectTimes(
 	var missing, skipped, ofNamesake int
 	for _, at := range times {
 		entries := h.entriesOrRecord(v, at)
-		if former.covered[at] && (entries[0].Status == statusMissing || entries[0].Status == statusUnknown) {
-			entries = []apitype.ScheduleEntry{{Status: runs.StatusCompleted}}
+		if former.covered[at] != "" && (entries[0].Status == statusMissing || entries[0].Status == statusUnknown) {
+			entries = []apitype.ScheduleEntry{{Status: former.covered[at]}}
 		}
 		has := func(statuses ...string) bool {
 			return slices.ContainsFunc(entries, func(e apitype.ScheduleEntry) bool { return slices.Contains(statuses, e.Status) })

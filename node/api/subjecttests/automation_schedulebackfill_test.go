@@ -281,3 +281,23 @@ func TestBackfillAfterScheduleChanges(t *testing.T) {
 		}
 	}
 }
+
+// A success at one former time does not cover a day on which the work of another has failed.
+func TestBackfillAfterPartialSuccess(t *testing.T) {
+	t.Parallel()
+	at := func(hour int) int64 { return time.Date(2025, 5, 5, hour, 0, 0, 0, time.UTC).UnixMilli() }
+	for evening, want := range map[string]int{"value": 0, "error": 1} {
+		r := newBackfillRig(t, state.Schedule{Plan: state.Plan{Cron: "0 20 * * *"}, CreatedAt: at(0)})
+		for hour, outcome := range map[int]string{6: "value", 18: evening} {
+			run := archive.Run{Run: fmt.Sprint("R", hour), Module: "m", Target: "t", CreatedAt: at(hour)}
+			run.Outcome = outcome
+			run.Schedule = "s"
+			run.ScheduledAt = at(hour)
+			r.Archive.Runs = append(r.Archive.Runs, run)
+		}
+		doc := r.backfill("2025-05-05", "2025-05-05", `,"skipSucceeded":true,"dryRun":true`)
+		if doc.Runs != want || doc.Unknown != want {
+			t.Errorf("after an evening with the outcome %s: %+v", evening, doc)
+		}
+	}
+}
