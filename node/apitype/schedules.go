@@ -252,8 +252,8 @@ type Upcoming struct {
 // DueTimes lists the times at which a schedule or workflow is due.
 type DueTimes struct {
 	Times []int64 `json:"times"`
-	More  bool    `json:"more,omitempty"` // more times are due before the end of the period
-	Total int     `json:"total"`          // the number of all times in the period
+	More  bool    `json:"more,omitempty"`  // more times are due before the end of the period
+	Total int     `json:"total,omitempty"` // with more: the number of all delayed runs. The times of a schedule are not counted
 }
 
 // ScheduleTimesQuery is the query of GET /api/schedule_times.

@@ -41,12 +41,9 @@ func DueTimes(s *base.Service, w http.ResponseWriter, r *http.Request, params *a
 // InsertDueTime returns d with a time added, keeping only the earliest MaxDueTimes.
 func InsertDueTime(d apitype.DueTimes, at int64) apitype.DueTimes {
 	i, _ := slices.BinarySearch(d.Times, at)
-	if i < MaxDueTimes {
-		d.Times = slices.Insert(d.Times, i, at)
-		d.Times = d.Times[:min(len(d.Times), MaxDueTimes)]
+	if d.Times = slices.Insert(d.Times, i, at); len(d.Times) > MaxDueTimes {
+		d.Times, d.More, d.Total = d.Times[:MaxDueTimes], true, max(d.Total, MaxDueTimes)+1
 	}
-	d.Total++
-	d.More = d.Total > MaxDueTimes
 	return d
 }
 
@@ -59,7 +56,11 @@ func dueUntil(v *state.View, s *state.Schedule, until int64) (d apitype.DueTimes
 		return d // the schedule list reports the error
 	}
 	for at := s.Due; at > 0 && timetable.Covers(at) && at+s.Delay() < until; at = timetable.Next(at) {
-		d = InsertDueTime(d, at+s.Delay())
+		if len(d.Times) == MaxDueTimes {
+			d.More = true
+			break
+		}
+		d.Times = append(d.Times, at+s.Delay())
 	}
 	return d
 }

@@ -59,7 +59,7 @@ func TestEditingSchedulesInBrowser(t *testing.T) {
 		n.ExpectCLI("", "schedules", "create", fmt.Sprint("yearly", i), "shop/report", "--cron", "0 3 29 2 *")
 	}
 	page.reload()
-	page.awaitText(" in total", `region="us"`)
+	page.awaitText("and so on", `region="us"`)
 	page.checkLayouts("schedules")
 	page.emulate(375, 900, "light")
 	page.awaitEval("true", `document.querySelector("h1").offsetHeight < 30`)

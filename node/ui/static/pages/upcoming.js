@@ -80,7 +80,7 @@ export function Upcoming({ workspace }) {
               ${
                 more &&
                 html`
-                  <span class="muted" style=${{ left: position(times.at(-1)) }}>${total.toLocaleString("en")} in total</span>
+                  <span class="muted" style=${{ left: position(times.at(-1)) }}>${total ? `${total.toLocaleString("en")} in total` : "and so on"}</span>
                 `
               }
             </div>
