@@ -67,7 +67,7 @@ type Config struct {
 	// Archive stores finished runs. If it is nil, they stay in the tables.
 	Archive *archive.Reader
 	// OpenFailures is as in archive.Config.
-	OpenFailures func(ctx context.Context, v *state.View, workspace string) []archive.FinishedRun
+	OpenFailures func(ctx context.Context, v *state.View, workspace string) ([]archive.FinishedRun, []*state.Pack)
 	// Disks queries the voters about their disks. If it is nil, disk space is assumed to be
 	// available.
 	Disks func(ctx context.Context) VoterDisks
