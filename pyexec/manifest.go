@@ -94,6 +94,9 @@ type Target struct {
 	Watch        json.RawMessage    `json:"watch,omitempty"`   // parsed by node/api
 	Trigger      json.RawMessage    `json:"trigger,omitempty"` // parsed by node/api
 
+	// ResultSchema is a JSON Schema for a result that a user provides. Without it, any value is allowed.
+	ResultSchema json.RawMessage `json:"result_schema,omitempty"`
+
 	TaskSignature json.RawMessage `json:"task_signature,omitempty"` // parsed by the scheduler
 	CeleryQueue   string          `json:"celery_queue,omitempty"`
 	CeleryQueues  map[string]*int `json:"celery_queues,omitempty"` // concurrency limits

@@ -29,6 +29,8 @@ type Value struct {
 	Holds []string `json:"holds,omitzero"`
 	// Secret marks a value that the Host has decrypted. It has the effect of Job.HasSecrets.
 	Secret bool `json:"secret,omitempty"`
+	// ResultOf is as in state.Value. It is only sent to Python.
+	ResultOf string `json:"result_of,omitempty"`
 }
 
 // Inline returns the Value for a JSON text.

@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 // Authenticated is a client's request, together with the principal that made it. The node that
@@ -106,6 +107,14 @@ func argumentsOf(r core.Request) (arguments []state.Value) {
 	case *connections.SubmitCalls:
 		for i := range q.Calls {
 			arguments = append(arguments, q.Calls[i].Arguments...)
+		}
+	case *schedules.PutSchedule:
+		return q.Plan.Arguments
+	case *schedules.SetSchedule:
+		return q.Plan.Arguments
+	case *repair.RepairStep:
+		for _, a := range q.Arguments {
+			arguments = append(arguments, a.Value)
 		}
 	}
 	return arguments

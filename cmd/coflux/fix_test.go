@@ -145,7 +145,8 @@ func TestRepairOnARealNode(t *testing.T) {
 
 	id = submitFailing("shop/split")
 	expectOutput(2, "unknown parameter portions", "runs", "repair", id+":share", "--arg", "portions=1")
-	expectOutput(1, "unsupported operand", "runs", "repair", id+":share", "--arg", "2=abc")
+	expectOutput(2, "must be a whole number", "runs", "repair", id+":share", "--arg", "2=abc")
+	expectOutput(1, "ZeroDivisionError", "runs", "repair", id+":share", "--arg", "2=0")
 	expectOutput(1, "TypeError", "runs", "repair", id, "--arg", "3=1")
 	expectOutput(0, "Run "+id+" has completed.", "runs", "repair", id+":share", "--arg", "2=4")
 	if got := run(t, host, "runs", "inspect", "-o", "json", id); len(gjson.Get(got, "steps").Map()) != 2 {

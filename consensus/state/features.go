@@ -44,6 +44,12 @@ var FeatureProjectSettings = Introduced.Gate("declaring settings")
 // FeatureInline lets a task run in its caller's process. Without it, the task is an ordinary one.
 var FeatureInline = Introduced.Gate("an inline task")
 
+// FeatureFileArguments is required for a file in a schedule or a repair. An older leader would not keep the file.
+var FeatureFileArguments = Introduced.Gate("a file in a schedule or a repair")
+
+// FeatureTypedResults sets Value.ResultOf. An older node would replay a caller with the unconverted value.
+var FeatureTypedResults = Introduced.Gate("converting a provided result")
+
 // Gate returns the version gate of a feature in the table.
 func (f Formats) Gate(feature string) Format {
 	for _, format := range f {

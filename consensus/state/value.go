@@ -36,6 +36,9 @@ type Value struct {
 	// Holds is nil if the value was stored without a report: by an earlier version, by another
 	// adapter, or because it is short, plain JSON.
 	Holds *Holds `codec:"n,omitempty"`
+	// ResultOf is "module/target" if a user has provided the value, as JSON, for the result of that
+	// function. Python converts it to the function's return type.
+	ResultOf string `codec:"o,omitempty"`
 }
 
 // FormatValuePickle is the format of a fragment that holds the Python pickle of the whole value.

@@ -47,6 +47,13 @@ type Repair struct {
 	Note      string `json:"note,omitempty"`
 }
 
+// FunctionTypes describes what the current code of a step takes and returns.
+type FunctionTypes struct {
+	Parameters []Parameter `json:"parameters"`
+	// Result is a JSON Schema for a provided result, which may also be null. Without it, any value is accepted.
+	Result json.RawMessage `json:"result,omitempty"`
+}
+
 // StepValues holds the values that a step needs to run on another machine.
 type StepValues struct {
 	Module    string       `json:"module"`

@@ -67,6 +67,8 @@ type Step struct {
 	Item *BatchItem `json:"item,omitempty"`
 	// Events lists the step's latest event waits, oldest first.
 	Events []EventWait `json:"events,omitempty"`
+	// Types is set in the document of a single step, if the node knows the step's annotations.
+	Types *FunctionTypes `json:"types,omitempty"`
 }
 
 // StepDoc is the server's form of [Step].
@@ -92,6 +94,8 @@ type StepDoc struct {
 	Streams     map[string]StreamFacts   `json:"streams,omitempty"`     // streams that it wrote, by id
 	Checkpoints map[string]*ValueDoc     `json:"checkpoints,omitempty"` // checkpoints visible to its next attempt, by name
 	Events      []EventWait              `json:"events,omitempty"`      // its latest 1,000 event waits, oldest first
+	// Types is set in the document of a single step, if the node knows the step's annotations.
+	Types *FunctionTypes `json:"types,omitempty"`
 }
 
 // BatchItem identifies where a map item was first called.

@@ -32,6 +32,9 @@ func (r *RepairStep) resolveArguments(d *core.Decision, latest *state.Execution)
 	resolved.Arguments, stored = slices.Clone(r.Arguments), step.Signature
 	for i := range resolved.Arguments {
 		a := &resolved.Arguments[i]
+		if a.Value, err = d.Resolve(r.Workspace, a.Value); err != nil {
+			return nil, "", err
+		}
 		if stored, err = r.resolveArgument(a, step.Target, stored, current); err != nil {
 			return nil, "", err
 		}

@@ -88,8 +88,11 @@ func (r *PutSchedule) Decide(d *core.Decision) (core.Response, error) {
 
 // savePlan writes a schedule with a new or changed plan. If the timing is unchanged, the due time
 // is kept. Otherwise no past time becomes due.
-func savePlan(d *core.Decision, s, old *state.Schedule) error {
+func savePlan(d *core.Decision, s, old *state.Schedule) (err error) {
 	p := &s.Plan
+	if p.Arguments, err = d.ResolveAll(s.Workspace, p.Arguments); err != nil { // so the row keeps their files
+		return err
+	}
 	if p.Overlap == "" {
 		p.Overlap = state.OverlapSkip
 	}

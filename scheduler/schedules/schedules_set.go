@@ -6,6 +6,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -73,5 +74,14 @@ func timingKey(p state.Plan) string {
 	return fmt.Sprintf("%q %d %q %q %q", p.Cron, p.Every, cmp.Or(p.Zone, "UTC"), p.Calendar, p.FreeDay)
 }
 
-// argumentKey identifies an argument of a schedule, which has no references.
-func argumentKey(v state.Value) string { return v.BlobKey + string(v.Data) }
+// argumentKey identifies an argument of a schedule.
+func argumentKey(v state.Value) string { return v.BlobKey + string(v.Data) + FilesKey(v) }
+
+// FilesKey identifies the files in an argument of a schedule. It is "" if there are none.
+func FilesKey(v state.Value) string {
+	var key strings.Builder
+	for _, file := range v.References {
+		key.WriteString(" " + file.ID)
+	}
+	return key.String()
+}

@@ -238,6 +238,7 @@ func (v Store) ToPython(ctx context.Context, in *state.Value) (pyexec.Value, err
 		out = pyexec.Value{Type: "file", Format: "json", Path: path}
 	}
 	out.Pickled = in.Pickle
+	out.ResultOf = in.ResultOf
 	isFragment := func(r state.Reference) bool { return r.Kind == "fragment" }
 	references, err := convertReferences(ctx, in.References, isFragment, func(ctx context.Context, i int) (json.RawMessage, error) {
 		return v.referenceToPython(ctx, in.References[i])

@@ -125,6 +125,10 @@ func (m *fakeModules) CodeHosts(*state.Workspace, string) []apitype.DeploymentHo
 	return []apitype.DeploymentHost{{ID: "n1", Name: "alpha", Python: "3.12", Slots: 4}, {ID: "n2", Name: "beta", Python: "3.12", ImportError: "no numpy"}}
 }
 
+func (m *fakeModules) FunctionTypes(*state.View, string, string, string) *apitype.FunctionTypes {
+	return nil
+}
+
 func (m *fakeModules) AwaitEnv(context.Context, string) []string { return nil }
 
 func (m *fakeModules) ReloadIfChanged(context.Context, *state.View, string, string) (bool, string) {

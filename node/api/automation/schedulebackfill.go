@@ -99,7 +99,7 @@ func newScheduleBackfill(row *state.Schedule, req *apitype.BackfillScheduleReque
 	identity := fmt.Appendln(nil, row.Name, from, to, req.SkipSucceeded, refresh != nil, cmp.Or(refresh, &state.Refresh{}).Tasks,
 		p.Module, p.Target, p.Cron, p.Every, p.Zone, p.Calendar, p.FreeDay)
 	for _, argument := range p.Arguments {
-		identity = fmt.Appendf(identity, "%q %s\n", argument.Data, argument.BlobKey)
+		identity = fmt.Appendf(identity, "%q %s%s\n", argument.Data, argument.BlobKey, schedules.FilesKey(argument))
 	}
 	digest := sha256.Sum256(identity)
 	each.Fingerprint = fmt.Sprintf("%x", digest[:8])

@@ -96,10 +96,11 @@ func NewScheduleDoc(v *state.View, s *state.Schedule, explainer *schedules.Sched
 		}
 	}
 	arguments = v.Workflow(s.Workspace, p.Module, p.Target).MaskArguments(doc.ArgumentNames, arguments)
-	for i := range arguments { // they have no references
+	for i := range arguments {
 		a := values.NewValueDoc(v, &arguments[i])
-		doc.Arguments = append(doc.Arguments, apitype.Value{Type: a.Type, Data: a.Data, Key: a.Key, Size: a.Size, References: []apitype.Reference{}})
-		doc.Arguments[i].Masked = a.Masked
+		doc.Arguments = append(doc.Arguments, apitype.Value{
+			Type: a.Type, Data: a.Data, Key: a.Key, Size: a.Size, References: fileReferences(a), Masked: a.Masked,
+		})
 	}
 	if _, reason := explainer.UnschedulableRun(s); reason != "" {
 		doc.Stranded = &apitype.StrandedRun{RunID: s.Runs[len(s.Runs)-1], Reason: reason}
@@ -108,6 +109,17 @@ func NewScheduleDoc(v *state.View, s *state.Schedule, explainer *schedules.Sched
 		doc.Past = append(doc.Past, apitype.ScheduleOutcome{At: o.At, Before: base.TimeOrNil(o.Before), RunID: apitype.OrNil(o.Run), Skipped: apitype.OrNil(o.Skipped)})
 	}
 	return doc
+}
+
+// fileReferences returns the references of a schedule's argument, which are all files.
+func fileReferences(argument *apitype.ValueDoc) []apitype.Reference {
+	files := []apitype.Reference{}
+	for _, reference := range argument.References {
+		if file, ok := reference.(apitype.AssetReference); ok {
+			files = append(files, apitype.Reference{Type: file.Type, AssetID: file.AssetID, Asset: &file.Asset})
+		}
+	}
+	return files
 }
 
 func CreateSchedule(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CreateScheduleRequest) error {
@@ -212,8 +224,14 @@ func scheduledArguments(ctx context.Context, s *base.Service, q *schedules.PutSc
 		return nil, err
 	}
 	for _, a := range arguments {
-		if len(a.Extra.References) > 0 || a.RunsCode() {
-			return nil, base.Invalid("arguments", "invalid", "the arguments of a schedule must be plain values, without handles, files or objects from other libraries")
+		isNotFile := func(r state.Reference) bool { return r.Kind != state.KindAsset }
+		if slices.ContainsFunc(a.Extra.References, isNotFile) || a.RunsCode() {
+			const message = "the arguments of a schedule must be plain values or files, " +
+				"without handles or objects from other libraries"
+			return nil, base.Invalid("arguments", "invalid", message)
+		}
+		if err := values.CheckFilesSupported(ctx, s, a); err != nil {
+			return nil, err
 		}
 		v, err := values.StoreArgument(ctx, s, a)
 		if err != nil {

@@ -40,6 +40,9 @@ type Modules interface {
 	TryCode(ctx context.Context, workspace *state.Workspace, code apitype.DeploymentCode) (modules []core.ModuleManifest, size int64, release func(), err error)
 	// ImportWarnings returns the warnings from this node's import of the given code.
 	ImportWarnings(workspace, code string) []string
+	// FunctionTypes returns the annotations of a function in the current code, or nil if this node has
+	// not imported it.
+	FunctionTypes(v *state.View, workspace, module, target string) *apitype.FunctionTypes
 	// CompareKeys compares imported code for a deployment with the current code. changes describes, by
 	// function, the once= options whose recorded keys would no longer apply. warnings describes the new
 	// once= options and the moved parameters.

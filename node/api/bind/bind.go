@@ -73,16 +73,12 @@ func Arguments(target string, parameters []apitype.Parameter, positional []Argum
 				return nil, refuse(field, "not_json", fmt.Sprintf("%s of %s: %v", p.Name, target, err))
 			}
 		}
-		if problem, err := validateArgument(target, p, a.raw); err != nil {
+		a, problem, err := ToParameter(target, p, a)
+		if err != nil {
 			return nil, err
-		} else if problem != "" {
+		}
+		if problem != "" {
 			return nil, refuse(field, "invalid", "the argument "+problem)
-		}
-		if a, err = quoteDecimals(p, a); err != nil {
-			return nil, err
-		}
-		if a, err = withFiles(p, a); err != nil {
-			return nil, err
 		}
 		if i < len(positional) {
 			positional[i] = a
@@ -106,6 +102,19 @@ func Arguments(target string, parameters []apitype.Parameter, positional []Argum
 		out = append(out, a)
 	}
 	return out, nil
+}
+
+// ToParameter validates one argument, and applies the parameter's type to its decimals and files.
+// problem is a clause such as "x of f must be true or false".
+func ToParameter(target string, p apitype.Parameter, a Argument) (_ Argument, problem string, err error) {
+	if problem, err = validateArgument(target, p, a.raw); problem != "" || err != nil {
+		return a, problem, err
+	}
+	if a, err = quoteDecimals(p, a); err != nil {
+		return a, "", err
+	}
+	a, err = withFiles(p, a)
+	return a, "", err
 }
 
 func tooManyArgumentsMessage(target string, accepted, given int) string {

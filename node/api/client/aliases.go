@@ -151,6 +151,7 @@ type (
 	SetLimit          = apitype.SetLimit
 	Source            = apitype.Source
 	Step              = apitype.Step
+	FunctionTypes     = apitype.FunctionTypes
 	StepObservations  = apitype.StepObservations
 	StepValues        = apitype.StepValues
 	StrandedRun       = apitype.StrandedRun

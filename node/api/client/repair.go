@@ -16,6 +16,11 @@ func (c *Client) RepairStep(ctx context.Context, workspace string, r RepairReque
 	return out, err
 }
 
+// Step returns one step of a run, with its types.
+func (c *Client) Step(ctx context.Context, workspace, run, step string) (Document[Step], error) {
+	return read[Step](ctx, c, topic("workspaces", workspace, "runs", run, "steps", step), nil)
+}
+
 // StepValues reads the values of a step.
 func (c *Client) StepValues(ctx context.Context, workspace, run, step string) (Document[StepValues], error) {
 	return read[StepValues](ctx, c, topic("workspaces", workspace, "runs", run, "steps", step, "values"), nil)

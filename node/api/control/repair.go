@@ -29,9 +29,7 @@ func RepairStep(s *base.Service, w http.ResponseWriter, r *http.Request, b *fiel
 	}
 	supplied := map[selector]bind.Argument{}
 	parse := func(key selector, field, text string) {
-		if supplied[key] = bind.Parse(b, field, []string{"json", text}); len(supplied[key].Extra.References) > 0 {
-			b.Invalid(field, "a plain value, without files")
-		}
+		supplied[key] = bind.Parse(b, field, []string{"json", text})
 	}
 	for key, text := range req.Arguments {
 		if position, err := strconv.Atoi(key); err == nil && position >= 1 {
@@ -61,19 +59,29 @@ func RepairStep(s *base.Service, w http.ResponseWriter, r *http.Request, b *fiel
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), base.ReadTimeout)
 	defer cancel()
+	step, err := readTypedStep(ctx, s, q.Workspace, q.Step)
+	if err != nil {
+		return nil, err
+	}
 	for key, a := range supplied {
 		if principal := base.PrincipalFromContext(r.Context()); a.RunsCode() && !principal.Allows(core.RoleWorker) {
 			return nil, &apitype.Error{Code: core.CodeForbidden, Message: "the result is a Python object, which can run arbitrary code when it is read: this also requires the permissions of the role worker, but " + principal.String() + " has the role " + principal.Role,
 				Hint: "pass the result as JSON with 'coflux runs repair --value', or use a token with the admin role"}
 		}
-		value, err := values.StoreArgument(ctx, s, a)
+		var value state.Value
 		switch {
-		case err != nil:
-			return nil, err
-		case key == selector{}:
+		case key != selector{}:
+			value, err = step.storeArgument(ctx, s, key.position, key.name, a)
+			q.Arguments = append(q.Arguments, state.Argument{Index: key.position - 1, Name: key.name, Value: value})
+		case b.Has("resultValue"):
+			value, err = values.StoreArgument(ctx, s, a)
 			q.Result = &value
 		default:
-			q.Arguments = append(q.Arguments, state.Argument{Index: key.position - 1, Name: key.name, Value: value})
+			value, err = step.storeResult(ctx, s, a)
+			q.Result = &value
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
 	slices.SortFunc(q.Arguments, func(a, b state.Argument) int {

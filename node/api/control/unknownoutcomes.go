@@ -6,7 +6,6 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/bind"
-	"github.com/coflux-mesh/coflux/node/api/values"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
@@ -50,7 +49,11 @@ func ResolveOutcome(
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), base.ReadTimeout)
 		defer cancel()
-		value, err := values.StoreArgument(ctx, s, argument)
+		step, err := readTypedStep(ctx, s, req.WorkspaceID, req.StepID)
+		if err != nil {
+			return nil, err
+		}
+		value, err := step.storeResult(ctx, s, argument)
 		if err != nil {
 			return nil, err
 		}

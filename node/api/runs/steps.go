@@ -70,6 +70,7 @@ func Step(s *base.Service, w http.ResponseWriter, r *http.Request) (*apitype.Ste
 		return nil, base.NotFound("step", r.PathValue("step"))
 	}
 	addMetricDefinitions(s.Metrics.Definitions(r.Context(), run.ID), map[string]*apitype.StepDoc{id.String(): doc})
+	doc.Types = StepTypes(s, v, r.PathValue("workspace"), step)
 	return doc, nil
 }
 

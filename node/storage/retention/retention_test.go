@@ -17,6 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 func TestExpiredKeysAgree(t *testing.T) {
@@ -238,6 +239,41 @@ func TestUploadOutlivesItsRunUntilReleased(t *testing.T) {
 		f.expectKept(kept)
 		f.check(f.m.ReleaseUploads(t.Context()))
 	}
+}
+
+// The collector keeps an asset while another row names its file list.
+func TestSchedulesAndRepairsKeepTheirFiles(t *testing.T) {
+	f := newFixture(t)
+	upload := func(list string) state.Value {
+		entry := state.AssetEntry{Path: "file", BlobKey: value("content").BlobKey, Size: mib}
+		asset := f.do(&auth.KeepUpload{Workspace: f.workspace, BlobKey: value(list).BlobKey, Entry: entry}).Asset
+		return state.Value{Data: null.Data, References: []state.Reference{{Kind: state.KindAsset, ID: asset.ID}}}
+	}
+	expectNamed := func(list string, want bool) {
+		t.Helper()
+		isNamed := false
+		for row := range f.store.View().Rows() {
+			if _, isAsset := row.(*state.Asset); !isAsset {
+				isNamed = isNamed || slices.Contains(slices.Collect(state.BlobKeys(row)), value(list).BlobKey)
+			}
+		}
+		if isNamed != want {
+			t.Errorf("a row names the file list %s: %v, want %v", list, isNamed, want)
+		}
+	}
+	plan := state.Plan{Module: "m", Target: "t", Cron: "@yearly", Arguments: []state.Value{upload("a")}}
+	f.do(&schedules.PutSchedule{Workspace: f.workspace, Name: "s", Create: true, Plan: plan})
+	run := f.finish(f.start(state.Options{}, null), null)
+	replaced := []state.Argument{{Value: upload("b")}}
+	f.do(&repair.RepairStep{RequestID: f.requestID(), Workspace: f.workspace, Step: run + ":1", Arguments: replaced})
+	upload("c")
+	f.now += 6 * minute
+	f.check(f.m.ReleaseUploads(t.Context()))
+	expectNamed("a", true)
+	expectNamed("b", true)
+	expectNamed("c", false)
+	f.do(&schedules.DeleteSchedule{Workspace: f.workspace, Name: "s"})
+	expectNamed("a", false)
 }
 
 func TestRunThatBecomesNeededIsSpared(t *testing.T) {

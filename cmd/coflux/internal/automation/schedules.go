@@ -342,10 +342,15 @@ func (o *SchedulesPutOptions) Run(ctx context.Context, a *cli.App, args []string
 		}
 	}
 	if o.Create || len(rest)+len(o.named) > 0 {
-		if r.Arguments, err = values.PositionalArguments(rest, parameters); err != nil {
+		uploader := values.Uploader{C: c, Workspace: workspace}
+		positional, named, err := uploader.Arguments(ctx, parameters, rest, o.named)
+		if err != nil {
 			return err
 		}
-		if r.Named, err = values.NamedArguments(o.named, parameters); err != nil {
+		if r.Arguments, err = values.PositionalArguments(positional, parameters); err != nil {
+			return err
+		}
+		if r.Named, err = values.NamedArguments(named, parameters); err != nil {
 			return err
 		}
 	}

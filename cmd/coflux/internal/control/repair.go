@@ -35,14 +35,14 @@ arguments are unchanged.
 A failed workflow continues with the repaired step. If it was not durable when it ran, its other
 steps are rerun: the command lists them and asks for confirmation first.
 
-The step keeps the new arguments for later attempts. Annotations convert JSON to dates, paths,
-dataclasses and similar types, but numbers are not validated: abc for an int arrives as a string. If
-the step fails again, its caller receives that error, and you can repair it again. An argument added
-by the failed repair is then dropped, unless you pass it again.
+The step keeps the new arguments for later attempts. Annotations validate them, and convert them to
+dates, dataclasses and similar types. For a File, pass the path of a local file. If the step fails
+again, its caller receives that error, and you can repair it again. An argument added by the failed
+repair is then dropped, unless you pass it again.
 
-The caller receives a provided result as plain JSON. Neither that nor the result of overridden
-arguments is cached. A caller that caught the error and succeeded is not rerun. A strict run stops
-if the new value would make it repeat a later call.
+A provided result must be null or fit the return annotation, to which it is converted. Neither that
+nor the result of overridden arguments is cached. A caller that caught the error and succeeded is
+not rerun. A strict run stops if the new value would make it repeat a later call.
 
 You can repair a step that is running or waiting for a retry, which stops its attempt, but not a
 whole batch of a map. A failed call that the workflow makes again may become a new step, which
@@ -104,11 +104,12 @@ func (o *RunsRepairOptions) Run(ctx context.Context, a *cli.App, args []string) 
 	}
 	r := client.RepairRequest{Step: step.ID(), Note: o.Note, Alone: o.noContinue}
 	message := "Step %s, %s, now has the result that you provided."
+	types := stepTypes(ctx, c, workspace, step.ID())
 	if len(o.named) > 0 {
 		message = "Step %s, %s, is running with the new arguments."
-		r.Arguments, err = replacedArguments(ctx, c, workspace, step.Step, o.named)
+		r.Arguments, err = replacedArguments(ctx, c, workspace, step.Step, types.Parameters, o.named)
 	} else {
-		r.Result, err = values.ParseResult(o.value)
+		r.Result, err = values.ParseResult(o.value, types.Result)
 	}
 	if err != nil {
 		return err
@@ -130,20 +131,53 @@ func (o *RunsRepairOptions) Run(ctx context.Context, a *cli.App, args []string) 
 	return o.ContinueRun(ctx, a, c, workspace, r, fmt.Sprintf(message, step.ID(), step.Target))
 }
 
-// replacedArguments returns the new arguments as JSON, keyed by position or name. An argument that
-// was a string remains a string, even if the new value looks like a number.
-func replacedArguments(ctx context.Context, c *client.Client, workspace string, step *client.Step, args []string) (map[string]string, error) {
+// stepTypes returns the annotations of a step, or none. It ignores errors, because a step's run may have been
+// deleted, and the node validates the values anyway.
+func stepTypes(ctx context.Context, c *client.Client, workspace, stepID string) client.FunctionTypes {
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	run, number, _ := strings.Cut(stepID, ":")
+	doc, err := c.Step(ctx, workspace, run, number)
+	if err != nil || doc.Value.Types == nil {
+		return client.FunctionTypes{}
+	}
+	return *doc.Value.Types
+}
+
+// replacedArguments returns the new arguments as JSON, keyed by position or name, and uploads their files. An
+// argument without a type that was a string remains a string, even if the new value looks like a number.
+func replacedArguments(
+	ctx context.Context,
+	c *client.Client,
+	workspace string,
+	step *client.Step,
+	parameters []client.Parameter,
+	args []string,
+) (map[string]string, error) {
 	named, err := values.ParseNamedArguments(args)
 	if err != nil {
 		return nil, err
 	}
-	parameters, _ := cli.RegisteredParameters(ctx, c, workspace, step.Module, step.Target) // tasks have none
+	if parameters == nil { // an older node sends no types
+		parameters, _ = cli.RegisteredParameters(ctx, c, workspace, step.Module, step.Target) // tasks have none
+	}
+	parse := func(name, input string, p client.Parameter) (string, error) {
+		input, err := values.Uploader{C: c, Workspace: workspace}.Argument(ctx, p, input)
+		if err != nil {
+			return "", err
+		}
+		text, err := values.ParseArgument(input, p)
+		if err != nil {
+			return "", fmt.Errorf("--arg %s is not valid JSON: %w", name, err)
+		}
+		return text, nil
+	}
 	replaced := map[string]string{}
 	for name, input := range named {
 		position, err := strconv.Atoi(name)
 		if isName := err != nil; isName && len(step.Parameters) > 0 { // the node knows whether the parameters have moved
-			if replaced[name], err = values.ParseArgument(input, parameterNamed(name, parameters, step)); err != nil {
-				return nil, fmt.Errorf("--arg %s is not valid JSON: %w", name, err)
+			if replaced[name], err = parse(name, input, parameterNamed(name, parameters, step)); err != nil {
+				return nil, err
 			}
 			continue
 		}
@@ -161,23 +195,24 @@ func replacedArguments(ctx context.Context, c *client.Client, workspace string, 
 			parameter = parameterNamed(step.Parameters[position-1], parameters, step)
 		} else if position <= len(parameters) {
 			parameter = parameters[position-1]
-		} else if wasString(step, position) {
+		}
+		if parameter.Annotation == nil && wasString(step, position) {
 			parameter.Annotation = new("str")
 		}
-		if replaced[strconv.Itoa(position)], err = values.ParseArgument(input, parameter); err != nil {
-			return nil, fmt.Errorf("--arg %s is not valid JSON: %w", name, err)
+		if replaced[strconv.Itoa(position)], err = parse(name, input, parameter); err != nil {
+			return nil, err
 		}
 	}
 	return replaced, nil
 }
 
-// parameterNamed returns the registered parameter with a name, or else one with the type of the step's
+// parameterNamed returns the parameter with a name. Without an annotation, it has the type of the step's
 // argument.
 func parameterNamed(name string, registered []client.Parameter, step *client.Step) (parameter client.Parameter) {
 	if i := slices.IndexFunc(registered, func(p client.Parameter) bool { return p.Name == name }); i >= 0 {
-		return registered[i]
+		parameter = registered[i]
 	}
-	if i := slices.Index(step.Parameters, name); i >= 0 && wasString(step, i+1) {
+	if i := slices.Index(step.Parameters, name); i >= 0 && parameter.Annotation == nil && wasString(step, i+1) {
 		parameter.Annotation = new("str")
 	}
 	return parameter

@@ -46,16 +46,16 @@ func (o *ResolveOptions) Run(ctx context.Context, a *cli.App, args []string) (er
 			"if the call has happened, add --value and its result. If it has not, add --no-effect")
 	}
 	req := client.ResolveOutcomeRequest{StepID: args[0], NoEffect: o.noEffect, Note: o.Note, Repeat: o.Yes}
-	if !o.noEffect {
-		if req.Result, err = values.ParseResult(o.value); err != nil {
-			return err
-		}
-	}
 	c, workspace, err := a.Workspace(ctx)
 	if err != nil {
 		return err
 	}
 	req.WorkspaceID = workspace
+	if !o.noEffect {
+		if req.Result, err = values.ParseResult(o.value, stepTypes(ctx, c, workspace, req.StepID).Result); err != nil {
+			return err
+		}
+	}
 	resolved, err := resolveOutcome(ctx, a, c, req)
 	if err != nil {
 		return err

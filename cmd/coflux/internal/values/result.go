@@ -1,6 +1,7 @@
 package values
 
 import (
+	"encoding/json"
 	"fmt"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
@@ -16,12 +17,15 @@ func RefusePlaceholder(input string) error {
 		fmt.Sprintf(`replace it with the result of the call, or with null. To pass this text, use '"%s"'`, input))
 }
 
-// ParseResult converts the --value that provides the result of a call to JSON.
-func ParseResult(input string) (string, error) {
+// ParseResult converts the --value that provides the result of a call to JSON. resultSchema may be nil.
+func ParseResult(input string, resultSchema json.RawMessage) (string, error) {
 	if err := RefusePlaceholder(input); err != nil {
 		return "", err
 	}
-	result, err := ParseArgument(input, client.Parameter{})
+	if input == "null" { // any result may be null, also a string
+		return input, nil
+	}
+	result, err := ParseArgument(input, client.Parameter{Schema: resultSchema})
 	if err != nil {
 		return "", fmt.Errorf("--value is not valid JSON: %w", err)
 	}

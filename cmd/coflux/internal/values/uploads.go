@@ -51,13 +51,13 @@ func (u Uploader) Arguments(ctx context.Context, parameters []client.Parameter, 
 	}
 	for i, p := range parameters {
 		if i < len(args) {
-			if args[i], err = u.argument(ctx, p, args[i]); err != nil {
+			if args[i], err = u.Argument(ctx, p, args[i]); err != nil {
 				return nil, nil, err
 			}
 		}
 		for j, arg := range named {
 			if value, ok := strings.CutPrefix(arg, p.Name+"="); ok {
-				if value, err = u.argument(ctx, p, value); err != nil {
+				if value, err = u.Argument(ctx, p, value); err != nil {
 					return nil, nil, err
 				}
 				named[j] = p.Name + "=" + value
@@ -67,7 +67,8 @@ func (u Uploader) Arguments(ctx context.Context, parameters []client.Parameter, 
 	return args, named, nil
 }
 
-func (u Uploader) argument(ctx context.Context, p client.Parameter, arg string) (string, error) {
+// Argument is like Arguments for one argument.
+func (u Uploader) Argument(ctx context.Context, p client.Parameter, arg string) (string, error) {
 	s := parseFileSchema(p)
 	if !s.acceptsFile() && !s.acceptsFileList() {
 		return arg, nil

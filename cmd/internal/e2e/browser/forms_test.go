@@ -124,7 +124,8 @@ func (b *tab) checkStartForm() {
 	b.clickText("a", "Run again…")
 	b.clickText("summary", "Run it on a schedule")
 	b.fillAndClick("Create the schedule")
-	b.awaitText("the arguments of a schedule must be plain values")
+	b.awaitEval("#/schedules", `location.hash.split("?")[0]`)
+	b.awaitText("sales.csv")
 }
 
 func (b *tab) checkStateTypes(n *e2e.Node) {

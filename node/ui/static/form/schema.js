@@ -10,7 +10,7 @@ import { toJSON } from "../plain-json.js";
  * @property {boolean} [nullable]
  * @property {string} [type] text: the type of the input element
  * @property {boolean} [naive] text: a date and time is sent as entered, without a time zone
- * @property {boolean} [inferred] text: nothing but an earlier value says that this is a string
+ * @property {boolean} [inferred] text: words such as null and False are not taken as strings
  * @property {string[]} [choices] choice: the values as JSON
  * @property {Field} [item] lines: the field of one line
  * @property {boolean} [multiple] files
@@ -129,6 +129,17 @@ export function parameterEntry({ name, schema, optional, default: defaultJSON })
     value: defaultJSON ? parse(defaultJSON) : undefined,
     isDefault: true,
   };
+}
+
+/**
+ * Returns the entry for a result that a user provides.
+ * @param {API["Step"] | null} [step]
+ * @returns {Entry}
+ */
+export function resultEntry(step) {
+  const field = fieldForSchema(step?.types?.result, {});
+  // Any result may be null, also a string.
+  return { name: "result", label: "Result", field: { ...field, inferred: field.type === "text" } };
 }
 
 /**

@@ -4,7 +4,7 @@ import { errorMessage, post, postIdempotent, topic } from "../api.js";
 import { confirmAction } from "../dialog.js";
 import { focusContainer } from "../focus.js";
 import { useForm } from "../form/fields.js";
-import { fieldForSchema } from "../form/schema.js";
+import { resultEntry } from "../form/schema.js";
 import { count, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { useDeniedReason } from "../permissions.js";
@@ -15,15 +15,6 @@ import { valueText } from "../values.js";
 import { html, useLayoutEffect, useRef, useState } from "../view.js";
 
 const MAX_CARDS = 5; // until the user asks for more
-
-/** @type {import("../form/schema.js").FormEntry} */
-const RESULT = {
-  id: "outcome-result",
-  name: "result",
-  label: "Result",
-  field: fieldForSchema(),
-  help: "What the call would have returned, such as the ID of the payment, or null",
-};
 
 /**
  * run is the run whose page shows the cards, if any. children say how to see those that are omitted.
@@ -152,6 +143,7 @@ function Card({ workspace, effect, run, refresh }) {
       html`
         <${ResultDialog}
           call=${call}
+          step=${step}
           send=${(result) => resolve(workspace, effect, { result })}
           onResolved=${onResolved}
           onClose=${() => setAsksResult(false)}
@@ -161,10 +153,12 @@ function Card({ workspace, effect, run, refresh }) {
   `;
 }
 
-/** @param {Props<{ call: string, send: (result: string) => Promise<boolean>, onResolved: () => void, onClose: () => void }>} props */
-function ResultDialog({ call, send, onResolved, onClose }) {
+/** @param {Props<{ call: string, step: API["Step"] | null, send: (result: string) => Promise<boolean>, onResolved: () => void, onClose: () => void }>} props */
+function ResultDialog({ call, step, send, onResolved, onClose }) {
   const dialog = useRef(null);
-  const form = useForm([RESULT]);
+  const example = step?.types?.result ? "" : ", such as the ID of the payment, or null";
+  const help = `What the call would have returned${example}`;
+  const form = useForm([{ ...resultEntry(step), id: "outcome-result", help }]);
   useLayoutEffect(() => dialog.current?.showModal(), []);
   const close = () => dialog.current?.close();
   const onSubmit = form.submitWith(async ({ result }) => {

@@ -1,16 +1,15 @@
 // Reruns a step with different arguments, or provides its result manually.
 
-import { postIdempotent, topic } from "../api.js";
+import { postIdempotent } from "../api.js";
 import { confirmAction } from "../dialog.js";
 import { useForm } from "../form/fields.js";
-import { fieldForSchema, takesFiles } from "../form/schema.js";
+import { fieldForSchema, resultEntry, takesFiles } from "../form/schema.js";
 import { userName } from "../format.js";
-import { useLive } from "../live.js";
+import { useCurrent } from "../live.js";
 import { plainJSON, toJSON } from "../plain-json.js";
 import { pretty } from "../values.js";
 import { html, useLayoutEffect, useRef, useState } from "../view.js";
 import { confirmRerun } from "./confirm-rerun.js";
-import { useDetails } from "./details.js";
 
 /**
  * Describes the repair that a user made in an attempt.
@@ -31,35 +30,28 @@ export function repairText({ repair, by }) {
 
 /** @typedef {import("../form/schema.js").FormEntry} FormEntry */
 
-/** @type {FormEntry} */
-const RESULT = {
-  id: "repair-result",
-  name: "result",
-  label: "Result",
-  field: fieldForSchema(),
-  placeholder: 'text, a number or JSON: {"paid": true}',
-};
-
 /**
  * Returns an argument as JSON data, or undefined if JSON would change one of its types, or if it may
  * contain a redacted secret.
  * @param {API["Value"]} argument
- * @param {boolean} isTyped whether an annotation restores the types
+ * @param {import("../form/schema.js").Field} declared the field for its annotation
  */
-function editableValue(argument, isTyped) {
+function editableValue(argument, declared) {
   const encoded = toJSON(argument.data ?? null);
-  const losesTypes = !isTyped && /\{"type":"(?!dict")/.test(encoded);
-  return losesTypes || encoded.includes("***") ? undefined : plainJSON(argument);
+  const losesTypes = declared.kind === "json" && /\{"type":"(?!dict")/.test(encoded);
+  return losesTypes || encoded.includes("***")
+    ? undefined
+    : plainJSON(argument, takesFiles(declared));
 }
 
 /**
  * Returns an entry for each argument of a step, named by its position. An unchanged one is omitted.
  * @param {API["Step"]} doc
  * @param {{ repair?: API["ShortAttempt"]["repair"] }[]} attempts
- * @param {API["Parameter"][]} parameters those of the workflow, if the step runs one
  * @returns {FormEntry[]}
  */
-function argumentEntries(doc, attempts, parameters) {
+function argumentEntries(doc, attempts) {
+  const parameters = doc.types?.parameters ?? [];
   return doc.arguments.map((argument, i) => {
     const position = i + 1;
     const name = doc.parameters?.[i];
@@ -67,7 +59,7 @@ function argumentEntries(doc, attempts, parameters) {
     // Use the original type, because an earlier repair may have changed it by mistake.
     const wasString = repair ? repair.texts?.includes(position) : typeof argument.data === "string";
     const declared = fieldForSchema(parameters.find((p) => p.name === name)?.schema, {});
-    const isTyped = declared.kind !== "json" && !takesFiles(declared);
+    const isTyped = declared.kind !== "json";
     const inferred = wasString
       ? { ...fieldForSchema({ type: "string" }), inferred: true }
       : fieldForSchema();
@@ -79,7 +71,7 @@ function argumentEntries(doc, attempts, parameters) {
       label: name ?? `Argument ${position}`,
       field: isTyped ? declared : inferred,
       optional: true,
-      value: editableValue(argument, isTyped),
+      value: editableValue(argument, declared),
       // Resend earlier manual values, because a repair drops the arguments that a failed repair added.
       isDefault: !repair,
       placeholder: current.replace(/\s+/g, " ").slice(0, 200),
@@ -90,13 +82,8 @@ function argumentEntries(doc, attempts, parameters) {
 /** mode is "arguments" or "result". path is the path of the run's steps. */
 export function RepairDialog({ workspace, run, path, step, mode, onClose }) {
   const dialog = useRef(null);
-  const { doc, problem } = useDetails(path, step);
-  const mayBeTyped = doc && mode === "arguments" && step.number === 1;
-  const workflow = useLive(
-    mayBeTyped ? topic("workspaces", workspace, "workflows", doc.module, doc.target) : "",
-    60_000,
-  );
-  const isLoaded = doc && (!mayBeTyped || workflow.value || workflow.problem);
+  // The types are those of the current code, so a cached document may be outdated.
+  const { value: doc, problem } = useCurrent(`${path}/${step.number}`, 3_600_000);
   useLayoutEffect(() => dialog.current.showModal(), []);
   const close = () => dialog.current?.close();
   return html`
@@ -104,20 +91,19 @@ export function RepairDialog({ workspace, run, path, step, mode, onClose }) {
       <h2 id="repair-title">${mode === "result" ? "Provide the result" : "Change arguments"}</h2>
       <p class="muted">Step ${step.number}: ${step.call}</p>
       ${
-        isLoaded
+        doc
           ? html`
             <${RepairForm}
               workspace=${workspace}
               run=${run}
               step=${step}
               doc=${doc}
-              parameters=${workflow.value?.parameters ?? []}
               mode=${mode}
               close=${close}
             />
           `
           : html`
-            <p class=${problem ? "problem" : "muted"}>${problem ?? "Loading…"}</p>
+            <p class=${problem ? "problem" : "muted"}>${problem || "Loading…"}</p>
             <p class="buttons"><button onClick=${close}>Close</button></p>
           `
       }
@@ -125,11 +111,14 @@ export function RepairDialog({ workspace, run, path, step, mode, onClose }) {
   `;
 }
 
-/** @param {Props<{ doc: API["Step"], parameters: API["Parameter"][] }>} props */
-function RepairForm({ workspace, run, step, doc, parameters, mode, close }) {
+/** @param {Props<{ doc: API["Step"] }>} props */
+function RepairForm({ workspace, run, step, doc, mode, close }) {
   const [note, setNote] = useState("");
   const form = useForm(
-    mode === "result" ? [RESULT] : argumentEntries(doc, step.attempts, parameters),
+    mode === "result"
+      ? [{ ...resultEntry(doc), id: "repair-result" }]
+      : argumentEntries(doc, step.attempts),
+    { workspace },
   );
   useLayoutEffect(() => form.ref.current.querySelector("input, select, textarea").focus(), []);
   const repair = async (values) => {

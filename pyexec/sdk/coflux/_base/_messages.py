@@ -28,6 +28,7 @@ class Value(TypedDict, total=False):
     canonical: str
     local: bool  # the canonical key is valid only on this node
     secret: bool  # only received; the value was encrypted, because it contains a secret
+    result_of: str  # only received; "module/target", if a user has provided its result as JSON
     migrated: str  # never sent; see _serialization/_migrated_calls.py
 
 

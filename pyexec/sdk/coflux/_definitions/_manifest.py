@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from coflux._definitions import _limits
 from coflux._definitions._table import MANIFEST_FIELDS
-from coflux._signatures import _binding, _placeholders, _schemas, _secret_types
+from coflux._signatures import _binding, _placeholders, _results, _schemas, _secret_types
 
 if TYPE_CHECKING:
     from coflux._target import Target
@@ -29,6 +29,8 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
     description.update(options)
     description.update(declaration(target))
     description.update(_fields(target, is_declared=False))
+    if result_schema := _results.schema(target.fn):
+        description["result_schema"] = result_schema
     if target.wrapped_task:
         description["task_signature"] = _task_signature(*target.wrapped_task)
     description.update(target._manifest_fields or {})

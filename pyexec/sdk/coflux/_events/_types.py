@@ -17,8 +17,7 @@ def convert(key: str, value: Any, annotation: Any) -> Any:
     if annotation is None:
         return value
     try:
-        converted = _conversion.convert_checked(value, annotation)
-        _check(converted, _resolution.resolve(annotation), "the value")
+        return convert_strictly(value, annotation)
     except Exception as exc:
         name = (
             annotation.__name__
@@ -31,6 +30,12 @@ def convert(key: str, value: Any, annotation: Any) -> Any:
         )
         error.key, error.value = key, value
         raise error from exc
+
+
+def convert_strictly(value: Any, annotation: Any) -> Any:
+    """Converts a value, and raises unless all of its parts then have their annotated types."""
+    converted = _conversion.convert_checked(value, annotation)
+    _check(converted, _resolution.resolve(annotation), "the value")
     return converted
 
 

@@ -613,7 +613,12 @@ class Context:
                 self._blob_files().add_received(reference[2], reference[3])
         if value and "secret" in value:
             self.job.has_secrets = True
-        return _codec.deserialize(value, graphs)
+        decoded = _codec.deserialize(value, graphs)
+        if value is None or "result_of" not in value:
+            return decoded
+        from coflux._runtime._executing import _provided
+
+        return _provided.convert(decoded, value["result_of"])
 
     def allows_layouts(self) -> bool:
         return self.job.layouts

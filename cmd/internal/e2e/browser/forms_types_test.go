@@ -1,0 +1,218 @@
+//go:build e2e
+
+package browser
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+const typedModule = `
+from dataclasses import dataclass
+from datetime import date
+from decimal import Decimal
+
+from coflux import File, Prompt, task, wait_for_event, workflow
+
+
+@dataclass
+class Receipt:
+    day: date
+    total: Decimal
+
+
+@task()
+def check(x) -> bool:
+    raise ValueError("no answer")
+
+
+@task()
+def pay() -> Receipt:
+    raise ValueError("no receipt")
+
+
+@task()
+def count(sales: File, factor: int) -> int:
+    return int(sales.read_text()) * factor
+
+
+@task(restart=False)
+def reserve() -> bool:
+    import os
+
+    os._exit(1)
+
+
+@workflow()
+def checked():
+    return f"check gave {check(1)!r}"
+
+
+@workflow()
+def paid():
+    return repr(pay())
+
+
+@workflow()
+def counted(sales: File):
+    return f"counted {count(sales, 2)}"
+
+
+@workflow()
+def reserved():
+    return f"reserve gave {reserve()!r}"
+
+
+@workflow()
+def signalled():
+    return f"the event gave {wait_for_event('go')!r}"
+
+
+@workflow()
+def refunds():
+    refund = Prompt("Refund {amount} EUR?", bool)
+    handles = [refund.submit(amount=81), refund.submit(amount=9000)]
+    return [handle.result() for handle in handles]
+
+
+@workflow()
+def invoice():
+    from pydantic import BaseModel, Field
+
+    class Invoice(BaseModel):
+        total: Decimal
+        due: date
+        copies: int = Field(1, le=3)
+        urgent: bool
+
+    return repr(Prompt("Which invoice?", Invoice).submit().result())
+`
+
+func TestTypedForms(t *testing.T) {
+	t.Parallel()
+	chromium(t)
+	m := e2e.NewMesh(t)
+	m.Write("typed.py", typedModule)
+	n := m.Add("--repo", "typed")
+	m.Ready()
+	page := openTab(t, "http://"+n.Host()+"/")
+	page.awaitText("Your first run")
+	page.checkProvidedResults(n)
+	page.checkRepairedFile(n)
+	page.checkEventValue(n)
+	page.checkAnsweredCardStays(n)
+	if exec.Command("python3", "-c", "import pydantic").Run() == nil {
+		page.checkModelQuestion(n)
+	}
+}
+
+// openNewRun starts a workflow of typedModule, and waits for a text on the page of its run.
+func (b *tab) openNewRun(n *e2e.Node, text, workflow string, args ...string) (run string) {
+	b.t.Helper()
+	args = append([]string{"submit", "typed/" + workflow, "--no-wait"}, args...)
+	run = e2e.Document[struct{ RunID string }](n, args...).RunID
+	b.eval(`location.hash = "#/run/` + run + `"`)
+	b.awaitText(run, text)
+	return run
+}
+
+// openRepair opens a dialog for the last step of a run.
+func (b *tab) openRepair(label string) {
+	b.t.Helper()
+	b.awaitEval("true", `Boolean(document.querySelector("[role=tree]"))`)
+	b.eval(`document.querySelector("[role=tree]").focus()`)
+	b.press("End")
+	b.clickText("button", label)
+	b.awaitText("Reason")
+}
+
+func (b *tab) checkProvidedResults(n *e2e.Node) {
+	b.t.Helper()
+	b.openNewRun(n, "no answer", "checked")
+	b.openRepair("Provide the result…")
+	b.awaitEval("choose,yes,no", `[...document.getElementById("repair-result").options].map((o) => o.text).join()`)
+	b.fillAndClick("Submit the result", "repair-result", "false")
+	b.awaitText("check gave False")
+
+	b.openNewRun(n, "no receipt", "paid")
+	b.openRepair("Provide the result…")
+	b.fillAndClick("Submit the result", "repair-result-0", "2027-01-05", "repair-result-1", "1,10")
+	b.awaitText("Receipt(day=datetime.date(2027, 1, 5), total=Decimal('1.10'))")
+
+	b.openNewRun(n, "Did this happen? reserve()", "reserved")
+	b.clickText("button", "It happened")
+	b.awaitEval("SELECT", `document.getElementById("outcome-result")?.tagName`)
+	b.fillAndClick("Record the result", "outcome-result", "false")
+	b.awaitText("reserve gave False")
+}
+
+func (b *tab) checkRepairedFile(n *e2e.Node) {
+	b.t.Helper()
+	dir := b.t.TempDir()
+	for name, content := range map[string]string{"bad.txt": "many", "good.txt": "21"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+			b.t.Fatal(err)
+		}
+	}
+	b.openNewRun(n, "invalid literal", "counted", filepath.Join(dir, "bad.txt"))
+	b.openRepair("Change arguments…")
+	b.awaitText("from the earlier run", "A whole number.")
+	b.chooseFiles("repair-1", filepath.Join(dir, "good.txt"))
+	b.awaitText("good.txt")
+	b.fillAndClick("Run the step")
+	b.awaitText("counted 42")
+}
+
+func (b *tab) checkEventValue(n *e2e.Node) {
+	b.t.Helper()
+	b.openNewRun(n, "Send", "signalled")
+	b.awaitEval("true", `Boolean(document.querySelector(".send-event"))`)
+	b.typeAndPress("Send", "Value", "False")
+	b.awaitText("in JSON, write false")
+	b.typeAndPress("Send", "Value", "false")
+	b.awaitText("the event gave False")
+}
+
+// checkAnsweredCardStays points at a question on the page of its run while someone else answers it.
+func (b *tab) checkAnsweredCardStays(n *e2e.Node) {
+	b.t.Helper()
+	run := b.openNewRun(n, "Refund 9000 EUR?", "refunds")
+	b.awaitEval("2", `document.querySelectorAll(".question .markdown p").length`)
+	const secondTop = `document.querySelectorAll(".question")[1]?.getBoundingClientRect().top`
+	const first = `document.querySelector(".question").getBoundingClientRect()`
+	top := b.eval(secondTop)
+	b.call("Input.dispatchMouseEvent", map[string]any{
+		"type": "mouseMoved",
+		"x":    json.Number(b.eval(first + ".left + 20")),
+		"y":    json.Number(b.eval(first + ".top + 20")),
+	})
+	b.awaitEval("true", `document.querySelector(".question").matches(":hover")`)
+	n.ExpectCLI("", "inputs", "respond", run+"/i1", "true")
+	b.awaitText("Answered Yes by")
+	b.awaitEval(top, secondTop)
+	b.call("Input.dispatchMouseEvent", map[string]any{"type": "mouseMoved", "x": 0, "y": 0})
+	b.awaitEval("1", `document.querySelectorAll(".question").length`)
+}
+
+func (b *tab) checkModelQuestion(n *e2e.Node) {
+	b.t.Helper()
+	id := b.openNewRun(n, "Which invoice?", "invoice") + "/i1-answer"
+	b.awaitText("A whole number, at most 3.")
+	answer := func(texts ...string) {
+		b.eval(`{
+			const inputs = document.getElementById("` + id + `-0").form.querySelectorAll("input, select");
+			["` + strings.Join(texts, `", "`) + `"].forEach((text, i) => (inputs[i].value = text));
+			inputs[0].form.requestSubmit();
+		}`)
+	}
+	answer("1,10", "2027-01-05", "4", "")
+	b.awaitText("This must be at most 3, not 4.", "Choose one.")
+	answer("1,10", "2027-01-05", "2", "false")
+	b.awaitText("Invoice(total=Decimal('1.10'), due=datetime.date(2027, 1, 5), copies=2, urgent=False)")
+}
