@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 // resolvedTasks extends shopTasks. A payment crashes the first time: after its effect if its log ends
@@ -190,6 +191,29 @@ func TestResolvedOutcomeRepeatsNothing(t *testing.T) {
 	n.ExpectCLI("", "failures", "resolve", run+":3", "--no-effect")
 	for name, want := range map[string]string{"both-happened": "pay", "both-lost": "pay", "both": "ship"} {
 		expectEffects(t, log(name), want)
+	}
+}
+
+// Of the runs that have stopped at one key, only the chosen one ships.
+func TestResolvedOutcomeContinuesOtherRun(t *testing.T) {
+	t.Parallel()
+	n, deploy, log := startAdviceMesh(t)
+	deploy(shopTasks + resolvedTasks)
+	for outcome, result := range map[string]string{"happened": `"receipt"`, "lost": ""} {
+		var run string
+		for range 2 {
+			run = e2e.SubmitNoWait(n, "shop/strict", log(outcome), "card")
+			n.AwaitFailure(run, "may or may not")
+		}
+		req := client.ResolveOutcomeRequest{
+			WorkspaceID: n.Mesh.Workspace, StepID: awaitUnknownStep(n), RunID: run,
+			Result: result, NoEffect: result == "",
+		}
+		if resolved, err := n.Client.ResolveOutcome(t.Context(), req); err != nil || resolved.RunID != run {
+			t.Fatalf("%s: %+v, %v", outcome, resolved, err)
+		}
+		n.ExpectResult(run, `"receipt"`)
+		expectEffects(t, log(outcome), "pay, ship")
 	}
 }
 
