@@ -37,7 +37,7 @@ export function RunHeadings({ children }) {
  */
 export function RunRow({ run, median, selected, onSelect }) {
   const finished = run.completedAt !== null;
-  const state = run.retry && !finished && !run.question ? "retrying" : run.status;
+  const isRetrying = run.retry && !finished && !run.question;
   return html`
     <div class=${selected ? "row is-selected" : "row"} role="listitem">
       ${
@@ -54,10 +54,10 @@ export function RunRow({ run, median, selected, onSelect }) {
       <a href=${href("run", [run.runId])}>
         <span class="run-name">
           <i
-            class=${`state ${state}`}
+            class=${`state ${run.status}`}
             role="img"
-            aria-label=${state}
-            title=${state}
+            aria-label=${run.status}
+            title=${run.status}
           ></i>
           <b>${runName(run)}</b>${" "}
           <span class="muted">
@@ -69,7 +69,7 @@ export function RunRow({ run, median, selected, onSelect }) {
           </span>
         </span>
         ${
-          state === "retrying"
+          isRetrying
             ? html`<${Retry} retry=${run.retry} />`
             : html`<${Details} run=${run} median=${median} />`
         }
