@@ -126,6 +126,17 @@ func (b *tab) checkStartForm() {
 	b.fillAndClick("Create the schedule")
 	b.awaitEval("#/schedules", `location.hash.split("?")[0]`)
 	b.awaitText("sales.csv")
+
+	b.eval(`history.back()`)
+	b.clickText("summary", "Add another schedule")
+	b.answerDialogs(false)
+	b.eval(`{
+		const name = document.getElementById("schedule-name");
+		name.value = "second";
+		name.dispatchEvent(new Event("input"));
+	}`)
+	b.clickText("button", "Create the schedule")
+	b.awaitQuestion("is already scheduled with these arguments")
 }
 
 func (b *tab) checkStateTypes(n *e2e.Node) {

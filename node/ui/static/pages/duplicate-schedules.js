@@ -29,7 +29,7 @@ export function duplicateQuestion(schedules, { module, target, parameters, named
     Object.hasOwn(named, p.name) ? fromJSON(named[p.name]) : defaults[i],
   );
   const stored = (value, i) =>
-    !value || value.data?.type === "default" ? defaults[i] : canonical(plainJSON(value));
+    !value || value.data?.type === "default" ? defaults[i] : canonical(plainJSON(value, true));
   const duplicates = Object.entries(schedules).filter(
     ([, s]) =>
       s.module === module &&
