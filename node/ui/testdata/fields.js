@@ -36,6 +36,8 @@ for (const [schema, text, expected] of [
   [INTEGER, ".5", /is not a whole number/],
   [INTEGER, "False", /is not a number/],
   [{ anyOf: [NUMBER, { ...STRING, pattern: "^[0-9.]+$" }] }, "1.200", /is ambiguous/],
+  [{ anyOf: [NUMBER, STRING], title: "Total" }, "1.200", /is ambiguous/],
+  [{ anyOf: [NUMBER, STRING], title: "Total" }, '"n/a"', '"n/a"'],
   [DECIMAL, "1.000,50", "1000.50"],
   [{ ...INTEGER, limits: { minimum: 1, maximum: 5 } }, "9", /must be from 1 to 5, not 9/],
   [nullable({ ...NUMBER, exclusiveMinimum: 0 }), "0", /must be more than 0/],

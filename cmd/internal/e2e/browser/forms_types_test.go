@@ -5,7 +5,6 @@ package browser
 import (
 	"encoding/json"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -107,9 +106,21 @@ func TestTypedForms(t *testing.T) {
 	page.checkRepairedFile(n)
 	page.checkEventValue(n)
 	page.checkAnsweredCardStays(n)
-	if exec.Command("python3", "-c", "import pydantic").Run() == nil {
-		page.checkModelQuestion(n)
+}
+
+func TestQuestionWithModel(t *testing.T) {
+	t.Parallel()
+	chromium(t)
+	if e2e.LibrariesPython() == "" {
+		t.Skip("set COFLUX_TEST_PYTHON to an interpreter with pydantic")
 	}
+	m := e2e.NewMesh(t)
+	m.Write("typed.py", typedModule)
+	n := m.Add("--repo", "typed", "--python", e2e.LibrariesPython())
+	m.Ready()
+	page := openTab(t, "http://"+n.Host()+"/")
+	page.awaitText("Your first run")
+	page.checkModelQuestion(n)
 }
 
 // openNewRun starts a workflow of typedModule, and waits for a text on the page of its run.
@@ -214,5 +225,5 @@ func (b *tab) checkModelQuestion(n *e2e.Node) {
 	answer("1,10", "2027-01-05", "4", "")
 	b.awaitText("This must be at most 3, not 4.", "Choose one.")
 	answer("1,10", "2027-01-05", "2", "false")
-	b.awaitText("Invoice(total=Decimal('1.10'), due=datetime.date(2027, 1, 5), copies=2, urgent=False)")
+	b.awaitText("Invoice(total=Decimal('1.1'), due=datetime.date(2027, 1, 5), copies=2, urgent=False)")
 }

@@ -40,10 +40,14 @@ const INPUT_TYPES = { date: "date", time: "time", "date-time": "datetime-local" 
 
 /**
  * Reports whether alternatives are those of a Decimal in a pydantic model: a number, or its text.
+ * Only some versions of pydantic give the text a pattern, so a model's `float | str` matches too.
  * @param {Record<string, any>[]} options
+ * @param {string} [title] that of the property, which pydantic always sets
  */
-const isPydanticDecimal = ([number, text, other]) =>
-  number?.type === "number" && Boolean(text?.pattern) && !text.title && !other;
+function isPydanticDecimal([number, text, other], title) {
+  const isText = text?.type === "string" && !text.title && !text.format;
+  return number?.type === "number" && isText && !other && Boolean(text.pattern || title);
+}
 
 /**
  * Returns the keywords of a schema, with those of its local $ref, its limits, and its only
@@ -56,11 +60,12 @@ function flatten(schema, root) {
   const [, group, name] = String(schema?.$ref).match(/^#\/(\$defs|definitions)\/(\w+)$/) ?? [];
   const { limits, ...s } = { ...(group && root[group]?.[name]), ...schema };
   const options = s.anyOf?.filter((option) => option.type !== "null") ?? [];
-  const nonNull = isPydanticDecimal(options) ? options.slice(0, 1) : options;
+  const takesQuoted = isPydanticDecimal(options, s.title);
+  const nonNull = takesQuoted ? options.slice(0, 1) : options;
   if (nonNull.length !== 1) return { ...s, ...limits };
   const { anyOf, ...outer } = s;
   const inner = flatten(nonNull[0], root);
-  return { ...inner, ...outer, ...limits, nullable: anyOf.length > options.length };
+  return { ...inner, ...outer, ...limits, takesQuoted, nullable: anyOf.length > options.length };
 }
 
 /**

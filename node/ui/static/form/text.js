@@ -95,6 +95,7 @@ export async function encode(field, text, { initial = "", apiPath = String } = {
     case "text":
       return encodeString(field, text);
     case "number":
+      if (field.schema.takesQuoted && typeof tryParse(trimmed) === "string") return trimmed;
       return encodeNumber(field, trimmed, false);
     case "lines":
       return encodeLines(field, trimmed, initial.split("\n"));
