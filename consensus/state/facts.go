@@ -29,7 +29,11 @@ type Facts struct {
 	Once *OnceGeneration `codec:"g,omitempty"`
 	// Dismissed reports that a user has checked its unknown outcome, and left it as it is.
 	Dismissed bool `codec:"d,omitempty"`
-	// StopsCallers reports that its function has on_unknown="stop".
+	// HadEffect and NoEffect are a user's answer about its unknown outcome, if no key records that.
+	HadEffect bool `codec:"h,omitempty"`
+	NoEffect  bool `codec:"n,omitempty"`
+	// StopsCallers reports that its function has on_unknown="stop", or that it was not run because it may
+	// repeat a call with HadEffect.
 	StopsCallers bool `codec:"s,omitempty"`
 	// FreeRetries is how many of the consecutive failures up to its own have used no retry.
 	FreeRetries int `codec:"w,omitempty"`

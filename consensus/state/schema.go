@@ -50,6 +50,14 @@ var Introduced = Formats{
 		Field:   "Plan.Each.Periods",
 	},
 	{Schema: 8, Release: "0.7.0", Feature: "resolving an unknown outcome", Request: "resolve_outcome"},
+	{
+		Schema: 8, Release: "0.7.0", Feature: "resolving an unknown outcome",
+		Table: TableExecutions, Field: "Facts.HadEffect",
+	},
+	{
+		Schema: 8, Release: "0.7.0", Feature: "resolving an unknown outcome",
+		Table: TableExecutions, Field: "Facts.NoEffect",
+	},
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Request: "forget_periods"},
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableRuns, Field: "Period"},
 	{Schema: 8, Release: "0.7.0", Feature: "periods", Table: TableTriggers, Field: "OpenRound"},

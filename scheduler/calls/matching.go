@@ -52,6 +52,8 @@ var lookups = []func(*core.Decision, *stepCall) *state.Execution{
 	matchRevoked,
 	// Without a key, only a step that a user has repaired is reused.
 	matchRepaired,
+	// A call with restart=False that a user has reported as made is reused even by a new caller.
+	matchReported,
 }
 
 // match returns the execution that a call resolves to, or nil if it needs a new one.

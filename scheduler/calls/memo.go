@@ -60,7 +60,7 @@ func canReuse(d *core.Decision, e, caller *state.Execution, ownCall bool) bool {
 	case ownCall && mustRewriteStream(d, e, last, caller):
 		return false
 	case ownCall && last.Once && last.Result != nil && last.Result.Lost() && !core.FactsOf(last).Claimed:
-		return true
+		return !core.FactsOf(last).NoEffect
 	case !ownCall && core.HasTruncatedStream(&d.View, last):
 		return false
 	case last.Result != nil && last.Result.Type != state.ResultValue:

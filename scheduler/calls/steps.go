@@ -189,7 +189,7 @@ func (r *SubmitStep) checkOptions() error {
 // new step.
 func startCall(d *core.Decision, c *stepCall) (core.Response, error) {
 	r, parent := c.SubmitStep, c.caller
-	failureApplies := failureApplies(d, c.item, parent) || c.own && c.Once && c.item.failed() && !core.HasKnownOutcome(c.item.Failure)
+	failureApplies := failureApplies(d, c.item, parent) || itemStaysUnknown(d, c)
 	if failureApplies && c.item.Unrecorded {
 		return existingExecutionResponse(c.item.Batch, r), nil
 	}
@@ -208,8 +208,9 @@ func startCall(d *core.Decision, c *stepCall) (core.Response, error) {
 		}
 	}
 	warnIfRepeated(d, c)
+	missed := missedReport(d, c)
 	tooLate := parent.Interruption != nil && !r.Cleanup
-	if c.own && !isNew && !failureApplies && !tooLate {
+	if c.own && !isNew && !failureApplies && !tooLate && missed == nil {
 		reentered, err := reenter(d, c)
 		if err != nil {
 			return core.Response{}, err
@@ -219,7 +220,7 @@ func startCall(d *core.Decision, c *stepCall) (core.Response, error) {
 		}
 	}
 	// After a rollback, only an ordinary attempt waits for the sweep, and gets the restored code.
-	isInline := c.runsInline() && !tooLate && !c.undone && !core.IsOnEndedVersion(&d.View, parent)
+	isInline := c.runsInline() && !tooLate && missed == nil && !c.undone && !core.IsOnEndedVersion(&d.View, parent)
 	if isInline && r.MayStartWithoutRow() {
 		inline := &core.InlineResponse{Run: true, StartsUnchecked: core.StartsUnchecked(&d.View, parent)}
 		return core.Response{Inline: inline, Replaces: c.replaces, New: isNew, Repeated: c.repeats}, nil
@@ -233,6 +234,8 @@ func startCall(d *core.Decision, c *stepCall) (core.Response, error) {
 	} else if tooLate {
 		first.Wait = state.WaitNone
 		d.End(first, &state.Result{Type: state.ResultCancelled, Reason: state.ReasonNotStarted.Text()}, nil, 0)
+	} else if missed != nil {
+		stopAtMissedReport(d, first, missed)
 	} else {
 		if isInline {
 			first.InlineIn = parent.Step // resumeInline starts it

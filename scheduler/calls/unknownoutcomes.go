@@ -33,12 +33,24 @@ func matchUnknownOutcome(d *core.Decision, c *stepCall) (found *state.Execution)
 // staysUnknown reports whether the interrupted attempt e keeps a call from being made again. Removing
 // an option from the code does not answer what the function itself has doubted.
 func staysUnknown(d *core.Decision, e *state.Execution, c *stepCall) bool {
+	if core.FactsOf(e).NoEffect {
+		return false
+	}
 	for attempt := range d.Attempts(e.ID().StepID()) {
 		if core.FactsOf(attempt).Claimed {
 			return once.UnknownOnceKey(d, e) != nil
 		}
 	}
 	return c.Once || e.Once && e.Result.ReasonCode() == state.ReasonEffectUnknown
+}
+
+// itemStaysUnknown is like staysUnknown, for an item that has failed in its batch.
+func itemStaysUnknown(d *core.Decision, c *stepCall) bool {
+	if !c.own || !c.Once || !c.item.failed() || core.HasKnownOutcome(c.item.Failure) {
+		return false
+	}
+	earlier := d.LatestAttempt(state.StepID{Run: c.caller.Run, Number: replacedStepOf(d, c)})
+	return earlier == nil || !core.FactsOf(earlier).NoEffect
 }
 
 // warnIfRepeated warns that a retry or rerun makes a call with restart=False or once= again, after

@@ -170,14 +170,14 @@ func IsDecided(in *state.Input) bool {
 }
 
 // InterruptedAttempt returns the last attempt of e's step that has started in e's workspace, unless
-// there is none or it has returned or raised.
+// there is none, it has returned or raised, or a user has reported that it has had no effect.
 func InterruptedAttempt(v *state.View, e *state.Execution) (started *state.Execution) {
 	for attempt := range v.Attempts(e.ID().StepID()) {
 		if attempt.Workspace == e.Workspace && attempt.Node != "" && (attempt.Result == nil || attempt.Result.Link == "") { // not one that has joined a key
 			started = attempt
 		}
 	}
-	if started != nil && HasKnownOutcome(started.Result) {
+	if started != nil && (HasKnownOutcome(started.Result) || FactsOf(started).NoEffect) {
 		return nil
 	}
 	return started

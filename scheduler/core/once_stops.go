@@ -16,7 +16,7 @@ const ErrorEffectUnknown = "coflux._errors.EffectUnknown"
 // CallerStop returns why the callers of a call must stop instead of receiving its outcome, or "". last
 // is the attempt that has that outcome.
 func CallerStop(v *state.View, last *state.Execution) string {
-	if last.Result.Type == state.ResultValue || v.OnceKeyCount() == 0 || wasCancelledForCleanup(v, last) {
+	if last.Result.Type == state.ResultValue || wasCancelledForCleanup(v, last) {
 		return ""
 	}
 	if k := keyInDoubt(v, last); k != nil {
@@ -24,7 +24,7 @@ func CallerStop(v *state.View, last *state.Execution) string {
 	}
 	err := last.Result.Error
 	wasNotRun := err != nil && err.Type == ErrorEffectUnknown && FactsOf(last).StopsCallers && !FactsOf(last).Claimed
-	if wasNotRun && !isReplayedByCleanup(v, last) { // because of another call with its key
+	if wasNotRun && !isReplayedByCleanup(v, last) { // because of another call
 		return err.Message
 	}
 	return ""

@@ -42,6 +42,9 @@ func AcceptLateResult(d *core.Decision, e *state.Execution, value *state.Value) 
 	case d.LatestAttempt(step.ID()).Attempt > e.Attempt:
 		recordConflict(d, e, stepConflict(d, e, value))
 		return nil
+	case facts.NoEffect:
+		recordConflict(d, e, "the step had been reported as having had none. The effect may have been repeated.")
+		return nil
 	case e.Result.Type == state.ResultCancelled:
 		return nil
 	}

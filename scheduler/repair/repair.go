@@ -152,7 +152,7 @@ func (r *RepairStep) chain(d *core.Decision) ([]*state.Execution, error) {
 	var chain []*state.Execution
 	for {
 		if e.Workspace != r.Workspace {
-			return nil, core.Refuse(core.CodeBadRequest, "step %s was last run in another workspace: rerun it in this one first", e.ID().StepID())
+			return nil, errOtherWorkspace(e.ID().StepID())
 		}
 		if err := d.CheckRepeatable(e.ID().StepID()); err != nil {
 			return nil, err
@@ -185,6 +185,10 @@ func (r *RepairStep) chain(d *core.Decision) ([]*state.Execution, error) {
 		chain = chain[1:] // the mistake may have been in its arguments
 	}
 	return chain, nil
+}
+
+func errOtherWorkspace(id state.StepID) error {
+	return core.Refuse(core.CodeBadRequest, "step %s was last run in another workspace: rerun it in this one first", id)
 }
 
 // splitAtCleanup keeps a provided result from continuing the work of a workflow whose clean-up has yet to

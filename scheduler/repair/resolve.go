@@ -2,6 +2,7 @@ package repair
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 
@@ -45,33 +46,27 @@ func (r *ResolveOutcome) Decide(d *core.Decision) (core.Response, error) {
 	return core.Response{RunID: run, Once: &core.OnceResponse{Warning: reason}}, nil
 }
 
-// resolve returns the outermost run that continues, or else the reason why none does.
+// resolve returns the outermost run that continues, or else the reason why none does. A refusal discards
+// the answer too.
 func (r *ResolveOutcome) resolve(d *core.Decision) (continued, reason string, err error) {
 	id, key, err := r.find(d)
 	if err != nil {
 		return "", "", err
 	}
-	run := cmp.Or(r.Run, id.Run)
-	callers, reason, err := stoppedCallers(d, r.Workspace, run)
+	callers, reason, err := stoppedCallers(d, r.Workspace, cmp.Or(r.Run, id.Run))
 	if err != nil {
 		return "", "", err
 	}
-	if r.Result == nil && key != nil {
-		if err := once.UndoKey(d, key, r.RequestID); err != nil {
-			return "", "", err
-		}
+	cleanups := failedCleanups(d, callers)
+	isRerun := reason == "" && cleanups == nil
+	risk := ""
+	if isRerun {
+		risk = compensationRisk(d, id, callers)
 	}
-	isAwaited := reason == "" && failedCleanups(d, callers) == nil
-	if isAwaited && id.Number == 1 && run == id.Run {
-		return r.rerunWorkflow(d, callers[0], r.Result)
+	if isRerun && r.Result != nil && callers[0].ID().StepID() == id {
+		return r.rerunCallers(d, callers, r.Result, risk)
 	}
-	if isAwaited && !r.Repeat && d.Run(run).Durable {
-		// The workflow may have made up for this very call, as with another payment.
-		if handled := calls.HistoryThrough(&d.View, callers[0]).DiscardedFailure; handled != "" && key == nil {
-			return "", "", core.Refuse(CodeWouldRepeat, "the run may take another branch if it continues: %s", handled)
-		}
-	}
-	isRepeated, err := r.settleCall(d, id, key, isAwaited)
+	isRepeated, err := r.record(d, id, key)
 	switch {
 	case err != nil:
 		return "", "", err
@@ -79,8 +74,17 @@ func (r *ResolveOutcome) resolve(d *core.Decision) (continued, reason string, er
 		return id.Run, "", nil
 	case reason != "":
 		return "", reason, nil
+	case HasUnknownOutcome(&d.View, r.Workspace, callers[len(callers)-1].Run):
+		return "", "it has another unknown outcome", nil
+	case isRerun:
+		return r.rerunCallers(d, callers, nil, risk)
 	}
-	return r.continueCallers(d, callers)
+	for _, root := range cleanups {
+		if _, err := (&core.RerunStep{Workspace: r.Workspace}).Start(d, root.ID().StepID()); err != nil {
+			return "", "", err
+		}
+	}
+	return cleanups[len(cleanups)-1].Run, "", nil
 }
 
 // find returns the step, and its key unless it has restart=False. Its outcome must be unknown.
@@ -176,58 +180,68 @@ func failedCleanups(d *core.Decision, attempts []*state.Execution) (failed []*st
 	return failed
 }
 
-// settleCall gives the call its result, or lets it be made again. It reruns no caller. isRepeated
-// reports that it has started the call again.
-func (r *ResolveOutcome) settleCall(
-	d *core.Decision,
-	id state.StepID,
-	key *state.OnceKey,
-	isAwaited bool,
-) (isRepeated bool, err error) {
+// record stores the answer. It starts the call again only if no rerun will make it, and reports that.
+func (r *ResolveOutcome) record(d *core.Decision, id state.StepID, key *state.OnceKey) (isRepeated bool, err error) {
 	latest := d.LatestAttempt(id)
-	// A caller that has received the error may have made up for the call, as with another payment.
-	isUnseen := latest != nil && id.Number > 1 && core.FactsOf(latest).Unrequested
+	canAddAttempt := id.Number > 1 && latest != nil && latest.Workspace == r.Workspace && d.CheckRepeatable(id) == nil
 	switch {
-	case r.Result != nil && key != nil && (id.Number == 1 || latest == nil || d.CheckRepeatable(id) != nil):
-		return false, once.RecordKey(d, r.Workspace, once.RecordedKey{Key: key.Key, Value: r.Result})
-	case r.Result != nil:
-		return false, r.addAttempts(d, latest, isAwaited && key == nil)
-	case isUnseen && isRunningOrCompleted(d, id.Run), isAwaited && key == nil:
-		return true, r.addAttempts(d, latest, isAwaited && key == nil)
+	case key == nil && latest.Workspace != r.Workspace:
+		return false, errOtherWorkspace(id)
 	case key == nil:
-		_, err = (&DismissOutcome{Workspace: r.Workspace, Step: r.Step}).Decide(d)
+		d.Put(unknownAttempt(&d.View, d.Step(id), r.Workspace).WithFacts(func(f *state.Facts) {
+			f.HadEffect = r.Result != nil
+			f.NoEffect = r.Result == nil
+		}))
+	case r.Result == nil:
+		if err := once.UndoKey(d, key, r.RequestID); err != nil {
+			return false, err
+		}
+	case !canAddAttempt:
+		return false, once.RecordKey(d, r.Workspace, once.RecordedKey{Key: key.Key, Value: r.Result})
 	}
-	return false, err
+	isRepeated = r.Result == nil && canAddAttempt && isUnseen(d, latest)
+	if r.Result == nil && !isRepeated {
+		return false, nil
+	}
+	return isRepeated, r.addAttempt(d, d.LatestAttempt(id))
 }
 
-func isRunningOrCompleted(d *core.Decision, run string) bool {
-	root := d.LatestAttempt(state.StepID{Run: run, Number: 1})
-	return root.Interruption == nil && (root.Result == nil || root.Result.Type == state.ResultValue)
+// isUnseen reports whether no caller can have reacted to the failure of e, directly or through the failure
+// of another caller, and none has started over.
+func isUnseen(d *core.Decision, e *state.Execution) bool {
+	if !core.FactsOf(e).Unrequested {
+		return false
+	}
+	for e.Step > 1 {
+		e = core.ParentOf(&d.View, e.ID().StepID())
+		isDurable := d.Step(e.ID().StepID()).Durable
+		for attempt := range d.Attempts(e.ID().StepID()) {
+			if attempt.Workspace == e.Workspace && attempt.Attempt >= e.Attempt && !isOnCourse(attempt, isDurable) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
-// addAttempts adds an attempt to the step of latest, which has the result or else makes the call again.
-// mustBeFound means that its workflow will be rerun, and that no key leads that to the step.
-func (r *ResolveOutcome) addAttempts(d *core.Decision, latest *state.Execution, mustBeFound bool) error {
+// isOnCourse reports whether an attempt is unfinished, has returned a value, or is resumed by the next one.
+func isOnCourse(e *state.Execution, isDurable bool) bool {
+	switch {
+	case e.Interruption != nil:
+		return false
+	case e.Result == nil || e.Result.Type == state.ResultValue:
+		return true
+	}
+	return isDurable && e.Result.Retry != 0 && (e.Result.Type == state.ResultSuspended || e.Result.Lost())
+}
+
+// addAttempt adds an attempt to the step of latest, which has the result or else makes the call again.
+func (r *ResolveOutcome) addAttempt(d *core.Decision, latest *state.Execution) error {
 	chain := []*state.Execution{latest}
-	if mustBeFound && !d.Run(latest.Run).Durable { // a new call of a task between them would not find it
-		chain = append(chain, failedCallingTasks(d, latest)...)
-	}
 	repair := &RepairStep{Workspace: r.Workspace, Step: r.Step, Result: r.Result, Note: r.Note, Repeat: r.Repeat}
 	signature := d.Step(latest.ID().StepID()).Signature
 	if err := cmp.Or(d.CheckRepeatable(latest.ID().StepID()), repair.check(d, chain, signature)); err != nil {
 		return err
-	}
-	for _, e := range chain {
-		step := *d.Step(e.ID().StepID())
-		if err := checkReusable(&step); err != nil && mustBeFound {
-			refusal := *core.AsError(err)
-			refusal.Hint = "to record only the outcome, dismiss the run first"
-			return &refusal
-		}
-		if step.MemoKey == "" && step.Parent != "" {
-			step.MemoKey = core.RepairedKey(step.Module, step.Target, step.Arguments).String()
-			d.Put(&step)
-		}
 	}
 	if core.FactsOf(latest).Unrequested && latest.Result.Type.Failed() {
 		forwardOutcome(d, latest, latest.Attempt+1)
@@ -236,56 +250,74 @@ func (r *ResolveOutcome) addAttempts(d *core.Decision, latest *state.Execution, 
 	return nil
 }
 
-// failedCallingTasks returns the latest attempts of the failed tasks between e and its workflow,
-// innermost first.
-func failedCallingTasks(d *core.Decision, e *state.Execution) (tasks []*state.Execution) {
-	for range core.MaxCallers {
-		caller := core.ParentOf(&d.View, e.ID().StepID())
-		if caller == nil || caller.Step == 1 || caller.Run != e.Run {
-			break
+// compensationRisk says how a caller may have made up for the call, as with another payment, or returns "".
+// It must precede the answer, which would hide the failure.
+func compensationRisk(d *core.Decision, id state.StepID, callers []*state.Execution) string {
+	if id.Run == callers[0].Run {
+		callers = append(callingTasks(d, id), callers...)
+	}
+	for _, e := range callers {
+		switch {
+		case d.Run(e.Run).Durable:
+			if handled := calls.HistoryThrough(&d.View, e).DiscardedFailure; handled != "" {
+				return handled
+			}
+		case e.Step == 1:
+			if later := callAfterFailure(d, e.Run); later != nil {
+				return "it has called " + later.Target + " after a failure"
+			}
 		}
-		e = d.LatestAttempt(caller.ID().StepID())
-		if outcome := core.Outcome(&d.View, e.ID()); outcome == nil || outcome.Type == state.ResultValue {
-			break
+	}
+	return ""
+}
+
+// callingTasks returns the latest attempts of the unsuccessful tasks between a step and its workflow.
+func callingTasks(d *core.Decision, id state.StepID) (tasks []*state.Execution) {
+	for id.Number > 1 {
+		id = core.ParentOf(&d.View, id).ID().StepID()
+		e := d.LatestAttempt(id)
+		if id.Number > 1 && e.Result != nil && e.Result.Type != state.ResultValue {
+			tasks = append(tasks, e)
 		}
-		tasks = append(tasks, e)
 	}
 	return tasks
 }
 
-// continueCallers resumes the result of stoppedCallers, once no other outcome is unknown.
-func (r *ResolveOutcome) continueCallers(
-	d *core.Decision,
-	callers []*state.Execution,
-) (continued, reason string, err error) {
-	if HasUnknownOutcome(&d.View, r.Workspace, callers[len(callers)-1].Run) {
-		return "", "it has another unknown outcome", nil
-	}
-	cleanups := failedCleanups(d, callers)
-	if cleanups == nil {
-		return r.rerunWorkflow(d, callers[0], nil)
-	}
-	for _, root := range cleanups {
-		if _, err := (&core.RerunStep{Workspace: r.Workspace}).Start(d, root.ID().StepID()); err != nil {
-			return "", "", err
+// callAfterFailure returns a call that a run has made after another had failed, unless it has failed too.
+func callAfterFailure(d *core.Decision, run string) *state.Step {
+	failedAt := int64(math.MaxInt64)
+	for e := range d.RunExecutions(run, 2) {
+		if last := core.Last(&d.View, e.ID()); last != nil && last.Result != nil && last.Result.Type.Failed() {
+			failedAt = min(failedAt, last.CompletedAt)
 		}
 	}
-	return cleanups[len(cleanups)-1].Run, "", nil
+	for s := range d.Steps(run) {
+		outcome := core.Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
+		if s.CreatedAt >= failedAt && (outcome == nil || outcome.Type == state.ResultValue) {
+			return s
+		}
+	}
+	return nil
 }
 
-// rerunWorkflow reruns a workflow, or gives it a result, and reruns its failed callers.
-func (r *ResolveOutcome) rerunWorkflow(
+// rerunCallers reruns the result of stoppedCallers. The first of them gets result instead, unless it is nil.
+// risk is that of compensationRisk.
+func (r *ResolveOutcome) rerunCallers(
 	d *core.Decision,
-	root *state.Execution,
+	callers []*state.Execution,
 	result *state.Value,
+	risk string,
 ) (continued, reason string, err error) {
-	step := root.ID().StepID().String()
+	step := callers[0].ID().StepID().String()
 	repair := RepairStep{Workspace: r.Workspace, Step: step, Result: result, Repeat: r.Repeat, Check: true}
-	_, err = repair.apply(d)
-	if err == nil && result == nil {
-		err = r.checkRerun(d, root)
+	if result != nil {
+		callers = callers[1:]
 	}
-	if err != nil && step == r.Step { // nothing else records the answer
+	_, err = repair.apply(d)
+	if err == nil {
+		err = r.checkReruns(d, callers, risk)
+	}
+	if err != nil && result != nil { // nothing else records the answer
 		return "", "", err
 	}
 	if err != nil {
@@ -298,12 +330,19 @@ func (r *ResolveOutcome) rerunWorkflow(
 	return resp.RunID, "", err
 }
 
-// checkRerun applies the checks of a bulk retry, because the user has looked only at one call.
-func (r *ResolveOutcome) checkRerun(d *core.Decision, root *state.Execution) error {
-	if err := (&core.RerunStep{Workspace: r.Workspace}).Check(d, root.ID().StepID()); err != nil {
-		return err
+// checkReruns applies the checks of a bulk retry to each workflow, because the user has looked only at
+// one call.
+func (r *ResolveOutcome) checkReruns(d *core.Decision, callers []*state.Execution, risk string) error {
+	for _, e := range callers {
+		if e.Step > 1 || d.Spawned(e) != nil { // the latter only follows the run that continues it
+			continue
+		}
+		if err := (&core.RerunStep{Workspace: r.Workspace}).Check(d, e.ID().StepID()); err != nil {
+			return err
+		}
+		risk = cmp.Or(risk, repetitionRisk(&d.View, e))
 	}
-	if risk := repetitionRisk(&d.View, root); risk != "" && !r.Repeat {
+	if risk != "" && !r.Repeat && len(callers) > 0 {
 		return core.Refuse(CodeWouldRepeat, "the run may repeat work if it continues: %s", risk)
 	}
 	return nil

@@ -48,6 +48,13 @@ type (
 	ResolvedOutcome       = apitype.ResolvedOutcome
 )
 
+// RunUnknownEffects returns the unknown outcomes that concern a run.
+func (c *Client) RunUnknownEffects(ctx context.Context, workspace, run string) ([]UnknownEffect, error) {
+	path := topic("workspaces", workspace, "runs", run, "unknown_outcomes")
+	doc, err := read[apitype.RunUnknownEffects](ctx, c, path, nil)
+	return doc.Value.Effects, err
+}
+
 // ResolveOutcome reports whether a call with an unknown outcome has had its effect, and continues its run.
 func (c *Client) ResolveOutcome(ctx context.Context, req ResolveOutcomeRequest) (out ResolvedOutcome, err error) {
 	err = c.change(ctx, "/api/resolve_outcome", req, &out)

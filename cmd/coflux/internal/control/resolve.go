@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -56,6 +57,9 @@ func (o *ResolveOptions) Run(ctx context.Context, a *cli.App, args []string) (er
 			return err
 		}
 	}
+	if req.At, err = unknownSince(ctx, c, workspace, req.StepID); err != nil {
+		return err
+	}
 	resolved, err := resolveOutcome(ctx, a, c, req)
 	if err != nil {
 		return err
@@ -73,6 +77,26 @@ func (o *ResolveOptions) Run(ctx context.Context, a *cli.App, args []string) (er
 	}
 	a.Logf("Run %s has completed.", resolved.RunID)
 	return nil
+}
+
+// unknownSince returns when the outcome of a step became unknown, or 0 if its run does not list it.
+func unknownSince(ctx context.Context, c *client.Client, workspace, step string) (int64, error) {
+	if !IsStepID(step) { // the node explains that
+		return 0, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	run, _, _ := strings.Cut(step, ":")
+	effects, err := c.RunUnknownEffects(ctx, workspace, run)
+	if err != nil && !client.IsCode(err, client.CodeNotFound) { // a key outlives its run
+		return 0, err
+	}
+	for _, effect := range effects {
+		if effect.StepID == step && effect.Conflict == "" {
+			return effect.At, nil
+		}
+	}
+	return 0, nil
 }
 
 // resolveOutcome sends a request, and asks for confirmation if steps would be rerun.

@@ -15,6 +15,7 @@ import (
 // with "happened", and otherwise before it.
 const resolvedTasks = `
 import time
+import uuid
 
 def pay(log):
     if not os.path.exists(log + ".crashed"):
@@ -92,6 +93,41 @@ def handles(log, name):
 def forgets(log, name):
     globals()[name].submit(log)
 
+@task(restart=False)
+def transfer(log, reference):
+    return pay(log)
+
+@task
+def transfer_anew(log):
+    return transfer(log, str(uuid.uuid4()))
+
+@workflow(durable=False, strict=False)
+def varies(log, is_nested):
+    is_rerun = os.path.exists(log + ".crashed")
+    try:
+        receipt = transfer_anew(log) if is_nested else transfer(log, str(uuid.uuid4()))
+    except Exception:
+        if is_rerun:
+            note(log, "fallback")
+        raise
+    return deliver(log, receipt)
+
+@workflow(strict=True, cleanup="1m")
+def refunds(log):
+    try:
+        deliver(log, None)
+        coflux.sleep(600)
+    finally:
+        wire(log)
+
+@workflow(strict=True)
+def batches(log):
+    return deliver(log, list(wire.map([log, log], chunksize=2)))
+
+@workflow(durable=False, strict=False)
+def plain_batches(log):
+    return deliver(log, list(wire.map([log, log], chunksize=2)))
+
 @workflow(durable=False, strict=False)
 def repeats(log):
     deliver(log, None)
@@ -110,6 +146,16 @@ func awaitUnknownStep(n *e2e.Node) (step string) {
 		return ""
 	})
 	return step
+}
+
+func awaitLedger(t *testing.T, log, want string) {
+	t.Helper()
+	e2e.Await(t, e2e.WaitTimeout, func() string {
+		if effects := e2e.EffectsIn(log); effects != want {
+			return "the effects are " + effects
+		}
+		return ""
+	})
 }
 
 // Either answer pays once and ships once, whatever is between the call and its workflow, and even if a
@@ -133,7 +179,12 @@ func TestResolvedOutcomeContinuesRun(t *testing.T) {
 						n.CLI("runs", "rerun", run, "--yes")
 					}
 					step := awaitUnknownStep(n)
-					o := n.CLI("failures", "resolve", step, answer)
+					args := []string{"failures", "resolve", step, answer}
+					if workflow == "plain_parent" { // it would start another child if its arguments changed
+						n.ExpectFailure("it is not durable", args...)
+						args = append(args, "--yes")
+					}
+					o := n.CLI(args...)
 					if o.Status != 0 || !strings.Contains(o.Stderr, "Run "+run+" has completed") {
 						t.Fatalf("%s, %s: %s", name, outcome, o)
 					}
@@ -165,12 +216,7 @@ func TestResolvedOutcomeRepeatsNothing(t *testing.T) {
 	for _, task := range []string{"card", "wire"} { // nothing has received the error
 		n.ExpectResult(e2e.SubmitNoWait(n, "shop/forgets", log("unseen-"+task), task), "null")
 		n.ExpectCLI("", "failures", "resolve", awaitUnknownStep(n), "--no-effect")
-		e2e.Await(t, e2e.WaitTimeout, func() string {
-			if effects := e2e.EffectsIn(log("unseen-" + task)); effects != "pay" {
-				return "the effects are " + effects
-			}
-			return ""
-		})
+		awaitLedger(t, log("unseen-"+task), "pay")
 	}
 
 	run := e2e.SubmitNoWait(n, "shop/repeats", log("repeats"))
@@ -214,6 +260,54 @@ func TestResolvedOutcomeContinuesOtherRun(t *testing.T) {
 		}
 		n.ExpectResult(run, `"receipt"`)
 		expectEffects(t, log(outcome), "pay, ship")
+	}
+}
+
+func TestResolvedOutcomeFinishesCleanup(t *testing.T) {
+	t.Parallel()
+	n, deploy, log := startAdviceMesh(t)
+	deploy(shopTasks + resolvedTasks)
+	run := e2e.SubmitNoWait(n, "shop/refunds", log("lost"))
+	awaitLedger(t, log("lost"), "ship")
+	n.ExpectCLI("", "runs", "cancel", run)
+	n.AwaitMention("CleanupFailed", "failures")
+	n.ExpectCLI("continues", "failures", "resolve", awaitUnknownStep(n), "--no-effect", "--no-wait")
+	awaitLedger(t, log("lost"), "ship, pay")
+	n.AwaitMention("No open failures", "failures")
+}
+
+func TestResolvedOutcomeOfBatch(t *testing.T) {
+	t.Parallel()
+	n, deploy, log := startAdviceMesh(t)
+	deploy(shopTasks + resolvedTasks)
+	for _, workflow := range []string{"batches", "plain_batches"} {
+		run := e2e.SubmitNoWait(n, "shop/"+workflow, log(workflow))
+		n.AwaitFailure(run, "")
+		for _, effect := range unknownEffects(n).Effects {
+			t.Log(n.CLI("failures", "resolve", effect.StepID, "--no-effect"))
+		}
+		n.ExpectResult(run, `["receipt","receipt"]`)
+		expectEffects(t, log(workflow), "pay, pay, ship")
+	}
+}
+
+func TestResolvedOutcomeWithOtherArguments(t *testing.T) {
+	t.Parallel()
+	n, deploy, log := startAdviceMesh(t)
+	deploy(shopTasks + resolvedTasks)
+	for _, isNested := range []string{"false", "true"} {
+		run := e2e.SubmitNoWait(n, "shop/varies", log(isNested+"-lost"), isNested)
+		n.AwaitFailure(run, "")
+		n.ExpectCLI("", "failures", "resolve", awaitUnknownStep(n), "--no-effect")
+		expectEffects(t, log(isNested+"-lost"), "pay, ship")
+
+		run = e2e.SubmitNoWait(n, "shop/varies", log(isNested+"-happened"), isNested)
+		n.AwaitFailure(run, "")
+		n.CLI("failures", "resolve", awaitUnknownStep(n), "--value=receipt")
+		n.AwaitFailure(run, "has happened with other arguments")
+		n.CLI("runs", "rerun", run, "--yes")
+		n.AwaitFailure(run, "has happened with other arguments")
+		expectEffects(t, log(isNested+"-happened"), "pay")
 	}
 }
 
