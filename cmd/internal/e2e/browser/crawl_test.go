@@ -195,7 +195,7 @@ func TestEveryRoleOnBusyMesh(t *testing.T) {
 		page.emulate(390, 800, "dark")
 		page.awaitText("Sixty columns")
 		page.eval(`document.querySelector("form button.primary").click()`)
-		page.awaitText("column_59", "CSV")
+		page.awaitText("200 of 301 rows", "Download the table")
 		page.awaitEval("true", `document.documentElement.scrollWidth <= innerWidth`)
 	})
 }

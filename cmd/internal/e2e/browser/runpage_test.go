@@ -91,7 +91,7 @@ func TestRunPage(t *testing.T) {
 	for _, scheme := range []string{"light", "dark"} {
 		for _, width := range []int{1400, 390} {
 			page.emulate(width, 900, scheme)
-			page.call("Page.reload", nil)
+			page.reload()
 			page.awaitText("ValueError: part ", "The same error in", "wide.py:", `raise ValueError(f"part {i} is bad")`, "× 12", "Retry")
 			page.awaitEval("true", `document.documentElement?.scrollWidth <= innerWidth`)
 		}

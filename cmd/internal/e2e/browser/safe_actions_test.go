@@ -100,7 +100,7 @@ func TestReleasedWorkflowIsRunning(t *testing.T) {
 		}
 		return ""
 	})
-	page.eval(`location.reload()`)
+	page.reload()
 	page.awaitText("Running for", "1 running", "shop version 1")
 	page.awaitEval("true", `document.title.includes("running") && !!document.querySelector("h1 .state.running")`)
 	n.ExpectCLI(run, "runs", "list", "--status", "running")

@@ -67,7 +67,7 @@ func TestHomePage(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "warehouse")
 	n.CLI("submit", "shop/sync", path)
 	e2e.SubmitNoWait(n, "shop/sync", path)
-	page.eval(`location.reload()`) // leaves the welcome steps
+	page.reload() // leaves the welcome steps
 	page.awaitText("1 failing")
 	awaitSection("Failing", "sync 2 runs failed.*the <b>warehouse</b> is down")
 	awaitLink("Failing", "#/failures")
@@ -83,7 +83,7 @@ func TestHomePage(t *testing.T) {
 	page.awaitText("Everything is running normally")
 	page.eval(`{ const realFetch = fetch; window.fetch = (url, options) => realFetch(url.replace("/webhooks", "/missing"), options); }`)
 	page.awaitText("Some checks could not be run", "Could not load the webhooks")
-	page.eval(`location.reload()`)
+	page.reload()
 
 	promptRun := e2e.SubmitNoWait(n, "shop/refund")
 	e2e.SubmitNoWait(n, "shop/compute")
@@ -179,7 +179,7 @@ func TestSettingsRespectRoles(t *testing.T) {
 	page.awaitText("nightly-job", "Ann")
 	page.call("Network.enable", nil)
 	page.call("Network.setExtraHTTPHeaders", map[string]any{"headers": map[string]string{"Authorization": "Bearer " + reader}})
-	page.eval(`location.reload()`)
+	page.reload()
 	page.awaitText("Only administrators can see the tokens", "(Ann) has the read role")
 	page.awaitEval("0", `document.querySelectorAll("table, .problem").length`)
 	page.eval(`location.hash = "#/home"`)
