@@ -87,7 +87,7 @@ func TestEditingSchedulesInBrowser(t *testing.T) {
 	n.ExpectCLI(`0 8 29 2 \*`, "schedules", "inspect", "often")
 
 	page.eval(`location.hash = "#/schedules?name=yearly0"`)
-	page.awaitText("No runs yet")
+	page.awaitText("No runs, or none")
 	page.eval(`window.posts = 0; const realFetch = fetch;
 	  window.fetch = (url, options) => (options?.method === "POST" && posts++, realFetch(url, options))`)
 	page.doubleClick("Run now")

@@ -83,6 +83,10 @@ func (b *tab) checkBack() {
 	b.awaitText("No runs match this filter")
 	b.eval(`history.back()`)
 	b.awaitEval("65", `document.querySelectorAll(".row").length`)
+	b.eval(`filter.value = "bill_all"; filter.dispatchEvent(new Event("input"))`)
+	b.awaitEval("#/runs?q=bill_all", `location.hash`)
+	b.eval(`history.back()`)
+	b.awaitEval("#/runs  65", `[location.hash, filter.value, document.querySelectorAll(".row").length].join(" ")`)
 	b.eval(`new Promise((resolve) => {
 	  main.addEventListener("scroll", resolve);
 	  main.scrollTop = 900;

@@ -24,6 +24,7 @@ const TIMES = {
   "30d": "Last 30 days",
 };
 const POLL_INTERVAL = 60_000;
+const EDIT_PAUSE = 2000; // ms without typing, after which Back returns to the filter so far
 
 /**
  * Shows the runs of another query, in a new history entry.
@@ -42,6 +43,7 @@ export function FilterBar({ workspace, query, runs, workflows }) {
   const timer = useRef(0);
   // The query last written to the URL, which must not overwrite the untrimmed input.
   const lastWritten = useRef(null);
+  const writtenAt = useRef(0);
   useEffect(() => {
     if (query !== lastWritten.current) setInput(query);
     lastWritten.current = null;
@@ -54,7 +56,10 @@ export function FilterBar({ workspace, query, runs, workflows }) {
     clearTimeout(timer.current);
     timer.current = setTimeout(() => {
       lastWritten.current = text.trim();
-      updateQuery(toURLParams(text.trim(), route.value.query.tz));
+      const isSameEdit = Date.now() - writtenAt.current < EDIT_PAUSE;
+      writtenAt.current = Date.now();
+      if (isSameEdit) updateQuery(toURLParams(text.trim(), route.value.query.tz));
+      else openFilter(text.trim());
     }, 250);
   };
   const nodes = machines(useLive("/api/nodes", POLL_INTERVAL).value).all;

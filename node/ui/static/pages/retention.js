@@ -84,7 +84,9 @@ export function RetentionForm({ workspace, history, changes }) {
     const request = { workspaceId: scoped ? workspace : undefined, workflow, ...limits };
     if (!(await changeLimits(request, showProgress))) return null;
     setScope("workspace");
-    return ["Changed the retention limits.", ...(await workflowWarnings(workspace, workflow))];
+    const report =
+      "Changed the retention limits. A finished run is deleted only after it has been archived.";
+    return [report, ...(await workflowWarnings(workspace, workflow))];
   };
   return html`
     <${ChangeForm} changes=${changes} title="Change retention" button="Change the limits" submit=${submit}>

@@ -144,7 +144,7 @@ export function SchedulePage({ workspace, name }) {
           `
         }
       </div>
-      ${runs.value && entries.length === 0 && html`<p class="muted">${only ? "No value has failed." : "No runs yet."}</p>`}
+      ${runs.value && entries.length === 0 && html`<p class="muted">${only ? "No value has failed." : "No runs, or none that is still kept."}</p>`}
       <${Table} headings=${[valueHeading(s), "Outcome", "Run"]} rows=${entries.map(row)} />
       <p class="buttons">
         ${before && html`<a href=${scheduleURL(name)}>Latest</a>`}
