@@ -42,6 +42,9 @@ type ChangedRuns struct {
 	Cursor  *string       `json:"cursor"` // null after the last batch
 	// Total is the number of selected runs. Only a request that changes nothing gets it.
 	Total *int `json:"total,omitempty"`
+	// OldResults comes with Total if a retry would reuse results of earlier versions. It describes those of
+	// a sample of the runs, and how to recompute them.
+	OldResults string `json:"oldResults,omitempty"`
 	// ArchiveError is set if some archived runs could not be read, and are left out.
 	ArchiveError string `json:"archiveError,omitempty"`
 }
@@ -49,7 +52,7 @@ type ChangedRuns struct {
 // SkippedRuns counts the runs that were left unchanged for one reason.
 type SkippedRuns struct {
 	// Code is repeats_steps, unknown_outcome, called, caller_running, shared_outcome,
-	// other_difference, equal_success, or the code of an error.
+	// other_difference, bad_results, equal_success, or the code of an error.
 	Code   string `json:"code"`
 	Reason string `json:"reason"`
 	Count  int    `json:"count"`

@@ -56,7 +56,11 @@ type FailureGroup struct {
 	ReturnedIn int `json:"returnedIn,omitempty"`
 	// RollbackTo is the version before the error began, or returned after a rollback. It is omitted unless
 	// that version is retained, was replaced within the last week, and does not have the current code.
+	// It is also omitted if that version is known to fail.
 	RollbackTo int `json:"rollbackTo,omitempty"`
+	// StoppedByRollback is the ID of the rollback at whose bad results the runs have stopped. They continue
+	// after a retry that has it as accept or reuse.
+	StoppedByRollback string `json:"stoppedByRollback,omitempty"`
 	// InCurrentVersion reports that the current deployed code has failed in this way too.
 	InCurrentVersion bool       `json:"inCurrentVersion,omitempty"`
 	Run              RunSummary `json:"run"` // the latest failure

@@ -18,6 +18,8 @@ type StepObservations struct {
 	// UnknownOutcome is set for step 1 if a bulk retry skips the run, because it or a workflow that it
 	// has called has an unknown outcome.
 	UnknownOutcome bool `json:"unknownOutcome,omitempty"`
+	// OldResults describes the results of earlier versions that a rerun would reuse, and how to recompute them.
+	OldResults string `json:"oldResults,omitempty"`
 }
 
 // Observation is one record of StepObservations.

@@ -121,19 +121,28 @@ func (f *badResultFinder) ownCode(e *state.Execution) *BadResult {
 
 // visitReplay visits the results that a replay of a step may reuse.
 func (f *badResultFinder) visitReplay(id state.StepID, replayed map[state.StepID]bool) {
+	walkReplay(f.v, id, replayed, func(caller, call *state.Execution) {
+		f.visit(call, hasCalledSince(f.v, caller, Last(f.v, call.ID())))
+	})
+}
+
+// walkReplay visits the latest attempts of the calls that a replay of a step may reuse.
+func walkReplay(
+	v *state.View, id state.StepID, replayed map[state.StepID]bool, visit func(caller, call *state.Execution),
+) {
 	replayed[id] = true
-	for attempt := range f.v.Attempts(id) {
-		if root := SpawnedRoot(f.v, attempt); root != nil && !replayed[root.ID().StepID()] {
-			f.visitReplay(root.ID().StepID(), replayed)
+	for attempt := range v.Attempts(id) {
+		if root := SpawnedRoot(v, attempt); root != nil && !replayed[root.ID().StepID()] {
+			walkReplay(v, root.ID().StepID(), replayed, visit)
 		}
-		for _, call := range callsOf(f.v, attempt) {
-			latest := f.v.LatestAttempt(call.ID().StepID())
+		for _, call := range callsOf(v, attempt) {
+			latest := v.LatestAttempt(call.ID().StepID())
 			if latest.MemoKey == "" || replayed[latest.ID().StepID()] {
 				continue
 			}
-			f.visit(latest, hasCalledSince(f.v, attempt, Last(f.v, latest.ID())))
-			if outcome := Outcome(f.v, latest.ID()); outcome == nil || outcome.Type != state.ResultValue {
-				f.visitReplay(latest.ID().StepID(), replayed)
+			visit(attempt, latest)
+			if outcome := Outcome(v, latest.ID()); outcome == nil || outcome.Type != state.ResultValue {
+				walkReplay(v, latest.ID().StepID(), replayed, visit)
 			}
 		}
 	}

@@ -66,7 +66,8 @@ func (d *Decision) ReuseAllBadResults(workspace, run string) {
 	}
 }
 
-func isRollbackID(v *state.View, workspace, id string) bool {
+// IsRollbackID reports whether id identifies a rollback that has left bad versions.
+func IsRollbackID(v *state.View, workspace, id string) bool {
 	for deployment := range v.Deployments(workspace) {
 		if slices.ContainsFunc(deployment.BadVersions, func(bad state.BadVersion) bool { return bad.Rollback == id }) {
 			return true
@@ -80,7 +81,7 @@ func isRollbackID(v *state.View, workspace, id string) bool {
 func (r *RerunStep) splitRollbacks(v *state.View) (rest *RerunStep, decisions []state.RollbackDecision) {
 	split := func(ids []string, recompute bool) (others []string) {
 		for _, id := range ids {
-			if isRollbackID(v, r.Workspace, id) {
+			if IsRollbackID(v, r.Workspace, id) {
 				decisions = append(decisions, state.RollbackDecision{Rollback: id, Recompute: recompute})
 			} else {
 				others = append(others, id)
@@ -274,6 +275,16 @@ func (d *Decision) stopAtOwnCalls(e *state.Execution) string {
 		}
 	}
 	return d.stopAtCheckpoint(e)
+}
+
+// AwaitsDecision reports whether a replay of e's step would get a result of a rollback that no user has decided
+// to reuse or to recompute.
+func AwaitsDecision(v *state.View, e *state.Execution, rollback string) bool {
+	f := newBadResultFinder(v, e)
+	f.visitReplay(e.ID().StepID(), map[state.StepID]bool{})
+	return slices.ContainsFunc(f.found, func(r BadResult) bool {
+		return r.Version.Rollback == rollback && !r.Recomputes
+	})
 }
 
 // stopAtCheckpoint is like StopAtBadResult for a replay that is about to make its first call or to return. Its

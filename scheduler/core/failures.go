@@ -48,17 +48,15 @@ func parseGroupVersions(row *state.Request) (g GroupVersions) {
 	return g
 }
 
-// HasFixedError reports whether the code of a version has had an error that the current code has not
-// had. A rollback to that version would bring the error back.
-func HasFixedError(v *state.View, deployment *state.Deployment, number int) bool {
-	codes := map[int]string{}
-	for version := range v.Versions(deployment) {
-		codes[version.Number] = version.Code
+// BeganEndedError reports whether an error has begun in a version, and the current code has not had it.
+func BeganEndedError(v *state.View, deployment *state.Deployment, number int) bool {
+	hasCurrentCode := map[int]bool{}
+	for version := range v.VersionsWithCode(deployment, deployment.Current().Code) {
+		hasCurrentCode[version.Number] = true
 	}
 	for row := range v.Requests(state.RequestFailureGroup, deployment.Workspace) {
 		g := parseGroupVersions(row)
-		hadError := codes[g.First] == codes[number] || codes[g.Last] == codes[number]
-		if g.Deployment == deployment.Name && hadError && codes[g.Last] != deployment.Current().Code {
+		if g.Deployment == deployment.Name && (g.First == number || g.Returned == number) && !hasCurrentCode[g.Last] {
 			return true
 		}
 	}
@@ -73,7 +71,8 @@ func (d *Decision) RecordFailure(e *state.Execution) {
 	d.Put(&history)
 	origin := OriginOfAttempt(&d.View, e)
 	deployment, version := ExecutedVersion(&d.View, origin)
-	if version != nil && e.Result.Type != state.ResultAbandoned { // a lost node says nothing about the code
+	// Neither a lost node nor the result of another version says anything about the code.
+	if version != nil && e.Result.Type != state.ResultAbandoned && !StopOf(e.Result).IsAtBadResult() {
 		run := d.Run(e.Run)
 		group := NewErrorKey(e.Result, origin).GroupID(run.Module, run.Target)
 		d.rememberGroup(group, deployment, version.Number)

@@ -23,6 +23,8 @@ const (
 	SkippedShared     = "shared_outcome"
 	// SkippedDifference means that a decision about a difference does not apply to the run.
 	SkippedDifference = "other_difference"
+	// SkippedBadResults means that the run would stop again at the results of a bad version.
+	SkippedBadResults = "bad_results"
 	// SkippedEqualSuccess comes with the ID of the successful run, in Details["run"].
 	SkippedEqualSuccess = "equal_success"
 )
@@ -169,6 +171,11 @@ func (r *RetryRun) Decide(d *core.Decision) (core.Response, error) {
 	}
 	if err := rerun.Check(d, step); err != nil {
 		return core.Response{}, err
+	}
+	if r.Accept+r.Reuse == "" && stop.IsAtBadResult() && core.AwaitsDecision(&d.View, root, stop.Shared) {
+		return core.Response{}, skip(SkippedBadResults,
+			"it would stop again at the results of a version that was rolled back: "+
+				"recompute or keep them, as 'coflux failures' and the page of its group offer")
 	}
 	if risk := repetitionRisk(&d.View, root); risk != "" && !r.RepeatSteps {
 		return core.Response{}, skip(SkippedRepeats, risk)

@@ -171,6 +171,10 @@ func TestDecisionContinuesRunWithBadResult(t *testing.T) {
 		r.retry(root, repair.RetryRun{RepeatSteps: true})
 		root = rig.Next(root, 1)
 		id := core.StopOf(r.Execution(root).Result).Shared
+		refusal := r.Step(&repair.RetryRun{Workspace: r.w, Run: run.ID, EndedBy: r.Now, RepeatSteps: true})[0].Err
+		if refusal == nil || refusal.Details["skipped"] != repair.SkippedBadResults {
+			t.Fatalf("%+v: without a decision: %v", tt, refusal)
+		}
 		decision := repair.RetryRun{Reuse: id}
 		want := task
 		if tt.recompute {

@@ -54,6 +54,9 @@ func ChangeRuns(s *base.Service, w http.ResponseWriter, r *http.Request, b *fiel
 	if req.Cursor == "" || req.DryRun {
 		selection.asOf = cmp.Or(selection.asOf, runs.View.Time())
 		doc.Total, doc.Cursor, doc.ArchiveError = new(selection.count(runs)), new(selection.cursor()), runs.ArchiveError()
+		if req.Action == "retry" && !selection.retriesNow && req.Accept+req.Reuse == "" {
+			doc.OldResults = describeOldResults(r.Context(), s, runs, selection.sample(runs))
+		}
 		return doc, nil
 	}
 	batch := selection.next(runs, BulkBatchSize)
@@ -100,6 +103,23 @@ func ChangeRuns(s *base.Service, w http.ResponseWriter, r *http.Request, b *fiel
 	}
 	doc.ArchiveError = runs.ArchiveError()
 	return doc, nil
+}
+
+// describeOldResults describes the results of earlier versions that retries of some runs would reuse.
+func describeOldResults(ctx context.Context, s *base.Service, runs *runs.IndexedRuns, ids []string) string {
+	ctx, cancel := context.WithTimeout(ctx, BulkBatchTime)
+	defer cancel()
+	old := core.OldResults{}
+	for _, id := range ids {
+		v, err := s.Archive.WithRelated(ctx, runs.View, id)
+		if err != nil || v.Run(id) == nil {
+			continue // the retry reports a run that cannot be read
+		}
+		if root, _ := repair.LatestRoot(v, v.Run(id)); root != nil {
+			old.Add(v, root)
+		}
+	}
+	return old.String()
 }
 
 func bulkRequest(runs *runs.IndexedRuns, req *apitype.ChangeRunsRequest, asOf int64, run string) core.Request {

@@ -168,6 +168,24 @@ func (s *bulkSelection) count(runs *runs.IndexedRuns) (count int) {
 	return count
 }
 
+// maxSampledKinds limits the runs that a preview reads.
+const maxSampledKinds = 50
+
+// sample returns the oldest selected run of each kind. Runs of a kind share their workflow, error and version.
+func (s *bulkSelection) sample(runs *runs.IndexedRuns) (ids []string) {
+	seen := map[runindex.Kind]bool{}
+	for run := range runs.Runs(s.matchesKind) {
+		if seen[*run.Kind] || !s.matches(runs, run) {
+			continue
+		}
+		seen[*run.Kind] = true
+		if ids = append(ids, run.ID()); len(ids) == maxSampledKinds {
+			break
+		}
+	}
+	return ids
+}
+
 // next returns up to n runs that follow the cursor.
 func (s *bulkSelection) next(runs *runs.IndexedRuns, n int) []runindex.Run {
 	batch := runindex.Page{Size: n}

@@ -44,6 +44,9 @@ func FailureGroup(s *base.Service, w http.ResponseWriter, r *http.Request, param
 		doc.Group = runs.DescribeGroup(kind.Module, kind.Target, kind.Failure.ErrorKey)
 		doc.Group.FirstAt, doc.Group.LastAt, doc.Group.Run = history.FirstAt, history.LastAt, summaryByID(runs, history.LatestRun)
 	}
+	if doc.Group.StoppedByRollback != "" {
+		doc.Versions = doc.Versions[:0]
+	}
 	retries := slices.DeleteFunc(slices.Clone(runs.Retries()), func(r why.Retry) bool {
 		return r.Run.Module != kind.Module || r.Run.Target != kind.Target || r.Key != kind.Failure.ErrorKey
 	})

@@ -31,6 +31,9 @@ func StepObservations(s *base.Service, w http.ResponseWriter, r *http.Request) (
 		doc.RepeatedCall = core.ReplacementWarning(v, latest.Workspace, latest.ID().StepID())
 	}
 	doc.UnknownOutcome = number == 1 && repair.HasUnknownOutcome(v, latest.Workspace, run.ID)
+	old := core.OldResults{}
+	old.Add(v, latest)
+	doc.OldResults = old.String()
 	for _, o := range h.Observations {
 		entry := apitype.Observation{Kind: string(o.Kind), Subject: o.Key}
 		switch o.Kind {

@@ -151,6 +151,10 @@ const (
 // DescribeGroup returns what does not depend on the runs of a group.
 func (x *IndexedRuns) DescribeGroup(module, target string, key core.ErrorKey) apitype.FailureGroup {
 	g := apitype.FailureGroup{ID: key.GroupID(module, target), Module: module, Target: target, ErrorType: key.Type, Task: key.Task}
+	if core.IsRollbackID(x.View, x.Workspace, key.Difference) { // the code that has stopped is not at fault
+		g.StoppedByRollback = key.Difference
+		return g
+	}
 	versions := x.GroupVersions(g.ID)
 	// A lost node says nothing about the code.
 	if versions.Deployment == "" || key.Type == state.ResultAbandoned.String() {
@@ -162,7 +166,7 @@ func (x *IndexedRuns) DescribeGroup(module, target string, key core.ErrorKey) ap
 		for version := range x.View.VersionsWithCode(d, d.Current().Code) {
 			g.InCurrentVersion = g.InCurrentVersion || version.Number == versions.First || version.Number == versions.Last
 		}
-		if to := RollbackTarget(x.View, d, versions, x.Now); to != 0 && !core.HasFixedError(x.View, d, to) {
+		if to := RollbackTarget(x.View, d, versions, x.Now); to != 0 && !x.IsBroken(d, OlderVersion(x.View, d, to)) {
 			g.RollbackTo = to
 		}
 	}

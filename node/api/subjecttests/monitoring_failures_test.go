@@ -331,6 +331,46 @@ func TestFailedRetryKeepsFirstVersion(t *testing.T) {
 	})
 }
 
+func TestRollbackAvoidsOnlyBrokenVersions(t *testing.T) {
+	t.Parallel()
+	// A history has the runs of each version: + succeeds, and a letter is an error. The last one has the error z.
+	for history, isSuggested := range map[string]bool{
+		"a z":       true,
+		"aa z":      true,
+		"+ a z":     true,
+		"+ +a+ +z":  true,
+		"a+ +z":     true,
+		"a aa+ a+z": true,
+		"+ a +z":    false,
+		"+ aa z":    false,
+		"aa +zzz":   false,
+		"+ ab+ +z":  false,
+	} {
+		t.Run(history, func(t *testing.T) {
+			withJobQueue(t, func(t *testing.T, q *jobQueue) {
+				jobs := 0
+				for version := range strings.FieldsSeq(history) {
+					time.Sleep(time.Second)
+					q.deploy()
+					for _, outcome := range version {
+						jobs++
+						if outcome == '+' {
+							q.job(jobs, returned)
+						} else {
+							q.job(jobs, raised(string(outcome), "", 1))
+						}
+					}
+				}
+				groups := q.failures().Groups
+				g := groups[slices.IndexFunc(groups, func(g apitype.FailureGroup) bool { return g.ErrorType == "z" })]
+				if (g.RollbackTo != 0) != isSuggested {
+					t.Errorf("it suggests version %d", g.RollbackTo)
+				}
+			})
+		})
+	}
+}
+
 func TestLostNodeHasNoVersion(t *testing.T) {
 	withJobQueue(t, func(t *testing.T, q *jobQueue) {
 		q.deploy()

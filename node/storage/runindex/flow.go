@@ -20,9 +20,9 @@ const (
 	stalledGaps = 50
 )
 
-// tries iterates over all tries of the runs of the kinds that match.
-func (s *Snapshot) tries(matches func(*Kind) bool) iter.Seq[archive.Try] {
-	return func(yield func(archive.Try) bool) {
+// tries iterates over all tries of the runs of the kinds that match, each with its kind.
+func (s *Snapshot) tries(matches func(*Kind) bool) iter.Seq2[archive.Try, *Kind] {
+	return func(yield func(archive.Try, *Kind) bool) {
 		for r := range s.Runs(matches) {
 			try := archive.Try{DueAt: r.DueAt, StartedAt: r.StartedAt, EndedAt: r.EndedAt}
 			if r.Succeeded() {
@@ -30,13 +30,13 @@ func (s *Snapshot) tries(matches func(*Kind) bool) iter.Seq[archive.Try] {
 			} else if r.Failed() && r.Outcome != state.ResultCancelled.String() {
 				try.Result = state.ResultError
 			}
-			if !yield(try) {
+			if !yield(try, r.Kind) {
 				return
 			}
 		}
 		for _, segment := range s.segments {
 			for _, try := range segment.earlier {
-				if matches(&segment.kinds[try.kind]) && !yield(try.Try) {
+				if kind := &segment.kinds[try.kind]; matches(kind) && !yield(try.Try, kind) {
 					return
 				}
 			}

@@ -88,9 +88,10 @@ type Snapshot struct {
 	Err        error
 	unread     []*state.Pack // left out for either reason
 
-	segments  []*segment // roughly oldest first
-	successes *successes // nil until it is needed, like the next field
-	versions  map[string]core.GroupVersions
+	segments   []*segment // roughly oldest first
+	successes  *successes // nil until it is needed, like the next fields
+	versions   map[string]core.GroupVersions
+	brokenCode map[string]bool
 }
 
 // Snapshot returns the runs in a view.

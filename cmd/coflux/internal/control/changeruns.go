@@ -70,6 +70,7 @@ func (b *BulkOptions) ChangeAll(ctx context.Context, a *cli.App, req client.Chan
 		}
 		return printChangedRuns(a, result, pastTense)
 	}
+	noteOldResults(a, preview.OldResults)
 	if !b.yes && len(req.RunIDs) == 0 {
 		if err := a.ConfirmAction(req.Action + " " + human.Count(result.Total, "run")); err != nil {
 			return err
@@ -148,6 +149,12 @@ func printChangedRuns(a *cli.App, result changedRuns, pastTense string) error {
 		return nil
 	}
 	return clierr.Failed(fmt.Errorf("%s could not be %s", human.Count(failed, "run"), pastTense))
+}
+
+func noteOldResults(a *cli.App, description string) {
+	if description != "" {
+		a.Logf("note: %s", cli.Printable(description))
+	}
 }
 
 func WarnAboutArchive(a *cli.App, message string) {

@@ -89,6 +89,9 @@ func (o *RunsRerunOptions) Run(ctx context.Context, a *cli.App, args []string) e
 			if slices.ContainsFunc(runs, func(r client.RunSummary) bool { return isFileRun(r.Labels) }) {
 				a.Logf("warning: a file trigger started some of these runs. %s", CorrectedFileWarning)
 			}
+			if len(runs) > 0 && !o.sameVersion {
+				noteOldResults(a, previewOldResults(ctx, a, runs))
+			}
 		}
 		o.outermost = true // a workflow that is rerun calls its child workflows again
 		return o.BulkOptions.Run(ctx, a, "rerun %s", "rerun", runs.FinalStatuses, []string{"failed"}, func(c *client.Client, workspace string, run client.RunSummary) error {
@@ -144,6 +147,9 @@ func (o *RunsRerunOptions) Run(ctx context.Context, a *cli.App, args []string) e
 		o.reuse[i] = reused.StepID()
 	}
 	isDecided := o.yes || o.sameVersion || o.acceptChanges || len(o.reuse)+len(o.accept)+len(o.moved) > 0
+	if !o.sameVersion && len(o.reuse)+len(o.accept) == 0 {
+		noteOldResults(a, history.Value.OldResults)
+	}
 	isWorthChecking := !history.Value.Strict || a.StderrTTY // a strict run stops by itself, so that is only a preview
 	if e.Step == 1 && !isDecided && isWorthChecking {
 		if err := showDifferences(ctx, a, c, workspace, e.Run, o.rerunOptions().KeepFailures); err != nil {
@@ -178,6 +184,24 @@ func (o *RunsRerunOptions) Run(ctx context.Context, a *cli.App, args []string) e
 	}
 	e.Attempt = rerun.Attempt
 	return runs.WaitStep(ctx, a, c, workspace, e)
+}
+
+// previewOldResults describes the results of earlier versions that some finished runs would reuse. It ignores
+// errors, which the reruns report.
+func previewOldResults(ctx context.Context, a *cli.App, selected []client.RunSummary) string {
+	c, workspace, err := a.Workspace(ctx)
+	if err != nil {
+		return ""
+	}
+	req := client.ChangeRunsRequest{WorkspaceID: workspace, Action: "retry", DryRun: true}
+	req.Filter.Status = strings.Join(runs.FinalStatuses, ",")
+	for _, run := range selected {
+		req.RunIDs = append(req.RunIDs, run.RunID)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	preview, _ := c.ChangeRuns(ctx, req)
+	return preview.OldResults
 }
 
 // printRerunWarnings prints the warnings of a step from an attempt on, unless the output of the wait

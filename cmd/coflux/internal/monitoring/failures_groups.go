@@ -86,7 +86,10 @@ func adviseOnGroups(a *cli.App, failures client.Failures, groups []errorGroup) {
 		a.Logf("%s in all. 'coflux failures retry GROUP --status retrying' starts their next attempts now.", human.Count(failures.RetryingTotal, "retrying run"))
 	}
 	for _, g := range groups {
-		if g.Count > 0 && strings.HasSuffix(g.ErrorType, "NondeterminismError") {
+		if g.Count > 0 && g.StoppedByRollback != "" {
+			a.Logf("The runs in %s have results of a version that was rolled back. Recompute those with "+
+				"'coflux failures retry --accept %s --repeat-steps', or keep them with 'coflux failures retry --reuse %[2]s'.", g.ID, g.StoppedByRollback)
+		} else if g.Count > 0 && strings.HasSuffix(g.ErrorType, "NondeterminismError") {
 			a.Logf("The runs in %s may stop again on a retry. 'coflux runs result %s' shows how to continue them.",
 				g.ID, g.Run.RunID)
 		}
