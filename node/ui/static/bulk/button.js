@@ -49,10 +49,12 @@ const RETRY_NOW = {
 
 /**
  * filter has the parameters of /api/runs, and subject describes the runs that it selects. With a
- * cursor, the button resumes a change.
+ * cursor, the button resumes a change. A decision about a rollback replaces the texts of a retry,
+ * and adds fields to its request.
  */
 export function BulkButton(props) {
-  const { workspace, action, filter, subject, cursor, primary, disabled, children } = props;
+  const { workspace, action, filter, subject, cursor, primary, disabled, decision, children } =
+    props;
   const [busy, setBusy] = useState(false);
   const denied = useDeniedReason("submit");
   const isRetryNow = action === "retry" && filter.status === "retrying";
@@ -61,9 +63,9 @@ export function BulkButton(props) {
     effect,
     decline,
     none = "No run matches.",
-  } = isRetryNow ? RETRY_NOW : ACTIONS[action];
+  } = decision ?? (isRetryNow ? RETRY_NOW : ACTIONS[action]);
   const start = async () => {
-    const request = { workspaceId: workspace, action, filter };
+    const request = { workspaceId: workspace, action, filter, ...decision?.fields };
     const preview = await previewChange(cursor ? { ...request, cursor, dryRun: true } : request);
     const label = `${verb} ${count(preview.total ?? 0, "run")}${isRetryNow ? " now" : ""}`;
     const incomplete = preview.archiveError && `Some runs are left out: ${preview.archiveError}.`;
@@ -76,7 +78,10 @@ export function BulkButton(props) {
       action === "cancel" &&
       filter.status?.includes("queued") &&
       "This includes runs that are delayed, asleep or waiting for an event. To leave them out, filter by backlog.";
-    const details = [subject, effect, scope, waiters, incomplete].filter(Boolean).join("\n\n");
+    const example = await decision?.explain?.();
+    const details = [subject, effect, example, preview.oldResults, scope, waiters, incomplete]
+      .filter(Boolean)
+      .join("\n\n");
     if (!preview.total) {
       showToast(`Nothing to ${action}`, incomplete || none, { temporary: true });
     } else if (await confirmAction(label, `${label}?`, details, decline)) {

@@ -36,6 +36,7 @@ export function useAdvice(workspace, groups) {
     disabled: changes.report.busy,
     primary:
       moves.length === 0 &&
+      !groups.some((group) => group.stoppedByRollback) &&
       !rollbacks.some((advice) => advice.primary) &&
       !Object.values(deployments).some(({ started }) => started?.movable),
   };

@@ -11,6 +11,7 @@ import { href } from "../router.js";
 import { html, useRef, useState } from "../view.js";
 import { useAdvice } from "./advice.js";
 import { groupError, groupTitle, mergeGroups } from "./groups.js";
+import { RetryButtons } from "./retry.js";
 import { Ago, NextAttempt, runLinks } from "./row.js";
 
 export function FailureGroup({ workspace, id }) {
@@ -58,6 +59,7 @@ function Summary({ group }) {
   const { firstVersion, lastAt, run } = group;
   return html`
     <p class="muted">
+      ${group.stoppedByRollback && "These runs have stopped before they used results of a version that was rolled back. "}
       ${firstVersion && `First seen in version ${firstVersion.version} of ${firstVersion.deployment}. `}
       <a class="inline" href=${href("run", [run.runId])} title=${groupError(group)}>The latest failure</a>
       ${lastAt > 0 && html` was <${Ago} at=${lastAt} />`}.
@@ -91,7 +93,7 @@ function Runs({ workspace, group, disabled, primary }) {
       html`
         <div class="matching">
           <p><a class="inline" href=${links.open}><b>${count(open, "failed run")}</b></a></p>
-          <${BulkButton} ...${bulk} action="retry" primary=${primary && open >= retrying}>Retry<//>
+          <${RetryButtons} ...${bulk} group=${group} primary=${primary && open >= retrying}>Retry<//>
           <${BulkButton} ...${bulk} action="dismiss">Dismiss<//>
         </div>
       `

@@ -38,7 +38,8 @@ export function mergeGroups(open = [], retrying = []) {
  * Returns a title that is the same for all runs of a group.
  * @param {API["FailureGroup"]} group
  */
-export const groupTitle = ({ errorType, task, target }) => `${errorType} in ${task || target}`;
+export const groupTitle = ({ errorType, task, target, stoppedByRollback }) =>
+  `${stoppedByRollback ? "Rolled-back results" : errorType} in ${task || target}`;
 
 /**
  * Returns the error of a group's latest failure.

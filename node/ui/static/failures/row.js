@@ -6,6 +6,7 @@ import { count, runName, timeAgo, timestamp, timeUntil } from "../format.js";
 import { href } from "../router.js";
 import { html } from "../view.js";
 import { groupError, groupTitle } from "./groups.js";
+import { RetryButtons } from "./retry.js";
 
 export const HEADINGS = ["Failed", "Retrying", "Error", "Oldest", "Latest", ""];
 
@@ -74,7 +75,7 @@ export function GroupRow({ workspace, group, disabled, search }) {
         ${
           open > 0 &&
           html`
-            <${BulkButton} ...${bulk} action="retry">${retrying ? "Retry failed" : "Retry"}<//>
+            <${RetryButtons} ...${bulk} group=${group}>${retrying ? "Retry failed" : "Retry"}<//>
             <${BulkButton} ...${bulk} action="dismiss">Dismiss<//>
           `
         }

@@ -61,7 +61,7 @@ function confirmRunAgain(runs) {
   const label = `Run ${count(runs.length, "run")} again`;
   const details = [
     completed > 0 && `${count(completed, "run has", "runs have")} already completed.`,
-    "Each workflow starts from the beginning, and repeats its side effects. Unless it is durable, so do the steps that succeeded.",
+    "Each workflow starts from the beginning, and repeats its side effects. Unless it is durable, so do the steps that succeeded. A durable one keeps their results, even those of earlier code.",
   ];
   return confirmAction("Run again", `${label}?`, details.filter(Boolean).join("\n\n"));
 }

@@ -171,7 +171,14 @@ export function Actions({ workspace, run, path, model, selected, unknown }) {
       onClick: () => setRepair({ step, mode: "result" }),
     },
   ];
-  const decisions = [recompute, keep, oldCode, reuse, acceptOne, accept];
+  const decisions = [
+    keep,
+    atBadResults && { ...retry, hint: "Stops again while those results are bad" },
+    oldCode,
+    reuse,
+    acceptOne,
+    accept,
+  ];
   const runActions = [...decisions, rerunFailed, retry && newRun].filter(Boolean);
   /** @type {Props<{ actions: object[] }>[]} */
   const sections = [{ title: "This run", actions: runActions }];
@@ -211,7 +218,7 @@ export function Actions({ workspace, run, path, model, selected, unknown }) {
         Compare
       </a>
       <${SplitButton}
-        main=${retry || newRun || null}
+        main=${recompute || retry || newRun || null}
         primary=${Boolean(retry) && unknown.length === 0}
         menuLabel="Rerun options"
         sections=${sections}

@@ -16,6 +16,12 @@ export async function confirmRerun(workspace, run, step, { inBulk = false } = {}
   if (inBulk && observations?.unknownOutcome) {
     throw new Error("It has an unknown outcome: resolve that on the failures page first.");
   }
+  const oldResults = !inBulk && observations?.oldResults;
+  if (
+    oldResults &&
+    !(await confirmAction("Retry", "Retry with results of earlier code?", oldResults))
+  )
+    return false;
   if (!observations?.handledFailure || observations.strict) return true;
   return confirmAction(
     "Run again",

@@ -63,12 +63,23 @@ export async function keepBadResults(workspace, run) {
   }
 }
 
+/** @param {string} message */
+const recomputationIn = (message) =>
+  message.match(/^(Recomputing runs|It keeps|It does not) .*/gm)?.join("\n\n") ??
+  "The steps with those results run again. If the run is not durable, so do its other steps.";
+
+/**
+ * Says which steps of such a run a recomputation repeats.
+ * @param {string} workspace
+ * @param {string} run
+ */
+export const describeRecomputation = async (workspace, run) =>
+  recomputationIn(await stopMessage(workspace, run));
+
 /** Resumes such a run, and runs the steps with those results again. */
 export async function recomputeBadResults(workspace, run) {
   const message = await stopMessage(workspace, run);
-  const details =
-    message.match(/^(Recomputing runs|It keeps|It does not) .*/gm)?.join("\n\n") ??
-    "The steps with those results run again. If the run is not durable, so do its other steps.";
+  const details = recomputationIn(message);
   if (await confirmAction("Recompute", "Recompute the results?", details)) {
     await postRerun(workspace, `${run}:1`, { accept: [rollbackOf(message)], repeatSteps: true });
   }
