@@ -7,11 +7,11 @@ import { count, escapeInvisible, timestamp, userName } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
 import { RoleNote, useDeniedReason } from "../permissions.js";
-import { plainJSON, toJSON } from "../plain-json.js";
+import { toJSON } from "../plain-json.js";
 import { href } from "../router.js";
 import { Value } from "../run/value.js";
 import { Table } from "../table.js";
-import { withTypes } from "../typed-edit.js";
+import { plainText, replacedTypes, withTypes } from "../typed-edit.js";
 import { html, useState } from "../view.js";
 
 const MAX_STATES = 200; // the rest are reachable through the filter
@@ -149,8 +149,9 @@ function Details({ workspace, name }) {
 
 /** Returns a value as JSON, or "" if it is large, has a masked secret, or has no JSON form. */
 function editableJSON(content) {
-  const data = content && !content.masked ? plainJSON(content.value) : undefined;
-  return data === undefined ? "" : toJSON(data);
+  return content && !content.masked && content.value.type !== "blob"
+    ? plainText(content.value.data)
+    : "";
 }
 
 const versionKey = (current) => (current ? `${current.workspaceId}/${current.version}` : "");
@@ -194,7 +195,10 @@ function Editor({ workspace, name, current, done }) {
       const content = edit.base?.content;
       const data = withTypes(parse(text), editableJSON(content) ? content.value.data : undefined);
       if (!(await confirmOverwrite(workspace, name, versionKey(edit.base)))) return;
-      if (hasHiddenTypes(content) && !(await confirmLostTypes(name))) return;
+      const loss = edit.base ? describeLoss(name, content, data) : "";
+      if (loss && !(await confirmAction("Set", "Replace Python objects with plain values?", loss))) {
+        return;
+      }
       send("/api/set_state", { workspaceId: workspace, name, pythonValue: toJSON({ data }) });
     } catch (error) {
       setProblem(errorMessage(error));
@@ -225,20 +229,23 @@ function Editor({ workspace, name, current, done }) {
 }
 
 /**
- * Reports whether an editable value has types that only its pickle records.
+ * Describes the types that an edit may lose. It returns "" only if the field showed the whole value,
+ * its encoded data recorded all its types, and the edit has replaced none of them.
+ * @param {string} name
  * @param {API["StateVersion"]["content"] | undefined} content
+ * @param {any} data the edited value, encoded
  */
-const hasHiddenTypes = (content) =>
-  editableJSON(content) !== "" && Boolean(content?.exact || content?.value.references?.length);
-
-/** @param {string} name */
-const confirmLostTypes = (name) =>
-  confirmAction(
-    "Set",
-    "Replace Python objects with plain values?",
-    `${name} contains objects that JSON cannot express, such as a dataclass or an enum. ` +
-      "Only those that the state's type declares are restored.",
-  );
+function describeLoss(name, content, data) {
+  const restored = "Only the types that the state declares are restored.";
+  if (!content || editableJSON(content) === "") {
+    return `The field cannot show the value of ${name}, so your JSON replaces all of it. ${restored}`;
+  }
+  if (content.exact || content.value.references?.length) {
+    return `${name} contains objects that JSON cannot express, such as a dataclass or an enum. ${restored}`;
+  }
+  const types = replacedTypes(content.value.data, data);
+  return types.length > 0 ? `Your edit removes or replaces: ${types.join(", ")}. ${restored}` : "";
+}
 
 /** Asks before replacing a version other than base. The page may not show the newest one yet. */
 async function confirmOverwrite(workspace, name, base) {
