@@ -14,10 +14,11 @@ type EventRequest struct {
 	Iteration
 	OperationHints
 
-	// Timeout, Continues and SkipBefore are as in calls.AwaitEvent.
+	// Timeout, Continues, SkipBefore and Schema are as in calls.AwaitEvent.
 	Timeout    *int64 `json:"timeout_ms"`
 	Continues  string `json:"continues"`
 	SkipBefore int    `json:"skip_before"`
+	Schema     string `json:"schema"`
 
 	// Input is as in calls.ConsumeEvent.
 	Input string `json:"input"`

@@ -154,6 +154,8 @@ type Parameter struct {
 	// SecretPaths locates the parts of an argument that have a secret type, by their keys and indexes.
 	// "*" stands for all of them, and an empty path for the whole argument.
 	SecretPaths [][]string `json:"secretPaths,omitempty"`
+	// FormDefault is the JSON that a form shows for a default that JSON cannot express, such as a date.
+	FormDefault string `json:"formDefault,omitempty"`
 }
 
 // Cache is the wire form of caching options; Params is true or a list of indexes.

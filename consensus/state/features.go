@@ -50,6 +50,10 @@ var FeatureFileArguments = Introduced.Gate("a file in a schedule or a repair")
 // FeatureTypedResults sets Value.ResultOf. An older node would replay a caller with the unconverted value.
 var FeatureTypedResults = Introduced.Gate("converting a provided result")
 
+// FeatureEventTypes records the type that a wait expects, for forms. Like FeaturePeriods, it waits for the
+// schema number.
+var FeatureEventTypes = Introduced.Gate("the type of an event")
+
 // Gate returns the version gate of a feature in the table.
 func (f Formats) Gate(feature string) Format {
 	for _, format := range f {

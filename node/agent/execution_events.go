@@ -20,6 +20,9 @@ func (e *execution) AwaitEvent(req pyexec.EventRequest, reply func(pyexec.EventR
 			return
 		}
 		r := &calls.AwaitEvent{EventCall: call, Timeout: req.Timeout, Continues: req.Continues}
+		if e.assign.EventTypes {
+			r.Schema = req.Schema
+		}
 		if e.history == nil || len(e.history.done) == 0 && req.CompletedBy == "" { // otherwise identify chooses each ordinal
 			r.SkipBefore = req.SkipBefore
 		}

@@ -82,6 +82,7 @@ type EventWait struct {
 	Status    string `json:"status"` // waiting, received or timeout
 	CreatedAt int64  `json:"createdAt"`
 	Deadline  int64  `json:"deadline,omitempty"` // when the wait times out; omitted if it has no timeout
+	Schema    string `json:"schema,omitempty"`   // a JSON Schema of the expected value, as text; only in the list of open waits, if the wait has a type
 	EventID   string `json:"eventId,omitempty"`  // the received event, which the following fields describe
 	EventContent
 }

@@ -14,6 +14,8 @@ type Parameter struct {
 	// SecretPaths locates the parts of an argument that have a secret type, by their keys and indexes.
 	// "*" stands for all of them, and an empty path for the whole argument.
 	SecretPaths [][]string `json:"secretPaths,omitempty"`
+	// FormDefault is the JSON that a form shows for a default that JSON cannot express, such as a date.
+	FormDefault string `json:"formDefault,omitempty"`
 }
 
 // Definition is a workflow as its module declares it, and as it is registered.

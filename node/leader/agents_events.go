@@ -140,6 +140,7 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 	}
 	if run := view.Run(e.Run); run != nil {
 		a.SafeDefaults = run.SafeDefaults
+		a.EventTypes = state.FeatureEventTypes.Committed(view)
 		a.ReportsTimeRead = schedules.AwaitsTimeRead(view, run)
 		a.RunDurable, a.ScheduledAt, a.Zone, a.Memo = run.Durable, run.ScheduledAt, run.Zone, run.Memo && !run.Durable
 		a.Inline = run.Durable && state.FeatureInline.Available(view)

@@ -200,6 +200,8 @@ type Assign struct {
 	Edited bool `codec:"ed,omitempty"`
 	// StartsUnchecked is the result of that function of scheduler/core, if the execution has Inline.
 	StartsUnchecked bool `codec:"su,omitempty"`
+	// EventTypes allows a wait to record the type that it expects.
+	EventTypes bool `codec:"evt,omitempty"`
 	// RunDurable requests that identical calls be counted.
 	RunDurable bool `codec:"d,omitempty"`
 	// Secrets holds the secrets that the target requests.

@@ -31,6 +31,8 @@ type AwaitEvent struct {
 	// SkipBefore allows void waits with a lower input number to be skipped. Each skipped wait
 	// increments the number at the end of Call.
 	SkipBefore int `codec:",omitempty"`
+	// Schema is a JSON Schema of the expected value, or "" for any value. Only forms use it.
+	Schema string `codec:",omitempty"`
 }
 
 func (r *AwaitEvent) SessionField() *string { return &r.Session }
@@ -108,7 +110,7 @@ func (r *AwaitEvent) create(d *core.Decision, caller *state.Execution) (*state.I
 	run.Inputs++
 	d.Put(&run)
 	in := &state.Input{Run: run.ID, Number: run.Inputs, Workspace: caller.Workspace, Execution: r.Execution, Request: r.Number, Key: r.identity(d, caller),
-		CreatedAt: d.Now, Event: r.newWait(d, caller)}
+		CreatedAt: d.Now, Schema: r.Schema, Event: r.newWait(d, caller)}
 	d.Put(in)
 	return in, nil
 }

@@ -15,6 +15,7 @@ var Added = Table{
 	"POST /api/set_history":     {{Name: "clear", Flag: "--clear"}},
 	"POST /api/register_manifests": {
 		{Name: "manifests.*.*.parameters.*.secretPaths", Ignorable: true},
+		{Name: "manifests.*.*.parameters.*.formDefault", Ignorable: true},
 		{Name: "manifests.*.*.watch.deadlineAt", Flag: "a deadline at a time of day"},
 	},
 	"POST /api/rerun_step": {{Name: "repeatSteps", Flag: "--repeat-steps"}},

@@ -146,7 +146,9 @@ func ListEvents(s *base.Service, w http.ResponseWriter, r *http.Request, params 
 			continue
 		}
 		if doc.WaitCount++; doc.WaitCount <= maxEvents {
-			doc.Waits = append(doc.Waits, newEventWait(v, in))
+			wait := newEventWait(v, in)
+			wait.Schema = in.Schema
+			doc.Waits = append(doc.Waits, wait)
 		}
 	}
 	return doc, nil

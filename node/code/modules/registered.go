@@ -128,6 +128,7 @@ func newDefinition(t pyexec.Target) apitype.Definition {
 			Variadic:    p.Variadic,
 			Schema:      p.Schema,
 			SecretPaths: p.SecretPaths,
+			FormDefault: p.FormDefault,
 		})
 	}
 	if c := t.Cache; c != nil {

@@ -6,7 +6,8 @@ globalThis.document = { hidden: true, getElementById: (id) => inputs.get(id) };
 globalThis.addEventListener = () => {};
 const { fieldHints } = await import("./form/hints.js");
 const { readEntries } = await import("./form/read.js");
-const { canShow, fieldForSchema, memberEntries, parameterEntry } = await import("./form/schema.js");
+const { canShow, fieldForSchema, memberEntries, parameterEntry, withQuotedDecimals } =
+  await import("./form/schema.js");
 const { encode, toText } = await import("./form/text.js");
 
 const nullable = (schema) => ({ anyOf: [schema, { type: "null" }] });
@@ -52,6 +53,10 @@ for (const [schema, text, expected] of [
   [listOf({ enum: [1, "x"] }), "1\nx", '[1,"x"]'],
   [listOf(LEVEL), "MEDIUM", /not one of the allowed values/],
   [{ type: "object" }, "[1]", /Enter JSON/],
+  [{ ...STRING, format: "date" }, "0027-01-05", /year 0027/],
+  [DATETIME, "20270-01-05T10:00", /year 20270/],
+  [listOf({ ...STRING, format: "date" }), "31.12.0027", /year 0027/],
+  [listOf({ enum: ["n", "s"], labels: { n: "NORTH", s: "SOUTH" } }), "NORTH\ns", '["n","s"]'],
 ]) {
   const result = encode(fieldForSchema(schema), text);
   if (expected instanceof RegExp) await assert.rejects(result, expected);
@@ -98,6 +103,18 @@ assert.equal(
 assert.equal(await read(withDefault(nullable(INTEGER), "100"), { o: "" }), "null");
 assert.equal(await read(withDefault(STRING, '"a"'), { o: "" }), '""');
 assert.deepEqual(await read(withDefault(INTEGER, "1"), { o: "" }), { o: "Fill this in." });
+// Without an annotation, a default gives the field its type.
+assert.deepEqual(withDefault(undefined, "true").field.choices, ["true", "false"]);
+assert.equal(await read(withDefault(undefined, "3"), { o: "1,5" }), "1.5");
+assert.match((await read(withDefault(undefined, "3"), { o: "1.000" })).o, /is ambiguous/);
+assert.equal(withDefault(undefined, "null").field.kind, "json");
+// A default that JSON cannot express behaves like any other.
+const fee = { name: "o", schema: nullable(DECIMAL), optional: true, formDefault: '"1.000"' };
+assert.equal(parameterEntry(fee).value, "1.000");
+assert.equal(await read(parameterEntry(fee)), undefined);
+assert.equal(await read(parameterEntry(fee), { o: "" }), "null");
+assert.ok(parameterEntry({ name: "o", optional: true }).hasHiddenDefault);
+assert.equal(await encode(withQuotedDecimals(fieldForSchema(listOf(DECIMAL))), "1,10"), '["1.10"]');
 
 const address = {
   type: "object",

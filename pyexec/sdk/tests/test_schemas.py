@@ -46,7 +46,10 @@ class SchemasTest(unittest.TestCase):
             (str, {"type": "string"}),
             (datetime.date, {"type": "string", "format": "date"}),
             (typing.Literal["a", 1], {"enum": ["a", 1]}),
-            (Color, {"enum": ["r", "RED", "PAIR"], "choices": ["r", "PAIR"]}),
+            (
+                Color,
+                {"enum": ["r", "RED", "PAIR"], "choices": ["r", "PAIR"], "labels": {"r": "RED"}},
+            ),
             (typing.Optional[int], {"anyOf": [{"type": "integer"}, NULL]}),
             ("int | None", {"anyOf": [{"type": "integer"}, NULL]}),
             (typing.Annotated[int, "x"], {"type": "integer", "description": "x"}),

@@ -115,6 +115,28 @@ class TargetTest(unittest.TestCase):
         optional = [p.get("optional") for p in target.definition["parameters"]]
         self.assertEqual(optional, [True, True, None])
 
+    def test_form_shows_defaults_that_are_constant_and_not_secret(self):
+        import dataclasses
+        import datetime
+        import decimal
+        import pathlib
+
+        hidden = dataclasses.make_dataclass("Login", [("key", str, dataclasses.field(repr=False))])
+        for default, expected in [
+            (datetime.date(2027, 1, 1), '"2027-01-01"'),
+            ([decimal.Decimal("1.50")], '["1.50"]'),
+            ({"b", "a"}, '["a","b"]'),
+            (float("inf"), '"inf"'),
+            (pathlib.Path("in/a.csv"), '"in/a.csv"'),
+            (pathlib.Path.cwd(), None),
+            (datetime.datetime(2027, 1, 1, microsecond=5), None),
+            (hidden("secret"), None),
+            (object(), None),
+        ]:
+            with self.subTest(default=default):
+                target = cf.task(name="shown")(lambda x=default: x)
+                self.assertEqual(target.definition["parameters"][0].get("formDefault"), expected)
+
     def test_call_in_a_running_loop_returns_a_coroutine(self):
         async def main():
             return await echo(4)

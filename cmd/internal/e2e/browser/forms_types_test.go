@@ -16,8 +16,9 @@ const typedModule = `
 from dataclasses import dataclass
 from datetime import date
 from decimal import Decimal
+from enum import Enum
 
-from coflux import File, Prompt, task, wait_for_event, workflow
+from coflux import File, Prompt, State, task, wait_for_event, workflow
 
 
 @dataclass
@@ -73,6 +74,39 @@ def signalled():
     return f"the event gave {wait_for_event('go')!r}"
 
 
+@workflow(durable=True)
+def received():
+    return repr(wait_for_event("receipt", Receipt))
+
+
+class Region(Enum):
+    NORTH = "n"
+    SOUTH = "s"
+
+
+@workflow(share="office")
+def loose(
+    dry=True,
+    n=3,
+    when: date | None = date(2027, 1, 1),
+    fee: Decimal = Decimal("1.000"),
+    region: Region = Region.SOUTH,
+):
+    return f"got {dry!r} {n!r} {when} {fee!r} {region}"
+
+
+@workflow()
+def remember(name: str):
+    totals = {"day": date(2027, 1, 5), "seen": {1}, "sum": Decimal("1.50"), "count": 4, "byid": {1: "a"}}
+    State(name, default=None).set({"totals": totals, "clash": {1: "a", "1": "b"}}[name])
+    return "stored"
+
+
+@workflow()
+def recall():
+    return repr(State("totals", default=None).peek())
+
+
 @workflow()
 def refunds():
     refund = Prompt("Refund {amount} EUR?", bool)
@@ -105,6 +139,9 @@ func TestTypedForms(t *testing.T) {
 	page.checkProvidedResults(n)
 	page.checkRepairedFile(n)
 	page.checkEventValue(n)
+	page.checkTypedEvent(n)
+	page.checkDefaults()
+	page.checkStateEdit(n)
 	page.checkAnsweredCardStays(n)
 }
 
@@ -188,6 +225,51 @@ func (b *tab) checkEventValue(n *e2e.Node) {
 	b.awaitText("in JSON, write false")
 	b.typeAndPress("Send", "Value", "false")
 	b.awaitText("the event gave False")
+}
+
+func (b *tab) checkTypedEvent(n *e2e.Node) {
+	b.t.Helper()
+	b.openNewRun(n, "Send", "received")
+	b.awaitEval("date", `document.getElementById("event-receipt-value-0")?.type`)
+	b.fillAndClick("Send")
+	b.awaitText("Fill this in.")
+	b.fillAndClick("Send", "event-receipt-value-0", "0027-01-05", "event-receipt-value-1", "five")
+	b.awaitText("The year 0027", "is not a number")
+	b.checkLayouts("typed-event")
+	b.fillAndClick("Send", "event-receipt-value-0", "2027-01-05", "event-receipt-value-1", "1,10")
+	b.awaitText("Receipt(day=datetime.date(2027, 1, 5), total=Decimal('1.10'))")
+}
+
+func (b *tab) checkDefaults() {
+	b.t.Helper()
+	b.eval(`location.hash = "#/workflows/typed/loose"`)
+	b.awaitEval("yes|3|2027-01-01|1.000|SOUTH", `[...document.querySelectorAll(":is(input, select)[id^=argument-]")]
+		.map((e) => e.selectedOptions?.[0].text ?? e.value).join("|")`)
+	b.fillAndClick("Run", "argument-0", "false", "argument-1", "1.000", "argument-2", "")
+	b.awaitText("is ambiguous")
+	b.fillAndClick("Run", "argument-1", "1,5")
+	b.awaitText("got False 1.5 None Decimal('1.000') Region.SOUTH")
+}
+
+func (b *tab) checkStateEdit(n *e2e.Node) {
+	b.t.Helper()
+	const shown = `{"day":"2027-01-05","seen":[1],"sum":"1.50","count":4,"byid":{"1":"a"}}`
+	const field = `document.querySelector(".state-editor input")?.value`
+	b.openNewRun(n, "stored", "remember", "totals")
+	b.answerDialogs(false)
+	b.eval(`location.hash = "#/state/totals"`)
+	b.awaitEval(shown, field)
+	b.typeAndPress("Set", "New value as JSON", strings.Replace(shown, "day", "date", 1))
+	b.awaitQuestion("removes or replaces: date")
+	b.typeAndPress("Set", "New value as JSON", strings.Replace(shown, ":4", ":5", 1))
+	b.awaitText("by a user")
+	b.openNewRun(n, "datetime.date(2027, 1, 5), 'seen': {1}, 'sum': Decimal('1.50'), 'count': 5, 'byid': {1: 'a'}", "recall")
+
+	b.openNewRun(n, "stored", "remember", "clash")
+	b.eval(`location.hash = "#/state/clash"`)
+	b.awaitText("History")
+	b.typeAndPress("Set", "New value as JSON", "{}")
+	b.awaitQuestion("cannot show the value of clash")
 }
 
 // checkAnsweredCardStays points at a question on the page of its run while someone else answers it.

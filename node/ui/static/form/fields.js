@@ -93,7 +93,10 @@ function Row({ entry, options, errors, setError }) {
   const name = options.label?.(entry) ?? entry.name;
   const isOptional = (entry.optional || field.nullable) && !toText(field, entry.value);
   const help = [entry.help, field.schema.description].filter(Boolean).map(toSentence).join(" ");
-  const hints = fieldHints(field);
+  const usesDefault = entry.hasHiddenDefault && entry.value === undefined;
+  const hints = [fieldHints(field), usesDefault && "If blank, the default in the code applies."]
+    .filter(Boolean)
+    .join(" ");
   const describedBy = `${id}-help ${id}-problem`;
   const onInput = () => errors[id] && field.kind !== "files" && setError(id, "");
   const control = () => {
@@ -153,7 +156,7 @@ function Input({ entry, describedBy }) {
       <select ...${common}>
         ${[...new Set([...blank, ...field.choices, initial])].map(
           (json) =>
-            html`<option key=${json} value=${json} selected=${json === initial}>${json ? choiceLabel(json) : blankLabel}</option>`,
+            html`<option key=${json} value=${json} selected=${json === initial}>${json ? choiceLabel(field, json) : blankLabel}</option>`,
         )}
       </select>
     `;

@@ -54,12 +54,14 @@ export function checkLimits(field, size) {
 
 /**
  * Returns the text by which a user knows a choice.
+ * @param {Field} field
  * @param {string} json
  * @returns {string}
  */
-export function choiceLabel(json) {
-  if (json.startsWith('"')) return JSON.parse(json);
-  return { true: "yes", false: "no" }[json] ?? json;
+export function choiceLabel({ schema: { labels = {} } }, json) {
+  if (!json.startsWith('"')) return { true: "yes", false: "no" }[json] ?? json;
+  const text = JSON.parse(json);
+  return Object.hasOwn(labels, text) ? labels[text] : text;
 }
 
 /** @param {Field} field */
@@ -79,7 +81,8 @@ function kindHints(field) {
     case "lines":
       return [
         "one per line",
-        item?.choices && `allowed values: ${item.choices.map(choiceLabel).join(", ")}`,
+        item?.choices &&
+          `allowed values: ${item.choices.map((json) => choiceLabel(item, json)).join(", ")}`,
         item?.type === "date" && "write dates like 2026-12-31 or 31.12.2026",
         limits,
       ];

@@ -11,6 +11,7 @@ import { toJSON } from "../plain-json.js";
  * @property {string} [type] text: the type of the input element
  * @property {boolean} [naive] text: a date and time is sent as entered, without a time zone
  * @property {boolean} [inferred] text: words such as null and False are not taken as strings
+ * @property {boolean} [quoted] number: it is sent as a string, which keeps the digits of a Decimal
  * @property {string[]} [choices] choice: the values as JSON
  * @property {Field} [item] lines: the field of one line
  * @property {boolean} [multiple] files
@@ -26,6 +27,7 @@ import { toJSON } from "../plain-json.js";
  * @property {boolean} [optional] whether it may be omitted
  * @property {any} [value] the initial value, as plain JSON data
  * @property {boolean} [isDefault] whether omitting the entry has the same effect as value
+ * @property {boolean} [hasHiddenDefault] whether a blank field gets a default that cannot be shown
  * @property {any} [label] replaces the name
  * @property {string} [help]
  * @property {string} [note] a warning below the field
@@ -113,11 +115,15 @@ function objectMembers(schema, isComplete, describe) {
   return Object.entries(schema.properties ?? {}).flatMap(([name, property]) => {
     // A model validates itself, so its schema describes each member in the annotation "field".
     if (property.field) {
-      return { name, field: describe(property.field), optional: property.field.optional };
+      const { optional } = property.field;
+      return { name, field: describe(property.field), optional, hasHiddenDefault: optional };
     }
     if (!isComplete) return [];
     const optional = !schema.required?.includes(name);
-    return { name, field: describe(property), optional, value: property.default };
+    const value = property.default;
+    const isDataclass = schema.additionalProperties === false;
+    const hasHiddenDefault = isDataclass && optional && value === undefined;
+    return { name, field: describe(property), optional, value, hasHiddenDefault };
   });
 }
 
@@ -126,13 +132,42 @@ function objectMembers(schema, isComplete, describe) {
  * @param {API["Parameter"]} parameter
  * @returns {Entry}
  */
-export function parameterEntry({ name, schema, optional, default: defaultJSON }) {
+export function parameterEntry(parameter) {
+  const { name, schema, annotation, optional } = parameter;
+  const json = parameter.default ?? parameter.formDefault;
+  const field = fieldForSchema(schema ?? (annotation ? undefined : inferSchema(json)), {});
+  const isShown = Boolean(json) && !(parameter.formDefault && takesFiles(field));
   return {
     name,
-    field: fieldForSchema(schema, {}),
-    optional: optional || Boolean(defaultJSON),
-    value: defaultJSON ? parse(defaultJSON) : undefined,
+    field,
+    optional: optional || Boolean(json),
+    value: json && isShown ? parse(json) : undefined,
     isDefault: true,
+    hasHiddenDefault: optional && !isShown,
+  };
+}
+
+/**
+ * Returns the schema that a default implies. A whole number does not rule out fractions.
+ * @param {string} [json]
+ */
+function inferSchema(json = "null") {
+  const type = typeof JSON.parse(json);
+  return type === "boolean" || type === "number" ? { type } : undefined;
+}
+
+/**
+ * Makes a field send its Decimals as strings, for a receiver whose numbers the node does not convert.
+ * @param {Field} field
+ * @returns {Field}
+ */
+export function withQuotedDecimals(field) {
+  const { item, members, schema } = field;
+  return {
+    ...field,
+    quoted: schema.title === "a decimal number",
+    item: item && withQuotedDecimals(item),
+    members: members?.map((member) => ({ ...member, field: withQuotedDecimals(member.field) })),
   };
 }
 

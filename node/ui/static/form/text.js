@@ -52,7 +52,7 @@ function toChoice({ choices = [], schema }, json) {
 function toLines(item, list) {
   const lines = list.map((value) => {
     const text = toText(item, value);
-    return item.kind === "choice" ? choiceLabel(text) : text;
+    return item.kind === "choice" ? choiceLabel(item, text) : text;
   });
   const fits = lines.every((line) => /^[^\s[](.*\S)?$/.test(line));
   return fits ? lines.join("\n") : toJSON(list);
@@ -128,6 +128,9 @@ export async function encodeUntyped(text, apiPath = String) {
  */
 function encodeString(field, text) {
   checkLimits(field, [...text].length);
+  // A picker turns the year 27 into 0027.
+  const year = field.type?.startsWith("date") && text.match(/^(0\d{3}|\d{5,})-/)?.[1];
+  if (year) throw new Error(`The year ${year} is not valid. Write it in full, such as 2027.`);
   if (field.type !== "datetime-local" || field.naive) return JSON.stringify(text);
   return JSON.stringify(new Date(text).toISOString().replace(".000Z", "Z"));
 }
@@ -141,7 +144,7 @@ function encodeNumber(field, text, isInitial) {
   const isExact = isInitial && typeof tryParse(text) === "number";
   const json = isExact ? text : parseNumber(text, field.schema.type === "integer");
   checkLimits(field, Number(json));
-  return json;
+  return field.quoted ? JSON.stringify(json) : json;
 }
 
 /**
@@ -175,9 +178,11 @@ function encodeLines(field, text, initialLines) {
  */
 function encodeLine(item, line, isInitial) {
   if (item.kind === "number") return encodeNumber(item, line, isInitial);
-  if (item.type === "date") return JSON.stringify(parseDate(line));
+  if (item.type === "date") return encodeString(item, parseDate(line));
   if (!item.choices) return encodeString(item, line);
-  const choice = item.choices.find((json) => json === line || choiceLabel(json) === line);
+  const choice =
+    item.choices.find((json) => choiceLabel(item, json) === line) ??
+    item.choices.find((json) => json === line || json === JSON.stringify(line));
   if (choice === undefined) throw new Error(`"${line}" is not one of the allowed values.`);
   return choice;
 }

@@ -1,8 +1,10 @@
 // The events view: the keys that runs are waiting for, and the unconsumed events.
 
-import { errorMessage, get, postIdempotent, topic } from "../api.js";
+import { errorMessage, get, parse, postIdempotent, topic } from "../api.js";
 import { confirmAction } from "../dialog.js";
 import { focusContainer } from "../focus.js";
+import { useForm } from "../form/fields.js";
+import { fieldForSchema, withQuotedDecimals } from "../form/schema.js";
 import { encodeUntyped } from "../form/text.js";
 import { count, escapeInvisible, timestamp, userName } from "../format.js";
 import { useLive } from "../live.js";
@@ -11,7 +13,7 @@ import { RoleNote, useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { Value } from "../run/value.js";
 import { Table } from "../table.js";
-import { html, useLayoutEffect, useRef, useState } from "../view.js";
+import { html, useEffect, useLayoutEffect, useState } from "../view.js";
 
 export function Events({ workspace, query }) {
   const filter = query.key ? `?${new URLSearchParams({ key: query.key })}` : "";
@@ -135,64 +137,111 @@ export function sentText({ sentAt, sentBy }) {
  * for. Otherwise eventKey is only the initial key, and the focus moves to the value if focus is set.
  */
 export function EventSender({ workspace, run, eventKey, focus, done }) {
-  const [outcome, setOutcome] = useState({});
-  const [busy, setBusy] = useState(false);
+  const [key, setKey] = useState(eventKey ?? "");
+  const [schema, setSchema] = useWaitSchema(workspace, key);
+  const [outcome, setOutcome] = useState("");
   const denied = useDeniedReason("submit");
-  const valueField = useRef(null);
+  const form = useForm(schema ? [valueEntry(key, schema)] : [], {
+    errorText: (error) => (error.cause ? error.message : errorMessage(error)),
+  });
+  const focusValue = () =>
+    form.ref.current.querySelector("[name=value], .field :is(input, select, textarea)")?.focus();
   useLayoutEffect(() => {
-    if (focus) valueField.current.focus();
-  }, [focus]);
-  const send = async (event) => {
-    event.preventDefault();
-    const fields = new FormData(event.target);
-    // The button is about to be disabled, and a run's form disappears with its wait.
-    if (run) focusContainer(event.target.closest(".outcome-area, main"));
-    else valueField.current.focus();
-    setBusy(true);
-    try {
-      const key = run ? eventKey : fields.get("key");
-      const rest = JSON.stringify({ workspaceId: workspace, key }).slice(1);
-      const value = await encodeUntyped(String(fields.get("value")) || "null");
-      const body = `{"value":${value},${rest}`;
-      if (!run || (await confirmRecipient(workspace, run, key))) {
-        const sent = await postIdempotent("/api/send_event", body);
-        setOutcome({
-          text: sent.runId ? `Sent to run ${sent.runId}.` : "Queued: no run is waiting.",
-        });
-        done?.();
-      }
-    } catch (error) {
-      setOutcome({ problem: error.cause ? error.message : errorMessage(error) });
+    if (focus) focusValue();
+  }, [focus, schema]);
+  const send = async (values) => {
+    const element = form.ref.current;
+    const text = String(new FormData(element).get("value") ?? "");
+    const oldest = await fetchOldestWait(workspace, key);
+    if (oldest?.schema && oldest.schema !== schema) {
+      setSchema(oldest.schema);
+      const message = `Not sent: run ${oldest.runId} expects a value of a certain type. Enter it here.`;
+      throw new Error(message, { cause: oldest });
     }
-    setBusy(false);
+    const value = values.value ?? (await encodeUntyped(text.trim() || "null"));
+    // A run's form disappears with its wait.
+    if (run) focusContainer(element.closest(".outcome-area, main"));
+    else focusValue();
+    if (run && oldest && !(await confirmRecipient(oldest, run))) return;
+    const rest = JSON.stringify({ workspaceId: workspace, key }).slice(1);
+    const sent = await postIdempotent("/api/send_event", `{"value":${value},${rest}`);
+    setOutcome(sent.runId ? `Sent to run ${sent.runId}.` : "Queued: no run is waiting.");
+    done?.();
+  };
+  const submit = (event) => {
+    setOutcome("");
+    return form.submitWith(send)(event);
   };
   return html`
-    <form class="send-event" onSubmit=${send}>
+    <form ref=${form.ref} class=${schema ? "send-event typed" : "send-event"} novalidate=${Boolean(schema)} onSubmit=${submit}>
       ${
         run
           ? html`<${EventKey} name=${eventKey} />`
-          : html`<input name="key" aria-label="Key" placeholder="Key" defaultValue=${eventKey} required />`
+          : html`<input name="key" aria-label="Key" placeholder="Key" value=${key} onInput=${(event) => setKey(event.target.value)} required />`
       }
-      <input name="value" ref=${valueField} aria-label="Value" placeholder="Value, as JSON or text" />
-      <button disabled=${busy || denied !== ""} title=${denied}>Send</button>
+      ${schema ? form.fields : html`<input name="value" aria-label="Value" placeholder="Value, as JSON or text" />`}
+      <button aria-busy=${form.busy} disabled=${denied !== ""} title=${denied}>Send</button>
       ${!run && html`<a href="docs/questions#events-and-signals">More about events</a>`}
     </form>
-    ${outcome.text && html`<p role="status">${outcome.text}</p>`}
-    ${outcome.problem && html`<p class="problem" role="alert">${outcome.problem}</p>`}
+    ${outcome && html`<p role="status">${outcome}</p>`}
+    ${form.problem && html`<p class="problem" role="alert">${form.problem}</p>`}
   `;
 }
 
-/** An event goes to the oldest wait for its key. Asks whether to send it if that is not run's. */
-async function confirmRecipient(workspace, run, key) {
+/**
+ * @param {string} key
+ * @param {string} schema
+ * @returns {import("../form/schema.js").FormEntry}
+ */
+function valueEntry(key, schema) {
+  const field = withQuotedDecimals(fieldForSchema(parse(schema), {}));
+  return { id: `event-${encodeURIComponent(key)}-value`, name: "value", label: "Value", field };
+}
+
+/**
+ * Returns the wait that gets the next event with a key.
+ * @param {string} workspace
+ * @param {string} key
+ * @returns {Promise<API["EventWait"] | undefined>}
+ */
+async function fetchOldestWait(workspace, key) {
+  if (!key) return undefined;
   const path = `${topic("workspaces", workspace, "events")}?${new URLSearchParams({ key })}`;
-  const [oldest] = (await get(path)).waits;
-  return (
-    !oldest ||
-    oldest.runId === run ||
-    confirmAction(
-      "Send",
-      "Send the event to another run?",
-      `Run ${oldest.runId} has waited longer for ${key}, and will get this event.`,
-    )
-  );
+  return (await get(path)).waits[0];
+}
+
+const LOOKUP_DELAY = 150; // ms without input before the wait for a key is looked up
+
+/**
+ * Returns the schema that the next event with a key must match, or "", and its setter.
+ * @param {string} workspace
+ * @param {string} key
+ * @returns {[string, (schema: string) => void]}
+ */
+function useWaitSchema(workspace, key) {
+  const [schema, setSchema] = useState("");
+  useEffect(() => {
+    let isCurrent = true;
+    const lookUp = () =>
+      fetchOldestWait(workspace, key).then(
+        (wait) => isCurrent && setSchema(wait?.schema ?? ""),
+        () => {}, // sending looks it up again, and reports the error
+      );
+    const timer = setTimeout(lookUp, LOOKUP_DELAY);
+    return () => {
+      isCurrent = false;
+      clearTimeout(timer);
+    };
+  }, [workspace, key]);
+  return [schema, setSchema];
+}
+
+/**
+ * Asks whether to send an event if the oldest wait for its key is not that of run.
+ * @param {API["EventWait"]} oldest
+ * @param {string} run
+ */
+async function confirmRecipient({ runId, key }, run) {
+  const details = `Run ${runId} has waited longer for ${key}, and will get this event.`;
+  return runId === run || confirmAction("Send", "Send the event to another run?", details);
 }

@@ -196,7 +196,10 @@ function Editor({ workspace, name, current, done }) {
       const data = withTypes(parse(text), editableJSON(content) ? content.value.data : undefined);
       if (!(await confirmOverwrite(workspace, name, versionKey(edit.base)))) return;
       const loss = edit.base ? describeLoss(name, content, data) : "";
-      if (loss && !(await confirmAction("Set", "Replace Python objects with plain values?", loss))) {
+      if (
+        loss &&
+        !(await confirmAction("Set", "Replace Python objects with plain values?", loss))
+      ) {
         return;
       }
       send("/api/set_state", { workspaceId: workspace, name, pythonValue: toJSON({ data }) });

@@ -9,7 +9,14 @@ from typing import TYPE_CHECKING, Any
 
 from coflux._definitions import _limits
 from coflux._definitions._table import MANIFEST_FIELDS
-from coflux._signatures import _binding, _placeholders, _results, _schemas, _secret_types
+from coflux._signatures import (
+    _binding,
+    _form_defaults,
+    _placeholders,
+    _results,
+    _schemas,
+    _secret_types,
+)
 
 if TYPE_CHECKING:
     from coflux._target import Target
@@ -110,6 +117,7 @@ def _parameters(target: Target[..., Any]) -> list[dict[str, Any]]:
     for entry in description:
         if entry["name"] in secret_paths:
             entry["secretPaths"] = secret_paths[entry["name"]]
+            entry.pop("formDefault", None)
     schemas = _schemas.schemas(target.fn)
     return [
         {**entry, "schema": schemas[entry["name"]]} if entry["name"] in schemas else entry
@@ -133,7 +141,7 @@ def _parameter(parameter: inspect.Parameter) -> dict[str, Any]:
             default = json.dumps(parameter.default, allow_nan=False, separators=(",", ":"))
             optional = repr(json.loads(default)) != repr(parameter.default)  # as for {1: (2, 3)}
         except (TypeError, ValueError):
-            optional = True  # not JSON, so it is not shown, but Python still applies it
+            optional = True  # not JSON, but Python still applies it
     if parameter.annotation is not parameter.empty:
         annotation = (
             parameter.annotation
@@ -147,6 +155,8 @@ def _parameter(parameter: inspect.Parameter) -> dict[str, Any]:
     description = {"name": parameter.name, "annotation": annotation, "default": default}
     if parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD):
         description["variadic"] = "*" if parameter.kind is parameter.VAR_POSITIONAL else "**"
+    if optional and default is None and (shown := _form_defaults.to_json(parameter.default)):
+        description["formDefault"] = shown
     return {**description, "optional": True} if optional else description
 
 

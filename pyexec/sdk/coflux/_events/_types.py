@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import reprlib
 import types
 import typing
@@ -10,6 +11,18 @@ from typing import Any
 
 from coflux._errors import EventTypeError
 from coflux._signatures import _conversion, _resolution
+
+
+def form_schema(annotation: Any) -> str:
+    """Returns a JSON Schema for the form that sends an event, or "" if any value is accepted."""
+    if annotation in (None, Any, object):
+        return ""
+    from coflux._signatures import _results
+
+    schema = _results.form_schema(annotation)
+    if hasattr(annotation, "__required_keys__"):  # a TypedDict
+        schema = {**schema, "type": "object"}
+    return json.dumps(schema, separators=(",", ":"))
 
 
 def convert(key: str, value: Any, annotation: Any) -> Any:

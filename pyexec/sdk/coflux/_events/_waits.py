@@ -172,6 +172,8 @@ class EventHandle(_handles.Handle[T_co]):
                     "timeout_ms": self._timeout_ms,
                     "continues": self._previous_input,
                 }
+                if schema := _types.form_schema(self._type):
+                    params["schema"] = schema
                 if skip and self._void:
                     params["skip_before"] = _next_recorded_input(context, self._previous_input)
                 params = {**identity(context, self.key), **params}

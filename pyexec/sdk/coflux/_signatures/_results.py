@@ -33,10 +33,14 @@ def _is_opaque(kind: Any) -> bool:
 
 def schema(fn: Any) -> dict[str, Any]:
     """Returns the schema of the return type. It is empty for files, which cannot be provided."""
-    found = annotation(fn)
+    return form_schema(annotation(fn))
+
+
+def form_schema(found: Any) -> dict[str, Any]:
+    """Returns the schema from which a form derives the fields for a type, or an empty one."""
     try:
         described = _schemas._with_form_fields(_schemas._schema(found), found)
         text = json.dumps(described)
-    except Exception:  # as above
+    except Exception:  # an annotation must not fail the code that it describes
         return {}
     return {} if len(text) > _schemas._MAX_SCHEMA_LENGTH or '"a file"' in text else described

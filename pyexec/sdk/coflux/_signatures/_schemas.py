@@ -370,7 +370,8 @@ def _form_field(field: Any) -> _Schema:
     kind = _without_none(annotation)
     schema = _with_form_fields({}, kind) or _schema(kind)
     if "choices" in schema:  # pydantic accepts only the values of an enum
-        schema = {"enum": [m.value for m in kind if type(m.value) in (bool, int, float, str)]}
+        values = [m.value for m in kind if type(m.value) in (bool, int, float, str)]
+        schema = {"enum": values, **_enum_labels(kind)}
     if type(None) in typing.get_args(annotation) and kind is not annotation:
         schema = {"anyOf": [schema, {"type": "null"}]}
     if field.description:
@@ -421,8 +422,20 @@ def _enum(kind: type[enum.Enum]) -> _Schema:
         member.value for member in kind if type(member.value) in (bool, int, float, str)
     ]
     # For display, list each member only once.
-    choices = [member.value if type(member.value) is str else member.name for member in kind]
     return {
         "enum": accepted + [name for name in kind.__members__ if name not in accepted],
-        "choices": choices,
+        "choices": [enum_choice(member) for member in kind],
+        **_enum_labels(kind),
     }
+
+
+def enum_choice(member: enum.Enum) -> str | None:
+    """Returns the string that a form sends for a member."""
+    return member.value if type(member.value) is str else member.name
+
+
+def _enum_labels(kind: type[enum.Enum]) -> _Schema:
+    """Maps string values to the names that a form shows, unless that makes the schema long."""
+    labels = {m.value: m.name for m in kind if type(m.value) is str and m.value != m.name}
+    fits = len(json.dumps(labels)) <= _MAX_SCHEMA_LENGTH // 8
+    return {"labels": labels} if labels and fits else {}
