@@ -31,7 +31,7 @@ def load(
     days: list[date],
     since: datetime | None = None,
     copies: Annotated[int, range(1, 6)] = 1,
-    delete=False,
+    delete=None,
 ):
     return f"{sales.name} {level.name} {days[0].day} {since} {copies} delete={delete!r}"
 

@@ -140,9 +140,12 @@ func TestTypedForms(t *testing.T) {
 	page.checkRepairedFile(n)
 	page.checkEventValue(n)
 	page.checkTypedEvent(n)
-	page.checkDefaults()
 	page.checkStateEdit(n)
 	page.checkAnsweredCardStays(n)
+	page.eval(`location.hash = "#/workflows/typed/loose"`)
+	page.checkDefaults("Run", "argument-0", "argument-1", "argument-2")
+	page.call("Page.navigate", map[string]any{"url": "http://" + n.Host() + "/do/loose"})
+	page.checkDefaults("Start", "field-dry", "field-n", "field-when")
 }
 
 func TestQuestionWithModel(t *testing.T) {
@@ -240,14 +243,14 @@ func (b *tab) checkTypedEvent(n *e2e.Node) {
 	b.awaitText("Receipt(day=datetime.date(2027, 1, 5), total=Decimal('1.10'))")
 }
 
-func (b *tab) checkDefaults() {
+func (b *tab) checkDefaults(button, dry, n, when string) {
 	b.t.Helper()
-	b.eval(`location.hash = "#/workflows/typed/loose"`)
-	b.awaitEval("yes|3|2027-01-01|1.000|SOUTH", `[...document.querySelectorAll(":is(input, select)[id^=argument-]")]
-		.map((e) => e.selectedOptions?.[0].text ?? e.value).join("|")`)
-	b.fillAndClick("Run", "argument-0", "false", "argument-1", "1.000", "argument-2", "")
+	const texts = `[...document.querySelectorAll(":is(input, select):is([id^=argument-], [id^=field-])")]
+		.map((e) => e.selectedOptions?.[0].text ?? e.value).join("|")`
+	b.awaitEval("yes|3|2027-01-01|1.000|SOUTH", texts)
+	b.fillAndClick(button, dry, "false", n, "1.000", when, "")
 	b.awaitText("is ambiguous")
-	b.fillAndClick("Run", "argument-1", "1,5")
+	b.fillAndClick(button, n, "1,5")
 	b.awaitText("got False 1.5 None Decimal('1.000') Region.SOUTH")
 }
 
@@ -263,7 +266,8 @@ func (b *tab) checkStateEdit(n *e2e.Node) {
 	b.awaitQuestion("removes or replaces: date")
 	b.typeAndPress("Set", "New value as JSON", strings.Replace(shown, ":4", ":5", 1))
 	b.awaitText("by a user")
-	b.openNewRun(n, "datetime.date(2027, 1, 5), 'seen': {1}, 'sum': Decimal('1.50'), 'count': 5, 'byid': {1: 'a'}", "recall")
+	const edited = "datetime.date(2027, 1, 5), 'seen': {1}, 'sum': Decimal('1.50'), 'count': 5, 'byid': {1: 'a'}"
+	b.openNewRun(n, edited, "recall")
 
 	b.openNewRun(n, "stored", "remember", "clash")
 	b.eval(`location.hash = "#/state/clash"`)
