@@ -99,6 +99,7 @@ func TestFirstStartOutput(t *testing.T) {
 	}
 	defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
 	for s := bufio.NewScanner(out); s.Scan(); {
+		t.Log(s.Text())
 		if strings.Contains(s.Text(), "starting election") {
 			t.Error(s.Text())
 		}
