@@ -25,6 +25,9 @@ func (mods *Modules) currentImport(v *state.View, workspace, module string) pyex
 		defer mods.declareMu.Unlock()
 		return mods.localModules
 	}
+	if mods.deployments == nil { // this node runs no code
+		return pyexec.Discovery{}
+	}
 	if code := mods.deployments.loaded(v.CodeForModule(workspace, module)); code != nil {
 		return mods.deployments.discoveryOf(code)
 	}
