@@ -44,7 +44,7 @@ func (f *format) checkEndedOnceKeys() {
 	}
 	for _, name := range []string{"unknown", "interrupted"} {
 		f.awaitOutput("once list", "charge:"+name+" +unknown")
-		f.queryNode.ExpectFailure("EffectUnknown: settle was stopped", "submit", "--result", "payments/settle", name)
+		f.queryNode.ExpectFailure("EffectUnknown: charge was not run", "submit", "--result", "payments/settle", name)
 	}
 	f.expectRun(`"OnceError"`, "payments/settle", "succeeded", "600")
 	f.expectEffects("once charged ", "succeeded", "failed", "failed", "unknown", "interrupted", "erased")

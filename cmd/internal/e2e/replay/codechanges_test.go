@@ -354,7 +354,7 @@ func TestStoppedTaskIsNotRepeated(t *testing.T) {
 			}
 			continue
 		}
-		step := regexp.MustCompile(`run 'coflux runs rerun (\S+)', and then`).FindStringSubmatch(warningsOf(n, run))
+		step := regexp.MustCompile(`'coflux failures resolve (\S+)'`).FindStringSubmatch(warningsOf(n, run))
 		if step == nil {
 			t.Errorf("%s: no warning names the step: %q", name, warningsOf(n, run))
 		} else if name == "cancelled" {
