@@ -89,7 +89,7 @@ func (r *tutorialReader) enter(command, want string) {
 	case strings.HasPrefix(command, "kill -9 "):
 		command = "kill -9 " + r.find(`leader +pid (\d+)`, r.meshOutput)
 	}
-	unfinished := strings.Contains(want, "suspended")
+	unfinished := strings.Contains(want, "without a process")
 	wantFailure := unfinished || strings.Contains(want, "\nNameError")
 	var timeout time.Duration // only the inspection of a run in progress is repeated
 	if unfinished {

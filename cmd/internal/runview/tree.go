@@ -172,6 +172,9 @@ func (t *tree) statusSpans(e *client.Execution, suspended bool, waitNote string)
 	if waitNote != "" && (note == "Running..." || note == "suspended") {
 		note = waitNote
 	}
+	if note == "Running..." && e.Released {
+		note = "Waiting, without a process"
+	}
 	if note != "" {
 		style := term.StyleYellow
 		if State(e) == "failed" {
