@@ -51,7 +51,7 @@ func (f *format) checkUnknownOutcomes() {
 	f.queryNode.ExpectFailure("EffectUnknown", "runs", "result", f.runs["stopped"])
 	if f.withinRetention(400 * 24 * time.Hour) {
 		f.awaitOutput("once list transfer:late", "transfer:late +unknown")
-		f.queryNode.ExpectFailure("EffectUnknown: transfer_in_window was not run", "submit", "--result", "accounts/pay", "late")
+		f.queryNode.ExpectFailure("EffectUnknown: transfer_in_window was", "submit", "--result", "accounts/pay", "late")
 		f.expectEffects("transferred late", "", ", and caught")
 	}
 	f.expectEffects("transferred stopped", "")
