@@ -140,13 +140,13 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 	// It has wheels for other releases, so its source is not built for another platform.
 	writeSdist("native", "py3-none-any")
 	wheels.Write(t, links, "native", "1.0", "cp38-cp38-manylinux_2_17_x86_64", "native.py", nil)
-	wheels.Write(t, links, "native", "1.0", "cp320-cp320-manylinux_2_17_x86_64", "native.py", nil)
+	wheels.Write(t, links, "native", "1.0", "cp313-cp313-manylinux_2_17_x86_64", "native.py", nil)
 	wheels.Write(t, links, "native", "2.0", "py3-none-any", "native.py", nil)
 	wheels.Write(t, links, "native", "3.0", "py3-none-any", "native.py", nil)
 	foreign := environment.Target{Python: "3.12.1", Platform: "x86_64 musl"}
-	wheels.Write(t, links, "native", "1.0", "cp320-cp320-musllinux_1_2_x86_64", "native.py", nil)
+	wheels.Write(t, links, "native", "1.0", "cp313-cp313-musllinux_1_2_x86_64", "native.py", nil)
 	_, _, err = resolve(map[string]string{"requirements.txt": "native<2"}, foreign)
-	if !regexp.MustCompile(`native 1.0 is not pure Python.* wheels for Python 3.20: .* first release .* is 2.0.* nodes have x86_64 musl`).
+	if !regexp.MustCompile(`native 1.0 is not pure Python.* wheels for Python 3.13: .* first release .* is 2.0.* nodes have x86_64 musl`).
 		MatchString(fmt.Sprint(err)) {
 		t.Errorf("a compiled package: %v", err)
 	}
