@@ -8,6 +8,7 @@ import { href } from "../router.js";
 import { logText } from "../values.js";
 import { html, useEffect, useState } from "../view.js";
 import { stripColors } from "./ansi.js";
+import { literalPattern } from "./source.js";
 
 // The search pauses after this many further runs with matches, or after this many ms.
 const MAX_FOUND_RUNS = 20;
@@ -69,7 +70,7 @@ export function LogSearch({ workspace, filter }) {
   const [rounds, setRounds] = useState(1);
   useEffect(() => {
     const controller = new AbortController();
-    const patterns = filter.words.map((word) => word.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&"));
+    const patterns = filter.words.map(literalPattern);
     const params = {
       workspaceId: workspace,
       grep: `(?i)${patterns.join(".*")}`,

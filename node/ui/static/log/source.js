@@ -30,6 +30,14 @@ export function merge(lines, newLines) {
   }
 }
 
+/**
+ * Returns the RE2 pattern that matches only the given string.
+ * @param {string} text
+ */
+export function literalPattern(text) {
+  return text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+}
+
 export class Source {
   lines = []; // { n, id, at, step, level, text, style }; n is consecutive
   loaded = false; // whether the first response has arrived
@@ -59,7 +67,7 @@ export class Source {
       patience: 2000, // timeout in ms
       ...(filter.steps && { steps: filter.steps }),
       ...(filter.level > 0 && { level: filter.level }),
-      ...(filter.text && { grep: `(?i)${filter.text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")}` }),
+      ...(filter.text && { grep: `(?i)${literalPattern(filter.text)}` }),
     };
     if (from !== null) {
       this.#earlier = from > 0 ? { until: from } : null;
