@@ -163,7 +163,7 @@ func TestQuestionWithModel(t *testing.T) {
 	page.checkModelQuestion(n)
 }
 
-// openNewRun starts a workflow of typedModule, and waits for a text on the page of its run.
+// openNewRun starts a workflow of typedModule, and waits for a string on the page of its run.
 func (b *tab) openNewRun(n *e2e.Node, text, workflow string, args ...string) (run string) {
 	b.t.Helper()
 	args = append([]string{"submit", "typed/" + workflow, "--no-wait"}, args...)

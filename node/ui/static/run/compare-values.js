@@ -3,7 +3,7 @@
 import { pretty } from "../values.js";
 
 /** @typedef {{ data: any, references: any[] }} Side A part of a value, with the value's references. */
-/** @typedef {{ path: string, texts: (string | null)[] }} Difference A text is null if its side has no such part. */
+/** @typedef {{ path: string, texts: (string | null)[] }} Difference An entry of texts is null if its side has no such part. */
 
 /**
  * Returns the content hash of a file or an object, or else the ID of what a reference points to.
@@ -108,7 +108,7 @@ function hasAmbiguousKeys({ data }, parts) {
 const CONTEXT_LENGTH = 80; // characters around a change
 
 /**
- * Splits a text into [start, change, end], where other has the same start and end. A long start or
+ * Splits a string into [start, change, end], where other has the same start and end. A long start or
  * end is shortened.
  * @param {string} text
  * @param {string} other
