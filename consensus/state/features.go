@@ -115,3 +115,6 @@ func (v *View) OutdatedNodes(schema int) (names []string) {
 	}
 	return names
 }
+
+// FeatureReportedEffects stops a rerun that may repeat a call whose result was provided or has arrived late.
+var FeatureReportedEffects = Introduced.Gate("recognizing a reported effect")

@@ -22,6 +22,7 @@ var Introduced = Formats{
 	{Schema: 8, Release: "0.7.0", Feature: "checking the inputs of a cached result"},
 	{Schema: 8, Release: "0.7.0", Feature: "a file in a schedule or a repair"},
 	{Schema: 8, Release: "0.7.0", Feature: "converting a provided result"},
+	{Schema: 8, Release: "0.7.0", Feature: "recognizing a reported effect"},
 	{Schema: 8, Release: "0.7.0", Feature: "the type of an event", Request: "await_event", Field: "Schema"},
 	{Schema: 8, Release: "0.7.0", Feature: "starting a Celery task without a commit"},
 	{Schema: 8, Release: "0.7.0", Feature: "serving several workspaces", Request: "open_session", Field: "NodeSlots"},

@@ -13,8 +13,8 @@ func (v *View) UnknownOnceKeys(workspace string) iter.Seq[*OnceKey] {
 	}
 }
 
-// UnrepeatableFailures walks the executions of a workspace that must not be restarted, and have ended
-// without a value, by run, step and attempt. run is "" for all runs.
+// UnrepeatableFailures walks the executions of a workspace that must not be restarted or have HadEffect, and
+// have ended without a value, by run, step and attempt. run is "" for all runs.
 func (v *View) UnrepeatableFailures(workspace, run string) iter.Seq[*Execution] {
 	prefix := join(workspace)
 	if run != "" {
@@ -24,7 +24,8 @@ func (v *View) UnrepeatableFailures(workspace, run string) iter.Seq[*Execution] 
 }
 
 func (e *Execution) unrepeatableKey() (string, bool) {
-	if !e.Once || e.Result == nil || e.Result.Type == ResultValue {
+	hadEffect := e.Facts != nil && e.Facts.HadEffect
+	if !(e.Once || hadEffect) || e.Result == nil || e.Result.Type == ResultValue {
 		return "", false
 	}
 	return join(e.Workspace) + e.key(), true

@@ -8,13 +8,14 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// A user has reported that a call with restart=False has happened. Only its arguments identify it, so a
-// rerun that calls the same task with other arguments may be about to repeat it.
+// A user or a late result has reported that a call with restart=False has happened. Only its arguments
+// identify it, so a rerun that calls the same task, or a workflow that has led to it, with other arguments
+// may be about to repeat it.
 
-// reportedCalls returns the steps of c's task that a user has reported as made after their callers had
+// reportedCalls returns the steps of c's target that were reported as made after their callers had
 // failed, and the rerun of the workflow to which c belongs. It returns none outside such a rerun.
 func reportedCalls(d *core.Decision, c *stepCall) (steps []*state.Step, rerun *state.Execution) {
-	if !c.Once {
+	if !c.Once && c.Type != state.TypeWorkflow {
 		return nil, nil
 	}
 	for e := range d.UnrepeatableFailures(c.caller.Workspace, c.caller.Run) {
@@ -27,9 +28,9 @@ func reportedCalls(d *core.Decision, c *stepCall) (steps []*state.Step, rerun *s
 			continue
 		}
 		rerun = core.FirstAttempt(&d.View, d.LatestAttempt(state.StepID{Run: e.Run, Number: 1}))
-		provided := d.LatestAttempt(step.ID())
-		hasResult := provided.Workspace == e.Workspace && provided.Repair != nil && provided.Repair.ResultProvided
-		if hasResult && rerun.Attempt > 1 && rerun.CreatedAt >= provided.CreatedAt {
+		latest := d.LatestAttempt(step.ID())
+		hasResult := d.Spawned(latest) != nil || (latest.Repair != nil && latest.Repair.ResultProvided)
+		if hasResult && latest.Workspace == e.Workspace && rerun.Attempt > 1 && rerun.CreatedAt >= latest.CreatedAt {
 			steps = append(steps, step)
 		}
 	}
@@ -43,8 +44,11 @@ func matchReported(d *core.Decision, c *stepCall) *state.Execution {
 	}
 	steps, rerun := reportedCalls(d, c)
 	for _, s := range steps {
-		if EqualArguments(s.Arguments, c.resolved) && !wasReusedSince(d, s.ID(), rerun.CreatedAt) {
-			return d.LatestAttempt(s.ID())
+		latest := d.LatestAttempt(s.ID())
+		outcome := core.Outcome(&d.View, latest.ID())
+		isUsable := outcome == nil || outcome.Type == state.ResultValue // a called run may have failed again
+		if isUsable && EqualArguments(s.Arguments, c.resolved) && !wasReusedSince(d, s.ID(), rerun.CreatedAt) {
+			return latest
 		}
 	}
 	return nil
@@ -59,7 +63,8 @@ func missedReport(d *core.Decision, c *stepCall) *state.Step {
 	i := slices.IndexFunc(steps, func(s *state.Step) bool {
 		// A map submits its other items in batches, before it asks for the reported one.
 		isSameMap := s.Item != nil && c.Items > 0 && core.ParentOf(&d.View, s.ID()).Step == c.caller.Step
-		return !isSameMap && !wasReusedSince(d, s.ID(), d.LatestAttempt(s.ID()).CreatedAt)
+		isSameCall := s.Type == state.TypeWorkflow && EqualArguments(s.Arguments, c.resolved)
+		return !isSameMap && !isSameCall && !wasReusedSince(d, s.ID(), d.LatestAttempt(s.ID()).CreatedAt)
 	})
 	if i < 0 || equalsOtherCall(d, c, steps) {
 		return nil

@@ -75,6 +75,7 @@ func resolveKey(d *core.Decision, e *state.Execution, k *state.OnceKey, value *s
 
 // provideLateResult adds an attempt with the value of e to its step.
 func provideLateResult(d *core.Decision, e *state.Execution, value *state.Value) {
+	recordEffect(d, e.ID().StepID(), e.Workspace)
 	step := *d.Step(e.ID().StepID())
 	latest := d.LatestAttempt(step.ID())
 	if step.MemoKey == "" && step.Parent != "" && !core.FactsOf(e).Claimed { // no key leads a rerun to it

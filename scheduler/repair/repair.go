@@ -95,6 +95,9 @@ func (r *RepairStep) addAttempts(
 	chain []*state.Execution,
 	signature state.Signature,
 ) (resp core.Response) {
+	if r.Result != nil {
+		recordEffect(d, chain[0].ID().StepID(), r.Workspace)
+	}
 	var callee *state.Execution
 	for i, old := range chain {
 		step := *d.Step(old.ID().StepID())

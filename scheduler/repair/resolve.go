@@ -187,11 +187,9 @@ func (r *ResolveOutcome) record(d *core.Decision, id state.StepID, key *state.On
 	switch {
 	case key == nil && latest.Workspace != r.Workspace:
 		return false, errOtherWorkspace(id)
-	case key == nil:
-		d.Put(unknownAttempt(&d.View, d.Step(id), r.Workspace).WithFacts(func(f *state.Facts) {
-			f.HadEffect = r.Result != nil
-			f.NoEffect = r.Result == nil
-		}))
+	case key == nil && r.Result == nil:
+		d.Put(unknownAttempt(&d.View, d.Step(id), r.Workspace).WithFacts(func(f *state.Facts) { f.NoEffect = true }))
+	case key == nil: // addAttempt records it
 	case r.Result == nil:
 		if err := once.UndoKey(d, key, r.RequestID); err != nil {
 			return false, err

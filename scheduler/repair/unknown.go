@@ -66,6 +66,24 @@ func unknownAttempt(v *state.View, step *state.Step, workspace string) *state.Ex
 	return e
 }
 
+// recordEffect notes that a step with restart=False has had its effect, if its outcome is unknown. It marks the
+// calls of the workflows above it too, so that no rerun repeats the effect in a new run.
+func recordEffect(d *core.Decision, id state.StepID, workspace string) {
+	step := d.Step(id)
+	if !step.Once || !state.FeatureReportedEffects.Committed(&d.View) {
+		return
+	}
+	e := unknownAttempt(&d.View, step, workspace)
+	for range core.MaxCallers {
+		if e == nil {
+			return
+		}
+		d.Put(e.WithFacts(func(f *state.Facts) { f.HadEffect = true }))
+		call, _ := state.ParseExecutionID(d.Run(e.Run).Parent)
+		e = d.Execution(call)
+	}
+}
+
 // countItemSteps returns how many items of each batch of a run have a step of their own.
 func countItemSteps(v *state.View, run string) map[int]int {
 	counts, seen := map[int]int{}, map[[2]int]bool{}

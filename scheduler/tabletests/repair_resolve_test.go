@@ -1,6 +1,8 @@
 package tabletests
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -160,6 +162,78 @@ func TestResolvedCallIsMadeOnce(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func flowCall(r *rig.Rig, caller, argument string) string {
+	c := rig.RecordedCall(caller, 1, argument)
+	c.Target = "flow"
+	c.Type = state.TypeWorkflow
+	return r.OK(c).ExecutionID
+}
+
+// However the result arrives, and however deep the call is, other arguments do not repeat it.
+func TestReportedEffectIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	reports := map[string]func(r *rig.Rig, root, call string){
+		"resolved": func(r *rig.Rig, _, call string) {
+			q := resolution(r, call, "7")
+			q.Repeat = true
+			r.OK(q)
+		},
+		"repaired": func(r *rig.Rig, _, call string) { r.OK(r.Repair(call, "7")) },
+		"late": func(r *rig.Rig, root, call string) {
+			deliverTwice(r, call)
+			if call := r.Execution(call); call.Run != r.Execution(root).Run {
+				r.OK(r.Repair(call.Run+":1:1", ""))
+			} else {
+				r.OK(r.Rerun(call.Run + ":1"))
+			}
+		},
+	}
+	starts := map[string]func(*rig.Rig) string{
+		"plain":   (*rig.Rig).StartRoot,
+		"durable": func(r *rig.Rig) string { return r.StartDurableRun() },
+	}
+	for how, report := range reports {
+		for kind, start := range starts {
+			for depth := range 3 {
+				for _, argument := range []string{"1", "2"} {
+					t.Run(fmt.Sprint(how, "/", kind, "/", depth, "/", argument), func(t *testing.T) {
+						r := rig.New(t)
+						roots := []string{start(r)}
+						r.OK(core.RaiseSchemaNow())
+						for i := range depth {
+							roots = append(roots, r.Execution(flowCall(r, roots[i], "1")).Result.Link)
+						}
+						call := wireCall(r, roots[depth], 1, "1")
+						abandon(r, call)
+						receiveFailure(r, roots[depth], call)
+						for _, root := range slices.Backward(roots) {
+							r.FailAll(root)
+						}
+						r.Now++
+						report(r, roots[0], call)
+						checkRepetition(r, rig.Next(roots[0], 1), depth, argument)
+					})
+				}
+			}
+		}
+	}
+}
+
+// checkRepetition makes the first call of a rerun, which must get its earlier step or be stopped.
+func checkRepetition(r *rig.Rig, rerun string, depth int, argument string) {
+	r.Helper()
+	var again *state.Execution
+	if depth == 0 {
+		again = r.Execution(wireCall(r, rerun, 1, argument))
+	} else {
+		again = r.Execution(flowCall(r, rerun, argument))
+	}
+	isStopped := again.Result != nil && core.CallerStop(r.Store.View(), again) != ""
+	if isEqual := argument == "1"; isEqual != (again.Step == 2) || isEqual == isStopped {
+		r.Errorf("the call has become %s, with the result %+v", again.ID(), again.Result)
 	}
 }
 
