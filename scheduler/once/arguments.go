@@ -37,12 +37,20 @@ func (r *ClaimOnce) compareArguments(d *core.Decision, e *state.Execution, k *st
 			example = " If that difference does not matter, list the parameters that do in once_compare=."
 		}
 	}
-	if k.Owner().Run == e.Run {
+	if k.Owner().Run == e.Run && !mayVaryByAttempt(d, e, k) {
 		example += " To continue without this call, give it a result with 'coflux runs repair " + e.ID().StepID().String() + " --value VALUE'."
 	}
 	err := refuseOnce(d, k, CodeOnceRefused, problem)
 	err.Hint = strings.TrimSpace(example + " " + err.Hint)
 	return err
+}
+
+// mayVaryByAttempt reports whether the key was claimed by an earlier attempt of a caller that is not durable. The
+// next one would pass other arguments again, and so not get a result that a user provides for e.
+func mayVaryByAttempt(d *core.Decision, e *state.Execution, k *state.OnceKey) bool {
+	first := d.Step(k.Owner().StepID())
+	root := d.LatestAttempt(state.StepID{Run: e.Run, Number: 1})
+	return !d.Run(e.Run).Durable && first != nil && first.CreatedAt < root.CreatedAt
 }
 
 // differingParameters returns the names of the compared parameters whose stored arguments differ.
