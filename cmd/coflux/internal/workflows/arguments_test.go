@@ -71,3 +71,19 @@ func TestNamedArgumentsNeedAFlag(t *testing.T) {
 		}
 	}
 }
+
+func TestNumberWithCommaIsNotPassedAsText(t *testing.T) {
+	for _, c := range []struct{ input, defaultJSON, want string }{
+		{"1,5", "2.5", ""},
+		{"-1.234,50", "0", ""},
+		{"1.5", "2.5", "1.5"},
+		{`"1,5"`, "2.5", `"1,5"`},
+		{"all", "10", `"all"`},
+		{"1,5", `"1"`, `"1,5"`},
+	} {
+		got, err := values.ParseArgument(c.input, client.Parameter{Name: "x", Default: &c.defaultJSON})
+		if got != c.want || (err != nil) != (c.want == "") {
+			t.Errorf("%s with the default %s: %s, %v", c.input, c.defaultJSON, got, err)
+		}
+	}
+}
