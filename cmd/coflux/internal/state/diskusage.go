@@ -116,13 +116,16 @@ func printRetentionPreview(a *cli.App, p client.RetentionPreview) {
 		fmt.Fprintf(out, "Finished runs use %s. The change removes nothing now.\n", FormatBytes(p.Bytes))
 		return
 	}
-	fmt.Fprintf(out, "Finished runs use %s. The change removes %s now:\n",
+	fmt.Fprintf(out, "Finished runs use %s. The change removes %s:\n",
 		FormatBytes(p.Bytes), FormatBytes(p.FreedBytes))
 	if p.ExpiredRuns > 0 {
 		fmt.Fprintf(out, "  the large values, files and assets of %s, finished by %s\n", human.Count(p.ExpiredRuns, "run"), human.FormatTime(p.ExpiredUntil))
 	}
 	if p.DeletedRuns > 0 {
 		fmt.Fprintf(out, "  %s with values and logs, finished by %s\n", human.Count(p.DeletedRuns, "whole run"), human.FormatTime(p.DeletedUntil))
+	}
+	if p.DeletedRuns > 0 {
+		fmt.Fprintln(out, "A run that has just finished is deleted once it has been archived.")
 	}
 	if p.OpenFailures != nil && *p.OpenFailures > 0 {
 		fmt.Fprintf(out, "That includes %s.\n", human.Count(*p.OpenFailures, "open failure"))
