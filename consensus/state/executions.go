@@ -337,7 +337,11 @@ func (v *View) TargetHistories(workspace string) iter.Seq[*TargetHistory] {
 // unfinished, returned a value, has the outcome of another execution, or was lost and must not be
 // called again. For a retried step, the newest attempt is matched.
 func (e *Execution) memoizable() bool {
-	return e.MemoKey != "" && (e.Result == nil || e.Result.Type == ResultValue || e.Result.Link != "" || e.Once && e.Result.Lost())
+	if e.MemoKey == "" || e.Result == nil {
+		return e.MemoKey != ""
+	}
+	mayHaveHadEffect := e.Once && e.Result.Lost() && (e.Facts == nil || !e.Facts.NoEffect)
+	return e.Result.Type == ResultValue || e.Result.Link != "" || mayHaveHadEffect
 }
 
 func (e *Execution) memoKey() string {

@@ -30,7 +30,7 @@ type Facts struct {
 	// Dismissed reports that a user has checked its unknown outcome, and left it as it is.
 	Dismissed bool `codec:"d,omitempty"`
 	// HadEffect and NoEffect are a user's answer about its unknown outcome, if no key records that. The
-	// calls of workflows that have led to it have HadEffect too.
+	// calls of workflows that have led to it have HadEffect too, also if they continue and make it again.
 	HadEffect bool `codec:"h,omitempty"`
 	NoEffect  bool `codec:"n,omitempty"`
 	// StopsCallers reports that its function has on_unknown="stop", or that it was not run because it may

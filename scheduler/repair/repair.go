@@ -120,6 +120,9 @@ func (r *RepairStep) addAttempts(
 			e.CacheKey, e.DeferKey, e.Wait = "", "", state.WaitNone // not computed by the code, so other runs must not reuse it
 			d.End(e, &state.Result{Type: state.ResultValue, Value: r.Result}, nil, 0)
 		case callee != nil && callee.Run != e.Run:
+			if hasReportedOutcome(&d.View, callee) { // it continues, so a new run of its workflow would pay too
+				d.Put(d.Execution(old.ID()).WithFacts(func(f *state.Facts) { f.HadEffect = true }))
+			}
 			e.Wait = state.WaitNone
 			d.End(e, &state.Result{Type: state.ResultSpawned, Link: callee.ID().String()}, nil, 0)
 		default:

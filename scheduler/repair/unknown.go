@@ -84,6 +84,17 @@ func recordEffect(d *core.Decision, id state.StepID, workspace string) {
 	}
 }
 
+// hasReportedOutcome reports whether the run of e has a call with restart=False whose outcome was unknown, and has
+// been reported, or has called such a run.
+func hasReportedOutcome(v *state.View, e *state.Execution) bool {
+	for failed := range v.UnrepeatableFailures(e.Workspace, e.Run) {
+		if facts := core.FactsOf(failed); facts.HadEffect || facts.NoEffect {
+			return true
+		}
+	}
+	return false
+}
+
 // countItemSteps returns how many items of each batch of a run have a step of their own.
 func countItemSteps(v *state.View, run string) map[int]int {
 	counts, seen := map[int]int{}, map[[2]int]bool{}

@@ -181,6 +181,11 @@ func TestReportedEffectIsNotRepeated(t *testing.T) {
 			q.Repeat = true
 			r.OK(q)
 		},
+		"made again": func(r *rig.Rig, _, call string) {
+			q := resolution(r, call, "")
+			q.Repeat = true
+			r.OK(q)
+		},
 		"repaired": func(r *rig.Rig, _, call string) { r.OK(r.Repair(call, "7")) },
 		"late": func(r *rig.Rig, root, call string) {
 			deliverTwice(r, call)
@@ -198,6 +203,9 @@ func TestReportedEffectIsNotRepeated(t *testing.T) {
 	for how, report := range reports {
 		for kind, start := range starts {
 			for depth := range 3 {
+				if how == "made again" && depth == 0 { // only the rerun makes the call
+					continue
+				}
 				for _, argument := range []string{"1", "2"} {
 					t.Run(fmt.Sprint(how, "/", kind, "/", depth, "/", argument), func(t *testing.T) {
 						r := rig.New(t)
@@ -303,6 +311,10 @@ func TestNoEffectIsStored(t *testing.T) {
 	r.OK(&repair.RetryRun{Workspace: r.Workspace(), Run: state.ExtractRunID(root), EndedBy: r.Now})
 	if again := wireCall(r, rig.Next(root, 1), 1, "1"); r.Outcome(again) != "none" {
 		t.Errorf("the call was not made again: %s", again)
+	}
+	lost := r.Execution(call)
+	if failed := slices.Collect(r.Store.View().Failed(lost.Run, lost.Workspace, lost.MemoKey)); len(failed) != 1 {
+		t.Errorf("the new call replaces %d failed ones, want 1", len(failed))
 	}
 }
 

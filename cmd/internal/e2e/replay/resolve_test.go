@@ -112,6 +112,22 @@ def varies(log, is_nested):
         raise
     return deliver(log, receipt)
 
+@workflow(durable=False, strict=False)
+def transfers(log, reference):
+    return transfer(log, reference)
+
+@workflow(durable=False, strict=False)
+def varies_child(log):
+    return deliver(log, transfers(log, str(uuid.uuid4())))
+
+@task(once="debit:{log}")
+def debit(log, reference):
+    return pay(log)
+
+@workflow(durable=False, strict=False)
+def varies_keyed(log):
+    return deliver(log, debit(log, str(uuid.uuid4())))
+
 @workflow(strict=True, cleanup="1m")
 def refunds(log):
     try:
@@ -309,6 +325,40 @@ func TestResolvedOutcomeWithOtherArguments(t *testing.T) {
 		n.AwaitFailure(run, "has happened with other arguments")
 		expectEffects(t, log(isNested+"-happened"), "pay")
 	}
+}
+
+// The called run continues, so a second one would pay twice.
+func TestResolvedOutcomeInChildWithOtherArguments(t *testing.T) {
+	t.Parallel()
+	n, deploy, log := startAdviceMesh(t)
+	deploy(shopTasks + resolvedTasks)
+	for outcome, answer := range map[string]string{"happened": "--value=receipt", "lost": "--no-effect"} {
+		run := e2e.SubmitNoWait(n, "shop/varies_child", log(outcome))
+		n.AwaitFailure(run, "")
+		step := awaitUnknownStep(n)
+		n.CLI("failures", "resolve", step, answer, "--yes")
+		n.AwaitFailure(run, "has happened with other arguments")
+		child, _, _ := strings.Cut(step, ":")
+		n.ExpectResult(child, `"receipt"`)
+		expectEffects(t, log(outcome), "pay")
+	}
+}
+
+// A result for the refused call would not reach the next rerun, so the error does not suggest one.
+func TestAdviceForKeyWithOtherArguments(t *testing.T) {
+	t.Parallel()
+	n, deploy, log := startAdviceMesh(t)
+	code := shopTasks + resolvedTasks
+	deploy(code)
+	run := e2e.SubmitNoWait(n, "shop/varies_keyed", log("happened"))
+	n.AwaitFailure(run, "")
+	o := n.CLI("failures", "resolve", awaitUnknownStep(n), "--value=receipt")
+	if !strings.Contains(o.String(), "once_compare=") || strings.Contains(o.String(), "runs repair") {
+		t.Fatal(o)
+	}
+	deploy(strings.Replace(code, `"debit:{log}"`, `"debit:{log}", once_compare=["log"]`, 1))
+	n.ExpectCLI("", "runs", "rerun", run, "--yes")
+	expectEffects(t, log("happened"), "pay, ship")
 }
 
 // A rerun that the key refuses is the same failure, and the error is one sentence.
