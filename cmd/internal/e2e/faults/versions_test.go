@@ -122,7 +122,7 @@ func TestManyVersionsInUse(t *testing.T) {
 	if imports := countImports(n) - before; imports != 2 {
 		t.Errorf("%d imports since the restart, want one of the current version and one of the first", imports)
 	}
-	n.ExpectCLI(`restores`, "rollback", "shop", "--to", "2")
+	n.ExpectCLI(`restores`, "rollback", "shop", "--to", "2", "--move-started=false")
 
 	m.Add().ServesModules = true
 	m.Add().ServesModules = true
