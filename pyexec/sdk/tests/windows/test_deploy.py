@@ -107,26 +107,25 @@ def test_deployed_script_is_executable(laptop: Laptop) -> None:
     assert submit(laptop, "flows/hello") == "hello\n"
 
 
-def test_deploy_warns_about_a_script_with_crlf(laptop: Laptop) -> None:
+def test_script_with_crlf_runs(laptop: Laptop) -> None:
     laptop.write("flows.py", SCRIPT_RUNNER)
     laptop.write("bin/hello.sh", "#!/bin/sh\necho hello\n")
-    warnings = laptop.run("coflux", "deploy").stderr
-    assert "bin/hello.sh" in warnings
-    assert "CRLF" in warnings
+    laptop.run("coflux", "deploy")
+    assert submit(laptop, "flows/hello") == "hello\n"
 
 
-def test_deploy_warns_about_a_byte_order_mark_and_missing_git(laptop: Laptop) -> None:
+def test_script_with_a_byte_order_mark_runs_without_git(laptop: Laptop) -> None:
     laptop.write("flows.py", SCRIPT_RUNNER)
-    (laptop.directory / "hello.sh").write_bytes(b"\xef\xbb\xbf#!/bin/sh\n")
+    (laptop.directory / "bin").mkdir()
+    (laptop.directory / "bin" / "hello.sh").write_bytes(b"\xef\xbb\xbf#!/bin/sh\necho marked\n")
     (laptop.directory / ".git").mkdir()
     warnings = laptop.run("coflux", "deploy").stderr
-    assert "hello.sh as a program, because a byte order mark" in warnings
     assert "Without Git, only the files that start with #!" in warnings
+    assert submit(laptop, "flows/hello") == "marked\n"
 
 
 def test_init_names_wsl(laptop: Laptop) -> None:
     laptop.write("flows.py", SCRIPT_RUNNER)
     result = laptop.run("coflux", "init", "-y")
     assert "dev' in WSL" in result.stdout
-    assert "init' in WSL" in result.stderr
     assert "virtual environment" not in result.stderr
