@@ -18,3 +18,17 @@ func TestUserModuleShadowsStandardLibrary(t *testing.T) {
 		}
 	}
 }
+
+func TestImportIsNotRepeatedForItsTemporaryFile(t *testing.T) {
+	t.Parallel()
+	const code = "import os, time\nF = os.path.dirname(__file__) + '/scratch'\n" +
+		"os.symlink('a.py', F)\nopen(F).close()\nos.remove(F)\nVALUE = time.monotonic()"
+	dir := source(t, map[string]string{"a.py": valueModule(code)})
+	e := newEngine(t, func(c *Config) {
+		c.Executor = modePreloaded
+		c.Path = []string{dir}
+		c.Modules = []string{"a"}
+	})
+	first := e.start(Job{Module: "a", Target: "t"}).wait(t)
+	e.expect(Job{Module: "a", Target: "t"}, string(first.value))
+}
