@@ -42,7 +42,7 @@ CLIENTS = [
     ("requests", "import requests; requests.get(url)"),
     ("httpx", "import httpx; httpx.get(url)"),
     ("httpx", "import httpx; asyncio.run(httpx.AsyncClient().get(url))"),
-    ("trio", "import httpx, trio; trio.run(httpx.AsyncClient().get, url)"),
+    ("httpx trio", "import httpx, trio; trio.run(httpx.AsyncClient().get, url)"),
     ("aiohttp", AIOHTTP),
 ]
 
@@ -62,11 +62,11 @@ class HTTPSocketsTest(unittest.TestCase):
         return done.stdout == "True\n"
 
     def test_clients_mark_their_sockets(self):
-        for package, call in CLIENTS:
-            for scheme in ("http",) if package == "aiohttp" else ("http", "https"):
+        for packages, call in CLIENTS:
+            for scheme in ("http",) if packages == "aiohttp" else ("http", "https"):
                 with self.subTest(call=call, scheme=scheme):
-                    if importlib.util.find_spec(package) is None:
-                        self.skipTest(f"needs {package}")
+                    if not all(map(importlib.util.find_spec, packages.split())):
+                        self.skipTest(f"needs {packages}")
                     self.assertTrue(self.is_marked(f"url = '{scheme}://' + address\n{call}"))
 
     def test_other_sockets_are_not_marked(self):
