@@ -257,7 +257,9 @@ func TestIdleSecondaryWorkspace(t *testing.T) {
 	n.Start()
 	n.AwaitMention("add --workspace 'pr/*' to a node", "-w", "pr/stuck", "why", unmet)
 	n.AwaitMention("no node serves workspace pr/idle", "doctor")
-	if dirs, _ := filepath.Glob(filepath.Join(n.Dir, "workspaces", "*")); len(dirs) > 0 {
+	dirs, _ := filepath.Glob(filepath.Join(n.Dir, "workspaces", "*"))
+	isShared := func(dir string) bool { return filepath.Base(dir) == "sdk" }
+	if dirs = slices.DeleteFunc(dirs, isShared); len(dirs) > 0 {
 		t.Errorf("the node has kept %v", dirs)
 	}
 }
