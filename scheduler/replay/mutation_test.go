@@ -48,7 +48,8 @@ var mutationSuite = mutation.Suite{
 		{"the later items of a new map start", "", "scheduler/replay/calls.go", "a.undecided[c.Target] > 0", "false"},
 		{"a map hides the other calls of its task", "", "scheduler/replay/rule.go", "n -= a.owed.laterItems[target]", "n -= a.owed.byTarget[target]"},
 		{"a reused call loses its effects when it fails", "ReusedCallThatFails", "scheduler/core/reuse.go", "s.Reuses != 0;", "false;"},
-		{"an orphan repeats a call", "", "scheduler/calls/moved.go", "|| racesWithOrphan(d, c, s, change)", ""},
+		{"an orphan repeats a call", "OrphanRaces", "scheduler/calls/moved.go",
+			"|| racesWithOrphan(d, c, s, change)", ""},
 		{"a reused result goes to a call before its own", "ReuseWithVaryingArguments", "scheduler/replay/reuse.go", "own.Original != 0 {", "false {"},
 		{"a reused result goes to any held call", "ReuseGoesToShownCall", "scheduler/replay/reuse.go", "cmp.Or(a.reusable[0].OnlyFor, a.reusable[0].Shown)", "cmp.Or(a.reusable[0].OnlyFor)"},
 		{"a call stays passed after its replay", "PassedCallIsOwed", "scheduler/calls/history_changes.go",
@@ -60,6 +61,7 @@ var mutationSuite = mutation.Suite{
 		{"a replayed operation releases no call", "ReplayedOperationReleasesCall", "scheduler/replay/operations.go", "\t\ta.releaseCalls(&d)\n", ""},
 		{"a replayed call releases no operation", "", "scheduler/replay/calls.go", "\ta.releaseOperations(&d)\n", ""},
 		{"a reused call runs again", "", "scheduler/replay/reuse.go", "c.Replay.Reuse = slices.Delete(a.held, i, i+1), earlier.Step", "c.Replay.Accepted = slices.Delete(a.held, i, i+1), true"},
-		{"a caller handles its callee's stop", "ManualRows", "scheduler/replay/rule.go", "a.Strict && r.Error != nil", "false"},
+		{"a caller handles its callee's stop", "ContinuedAfterChange", "scheduler/replay/rule.go",
+			"a.Strict && r.Error != nil", "false"},
 	},
 }
