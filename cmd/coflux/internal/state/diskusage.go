@@ -123,8 +123,6 @@ func printRetentionPreview(a *cli.App, p client.RetentionPreview) {
 	}
 	if p.DeletedRuns > 0 {
 		fmt.Fprintf(out, "  %s with values and logs, finished by %s\n", human.Count(p.DeletedRuns, "whole run"), human.FormatTime(p.DeletedUntil))
-	}
-	if p.DeletedRuns > 0 {
 		fmt.Fprintln(out, "A run that has just finished is deleted once it has been archived.")
 	}
 	if p.OpenFailures != nil && *p.OpenFailures > 0 {
