@@ -54,6 +54,9 @@ var FeatureTypedResults = Introduced.Gate("converting a provided result")
 // schema number.
 var FeatureEventTypes = Introduced.Gate("the type of an event")
 
+// FeatureReportedEffects stops a rerun that may repeat a call whose result was provided or has arrived late.
+var FeatureReportedEffects = Introduced.Gate("recognizing a reported effect")
+
 // Gate returns the version gate of a feature in the table.
 func (f Formats) Gate(feature string) Format {
 	for _, format := range f {
@@ -115,6 +118,3 @@ func (v *View) OutdatedNodes(schema int) (names []string) {
 	}
 	return names
 }
-
-// FeatureReportedEffects stops a rerun that may repeat a call whose result was provided or has arrived late.
-var FeatureReportedEffects = Introduced.Gate("recognizing a reported effect")
