@@ -52,14 +52,14 @@ func (g *Gossip) Manifest(hash string) ([]byte, bool) {
 	return content, err == nil
 }
 
-// Manifests returns the content by node ID, for members that are not gone. The caller must not
-// modify the content.
+// Manifests returns the content by node ID, for members that are not gone. While a member's new
+// content is being fetched, it returns the previous one. The caller must not modify the content.
 func (g *Gossip) Manifests() map[string][]byte {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	out := map[string][]byte{}
 	for id, r := range g.rows {
-		if r.State != Gone && r.ManifestHash != "" && r.contentHash == r.ManifestHash {
+		if r.State != Gone && r.contentHash != "" {
 			out[id] = r.content
 		}
 	}

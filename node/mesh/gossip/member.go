@@ -64,8 +64,7 @@ type Member struct {
 	IsRefused bool
 }
 
-// row is a member and its manifest, which is valid only while the content matches the hash that the
-// member announces.
+// row is a member and the latest manifest that has been received from it.
 type row struct {
 	Member
 	missedProbes map[string]time.Time // by probing node, since this node last received an ack from the member
@@ -116,8 +115,11 @@ func (g *Gossip) upsert(n *memberlist.Node) {
 	old := g.rows[m.ID]
 	r := &row{Member: m}
 	if old != nil {
-		r.content, r.contentHash = old.content, old.contentHash
-		if old.State == Alive && old.Boot == m.Boot {
+		isSameProcess := old.Boot == m.Boot
+		if m.ManifestHash != "" && (isSameProcess || old.contentHash == m.ManifestHash) {
+			r.content, r.contentHash = old.content, old.contentHash
+		}
+		if old.State == Alive && isSameProcess {
 			r.Since = old.Since
 		}
 	}

@@ -243,6 +243,38 @@ func TestPushPullAloneCarriesManifests(t *testing.T) {
 	})
 }
 
+// A deploy changes the manifests of the nodes that it waits for, so they must stay listed.
+func TestManifestRemainsUntilReplaced(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := newMesh(t)
+		defer m.stop()
+		a := m.start("a", func(c *Config) { c.Fetch = nil })
+		b := m.start("b", nil)
+		m.waitAll(2*time.Second, "start", hasManifest("b", "code of b"))
+		for _, content := range [][]byte{[]byte("new code"), []byte("newer code"), nil} {
+			if err := b.SetManifest(content); err != nil {
+				t.Fatal(err)
+			}
+			m.waitAll(2*time.Second, "announcement", announces("b", content))
+			if got, isListed := a.Manifests()["b"]; isListed != (content != nil) {
+				t.Errorf("after announcing %q, the manifest is %q", content, got)
+			}
+		}
+	})
+}
+
+func announces(id string, content []byte) func(*Gossip) bool {
+	want := ""
+	if content != nil {
+		want = Hash(content)
+	}
+	return func(g *Gossip) bool {
+		m, _ := g.Lookup(id)
+		return m.ManifestHash == want
+	}
+}
+
 func TestMetaChangeAndSubscription(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
