@@ -199,8 +199,12 @@ func (s *shop) awaitExecution(execution string) {
 		s.running.RLock()
 		defer s.running.RUnlock()
 		doc, err := s.node.Client.Run(s.t.Context(), s.node.Mesh.Workspace, run)
-		attempt, ok := doc.Value.Steps[execution[:i]].Executions[execution[i+1:]]
-		return err == nil && ok && attempt.Result == nil
+		step := doc.Value.Steps[execution[:i]]
+		if err != nil || step == nil {
+			return false
+		}
+		attempt, ok := step.Executions[execution[i+1:]]
+		return ok && attempt.Result == nil
 	}
 	for isRunning() {
 		time.Sleep(200 * time.Millisecond)
