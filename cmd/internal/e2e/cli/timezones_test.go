@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -45,30 +46,34 @@ func TestNewerTimeZoneRules(t *testing.T) {
 	}
 	e2e.Await(t, e2e.WaitTimeout, dueAt(19))
 
-	archive, err := zip.OpenReader(e2e.Source("scheduler", "timezones", "zoneinfo.zip"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer archive.Close()
-	hawaii, err := fs.ReadFile(archive, "Pacific/Honolulu")
-	dir := filepath.Join(m.Dir, "zones-"+leader.Name)
-	if err == nil {
-		err = os.MkdirAll(filepath.Join(dir, "America"), 0o700)
-	}
-	if err == nil {
-		err = os.WriteFile(filepath.Join(dir, "America", "Vancouver"), hawaii, 0o600)
-	}
-	if err == nil {
-		err = os.WriteFile(filepath.Join(dir, "tzdata.zi"), []byte("# version 2999a\n"), 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	e2e.Await(t, 2*e2e.WaitTimeout, dueAt(22))
+	// The leader's rules apply, and a busy machine may cause an election.
+	var updated []*e2e.Node
+	e2e.Await(t, 2*e2e.WaitTimeout, func() string {
+		if leader = m.Leader(); !slices.Contains(updated, leader) {
+			writeNewerRules(m, filepath.Join(m.Dir, "zones-"+leader.Name))
+			updated = append(updated, leader)
+		}
+		return dueAt(22)()
+	})
 	e2e.Await(t, e2e.WaitTimeout, func() string {
-		if out := leader.CLI("nodes"); !strings.Contains(out.String(), m.Others(leader)[0].Name+" has time zone rules") {
-			return out.String()
+		out := leader.CLI("nodes").String()
+		for _, n := range m.Nodes {
+			if !slices.Contains(updated, n) && !strings.Contains(out, n.Name+" has time zone rules") {
+				return out
+			}
 		}
 		return ""
 	})
+}
+
+// writeNewerRules writes a release of the time zone rules in which Vancouver has the time of Hawaii.
+func writeNewerRules(m *e2e.Mesh, dir string) {
+	archive, err := zip.OpenReader(e2e.Source("scheduler", "timezones", "zoneinfo.zip"))
+	m.Must(err)
+	defer archive.Close()
+	hawaii, err := fs.ReadFile(archive, "Pacific/Honolulu")
+	m.Must(err)
+	m.Must(os.MkdirAll(filepath.Join(dir, "America"), 0o700))
+	m.Must(os.WriteFile(filepath.Join(dir, "America", "Vancouver"), hawaii, 0o600))
+	m.Must(os.WriteFile(filepath.Join(dir, "tzdata.zi"), []byte("# version 2999a\n"), 0o600))
 }
