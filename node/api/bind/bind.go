@@ -129,6 +129,9 @@ func tooManyArgumentsMessage(target string, accepted, given int) string {
 
 // parseTyped converts a string from a command line according to the parameter's type.
 func parseTyped(p apitype.Parameter, input string) (Argument, error) {
+	if err := schema.CheckAgainstDefault(input, p.Annotation, p.Default); err != nil {
+		return Argument{}, err
+	}
 	annotation := ""
 	if p.Annotation != nil {
 		annotation = *p.Annotation

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"regexp"
 	"strings"
 	"time"
@@ -43,6 +44,18 @@ func ParseArgument(input, schema, annotation string) (string, error) {
 		return "", errors.New(syntaxHint(input, ""))
 	}
 	return candidates[0], nil
+}
+
+var numberWithComma = regexp.MustCompile(`^[-+]?[\d.]+,[\d.,]+$`)
+
+// CheckAgainstDefault refuses a number with a comma, which would become a string, if only its default
+// says that a parameter takes a number.
+func CheckAgainstDefault(input string, annotation, defaultJSON *string) error {
+	takesNumber := annotation == nil && defaultJSON != nil && pythonNumberToJSON(*defaultJSON) != ""
+	if takesNumber && numberWithComma.MatchString(input) {
+		return fmt.Errorf(`write a number without a comma, such as 1234.5. To pass this text, use '"%s"'`, input)
+	}
+	return nil
 }
 
 var pythonNumber = regexp.MustCompile(`^([-+]?)(\d+(?:_\d+)*)?(?:\.(\d+(?:_\d+)*)?)?([eE][-+]?\d+)?$`)

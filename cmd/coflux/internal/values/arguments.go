@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -23,21 +22,14 @@ func ParseArgument(input string, p client.Parameter) (string, error) {
 	if err := decode.RequireUTF8(input); err != nil {
 		return "", err
 	}
-	if hasNumberDefault(p) && numberWithComma.MatchString(input) {
-		return "", fmt.Errorf(`write a number without a comma, such as 1234.5. To pass this text, use '"%s"'`, input)
+	if err := schema.CheckAgainstDefault(input, p.Annotation, p.Default); err != nil {
+		return "", err
 	}
 	text, err := schema.ParseArgument(input, string(p.Schema), TypeAnnotation(p))
 	if err != nil || !MayHaveWindowsPaths([]string{input}) || hasPurePath(TypeAnnotation(p)) {
 		return text, err
 	}
 	return toPosixPaths(text, gjson.ParseBytes(p.Schema))
-}
-
-var numberWithComma = regexp.MustCompile(`^[-+]?[\d.]+,[\d.,]+$`)
-
-// hasNumberDefault reports whether only its default says that a parameter takes a number.
-func hasNumberDefault(p client.Parameter) bool {
-	return p.Annotation == nil && p.Default != nil && gjson.Parse(*p.Default).Type == gjson.Number
 }
 
 // PositionalArguments converts command-line arguments to JSON, in parameter order.
