@@ -29,12 +29,20 @@ func reportedCalls(d *core.Decision, c *stepCall) (steps []*state.Step, rerun *s
 		}
 		rerun = core.FirstAttempt(&d.View, d.LatestAttempt(state.StepID{Run: e.Run, Number: 1}))
 		latest := d.LatestAttempt(step.ID())
-		hasResult := d.Spawned(latest) != nil || (latest.Repair != nil && latest.Repair.ResultProvided)
+		hasResult := calledRun(latest) != "" || (latest.Repair != nil && latest.Repair.ResultProvided)
 		if hasResult && latest.Workspace == e.Workspace && rerun.Attempt > 1 && rerun.CreatedAt >= latest.CreatedAt {
 			steps = append(steps, step)
 		}
 	}
 	return steps, rerun
+}
+
+// calledRun returns the ID of the run that e has started or follows, or "".
+func calledRun(e *state.Execution) string {
+	if e.Result == nil || e.Result.Type != state.ResultSpawned {
+		return ""
+	}
+	return state.ExtractRunID(e.Result.Link)
 }
 
 // matchReported returns the result of an equal reported call, once per rerun.
@@ -54,7 +62,39 @@ func matchReported(d *core.Decision, c *stepCall) *state.Execution {
 	return nil
 }
 
-// missedReport returns a reported call that no rerun has reused, and that c may therefore repeat, or nil.
+// isSameRun reports whether c would start the run of a reported step anew. A durable caller resumes it instead.
+func isSameRun(d *core.Decision, c *stepCall, s *state.Step, rerun *state.Execution) bool {
+	isEqual := s.Type == state.TypeWorkflow && EqualArguments(s.Arguments, c.resolved)
+	return isEqual && !c.own && !wasReusedSince(d, s.ID(), rerun.CreatedAt)
+}
+
+// followReported returns a new attempt of an equal reported call, if a user has retried the run that it
+// has started, and that has not failed again.
+func followReported(d *core.Decision, c *stepCall) (*state.Execution, error) {
+	steps, rerun := reportedCalls(d, c)
+	for _, s := range steps {
+		call := d.LatestAttempt(s.ID())
+		if !isSameRun(d, c, s, rerun) {
+			continue
+		}
+		if err := d.RequireUnpacked(call.Workspace, calledRun(call)); err != nil {
+			return nil, err
+		}
+		root := d.LatestAttempt(state.StepID{Run: calledRun(call), Number: 1})
+		if root == nil || root.Workspace != call.Workspace {
+			continue
+		}
+		if outcome := core.Outcome(&d.View, root.ID()); outcome == nil || outcome.Type == state.ResultValue {
+			next := newAttemptForCaller(d, c.caller, s, call)
+			next.Wait = state.WaitNone
+			d.End(next, &state.Result{Type: state.ResultSpawned, Link: root.ID().String()}, nil, 0)
+			return next, nil
+		}
+	}
+	return nil, nil
+}
+
+// missedReport returns a reported call that c may repeat, or nil.
 func missedReport(d *core.Decision, c *stepCall) *state.Step {
 	steps, rerun := reportedCalls(d, c)
 	if len(steps) == 0 || rerun.AcceptChanges || d.Run(rerun.Run).Strict { // a strict run compares its calls itself
@@ -63,8 +103,10 @@ func missedReport(d *core.Decision, c *stepCall) *state.Step {
 	i := slices.IndexFunc(steps, func(s *state.Step) bool {
 		// A map submits its other items in batches, before it asks for the reported one.
 		isSameMap := s.Item != nil && c.Items > 0 && core.ParentOf(&d.View, s.ID()).Step == c.caller.Step
-		isSameCall := s.Type == state.TypeWorkflow && EqualArguments(s.Arguments, c.resolved)
-		return !isSameMap && !isSameCall && !wasReusedSince(d, s.ID(), d.LatestAttempt(s.ID()).CreatedAt)
+		if s.Type == state.TypeWorkflow && EqualArguments(s.Arguments, c.resolved) {
+			return isSameRun(d, c, s, rerun)
+		}
+		return !isSameMap && !wasReusedSince(d, s.ID(), d.LatestAttempt(s.ID()).CreatedAt)
 	})
 	if i < 0 || equalsOtherCall(d, c, steps) {
 		return nil
@@ -77,7 +119,7 @@ func equalsOtherCall(d *core.Decision, c *stepCall, steps []*state.Step) bool {
 	for s := range d.Steps(c.caller.Run) {
 		isEqual := s.Module == c.Module && s.Target == c.Target && EqualArguments(s.Arguments, c.resolved)
 		isAmong := slices.ContainsFunc(steps, func(other *state.Step) bool { return other.Number == s.Number })
-		if isEqual && !isAmong && !core.FactsOf(d.LatestAttempt(s.ID())).StopsCallers {
+		if isEqual && !isAmong && !core.WasNotCalled(&d.View, s.ID()) {
 			return true
 		}
 	}
@@ -86,12 +128,26 @@ func equalsOtherCall(d *core.Decision, c *stepCall, steps []*state.Step) bool {
 
 // stopAtMissedReport ends e before it starts. Its callers stop, because a handler might pay in another way.
 func stopAtMissedReport(d *core.Decision, e *state.Execution, reported *state.Step) {
-	message := fmt.Sprintf(
-		"%s was not called, because it may repeat step %s, which has happened with other arguments. "+
-			"Make the workflow pass the same arguments and rerun it, or do its remaining work in a new run.",
-		e.Target, reported.ID())
+	message := e.Target + " was not called, because " + describeReport(d, d.Step(e.ID().StepID()), reported)
 	e.Wait = state.WaitNone
 	e.Facts = &state.Facts{StopsCallers: true}
 	failure := &state.Error{Type: core.ErrorEffectUnknown, Message: message}
 	d.End(e, &state.Result{Type: state.ResultError, Error: failure}, nil, 0)
+}
+
+// describeReport says what a new step may repeat, and what to do.
+func describeReport(d *core.Decision, s, reported *state.Step) string {
+	const advice = "Make the workflow pass the same arguments and rerun it, or "
+	run := calledRun(d.LatestAttempt(reported.ID()))
+	switch {
+	case run == "":
+		return fmt.Sprintf("it may repeat step %s, which has happened with other arguments. ", reported.ID()) +
+			advice + "do its remaining work in a new run."
+	case core.IsDeleted(&d.View, run):
+		return "it may repeat an effect of run " + run + ", which was deleted. Do only the remaining work in a new run."
+	case EqualArguments(s.Arguments, reported.Arguments):
+		return "it would repeat an effect of run " + run + ", which has failed. Retry that run first, and then this one."
+	}
+	return "it may repeat run " + run + ", which was started with other arguments. " +
+		advice + "check what that run has done, and do only the rest in a new run."
 }

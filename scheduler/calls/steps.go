@@ -193,6 +193,11 @@ func startCall(d *core.Decision, c *stepCall) (core.Response, error) {
 	if failureApplies && c.item.Unrecorded {
 		return existingExecutionResponse(c.item.Batch, r), nil
 	}
+	if followed, err := followReported(d, c); err != nil {
+		return core.Response{}, err
+	} else if followed != nil {
+		return recordHit(d, parent, r, followed), nil
+	}
 	c.replaces = replacedStepOf(d, c)
 	isNew := c.replaces == 0 && c.item == nil
 	if isNew {

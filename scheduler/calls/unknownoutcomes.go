@@ -83,6 +83,9 @@ func repetitionWarning(v *state.View, id state.StepID) string {
 	if !core.HasKnownOutcome(e.Result) || e.Result.Error == nil || e.Result.Error.Type == core.ErrorNondeterminism || e.Result.ReasonCode() == state.ReasonEffectRefused {
 		return ""
 	}
+	if core.WasNotCalled(v, id) {
+		return ""
+	}
 	return fmt.Sprintf("%s has %s, but runs again, because step %s raised %s. If that can happen after its effect, as with a lost response, raise coflux.EffectUnknown instead.",
 		step.Target, option, id, e.Result.Error.Type)
 }
@@ -110,6 +113,49 @@ func RepetitionWarning(v *state.View, e *state.Execution, keepsHandled bool) str
 		}
 	}
 	return ""
+}
+
+// RestartWarning returns a warning if a rerun of the attempt e starts over, and thereby repeats a call with
+// restart=False that has or may have had its effect. Otherwise it returns "".
+func RestartWarning(v *state.View, e *state.Execution) string {
+	if v.Run(e.Run).Durable {
+		return ""
+	}
+	const reason = "because the workflow is not durable"
+	for attempt := range v.Attempts(e.ID().StepID()) {
+		for call := range v.Children(attempt.ID()) {
+			if attempt.Workspace != e.Workspace || isKeptByRestart(v, call) {
+				continue
+			}
+			if outcomeOfStep(v, call).ReasonCode() == state.ReasonOutcomeDeleted {
+				return fmt.Sprintf("%s runs again, %s. Its run was deleted, so its effects are unknown.", call.Target, reason)
+			}
+			for _, effect := range core.EffectsOf(v, call) {
+				hasKey := core.FactsOf(v.LatestAttempt(effect.ID())).Claimed
+				isKept := effect.Run == e.Run && isKeptByRestart(v, effect.Step)
+				if effect.Once && effect.Exclusive && !hasKey && !isKept && !core.WasNotCalled(v, effect.ID()) {
+					return fmt.Sprintf("%s has restart=False, but may repeat the effect of step %s, %s.",
+						effect.Target, effect.ID(), reason)
+				}
+			}
+		}
+	}
+	return ""
+}
+
+// isKeptByRestart reports whether a run that is not durable reuses a call, or stops at it, when it starts over.
+func isKeptByRestart(v *state.View, call *state.Step) bool {
+	for attempt := range v.Attempts(call.ID()) {
+		if core.FactsOf(attempt).HadEffect {
+			return true
+		}
+	}
+	outcome := outcomeOfStep(v, call)
+	return (call.MemoKey != "" || call.CacheKey != "") && (outcome == nil || outcome.Type == state.ResultValue)
+}
+
+func outcomeOfStep(v *state.View, s *state.Step) *state.Result {
+	return core.Outcome(v, v.LatestAttempt(s.ID()).ID())
 }
 
 // failedCalls returns the failed calls that a rerun of the attempt e would make again.

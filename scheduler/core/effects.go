@@ -99,12 +99,18 @@ func WasRefused(v *state.View, id state.StepID) (refused bool) {
 // hasFailedWithoutEffect reports whether a step has run, and each attempt is known to have had no effect.
 func hasFailedWithoutEffect(v *state.View, id state.StepID) (hasRun bool) {
 	for e := range v.Attempts(id) {
-		if e.Node != "" && FactsOf(e).Raised != state.ErrorWithoutEffect {
+		if facts := FactsOf(e); e.Node != "" && facts.Raised != state.ErrorWithoutEffect && !facts.NoEffect {
 			return false
 		}
 		hasRun = hasRun || e.Node != ""
 	}
 	return hasRun
+}
+
+// WasNotCalled reports whether a step was stopped before it started, because it might have repeated another.
+func WasNotCalled(v *state.View, id state.StepID) bool {
+	e := v.LatestAttempt(id)
+	return e.Attempt == 1 && e.Node == "" && FactsOf(e).StopsCallers
 }
 
 // wasSwallowed reports whether the attempt that made a failed call has succeeded.

@@ -18,7 +18,7 @@ func NewReplacements(v *state.View, run, workspace string) Replacements {
 	r := Replacements{map[string]int{}, map[int]int{}}
 	for s := range v.Steps(run) {
 		first := v.Execution(state.ExecutionID{Run: run, Step: s.Number, Attempt: 1})
-		if first == nil || first.Workspace != workspace {
+		if first == nil || first.Workspace != workspace || WasNotCalled(v, s.ID()) {
 			continue
 		}
 		for _, key := range identifyingKeys(s) {

@@ -231,7 +231,7 @@ func (r *RepairStep) check(d *core.Decision, chain []*state.Execution, signature
 		return core.Refuse(core.CodeBadRequest, "a note must be at most %d characters", maxNoteLength)
 	case r.Manual() && step.Items > 0:
 		return &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("step %s is a batch of %d calls, whose arguments or result cannot be set manually", r.Step, step.Items),
-			Hint: "each failed item in the batch has its own step: repair that step instead"}
+			Hint: batchAdvice(d, step, r.Workspace)}
 	case r.Result != nil && core.CeleryID(&d.View, first) != "":
 		return &core.Error{Code: core.CodeBadRequest, Message: "step " + r.Step + " is a Celery task, and Celery would not learn of a result that is set manually",
 			Hint: "rerun it, repair its arguments, or cancel it"}
@@ -270,6 +270,16 @@ func (r *RepairStep) check(d *core.Decision, chain []*state.Execution, signature
 		return &core.Error{Code: CodeWouldRepeat, Message: "these steps have succeeded and would run again, because they were neither durable nor memoized when they ran, which no code change can fix: " + core.FormatCounts(repeats)}
 	}
 	return nil
+}
+
+// batchAdvice says what to do instead of setting the arguments or the result of a batch.
+func batchAdvice(d *core.Decision, batch *state.Step, workspace string) string {
+	isUnknown := batch.Once && unknownAttempt(&d.View, batch, workspace) != nil
+	if isUnknown && countItemSteps(&d.View, batch.Run)[batch.Number] < batch.Items {
+		return "if some of its calls have had their effect, do the remaining work in a new run, and dismiss this step. " +
+			"Without chunksize, each call has its own outcome"
+	}
+	return "each failed item in the batch has its own step: repair that step instead"
 }
 
 // checkReusable refuses a step that a rerun of its caller would not recognize.

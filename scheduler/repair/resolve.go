@@ -2,6 +2,7 @@ package repair
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -61,7 +62,7 @@ func (r *ResolveOutcome) resolve(d *core.Decision) (continued, reason string, er
 	isRerun := reason == "" && cleanups == nil
 	risk := ""
 	if isRerun {
-		risk = compensationRisk(d, id, callers)
+		risk = cmp.Or(r.batchRisk(d, id), compensationRisk(d, id, callers))
 	}
 	if isRerun && r.Result != nil && callers[0].ID().StepID() == id {
 		return r.rerunCallers(d, callers, r.Result, risk)
@@ -248,6 +249,15 @@ func (r *ResolveOutcome) addAttempt(d *core.Decision, latest *state.Execution) e
 	return nil
 }
 
+// batchRisk says what the answer repeats if it is true for only one call of a batch, or returns "".
+func (r *ResolveOutcome) batchRisk(d *core.Decision, id state.StepID) string {
+	step := d.Step(id)
+	if r.Result != nil || step == nil || step.Items < 2 {
+		return ""
+	}
+	return fmt.Sprintf("all %d calls of the batch run again, including those that had ended before it was stopped", step.Items)
+}
+
 // compensationRisk says how a caller may have made up for the call, as with another payment, or returns "".
 // It must precede the answer, which would hide the failure.
 func compensationRisk(d *core.Decision, id state.StepID, callers []*state.Execution) string {
@@ -321,6 +331,11 @@ func (r *ResolveOutcome) rerunCallers(
 	if err != nil {
 		reason, err = refusalAsReason(err)
 		return "", reason, err
+	}
+	for _, e := range callers {
+		if result == nil && e.Step > 1 && d.Spawned(e) != nil { // a new run would repeat the work of that one
+			d.Put(d.Execution(e.ID()).WithFacts(func(f *state.Facts) { f.HadEffect = true }))
+		}
 	}
 	repair.Check = false
 	repair.Note = r.Note
