@@ -12,8 +12,8 @@ type StepObservations struct {
 	Strict         bool   `json:"strict"` // the run keeps such failures by default
 	// FailureReplaced is set if no rerun keeps that failure, because its step was rerun or repaired.
 	FailureReplaced bool `json:"failureReplaced,omitempty"`
-	// RepeatedCall is a warning if a rerun would repeat a call with restart=False or once= that has
-	// raised an exception, or a call that a later step has replaced.
+	// RepeatedCall is a warning if a rerun would repeat a call with restart=False or once= that may
+	// have had its effect, or a call that a later step has replaced.
 	RepeatedCall string `json:"repeatedCall,omitempty"`
 	// UnknownOutcome is set for step 1 if a bulk retry skips the run, because it or a workflow that it
 	// has called has an unknown outcome.

@@ -30,6 +30,9 @@ func StepObservations(s *base.Service, w http.ResponseWriter, r *http.Request) (
 	if doc.RepeatedCall == "" && !h.Strict { // a strict run refuses the rerun
 		doc.RepeatedCall = core.ReplacementWarning(v, latest.Workspace, latest.ID().StepID())
 	}
+	if doc.RepeatedCall == "" {
+		doc.RepeatedCall = calls.RestartWarning(v, latest)
+	}
 	doc.UnknownOutcome = number == 1 && repair.HasUnknownOutcome(v, latest.Workspace, run.ID)
 	old := core.OldResults{}
 	old.Add(v, latest)
