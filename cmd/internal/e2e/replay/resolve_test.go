@@ -120,6 +120,22 @@ def transfers(log, reference):
 def varies_child(log):
     return deliver(log, transfers(log, str(uuid.uuid4())))
 
+@workflow(durable=False, strict=False)
+def delivers(log, reference):
+    return deliver(log, card(log))
+
+@workflow(durable=False, strict=False)
+def varies_keyed_child(log):
+    return delivers(log, str(uuid.uuid4()))
+
+@workflow(strict=True)
+def strict_varies(log):
+    return deliver(log, transfer(log, str(uuid.uuid4())))
+
+@workflow(durable=False, strict=False)
+def calls_strict(log):
+    return strict_varies(log)
+
 @task(once="debit:{log}")
 def debit(log, reference):
     return pay(log)
@@ -300,7 +316,14 @@ func TestResolvedOutcomeOfBatch(t *testing.T) {
 		run := e2e.SubmitNoWait(n, "shop/"+workflow, log(workflow))
 		n.AwaitFailure(run, "")
 		for _, effect := range unknownEffects(n).Effects {
-			t.Log(n.CLI("failures", "resolve", effect.StepID, "--no-effect"))
+			resolve := []string{"failures", "resolve", effect.StepID}
+			if effect.StepID == run+":2" {
+				n.ExpectFailure("is a batch", append(resolve, "--value=receipt")...)
+			}
+			if workflow == "batches" {
+				n.ExpectFailure("all 2 calls of the batch run again", append(resolve, "--no-effect")...)
+			}
+			t.Log(n.CLI(append(resolve, "--no-effect", "--yes")...))
 		}
 		n.ExpectResult(run, `["receipt","receipt"]`)
 		expectEffects(t, log(workflow), "pay, pay, ship")
@@ -321,8 +344,7 @@ func TestResolvedOutcomeWithOtherArguments(t *testing.T) {
 		n.AwaitFailure(run, "")
 		n.CLI("failures", "resolve", awaitUnknownStep(n), "--value=receipt")
 		n.AwaitFailure(run, "has happened with other arguments")
-		n.CLI("runs", "rerun", run, "--yes")
-		n.AwaitFailure(run, "has happened with other arguments")
+		n.ExpectOutput(1, "has happened with other arguments", "runs", "rerun", run)
 		expectEffects(t, log(isNested+"-happened"), "pay")
 	}
 }
@@ -337,11 +359,85 @@ func TestResolvedOutcomeInChildWithOtherArguments(t *testing.T) {
 		n.AwaitFailure(run, "")
 		step := awaitUnknownStep(n)
 		n.CLI("failures", "resolve", step, answer, "--yes")
-		n.AwaitFailure(run, "has happened with other arguments")
 		child, _, _ := strings.Cut(step, ":")
+		n.AwaitFailure(run, "may repeat run "+child)
 		n.ExpectResult(child, `"receipt"`)
 		expectEffects(t, log(outcome), "pay")
+
+		run = e2e.SubmitNoWait(n, "shop/varies_keyed_child", log("keyed-"+outcome))
+		n.AwaitFailure(run, "")
+		step = awaitUnknownStep(n)
+		n.CLI("failures", "resolve", step, answer, "--yes")
+		child, _, _ = strings.Cut(step, ":")
+		n.AwaitFailure(run, "may repeat run "+child)
+		n.ExpectResult(child, `"receipt"`)
+		expectEffects(t, log("keyed-"+outcome), "pay, ship")
 	}
+}
+
+// A caller that starts over follows the run in which a payment was reported, also once that is archived.
+func TestResolvedOutcomeInChildThatFailsAgain(t *testing.T) {
+	t.Parallel()
+	n, deploy, log := startAdviceMesh(t)
+	deploy(shopTasks + resolvedTasks)
+	for _, name := range []string{"recent", "archived"} {
+		ledger := log(name + "-happened")
+		run := e2e.SubmitNoWait(n, "shop/calls_strict", ledger)
+		n.AwaitFailure(run, "")
+		step := awaitUnknownStep(n)
+		child, _, _ := strings.Cut(step, ":")
+		n.ExpectOutput(1, "NondeterminismError", "failures", "resolve", step, "--value=receipt", "--yes")
+		settle := func() {
+			if name == "archived" {
+				n.ExpectCLI("", "history", "set", "--archive-after", "1s")
+				awaitArchived(n, len(n.Mesh.Runs(n)))
+			}
+		}
+		settle()
+		for range 2 {
+			n.ExpectOutput(1, "effect of run "+child+", which has failed", "runs", "rerun", run)
+		}
+		n.ExpectCLI("", "runs", "rerun", "--reuse", step, child)
+		settle()
+		n.ExpectCLI("", "runs", "rerun", run)
+		n.ExpectResult(run, `"receipt"`)
+		expectEffects(t, ledger, "pay, ship")
+	}
+}
+
+func TestStrictRunContinuesAfterNoEffectWithOtherArguments(t *testing.T) {
+	t.Parallel()
+	n, deploy, log := startAdviceMesh(t)
+	deploy(shopTasks + resolvedTasks)
+	n.AwaitFailure(e2e.SubmitNoWait(n, "shop/strict_varies", log("lost")), "")
+	n.ExpectOutput(0, "has completed", "failures", "resolve", awaitUnknownStep(n), "--no-effect")
+	expectEffects(t, log("lost"), "pay, ship")
+}
+
+func TestRestartAsksBeforeRepeatingEffect(t *testing.T) {
+	t.Parallel()
+	n, deploy, log := startAdviceMesh(t)
+	deploy(shopTasks + resolvedTasks)
+	const question = "wire has restart=False, but may repeat the effect"
+	for _, workflow := range []string{"plain", "plain_nested", "plain_parent"} {
+		ledger := log(workflow + "-happened")
+		run := e2e.SubmitNoWait(n, "shop/"+workflow, ledger, "wire")
+		n.AwaitFailure(run, "")
+		n.ExpectFailure(question, "runs", "rerun", run) // its outcome is unknown
+		expectEffects(t, ledger, "pay")
+		n.ExpectCLI("", "runs", "rerun", run, "--yes")
+		n.ExpectFailure(question, "runs", "rerun", run) // it has succeeded
+		expectEffects(t, ledger, "pay, pay, ship")
+	}
+}
+
+func TestNumberWithCommaIsRefusedByNode(t *testing.T) {
+	t.Parallel()
+	n, deploy, _ := startAdviceMesh(t)
+	deploy(shopTasks + "\n@workflow\ndef double(price=1.5):\n    return price * 2\n")
+	n.ExpectFailure("without a comma", "submit", "shop/double", "1,5")
+	n.ExpectFailure("without a comma", "submit", "shop/double", "-a", "price=1,5")
+	n.ExpectCLI(`"1,51,5"`, "submit", "--result", "shop/double", `"1,5"`)
 }
 
 // A result for the refused call would not reach the next rerun, so the error does not suggest one.
