@@ -128,7 +128,7 @@ func RestartWarning(v *state.View, e *state.Execution) string {
 				continue
 			}
 			if outcomeOfStep(v, call).ReasonCode() == state.ReasonOutcomeDeleted {
-				return fmt.Sprintf("%s runs again, %s. Its run was deleted, so its effects are unknown.", call.Target, reason)
+				return call.Target + " runs again, " + reason + ". Its run was deleted, so its effects are unknown."
 			}
 			for _, effect := range core.EffectsOf(v, call) {
 				hasKey := core.FactsOf(v.LatestAttempt(effect.ID())).Claimed

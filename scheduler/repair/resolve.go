@@ -255,7 +255,7 @@ func (r *ResolveOutcome) batchRisk(d *core.Decision, id state.StepID) string {
 	if r.Result != nil || step == nil || step.Items < 2 {
 		return ""
 	}
-	return fmt.Sprintf("all %d calls of the batch run again, including those that had ended before it was stopped", step.Items)
+	return fmt.Sprintf("all %d calls of the batch run again, including those that had already ended", step.Items)
 }
 
 // compensationRisk says how a caller may have made up for the call, as with another payment, or returns "".
