@@ -1,5 +1,8 @@
 package main
 
-import "syscall"
+import (
+	"syscall"
+	"testing"
+)
 
-func childAttributes() *syscall.SysProcAttr { return nil }
+func childAttributes(*testing.T) *syscall.SysProcAttr { return nil }

@@ -36,7 +36,7 @@ func startNodeProgram(t *testing.T, dir string, extraArgs ...string) *exec.Cmd {
 		t.Fatal(err)
 	}
 	cmd := &exec.Cmd{Path: self, Args: append([]string{"coflux-node", "--data-dir", dir, "--http-port", "0", "--peer-port", "0", "--gossip-port", "0"}, extraArgs...),
-		Env: append(os.Environ(), "GORACE=atexit_sleep_ms=0"), SysProcAttr: childAttributes()}
+		Env: append(os.Environ(), "GORACE=atexit_sleep_ms=0"), SysProcAttr: childAttributes(t)}
 	stderr, err := cmd.StderrPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -92,7 +92,7 @@ func TestFirstStartOutput(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd := &exec.Cmd{Path: self, Args: []string{"coflux-node", "--data-dir", filepath.Join(t.TempDir(), "data"), "--http-port", "0", "--peer-port", "0", "--gossip-port", "0"},
-		SysProcAttr: childAttributes()}
+		SysProcAttr: childAttributes(t)}
 	out, err := cmd.StdoutPipe()
 	if cmd.Stderr = cmd.Stdout; err != nil || cmd.Start() != nil {
 		t.Fatal("failed to start the node:", err)
