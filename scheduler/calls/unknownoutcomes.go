@@ -115,25 +115,30 @@ func RepetitionWarning(v *state.View, e *state.Execution, keepsHandled bool) str
 	return ""
 }
 
-// RestartWarning returns a warning if a rerun of the attempt e starts over, and thereby repeats a call with
-// restart=False that has or may have had its effect. Otherwise it returns "".
+// RestartWarning returns a warning if a rerun of the attempt e may repeat a call with restart=False that has or
+// may have had its effect, because it starts over, or has succeeded and is not strict. Otherwise it returns "".
 func RestartWarning(v *state.View, e *state.Execution) string {
-	if v.Run(e.Run).Durable {
-		return ""
+	run := v.Run(e.Run)
+	reason := "because the workflow is not durable"
+	if run.Durable {
+		if run.Strict || e.Result == nil || e.Result.Type != state.ResultValue {
+			return ""
+		}
+		reason = "because the run is not strict, so a call with other arguments is made again"
 	}
-	const reason = "because the workflow is not durable"
+	isKept := func(s *state.Step) bool { return !run.Durable && s.Run == run.ID && isKeptByRestart(v, s) }
 	for attempt := range v.Attempts(e.ID().StepID()) {
 		for call := range v.Children(attempt.ID()) {
-			if attempt.Workspace != e.Workspace || isKeptByRestart(v, call) {
+			if attempt.Workspace != e.Workspace || isKept(call) {
 				continue
 			}
-			if outcomeOfStep(v, call).ReasonCode() == state.ReasonOutcomeDeleted {
+			if !run.Durable && outcomeOfStep(v, call).ReasonCode() == state.ReasonOutcomeDeleted {
 				return call.Target + " runs again, " + reason + ". Its run was deleted, so its effects are unknown."
 			}
 			for _, effect := range core.EffectsOf(v, call) {
 				hasKey := core.FactsOf(v.LatestAttempt(effect.ID())).Claimed
-				isKept := effect.Run == e.Run && isKeptByRestart(v, effect.Step)
-				if effect.Once && effect.Exclusive && !hasKey && !isKept && !core.WasNotCalled(v, effect.ID()) {
+				mayHaveRun := effect.Exclusive && !core.WasNotCalled(v, effect.ID())
+				if effect.Once && mayHaveRun && !hasKey && !isKept(effect.Step) {
 					return fmt.Sprintf("%s has restart=False, but may repeat the effect of step %s, %s.",
 						effect.Target, effect.ID(), reason)
 				}

@@ -132,6 +132,10 @@ def varies_keyed_child(log):
 def strict_varies(log):
     return deliver(log, transfer(log, str(uuid.uuid4())))
 
+@workflow(durable=True, strict=False)
+def lenient(log, name):
+    return deliver(log, globals()[name](log))
+
 @workflow(durable=False, strict=False)
 def calls_strict(log):
     return strict_varies(log)
@@ -429,6 +433,10 @@ func TestRestartAsksBeforeRepeatingEffect(t *testing.T) {
 		n.ExpectFailure(question, "runs", "rerun", run) // it has succeeded
 		expectEffects(t, ledger, "pay, pay, ship")
 	}
+	run := e2e.SubmitNoWait(n, "shop/lenient", log("lost"), "wire")
+	n.AwaitFailure(run, "")
+	n.ExpectCLI("", "failures", "resolve", run+":2", "--no-effect")
+	n.ExpectFailure(question+".*not strict", "runs", "rerun", run)
 }
 
 func TestNumberWithCommaIsRefusedByNode(t *testing.T) {
