@@ -313,7 +313,7 @@ func TestCrashInOtherMapsAffectsOneItem(t *testing.T) {
 		run := e2e.SubmitNoWait(n, "payouts/"+tt.workflow+"_payouts", tt.log, tt.kind, tt.crashes)
 		n.ExpectOutcome(run, `^"`+tt.result+`"$`)
 		if tt.log == "lax_once" { // its outcome is unknown, so it is not called again
-			n.ExpectOutput(0, "did not call once again", "runs", "rerun", run)
+			n.ExpectOutput(0, "did not call once again", "runs", "rerun", run, "--yes")
 		}
 		expectRepeatedItems(m, tt.log, tt.repeated...)
 		if calls := len(strings.Fields(m.Read(tt.log))); calls != 300+len(tt.repeated) {
