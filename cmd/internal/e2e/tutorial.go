@@ -18,9 +18,10 @@ const tutorialRun = "RmpbFxG"
 
 var (
 	fencedBlock = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```")
-	// varyingOutput matches durations, nodes, addresses, process IDs, slots, failure groups, and the
+	// varyingOutput matches durations, nodes, roles, addresses, process IDs, slots, failure groups, and the
 	// attempts of the workflow, which also releases its process if its tasks are slow.
-	varyingOutput = regexp.MustCompile(`\b((\d+m ?)?[\d.]+m?s|n\d|127\.0\.0\.1:\d+|pid \d+|slots \d+/\d+|F[\da-f]{10}|1:\d)\b`)
+	varyingOutput = regexp.MustCompile(`\b((\d+m ?)?[\d.]+m?s|n\d|leader|voter|replica|` +
+		`127\.0\.0\.1:\d+|pid \d+|slots \d+/\d+|F[\da-f]{10}|1:\d)\b`)
 )
 
 // FollowTutorial follows node/docs/tutorial.md. It writes the files, applies the diffs, runs the
