@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,11 +63,12 @@ func TestSimSlowAgentIsDisconnected(t *testing.T) {
 		n.freeze()
 		hub, session := l.coord.Leader().Agents, n.agent.Session()
 		s := hub.Conn(session)
+		for range 32 { // fill the socket's buffers, so that the writer is blocked
+			s.Send(&wire.Frame{Outcome: &wire.Outcome{Execution: strings.Repeat("x", 256<<10)}})
+			time.Sleep(time.Millisecond)
+		}
 		for i := range 2*wire.MaxQueuedFrames + 2 {
 			s.Send(&wire.Frame{Outcome: &wire.Outcome{Execution: fmt.Sprintf("Rnone:%d:1", i+1)}})
-			if i == 10 {
-				time.Sleep(10 * time.Millisecond) // let the socket buffers fill
-			}
 		}
 		c.awaitValue(c.trigger("flow", "1ms"), time.Second, `"1ms"`)
 		c.eventually("the leader closes the stream", time.Second, func() bool {

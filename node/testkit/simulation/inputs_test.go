@@ -99,12 +99,12 @@ func TestSimInputs(t *testing.T) {
 			var waitStart any
 			c.eventually("the execution waits", 10*time.Second, func() (ok bool) { waitStart, ok = waitStarts.Load(root.String()); return ok })
 			in := state.InputID{Run: root.Run, Number: 1}
-			c.eventually("the input is listed", time.Second, func() bool {
+			c.eventually("the wait is recorded", time.Second, func() bool {
 				l := c.leader()
-				return l != nil && calls.IsAwaited(l.store.View(), in)
+				return l != nil && l.store.View().HasDependency(root.String(), in.String())
 			})
 			if elapsed := time.Since(waitStart.(time.Time)); elapsed > leader.LazyDelay+50*time.Millisecond {
-				t.Errorf("%s: listed after %s", target, elapsed)
+				t.Errorf("%s: recorded after %s", target, elapsed)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			_ = c.waitLeader().host.TransferLeadership(ctx)
