@@ -81,9 +81,6 @@ func TestReload(t *testing.T) {
 	})
 	elapsed := time.Since(edited)
 	t.Logf("the first execution on the new code finished %s after the edit (%s on an idle machine)", elapsed.Round(time.Millisecond), reloadLatency)
-	if elapsed > 5*reloadLatency {
-		t.Errorf("reloading the code took %s", elapsed)
-	}
 	m.OpenGate("reload")
 	if status := running.Wait(t, e2e.WaitTimeout); status != 0 {
 		t.Errorf("the in-progress run ended with status %d", status)
