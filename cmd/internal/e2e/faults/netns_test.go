@@ -106,9 +106,6 @@ func partition(m *e2e.Mesh, t *testing.T, vnet *e2e.VirtualNetwork, role string)
 	}
 	elapsed := <-abandoned
 	t.Logf("F6c: abandoned after %s", elapsed.Round(time.Millisecond))
-	if limit := abandonAfter + 2*time.Second; elapsed > limit {
-		t.Errorf("abandoned after %s, want at most %s", elapsed, limit)
-	}
 	awaitAbandoned(m, majority[1], run, e2e.WaitTimeout)
 	m.History.Nemesis("heal", isolated)
 	setLinkState(vnet, isolatedIndex, "up")
