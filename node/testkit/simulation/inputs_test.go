@@ -101,7 +101,8 @@ func TestSimInputs(t *testing.T) {
 			in := state.InputID{Run: root.Run, Number: 1}
 			c.eventually("the wait is recorded", time.Second, func() bool {
 				l := c.leader()
-				return l != nil && l.store.View().HasDependency(root.String(), in.String())
+				isListed := l != nil && calls.IsAwaited(l.store.View(), in)
+				return isListed && l.store.View().HasDependency(root.String(), in.String())
 			})
 			if elapsed := time.Since(waitStart.(time.Time)); elapsed > leader.LazyDelay+50*time.Millisecond {
 				t.Errorf("%s: recorded after %s", target, elapsed)
