@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -150,16 +151,27 @@ func TestModuleImportFailure(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "broken.py"), []byte("import no_such_module\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	// This one fails after the node has stopped waiting for it.
+	slow := []byte("import time; time.sleep(6); import no_such_module\n")
+	if err := os.WriteFile(filepath.Join(dir, "slow.py"), slow, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	node := &exec.Cmd{Path: self, Args: []string{"coflux-node", "--data-dir", filepath.Join(dir, "data"), "--http-port", "0", "--peer-port", "0",
-		"--gossip-port", "0", "--path", dir, "--repo", "broken"}}
-	out, _ := node.CombinedOutput()
-	want := "module broken cannot be imported: ModuleNotFoundError: No module named 'no_such_module' (" + dir + "/broken.py, line 1)"
-	if code := node.ProcessState.ExitCode(); code != 1 || !strings.Contains(string(out), want) {
-		t.Errorf("status %d: %s", code, out)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	for _, module := range []string{"broken", "slow"} {
+		node := exec.CommandContext(ctx, self, "--data-dir", filepath.Join(dir, module+"-data"), "--http-port", "0",
+			"--peer-port", "0", "--gossip-port", "0", "--path", dir, "--repo", module)
+		node.Args[0] = "coflux-node"
+		out, _ := node.CombinedOutput()
+		want := fmt.Sprintf("module %s cannot be imported: ModuleNotFoundError: No module named 'no_such_module' (%s",
+			module, filepath.Join(dir, module+".py, line 1)"))
+		if code := node.ProcessState.ExitCode(); code != 1 || !strings.Contains(string(out), want) {
+			t.Errorf("status %d: %s", code, out)
+		}
 	}
 	for _, extraArgs := range [][]string{{"--reload"}, nil} {
 		member := startNodeProgram(

@@ -23,7 +23,7 @@ type Serving struct {
 // some of them are served, or after a timeout, so that a slow module blocks nothing else.
 func (s Serving) Start(ctx, runCtx context.Context, wg *sync.WaitGroup) error {
 	first := make(chan error, 1)
-	complete := false
+	var reported, complete bool
 	onDiscovery := func(d pyexec.Discovery) {
 		s.OnDiscovery(d)
 		var err error
@@ -31,12 +31,11 @@ func (s Serving) Start(ctx, runCtx context.Context, wg *sync.WaitGroup) error {
 			complete = true
 			err = s.CheckFatal(d)
 		}
-		select {
-		case first <- err:
-		default:
-			if err != nil {
-				s.Halt(err)
-			}
+		if !reported {
+			reported = true
+			first <- err
+		} else if err != nil {
+			s.Halt(err)
 		}
 	}
 	wg.Go(func() {
