@@ -18,7 +18,8 @@ def count(leaves_process):
     memory.unlink()
     subprocess.run(["true"])
     if leaves_process:
-        subprocess.Popen(["sleep", "1000"])
+        # The tracker waits for this process, as it does for one that multiprocessing has started.
+        subprocess.Popen(["sleep", "1000"], pass_fds=[multiprocessing.resource_tracker.getfd()])
     return len(calls)
 `
 

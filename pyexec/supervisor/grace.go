@@ -110,7 +110,7 @@ func (s *server) awaitLeftovers(id uint64, pgid int) (commands []string) {
 			if s.Grace > 0 {
 				unix.Kill(pid, unix.SIGTERM)
 			}
-			if !listed && !slices.Contains(commands, command) {
+			if !listed && !slices.Contains(commands, command) && !isResourceTracker(command) {
 				commands = append(commands, command)
 			}
 		}
@@ -122,6 +122,12 @@ func (s *server) awaitLeftovers(id uint64, pgid int) (commands []string) {
 		s.mu.Unlock()
 	}
 	return commands[:min(len(commands), maxCommands)]
+}
+
+// isResourceTracker reports whether a command is the tracker of multiprocessing or joblib. It exits
+// after the other processes, and the function cannot wait for it.
+func isResourceTracker(command string) bool {
+	return strings.Contains(command, ".resource_tracker import main")
 }
 
 // maxCommands is the maximum number of commands in an ExitStatus, and maxCommandLen the maximum
