@@ -219,7 +219,9 @@ func TestValuesAreOffloadedToStore(t *testing.T) {
 	var nodes []*Node
 	for i := range 3 {
 		nodes = append(nodes, startNode(t, fmt.Sprint("n", i), func(c *Config) {
-			c.BlobStores, c.syncInterval, c.repairGrace = []string{"s3://bucket/values/"}, 20*time.Millisecond, 50*time.Millisecond
+			c.BlobStores = []string{"s3://bucket/values/"}
+			c.syncInterval = 20 * time.Millisecond
+			c.repairGrace = time.Hour // a repair would change the number of copies
 			if i > 0 {
 				c.Join = []string{nodes[0].GossipAddress()}
 			}
@@ -250,8 +252,10 @@ func TestValuesAreOffloadedToStore(t *testing.T) {
 			n.local.Age(blob.Lease)
 		}
 	}
-	expireLeases()
-	testkit.Eventually(t, 30*time.Second, "the nodes dropped the blob", func() bool { return copies() == 0 })
+	testkit.Eventually(t, 30*time.Second, "the nodes dropped the blob", func() bool {
+		expireLeases() // a copy that was still on its way starts a new lease
+		return copies() == 0
+	})
 	if _, err := nodes[1].blobs.Path(t.Context(), key); err != nil {
 		t.Fatal(err)
 	}
