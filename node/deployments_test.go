@@ -24,7 +24,7 @@ func deployVersion(t *testing.T, n *Node, version, previousVersions string) (*cl
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range map[string]string{"helper.py": "version = " + version, "shop.py": `
-import time, helper
+import os, time, helper
 from coflux import task, workflow
 
 @task()
@@ -32,9 +32,10 @@ def part():
     return helper.version
 
 @workflow()
-def flow(pause):
+def flow(gate):
     first = part()
-    time.sleep(pause)
+    while gate and not os.path.exists(gate):
+        time.sleep(0.02)
     return [helper.version, first, part()]
 `} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
@@ -102,7 +103,8 @@ func TestDeployedCodeReachesAllNodes(t *testing.T) {
 	checkResult(nodes[0], "[1,1,1]")
 
 	slow := make(chan *state.Result, 1)
-	go func() { slow <- submit(t, nodes[0], "shop", "flow", "5") }()
+	gate := filepath.Join(t.TempDir(), "gate")
+	go func() { slow <- submit(t, nodes[0], "shop", "flow", strconv.Quote(gate)) }()
 	testkit.Eventually(t, 30*time.Second, "the slow run has started", func() bool {
 		return len(nodes[0].store.View().CodeInUse(defaultWorkspaceID(t, nodes[0]))) > 0
 	})
@@ -119,6 +121,9 @@ func TestDeployedCodeReachesAllNodes(t *testing.T) {
 	}
 	join("d")
 	waitServed(c)
+	if err := os.WriteFile(gate, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	if r := <-slow; r.Type != state.ResultValue || string(r.Value.Data) != "[1,1,1]" {
 		t.Errorf("the run that started with version 1 returned %v %+v %+v", r.Type, r.Error, r.Value)
 	}

@@ -3,6 +3,7 @@ package pyexec
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -18,8 +19,9 @@ from coflux import task
 text = pathlib.Path("data.txt").read_text() if pathlib.Path("data.txt").exists() else ""
 
 @task()
-def version(wait):
-    time.sleep(wait)
+def version(gate=None):
+    while gate and not pathlib.Path(gate).exists():
+        time.sleep(0.02)
     import helper
     return helper.version + text
 `
@@ -43,10 +45,11 @@ def version(wait):
 			t.Fatal(err)
 		}
 	}
-	slow := e.start(Job{Code: "one", Module: "shop", Target: "version", Arguments: values(t, 5)})
+	gate := filepath.Join(t.TempDir(), "gate")
+	slow := e.start(Job{Code: "one", Module: "shop", Target: "version", Arguments: values(t, gate)})
 	check := func(code, want string) {
 		t.Helper()
-		if h := e.start(Job{Code: code, Module: "shop", Target: "version", Arguments: values(t, 0)}).wait(t); string(h.value) != `"`+want+`"` {
+		if h := e.start(Job{Code: code, Module: "shop", Target: "version"}).wait(t); string(h.value) != `"`+want+`"` {
 			t.Errorf("code %q returned %s (%s), want %s", code, h.value, h.summary(), want)
 		}
 	}
@@ -57,6 +60,9 @@ def version(wait):
 	}
 	if e.pool.Unload("one") {
 		t.Error("code was unloaded while in use")
+	}
+	if err := os.WriteFile(gate, nil, 0o600); err != nil {
+		t.Fatal(err)
 	}
 	if slow.wait(t); string(slow.value) != `"one, data one"` {
 		t.Errorf("the slow execution returned %s (%s)", slow.value, slow.summary())
