@@ -423,9 +423,11 @@ func TestRestartAsksBeforeRepeatingEffect(t *testing.T) {
 	n, deploy, log := startAdviceMesh(t)
 	deploy(shopTasks + resolvedTasks)
 	const question = "wire has restart=False, but may repeat the effect"
+	var completed []string
 	for _, workflow := range []string{"plain", "plain_nested", "plain_parent"} {
 		ledger := log(workflow + "-happened")
 		run := e2e.SubmitNoWait(n, "shop/"+workflow, ledger, "wire")
+		completed = append(completed, run)
 		n.AwaitFailure(run, "")
 		n.ExpectFailure(question, "runs", "rerun", run) // its outcome is unknown
 		expectEffects(t, ledger, "pay")
@@ -437,6 +439,12 @@ func TestRestartAsksBeforeRepeatingEffect(t *testing.T) {
 	n.AwaitFailure(run, "")
 	n.ExpectCLI("", "failures", "resolve", run+":2", "--no-effect")
 	n.ExpectFailure(question+".*not strict", "runs", "rerun", run)
+
+	n.ExpectCLI("", "history", "set", "--archive-after", "1s")
+	awaitArchived(n, len(n.Mesh.Runs(n)))
+	for _, run := range append(completed, run) {
+		n.ExpectFailure(question, "runs", "rerun", run)
+	}
 }
 
 func TestNumberWithCommaIsRefusedByNode(t *testing.T) {
