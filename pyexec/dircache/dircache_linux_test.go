@@ -169,7 +169,7 @@ func TestOpenForUser(t *testing.T) {
 			dir := filepath.Join(home, ".cache", "coflux")
 			return errors.Join(os.MkdirAll(dir, 0o700), os.Chmod(dir, 0o777))
 		}, false},
-		"another user's home": {func(home string) error { return os.Chown(home, 65534, 65534) }, false},
+		"another user's home": {func(home string) error { return os.Chown(home, os.Getuid()+1, -1) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			home := t.TempDir()
