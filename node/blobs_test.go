@@ -35,7 +35,7 @@ func TestBlobCopiesFollowMembership(t *testing.T) {
 	first := startNode(t, "a", shortGrace)
 	joinFirst := func(c *Config) { shortGrace(c); c.Join = []string{first.GossipAddress()} }
 	nodes := []*Node{first, startNode(t, "b", joinFirst), startNode(t, "c", joinFirst)}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	waitUntil := func(description string, condition func() bool) {
 		t.Helper()

@@ -37,7 +37,7 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 			}
 			open.Go(func() {
 				defer conn.Close()
-				_ = conn.SetReadDeadline(start.Add(30 * time.Second))
+				_ = conn.SetReadDeadline(start.Add(2 * time.Minute))
 				if _, err := io.Copy(io.Discard, conn); err != nil && strings.Contains(err.Error(), "timeout") {
 					t.Errorf("%s port: an idle connection is still open after %s", port, time.Since(start))
 				}

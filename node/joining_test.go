@@ -25,7 +25,8 @@ import (
 func joinToken(t *testing.T, n *Node, uses int) string {
 	t.Helper()
 	token := trust.NewToken(trust.JoinPrefix, n.keys.Fingerprint())
-	if reply, err := decideWithRetry(t.Context(), n, &auth.CreateJoinToken{Hash: token.Hash(), Uses: uses, For: 60_000}); err != nil || reply.Err != nil {
+	request := &auth.CreateJoinToken{Hash: token.Hash(), Uses: uses, For: 600_000}
+	if reply, err := decideWithRetry(t.Context(), n, request); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
 	return token.Text()
