@@ -151,6 +151,9 @@ func TestScripts(t *testing.T) {
 	if err != nil {
 		t.Skip("node (nodejs.org) is not on the PATH, so the web UI's code cannot be run")
 	}
+	if exec.Command(node, "-e", "JSON.rawJSON(1)").Run() != nil {
+		t.Skip("this Node.js is too old to read JSON numbers exactly, as browsers do: use version 22 or newer")
+	}
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS("static")); err != nil {
 		t.Fatal(err)
