@@ -88,7 +88,7 @@ go_tool() {
 
 ruff_requirement='ruff==0.17.*'
 
-# density_tools prints the directories of the programs that cmd/internal/density runs, as for PATH.
+# density_tools prints the directories of the programs that cmd/internal/dev/density runs, as for PATH.
 density_tools() {
   local golines env
   golines=$(go_tool github.com/golangci/golines@v0.16.1) || return
@@ -117,9 +117,9 @@ build_programs() (
 export COFLUX_CI_FLAKY=$cache/flaky.log
 export COFLUX_CI_RUN=${COFLUX_CI_RUN:-"$(date -u +%FT%TZ)/$RANDOM $(git rev-parse --short HEAD)"}
 
-# testrun ARGUMENT... runs cmd/internal/testrun. Unlike go run, it keeps the exit status.
+# testrun ARGUMENT... runs cmd/internal/dev/testrun. Unlike go run, it keeps the exit status.
 testrun() {
-  CGO_ENABLED=0 flock "$cache/programs/testrun.lock" go build -o "$cache/programs/" ./cmd/internal/testrun &&
+  CGO_ENABLED=0 flock "$cache/programs/testrun.lock" go build -o "$cache/programs/" ./cmd/internal/dev/testrun &&
     "$cache/programs/testrun" "$@"
 }
 

@@ -28,7 +28,7 @@ expect '^0$' podman wait one
 echo "three nodes, starting with the data of the Compose file of 0.3.0"
 mkdir -p three/code
 cp "$SOURCE/examples/sales.py" three/code/flow.py
-git -C "$SOURCE" -c safe.directory='*' show e7d9da17:cmd/internal/release/system/compose.yaml >three/compose.yaml
+git -C "$SOURCE" -c safe.directory='*' show e7d9da17:cmd/internal/dev/release/system/compose.yaml >three/compose.yaml
 cd three || exit
 for node in node{1..3}; do podman tag coflux-node "three-$node"; done
 COFLUX_MESH_SECRET=$(openssl rand -hex 32) && export COFLUX_MESH_SECRET

@@ -28,8 +28,8 @@ jobs:
         with: {go-version-file: go.mod}
       - name: The tag, the version and the changelog agree
         if: github.ref_type == 'tag'
-        run: go run ./cmd/internal/release --notes "$GITHUB_REF_NAME"
-      - run: go run ./cmd/internal/release --all
+        run: go run ./cmd/internal/dev/release --notes "$GITHUB_REF_NAME"
+      - run: go run ./cmd/internal/dev/release --all
       - uses: actions/upload-artifact@v7
         with: {name: dist, path: dist, if-no-files-found: error}
 
@@ -112,7 +112,7 @@ jobs:
           export COFLUX_TEST_PROGRAMS=$RUNNER_TEMP/programs
           mkdir "$COFLUX_TEST_PROGRAMS"
           cp "$(command -v coflux)" "$(command -v coflux-node)" "$COFLUX_TEST_PROGRAMS" # those of the wheel
-          go test -tags e2e -v -timeout 30m ./cmd/internal/e2e/portable
+          go test -tags e2e -v -timeout 30m ./cmd/internal/dev/e2e/portable
       - name: An installation from source
         if: runner.os == 'macOS'
         run: |
@@ -136,7 +136,7 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
-          go run ./cmd/internal/release --notes "$GITHUB_REF_NAME" >"$RUNNER_TEMP/notes.md"
+          go run ./cmd/internal/dev/release --notes "$GITHUB_REF_NAME" >"$RUNNER_TEMP/notes.md"
           # install.sh installs the latest release, which must not be a candidate such as v0.3.0-rc.1.
           prerelease=false
           [[ $GITHUB_REF_NAME != *-* ]] || prerelease=true

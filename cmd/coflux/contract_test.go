@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
-	"github.com/coflux-mesh/coflux/cmd/internal/contract"
+	"github.com/coflux-mesh/coflux/cmd/internal/dev/contract"
 )
 
 // Every command and flag of the previous release still exists, with the same default.

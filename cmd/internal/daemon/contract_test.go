@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/coflux-mesh/coflux/cmd/internal/contract"
+	"github.com/coflux-mesh/coflux/cmd/internal/dev/contract"
 )
 
 // Every subcommand and flag of the previous release still exists, with the same default.

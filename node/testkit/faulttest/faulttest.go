@@ -32,7 +32,7 @@ func Seeds(t testing.TB, variable string, defaultCount uint64) (first, last uint
 	return first, last
 }
 
-// Marker is the line that cmd/internal/testrun looks for in the output of failed tests.
+// Marker is the line that cmd/internal/dev/testrun looks for in the output of failed tests.
 const Marker = "INVARIANT VIOLATED: this failure must not be retried"
 
 // NoRetry makes the test log Marker if it fails. CI does not retry a failure with that marker,

@@ -1,4 +1,4 @@
-"""Events outside of a run, and their types. cmd/internal/e2e tests them on real nodes."""
+"""Events outside of a run, and their types. cmd/internal/dev/e2e tests them on real nodes."""
 
 import asyncio
 import dataclasses

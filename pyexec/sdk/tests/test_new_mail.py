@@ -1,4 +1,4 @@
-"""new_mail without a server. cmd/internal/e2e tests the protocol against Dovecot."""
+"""new_mail without a server. cmd/internal/dev/e2e tests the protocol against Dovecot."""
 
 from __future__ import annotations
 

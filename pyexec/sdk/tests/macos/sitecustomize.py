@@ -18,7 +18,7 @@ import stat
 import sys
 import time
 
-# cmd/internal/e2e/portable hides /proc from all other code.
+# cmd/internal/dev/e2e/portable hides /proc from all other code.
 SELF = "/proc/.kernel/self" if os.path.isdir("/proc/.kernel") else "/proc/self"
 NSIG = 32
 F_GETPATH = 50

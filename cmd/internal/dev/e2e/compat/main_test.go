@@ -1,0 +1,14 @@
+//go:build e2e
+
+package compat
+
+import (
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/dev/e2e"
+)
+
+func TestMain(m *testing.M) {
+	e2e.DelaySchema = true
+	e2e.Main(m)
+}
