@@ -112,12 +112,7 @@ func (n *Node) newSecondary(
 		n.updateSupervisorPeers()
 		n.awaitLeftoverResults(ctx)
 	}
-	cfg.Dial = func(ctx context.Context) (wire.Conn, error) {
-		if err := state.FeatureSecondaryWorkspaces.Require(n.store.View()); err != nil { // after a downgrade
-			return nil, err
-		}
-		return n.router.Open(ctx)
-	}
+	cfg.Dial = n.router.Open
 	mods.Agent = agent.New(cfg)
 	return mods, err
 }

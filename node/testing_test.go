@@ -13,7 +13,7 @@ func TestTestNodeUsesNewestSchema(t *testing.T) {
 	cfg, _ := testNodeConfig(t.TempDir(), "test")
 	n := startNode(t, "test", func(c *Config) { *c = cfg })
 	testkit.Eventually(t, 30*time.Second, "the newest schema is committed", func() bool {
-		return state.Introduced.Latest().Committed(n.store.View())
+		return state.Supported.Latest().Committed(n.store.View())
 	})
 }
 

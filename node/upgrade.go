@@ -120,7 +120,7 @@ func describeUpgrade(view *state.View, nodeID string) (u Upgrade) {
 	u.NeedsFullStop = state.IsUnsupported(oldest)
 	u.Version = describeVersion(view.Member(nodeID))
 	u.Schedules = changedSchedules(view)
-	u.Defaults = describeDefaults(view, time.Now())
+	u.Defaults = describeDefaults(view, oldest, time.Now())
 	u.Triggers = changedTriggers(view)
 	if oldest < state.SchemaHistory {
 		u.UnrecordedRuns = unfinishedDurableRuns(view)
@@ -165,7 +165,7 @@ func changedSchedules(view *state.View) (changed []ChangedSchedule) {
 
 // changedTriggers describes the triggers that behave differently once the mesh records periods.
 func changedTriggers(view *state.View) (changes []string) {
-	if state.FeaturePeriods.Committed(view) {
+	if view.StoredSchema() >= state.SchemaPeriods {
 		return nil
 	}
 	for t := range view.AllTriggers() {

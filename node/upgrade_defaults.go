@@ -32,8 +32,9 @@ type ChangedDefaults struct {
 	ImportCalls, Unchecked []string
 }
 
-// describeDefaults returns what the state shows about the change of defaults.
-func describeDefaults(view *state.View, now time.Time) (c ChangedDefaults) {
+// describeDefaults returns what the state shows about the change of defaults. oldest is the lowest
+// schema number among the nodes.
+func describeDefaults(view *state.View, oldest int, now time.Time) (c ChangedDefaults) {
 	label := func(name, workspace string) string {
 		return fmt.Sprintf("%s (workspace %s)", name, view.Workspace(workspace).Name)
 	}
@@ -45,7 +46,7 @@ func describeDefaults(view *state.View, now time.Time) (c ChangedDefaults) {
 			c.Versions = append(c.Versions, label(version, d.Workspace))
 		}
 	}
-	if state.FeatureSafeDefaults.Available(view) {
+	if oldest >= state.SchemaPeriods {
 		return c
 	}
 	isChanged := func(w *state.Workflow) bool {

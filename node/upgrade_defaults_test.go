@@ -20,7 +20,7 @@ func TestUpgradeReportSkipsRowsOfDeletedWorkspace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c := describeDefaults(scratch.View(), time.Now()); len(c.Versions)+len(c.Modules) > 0 {
+	if c := describeDefaults(scratch.View(), state.SchemaPeriods-1, time.Now()); len(c.Versions)+len(c.Modules) > 0 {
 		t.Errorf("got %+v", c)
 	}
 }

@@ -110,7 +110,7 @@ func TestPreviewIsRefusedBeforeAnInlineStep(t *testing.T) {
 	preview := r.OK(&workspaces.CreateWorkspace{Project: project, Name: "pr/1", Base: production}).WorkspaceID
 	open := rig.OpenRequest("S1", state.WorkerPrefix+"a", "1")
 	open.Workspace = "pr/1"
-	open.Schema = state.Introduced.MaxSchema()
+	open.Schema = state.Supported.MaxSchema()
 	r.OK(open)
 	r.MarkReady("S1", preview)
 	run := rig.SubmitRun(preview, r.Now)
@@ -121,7 +121,7 @@ func TestPreviewIsRefusedBeforeAnInlineStep(t *testing.T) {
 	if allowed := r.OK(call).Inline; !allowed.Run || allowed.StartsUnchecked {
 		t.Errorf("the first decision is %+v", allowed)
 	}
-	r.OK(&membership.RecordMember{ID: "A", Name: "A", Schema: state.Introduced.MaxSchema(), MemoryLimit: 5 << 20})
+	r.OK(&membership.RecordMember{ID: "A", Name: "A", Schema: state.Supported.MaxSchema(), MemoryLimit: 5 << 20})
 	for flood(r, 100, 0).Err == nil {
 	}
 	r.Refused(core.CodeTooLarge, call)

@@ -2,6 +2,7 @@ package scheduler_test
 
 import (
 	"math/rand/v2"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -26,7 +27,10 @@ func (m *upgradedMesh) step(requests ...core.Request) core.Output {
 // "a=removed" removes a node, and "day" lets a day pass.
 func meshWithHistory(history string) *upgradedMesh {
 	schemas := map[string]int{"older": previous - 1, "old": previous, "fixed": previous, "new": next, "patch": next}
-	formats := state.Formats{{Schema: next, Release: "2.0.0", Feature: "a setting", Request: "put_setting"}}
+	formats := &state.Formats{
+		Schemas: map[string]int{"2.0.0": next},
+		Tags:    map[string]reflect.StructTag{"PutSetting": `since:"2.0.0" feature:"a setting"`},
+	}
 	m := &upgradedMesh{scratch: state.NewWithFormats(formats).Scratch()}
 	for event := range strings.FieldsSeq(history) {
 		switch node, version, _ := strings.Cut(event, "="); version {

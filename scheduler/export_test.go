@@ -14,5 +14,4 @@ var (
 	Kinds          = kinds
 	RequiredAccess = requiredAccess
 	Wire           = wire
-	WireFormats    = wireFormats
 )

@@ -31,10 +31,7 @@ var wire = func() *codec.MsgpackHandle {
 	return h
 }()
 
-var (
-	wireCodec   = state.NewCodec(wire)
-	wireFormats = &state.FormatIndex{Formats: state.Introduced}
-)
+var wireCodec = state.NewCodec(wire)
 
 // EncodeRequest encodes a request for another node.
 func EncodeRequest(r core.Request) ([]byte, error) {
@@ -48,7 +45,7 @@ func EncodeRequest(r core.Request) ([]byte, error) {
 		return nil, fmt.Errorf("encode request: %T is not a registered request type", r)
 	}
 	e.Kind = k.Kind
-	if f := formatOf(wireFormats, r); f.Schema > state.Baseline {
+	if f := state.Supported.UsedBy(r); f.Schema > state.Baseline {
 		e.Schema, e.Feature, e.Release = f.Schema, f.Feature, f.Release
 	}
 	var err error
@@ -65,7 +62,7 @@ func DecodeRequest(data []byte) (core.Request, error) {
 	if err := wireCodec.Decode(data, &e); err != nil {
 		return nil, fmt.Errorf("decode request: %w", err)
 	}
-	if e.Schema > wireFormats.MaxSchema() {
+	if e.Schema > state.Supported.MaxSchema() {
 		return &core.Unknown{What: e.Feature, Release: e.Release, Schema: e.Schema}, nil
 	}
 	for _, k := range kinds {
@@ -82,9 +79,4 @@ func DecodeRequest(data []byte) (core.Request, error) {
 		return r, nil
 	}
 	return nil, fmt.Errorf("decode request: kind %d is unknown to this version", e.Kind)
-}
-
-// formatOf returns the format with the highest schema number that a request uses.
-func formatOf(formats *state.FormatIndex, r core.Request) state.Format {
-	return formats.ForRequest(Name(r), unwrapRequest(r))
 }

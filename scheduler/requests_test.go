@@ -130,7 +130,7 @@ func samples() []core.Request {
 		&deployments.RegisterManifests{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Session: "S",
 			Modules: []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "t", Definition: []byte(`{}`), Options: options, Schedule: &plan}}}}, PauseSchedules: true, Worker: "worker-1"},
 		&deployments.ArchiveModule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Module: "m"},
-		&calls.SubmitInput{Session: "S", Execution: "R:1:1", Number: 8, Key: "k", FormerKey: "f", Alias: "a", Ordinal: 1, Reused: "R/i1", Template: "{x}?", Placeholders: []state.Placeholder{{Name: "x", Value: value}},
+		&calls.SubmitInput{Session: "S", Execution: "R:1:1", Number: 8, Key: "k", FormerKey: "f", Alias: "a", Ordinal: 1, Template: "{x}?", Placeholders: []state.Placeholder{{Name: "x", Value: value}},
 			Schema: `{"type":"string"}`, Initial: []byte(`"a"`), Title: "h", Actions: []string{"Yes", "No"}, Requires: state.Tags{"a": {"1"}}},
 		&calls.RespondInput{RequestID: "01HF7YAT00000000000000000A", Input: "R/i1", Value: value},
 		&calls.DismissInput{RequestID: "01HF7YAT00000000000000000A", Input: "R/i1"},
@@ -171,7 +171,7 @@ func samples() []core.Request {
 		&schedules.RunSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s"},
 		&core.SetLimit{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Most: 1, Rate: &state.Rate{Count: 1, Period: 2}, Clear: true, By: "who"},
 		&deployments.Deploy{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Expects: 1,
-			PackagesOnly: true, KeepQueued: true, Edition: "2027", NeedsDefaults: true, From: 2, MovesStarted: true,
+			PackagesOnly: true, KeepQueued: true, NeedsDefaults: true, From: 2, MovesStarted: true,
 			Digests: []state.CodeDigests{{Code: "n@1", Functions: state.FunctionDigests{1}}},
 			Settings: &state.ProjectSettings{
 				Env: map[string]string{"A": "1"},
@@ -412,7 +412,7 @@ func FuzzDecodeRequest(f *testing.F) {
 			return
 		}
 		if unknown, ok := r.(*core.Unknown); ok { // has lost its body, so it cannot be encoded again
-			if unknown.Schema <= scheduler.WireFormats.MaxSchema() {
+			if unknown.Schema <= state.Supported.MaxSchema() {
 				t.Errorf("a request of schema %d is unknown", unknown.Schema)
 			}
 			return

@@ -2,7 +2,6 @@ package scheduler_test
 
 import (
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
@@ -24,37 +23,12 @@ const (
 
 // futureFormats are the formats of a version that does not exist yet: a request kind and a row
 // field.
-var futureFormats = state.Formats{
-	{Schema: next, Release: "2.0.0", Feature: "pausing a workspace", Request: "pause_workspace"},
-	{Schema: afterNext, Release: "3.0.0", Feature: "run tags", Table: state.TableRuns, Field: "Requires"},
-}
-
-// A format entry that names a nonexistent request would not gate anything.
-func TestIntroducedRequestsExist(t *testing.T) {
-	t.Parallel()
-	for _, f := range slices.Concat(state.Introduced, futureFormats) {
-		found := f.Request == ""
-		for _, k := range scheduler.Kinds {
-			found = found || k.Name == f.Request && (f.Field == "" || hasField(reflect.TypeOf(k.NewRequest()).Elem(), f.Field))
-		}
-		if !found {
-			t.Errorf("%s: request %s with field %q does not exist", f.Feature, f.Request, f.Field)
-		}
-	}
-}
-
-func hasField(typ reflect.Type, path string) bool {
-	for name := range strings.SplitSeq(path, ".") {
-		for typ.Kind() == reflect.Slice || typ.Kind() == reflect.Pointer {
-			typ = typ.Elem()
-		}
-		field, found := typ.FieldByName(name)
-		if !found {
-			return false
-		}
-		typ = field.Type
-	}
-	return true
+var futureFormats = &state.Formats{
+	Schemas: map[string]int{"2.0.0": next, "3.0.0": afterNext},
+	Tags: map[string]reflect.StructTag{
+		"PauseWorkspace": `since:"2.0.0" feature:"pausing a workspace"`,
+		"Run.Requires":   `since:"3.0.0" feature:"run tags"`,
+	},
 }
 
 func newFutureFormatsRig(t *testing.T) *rig.Rig {

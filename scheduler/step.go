@@ -103,7 +103,7 @@ func decideRequest(b *core.Batch, r core.Request) (reply core.Reply, full bool) 
 	if many, ok := unwrapRequest(r).(*core.SubmitRuns); ok && len(many.Runs) > 0 {
 		return decideSubmissions(b, r, many.Runs)
 	}
-	format := formatOf(b.Scratch.Formats(), r)
+	format := b.Scratch.Formats().UsedBy(unwrapRequest(r))
 	err := b.Try(func(d *core.Decision) error {
 		err := d.Allow(format)
 		if err == nil {

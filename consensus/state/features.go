@@ -6,65 +6,15 @@ import (
 )
 
 // The version gates are the features for which code must check the versions of the nodes itself,
-// because it has a fallback, or because Introduced cannot detect their use. Other files use the
-// methods below instead of comparing schema numbers. Declare a gate here, from a row of Introduced:
+// because it has a fallback, or because no field shows their use, as with a frame or a new value. Other
+// files use the methods below instead of comparing schema numbers. Declare a gate here:
 //
-//	var FeatureMuting = Introduced.Gate("muting a workflow's alerts")
-//
-// The row of a gate for a frame or a new value has neither Table nor Request.
+//	var FeatureMuting = Supported.Gate("0.8.0", "muting a workflow's alerts")
 
-// FeatureSafeDefaults gives code without an edition the defaults of version 0.7.0.
-var FeatureSafeDefaults = Introduced.Gate("code with the new defaults")
-
-// FeatureBadVersions makes replays stop at the results of a version that was rolled back. An urgent rollback
-// must not wait for an upgrade, so it is never required.
-var FeatureBadVersions = Introduced.Gate("stopping at the results of a bad version")
-
-// FeatureCacheChecks lets a process check the inputs of a cached result. Without it, the call runs again.
-var FeatureCacheChecks = Introduced.Gate("checking the inputs of a cached result")
-
-// FeatureUnmarkedStart lets a Celery task with acks_late start before its mark is committed. An older leader
-// would take it for a waiting task, and cancel it when it is revoked.
-var FeatureUnmarkedStart = Introduced.Gate("starting a Celery task without a commit")
-
-// FeatureExistingItems makes the existing items of new_rows and new_mail wait for a choice.
-var FeatureExistingItems = Introduced.Gate("the --existing option")
-
-// FeaturePeriods records the periods of workflows, and the missing times of schedules. That happens without a
-// user's request, so it never rules out a downgrade: in an upgraded mesh, it waits for the schema number.
-var FeaturePeriods = Introduced.Gate("periods")
-
-// FeatureSecondaryWorkspaces lets a node have a session for each of several workspaces. An older leader would
-// take each for a restart of the node, and end the others.
-var FeatureSecondaryWorkspaces = Introduced.Gate("serving several workspaces")
-
-// FeatureProjectSettings is required before a deploy is forwarded, because an older node would ignore its settings.
-var FeatureProjectSettings = Introduced.Gate("declaring settings")
-
-// FeatureInline lets a task run in its caller's process. Without it, the task is an ordinary one.
-var FeatureInline = Introduced.Gate("an inline task")
-
-// FeatureFileArguments is required for a file in a schedule or a repair. An older leader would not keep the file.
-var FeatureFileArguments = Introduced.Gate("a file in a schedule or a repair")
-
-// FeatureTypedResults sets Value.ResultOf. An older node would replay a caller with the unconverted value.
-var FeatureTypedResults = Introduced.Gate("converting a provided result")
-
-// FeatureEventTypes records the type that a wait expects, for forms. Like FeaturePeriods, it waits for the
-// schema number.
-var FeatureEventTypes = Introduced.Gate("the type of an event")
-
-// FeatureReportedEffects stops a rerun that may repeat a call whose result was provided or has arrived late.
-var FeatureReportedEffects = Introduced.Gate("recognizing a reported effect")
-
-// Gate returns the version gate of a feature in the table.
-func (f Formats) Gate(feature string) Format {
-	for _, format := range f {
-		if format.Feature == feature {
-			return Format{Schema: format.Schema, Release: format.Release, Feature: feature}
-		}
-	}
-	panic("Introduced has no row for " + feature)
+// Gate returns the version gate of a feature that exists since a release. It is always open if that release
+// has no number in f.Schemas.
+func (f *Formats) Gate(release, feature string) Format {
+	return Format{Schema: f.Schemas[release], Release: release, Feature: feature}
 }
 
 // SupportedBy reports whether a node or agent that reports a schema number supports f.

@@ -23,7 +23,7 @@ func TestFeatureAvailability(t *testing.T) {
 			s := NewWithFormats(futureFormats)
 			commit(t, s, 1, put(append(c.rows, &Member{ID: "a", Schema: Baseline + 1})...))
 			v := s.View()
-			gate := futureFormats.Gate("hits")
+			gate := futureFormats.Gate("2.0.0", "hits")
 			if gate.Committed(v) != c.committed || gate.SupportedByAll(v) != c.supportedByAll || gate.Available(v) != (c.outdated == "") {
 				t.Errorf("Committed = %v, SupportedByAll = %v, Available = %v", gate.Committed(v), gate.SupportedByAll(v), gate.Available(v))
 			}

@@ -9,7 +9,7 @@ import (
 // blobs. It may repeat the value's References.
 type Holds struct {
 	// IDs has the IDs of assets, of single files (FileID), and of the runs that own its handles and
-	// streams. It may also have "?", which asks a leader of version 0.6.0 not to drop the report.
+	// streams. A stored report may also have "?", which names nothing.
 	IDs []string `codec:"i,omitempty"`
 }
 

@@ -4,7 +4,7 @@ import "fmt"
 
 // olderReleases names the versions before BaselineRelease by the highest schema number that they
 // support. The versions that they report are not reliable.
-var olderReleases = map[int]string{2: "0.1.0", 3: "0.2.0", 4: "0.3.0", 5: "0.4.0", 6: "0.5.0"}
+var olderReleases = map[int]string{2: "0.1.0", 3: "0.2.0", 4: "0.3.0", 5: "0.4.0", 6: "0.5.0", 7: "0.6.0"}
 
 // The schema numbers of the releases that changed the meaning of stored data.
 const (
@@ -12,6 +12,7 @@ const (
 	SchemaHistory     = 3 // durable runs record the failures that they handle
 	SchemaLayouts     = 4 // values have layouts, and uploads have claims
 	SchemaSecretTypes = 6 // SecretStr parameters no longer get plain strings
+	SchemaPeriods     = 8 // triggers join by period, and all new code has the safe defaults
 )
 
 // IsUnsupported reports whether a node or worker with a schema number is too old to share a mesh

@@ -75,7 +75,7 @@ type Run struct {
 	NoExemption bool `codec:"~~~~x,omitempty"`
 	// Tenant is the customer for which it was submitted, or "". Runs that it calls or starts inherit it.
 	Tenant string `codec:"~~~~y,omitempty"`
-	// SafeDefaults reports that it was created when every node and worker supported FeatureSafeDefaults. In
+	// SafeDefaults reports that it was created when every node and worker ran version 0.7.0 or newer. In
 	// any other run, code that is not deployed keeps the defaults of version 0.6.0.
 	SafeDefaults bool `codec:"sd,omitempty"`
 	// RollbackDecisions also apply to the runs that it calls.

@@ -4,46 +4,16 @@ import (
 	"bytes"
 	"errors"
 	"reflect"
-	"regexp"
-	"strings"
 	"testing"
 )
 
 // futureFormats lists the formats of a hypothetical future version.
-var futureFormats = Formats{
-	{Schema: Baseline + 1, Release: "2.0.0", Feature: "hits", Table: TableHits},
-	{Schema: Baseline + 2, Release: "3.0.0", Feature: "the memo of a run", Table: TableRuns, Field: "Memo"},
-}
-
-// A row of Introduced must name something that exists, or it would gate nothing.
-func TestIntroducedIsComplete(t *testing.T) {
-	t.Parallel()
-	numbers := map[int]string{}
-	for i, f := range Introduced {
-		if f.Schema <= Baseline || f.Feature == "" || !regexp.MustCompile(`^\d+\.\d+\.\d+$`).MatchString(f.Release) {
-			t.Errorf("row %d needs a schema number above %d, a description, and a release", i, Baseline)
-		}
-		if other, ok := numbers[f.Schema]; ok && other != f.Release {
-			t.Errorf("schema %d is introduced by both release %s and %s", f.Schema, other, f.Release)
-		}
-		numbers[f.Schema] = f.Release
-		if s := tableRegistry.byNumber[f.Table]; f.Table != 0 && (s == nil || f.Field != "" && !hasField(s.newRow(), f.Field)) {
-			t.Errorf("row %d: %v has no field %q", i, f.Table, f.Field)
-		}
-	}
-}
-
-func hasField(row Row, path string) bool {
-	field := reflect.ValueOf(row).Elem()
-	for name := range strings.SplitSeq(path, ".") {
-		if field.Kind() == reflect.Pointer || field.Kind() == reflect.Slice {
-			field = reflect.Zero(field.Type().Elem())
-		}
-		if field = field.FieldByName(name); !field.IsValid() {
-			return false
-		}
-	}
-	return true
+var futureFormats = &Formats{
+	Schemas: map[string]int{"2.0.0": Baseline + 1, "3.0.0": Baseline + 2},
+	Tags: map[string]reflect.StructTag{
+		"Hit":      `since:"2.0.0" feature:"hits"`,
+		"Run.Memo": `since:"3.0.0" feature:"the memo of a run"`,
+	},
 }
 
 func raiseSchema(to int) func(*Tx) error {
@@ -75,7 +45,8 @@ func TestNewFormatsRequireCommittedSchema(t *testing.T) {
 // An older version stops without changing anything, and resumes from there once it is upgraded.
 func TestOlderVersionStopsBeforeTheNewFormats(t *testing.T) {
 	t.Parallel()
-	current, old := NewWithFormats(futureFormats), NewWithFormats(futureFormats[:1])
+	current := NewWithFormats(futureFormats)
+	old := NewWithFormats(&Formats{Schemas: map[string]int{"2.0.0": Baseline + 1}})
 	apply := func(data []byte) error {
 		t.Helper()
 		indexBefore, digestBefore := old.Digest()
@@ -125,7 +96,7 @@ func TestSchemaOfOlderData(t *testing.T) {
 	if v := s.View(); v.StoredSchema() != 5 || v.Schema() != Baseline {
 		t.Errorf("with schema 5: stored %d, allowed %d", v.StoredSchema(), v.Schema())
 	}
-	if got := Introduced.Release(Baseline); got != BaselineRelease {
+	if got := Supported.Release(Baseline); got != BaselineRelease {
 		t.Errorf("the baseline has the release %q", got)
 	}
 	if _, ok := olderReleases[Baseline-1]; !ok {

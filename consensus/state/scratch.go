@@ -11,7 +11,7 @@ import (
 type Scratch struct {
 	view    View
 	txn     *txn
-	formats *FormatIndex
+	formats *Formats
 	base    uint64
 	effects []Effect
 	// effectIndex holds the index of each row's effect in effects, so that a row that is put twice
@@ -124,7 +124,7 @@ func (s *Scratch) checkFormats() error {
 		if c.after == nil {
 			continue
 		}
-		if format := s.formats.forRow(c.after); format.Schema > committed {
+		if format := s.formats.UsedBy(c.after); format.Schema > committed {
 			return &SchemaNotCommittedError{format}
 		}
 	}
@@ -132,7 +132,7 @@ func (s *Scratch) checkFormats() error {
 }
 
 // Formats returns the formats that this program supports beyond the baseline.
-func (s *Scratch) Formats() *FormatIndex { return s.formats }
+func (s *Scratch) Formats() *Formats { return s.formats }
 
 func (s *Scratch) add(effects []idEffect) {
 	for _, e := range effects {

@@ -9,7 +9,7 @@ import (
 // Store is one node's replica of the state. Apply and Restore are called only by the Raft host, one
 // at a time. All other methods may be called from any goroutine.
 type Store struct {
-	formats  *FormatIndex
+	formats  *Formats
 	mu       sync.RWMutex // guards the next seven fields, which are replaced, never modified in place
 	trees    []*tree
 	rowBytes int64 // as in txn
@@ -29,11 +29,11 @@ type Store struct {
 }
 
 // New returns an empty store at index 0.
-func New() *Store { return NewWithFormats(Introduced) }
+func New() *Store { return NewWithFormats(Supported) }
 
 // NewWithFormats returns an empty store for a program that supports the given formats.
-func NewWithFormats(formats Formats) *Store {
-	s := &Store{formats: &FormatIndex{Formats: formats}, trees: newTrees().trees, advanced: make(chan struct{})}
+func NewWithFormats(formats *Formats) *Store {
+	s := &Store{formats: formats, trees: newTrees().trees, advanced: make(chan struct{})}
 	s.packed = newPackIndex()
 	s.watches = newWatches()
 	s.updateViewLocked()
@@ -60,7 +60,7 @@ func (s *Store) updateViewLocked() {
 }
 
 // Formats returns the formats that this program supports beyond the baseline.
-func (s *Store) Formats() Formats { return s.formats.Formats }
+func (s *Store) Formats() *Formats { return s.formats }
 
 // Index returns the index of the last applied effects entry.
 func (s *Store) Index() uint64 { return s.View().Index() }

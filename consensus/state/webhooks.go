@@ -5,7 +5,7 @@ import (
 	"math"
 )
 
-// NoRateLimit is the PerMinute of a webhook without a rate limit. Version 0.6.0 would enforce 0.
+// NoRateLimit is the PerMinute of a webhook without a rate limit.
 const NoRateLimit = math.MaxInt32
 
 // Webhook is an endpoint at which an external request starts a workflow.

@@ -108,19 +108,12 @@ func (e *execution) checkInlineLocked(c *inlineCall, hints replay.CallHints, rep
 	e.callLocked(c.step, hints, func(p core.Reply) {
 		e.callCompleted()
 		e.do(func() {
-			switch {
-			case p.Err != nil && p.Err.Code == core.CodeUpgradeNeeded && c.step.Inline: // an older node has joined
-				e.a.mu.Lock()
-				defer e.a.mu.Unlock()
-				c.step.Inline = false
-				c.step.FollowsObservation = false
-				e.checkInlineLocked(c, hints, reply)
-			case p.Response.Stop != "":
+			if p.Response.Stop != "" {
 				e.failChanged(p.Response.Stop)
-			default:
-				e.noteNewStep(c, p.Response)
-				e.replyToInline(c, nil, p, reply)
+				return
 			}
+			e.noteNewStep(c, p.Response)
+			e.replyToInline(c, nil, p, reply)
 		})
 	})
 }

@@ -218,7 +218,6 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 	}
 	k := &agentConn{session: id, workspace: row.Workspace, conn: s, held: map[string]*heldExecution{}, shared: core.SharedTargetsOf(row)}
 	k.soft.Serves, k.underPressure = servedClasses(row), hello.UnderPressure
-	k.answersPings = hello.AnswersPings
 	welcome.ValuesKeys = a.l.ValuesKeys()
 	s.Send(&wire.Frame{Welcome: welcome})
 	known := map[string]bool{}

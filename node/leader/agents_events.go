@@ -140,10 +140,10 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 	}
 	if run := view.Run(e.Run); run != nil {
 		a.SafeDefaults = run.SafeDefaults
-		a.EventTypes = state.FeatureEventTypes.Committed(view)
+		a.EventTypes = true
 		a.ReportsTimeRead = schedules.AwaitsTimeRead(view, run)
 		a.RunDurable, a.ScheduledAt, a.Zone, a.Memo = run.Durable, run.ScheduledAt, run.Zone, run.Memo && !run.Durable
-		a.Inline = run.Durable && state.FeatureInline.Available(view)
+		a.Inline = run.Durable
 		a.StartsUnchecked = a.Inline && core.StartsUnchecked(view, e)
 	}
 	return &wire.Frame{Assign: a}

@@ -16,7 +16,6 @@ const pongValidity = 25 * time.Millisecond
 
 // pings is the ping state of one connection. It is guarded by agents.mu.
 type pings struct {
-	answersPings bool
 	isPinged     bool          // a ping is unanswered
 	pingedAt     time.Duration // by Uptime
 	trustedUntil time.Duration // by Uptime
@@ -27,7 +26,7 @@ type pings struct {
 // needsPingLocked reports whether an execution that has just been assigned must wait for a ping. This
 // node's own agent cannot go silent on this leader.
 func (a *agents) needsPingLocked(view *state.View, k *agentConn, e *state.Execution) bool {
-	if !k.answersPings || e.Node == a.l.Self || a.resent[e.ID()] || a.l.Uptime() < k.trustedUntil {
+	if e.Node == a.l.Self || a.resent[e.ID()] || a.l.Uptime() < k.trustedUntil {
 		return false
 	}
 	return isWorthReturning(view, e)

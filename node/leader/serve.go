@@ -85,7 +85,7 @@ func (l *leader) handshake(ctx context.Context, conn wire.Conn) (h *wire.Hello, 
 		return nil, nil, fmt.Errorf("session %s is expiring", h.Open.Session)
 	}
 	view := l.Store.View()
-	welcome := &wire.Welcome{Term: l.term, SupportsHandover: true}
+	welcome := &wire.Welcome{Term: l.term}
 	if l.HashSeed != nil {
 		welcome.HashSeed = l.HashSeed()
 	}

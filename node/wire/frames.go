@@ -50,7 +50,7 @@ type Frame struct {
 	Refused    *Refused    `codec:"x,omitempty"`  // response to Hello: the session cannot be admitted now
 	Poll       *Poll       `codec:"lk,omitempty"` // poll a trigger; only for agents that declare support for it
 	Probe      *Probe      `codec:"pb,omitempty"` // list the first files of a trigger; same restriction as Poll
-	// Ping is sent only if Hello.AnswersPings is set.
+	// Ping asks the agent to respond at once.
 	Ping bool `codec:"pi,omitempty"`
 	// ValuesKeys carries new keys, in the format of Welcome.ValuesKeys.
 	ValuesKeys []byte `codec:"vk,omitempty"`
@@ -76,7 +76,7 @@ type Hello struct {
 	Demand map[string]int64 `codec:"w,omitempty"`
 	// UnderPressure is as in Renew.
 	UnderPressure bool `codec:"u,omitempty"`
-	// AnswersPings is not set by version 0.6.0, whose relay also drops it.
+	// AnswersPings is always true. A leader of version 0.7.0 sends no ping without it.
 	AnswersPings bool `codec:"ap,omitempty"`
 }
 
@@ -165,8 +165,6 @@ type Welcome struct {
 	ValuesKeys []byte `codec:"k,omitempty"`
 	// HashSeed is the PYTHONHASHSEED of the mesh.
 	HashSeed uint32 `codec:"hs,omitempty"`
-	// SupportsHandover is always true. The agents of version 0.6.0 warn without it.
-	SupportsHandover bool `codec:"ho,omitempty"`
 }
 
 // Assign assigns an execution to the agent.
@@ -174,7 +172,7 @@ type Assign struct {
 	Execution string `codec:"e"`
 	Workspace string `codec:"w"`
 	call.Details
-	// SafeDefaults reports that the run has the mark of that name, which a leader of 0.6.0 never sends.
+	// SafeDefaults reports that the run has the mark of that name.
 	SafeDefaults bool `codec:"sd,omitempty"`
 	// SharedCalls is the size of the shared process that the execution is counted in, or 0 if it must
 	// have its own.
@@ -200,7 +198,8 @@ type Assign struct {
 	Edited bool `codec:"ed,omitempty"`
 	// StartsUnchecked is the result of that function of scheduler/core, if the execution has Inline.
 	StartsUnchecked bool `codec:"su,omitempty"`
-	// EventTypes allows a wait to record the type that it expects.
+	// EventTypes allows a wait to record the type that it expects. Only a leader of version 0.7.0 may
+	// leave it unset.
 	EventTypes bool `codec:"evt,omitempty"`
 	// RunDurable requests that identical calls be counted.
 	RunDurable bool `codec:"d,omitempty"`

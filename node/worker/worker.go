@@ -183,7 +183,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	if err != nil {
 		return nil, err
 	}
-	session.Schema = state.Introduced.MaxSchema()
+	session.Schema = state.Supported.MaxSchema()
 	w.logs = logs.NewRemoteQueue(logs.LineBatchDelay, w.link.poster((*client.Client).PostLogs), isRejected, logger)
 	w.metrics = logs.NewRemoteQueue(logs.MetricBatchDelay, w.link.poster((*client.Client).PostMetrics), isRejected, logger)
 	blobs := newWorkerBlobs(w.id, w.cache, w.link, logger)

@@ -23,8 +23,7 @@ type SaveCheckpoints struct {
 	// Observed is committed with the writes, because it records which calls a replay skips as a
 	// result of those writes.
 	Observed *Observed `codec:",omitempty"`
-	// Offers is sent without Writes and Observed. It has no request kind of its own, because a node of
-	// version 0.6.0 would disconnect a worker that sends one.
+	// Offers is sent without Writes and Observed.
 	Offers *OfferRequest `codec:",omitempty"`
 }
 

@@ -62,8 +62,8 @@ type History struct {
 }
 
 // OwesAll records that a step of a strict run without state.Run.NoExemption has no calls that
-// migrate.History would mark as passed. It has the form of a completed call, which version 0.6.0 keeps
-// in every history too, and hides from Python.
+// migrate.History would mark as passed. It has the form of a completed call, which every history
+// keeps, and which is hidden from Python.
 var OwesAll = state.Observation{Kind: state.ObservedDone, Call: "#owes all"}
 
 // ObservedImport records that the call Key, in the top-level code of a module, has returned the value whose

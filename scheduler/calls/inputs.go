@@ -37,9 +37,6 @@ type SubmitInput struct {
 	// 1, among the questions with this Key that Execution asks. Only other attempts of the same
 	// step and recurrence can reuse the input.
 	Ordinal int `codec:",omitempty"`
-	// Reused is the ID of an input. Agents of version 0.6.0 set it to ask whether they should warn that its
-	// answer is shared. Such a request creates no input.
-	Reused string `codec:",omitempty"`
 
 	Template     string
 	Placeholders []state.Placeholder
@@ -68,9 +65,6 @@ func (r *SubmitInput) Decide(d *core.Decision) (core.Response, error) {
 	}
 	if err != nil {
 		return core.Response{}, err
-	}
-	if r.Reused != "" {
-		return core.Response{InputID: r.Reused, Repeated: true}, nil
 	}
 	if err := r.check(); err != nil {
 		return core.Response{}, err

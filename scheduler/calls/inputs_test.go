@@ -397,16 +397,6 @@ func TestUnsharedQuestionsBelongToTheirStepAndRecurrence(t *testing.T) {
 	submitNew(unsharedQuestion(rig.Next(child, 2), 1, 1))
 }
 
-func TestOlderAgentIsToldNotToWarnAboutSharedAnswer(t *testing.T) {
-	t.Parallel()
-	r := rig.New(t)
-	root := r.StartRoot()
-	input := r.OK(rig.Question("S1", root, 1, "k")).InputID
-	if !r.OK(&calls.SubmitInput{Session: "S1", Execution: root, Number: 2, Reused: input}).Repeated {
-		t.Error("the agent would warn")
-	}
-}
-
 func TestRunFromOldCodeKeepsOnlyItsSharedAnswers(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)

@@ -59,7 +59,7 @@ func TestStartRun(t *testing.T) {
 func TestTransientKeyLastsWhileItsCallerRuns(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
-	w := r.OK(&core.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "N", Slots: 8, Schema: state.Introduced.MaxSchema()}).WorkspaceID
+	w := r.OK(&core.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "N", Slots: 8, Schema: state.Supported.MaxSchema()}).WorkspaceID
 	r.MarkReady("S1", w)
 	r.OK(&deployments.RegisterManifests{Workspace: w, Modules: []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "flow"}}}}})
 	start := func(caller string) string {

@@ -74,7 +74,7 @@ func (d *Decision) useCache(e *state.Execution) {
 		}
 		return
 	}
-	if len(entries) > 0 && state.FeatureCacheChecks.Available(&d.View) {
+	if len(entries) > 0 {
 		updated := *e
 		updated.Unchecked = nil
 		for _, entry := range entries {

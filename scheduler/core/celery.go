@@ -99,7 +99,7 @@ func hasCeleryMessage(v *state.View, e *state.Execution, w *state.Workflow) bool
 // CeleryStartedCheckpoint is committed. With acks_late, the task runs again after a lost node either way. A
 // rerun may not, because Redelivery ignores its revocations.
 func MayStartUnmarked(v *state.View, e *state.Execution, s *state.Session) bool {
-	if e.Job.CeleryQueue == "" || !s.AcksLate(e.Class()) || !state.FeatureUnmarkedStart.Available(v) {
+	if e.Job.CeleryQueue == "" || !s.AcksLate(e.Class()) {
 		return false
 	}
 	follows, _ := Redelivery(v, e)

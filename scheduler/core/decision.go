@@ -53,7 +53,7 @@ type Decision struct {
 	// Requester is the requesting client, or nil for the mesh itself.
 	Requester *Principal
 	Sizes     Sizes
-	formats   *state.FormatIndex
+	formats   *state.Formats
 	soft      *Soft
 	Hooks     *Hooks
 	newLeader bool  // as in Input

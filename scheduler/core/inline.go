@@ -30,7 +30,7 @@ type InlineResponse struct {
 // step and those of its callers are in their first attempts, no rollback has ended its version, and its
 // workspace is not limited to a share of the memory.
 func StartsUnchecked(v *state.View, e *state.Execution) bool {
-	if e.Interruption != nil || !state.FeatureInline.Committed(v) || IsOnEndedVersion(v, e) {
+	if e.Interruption != nil || IsOnEndedVersion(v, e) {
 		return false
 	}
 	if IsSecondary(v, e.Workspace) {

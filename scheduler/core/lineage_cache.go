@@ -45,7 +45,7 @@ func HasChangedFor(p *state.Period, use state.Use, user uint64, since int64) boo
 
 // withUses returns the inputs of a cached execution that has succeeded, with what it has used.
 func (d *Decision) withUses(e *state.Execution, inputs *state.CacheInputs) *state.CacheInputs {
-	if e.CacheKey != "" && state.FeaturePeriods.Committed(&d.View) {
+	if e.CacheKey != "" {
 		inputs.Uses = LineageOf(&d.View, e).Uses
 	}
 	return inputs
@@ -57,7 +57,7 @@ func (d *Decision) recordReplacement(e *state.Execution) {
 		return
 	}
 	run := d.Run(e.Run)
-	if run == nil || !state.FeaturePeriods.Committed(&d.View) {
+	if run == nil {
 		return
 	}
 	isRefreshed := run.Refresh != nil && (refreshes(run.Refresh, e.Module, e.Target) || len(callsOf(&d.View, e)) > 0)

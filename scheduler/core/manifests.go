@@ -25,8 +25,6 @@ type WorkflowDefinition struct {
 	// CeleryQueue and QueueLimits are as in state.Workflow.
 	CeleryQueue string                `codec:",omitempty"`
 	QueueLimits []state.DeclaredLimit `codec:",omitempty"`
-	// Edition is that of its project, or "". Only a leader of version 0.6.0 reads it.
-	Edition string `codec:",omitempty"`
 }
 
 // DefaultArgument makes Python use the default of a parameter.

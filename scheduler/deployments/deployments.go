@@ -64,9 +64,8 @@ type Deploy struct {
 	PackagesOnly bool `codec:",omitempty"`
 	// KeepQueued leaves all queued runs on their versions.
 	KeepQueued bool `codec:",omitempty"`
-	// Edition is as in core.WorkflowDefinition. It also covers a project that has only tasks.
-	Edition string `codec:",omitempty"`
-	// NeedsDefaults reports that the project has no edition, so version 0.6.0 would give it other defaults.
+	// NeedsDefaults is always set. A leader of version 0.7.0 takes a version without it for one with the old
+	// defaults.
 	NeedsDefaults bool `codec:",omitempty"`
 	// Digests covers this version and those that it makes bad, as far as the node could import them.
 	Digests []state.CodeDigests `codec:",omitempty"`
@@ -183,7 +182,7 @@ func isInEffect(d *state.Deployment, version state.DeployedVersion) bool {
 // hasSafeDefaults reports whether the version, or the one that it rolls back to, has the current defaults.
 func (r *Deploy) hasSafeDefaults(v *state.View, old *state.Deployment) bool {
 	if r.From == 0 {
-		return r.NeedsDefaults || r.Edition != ""
+		return true
 	}
 	for source := range v.Versions(old) {
 		if source.Number == r.From {

@@ -13,7 +13,7 @@ import (
 // If a step has continued in that way, History marks those as passed. Otherwise the attempt must record
 // the returned observations before its first call, so that its own progress is not mistaken for that.
 //
-// This is not a step, because the agent must apply it under a leader of 0.6.0 too.
+// This is not a step, because a run that is restored from the archive needs it too.
 func History(h *calls.History) (migrated *calls.History, record []state.Observation) {
 	isFirstAttempt := h.Change == ""
 	if !h.Strict || h.NoExemption || isFirstAttempt || slices.Contains(h.Observations, calls.OwesAll) {

@@ -28,44 +28,32 @@ func BeginRun(d *core.Decision, run *state.Run) {
 		return
 	}
 	updated := *run
-	updated.Period = nil
-	if enable(d) {
-		var marked state.RunPeriod
-		if run.Period != nil {
-			marked = *run.Period
-		}
-		if isCalled {
-			marked.Restates = caller.Period.Restates
-			marked.Backfill = caller.Period.Backfill
-		}
-		key := core.PeriodKeyOf(&d.View, run)
-		marked.Arguments = key.Arguments
-		p := d.Period(run.Workspace, state.PeriodRef{Target: target, ID: key.ID()})
-		var causes []Cause
-		if p != nil && p.Content != 0 && !isRoutine(&d.View, run) {
-			causes = NewJudge(&d.View, run.Workspace).Causes(p)
-		}
-		if p != nil && p.Refresh != nil { // the source may have changed again since that failure
-			updated.Refresh = combinedRefresh(run.Refresh, &state.Refresh{Tasks: p.Refresh.Tasks, Since: d.Now})
-		}
-		marked.IsOutdated = HasNewInputs(causes)
-		isRepeated := p != nil && p.Run != "" && !key.IsZero() && (marked.Upstream != nil || isBackfill(&d.View, run))
-		marked.Restates = marked.Restates || len(causes) > 0 || isRepeated || updated.Refresh != nil
-		if p != nil && marked.Upstream == nil {
-			marked.Upstream = p.UpstreamUses()
-		}
-		updated.Period = &marked
+	var marked state.RunPeriod
+	if run.Period != nil {
+		marked = *run.Period
 	}
+	if isCalled {
+		marked.Restates = caller.Period.Restates
+		marked.Backfill = caller.Period.Backfill
+	}
+	key := core.PeriodKeyOf(&d.View, run)
+	marked.Arguments = key.Arguments
+	p := d.Period(run.Workspace, state.PeriodRef{Target: target, ID: key.ID()})
+	var causes []Cause
+	if p != nil && p.Content != 0 && !isRoutine(&d.View, run) {
+		causes = NewJudge(&d.View, run.Workspace).Causes(p)
+	}
+	if p != nil && p.Refresh != nil { // the source may have changed again since that failure
+		updated.Refresh = combinedRefresh(run.Refresh, &state.Refresh{Tasks: p.Refresh.Tasks, Since: d.Now})
+	}
+	marked.IsOutdated = HasNewInputs(causes)
+	isRepeated := p != nil && p.Run != "" && !key.IsZero() && (marked.Upstream != nil || isBackfill(&d.View, run))
+	marked.Restates = marked.Restates || len(causes) > 0 || isRepeated || updated.Refresh != nil
+	if p != nil && marked.Upstream == nil {
+		marked.Upstream = p.UpstreamUses()
+	}
+	updated.Period = &marked
 	d.Put(&updated)
-}
-
-// enable commits the format of periods unless that would rule out a downgrade, and reports whether it is
-// committed.
-func enable(d *core.Decision) bool {
-	if !state.FeaturePeriods.Committed(&d.View) && d.Downgrade().Possible {
-		return false
-	}
-	return d.Allow(state.FeaturePeriods) == nil
 }
 
 // isRecorded reports whether all runs of a run's workflow have periods, however they are started.

@@ -70,7 +70,7 @@ func unknownAttempt(v *state.View, step *state.Step, workspace string) *state.Ex
 // calls of the workflows above it too, so that no rerun repeats the effect in a new run.
 func recordEffect(d *core.Decision, id state.StepID, workspace string) {
 	step := d.Step(id)
-	if !step.Once || !state.FeatureReportedEffects.Committed(&d.View) {
+	if !step.Once {
 		return
 	}
 	e := unknownAttempt(&d.View, step, workspace)

@@ -140,7 +140,7 @@ func (o *Offers) Reply(p core.Reply) bool {
 	request := o.inflight
 	response := p.Response.Offers
 	o.inflight = nil
-	if response == nil { // a refusal, or a node of version 0.6.0
+	if response == nil { // a refusal
 		o.steps = nil
 		o.pages = nil
 		return len(request.Accepted)+len(o.accepted) == 0

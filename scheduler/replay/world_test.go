@@ -46,7 +46,7 @@ type world struct {
 
 func newWorld(t *testing.T, random *rand.Rand, code program, strict bool) *world {
 	w := &world{t: t, random: random, store: state.New(), now: 1_700_000_000_000, strict: strict}
-	w.workspace = w.ok(&core.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "n", NodeName: "n", Boot: "1", Slots: 100, Schema: state.Introduced.MaxSchema()}).WorkspaceID
+	w.workspace = w.ok(&core.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "n", NodeName: "n", Boot: "1", Slots: 100, Schema: state.Supported.MaxSchema()}).WorkspaceID
 	w.deploy(code)
 	w.submit()
 	return w

@@ -48,7 +48,7 @@ func IsRunOf(s *state.Schedule, run *state.Run) bool {
 // AwaitsTimeRead reports whether the executions of a run must send ReadTime.
 func AwaitsTimeRead(v *state.View, run *state.Run) bool {
 	s := ScheduleOf(v, run)
-	return s != nil && !s.ReadsTime && state.FeaturePeriods.Committed(v)
+	return s != nil && !s.ReadsTime
 }
 
 // ReadTime records that users' code has called scheduled_time(). It is idempotent.

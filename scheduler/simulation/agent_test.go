@@ -264,7 +264,7 @@ func (a *simAgent) open() {
 	}
 	a.opening = true
 	a.sendOnStream(&core.OpenSession{Session: a.session, Project: a.project, Workspace: a.name, WorkspaceID: a.workspaceID, Node: a.node,
-		NodeName: a.node, Boot: fmt.Sprint(a.boot), Slots: a.slots, Targets: a.declaredTargets(), Provides: a.provides, Accepts: a.accepts, Resources: a.resources, Schema: state.Introduced.MaxSchema()}, func(r core.Reply) {
+		NodeName: a.node, Boot: fmt.Sprint(a.boot), Slots: a.slots, Targets: a.declaredTargets(), Provides: a.provides, Accepts: a.accepts, Resources: a.resources, Schema: state.Supported.MaxSchema()}, func(r core.Reply) {
 		a.opening = false
 		a.refused = r.Err != nil && r.Err.Code == core.CodeNotFound
 		if a.refused {

@@ -68,7 +68,7 @@ func newEventSim(seed uint64) *eventSim {
 	base := ""
 	for _, name := range []string{"base", "derived"} {
 		id := s.must(&workspaces.CreateWorkspace{RequestID: s.requestID(), Project: "p", Name: name, Base: base}).WorkspaceID
-		s.must(&core.OpenSession{Session: id, Project: "p", Workspace: name, Node: name, NodeName: name, Boot: "1", Slots: 100, Schema: state.Introduced.MaxSchema()})
+		s.must(&core.OpenSession{Session: id, Project: "p", Workspace: name, Node: name, NodeName: name, Boot: "1", Slots: 100, Schema: state.Supported.MaxSchema()})
 		s.soft.Sessions[id] = core.SoftSession{Serves: map[state.Class]bool{
 			{Workspace: id, Module: "m", Target: "flow", Type: state.TypeWorkflow}: true,
 			{Workspace: id, Module: "m", Target: "task", Type: state.TypeTask}:     true,

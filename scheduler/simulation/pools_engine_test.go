@@ -186,7 +186,7 @@ func (e *simEngine) connect(j *simJob) bool {
 		j.serves[t.Class(e.workspace)] = true
 	}
 	open := &core.OpenSession{Session: j.session, Project: "p", Workspace: "w", Node: core.WorkerPrefix + j.id, NodeName: "w" + j.id, Slots: e.spec.Slots,
-		Provides: e.spec.Provides, Schema: state.Introduced.MaxSchema()}
+		Provides: e.spec.Provides, Schema: state.Supported.MaxSchema()}
 	if e.decide(&scheduler.Authenticated{By: core.TokenPrincipal(token), Request: open})[0].Err != nil {
 		return false
 	}

@@ -78,7 +78,7 @@ func newPoolSim(seed uint64, spec state.PoolSpec, log func(string, ...any)) *poo
 	s.mustDecide(&deployments.Deploy{Workspace: s.workspace, Name: "shop", BlobKey: "b", Size: 1, Imports: []string{"m"},
 		Modules: []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "free", Definition: []byte("{}")}, {Name: "limited", Definition: []byte("{}")}}}}})
 	s.code = s.store.View().Deployment(s.workspace, "shop").Current().Code
-	s.mustDecide(&core.OpenSession{Session: "node", Project: "p", Workspace: "w", Node: "node", NodeName: "node", Slots: 1, Targets: s.targets(), Schema: state.Introduced.MaxSchema()})
+	s.mustDecide(&core.OpenSession{Session: "node", Project: "p", Workspace: "w", Node: "node", NodeName: "node", Slots: 1, Targets: s.targets(), Schema: state.Supported.MaxSchema()})
 	return s
 }
 

@@ -158,7 +158,7 @@ func (p *pipeline) restartAgent() {
 		Node:      "n",
 		NodeName:  "n",
 		Boot:      fmt.Sprintf("%05d", p.sessions),
-		Slots:     200, Schema: state.Introduced.MaxSchema(),
+		Slots:     200, Schema: state.Supported.MaxSchema(),
 	}
 	manifest := core.ModuleManifest{Module: "m"}
 	for _, name := range slices.Concat(pipelineTasks, pipelineWorkflows) {

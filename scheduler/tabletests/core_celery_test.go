@@ -107,14 +107,6 @@ func TestRevokeSparesUnmarkedTasks(t *testing.T) {
 	if e := r.Execution(rerun); e.Session == "" || core.StartsUnmarked(e) {
 		t.Errorf("a rerun must be assigned, and wait for its mark: %+v", e)
 	}
-
-	r.OK(&core.OpenSession{Session: "old", Project: "p", Workspace: "w", Node: state.WorkerPrefix + "old", Boot: "1"})
-	if !core.StartsUnmarked(r.Execution(running)) {
-		t.Error("an attempt has lost what its process was told")
-	}
-	if core.StartsUnmarked(r.Execution(sendCeleryTask(r, "c"))) {
-		t.Error("a task starts unmarked in a mesh with version 0.6.0")
-	}
 }
 
 // An agent's request applies to its execution's workspace, whichever it names.

@@ -296,13 +296,3 @@ func TestStoredSettingsDoNotShareFields(t *testing.T) {
 		t.Error("the stored settings differ")
 	}
 }
-
-func TestSettingsWaitForAnUpgrade(t *testing.T) {
-	t.Parallel()
-	r := newSettingsRig(t)
-	r.Write(&state.Setting{Name: state.SettingSchema, Value: state.Baseline})
-	r.Write(&state.Member{ID: "N1", Name: "n1", Schema: state.Baseline})
-	r.deploy(r.version("1", state.ProjectSettings{}), "")
-	r.Refused(core.CodeUpgradeNeeded, r.version("2", declareEnv("A", "1")))
-	r.wantEnv("map[]")
-}

@@ -13,7 +13,7 @@ import (
 // openStandby opens a node with one target, and a worker without code. Placement uses neither.
 func openStandby(r *rig.Rig, target state.DeclaredTarget) {
 	for _, id := range []string{"node", "worker"} {
-		r.OK(&core.OpenSession{Session: id, Project: "p", Workspace: "w", Node: id + "-1", NodeName: id, Boot: "1", Slots: 1, Schema: state.Introduced.MaxSchema()})
+		r.OK(&core.OpenSession{Session: id, Project: "p", Workspace: "w", Node: id + "-1", NodeName: id, Boot: "1", Slots: 1, Schema: state.Supported.MaxSchema()})
 	}
 	r.OK(&core.UpdateSession{Session: "node", Targets: []state.DeclaredTarget{target}})
 	r.OK(&core.UpdateSession{Session: "worker", Report: &state.CodeReport{Python: "3.12.1"}})

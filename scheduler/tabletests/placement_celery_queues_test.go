@@ -42,7 +42,7 @@ func (r *queueRig) register(limit int) {
 // serve opens a session on which t2 has a rate limit.
 func (r *queueRig) serve() {
 	open, serves := rig.OpenRequest("S1", "n", "1"), map[state.Class]bool{}
-	open.Slots, open.Schema, open.Targets = 8, state.Introduced.MaxSchema(), nil
+	open.Slots, open.Schema, open.Targets = 8, state.Supported.MaxSchema(), nil
 	for i := range 3 {
 		open.Targets = append(open.Targets, state.DeclaredTarget{Module: "m", Name: fmt.Sprint("t", i), Type: state.TypeWorkflow})
 		serves[open.Targets[i].Class(r.w)] = true

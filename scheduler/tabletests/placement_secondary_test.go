@@ -32,7 +32,7 @@ func (n *sharedNode) openRequest(session, workspace, boot string) *core.OpenSess
 	open := rig.OpenRequest(session, "N", boot)
 	open.Workspace = workspace
 	open.Slots = n.slots
-	open.Schema = state.Introduced.MaxSchema()
+	open.Schema = state.Supported.MaxSchema()
 	open.Resources = state.Amounts{state.ResourceGPU: 2 * state.AmountUnit}
 	open.Targets = []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Resources: n.needs}}
 	if workspace != "w" {

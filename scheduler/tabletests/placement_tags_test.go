@@ -233,7 +233,7 @@ func TestSameNode(t *testing.T) {
 		"the node was restarted":    {before: func(r *rig.Rig) { r.Occupy("S1", 8, 1) }, after: func(r *rig.Rig) { restartNode(r, "S1") }, want: "S1b"},
 		"the node is lost":          {before: func(r *rig.Rig) { r.Occupy("S1", 8, 1) }, after: func(r *rig.Rig) { r.OK(&core.LoseSession{Session: "S1"}) }, want: "abandoned"},
 		"the node switches to another workspace": {before: func(r *rig.Rig) { r.Occupy("S1", 8, 1) }, after: func(r *rig.Rig) {
-			r.OK(&core.OpenSession{Session: "S1b", Project: "p", Workspace: "other", Node: "node-S1", NodeName: "S1", Boot: "2", Slots: 8, Schema: state.Introduced.MaxSchema()})
+			r.OK(&core.OpenSession{Session: "S1b", Project: "p", Workspace: "other", Node: "node-S1", NodeName: "S1", Boot: "2", Slots: 8, Schema: state.Supported.MaxSchema()})
 		}, want: "abandoned"},
 		"the node is lost while running the task": {call: func(c *calls.SubmitStep) { c.Retries = &state.Retries{} }, after: func(r *rig.Rig) { r.OK(&core.LoseSession{Session: "S1"}) }, want: "abandoned"},
 	} {
@@ -276,7 +276,7 @@ func restartNode(r *rig.Rig, id string) {
 	r.Helper()
 	s := r.Store.View().Session(id)
 	delete(r.Soft.Sessions, id)
-	resp := r.OK(&core.OpenSession{Session: id + "b", Project: "p", Workspace: "w", Node: s.Node, NodeName: s.NodeName, Boot: s.Boot + "1", Slots: 8, Targets: s.Targets, Schema: state.Introduced.MaxSchema()})
+	resp := r.OK(&core.OpenSession{Session: id + "b", Project: "p", Workspace: "w", Node: s.Node, NodeName: s.NodeName, Boot: s.Boot + "1", Slots: 8, Targets: s.Targets, Schema: state.Supported.MaxSchema()})
 	r.MarkReady(id+"b", resp.WorkspaceID)
 }
 

@@ -43,7 +43,7 @@ func newPoolRig(t *testing.T, target state.DeclaredTarget, change func(*state.Po
 	r.OK(rig.Deployment(r.w, "v1", 0))
 	target.Module, target.Name, target.Type, target.Code = "m", "flow", state.TypeWorkflow, r.Store.View().Deployment(r.w, "shop").Current().Code
 	r.target = target
-	r.OK(&core.OpenSession{Session: "N", Project: "p", Workspace: "w", Node: "N", NodeName: "N", Slots: 1, Targets: []state.DeclaredTarget{target}, Schema: state.Introduced.MaxSchema()})
+	r.OK(&core.OpenSession{Session: "N", Project: "p", Workspace: "w", Node: "N", NodeName: "N", Slots: 1, Targets: []state.DeclaredTarget{target}, Schema: state.Supported.MaxSchema()})
 	r.sync(pools.SyncPool{})
 	return r
 }
@@ -105,7 +105,7 @@ func (r *poolRig) pass(ms int64) {
 
 func (r *poolRig) openRequest(n int, session string) core.Request {
 	return &scheduler.Authenticated{By: core.TokenPrincipal(r.Store.View().Token(r.launch(n).Token)), Request: &core.OpenSession{Session: session, Project: "p", Workspace: "w", Node: core.WorkerPrefix + session,
-		NodeName: r.launch(n).WorkerName(), Slots: 4, Provides: rig.TagSet("gpu:a100"), Targets: []state.DeclaredTarget{r.target}, Schema: state.Introduced.MaxSchema()}}
+		NodeName: r.launch(n).WorkerName(), Slots: 4, Provides: rig.TagSet("gpu:a100"), Targets: []state.DeclaredTarget{r.target}, Schema: state.Supported.MaxSchema()}}
 }
 
 // connect opens the session of a launch's worker, which takes work if serves is set.

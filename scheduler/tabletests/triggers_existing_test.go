@@ -50,33 +50,3 @@ func TestChoiceAboutExistingItems(t *testing.T) {
 	r.OK(r.Registration("files", "load", &rig.DropSource))
 	r.Refused(core.CodeBadRequest, choice(r, "files/load", false))
 }
-
-func TestOutdatedSessionsDoNotReplayExistingItems(t *testing.T) {
-	t.Parallel()
-	r := rig.NewTriggerRig(t, rowsSource) // its sessions are outdated
-	expect := func(when string, want int) {
-		t.Helper()
-		if got, reason, _ := triggers.PollCandidates(r.Store.View(), r.Trigger()); len(got) != want {
-			t.Errorf("%s: %d candidates (%s), want %d", when, len(got), reason, want)
-		}
-	}
-	expect("only outdated sessions", 2)
-	r.OK(firstPoll(r))
-	expect("rows wait", 0)
-	r.OK(&core.OpenSession{
-		Session:   "S3",
-		Project:   "p",
-		Workspace: "w",
-		Node:      "node-S3",
-		NodeName:  "S3",
-		Boot:      "1",
-		Slots:     8,
-		Schema:    state.FeatureExistingItems.Schema,
-		Targets:   r.Store.View().Session("S1").Targets,
-	})
-	expect("rows wait, with a current session", 1)
-	r.OK(&triggers.ResetTrigger{Workspace: r.W, Name: "m/flow"})
-	expect("before the first poll", 1)
-	r.OK(r.PollRequest("empty", 0, true))
-	expect("a running trigger", 3)
-}

@@ -61,21 +61,25 @@ func joinAll(text string) core.WorkflowDefinition {
 	return joinAfter(text, state.Source{All: true, Name: "join"}, "a", "b")
 }
 
-// newOldJoinRig returns a mesh that can still be downgraded, so that it records no periods.
-func newOldJoinRig(t *testing.T, workflows ...core.WorkflowDefinition) *joinRig {
+func newJoinRig(t *testing.T, workflows ...core.WorkflowDefinition) *joinRig {
 	t.Parallel()
 	r := &joinRig{Rig: rig.New(t), seen: map[string]bool{}}
 	r.Now = time.Date(2026, 1, 1, 0, 0, 1, 0, time.UTC).UnixMilli()
 	r.w = r.Workspace()
-	r.Write(&state.Setting{Name: state.SettingPreviousSchema, Value: state.Baseline})
 	r.OK(r.registration(workflows...))
 	return r
 }
 
-func newJoinRig(t *testing.T, workflows ...core.WorkflowDefinition) *joinRig {
-	r := newOldJoinRig(t, workflows...)
-	r.OK(core.RaiseSchemaNow())
-	return r
+// newOldJoinRig returns a mesh in which a success of a(1) waits in the trigger of down, without a period, as
+// version 0.6.0 has stored it.
+func newOldJoinRig(t *testing.T) (r *joinRig, run string) {
+	r = newJoinRig(t, joinFlow("a(day)"), joinFlow("b(day)"))
+	run = r.succeed("a", "1")
+	r.OK(r.registration(joinFlow("a(day)"), joinFlow("b(day)"), joinAll("down(day)")))
+	trigger := *r.Store.View().Trigger(r.w, "m/down")
+	trigger.Succeeded = map[string]string{"m/a": run}
+	r.Write(&trigger)
+	return r, run
 }
 
 func (r *joinRig) registration(workflows ...core.WorkflowDefinition) core.Request {
@@ -338,10 +342,8 @@ func TestFinishedPassesScheduledTime(t *testing.T) {
 }
 
 func TestJoinAdoptsSuccessFromBeforeUpgrade(t *testing.T) {
-	r := newOldJoinRig(t, joinFlow("a(day)"), joinFlow("b(day)"), joinAll("down(day)"))
-	r.succeed("a", "1")
+	r, _ := newOldJoinRig(t)
 	r.statuses()
-	r.OK(core.RaiseSchemaNow())
 	r.succeed("b", "2")
 	r.started("down")
 	r.succeed("b", "1")
@@ -393,15 +395,13 @@ func TestJoinUsesSuccessBeforeTrigger(t *testing.T) {
 }
 
 func TestJoinAdoptsArchivedSuccess(t *testing.T) {
-	r := newOldJoinRig(t, joinFlow("a(day)"), joinFlow("b(day)"), joinAll("down(day)"))
+	r, run := newOldJoinRig(t)
 	want := "joins only runs with equal values of day, and gets the upstream values of day"
 	if got := triggers.DescribeChange(r.Store.View(), r.Store.View().Trigger(r.w, "m/down")); got != want {
 		t.Errorf("the change is %q, want %q", got, want)
 	}
-	run := r.succeed("a", "1")
 	rows := r.RowsToPack(run)[run]
 	r.OK(r.PackRequest("P1", run))
-	r.OK(core.RaiseSchemaNow())
 	r.succeed("b", "1")
 	r.started("down")
 	adopt := &triggers.AdoptSuccesses{Workspace: r.w, Name: "m/down"}
@@ -506,7 +506,7 @@ func TestFailurePassesScheduledTime(t *testing.T) {
 	targets := []state.DeclaredTarget{{Module: "m", Name: "a", Type: state.TypeWorkflow}}
 	r.OK(&core.OpenSession{
 		Session: "S1", Project: "p", Workspace: "w", Node: "n", NodeName: "n", Boot: "1", Slots: 1,
-		Schema: state.Introduced.MaxSchema(), Targets: targets,
+		Schema: state.Supported.MaxSchema(), Targets: targets,
 	})
 	class := targets[0].Class(r.w)
 	r.Soft.Sessions["S1"] = core.SoftSession{Serves: map[state.Class]bool{class: true}}

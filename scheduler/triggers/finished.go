@@ -34,13 +34,10 @@ func FireCompletionTriggers(d *core.Decision, last *state.Execution) {
 				continue
 			}
 			t := *old
-			switch {
-			case t.Source.Failed:
+			if t.Source.Failed {
 				addEvent(d, &t, failureEvent(&d.View, e, result))
-			case state.FeaturePeriods.Committed(&d.View):
+			} else {
 				followSuccess(d, &t, e)
-			default:
-				followWithoutPeriod(d, &t, e)
 			}
 			d.Put(&t)
 		}
@@ -61,26 +58,10 @@ func failureEvent(v *state.View, e *state.Execution, result *state.Result) *stat
 	event := &state.TriggerEvent{Description: e.Run}
 	items := []string{"run", e.Run, "workflow", e.Module + "/" + e.Target, "error", core.FailureReason(result)}
 	event.Argument.Data, _ = json.Marshal(map[string]any{"type": "dict", "items": items}) // strings can be encoded
-	if run := v.Run(e.Run); run.ScheduledAt != 0 && state.FeaturePeriods.Committed(v) {
+	if run := v.Run(e.Run); run.ScheduledAt != 0 {
 		event.Upstream = &state.UpstreamContext{ScheduledAt: run.ScheduledAt, Zone: run.Zone}
 	}
 	return event
-}
-
-// followWithoutPeriod handles a success in a mesh that could still be downgraded.
-func followWithoutPeriod(d *core.Decision, t *state.Trigger, e *state.Execution) {
-	event := &state.TriggerEvent{Description: e.Run}
-	if t.Source.All {
-		recordSuccess(t, e.Module+"/"+e.Target, e.Run)
-		if len(AwaitedWorkflows(t)) > 0 {
-			return
-		}
-		event.Argument = runsArgument(t, t.Succeeded)
-		t.Succeeded = nil
-	} else {
-		setResult(event, t, core.Last(&d.View, e.ID()))
-	}
-	addEvent(d, t, event)
 }
 
 // setResult makes the value of an execution the argument of an event.

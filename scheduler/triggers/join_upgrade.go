@@ -66,7 +66,7 @@ func describeIndirect(v *state.View, t *state.Trigger) string {
 
 // MayAdoptSuccesses reports whether successes wait in a trigger that could have periods.
 func MayAdoptSuccesses(v *state.View, t *state.Trigger) bool {
-	if len(t.Succeeded) == 0 || !followsSuccesses(t) || !state.FeaturePeriods.Committed(v) {
+	if len(t.Succeeded) == 0 || !followsSuccesses(t) {
 		return false
 	}
 	return len(sharedParameters(v, t.Workspace, t.Source.What)) > 0 || newJoinTiming(v, t, nil).unit != ""

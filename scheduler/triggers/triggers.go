@@ -169,11 +169,9 @@ func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session,
 			draining = append(draining, s)
 		}
 	}
-	switch current := withoutOutdated(t, eligible); {
-	case len(current) > 0:
-		return current, "", false
+	switch {
 	case len(eligible) > 0:
-		return nil, "the only nodes that can poll run version " + state.BaselineRelease + ": upgrade them", false
+		return eligible, "", false
 	case len(draining) > 0:
 		return nil, "the only nodes that can poll " + core.DrainingReason(draining), true
 	}

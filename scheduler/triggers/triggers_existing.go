@@ -31,20 +31,3 @@ func chooseExisting(t *state.Trigger, run bool) error {
 	invalidatePolls(t)
 	return nil
 }
-
-// withoutOutdated removes the sessions of version 0.6.0 from the candidates for a poll, if they would
-// start runs for existing items or cannot read the state. A first poll is left to them if there is
-// no other, because their own code may have existing=False, and must not miss new items.
-func withoutOutdated(t *state.Trigger, candidates []*state.Session) []*state.Session {
-	hasStatus := t.ExistingStatus() != ""
-	if !hasStatus && !t.AwaitsFirstPoll() {
-		return candidates
-	}
-	current := slices.DeleteFunc(slices.Clone(candidates), func(s *state.Session) bool {
-		return !state.FeatureExistingItems.SupportedBy(s.Schema)
-	})
-	if len(current) == 0 && !hasStatus {
-		return candidates
-	}
-	return current
-}

@@ -51,9 +51,10 @@ func TestFormatsNameTheirRelease(t *testing.T) {
 	if !released[state.BaselineRelease] {
 		t.Errorf("the baseline is %s, which is not released", state.BaselineRelease)
 	}
-	for _, f := range state.Introduced {
-		if f.Release != upcoming {
-			t.Errorf("%s has release %s, but new formats belong to %s", f.Feature, f.Release, upcoming)
+	for release, schema := range state.Supported.Schemas {
+		if release != upcoming || schema <= state.Baseline {
+			t.Errorf("release %s has schema %d, but new formats belong to %s, and need a new number",
+				release, schema, upcoming)
 		}
 	}
 }
@@ -62,7 +63,7 @@ func TestFormatsNameTheirRelease(t *testing.T) {
 func TestRequiredVersionsExist(t *testing.T) {
 	t.Parallel()
 	released, checked := releases(t), 0
-	required := regexp.MustCompile(`(?:Release: "|(?:requires?|to|runs?)\s+version\s+|older than )(\d+\.\d+\.\d+)`)
+	required := regexp.MustCompile(`(?:since:"|Gate\("|(?:requires?|to|runs?)\s+version\s+|older than )(\d+\.\d+\.\d+)`)
 	// Patterns that start with a literal are many times faster.
 	prefilters := []*regexp.Regexp{
 		regexp.MustCompile(`Release: "`),

@@ -52,8 +52,8 @@ func (m *MemoryNode) Populate(workspace, word string) FieldValues {
 	tags := state.Tags{"customer": {word}}
 	targets := []state.DeclaredTarget{WorkflowTarget(module, word+"_flow"), TaskTarget(module, word+"_task")}
 	openSession := func(id, node string) {
-		m.Must(&core.OpenSession{Session: id, Project: "default", Workspace: workspace, Node: node, NodeName: node, Boot: "1", Slots: 9, Targets: targets, Provides: tags, Schema: state.Introduced.MaxSchema()})
-		m.Must(&membership.RecordMember{ID: node, Name: node, Schema: state.Introduced.MaxSchema()})
+		m.Must(&core.OpenSession{Session: id, Project: "default", Workspace: workspace, Node: node, NodeName: node, Boot: "1", Slots: 9, Targets: targets, Provides: tags, Schema: state.Supported.MaxSchema()})
+		m.Must(&membership.RecordMember{ID: node, Name: node, Schema: state.Supported.MaxSchema()})
 		serves := map[state.Class]bool{}
 		for _, t := range targets {
 			serves[state.Class{Workspace: w, Module: t.Module, Target: t.Name, Type: t.Type}] = true

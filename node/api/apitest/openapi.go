@@ -256,6 +256,12 @@ func (s *schemas) fields(t reflect.Type) (out []Field) {
 			schema = maps.Clone(schema)
 			schema["description"] = sentence(withJSONNames(text, t))
 		}
+		for _, name := range []string{"since", "feature"} {
+			if value := f.Tag.Get(name); value != "" {
+				schema = maps.Clone(schema)
+				schema["x-"+name] = value
+			}
+		}
 		out = append(out, Field{tag, !omit, schema})
 	}
 	return out

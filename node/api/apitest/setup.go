@@ -46,7 +46,7 @@ func (m *MemoryNode) PutRow(row state.Row) {
 	m.T.Helper()
 	scratch := m.Store.Scratch()
 	if err := scratch.Try(func(tx *state.Tx) error {
-		tx.Put(&state.Setting{Name: state.SettingSchema, Value: int64(state.Introduced.MaxSchema())})
+		tx.Put(&state.Setting{Name: state.SettingSchema, Value: int64(state.Supported.MaxSchema())})
 		tx.Put(row)
 		return nil
 	}); err != nil {

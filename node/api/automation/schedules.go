@@ -230,9 +230,6 @@ func scheduledArguments(ctx context.Context, s *base.Service, q *schedules.PutSc
 				"without handles or objects from other libraries"
 			return nil, base.Invalid("arguments", "invalid", message)
 		}
-		if err := values.CheckFilesSupported(ctx, s, a); err != nil {
-			return nil, err
-		}
 		v, err := values.StoreArgument(ctx, s, a)
 		if err != nil {
 			return nil, err

@@ -1,27 +1,27 @@
 package compat
 
-// Added lists the request fields that the previous release lacks on a route that it has.
-// TestOpenAPIAddedFields fails until a new field has a row, and writes the copy for the Python
-// client. Empty it after each release.
-var Added = Table{
-	"POST /api/change_env": {{Name: "refuseSecrets", Ignorable: true}},
-	"POST /api/deploy": {
-		{Name: "changeKeys", Ignorable: true},
-		{Name: "needsDefaults", Flag: "the defaults of version 0.7.0"},
-		{Name: "settings", Flag: "declaring variables, alerts or limits in pyproject.toml"},
-	},
-	"POST /api/open_connection": {{Name: "deployment", Ignorable: true}},
-	"POST /api/preview_history": {{Name: "clear", Flag: "--clear"}},
-	"POST /api/set_history":     {{Name: "clear", Flag: "--clear"}},
-	"POST /api/register_manifests": {
-		{Name: "manifests.*.*.parameters.*.secretPaths", Ignorable: true},
-		{Name: "manifests.*.*.parameters.*.formDefault", Ignorable: true},
-		{Name: "manifests.*.*.watch.deadlineAt", Flag: "a deadline at a time of day"},
-	},
-	"POST /api/rerun_step": {{Name: "repeatSteps", Flag: "--repeat-steps"}},
-	"POST /api/rollback": {
-		{Name: "changeKeys", Ignorable: true},
-		{Name: "changeVariables", Ignorable: true},
-		{Name: "moveStarted", Flag: "--move-started=false"},
-	},
+import (
+	_ "embed"
+	"strings"
+)
+
+// addedFields has a line "ROUTE<tab>NAME<tab>FEATURE" for each field that the previous release lacks, and
+// that its nodes must not ignore. TestOpenAPIAddedFields generates it from the tags of the request types:
+//
+//	Color string `json:"color,omitempty" since:"0.8.0" feature:"--color"`
+//
+//go:embed added-fields.txt
+var addedFields string
+
+// Added has the fields that a client must declare, so that a node of the previous release refuses them.
+var Added = parseAdded(addedFields)
+
+func parseAdded(text string) Table {
+	table := Table{}
+	for line := range strings.Lines(text) {
+		route, rest, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
+		name, feature, _ := strings.Cut(rest, "\t")
+		table[route] = append(table[route], Field{Name: name, Flag: feature})
+	}
+	return table
 }

@@ -13,9 +13,6 @@ const (
 	// versionHeader is "0.11" or "0.11; requires=NAME,NAME".
 	versionHeader     = "X-API-Version"
 	requiresSeparator = "; requires="
-	// checksHeader is in every response. Clients of 0.6.0 take its absence for a node that cannot
-	// check fields.
-	checksHeader = "Coflux-Checks-Fields"
 	// unsupportedHeader lists the required fields for which a node has refused a request.
 	unsupportedHeader = "Coflux-Unsupported-Fields"
 )
@@ -55,7 +52,6 @@ func Version(r *http.Request) string {
 // Check returns an error if a request requires fields that are not in the table, and sets the
 // response headers. A node calls it on [Supported] before handling each request.
 func (t Table) Check(response http.Header, r *http.Request) *Error {
-	response.Set(checksHeader, "true")
 	_, names, _ := strings.Cut(r.Header.Get(versionHeader), requiresSeparator)
 	if names == "" {
 		return nil

@@ -16,7 +16,7 @@ const submit = "POST /api/submit_workflow"
 var futureTable = Table{
 	submit: {
 		{Name: "labels.*"}, {Name: "priority"}, {Name: "color", Flag: "--color"}, {Name: "retries.jitter"},
-		{Name: "steps.*.gpu"}, {Name: "hint", Ignorable: true},
+		{Name: "steps.*.gpu"},
 	},
 	"GET /logs":                    {{Name: "?last"}, {Name: "?color"}},
 	"GET /topics/things/{id}/tail": {{Name: "?color"}},
@@ -83,12 +83,12 @@ func TestSend(t *testing.T) {
 // Clients of the previous release require the fields that were new to them.
 func TestFieldsOfPreviousReleaseAreSupported(t *testing.T) {
 	for route, names := range map[string]string{
-		submit:                             "labels.*,namedArguments.*,retries.exponential",
-		"POST /api/submit_calls":           "calls.*.options.expires,calls.*.options.retries.exponential,calls.*.edition",
-		"POST /api/submit_code":            "call.options.expires,call.edition",
-		"POST /api/deploy":                 "hasSetup,queuedLatest,hasLayout,edition,environment.targets.*.freeThreaded",
-		"POST /api/register_manifests":     "manifests.*.*.edition,manifests.*.*.schedule.labels.*",
-		"GET /topics/workspaces/W1/inputs": "?limit",
+		"POST /api/deploy":             "needsDefaults,settings",
+		"POST /api/preview_history":    "clear",
+		"POST /api/register_manifests": "manifests.*.*.watch.deadlineAt",
+		"POST /api/rerun_step":         "repeatSteps",
+		"POST /api/rollback":           "moveStarted",
+		"POST /api/set_history":        "clear",
 	} {
 		method, path, _ := strings.Cut(route, " ")
 		req := httptest.NewRequest(method, path, nil)
@@ -96,5 +96,12 @@ func TestFieldsOfPreviousReleaseAreSupported(t *testing.T) {
 		if err := Supported().Check(http.Header{}, req); err != nil {
 			t.Errorf("%s: %v", route, err)
 		}
+	}
+}
+
+func TestParseAdded(t *testing.T) {
+	got := parseAdded(submit + "\tcolor\t--color\n" + submit + "\tretries.jitter\t\n")
+	if want := []Field{{Name: "color", Flag: "--color"}, {Name: "retries.jitter"}}; !slices.Equal(got[submit], want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

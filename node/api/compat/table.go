@@ -20,9 +20,6 @@ type Field struct {
 	Name string
 	// Flag is the command-line flag that sets the field, if any. It appears in errors.
 	Flag string
-	// Ignorable means that no harm is done if a node ignores the field. From 0.7.0 on, nodes ignore
-	// only the unknown parameters of reads.
-	Ignorable bool
 }
 
 // String returns the name for messages, such as "labels (--label)".
@@ -60,7 +57,7 @@ func requiredFields(fields []Field, query url.Values, body []byte) (set []Field)
 	_ = decoder.Decode(&doc) // the node rejects a body that is not JSON
 	for _, f := range fields {
 		name, inQuery := strings.CutPrefix(f.Name, "?")
-		if !f.Ignorable && (inQuery && query.Get(name) != "" || !inQuery && isSet(doc, name)) {
+		if (inQuery && query.Get(name) != "") || (!inQuery && isSet(doc, name)) {
 			set = append(set, f)
 		}
 	}

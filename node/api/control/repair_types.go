@@ -42,9 +42,7 @@ func readTypedStep(ctx context.Context, s *base.Service, workspace, stepID strin
 	if types := runs.StepTypes(s, v, workspace, step); types != nil {
 		typed.types = *types
 	}
-	if state.FeatureTypedResults.Available(v) {
-		typed.resultOf = step.Module + "/" + step.Target
-	}
+	typed.resultOf = step.Module + "/" + step.Target
 	return typed, nil
 }
 
@@ -79,9 +77,6 @@ func (t typedStep) storeArgument(
 	if problem != "" {
 		field := "arguments." + cmp.Or(name, strconv.Itoa(position))
 		return state.Value{}, base.Invalid(field, "invalid", "the argument "+problem)
-	}
-	if err := values.CheckFilesSupported(ctx, s, a); err != nil {
-		return state.Value{}, err
 	}
 	return values.StoreArgument(ctx, s, a)
 }

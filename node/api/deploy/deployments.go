@@ -133,7 +133,7 @@ func newDeploy(r *http.Request, b *fields.Object, req *apitype.DeployRequest) (*
 	q := &deployments.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		BlobKey: req.Bundle, By: base.PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, Imports: req.Modules, Environment: req.Environment,
 		Replace: req.Replace, Script: req.Script, Repair: req.Repair,
-		Edition: req.Edition, NeedsDefaults: req.NeedsDefaults,
+		NeedsDefaults:  true,
 		ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
 	if q.Git = (*state.GitCommit)(req.Git); q.Git != nil && !commitPattern.MatchString(q.Git.Commit) {
 		b.Invalid("git", "an object whose commit is a full Git hash")
@@ -203,9 +203,6 @@ func Rollback(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields
 	if err != nil {
 		return nil, err
 	}
-	if err := state.FeatureBadVersions.Require(snap.View); err != nil {
-		addWarning(deployed, err.Error())
-	}
 	if q.MovesStarted {
 		moveAfterRollback(s, w, r, q, deployed)
 	}
@@ -232,9 +229,6 @@ func deployVersion(
 	}
 	if err := q.CheckUpToDate(snap.View); err != nil {
 		return nil, err
-	}
-	if err := state.FeatureProjectSettings.Require(snap.View); err != nil && q.Settings != nil {
-		return nil, core.UpgradeNeeded(err)
 	}
 	ctx, done, err := s.BeginLongRequest(r)
 	if err != nil {

@@ -32,7 +32,7 @@ func TestDrainIsVisibleOnTheNodeThatAcceptedIt(t *testing.T) {
 	t.Parallel()
 	m := apitest.NewMemoryNode(t)
 	s, _ := m.Server(nil)
-	m.Must(&membership.RecordMember{ID: "n1", Name: "alpha", Schema: state.Introduced.MaxSchema()})
+	m.Must(&membership.RecordMember{ID: "n1", Name: "alpha", Schema: state.Supported.MaxSchema()})
 	replica := &laggingState{State: m, view: m.Store.View()}
 	s.State = replica
 	r, got := httptest.NewRequest("POST", "http://localhost/api/drain_node", strings.NewReader(`{"node":"alpha"}`)), httptest.NewRecorder()

@@ -27,7 +27,7 @@ func (r *startPeriod) Decide(d *core.Decision) (core.Response, error) {
 // commitPeriods upgrades the session s1, and raises the schema number with a request about a schedule.
 func commitPeriods(m *apitest.MemoryNode, workspace, schedule string) {
 	session := *m.Store.View().Session("s1")
-	session.Schema = state.Introduced.MaxSchema()
+	session.Schema = state.Supported.MaxSchema()
 	m.PutRow(&session)
 	m.Must(&membership.RecordMember{ID: session.Node, Name: session.NodeName, Schema: session.Schema})
 	m.Must(&schedules.DismissMissing{Workspace: workspace, Name: schedule})

@@ -139,7 +139,7 @@ func TestAwaitCallsListsNestedRuns(t *testing.T) {
 	m := apitest.NewMemoryNode(t)
 	_, w := m.Server(nil)
 	m.Must(&core.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", NodeName: "n", Boot: "1", Slots: 9,
-		Schema: state.Introduced.MaxSchema(), Targets: []state.DeclaredTarget{state.SentCodeOffer("3.12")}})
+		Schema: state.Supported.MaxSchema(), Targets: []state.DeclaredTarget{state.SentCodeOffer("3.12")}})
 	m.Soft.Sessions["S"] = core.SoftSession{}
 	run := m.Must(&connections.OpenConnection{RequestID: apitest.RequestIDAt(m.Now()), Workspace: w, Name: "notebook", Python: "3.12"}).RunID
 	workflow := apitest.SentTask(3, "flow")

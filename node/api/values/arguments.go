@@ -7,7 +7,6 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/bind"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // StoreArgument converts an argument to a stored value. Its blobs must exist, and are protected
@@ -33,19 +32,4 @@ func StoreArgumentUnchecked(ctx context.Context, s *base.Service, a bind.Argumen
 	}
 	v.Key = a.Key
 	return v, nil
-}
-
-// CheckFilesSupported refuses a file in the argument of a schedule or a repair until all nodes are upgraded.
-func CheckFilesSupported(ctx context.Context, s *base.Service, a bind.Argument) error {
-	if len(a.Extra.References) == 0 {
-		return nil
-	}
-	snap, err := s.State.Read(ctx, false)
-	if err != nil {
-		return err
-	}
-	if err := state.FeatureFileArguments.Require(snap.View); err != nil {
-		return core.UpgradeNeeded(err)
-	}
-	return nil
 }

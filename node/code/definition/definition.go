@@ -37,7 +37,7 @@ func Registration(name string, d apitype.Definition) (w core.WorkflowDefinition,
 		return w, err
 	}
 	b := fields.New()
-	w = core.WorkflowDefinition{Name: name, Definition: bytes.TrimSpace(buf.Bytes()), Options: newOptions(b, d), Edition: d.Edition}
+	w = core.WorkflowDefinition{Name: name, Definition: bytes.TrimSpace(buf.Bytes()), Options: newOptions(b, d)}
 	w.Options.Requires = checkTags(b, "requires", d.Requires)
 	if b.Err() != nil {
 		return w, errors.New("its options are invalid: " + b.Message())

@@ -223,9 +223,6 @@ func (s *Secondaries) checkCanStartLocked() error {
 			Hint:    "try again",
 		}
 	}
-	if err := state.FeatureSecondaryWorkspaces.Require(s.Primary.Store.View()); err != nil {
-		return &apitype.Error{Code: core.CodeUpgradeNeeded, Message: err.Error()}
-	}
 	return nil
 }
 

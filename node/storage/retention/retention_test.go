@@ -341,7 +341,7 @@ func TestRandomPlans(t *testing.T) {
 
 func TestDeletingAForgottenRunAgainSucceeds(t *testing.T) {
 	f := newFixture(t)
-	f.do(&membership.RecordMember{ID: "n", Name: "n", Schema: state.Introduced.MaxSchema()})
+	f.do(&membership.RecordMember{ID: "n", Name: "n", Schema: state.Supported.MaxSchema()})
 	run := f.finished(value("a"))
 	f.delete(run)
 	f.do(&packs.ForgetDeletedRuns{Packs: []string{f.store.View().PackByRun(run).ID}})

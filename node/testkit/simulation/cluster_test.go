@@ -196,7 +196,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 		Lines: discardedLines{}, ReceivedPath: n.receivedPath(),
 
 		Results: savedResults, BeforeFirstSession: func(ctx context.Context) { savedResults.Deliver(ctx, nil, n.report) },
-		Open:   core.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Introduced.MaxSchema()},
+		Open:   core.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Supported.MaxSchema()},
 		Runner: n.runner, Log: log.Named("agent"), Clock: c.clock, Dial: n.dial,
 		Streams: streams.Source{Store: n.store, LinearizableView: n.linearizableView},
 	})

@@ -25,7 +25,7 @@ func taskName(version, i int) string { return fmt.Sprintf("process_records_%05d"
 func (t *team) connect(workspace, node, token string, provides state.Tags) (session string) {
 	session = "S" + t.newID()
 	t.ok(t.as(token, &core.OpenSession{Session: session, Project: "default", Workspace: t.store.View().Workspace(workspace).Name, Node: node,
-		NodeName: state.NameFromID(node), Boot: session, Slots: 8, Provides: provides, Schema: state.Introduced.MaxSchema()}))
+		NodeName: state.NameFromID(node), Boot: session, Slots: 8, Provides: provides, Schema: state.Supported.MaxSchema()}))
 	t.declared[session] = nil
 	return session
 }

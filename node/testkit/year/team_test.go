@@ -199,7 +199,7 @@ func (t *team) previewBranch() {
 
 func (t *team) startNode(i int) {
 	id := fmt.Sprint("node", i)
-	t.ok(&membership.RecordMember{ID: id, Name: id, Schema: state.Introduced.MaxSchema()})
+	t.ok(&membership.RecordMember{ID: id, Name: id, Schema: state.Supported.MaxSchema()})
 	t.nodes[i] = t.connect(t.workspace, id, "", nil)
 }
 

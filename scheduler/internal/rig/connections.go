@@ -60,7 +60,7 @@ func (c *Connection) Close() *connections.CloseConnection {
 func (r *Rig) OpenRuntime(session string, slots int, changes ...func(*core.OpenSession)) {
 	r.Helper()
 	q := &core.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: slots,
-		Schema: state.Introduced.MaxSchema(), Targets: []state.DeclaredTarget{state.SentCodeOffer(TestPython)}}
+		Schema: state.Supported.MaxSchema(), Targets: []state.DeclaredTarget{state.SentCodeOffer(TestPython)}}
 	for _, change := range changes {
 		change(q)
 	}

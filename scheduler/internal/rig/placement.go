@@ -152,7 +152,7 @@ func OpenRequest(session, node, boot string) *core.OpenSession {
 // OpenTagged opens a session with tags, written in the user-facing syntax, and marks it ready.
 func (r *Rig) OpenTagged(id, provides, accepts string) {
 	r.Helper()
-	resp := r.OK(&core.OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: 8, Schema: state.Introduced.MaxSchema(),
+	resp := r.OK(&core.OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: 8, Schema: state.Supported.MaxSchema(),
 		Targets:  []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}, {Module: "m", Name: "task", Type: state.TypeTask}},
 		Provides: TagSet(provides), Accepts: TagSet(accepts)})
 	r.MarkReady(id, resp.WorkspaceID)

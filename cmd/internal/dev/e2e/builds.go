@@ -3,7 +3,6 @@ package e2e
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -68,25 +67,25 @@ func BuildPreviousNode(t *testing.T) (program string) {
 	return filepath.Join(Build(t, Checkout(t, commit), commit, nil, "coflux-node"), "coflux-node")
 }
 
-// BuildNextNode builds the node of the working tree with two more rows in the table of formats, as if
+// BuildNextNode builds the node of the working tree as if
 // pausing a workspace and dismissing failures were new in a later release.
 func BuildNextNode(t *testing.T) (program string) {
 	t.Helper()
-	file := Source("consensus", "state", "schema.go")
+	file := Source("consensus", "state", "formats.go")
 	source, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	const table = "var Introduced = Formats{"
-	rows := fmt.Sprintf(`
-	{Schema: 1000, Release: %[1]q, Feature: "pausing a workspace", Request: "pause_workspace"},
-	{Schema: 1000, Release: %[1]q, Feature: "dismissing failures", Request: "dismiss_run"},
-`, "9.0.0")
-	changed := strings.Replace(string(source), table, table+rows, 1)
-	if changed == string(source) {
-		t.Fatalf("%s has no line %q: update this test to match the start of the table of formats", file, table)
+	const next = `func init() {
+	Supported.Schemas["9.0.0"] = 1000
+	Supported.Tags = map[string]reflect.StructTag{
+		"PauseWorkspace": "since:\"9.0.0\" feature:\"pausing a workspace\"",
+		"DismissRun":     "since:\"9.0.0\" feature:\"dismissing failures\"",
 	}
-	patched := filepath.Join(t.TempDir(), "schema.go")
+}
+`
+	changed := string(source) + next
+	patched := filepath.Join(t.TempDir(), "formats.go")
 	overlay := filepath.Join(t.TempDir(), "overlay.json")
 	replace, err := json.Marshal(map[string]map[string]string{"Replace": {file: patched}})
 	err = errors.Join(err, os.WriteFile(patched, []byte(changed), 0o600), os.WriteFile(overlay, replace, 0o600))

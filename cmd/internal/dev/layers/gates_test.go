@@ -13,7 +13,7 @@ import (
 // schemaFiles lists the files that implement schema numbers. All others use the version gates.
 var schemaFiles = []string{
 	"consensus/state/downgrade.go",
-	"consensus/state/format_index.go",
+	"consensus/state/formats.go",
 	"consensus/state/features.go",
 	"consensus/state/members.go",
 	"consensus/state/releases.go",
@@ -21,6 +21,7 @@ var schemaFiles = []string{
 	"consensus/state/scratch.go",
 	"node/mesh/gossip/member.go",
 	"node/upgrade.go",
+	"node/upgrade_defaults.go",
 	"scheduler/migrate/cron.go",
 	"scheduler/migrate/members.go",
 	"scheduler/requests.go",

@@ -89,7 +89,7 @@ func (m *mesh) setUp() (users []core.Principal, err error) {
 		return nil, err
 	}
 	m.workspace = created.WorkspaceID
-	maxSchema := state.Introduced.MaxSchema()
+	maxSchema := state.Supported.MaxSchema()
 	nodes := []struct {
 		id, name  string
 		slots     int

@@ -21,7 +21,7 @@ func TestMixedVersionsUnderFaults(t *testing.T) {
 	current := filepath.Join(e2e.Bin, "coflux-node")
 	m := e2e.NewMesh(t)
 	// If both versions support the same schema, the mesh starts at it, and both write the newest formats.
-	m.DelaySchema = state.Introduced.MaxSchema() > state.Baseline
+	m.DelaySchema = state.Supported.MaxSchema() > state.Baseline
 	m.Program = old
 	for range 3 {
 		m.Add("--repo", "flows", "--archive-after", "1s")
