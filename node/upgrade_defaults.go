@@ -23,6 +23,8 @@ type ChangedDefaults struct {
 	// Versions keep them until their next deploy. Modules are not deployed, and lose them at the upgrade.
 	// Each entry also names its workspace.
 	Versions, Modules []string
+	// Editions are the modules whose project sets edition, which a deploy now refuses.
+	Editions []string
 	// Runs is the number of unfinished runs of Modules. They keep their defaults.
 	Runs int
 	// OnceKeys is the number of failed once= keys whose outcome becomes unknown under the default window.
@@ -46,6 +48,12 @@ func describeDefaults(view *state.View, oldest int, now time.Time) (c ChangedDef
 			c.Versions = append(c.Versions, label(version, d.Workspace))
 		}
 	}
+	for w := range view.AllWorkflows() {
+		if exists(w.Workspace) && w.HasEdition() {
+			c.Editions = append(c.Editions, label(w.Module, w.Workspace))
+		}
+	}
+	c.Editions = slices.Compact(c.Editions)
 	if oldest >= state.SchemaPeriods {
 		return c
 	}

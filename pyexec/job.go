@@ -47,6 +47,8 @@ type Job struct {
 	Pausable bool
 	// OldRun reports that the run lacks state.Run.SafeDefaults. See old_defaults.go.
 	OldRun bool
+	// HadEdition reports that the project of an old run has removed the setting edition since.
+	HadEdition bool
 	// Streams holds the call's stream settings, which apply unless the code specifies them:
 	// {"buffer": n or null, "timeout_ms"?: ms}.
 	Streams json.RawMessage

@@ -112,7 +112,7 @@ type Target struct {
 
 	ProjectSecrets []string `json:"-"` // the secrets that its project lists
 	KeepQueuedRuns bool     `json:"-"` // its project has queued-runs = "keep"
-	HasEdition     bool     `json:"-"` // its project sets edition, which nodes of version 0.6.0 look for
+	HasEdition     bool     `json:"-"` // its project sets edition, which selects the defaults of old code
 }
 
 // Stub is a declaration of a function that is defined elsewhere.

@@ -38,8 +38,11 @@ func (x *execution) keepRunDefaults(py *python) {
 	if !x.job.OldRun || x.job.Code != "" || py.thirdParty {
 		return
 	}
-	// The history shows the edition even if the line has been removed since.
-	hasEdition := py.project.HasEdition() || (x.job.History != nil && x.job.History.NoExemption)
+	hasEdition := py.project.HasEdition() || x.job.HadEdition
+	// If the line was removed under version 0.7.0, only the history of a strict run shows it.
+	if x.job.History != nil && x.job.History.NoExemption {
+		hasEdition = true
+	}
 	if !hasEdition {
 		x.keepsProcess = py.project.WithOldDefaults().KeepWaitingProcess
 	}

@@ -28,6 +28,7 @@ func TestOldDefaults(t *testing.T) {
 		"old run":                      {job: Job{OldRun: true}, scope: "all", keepsProcess: true},
 		"old run that released":        {settings: "release-waiting = true", job: Job{OldRun: true}, scope: "all"},
 		"old run with the edition":     {settings: edition, job: Job{OldRun: true}, scope: "installed"},
+		"edition removed, not strict":  {job: Job{OldRun: true, HadEdition: true}, scope: "installed"},
 		"edition removed since":        {job: Job{OldRun: true, History: strict}, scope: "installed"},
 		"version without a layout":     {job: Job{Code: "a"}, scope: "all", keepsProcess: true},
 		"old version":                  {layout: previous, job: Job{Code: "a"}, scope: "all", keepsProcess: true},

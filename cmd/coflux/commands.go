@@ -51,7 +51,7 @@ func commands() (all []cli.Command) {
 func startCommands() []cli.Command {
 	return []cli.Command{
 		{Name: "init", Offline: true, Args: "[DIR]", Short: "Create a project", Long: deploy.InitHelp, Max: 1,
-			Make: func() cli.Options { return &deploy.InitOptions{} }},
+			Run: deploy.Init},
 		{Name: "submit", Args: "MODULE/TARGET [ARGUMENT...]", Short: "Start a workflow and wait for it",
 			Long: workflows.SubmitHelp, Min: 1, Max: -1, Make: func() cli.Options { return &workflows.SubmitOptions{} }},
 		{Name: "workflow.run", Args: "MODULE TARGET [ARGUMENT...]", Short: "Same as submit, with module and target as separate arguments",

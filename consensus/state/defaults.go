@@ -2,7 +2,7 @@ package state
 
 import "bytes"
 
-// HasEdition reports whether the workflow's project sets edition, so that version 0.6.0 also gives it
+// HasEdition reports whether the workflow's project sets edition, so that version 0.6.0 also gave it
 // the current defaults.
 func (w *Workflow) HasEdition() bool { return bytes.Contains(w.Definition, []byte(`"edition":"2027"`)) }
 

@@ -25,6 +25,9 @@ type Workflow struct {
 	CeleryQueue string `codec:"~c,omitempty"`
 	// QueueLimits are the limits of a Celery application's queues. One of its workflows has them.
 	QueueLimits []DeclaredLimit `codec:"~q,omitempty"`
+	// HadEdition reports that its project has removed the setting edition. Its old runs keep the defaults
+	// that the setting selected.
+	HadEdition bool `codec:"he,omitempty" since:"0.8.0,ignorable"`
 }
 
 // Signature parses the workflow's parameters.

@@ -191,6 +191,7 @@ func (e *execution) start() {
 		Timeout: e.timeout(), Pausable: e.assign.Pausable,
 		ZoneOffset: zoneOffset(e.assign.Zone, e.assign.ScheduledAt), Environment: e.a.gpuEnvironment(e.assign.GPUs), Cleanup: wire.Millis(e.assign.CleanupMS)}
 	job.OldRun = !e.assign.SafeDefaults
+	job.HadEdition = e.assign.HadEdition
 	if job.StartsUnmarked {
 		job.ReceivedAt = time.Now().Add(e.acceptedAt - e.a.Clock()).UnixMilli()
 	}

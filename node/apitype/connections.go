@@ -45,7 +45,7 @@ type Call struct {
 	Options   json.RawMessage `json:"options"`        // the module, name, type and options of the target
 	Arguments []string        `json:"arguments"`      // one encoded value for each parameter
 	Code      *SentCode       `json:"code,omitempty"` // omitted if nodes serve the target
-	// Edition is read only by nodes of version 0.6.0.
+	// Edition is ignored. Clients of version 0.7.0 send it.
 	Edition string `json:"edition,omitempty"`
 	// EditionDefaults is as in POST /api/submit_workflow. It applies only to a workflow that nodes serve.
 	EditionDefaults []string `json:"editionDefaults,omitempty"`

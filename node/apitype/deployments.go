@@ -184,24 +184,20 @@ type DeploymentHost struct {
 
 // DeployRequest is the body of POST /api/deploy.
 type DeployRequest struct {
-	WorkspaceID  string          `json:"workspaceId" check:"text"`
-	Name         string          `json:"name" check:"deployment"` // letters, digits, dots, _ and -, at most 63 characters
-	Bundle       string          `json:"bundle" check:"text"`     // key of the blob with the code: a zstd-compressed tar whose paths are the module paths
-	Modules      []string        `json:"modules"`                 // modules to import; may be empty if there is an environment, for sent code to use
-	Expects      int             `json:"expects,omitempty"`       // the version that you expect to be current, 0 for none; if it is not, nothing changes
-	Environment  json.RawMessage `json:"environment,omitempty"`   // how to build the Python environment; if omitted, each node uses its own
-	Replace      bool            `json:"replace,omitempty"`       // for new runs, take over modules that another deployment serves, or that a node serves outside any deployment
-	Script       bool            `json:"script,omitempty"`        // a single file uploaded only to be run: its schedules do not start, and it is removed when the workspace has 100 deployments
-	Repair       bool            `json:"repair,omitempty"`        // the code is a repair that the project may lack; 'coflux deploy' asks before undoing it
-	HasSetup     bool            `json:"hasSetup,omitempty"`      // ignored
-	Git          *GitCommit      `json:"git,omitempty"`           // the commit that the code is from
-	QueuedLatest bool            `json:"queuedLatest,omitempty"`  // ignored
-	HasLayout    bool            `json:"hasLayout,omitempty"`     // ignored
-	// Edition is the project's edition in [tool.coflux], with which nodes of version 0.6.0 give it the
-	// current defaults too.
+	WorkspaceID string          `json:"workspaceId" check:"text"`
+	Name        string          `json:"name" check:"deployment"` // letters, digits, dots, _ and -, at most 63 characters
+	Bundle      string          `json:"bundle" check:"text"`     // key of the blob with the code: a zstd-compressed tar whose paths are the module paths
+	Modules     []string        `json:"modules"`                 // modules to import; may be empty if there is an environment, for sent code to use
+	Expects     int             `json:"expects,omitempty"`       // the version that you expect to be current, 0 for none; if it is not, nothing changes
+	Environment json.RawMessage `json:"environment,omitempty"`   // how to build the Python environment; if omitted, each node uses its own
+	Replace     bool            `json:"replace,omitempty"`       // for new runs, take over modules that another deployment serves, or that a node serves outside any deployment
+	Script      bool            `json:"script,omitempty"`        // a single file uploaded only to be run: its schedules do not start, and it is removed when the workspace has 100 deployments
+	Repair      bool            `json:"repair,omitempty"`        // the code is a repair that the project may lack; 'coflux deploy' asks before undoing it
+	Git         *GitCommit      `json:"git,omitempty"`           // the commit that the code is from
+	// Edition is ignored. Clients of version 0.7.0 send it.
 	Edition string `json:"edition,omitempty"`
-	// NeedsDefaults declares that the project has no edition. It is then refused while any node or worker
-	// runs version 0.6.0.
+	// NeedsDefaults is read only by nodes of version 0.7.0, which need it to give the code the current
+	// defaults.
 	NeedsDefaults bool `json:"needsDefaults,omitempty"`
 	// ChangeKeys names the functions, as MODULE/NAME, whose once= option may change, although their
 	// recorded effects can then repeat. Other such changes are refused with keys_changed.

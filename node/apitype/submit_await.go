@@ -4,7 +4,7 @@ import "time"
 
 const (
 	// AwaitHeader asks POST /api/submit_workflow to send the outcome of a short run too. A node that
-	// does so responds with LinesContentType. Nodes of version 0.6.0 ignore the header.
+	// does so responds with LinesContentType.
 	AwaitHeader = "Coflux-Await"
 	// LinesContentType is that of a response with one JSON document in each line.
 	LinesContentType = "application/x-ndjson"

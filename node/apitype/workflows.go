@@ -43,7 +43,7 @@ type Definition struct {
 	Trigger     json.RawMessage   `json:"trigger,omitempty"`   // which events start the workflow automatically: the fields of a Source
 	// QueuedRuns is "latest" if its runs take the current code and variables until they start.
 	QueuedRuns string `json:"queuedRuns,omitempty"`
-	// Edition is set if its project has that setting, which only nodes of version 0.6.0 need.
+	// Edition is set if its project has that setting, which selects the defaults of code from version 0.6.0.
 	Edition string `json:"edition,omitempty"`
 	// TaskSignature describes the function of a Celery or Django task, for checking queued calls.
 	TaskSignature json.RawMessage `json:"taskSignature,omitempty"`

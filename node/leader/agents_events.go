@@ -140,6 +140,10 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 	}
 	if run := view.Run(e.Run); run != nil {
 		a.SafeDefaults = run.SafeDefaults
+		if !run.SafeDefaults {
+			w := view.Workflow(run.Workspace, run.Module, run.Target)
+			a.HadEdition = w != nil && w.HadEdition
+		}
 		a.EventTypes = true
 		a.ReportsTimeRead = schedules.AwaitsTimeRead(view, run)
 		a.RunDurable, a.ScheduledAt, a.Zone, a.Memo = run.Durable, run.ScheduledAt, run.Zone, run.Memo && !run.Durable

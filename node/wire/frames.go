@@ -104,7 +104,7 @@ type Select struct {
 	// Stream is the stream that an execution without handles waits for, or "" if it has returned
 	// and waits for its readers.
 	Stream string `codec:"s,omitempty"`
-	// Endless reports that only an outcome lets the function continue. Agents before 0.7.0 never set it.
+	// Endless reports that only an outcome lets the function continue.
 	Endless bool `codec:"l,omitempty"`
 }
 
@@ -174,6 +174,9 @@ type Assign struct {
 	call.Details
 	// SafeDefaults reports that the run has the mark of that name.
 	SafeDefaults bool `codec:"sd,omitempty"`
+	// HadEdition reports that a run without that mark began in a project with the setting edition, which
+	// has been removed since.
+	HadEdition bool `codec:"he,omitempty"`
 	// SharedCalls is the size of the shared process that the execution is counted in, or 0 if it must
 	// have its own.
 	SharedCalls int `codec:"sp,omitempty"`

@@ -24,7 +24,7 @@ type Load struct {
 	Stalls      []apitype.Stall       `json:",omitempty"`
 	PausedTasks int                   `json:",omitempty"`
 
-	SlowestAppend time.Duration `json:",omitempty"` // among its recent appends; 0 from nodes before 0.6.0
+	SlowestAppend time.Duration `json:",omitempty"` // among its recent appends
 }
 
 // WorkerReport is what the list of nodes shows of a worker beyond its session. The field names are

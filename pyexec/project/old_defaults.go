@@ -14,8 +14,11 @@ import (
 // old defaults.
 const Revision = 2
 
-// HasEdition reports whether the project sets edition, so that version 0.6.0 gives it today's defaults.
-func (s Settings) HasEdition() bool { return slices.Contains(s.given, "edition") }
+// EditionKey is the key of that setting. A deploy refuses it, so it matters only to what is stored.
+const EditionKey = "edition"
+
+// HasEdition reports whether the project sets edition, so that version 0.6.0 gave it today's defaults.
+func (s Settings) HasEdition() bool { return slices.Contains(s.given, EditionKey) }
 
 // WithOldDefaults returns the settings as version 0.6.0 resolved them.
 func (s Settings) WithOldDefaults() Settings {

@@ -21,9 +21,6 @@ const FileName = "pyproject.toml"
 // LayoutFile is the name of the generated file that describes how a project is imported.
 const LayoutFile = ".coflux-layout.json"
 
-// Edition is the only valid value of the setting edition, which has no effect on new code.
-const Edition = "2027"
-
 // Settings holds the import settings in the [tool.coflux] table. The zero value has the defaults.
 type Settings struct {
 	Dir     string   // the directory of pyproject.toml; "" if no file has any of these settings
@@ -38,11 +35,11 @@ type Settings struct {
 	// WorkingDirectory is "project" if executions start in a copy of Dir, or else "".
 	WorkingDirectory string
 
-	given []string // those of Keys that the file sets
+	given []string // the keys that the file sets
 }
 
 // Keys lists the keys of these settings.
-var Keys = []string{"edition", "setup", "secrets", "import-calls", "queued-runs", "release-waiting", "working-directory"}
+var Keys = []string{"setup", "secrets", "import-calls", "queued-runs", "release-waiting", "working-directory"}
 
 // SetupModule returns the module of the setup function, or "".
 func (s Settings) SetupModule() string {
@@ -126,14 +123,6 @@ func HasModule(dir, module string) bool {
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasSuffix(e.Name(), ".py") })
 }
 
-// CheckEdition checks the value of edition in a file. It may be a string, a number or nil.
-func CheckEdition(file string, value any) error {
-	if value != nil && fmt.Sprint(value) != Edition {
-		return fmt.Errorf(`%s has an unknown edition "%v" in [tool.coflux]: remove the line`, file, value)
-	}
-	return nil
-}
-
 // Read returns the settings in the pyproject.toml of a directory. A missing file has none.
 func Read(dir string) (Settings, error) {
 	file := filepath.Join(dir, FileName)
@@ -144,7 +133,6 @@ func Read(dir string) (Settings, error) {
 	var document struct {
 		Tool struct {
 			Coflux struct {
-				Edition          any
 				Setup, Secrets   any
 				ImportCalls      any `toml:"import-calls"`
 				QueuedRuns       any `toml:"queued-runs"`
@@ -165,9 +153,6 @@ func Read(dir string) (Settings, error) {
 	}
 	var s Settings
 	table := document.Tool.Coflux
-	if err := CheckEdition(file, table.Edition); err != nil {
-		return Settings{}, err
-	}
 	if table.Setup != nil {
 		if s.Setup, _ = table.Setup.(string); !setupValue.MatchString(s.Setup) {
 			return Settings{}, fmt.Errorf(`%s has an invalid setup %#v in [tool.coflux]: name a module and a function, such as setup = "shop.config:setup"`, file, table.Setup)
@@ -211,7 +196,7 @@ func Read(dir string) (Settings, error) {
 	}
 	slices.Sort(s.Secrets)
 	s.Secrets = slices.Compact(s.Secrets)
-	for _, key := range Keys {
+	for _, key := range slices.Concat(Keys, []string{EditionKey}) {
 		if meta.IsDefined("tool", "coflux", key) {
 			s.given = append(s.given, key)
 		}

@@ -22,7 +22,6 @@ func TestSettings(t *testing.T) {
 		"import-calls = 'warn'":   {want: project.Settings{AllowImportCalls: true}},
 		"queued-runs = 'keep'":    {want: project.Settings{KeepQueuedRuns: true}},
 		"release-waiting = false": {want: project.Settings{KeepWaitingProcess: true}},
-		`edition = "2030"`:        {problem: `unknown edition "2030"`},
 		"queued-runs = ['keep']":  {problem: "invalid queued-runs"},
 		"import-calls = ['a']":    {problem: "invalid import-calls"},
 		"release-waiting = ['a']": {problem: "invalid release-waiting"},

@@ -94,6 +94,7 @@ func register(d *core.Decision, workspace string, m core.ModuleManifest) {
 			row = *old
 		}
 		row.Options, row.Alerting, row.CeleryQueue, row.QueueLimits = w.Options, w.Watch, w.CeleryQueue, w.QueueLimits
+		row.HadEdition = old != nil && (old.HadEdition || old.HasEdition()) && !row.HasEdition()
 		if old == nil || !state.Equal(old, &row) { // even with an equal definition, an older version may have omitted other fields
 			d.Put(&row)
 		}

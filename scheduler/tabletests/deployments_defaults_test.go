@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 )
@@ -55,4 +56,21 @@ func TestVersionKeepsItsDefaults(t *testing.T) {
 	stored := rig.Deployment(w, "edition", 4)
 	stored.Modules[0].Workflows[0].Definition = []byte(editionDefinition)
 	deployUnmarked(stored, false)
+}
+
+func TestWorkflowRemembersRemovedEdition(t *testing.T) {
+	t.Parallel()
+	r := rig.New(t)
+	w := r.Workspace()
+	for i, c := range []struct {
+		definition string
+		want       bool
+	}{{"{}", false}, {editionDefinition, false}, {"{}", true}, {`{"timeout":1}`, true}} {
+		flow := core.WorkflowDefinition{Name: "flow", Definition: []byte(c.definition)}
+		module := core.ModuleManifest{Module: "m", Workflows: []core.WorkflowDefinition{flow}}
+		r.OK(&deployments.RegisterManifests{Workspace: w, Modules: []core.ModuleManifest{module}})
+		if got := r.Store.View().Workflow(w, "m", "flow").HadEdition; got != c.want {
+			t.Errorf("after registration %d, HadEdition is %v", i, got)
+		}
+	}
 }

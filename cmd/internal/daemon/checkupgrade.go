@@ -23,12 +23,8 @@ The exit status is 0 if you can upgrade as is, and 1 if you must do something fi
 
 `
 
-// removedFlag is a flag of the previous release that this version lacks.
-const removedFlag = "pack-after"
-
 func checkUpgradeMain(program string, args []string, env func(string) (string, bool), stdout, stderr io.Writer) int {
 	s := newSettings()
-	s.groups[0].flags.String(removedFlag, "", "") // so that it is found in the environment and the file too
 	err := s.parse(args, env)
 	if err == nil && s.help {
 		fmt.Fprintf(stdout, checkUpgradeHelp, program)
@@ -40,11 +36,6 @@ func checkUpgradeMain(program string, args []string, env func(string) (string, b
 	if err != nil {
 		fmt.Fprintln(stderr, err)
 		return exitUsage
-	}
-	if s.provided[removedFlag] {
-		fmt.Fprintf(stdout, "Before upgrading: replace --%s with --archive-after, also in environment variables "+
-			"and the configuration file. Then run this check again.\n", removedFlag)
-		return exitFailed
 	}
 	s.cfg.Secret, _ = env(keys.SecretEnvVar)
 	u, err := node.CheckUpgrade(s.cfg)
@@ -96,12 +87,18 @@ func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
 		fmt.Fprintf(out, "Once the upgrade is final, the finished() trigger of %s.\n", change)
 	}
 	printDefaults(out, u.Defaults)
+	fmt.Fprintln(out, removedNames)
 	if u.Prerequisite != nil {
 		fmt.Fprintf(out, "Before upgrading: %v\n", u.Prerequisite)
 	}
 }
 
-// newDefaults summarizes the table in node/docs/upgrading.md.
+// removedNames lists what scripts may still use. The node's data does not show whether they do.
+const removedNames = "If your scripts use these, remove them. They had no effect, and are now refused: " +
+	"the flag --yes of 'coflux init', the setting edition in [tool.coflux], " +
+	"and the fields hasSetup, queuedLatest and hasLayout of POST /api/deploy and /api/plan_deploy."
+
+// newDefaults summarizes the table in node/docs/reference-upgrading.md.
 const newDefaults = "With the new defaults, a durable run stops if its replay makes other calls, and cannot use a " +
 	"Checkpoint. Equal questions are asked separately, an unknown once= outcome stops its callers, retries wait " +
 	"at least 5 seconds, and caches start empty. First run your tests with this version's Python package."
@@ -121,6 +118,10 @@ func printDefaults(out io.Writer, c node.ChangedDefaults) {
 			say("Failed once= keys that were first tried over 23 hours ago, or at an unknown time (%d), become "+
 				"unknown at their next call. To retry them without a decision, do so before the upgrade.", c.OnceKeys)
 		}
+	}
+	if len(c.Editions) > 0 {
+		say("Before you deploy these modules again, remove the line edition from [tool.coflux]: %s.",
+			strings.Join(c.Editions, ", "))
 	}
 	for _, problem := range c.Unchecked {
 		say("Not checked for calls during the import: %s", problem)

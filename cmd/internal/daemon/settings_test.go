@@ -100,28 +100,6 @@ func TestExpectingOneNodeCreatesMesh(t *testing.T) {
 	}
 }
 
-func TestCheckUpgradeReportsRemovedFlag(t *testing.T) {
-	t.Parallel()
-	file := filepath.Join(t.TempDir(), "node.toml")
-	if err := os.WriteFile(file, []byte("pack_after = \"7m\""), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, tt := range []struct {
-		args []string
-		env  map[string]string
-	}{
-		{args: []string{"--pack-after", "7m"}},
-		{env: map[string]string{"COFLUX_NODE_PACK_AFTER": "7m"}},
-		{args: []string{"--config", file}},
-	} {
-		var out strings.Builder
-		status := checkUpgradeMain("coflux-node", tt.args, environment(tt.env), &out, &out)
-		if status != exitFailed || !strings.Contains(out.String(), "replace --pack-after with --archive-after") {
-			t.Errorf("%v %v: status %d, %s", tt.args, tt.env, status, &out)
-		}
-	}
-}
-
 func TestUnknownConfigKey(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{"http_prot = 1": "(did you mean http-port?)", "colour = 1": ".toml: the keys are"} {

@@ -298,7 +298,7 @@ func (deployer *Deployer) request(
 	return client.Deploy{
 		Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
 		Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script,
-		Repair: deployer.Repair, Edition: p.edition, NeedsDefaults: p.edition == "", Git: git,
+		Repair: deployer.Repair, Git: git,
 	}
 }
 

@@ -41,7 +41,6 @@ type Project struct {
 	Misnamed     []bundle.MisnamedFile
 	Bundle       *bundle.Bundle
 	packages     *resolve.Source // nil if the project needs no packages
-	edition      string          // "" if it has none, so that nodes of version 0.6.0 cannot run it
 	secrets      []string        // the secrets that all of its code gets
 	listsModules bool            // pyproject.toml lists the Modules
 	singleFile   bool            // a single file rather than a project
@@ -123,6 +122,9 @@ func ReadSettings(dir string) (s Settings, err error) {
 	known := slices.Concat(project.Keys, project.ScopeKeys, []string{project.WorkspacesKey})
 	for _, key := range meta.Undecoded() {
 		if len(key) >= 3 && key[0] == "tool" && key[1] == "coflux" && !slices.Contains(known, key[2]) {
+			if key[2] == project.EditionKey {
+				return s, fmt.Errorf("%s has the setting edition in [tool.coflux], which no longer exists: remove the line", file)
+			}
 			if closest := suggest.Closest(key[2], known); closest != "" {
 				return s, fmt.Errorf(
 					"%s has an unknown setting %s in [tool.coflux]: did you mean %s?",
@@ -168,9 +170,6 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	p := &Project{Dir: dir, Name: name, Modules: s.Tool.Coflux.Modules, listsModules: len(s.Tool.Coflux.Modules) > 0,
 		secrets: s.Import.Secrets}
 	p.scopes = s.Scopes
-	if s.Import.HasEdition() {
-		p.edition = project.Edition
-	}
 	for _, fallback := range []string{s.Tool.Coflux.Name, s.Project.Name, invalidNameChars.ReplaceAllString(filepath.Base(dir), "-")} {
 		if p.Name == "" {
 			p.Name = fallback

@@ -47,7 +47,6 @@ func ReadScript(file string) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.edition = project.Edition
 	if generated[project.FileName], err = applied.encode(); err != nil {
 		return nil, err
 	}

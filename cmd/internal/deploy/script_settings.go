@@ -16,7 +16,6 @@ import (
 // scriptSettings holds the settings in [tool.coflux] that apply to a single file, as they were
 // written. Those that are nil have their defaults. The node that imports the file validates them.
 type scriptSettings struct {
-	Edition        any `toml:"edition"`
 	ImportCalls    any `toml:"import-calls"`
 	ReleaseWaiting any `toml:"release-waiting"`
 }
@@ -47,7 +46,6 @@ func readScriptSettings(file, root string) (s scriptSettings, err error) {
 		return s, fmt.Errorf("read %s: %w", projectFile, err)
 	}
 	own, inherited := inline.Tool.Coflux, enclosing.Tool.Coflux
-	err = cmp.Or(project.CheckEdition(file, own.Edition), project.CheckEdition(projectFile, inherited.Edition))
 	for _, key := range meta.Undecoded() {
 		if err == nil && len(key) == 3 && key[0] == "tool" && key[1] == "coflux" {
 			const valid = "valid settings for a script are import-calls and release-waiting"
@@ -60,7 +58,6 @@ func readScriptSettings(file, root string) (s scriptSettings, err error) {
 
 // encode returns the pyproject.toml that is sent with the file.
 func (s scriptSettings) encode() (string, error) {
-	s.Edition = project.Edition // so that nodes of version 0.6.0 can run it too
 	table, err := toml.Marshal(s)
 	// Each 'coflux run' means to run the file as it was then.
 	return "[tool.coflux]\n" + string(table) + "queued-runs = \"keep\"\n", err

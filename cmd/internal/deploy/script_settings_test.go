@@ -8,18 +8,16 @@ import (
 )
 
 func TestScriptSettings(t *testing.T) {
-	const edition, keep = "edition = \"2027\"\n", "queued-runs = \"keep\"\n"
+	const keep = "queued-runs = \"keep\"\n"
 	const allow = "import-calls = \"allow\"\n"
 	const hold = "release-waiting = false\n"
 	for name, c := range map[string]struct{ inline, project, want, refusal string }{
-		"none":                    {want: edition + keep},
-		"edition":                 {inline: "edition = 2027\n", project: edition, want: edition + keep},
-		"settings for projects":   {project: "queued-runs = 'latest'\nsetup = 7\n", want: edition + keep},
-		"inherited opt-out":       {project: allow, want: edition + allow + keep},
-		"inline opt-out wins":     {inline: hold, project: "release-waiting = true\n", want: edition + hold + keep},
-		"invalid for other tools": {project: "[", want: edition + keep},
-		"unknown inline":          {inline: "edition = '2031'\n", refusal: `job.py has an unknown edition "2031"`},
-		"unknown inherited":       {project: "edition = 2031\n", refusal: `pyproject.toml has an unknown edition`},
+		"none":                    {want: keep},
+		"settings for projects":   {project: "queued-runs = 'latest'\nsetup = 7\n", want: keep},
+		"inherited opt-out":       {project: allow, want: allow + keep},
+		"inline opt-out wins":     {inline: hold, project: "release-waiting = true\n", want: hold + keep},
+		"invalid for other tools": {project: "[", want: keep},
+		"unknown inline":          {inline: "edition = 2027\n", refusal: "job.py has an unknown setting edition"},
 		"invalid with a setting":  {project: hold + "[", refusal: "pyproject.toml"},
 		"unknown setting":         {inline: "setup = 'a:b'\n", refusal: "unknown setting setup"},
 	} {

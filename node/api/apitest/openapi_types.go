@@ -103,7 +103,7 @@ type registeredWorkflow struct {
 	Schedule    *apitype.ScheduleOptions `json:"schedule,omitempty"`    // starts it at fixed times
 	Trigger     *apitype.Source          `json:"trigger,omitempty"`     // starts it on events
 	Watch       *apitype.WatchOptions    `json:"watch,omitempty"`       // what alerts check
-	Edition     string                   `json:"edition,omitempty"`     // only for nodes of version 0.6.0
+	Edition     string                   `json:"edition,omitempty"`     // selects the defaults of code from version 0.6.0
 	apitype.RunOptions
 }
 

@@ -52,10 +52,10 @@ func WriteLine(w http.ResponseWriter, r *http.Request, doc any) {
 func hasJoinedKeys(doc []byte) bool { return bytes.Contains(doc, []byte(`"joinedKey":`)) }
 
 // loadsParts reports whether our Python package will load the values in the reply, directly or for
-// 'coflux fix'. Its older versions are recognized by their lack of a User-Agent.
+// 'coflux fix'.
 func loadsParts(r *http.Request) bool {
 	return r.Header.Get(apitype.JoinedKeysHeader) == "parts" ||
-		r.Header.Get("X-API-Version") != "" && (r.UserAgent() == "" || HasTrait(r, ReadByPython))
+		(r.Header.Get("X-API-Version") != "" && HasTrait(r, ReadByPython))
 }
 
 // splitPickle is a reference to a pickle with parts, and its position in an encoded document.

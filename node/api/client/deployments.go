@@ -25,11 +25,6 @@ type Deploy struct {
 	Script bool `json:"script,omitempty"`
 	// Repair indicates that 'coflux fix' created the version, so the project may lack its changes.
 	Repair bool `json:"repair,omitempty"`
-	// Edition is the project's edition in [tool.coflux], or "".
-	Edition string `json:"edition,omitempty"`
-	// NeedsDefaults refuses the version while a node or worker runs version 0.6.0, which would give
-	// code without an edition other defaults.
-	NeedsDefaults bool `json:"needsDefaults,omitempty"`
 	// Git is the commit that the code is from, or nil.
 	Git *GitCommit `json:"git,omitempty"`
 	// Renames controls what happens if a trigger appears to have been renamed.
@@ -106,7 +101,7 @@ func (c *Client) PlanDeploy(
 func (d Deploy) request(workspace string) apitype.DeployRequest {
 	req := apitype.DeployRequest{WorkspaceID: workspace, Name: d.Name, Bundle: d.Bundle, Modules: d.Modules, Expects: d.Expects,
 		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair,
-		Edition: d.Edition, NeedsDefaults: d.NeedsDefaults, Git: d.Git, RenameOptions: d.Renames.options()}
+		NeedsDefaults: true, Git: d.Git, RenameOptions: d.Renames.options()}
 	req.ChangeKeys = d.ChangeKeys
 	req.Settings = d.Settings
 	return req

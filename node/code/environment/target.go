@@ -109,7 +109,6 @@ func MinimalTargets(pythons []Target) (targets []Target) {
 			targets[i].Python = p.Python
 		}
 	}
-	// Nodes before 0.6.0 ignore FreeThreaded, and take the first target of their release.
 	slices.SortFunc(targets, func(a, b Target) int {
 		return cmp.Or(strings.Compare(a.suffix(), b.suffix()), strings.Compare(a.Platform, b.Platform), CompareVersions(a.Python, b.Python))
 	})

@@ -13,7 +13,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/pyexec/project"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
@@ -116,7 +115,7 @@ func newDefinition(t pyexec.Target) apitype.Definition {
 		w.QueuedRuns = "latest"
 	}
 	if t.HasEdition {
-		w.Edition = project.Edition
+		w.Edition = "2027" // see state.Workflow.HasEdition
 	}
 	maps.Copy(w.Requires, t.Requires)
 	for _, p := range t.Parameters {

@@ -50,9 +50,9 @@ type Query struct {
 	// Timeout limits the duration of a search with few matches. When it expires, the page may have
 	// More set but no entries. Zero means no timeout.
 	Timeout time.Duration `json:"patience,omitempty"`
-	// DigestOnly returns the run's digest instead of entries. Version 0.6.0 ignores it.
+	// DigestOnly returns the run's digest instead of entries.
 	DigestOnly bool `json:"digestOnly,omitempty"`
-	// Runs returns Page.Unmatched for these runs instead of entries. Version 0.6.0 ignores it.
+	// Runs returns Page.Unmatched for these runs instead of entries.
 	Runs []string `json:"runs,omitempty"`
 }
 

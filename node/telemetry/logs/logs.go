@@ -146,8 +146,8 @@ func (l *Journals) Query(ctx context.Context, q journal.Query) (journal.Page, er
 // all entries that were queued or stored before this call, but queries only the nodes that have other
 // entries than this one. Usually none has.
 func (l *Journals) RunReader(ctx context.Context, run string) journal.QueryFunc {
-	probe := journal.Query{RunID: run, DigestOnly: true, Last: 1} // Last limits the page of an older node
-	before, _ := l.Journal.Digest(run)                            // after an error it is 0, and matches no entries
+	probe := journal.Query{RunID: run, DigestOnly: true}
+	before, _ := l.Journal.Digest(run) // after an error it is 0, and matches no entries
 	pages := l.queryPeers(ctx, probe, l.Peers(), queryTimeout)()
 	after, _ := l.Journal.Digest(run) // by now, it covers what the others had queued
 	var nodes []string

@@ -39,8 +39,7 @@ _SIMILAR_KEYS = 100
 class OnceWindow(int):
     """The once_window option, in milliseconds.
 
-    Sent code refers to this class, so a node before 0.6.0 fails to load it. With a plain number,
-    that node would ignore the option.
+    The pickles of sent code refer to this class, and cache keys hash them.
     """
 
 

@@ -94,9 +94,3 @@ class HeldTest(unittest.TestCase):
         for _ in range(2):
             wire = self.context.serialize_call([value], "", False)[0]
             self.assertEqual(wire["holds"], ["Rstream"])
-
-    def test_report_says_if_a_search_would_miss_an_id(self):
-        for container in CONTAINERS:
-            for reference, _ in REFERENCES:
-                holds = self.context.serialize(container(reference())).get("holds", ())
-                self.assertEqual("?" in holds, container is Compressed and bool(holds), holds)

@@ -18,7 +18,6 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/durations"
-	"github.com/coflux-mesh/coflux/scheduler/alerts"
 )
 
 const AlertsHelp = `Sends notifications when something goes wrong in the workspace. The current leader sends them, even
@@ -85,9 +84,6 @@ func (o *AlertsCreateOptions) Run(ctx context.Context, a *cli.App, args []string
 	}
 	if o.to == "" {
 		return clierr.WithHint(errors.New("the alert needs a destination"), "add --to; 'coflux help alerts create' has examples")
-	}
-	if o.on == nil { // a node of version 0.6.0 has no default
-		o.on = alerts.DefaultKinds(o.workflow)
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()

@@ -158,9 +158,6 @@ func replacedArguments(
 	if err != nil {
 		return nil, err
 	}
-	if parameters == nil { // an older node sends no types
-		parameters, _ = cli.RegisteredParameters(ctx, c, workspace, step.Module, step.Target) // tasks have none
-	}
 	parse := func(name, input string, p client.Parameter) (string, error) {
 		input, err := values.Uploader{C: c, Workspace: workspace}.Argument(ctx, p, input)
 		if err != nil {

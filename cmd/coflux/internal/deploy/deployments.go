@@ -207,7 +207,7 @@ func (o *RollbackOptions) Run(ctx context.Context, a *cli.App, c *client.Client,
 	}
 	var incomplete error
 	if o.moveStarted {
-		if result.MovedStarted == nil { // the node has not moved them all, or is of version 0.6.0
+		if result.MovedStarted == nil { // the node has not moved them all
 			if result.MovedStarted, err = moveStarted(ctx, a, c, req); err != nil {
 				return err
 			}

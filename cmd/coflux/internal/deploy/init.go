@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/pflag"
-
 	"github.com/coflux-mesh/coflux/cmd/coflux/internal/cli"
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
@@ -28,14 +26,6 @@ It adds the sample only if no module imports coflux. In a Django project, it add
 pyproject.toml. It changes nothing else in an existing file, and is safe to repeat.
 `
 
-// InitOptions implements 'coflux init', which creates a project.
-type InitOptions struct{}
-
-func (*InitOptions) AddFlags(f *pflag.FlagSet) {
-	f.BoolP("yes", "y", false, "has no effect, because nothing needs a confirmation")
-	_ = f.MarkHidden("yes") // the flag exists
-}
-
 // initResult is the JSON output of 'coflux init'.
 type initResult struct {
 	Directory string   `json:"directory"`
@@ -43,7 +33,8 @@ type initResult struct {
 	Changed   []string `json:"changed,omitempty"`
 }
 
-func (*InitOptions) Run(_ context.Context, a *cli.App, args []string) error {
+// Init implements 'coflux init', which creates a project.
+func Init(_ context.Context, a *cli.App, args []string) error {
 	dir, err := filepath.Abs(filepath.Join(args...))
 	if err != nil {
 		return err

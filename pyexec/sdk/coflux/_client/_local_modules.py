@@ -26,7 +26,6 @@ MAX_BYTES, MAX_FILES = 50 << 20, 10_000
 
 # The other files of a package are sent up to this size, unless they are hidden, are likely to hold
 # secrets, or are generated automatically.
-EDITION = "2027"  # selects the current defaults on nodes of version 0.6.0
 MAX_DATA_FILE_BYTES = 1 << 20
 _EXCLUDED_SUFFIXES = (".pem", ".key", ".env", ".pyc", ".log", ".ipynb")
 
@@ -39,7 +38,7 @@ Stamp = tuple[int, int] | None  # the modification time and the size
 class Archive(NamedTuple):
     """A zip file of modules. Its paths.json maps the names of their files to the local paths.
 
-    editions.json gives them the current defaults in a mesh that still has nodes of version 0.6.0.
+    editions.json keeps their defaults if they use the packages of a version with the old defaults.
     """
 
     data: bytes
@@ -129,7 +128,7 @@ class LocalModules:
             files.update(sources)
             pending |= imports - modules.keys()
         files["paths.json"] = json.dumps(paths, sort_keys=True).encode()
-        files["editions.json"] = json.dumps(dict.fromkeys(sorted(paths), EDITION)).encode()
+        files["editions.json"] = json.dumps(dict.fromkeys(sorted(paths), "2027")).encode()
         if files != self._files:
             self._archive, self._files = _zip(files), files
         now = time.time_ns()

@@ -21,7 +21,7 @@ def find(client: Client, run_id: str) -> Run[Any] | None:
     context = _context.execution()
     try:
         selected = context.select([("run", f"{run_id}/latest")], None, False)
-    except RuntimeError:  # this is a trigger's poll, or the leader runs version 0.6.0
+    except RuntimeError:  # this is a trigger's poll
         return None
     assert selected is not None
     if selected[1]["status"] != "ok":  # its archive cannot be read

@@ -17,7 +17,7 @@ from coflux._base import _json
 from coflux._calls import _identity
 from coflux._client import _stub_cache, _values
 from coflux._client._errors import ClientError, reword
-from coflux._client._local_modules import EDITION, LocalModules
+from coflux._client._local_modules import LocalModules
 from coflux._client._token_check import TokenCheck
 from coflux._client._transport import Refusal
 from coflux._client._uploads import Uploads
@@ -289,7 +289,7 @@ class Packer:
             sent["cacheDigest"] = with_environment(code.cache_digest)
         options = {**options, "sent": _manifest.declaration(target)}
         blobs |= {key for key, _ in stored}
-        return Call(options, encoded_arguments, sent, blobs, {"edition": EDITION})
+        return Call(options, encoded_arguments, sent, blobs, {})
 
 
 def _callee_digest(callee: Target[..., Any], program: Dependencies, arrays: Arrays) -> str | None:

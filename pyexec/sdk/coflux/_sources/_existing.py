@@ -1,8 +1,7 @@
 """The items that the first poll of new_rows or new_mail has found, and that wait for a choice.
 
 Such a trigger passes over them as with existing=False, and keeps a record from which it can read
-them later. While it has a record, its state is {"position": ..., "existing": record}. Version 0.6.0
-refuses that form, so it cannot lose the record.
+them later. While it has a record, its state is {"position": ..., "existing": record}.
 """
 
 from __future__ import annotations

@@ -118,8 +118,6 @@ def serialize_all(
             _held.ids.reset(token)
     needs_report = (has_pickles or has_long_json) and not display_only
     if needs_report and len(held) * len(wires) <= _MAX_HELD_IDS:
-        if held and len(held) < _MAX_HELD_IDS and _held.has_hidden(held, wires):
-            held.add(_held.HIDDEN)
         for encoder, wire in zip(encoders, wires):
             if encoder.has_long_json or wire["references"] or "exact" in wire:
                 wire["holds"] = sorted(held)

@@ -170,36 +170,13 @@ func TestDefaultsOfScripts(t *testing.T) {
 	n.ExpectResult(n.ExpectCLI(`^R\w+`, "run", script, "order"), defaultOrder)
 }
 
-func TestEditionChangesNothing(t *testing.T) {
+func TestEditionIsRefused(t *testing.T) {
 	t.Parallel()
 	m, n := newDefaultsMesh(t)
-	project := func(settings string) string {
-		return m.WriteProject("shop", map[string]string{"shop.py": defaultsShop, "pyproject.toml": settings})
-	}
-	for i, settings := range []string{"", editionLine, ""} {
-		if o := n.CLI("deploy", project(settings)); o.Status != 0 || strings.Contains(o.Stdout+o.Stderr, "edition") {
-			t.Errorf("with the settings %q: %s", settings, o)
-		}
-		n.ExpectResult(e2e.SubmitNoWait(n, "shop/order"), defaultOrder)
-		run := e2e.SubmitNoWait(n, "shop/price", "a")
-		m.AwaitValue(n, run)
-		if doc := e2e.Compact(m.RunDocumentJSON(n, run)); strings.Contains(doc, `"type":"cached"`) != (i > 0) {
-			t.Errorf("want only the first run to execute, got %s", doc)
-		}
-	}
+	project := m.WriteProject("shop", map[string]string{"shop.py": defaultsShop, "pyproject.toml": editionLine})
+	n.ExpectFailure("setting edition .* remove the line", "deploy", project)
 
 	const inline = "# /// script\n# [tool.coflux]\n# edition = \"2027\"\n# ///\n"
-	script := func(metadata string) string {
-		dir := m.WriteProject("scripts", map[string]string{"inline.py": metadata + defaultsShop})
-		return filepath.Join(dir, "inline.py")
-	}
-	n.ExpectResult(n.ExpectCLI(`^R\w+`, "run", script(inline), "order"), defaultOrder)
-
-	unknown := strings.NewReplacer("2027", "2031").Replace
-	n.ExpectFailure(`unknown edition "2031"`, "run", script(unknown(inline)), "order")
-	n.ExpectFailure(`unknown edition "2031"`, "deploy", project(unknown(editionLine)))
-	m.Write("pyproject.toml", unknown(editionLine))
-	n.GracefulStop()
-	n.Start()
-	n.AwaitLog(`(unknown edition \W*2031)`)
+	scripts := m.WriteProject("scripts", map[string]string{"inline.py": inline + defaultsShop})
+	n.ExpectFailure("unknown setting edition", "run", filepath.Join(scripts, "inline.py"), "order")
 }

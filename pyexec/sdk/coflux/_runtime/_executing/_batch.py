@@ -163,9 +163,7 @@ class _BatchRunner:
         """Reports to the node that the first call begins, and returns the journal, if any."""
         context = self._context
         journal = None
-        # A node of version 0.6.0 would take the crash of an item for a known outcome.
-        may_repeat = context.job.old_run and not self._target.options.restart
-        if needs_journal and context.owns_process and not may_repeat:
+        if needs_journal and context.owns_process:
             journal = _batch_journal.Journal(context.directory)
         if context.owns_process:
             context.notify("batch_started", {"journal": "" if journal is None else journal.path})
