@@ -12,16 +12,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/agent/values"
-	"github.com/coflux-mesh/coflux/node/testkit"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
+	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 	"github.com/oklog/ulid/v2"
@@ -354,7 +354,7 @@ func TestStateKeepsItsBlobs(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	n, decide, workspace, value := startNodeWithBlob(t)
-	decide(&core.SetVariable{Workspace: workspace, Name: "a", Value: value})
+	decide(&variables.SetVariable{Workspace: workspace, Name: "a", Value: value})
 	const versions = 20
 	for changes := range versions + 1 {
 		n.local.Age(blob.Lease)
@@ -364,7 +364,7 @@ func TestStateKeepsItsBlobs(t *testing.T) {
 		if has, err := n.local.Has(ctx, value.BlobKey); has != (changes < versions) || err != nil {
 			t.Fatalf("after %d further changes, the blob exists: %t, %v", changes, has, err)
 		}
-		decide(&core.SetVariable{Workspace: workspace, Name: "a", Value: state.Value{Data: []byte("1")}})
+		decide(&variables.SetVariable{Workspace: workspace, Name: "a", Value: state.Value{Data: []byte("1")}})
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -30,7 +31,7 @@ func TestNewWorkIsRefusedWhenDiskIsFull(t *testing.T) {
 			}
 		}
 	}
-	for _, r := range []core.Request{&core.SubmitRun{}, &core.RerunStep{}, &scheduler.Authenticated{Request: &core.SubmitRun{}}} {
+	for _, r := range []core.Request{&core.SubmitRun{}, &runs.RerunStep{}, &scheduler.Authenticated{Request: &core.SubmitRun{}}} {
 		for err := do(r); err == nil || err.Code != core.CodeDiskFull; err = do(r) { // until the leader has checked the disks
 			if !clock.Sleep(ctx, 20*time.Millisecond) {
 				t.Fatalf("new work is not refused: %v", err)

@@ -25,7 +25,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 )
 
 // files holds what a node stores outside Raft, and the clients for the same data on other nodes.
@@ -208,11 +208,11 @@ func (n *Node) flushBlobReferences(ctx context.Context) error {
 }
 
 // deleteAssets implements maintenance.Config.DeleteAssets on the leader.
-func (n *Node) deleteAssets(ctx context.Context, r *core.DeleteAssets) error {
+func (n *Node) deleteAssets(ctx context.Context, r *assets.DeleteAssets) error {
 	if l := n.coord.Leader(); l != nil && l.Archiver != nil && len(r.Assets) > 0 {
 		return l.Archiver.DeleteAssets(ctx, r)
 	}
-	reply, err := n.coord.Decide(ctx, &core.DeleteAssets{}) // it only waits for earlier decisions
+	reply, err := n.coord.Decide(ctx, &assets.DeleteAssets{}) // it only waits for earlier decisions
 	if err == nil && reply.Err != nil {
 		err = reply.Err
 	}

@@ -26,7 +26,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
@@ -208,11 +210,11 @@ func (n *Node) targetVoters() int {
 func (n *Node) initialRequests() []core.Request {
 	n.warnUndecryptableSecrets()
 	return slices.Concat(n.members.PendingUpdates(), n.cfg.testSchemaRequests(), n.firstTokenRequests(), n.defaultDiskLimit(), modules.MigrateOptions(n.store.View()), []core.Request{
-		&core.RaiseSchema{},
+		&membership.RaiseSchema{},
 		&packs.EraseLeftovers{},
 		&workspaces.CreateWorkspace{Project: n.cfg.Project, Name: n.cfg.Workspace, Ensure: true, Seed: true},
-		&core.PutSetting{Name: state.SettingVoters, Value: int64(n.cfg.Voters), Seed: true},
-		&core.PutSetting{Name: state.SettingArchiveAfter, Value: n.cfg.ArchiveAfter.Milliseconds(), Seed: true},
+		&settings.PutSetting{Name: state.SettingVoters, Value: int64(n.cfg.Voters), Seed: true},
+		&settings.PutSetting{Name: state.SettingArchiveAfter, Value: n.cfg.ArchiveAfter.Milliseconds(), Seed: true},
 	})
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/pyexec/testpython"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/hashicorp/go-hclog"
 	"github.com/oklog/ulid/v2"
@@ -122,7 +123,7 @@ func submit(t *testing.T, n *Node, module, target string, args ...string) *state
 	id, _ := state.ParseExecutionID(reply.Response.ExecutionID)
 	for {
 		view := n.store.View().Watching()
-		if result := core.Outcome(view, id); result != nil {
+		if result := query.Outcome(view, id); result != nil {
 			return result
 		}
 		if err := view.Changed().Wait(ctx); err != nil {

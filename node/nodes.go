@@ -19,7 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
@@ -83,7 +83,7 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 	}
 	out.Drains = machines.Drains(n.store.View())
 	if d := view.Downgrade(); d.Release != "" {
-		out.Downgrade = &apitype.Downgrade{Version: d.Release, Possible: d.Possible, Until: core.DowngradeDeadline(view, d)}
+		out.Downgrade = &apitype.Downgrade{Version: d.Release, Possible: d.Possible, Until: membership.DowngradeDeadline(view, d)}
 	}
 	out.Nodes = withResources(view, markOutOfContact(view, out.Nodes))
 	slices.SortFunc(out.Nodes, func(x, y apitype.Node) int {

@@ -11,14 +11,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/testkit"
-
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/hashicorp/go-hclog"
 	"github.com/oklog/ulid/v2"
@@ -132,7 +134,7 @@ type writer struct {
 	store *state.Store
 	ids   *rand.Rand
 	now   int64
-	soft  core.Soft
+	soft  query.Soft
 }
 
 func (w *writer) step(requests ...core.Request) (out []core.Reply) {
@@ -160,9 +162,9 @@ func (w *writer) step(requests ...core.Request) (out []core.Reply) {
 func (w *writer) write(runs int) {
 	const batch = 20
 	opened := w.step(&workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true},
-		&core.OpenSession{Session: "S1", Project: "default", Workspace: "default", Node: "node", NodeName: "n", Boot: "1", Slots: batch})
+		&sessions.OpenSession{Session: "S1", Project: "default", Workspace: "default", Node: "node", NodeName: "n", Boot: "1", Slots: batch})
 	workspace := opened[0].Response.WorkspaceID
-	w.soft = core.Soft{Sessions: map[string]core.SoftSession{"S1": {Serves: map[state.Class]bool{
+	w.soft = query.Soft{Sessions: map[string]query.SoftSession{"S1": {Serves: map[state.Class]bool{
 		{Workspace: workspace, Module: "m", Target: "flow", Type: state.TypeWorkflow}: true}}}}
 	value := state.Value{Data: []byte(`"Hello, Joe!"`)}
 	for i := 0; i < runs; i += batch {
@@ -171,7 +173,7 @@ func (w *writer) write(runs int) {
 			submits = append(submits, &core.SubmitRun{RequestID: ulid.MustNew(uint64(w.now), crand.Reader).String(), Workspace: workspace, Module: "m", Target: "flow", Arguments: []state.Value{value}})
 		}
 		for _, r := range w.step(submits...) {
-			results = append(results, &core.ReportResult{Session: "S1", Execution: r.Response.ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &value}})
+			results = append(results, &executions.ReportResult{Session: "S1", Execution: r.Response.ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &value}})
 		}
 		w.step(results...)
 	}

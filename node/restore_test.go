@@ -5,12 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/testkit"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -36,8 +37,8 @@ func TestRequestRestoresArchivedRun(t *testing.T) {
 		return reply.Response
 	}
 	run := decide(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: workspace, Module: "m", Target: "t"})
-	decide(&core.Cancel{Workspace: workspace, Execution: run.ExecutionID})
-	decide(&core.PutSetting{Name: state.SettingArchiveAfter, Value: 1000})
+	decide(&runs.Cancel{Workspace: workspace, Execution: run.ExecutionID})
+	decide(&settings.PutSetting{Name: state.SettingArchiveAfter, Value: 1000})
 	archiver := archive.NewArchiver(ctx, n.coord.Leader().Archiver.Config)
 	testkit.Eventually(t, time.Minute, "the run is archived", func() bool {
 		if _, err := archiver.Round(ctx); err != nil {
@@ -45,7 +46,7 @@ func TestRequestRestoresArchivedRun(t *testing.T) {
 		}
 		return n.store.View().Run(run.RunID) == nil
 	})
-	rerun := decide(&core.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: run.RunID + ":1"})
+	rerun := decide(&runs.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: run.RunID + ":1"})
 	if rerun.ExecutionID != run.RunID+":1:2" || n.store.View().Run(run.RunID) == nil {
 		t.Errorf("%+v", rerun)
 	}

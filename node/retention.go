@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/retention"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // runRetention applies the limits on disk space while this node is the leader.
@@ -52,7 +53,7 @@ func (n *Node) defaultDiskLimit() []core.Request {
 	if len(n.cfg.BlobStores) > 0 {
 		limit = 0
 	}
-	return []core.Request{&core.PutSetting{Name: state.SettingKeepDisk, Value: limit, Seed: true}}
+	return []core.Request{&settings.PutSetting{Name: state.SettingKeepDisk, Value: limit, Seed: true}}
 }
 
 // logUsageTimeout limits the wait for one node's log usage.

@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -36,7 +36,7 @@ func TestDeletedRunLeavesDiskAndBucket(t *testing.T) {
 		t.Errorf("a mesh that stores its values in S3 has the limit %d", limit)
 	}
 	for run := range v.RunsByWorkspace(v.WorkspaceByName("default", "default").ID, 0, "") {
-		_, cancelErr := decideWithRetry(ctx, n, &core.Cancel{Workspace: run.Workspace, Execution: run.ID + ":1:1"})
+		_, cancelErr := decideWithRetry(ctx, n, &runs.Cancel{Workspace: run.Workspace, Execution: run.ID + ":1:1"})
 		doc, err := n.retention.Load().Delete(ctx, &apitype.DeleteRunsRequest{WorkspaceID: run.Workspace, RunIDs: []string{run.ID}})
 		if err := errors.Join(cancelErr, err); err != nil || len(doc.Deleted) != 1 {
 			t.Fatal(doc, err)

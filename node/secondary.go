@@ -18,7 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -122,7 +122,7 @@ func (n *Node) newSecondary(
 func (n *Node) createSecondaries(ctx context.Context) {
 	for _, name := range n.cfg.SecondaryWorkspaces {
 		request := &workspaces.CreateWorkspace{Project: n.cfg.Project, Name: name, Ensure: true, Seed: true}
-		for !strings.HasSuffix(name, core.AllWorkspaces) {
+		for !strings.HasSuffix(name, query.AllWorkspaces) {
 			if _, err := n.router.Decide(ctx, request); err == nil || !clock.Sleep(ctx, initialAnnounceInterval) {
 				break
 			}

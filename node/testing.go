@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/testnode"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -79,7 +80,7 @@ func (c Config) testSchemaRequests() []core.Request {
 	if !c.NewestSchema {
 		return nil
 	}
-	return []core.Request{core.RaiseSchemaNow()}
+	return []core.Request{membership.RaiseSchemaNow()}
 }
 
 // testLogTime returns the log time of a test node, or nil for any other node.

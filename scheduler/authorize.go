@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
@@ -79,7 +80,7 @@ func authorize(p core.Principal, v *state.View, r core.Request) error {
 func sentCodeChange(v *state.View, r core.Request) string {
 	var step, workspace, change string
 	switch q := r.(type) {
-	case *core.RerunStep:
+	case *runs.RerunStep:
 		step, workspace = q.Step, q.Workspace
 	case *repair.RepairStep:
 		if step, workspace = q.Step, q.Workspace; len(q.Arguments) > 0 {

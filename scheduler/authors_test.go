@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
@@ -16,7 +17,7 @@ import (
 func TestEveryActionRecordsItsAuthor(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
-	token := r.OK(&auth.CreateToken{Name: "ann", Hash: strings.Repeat("00", 32), Role: core.RoleAdmin, Workspaces: []string{core.AllWorkspaces}}).TokenID
+	token := r.OK(&auth.CreateToken{Name: "ann", Hash: strings.Repeat("00", 32), Role: core.RoleAdmin, Workspaces: []string{query.AllWorkspaces}}).TokenID
 	asAnn := func(q core.Request) core.Response {
 		return r.OK(&scheduler.Authenticated{By: core.TokenPrincipal(r.Store.View().Token(token)), Request: q})
 	}

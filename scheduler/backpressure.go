@@ -6,6 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/quotas"
 )
 
@@ -80,8 +81,8 @@ func checkShareOf(d *core.Decision, workspace, code string) error {
 	if !memory.Exceeds(50) {
 		return nil
 	}
-	isFull := memory.Exceeds(quotas.QuotaWarningPercent) && core.IsSecondary(&d.View, workspace)
-	if !isFull && !core.ExceedsSecondaryShare(&d.View, workspace, memory.Used, memory.Limit, d.Unfinished(workspace)) {
+	isFull := memory.Exceeds(quotas.QuotaWarningPercent) && query.IsSecondary(&d.View, workspace)
+	if !isFull && !query.ExceedsSecondaryShare(&d.View, workspace, memory.Used, memory.Limit, d.Unfinished(workspace)) {
 		return nil
 	}
 	const format = "workspace %s cannot add work: the mesh uses %d%% of its quota of memory, and keeps the rest for " +

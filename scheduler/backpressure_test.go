@@ -13,7 +13,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/quotas"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -23,7 +25,7 @@ func flood(r *rig.Rig, n, size int) (last core.Reply) {
 	for w := r.Workspace(); len(requests) < n; {
 		q := rig.SubmitRun(w, r.Now)
 		if size > 0 {
-			q.Arguments, q.Labels = []state.Value{{Data: bytes.Repeat([]byte("1"), size)}}, state.Labels{core.CeleryIDLabel: fmt.Sprintf("%036d", len(requests))}
+			q.Arguments, q.Labels = []state.Value{{Data: bytes.Repeat([]byte("1"), size)}}, state.Labels{query.CeleryIDLabel: fmt.Sprintf("%036d", len(requests))}
 		}
 		requests = append(requests, q)
 	}
@@ -59,7 +61,7 @@ func TestFloodIsRefused(t *testing.T) {
 	r.OK(&membership.RecordMember{ID: "B", Name: "B", Schema: state.Baseline, MemoryLimit: 5 << 20})
 	r.Refused(core.CodeOverloaded, &calls.StartRun{Session: "S1", Execution: root, Module: "m", Target: "flow", IdempotencyKey: "2"})
 	r.OK(rig.Call("S1", root, 1))
-	r.OK(&core.Cancel{Workspace: w, Execution: root})
+	r.OK(&runs.Cancel{Workspace: w, Execution: root})
 	r.OK(&membership.RemoveMember{ID: "B"})
 	r.OK(rig.SubmitRun(w, r.Now))
 }

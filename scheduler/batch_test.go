@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // brokenRequest is a request whose decision hits a bug or is refused after it has written to the
@@ -111,7 +112,7 @@ func TestBatchLimits(t *testing.T) {
 		r := rig.New(t)
 		batch := make([]core.Request, scheduler.MaxRequests+10)
 		for i := range batch {
-			batch[i] = &core.LoseSession{Session: "S9"}
+			batch[i] = &sessions.LoseSession{Session: "S9"}
 		}
 		if n := len(r.Step(batch...)); n != scheduler.MaxRequests {
 			t.Errorf("%d decided, want %d", n, scheduler.MaxRequests)

@@ -8,6 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // BenchmarkCall measures a child call and its result, decided and applied on one replica, in
@@ -42,7 +44,7 @@ func BenchmarkPlaceBehindBacklog(b *testing.B) {
 	r := rig.New(&testing.T{})
 	root := r.StartRoot()
 	savedSoft := r.Soft
-	r.Soft = core.Soft{}
+	r.Soft = query.Soft{}
 	r.CreateDescendants(root, 10_000, false)
 	r.Soft = savedSoft
 	r.Soft.Working = func() []state.ExecutionID { return nil }
@@ -67,7 +69,7 @@ func BenchmarkBehindFullLimit(b *testing.B) {
 			r := rig.New(&testing.T{})
 			root := r.StartWithLimits(9, limits...)
 			if name == "all customers" {
-				r.OK(&core.SetLimit{Workspace: r.Execution(root).Workspace, Name: "customer:{id}"})
+				r.OK(&settings.SetLimit{Workspace: r.Execution(root).Workspace, Name: "customer:{id}"})
 			}
 			for n := int64(0); n < 100_000 && limits != nil; n += 250 {
 				var calls []core.Request

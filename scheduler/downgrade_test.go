@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // upgradedMesh decides requests without committing them.
@@ -35,8 +36,8 @@ func meshWithHistory(history string) *upgradedMesh {
 	for event := range strings.FieldsSeq(history) {
 		switch node, version, _ := strings.Cut(event, "="); version {
 		case "":
-			m.now += core.SchemaRaiseDelay
-			m.step(&core.RaiseSchema{})
+			m.now += membership.SchemaRaiseDelay
+			m.step(&membership.RaiseSchema{})
 		case "removed":
 			m.step(&membership.RemoveMember{ID: node})
 		default:
@@ -67,11 +68,11 @@ func TestDowngradeStatus(t *testing.T) {
 	} {
 		v := meshWithHistory(c.history).scratch.View()
 		got := v.Downgrade()
-		deadline := core.DowngradeDeadline(v, got)
+		deadline := membership.DowngradeDeadline(v, got)
 		if got.Release != c.release || got.Possible != c.possible || (deadline > 0) != c.hasDeadline {
 			t.Errorf("%s: got %+v until %d, want %+v", name, got, deadline, c)
 		}
-		if deadline > 0 && (core.SchemaDue(v, deadline-1) != 0 || core.SchemaDue(v, deadline) == 0) {
+		if deadline > 0 && (membership.SchemaDue(v, deadline-1) != 0 || membership.SchemaDue(v, deadline) == 0) {
 			t.Errorf("%s: the schema number is not raised at the deadline", name)
 		}
 	}
@@ -79,7 +80,7 @@ func TestDowngradeStatus(t *testing.T) {
 
 // useFeature returns a client's request that needs the formats of the new version.
 func useFeature(t *testing.T, keepDowngrade bool) core.Request {
-	setting := &core.PutSetting{Name: state.SettingOnceLifetime, Value: core.MinOnceKeyLifetime}
+	setting := &settings.PutSetting{Name: state.SettingOnceLifetime, Value: core.MinOnceKeyLifetime}
 	data, err := scheduler.EncodeRequest(&scheduler.Authenticated{By: core.Principal{Role: core.RoleAdmin, Workspaces: []string{"*"}}, Request: setting, KeepDowngrade: keepDowngrade})
 	if err != nil {
 		t.Fatal(err)
@@ -115,8 +116,8 @@ func TestEndOfDowngradeIsReported(t *testing.T) {
 func TestEndOfDowngradeAfterADay(t *testing.T) {
 	t.Parallel()
 	m := meshWithHistory("a=old day a=new")
-	m.now += core.SchemaRaiseDelay
-	if end := m.step(&core.RaiseSchema{}).DowngradeEnd; end == nil || !strings.Contains(end.Cause, "for a day") {
+	m.now += membership.SchemaRaiseDelay
+	if end := m.step(&membership.RaiseSchema{}).DowngradeEnd; end == nil || !strings.Contains(end.Cause, "for a day") {
 		t.Errorf("got %v", end)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -17,7 +19,7 @@ type RunCheck struct {
 	Workspace, Run string
 	// Rerun tries a rerun with these options. If it is nil, an unfinished run is tried as by MoveRun,
 	// and a finished one as by a rerun without options.
-	Rerun *core.RerunStep
+	Rerun *runs.RerunStep
 	// OnlyChanged asks the leader to skip the replay unless History.FollowsChange.
 	OnlyChanged bool
 	// ReuseBadResults compares the calls beyond the results of bad versions, at which a replay would stop.
@@ -52,7 +54,7 @@ func StartDryRun(scratch *state.Scratch, in core.Input, c RunCheck) (*DryRun, *c
 
 // createAttempt decides the request that the check stands for.
 func (c RunCheck) createAttempt(d *core.Decision) error {
-	rerun := *cmp.Or(c.Rerun, &core.RerunStep{})
+	rerun := *cmp.Or(c.Rerun, &runs.RerunStep{})
 	rerun.Workspace, rerun.Step = c.Workspace, state.StepID{Run: c.Run, Number: 1}.String()
 	rerun.RequestID = ulid.MustNew(uint64(d.Now), nil).String()
 	if err := cmp.Or(authorize(c.By, &d.View, &rerun), d.RequireUnpacked(c.Workspace, c.Run)); err != nil {
@@ -81,33 +83,33 @@ func (c RunCheck) createAttempt(d *core.Decision) error {
 
 // assignDryRun assigns an attempt to the least busy agent that serves it, regardless of its waits,
 // limits and resources.
-func assignDryRun(d *core.Decision, e *state.Execution, soft core.Soft) (*state.Execution, error) {
+func assignDryRun(d *core.Decision, e *state.Execution, soft query.Soft) (*state.Execution, error) {
 	if e.Result != nil {
 		return nil, core.Refuse(core.CodeBadRequest, "the workflow of run %s would not run again: its next attempt is %s", e.Run, e.Result.Type)
 	}
 	var best *state.Session
 	for _, id := range slices.Sorted(maps.Keys(soft.Sessions)) {
 		s := d.Session(id)
-		if s == nil || s.State == state.SessionLost || s.State == state.SessionDraining || !s.Serves(e.Class()) || !core.Fits(s, state.ParseRequires(e.Requires)) {
+		if s == nil || s.State == state.SessionLost || s.State == state.SessionDraining || !s.Serves(e.Class()) || !query.Fits(s, state.ParseRequires(e.Requires)) {
 			continue
 		}
 		if best == nil || soft.Sessions[id].Running < soft.Sessions[best.ID].Running {
 			best = s
 		}
 	}
-	for _, s := range core.StandbyWorkers(&d.View, e.Class()) {
-		if _, connected := soft.Sessions[s.ID]; best == nil && connected && s.State == state.SessionOpen && core.Fits(s, state.ParseRequires(e.Requires)) {
+	for _, s := range query.StandbyWorkers(&d.View, e.Class()) {
+		if _, connected := soft.Sessions[s.ID]; best == nil && connected && s.State == state.SessionOpen && query.Fits(s, state.ParseRequires(e.Requires)) {
 			best = s
 			d.Put(s) // the assignment gets the secrets of its targets, and makes it install the code
 		}
 	}
 	if best == nil {
-		return nil, core.Refuse(core.CodeBadRequest, "run %s cannot be replayed now: %s", e.Run, cmp.Or(core.NoSessionReason(&d.View, e.Class()), "the nodes that could run it are unreachable"))
+		return nil, core.Refuse(core.CodeBadRequest, "run %s cannot be replayed now: %s", e.Run, cmp.Or(query.NoSessionReason(&d.View, e.Class()), "the nodes that could run it are unreachable"))
 	}
 	assigned := *e
 	assigned.Session, assigned.Node, assigned.AssignedAt = best.ID, best.Node, d.Now
 	assigned.Due, assigned.Wait, assigned.BlockedBy = true, state.WaitNone, ""
-	core.RecordFiles(&assigned, best)
+	query.RecordFiles(&assigned, best)
 	d.Put(&assigned)
 	return &assigned, nil
 }

@@ -5,6 +5,7 @@ import (
 	"reflect"
 
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
@@ -12,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
@@ -19,8 +21,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
+	"github.com/coflux-mesh/coflux/scheduler/streams"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -52,18 +59,18 @@ const (
 var kinds = []requestKind{
 	{1, "submit_run", new(core.SubmitRun), custom(submitRunAccess), newWork},
 	{2, "submit_step", new(calls.SubmitStep), inMesh(core.RoleAdmin), ordinary},
-	{3, "report_result", new(core.ReportResult), inMesh(core.RoleAdmin), ordinary},
-	{4, "cancel", new(core.Cancel), inWorkspace(core.RoleSubmit), ordinary},
-	{5, "cancel_handles", new(core.CancelHandles), inMesh(core.RoleAdmin), ordinary},
-	{6, "open_session", new(core.OpenSession), custom(openSessionAccess), ordinary},
-	{7, "update_session", new(core.UpdateSession), inMesh(core.RoleAdmin), ordinary},
-	{8, "lose_session", new(core.LoseSession), custom(loseSessionAccess), ordinary},
+	{3, "report_result", new(executions.ReportResult), inMesh(core.RoleAdmin), ordinary},
+	{4, "cancel", new(runs.Cancel), inWorkspace(core.RoleSubmit), ordinary},
+	{5, "cancel_handles", new(runs.CancelHandles), inMesh(core.RoleAdmin), ordinary},
+	{6, "open_session", new(sessions.OpenSession), custom(openSessionAccess), ordinary},
+	{7, "update_session", new(sessions.UpdateSession), inMesh(core.RoleAdmin), ordinary},
+	{8, "lose_session", new(sessions.LoseSession), custom(loseSessionAccess), ordinary},
 	{9, "create_workspace", new(workspaces.CreateWorkspace), custom(createWorkspaceAccess), ordinary},
-	{10, "put_setting", new(core.PutSetting), custom(putSettingAccess), ordinary},
+	{10, "put_setting", new(settings.PutSetting), custom(putSettingAccess), ordinary},
 	{11, "register_group", new(calls.RegisterGroup), inMesh(core.RoleAdmin), deferrable},
 	{12, "add_dependency", new(calls.AddDependency), inMesh(core.RoleAdmin), deferrable},
 	{13, "see_member", new(membership.RecordMember), inMesh(core.RoleAdmin), ordinary},
-	{14, "rerun_step", new(core.RerunStep), custom(rerunStepAccess), newWork},
+	{14, "rerun_step", new(runs.RerunStep), custom(rerunStepAccess), newWork},
 	{15, "remove_member", new(membership.RemoveMember), inMesh(core.RoleAdmin), ordinary},
 	{16, "update_workspace", new(workspaces.UpdateWorkspace), custom(updateWorkspaceAccess), ordinary},
 	{17, "pause_workspace", new(workspaces.PauseWorkspace), inWorkspace(core.RoleOperate), ordinary},
@@ -74,21 +81,21 @@ var kinds = []requestKind{
 	{22, "submit_input", new(calls.SubmitInput), inMesh(core.RoleAdmin), ordinary},
 	{23, "respond_input", new(calls.RespondInput), custom(respondInputAccess), ordinary},
 	{24, "dismiss_input", new(calls.DismissInput), custom(dismissInputAccess), ordinary},
-	{25, "suspend", new(core.Suspend), inMesh(core.RoleAdmin), ordinary},
+	{25, "suspend", new(executions.Suspend), inMesh(core.RoleAdmin), ordinary},
 	{26, "pack_runs", new(packs.PackRuns), inMesh(core.RoleAdmin), ordinary},
 	{27, "unpack_runs", new(packs.UnpackRuns), inMesh(core.RoleAdmin), ordinary},
 	{28, "erase_leftovers", new(packs.EraseLeftovers), inMesh(core.RoleAdmin), ordinary},
 	{29, "forget_runs", new(packs.DeletePackedRuns), inMesh(core.RoleAdmin), ordinary},
 	{30, "merge_packs", new(packs.MergePacks), inMesh(core.RoleAdmin), ordinary},
-	{31, "persist_asset", new(core.PersistAsset), inMesh(core.RoleAdmin), ordinary},
-	{32, "use_asset", new(core.UseAsset), inMesh(core.RoleAdmin), ordinary},
-	{33, "forget_assets", new(core.DeleteAssets), inMesh(core.RoleAdmin), ordinary},
-	{34, "raise_schema", new(core.RaiseSchema), inMesh(core.RoleAdmin), ordinary},
+	{31, "persist_asset", new(assets.PersistAsset), inMesh(core.RoleAdmin), ordinary},
+	{32, "use_asset", new(assets.UseAsset), inMesh(core.RoleAdmin), ordinary},
+	{33, "forget_assets", new(assets.DeleteAssets), inMesh(core.RoleAdmin), ordinary},
+	{34, "raise_schema", new(membership.RaiseSchema), inMesh(core.RoleAdmin), ordinary},
 	{35, "retire_member", new(membership.RetireMember), inMesh(core.RoleAdmin), ordinary},
-	{36, "extend_lease", new(core.ExtendLease), inMesh(core.RoleAdmin), deferrable},
-	{37, "end_lease", new(core.EndLease), inMesh(core.RoleAdmin), deferrable},
-	{38, "note_contact", new(core.RecordContact), inMesh(core.RoleAdmin), ordinary},
-	{39, "lose_node", new(core.LoseNode), inMesh(core.RoleOperate), ordinary},
+	{36, "extend_lease", new(sessions.ExtendLease), inMesh(core.RoleAdmin), deferrable},
+	{37, "end_lease", new(sessions.EndLease), inMesh(core.RoleAdmin), deferrable},
+	{38, "note_contact", new(sessions.RecordContact), inMesh(core.RoleAdmin), ordinary},
+	{39, "lose_node", new(sessions.LoseNode), inMesh(core.RoleOperate), ordinary},
 	{40, "keep_member", new(membership.KeepMember), inMesh(core.RoleAdmin), ordinary},
 	{41, "set_secret", new(auth.SetSecret), inWorkspace(core.RoleOperate), ordinary},
 	{42, "delete_secret", new(auth.DeleteSecret), inWorkspace(core.RoleOperate), ordinary},
@@ -108,14 +115,14 @@ var kinds = []requestKind{
 	{56, "add_issuer", new(auth.AddIssuer), inMesh(core.RoleAdmin), ordinary},
 	{57, "remove_issuer", new(auth.RemoveIssuer), inMesh(core.RoleAdmin), ordinary},
 	{58, "renew_issuer_keys", new(auth.RenewIssuerKeys), inMesh(core.RoleAdmin), ordinary},
-	{59, "set_limit", new(core.SetLimit), inWorkspace(core.RoleOperate), ordinary},
+	{59, "set_limit", new(settings.SetLimit), inWorkspace(core.RoleOperate), ordinary},
 	{60, "deploy", new(deployments.Deploy), inWorkspace(core.RoleWorker), ordinary},
 	{61, "remove_deployment", new(deployments.RemoveDeployment), inWorkspace(core.RoleWorker), ordinary},
 	{62, "save_checkpoints", new(calls.SaveCheckpoints), inMesh(core.RoleAdmin), conditional},
-	{63, "open_stream", new(core.OpenStream), inMesh(core.RoleAdmin), ordinary},
-	{64, "write_stream", new(core.WriteStream), inMesh(core.RoleAdmin), ordinary},
-	{65, "merge_chunks", new(core.MergeChunks), inMesh(core.RoleAdmin), ordinary},
-	{66, "label_run", new(core.LabelRun), inMesh(core.RoleAdmin), ordinary},
+	{63, "open_stream", new(streams.OpenStream), inMesh(core.RoleAdmin), ordinary},
+	{64, "write_stream", new(streams.WriteStream), inMesh(core.RoleAdmin), ordinary},
+	{65, "merge_chunks", new(streams.MergeChunks), inMesh(core.RoleAdmin), ordinary},
+	{66, "label_run", new(runs.LabelRun), inMesh(core.RoleAdmin), ordinary},
 	{67, "drain_node", new(membership.DrainNode), inMesh(core.RoleOperate), ordinary},
 	{68, "pause_trigger", new(triggers.PauseTrigger), inWorkspace(core.RoleSubmit), ordinary},
 	{69, "forget_trigger", new(triggers.ResetTrigger), inWorkspace(core.RoleSubmit), ordinary},
@@ -134,11 +141,11 @@ var kinds = []requestKind{
 	{88, "wish_mail", new(auth.RequestMail), custom(requestMailAccess), ordinary},
 	{90, "repair_step", new(repair.RepairStep), custom(repairStepAccess), newWork},
 	{92, "read_calls", new(calls.ReadCalls), inMesh(core.RoleAdmin), ordinary},
-	{93, "forget_memory", new(core.ResetMemoryEstimate), inWorkspace(core.RoleOperate), ordinary},
-	{100, "read_variable", new(core.ReadVariable), inMesh(core.RoleAdmin), ordinary},
-	{101, "write_variable", new(core.WriteVariable), inMesh(core.RoleAdmin), ordinary},
-	{102, "set_variable", new(core.SetVariable), inWorkspace(core.RoleOperate), ordinary},
-	{103, "delete_variable", new(core.DeleteVariable), inWorkspace(core.RoleOperate), ordinary},
+	{93, "forget_memory", new(settings.ResetMemoryEstimate), inWorkspace(core.RoleOperate), ordinary},
+	{100, "read_variable", new(variables.ReadVariable), inMesh(core.RoleAdmin), ordinary},
+	{101, "write_variable", new(variables.WriteVariable), inMesh(core.RoleAdmin), ordinary},
+	{102, "set_variable", new(variables.SetVariable), inWorkspace(core.RoleOperate), ordinary},
+	{103, "delete_variable", new(variables.DeleteVariable), inWorkspace(core.RoleOperate), ordinary},
 	{110, "send_event", new(calls.SendEvent), inWorkspace(core.RoleSubmit), ordinary},
 	{111, "emit_event", new(calls.EmitEvent), inMesh(core.RoleAdmin), ordinary},
 	{112, "delete_event", new(calls.DeleteEvent), inWorkspace(core.RoleSubmit), ordinary},
@@ -150,8 +157,8 @@ var kinds = []requestKind{
 	{122, "cancel_calls", new(connections.CancelCalls), inWorkspace(core.RoleWorker), ordinary},
 	{123, "close_connection", new(connections.CloseConnection), inWorkspace(core.RoleWorker), ordinary},
 	{132, "move_run", new(backlog.MoveRun), custom(moveRunAccess), ordinary},
-	{133, "keep_limits", new(core.KeepLimits), inMesh(core.RoleAdmin), conditional},
-	{134, "sync_cleanup", new(core.SyncCleanup), inMesh(core.RoleAdmin), conditional},
+	{133, "keep_limits", new(executions.KeepLimits), inMesh(core.RoleAdmin), conditional},
+	{134, "sync_cleanup", new(executions.SyncCleanup), inMesh(core.RoleAdmin), conditional},
 	{135, "reject_cached", new(calls.RejectCached), inMesh(core.RoleAdmin), ordinary},
 	{145, "delete_events", new(calls.DeleteEvents), inWorkspace(core.RoleSubmit), ordinary},
 	{146, "evict_cached", new(packs.EvictCached), inMesh(core.RoleAdmin), ordinary},
@@ -163,7 +170,7 @@ var kinds = []requestKind{
 	{160, "claim_once", new(once.ClaimOnce), inMesh(core.RoleAdmin), ordinary},
 	{161, "forget_once", new(once.ForgetOnce), inWorkspace(core.RoleOperate), ordinary},
 	{162, "erase_once", new(once.EraseOnce), inMesh(core.RoleAdmin), ordinary},
-	{163, "revoke_tasks", new(core.RevokeTasks), inWorkspace(core.RoleSubmit), ordinary},
+	{163, "revoke_tasks", new(celery.RevokeTasks), inWorkspace(core.RoleSubmit), ordinary},
 	{164, "sync_pool", new(pools.SyncPool), inWorkspace(core.RoleWorker), ordinary},
 	{165, "enable_pool", new(pools.EnablePool), inWorkspace(core.RoleSubmit), ordinary},
 	{166, "remove_pool", new(pools.RemovePool), inWorkspace(core.RoleWorker), ordinary},
@@ -182,7 +189,7 @@ var kinds = []requestKind{
 	{201, "hold_new_once_keys", new(once.HoldNewOnceKeys), inMesh(core.RoleOperate), ordinary},
 	{205, "inspect_celery", new(celery.Inspect), inMesh(core.RoleAdmin), ordinary},
 	{206, "purge_celery_queue", new(celery.Purge), inWorkspace(core.RoleSubmit), ordinary},
-	{216, "submit_runs", new(core.SubmitRuns), inMesh(core.RoleAdmin), newWork}, // clients are checked for each submit_run instead
+	{216, "submit_runs", new(runs.SubmitRuns), inMesh(core.RoleAdmin), newWork}, // clients are checked for each submit_run instead
 	{217, "dismiss_outcome", new(repair.DismissOutcome), inWorkspace(core.RoleSubmit), ordinary},
 	{218, "retry_now", new(repair.RetryNow), inWorkspace(core.RoleSubmit), ordinary},
 	{219, "withdraw_code", new(backlog.WithdrawCode), inWorkspace(core.RoleWorker), ordinary},
@@ -226,7 +233,7 @@ func StartsNewWork(r core.Request) bool { return admissionOf(unwrapRequest(r)) =
 
 func admissionOf(r core.Request) admission {
 	switch r := r.(type) {
-	case *core.KeepLimits:
+	case *executions.KeepLimits:
 		if r.Keep {
 			return ordinary // the function waits for the reply
 		}
@@ -236,7 +243,7 @@ func admissionOf(r core.Request) admission {
 			return ordinary // it checks whether earlier ones are stored
 		}
 		return deferrable
-	case *core.SyncCleanup:
+	case *executions.SyncCleanup:
 		if r.Default && !r.Raised {
 			return deferrable // the function has not waited for the reply
 		}

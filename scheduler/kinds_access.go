@@ -9,7 +9,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -29,7 +33,7 @@ type accessRule func(v *state.View, r core.Request) (role string, scopes []acces
 type accessScope struct{ project, workspace string }
 
 func (p accessScope) String() string {
-	if p.workspace == core.AllWorkspaces {
+	if p.workspace == query.AllWorkspaces {
 		return "the whole mesh"
 	}
 	return p.workspace
@@ -43,7 +47,7 @@ func requiredAccess(v *state.View, r core.Request) (role string, scopes []access
 	return core.RoleAdmin, meshScopes
 }
 
-var meshScopes = []accessScope{{"", core.AllWorkspaces}}
+var meshScopes = []accessScope{{"", query.AllWorkspaces}}
 
 // workspaceScopes returns the scopes of the workspaces that exist.
 func workspaceScopes(v *state.View, ids ...string) (scopes []accessScope) {
@@ -101,7 +105,7 @@ func requestMailAccess(v *state.View, r *auth.RequestMail) (string, []accessScop
 	return core.RoleDesk, workspaceScopes(v, v.RunWorkspace(r.Run))
 }
 
-func rerunStepAccess(v *state.View, r *core.RerunStep) (string, []accessScope) {
+func rerunStepAccess(v *state.View, r *runs.RerunStep) (string, []accessScope) {
 	return core.RoleSubmit, workspaceScopes(v, r.Workspace, v.RunWorkspace(state.ExtractRunID(r.Step)))
 }
 
@@ -141,18 +145,18 @@ func updateWorkspaceAccess(v *state.View, r *workspaces.UpdateWorkspace) (string
 	return core.RoleOperate, scopes
 }
 
-func openSessionAccess(v *state.View, r *core.OpenSession) (string, []accessScope) {
+func openSessionAccess(v *state.View, r *sessions.OpenSession) (string, []accessScope) {
 	return core.RoleWorker, append(workspaceScopes(v, r.WorkspaceID), accessScope{r.Project, r.Workspace})
 }
 
-func loseSessionAccess(v *state.View, r *core.LoseSession) (string, []accessScope) {
+func loseSessionAccess(v *state.View, r *sessions.LoseSession) (string, []accessScope) {
 	if s := v.Session(r.Session); s != nil {
 		return core.RoleWorker, workspaceScopes(v, s.Workspace)
 	}
 	return core.RoleWorker, nil
 }
 
-func putSettingAccess(v *state.View, r *core.PutSetting) (string, []accessScope) {
+func putSettingAccess(v *state.View, r *settings.PutSetting) (string, []accessScope) {
 	if r.Name == state.SettingPaused {
 		return core.RoleOperate, meshScopes
 	}

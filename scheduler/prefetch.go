@@ -4,14 +4,16 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // EndsPrefetch reports whether all prefetched executions must return to the queue before r is decided.
 // That is the default, so a pause, a deploy, a new limit or a cancellation treats them as queued.
 func EndsPrefetch(r core.Request) bool {
 	switch unwrapRequest(r).(type) {
-	case *core.SubmitRun, *core.SubmitRuns, *calls.SubmitStep, *calls.SaveCheckpoints, *core.ReportResult,
+	case *core.SubmitRun, *runs.SubmitRuns, *calls.SubmitStep, *calls.SaveCheckpoints, *executions.ReportResult,
 		*packs.PackRuns, *packs.EraseLeftovers, *packs.MergePacks, *packs.DeletePackedRuns:
 		return false
 	}

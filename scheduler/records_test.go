@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -72,7 +73,7 @@ func TestRetireMember(t *testing.T) {
 	r.Refused(core.CodeNotFound, &membership.RetireMember{ID: "N1"})
 	r.OK(&membership.RecordMember{ID: "N1", Name: "a"})
 	r.Workspace()
-	r.OK(&core.OpenSession{Session: "S9", Project: "p", Workspace: "w", Node: "N1", NodeName: "a", Boot: "b", Slots: 1})
+	r.OK(&sessions.OpenSession{Session: "S9", Project: "p", Workspace: "w", Node: "N1", NodeName: "a", Boot: "b", Slots: 1})
 	sessionState := func() state.SessionState {
 		if s := r.Store.View().Session("S9"); s != nil {
 			return s.State

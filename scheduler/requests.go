@@ -63,7 +63,7 @@ func DecodeRequest(data []byte) (core.Request, error) {
 		return nil, fmt.Errorf("decode request: %w", err)
 	}
 	if e.Schema > state.Supported.MaxSchema() {
-		return &core.Unknown{What: e.Feature, Release: e.Release, Schema: e.Schema}, nil
+		return &Unknown{What: e.Feature, Release: e.Release, Schema: e.Schema}, nil
 	}
 	for _, k := range kinds {
 		if k.Kind != e.Kind {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // Every request that has a session comes from an agent, except OpenSession, which a relay never
@@ -18,7 +19,7 @@ func TestSessionField(t *testing.T) {
 		if field.IsValid() {
 			field.SetString("S1")
 		}
-		_, isOpenSession := r.(*core.OpenSession)
+		_, isOpenSession := r.(*sessions.OpenSession)
 		session := core.SessionField(r)
 		if want := field.IsValid() && !isOpenSession; (session != nil) != want || want && *session != "S1" {
 			t.Errorf("%s: %v", k.Name, session)

@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
@@ -21,6 +22,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/once"
@@ -28,9 +30,15 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/periods"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
+	"github.com/coflux-mesh/coflux/scheduler/streams"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -44,7 +52,7 @@ func samples() []core.Request {
 	group, retry, limit, age := 3, true, 4, int64(5)
 	cache := &state.Cache{All: true, Params: []int{1}, MaxAge: &age, Namespace: "n", Version: "v"}
 	retries := &state.Retries{Limit: &limit, BackoffMin: 5, BackoffMax: 6}
-	options := state.Options{Delay: 1, Timeout: 2, Retries: retries, Defer: &core.Params{All: true, Indexes: []int{1}}, Cache: cache,
+	options := state.Options{Delay: 1, Timeout: 2, Retries: retries, Defer: &query.Params{All: true, Indexes: []int{1}}, Cache: cache,
 		Requires: state.Tags{"a": {"1"}}, Memo: true, Recurrent: true, WaitFor: []int{0}, Durable: true, Lease: 3}
 	call, root := options, options
 	root.Priority, root.Expires = &limit, 3
@@ -60,18 +68,18 @@ func samples() []core.Request {
 			Refresh: &state.Refresh{Tasks: []string{"m/t"}, Since: 5}, Tenant: "c"},
 		&calls.SubmitStep{Session: "S", Parent: "R:1:1", Number: 7, Module: "m", Target: "t", Type: state.TypeTask, Replay: calls.Replay{Call: "c#0", Execution: "R:2:1", OnlyRecorded: true, Map: "-"},
 			Arguments: []state.Value{value}, Options: call, Given: []string{"Cache"},
-			CallOptions: calls.CallOptions{Group: &group, Items: 3, Trace: "c"}, Memo: &calls.Memo{Off: true, Params: core.Params{All: true, Indexes: []int{1, 0}}}, Equal: 2, CanonicalEqual: 3, Once: true, Streams: `{"buffer":1}`,
-			Item: &calls.ItemCall{Batch: "R:2:1", Index: 7, Failure: &state.Result{Type: state.ResultTimeout}, Unrecorded: true}, Identity: &core.CallIdentity{Scope: "k", Call: "c#0", Item: "7 h"}, Sent: sent,
+			CallOptions: calls.CallOptions{Group: &group, Items: 3, Trace: "c"}, Memo: &calls.Memo{Off: true, Params: query.Params{All: true, Indexes: []int{1, 0}}}, Equal: 2, CanonicalEqual: 3, Once: true, Streams: `{"buffer":1}`,
+			Item: &calls.ItemCall{Batch: "R:2:1", Index: 7, Failure: &state.Result{Type: state.ResultTimeout}, Unrecorded: true}, Identity: &query.CallIdentity{Scope: "k", Call: "c#0", Item: "7 h"}, Sent: sent,
 			Inline:    true,
 			Unmatched: []state.UnmatchedCall{{Step: "R:2", Target: "t"}}, FormerModule: "o",
 			FollowsObservation: true},
-		&core.ReportResult{AfterSIGTERM: true, Progressed: true, Session: "S", Execution: "R:1:1", Result: state.Result{Type: state.ResultError, Value: &value, Reason: "why",
+		&executions.ReportResult{AfterSIGTERM: true, Progressed: true, Session: "S", Execution: "R:1:1", Result: state.Result{Type: state.ResultError, Value: &value, Reason: "why",
 			Error: &state.Error{Type: "E", Message: "m", Retryable: &retry, Frames: []state.Frame{{File: "f", Line: 3, Name: "n", Code: "c"}}}}, Used: used, FailedItems: 2, Raised: state.ErrorTimeout,
 			Inputs: &state.CacheInputs{Variables: []string{"VAT"}}, Reused: "R:2:1",
-			RetryAfter: &core.RetryAfter{Delay: new(int64(5)), Pause: "api"}, Continue: &core.ContinueAsNew{Arguments: []state.Value{value}}},
-		&core.Cancel{Workspace: "W", Execution: "R:1:1", Force: true, OnlyQueued: true},
-		&core.CancelHandles{Session: "S", Execution: "R:1:1", Handles: []string{"R:2:1"}},
-		&core.OpenSession{
+			RetryAfter: &core.RetryAfter{Delay: new(int64(5)), Pause: "api"}, Continue: &executions.ContinueAsNew{Arguments: []state.Value{value}}},
+		&runs.Cancel{Workspace: "W", Execution: "R:1:1", Force: true, OnlyQueued: true},
+		&runs.CancelHandles{Session: "S", Execution: "R:1:1", Handles: []string{"R:2:1"}},
+		&sessions.OpenSession{
 			NodeSlots:   2,
 			Session:     "S",
 			Project:     "p",
@@ -88,24 +96,24 @@ func samples() []core.Request {
 			Accepts:   state.Tags{"b": {"2"}},
 			Schema:    1,
 			Resources: state.Amounts{"gpu": 1000},
-			Previous:  &core.PreviousSession{Session: "P", Received: []string{"R:1:1"}},
+			Previous:  &sessions.PreviousSession{Session: "P", Received: []string{"R:1:1"}},
 		},
-		&core.UpdateSession{
+		&sessions.UpdateSession{
 			Session:  "S",
 			Targets:  []state.DeclaredTarget{{Module: "m", Name: "t", Type: state.TypeTask}},
 			Draining: true,
 			TimeLeft: 1,
 			FullDisk: &state.FullDisk{Directory: "/tmp", Needed: 1, InUse: true},
 			Report:   &state.CodeReport{Python: "3.12.1", Platform: "p", Errors: map[string]string{"c": "e"}}},
-		&core.LoseSession{Session: "S", Reason: "r"},
+		&sessions.LoseSession{Session: "S", Reason: "r"},
 		&workspaces.CreateWorkspace{RequestID: "01HF7YAT00000000000000000A", Project: "p", Name: "w", Base: "W", Ensure: true, Seed: true},
-		&core.PutSetting{Name: "voters", Value: 5, Seed: true, Remove: true},
+		&settings.PutSetting{Name: "voters", Value: 5, Seed: true, Remove: true},
 		&calls.RegisterGroup{Session: "S", Execution: "R:1:1", ID: 3, Name: "g"},
 		&calls.AddDependency{Session: "S", Execution: "R:1:1", On: []string{"R:2:1"}, Requested: []string{"R:3:1"},
 			Waived: []string{"R:4:1"}},
 		&membership.RecordMember{MemoryLimit: 1, ID: "N", Name: "n", Version: "v", Schema: 1, Away: true},
 		&membership.RemoveMember{ID: "N", Retired: true},
-		&core.RerunStep{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Step: "R:1", SameVersion: true,
+		&runs.RerunStep{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Step: "R:1", SameVersion: true,
 			KeepFailures: new(true), AcceptChanges: true, Reuse: []string{"R:2"}, Accept: []string{"2-0123456789"},
 			Moved: []string{"o=m"}, RepeatSteps: true},
 		&repair.RetryRun{Workspace: "W", Run: "R", EndedBy: 1, RepeatSteps: true, Accept: "D1", Reuse: "D2", Moved: []string{"o=m"}},
@@ -115,8 +123,8 @@ func samples() []core.Request {
 		&backlog.MoveRun{Workspace: "W", Run: "R", Comparisons: []backlog.Comparison{{From: "a", To: "b"}}},
 		&backlog.WithdrawCode{Workspace: "W", Deployment: "shop", Comparison: backlog.Comparison{From: "a", To: "b", Changes: []state.FunctionChange{{Module: "m", Name: "t", Once: true}}}},
 		&backlog.MoveQueuedRun{Workspace: "W", Run: "R"},
-		&core.KeepLimits{Session: "S", Execution: "R:1:1", Keep: true},
-		&core.SyncCleanup{Session: "S", Execution: "R:1:1", Timeout: 1000, TimedOut: "too slow", Raised: true, Default: true},
+		&executions.KeepLimits{Session: "S", Execution: "R:1:1", Keep: true},
+		&executions.SyncCleanup{Session: "S", Execution: "R:1:1", Timeout: 1000, TimedOut: "too slow", Raised: true, Default: true},
 		&calls.RejectCached{Session: "S", Execution: "R:1:1", Handle: "R:2:1", Reason: "changed", ListSimilar: true},
 		&auth.ReleaseUploads{Assets: []string{"A"}},
 		&deployments.ChangeEnv{RequestID: "r", Workspace: "W", Set: []state.EnvVar{{Name: "A", Value: "b"}}, Delete: []string{"C"}},
@@ -134,22 +142,22 @@ func samples() []core.Request {
 			Schema: `{"type":"string"}`, Initial: []byte(`"a"`), Title: "h", Actions: []string{"Yes", "No"}, Requires: state.Tags{"a": {"1"}}},
 		&calls.RespondInput{RequestID: "01HF7YAT00000000000000000A", Input: "R/i1", Value: value},
 		&calls.DismissInput{RequestID: "01HF7YAT00000000000000000A", Input: "R/i1"},
-		&core.Suspend{Session: "S", Execution: "R:1:1", Delay: 1, ExecuteAfter: 2, Handles: []state.Reference{{Kind: "execution", ID: "R:2:1"}}, Stream: "R:2_0", Item: 3, Replays: true, Release: &core.Release{WakeAfter: 1}},
+		&executions.Suspend{Session: "S", Execution: "R:1:1", Delay: 1, ExecuteAfter: 2, Handles: []state.Reference{{Kind: "execution", ID: "R:2:1"}}, Stream: "R:2_0", Item: 3, Replays: true, Release: &executions.Release{WakeAfter: 1}},
 		&packs.PackRuns{File: packs.PackFile{ID: "P", BlobKey: "ab", Size: 1, First: 2, Last: 3, Targets: []string{"m/t"}, RefsKey: "cd"}, Workspace: "W", Before: 4, Evict: 5,
 			Runs: []packs.PackedRun{{ID: "R", Digest: 6, Kept: []packs.PackedCacheEntry{{Workspace: "W", Key: "k", Execution: "R:1:1", CreatedAt: 7, CompletedAt: 8, Value: value}}}}},
 		&packs.UnpackRuns{Runs: []packs.UnpackedRun{{Run: "R", Pack: "P", Rows: []state.Effect{{Table: state.TableRuns, Row: []byte("r"), Key: []byte{}}}, More: true, Digest: 9}}},
 		&packs.EraseLeftovers{},
 		&packs.DeletePackedRuns{Pack: "P", Runs: []string{"R"}},
 		&packs.MergePacks{File: packs.PackFile{ID: "P", BlobKey: "ab", Size: 1, First: 2, Last: 3, Targets: []string{"m/t"}, RefsKey: "cd"}, From: []packs.MergedPack{{Pack: "Q", Runs: []string{"R"}}}},
-		&core.PersistAsset{Session: "S", Execution: "R:1:1", Name: "n", Count: 1, Size: 2, BlobKey: "ab", Entry: &state.AssetEntry{Path: "p", BlobKey: "cd", Size: 2, Metadata: []byte("{}")}},
-		&core.UseAsset{Session: "S", Execution: "R:1:1", Asset: "A1"},
-		&core.DeleteAssets{Assets: []string{"A1"}, Before: 3},
-		&core.RaiseSchema{},
+		&assets.PersistAsset{Session: "S", Execution: "R:1:1", Name: "n", Count: 1, Size: 2, BlobKey: "ab", Entry: &state.AssetEntry{Path: "p", BlobKey: "cd", Size: 2, Metadata: []byte("{}")}},
+		&assets.UseAsset{Session: "S", Execution: "R:1:1", Asset: "A1"},
+		&assets.DeleteAssets{Assets: []string{"A1"}, Before: 3},
+		&membership.RaiseSchema{},
 		&membership.RetireMember{ID: "N", Off: true, Destroyed: true},
-		&core.ExtendLease{AtLeast: 1, Session: "S", Execution: "R:1:1"},
-		&core.EndLease{Session: "S", Execution: "R:1:1", Reason: "r", Used: used},
-		&core.RecordContact{Session: "S", Silent: 1},
-		&core.LoseNode{Node: "n"},
+		&sessions.ExtendLease{AtLeast: 1, Session: "S", Execution: "R:1:1"},
+		&sessions.EndLease{Session: "S", Execution: "R:1:1", Reason: "r", Used: used},
+		&sessions.RecordContact{Session: "S", Silent: 1},
+		&sessions.LoseNode{Node: "n"},
 		&membership.KeepMember{ID: "N"},
 		&alerts.PutAlert{Remind: 7, ToWorkflow: true, RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "a", Workflow: "m/t", On: []string{"failed"}, After: 1, To: []byte{1}},
 		&alerts.DeleteAlert{Workspace: "W", Name: "a"},
@@ -169,7 +177,7 @@ func samples() []core.Request {
 		&schedules.PauseSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s", Resume: true},
 		&schedules.DeleteSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s"},
 		&schedules.RunSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s"},
-		&core.SetLimit{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Most: 1, Rate: &state.Rate{Count: 1, Period: 2}, Clear: true, By: "who"},
+		&settings.SetLimit{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Most: 1, Rate: &state.Rate{Count: 1, Period: 2}, Clear: true, By: "who"},
 		&deployments.Deploy{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Expects: 1,
 			PackagesOnly: true, KeepQueued: true, NeedsDefaults: true, From: 2, MovesStarted: true,
 			Digests: []state.CodeDigests{{Code: "n@1", Functions: state.FunctionDigests{1}}},
@@ -184,16 +192,16 @@ func samples() []core.Request {
 			Modules: []core.ModuleManifest{{Module: "m"}}, Environment: []byte("{}"), Replace: true, By: "who", Script: true, Repair: true, ConfirmRenames: true, PauseSchedules: true, CarryOver: true,
 			Git: &state.GitCommit{Commit: "c0ffee", Dirty: true}},
 		&deployments.RemoveDeployment{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n"},
-		&calls.SaveCheckpoints{Session: "S", Execution: "R:1:1", Writes: []core.CheckpointWrite{{Name: "page", Value: &value}, {Name: "old"}},
+		&calls.SaveCheckpoints{Session: "S", Execution: "R:1:1", Writes: []query.CheckpointWrite{{Name: "page", Value: &value}, {Name: "old"}},
 			Offers: &calls.OfferRequest{
 				Accepted: []calls.AcceptedOffer{{Number: 1, Group: &group, Execution: "R:2:1"}},
 				Steps:    []int{3},
 			},
 			Observed: &calls.Observed{Number: 1, List: []state.Observation{{ID: 2, Kind: state.ObservedEmpty, Key: "R:2:1", Value: 3, Call: "c#0", Request: 4}}, More: true, Strict: new(true), Warning: "w"}},
-		&core.OpenStream{Session: "S", Execution: "R:1:1", Position: 1},
-		&core.WriteStream{AfterSIGTERM: true, Session: "S", Execution: "R:1:1", Index: 1, First: 2, Items: []state.Value{value}, Ending: &state.StreamEnd{Reason: "errored", Error: &state.Error{Type: "E", Message: "m"}}},
-		&core.MergeChunks{Stream: "R:2_0", First: 1, Next: 3, BlobKey: "ab", RefsKey: "cd", Size: 4},
-		&core.LabelRun{Session: "S", Execution: "R:1:1", Labels: state.Labels{"customer": "4711"}},
+		&streams.OpenStream{Session: "S", Execution: "R:1:1", Position: 1},
+		&streams.WriteStream{AfterSIGTERM: true, Session: "S", Execution: "R:1:1", Index: 1, First: 2, Items: []state.Value{value}, Ending: &state.StreamEnd{Reason: "errored", Error: &state.Error{Type: "E", Message: "m"}}},
+		&streams.MergeChunks{Stream: "R:2_0", First: 1, Next: 3, BlobKey: "ab", RefsKey: "cd", Size: 4},
+		&runs.LabelRun{Session: "S", Execution: "R:1:1", Labels: state.Labels{"customer": "4711"}},
 		&calls.StartRun{Transient: true, KeySinceRun: true, Session: "S", Execution: "R:1:1", Module: "m", Target: "t", Trace: "c", Signature: "(a)", Arguments: []state.Value{value}, IdempotencyKey: "k", Priority: &limit,
 			Requires: &state.Tags{}, At: 1, Labels: state.Labels{"a": "b"}, Tenant: "c"},
 		&membership.DrainNode{Node: "n", Back: true},
@@ -213,9 +221,9 @@ func samples() []core.Request {
 			Attempt: "R:2:2",
 			Elapsed: 3,
 			KeyRead: true,
-			Report:  &core.ReportResult{Result: state.Result{Type: state.ResultValue, Value: &value}},
+			Report:  &executions.ReportResult{Result: state.Result{Type: state.ResultValue, Value: &value}},
 		},
-		&triggers.NoteFound{Files: 1, Session: "S", Name: "m/t", Look: "L", Version: 1, From: 2, Found: []triggers.Found{{Argument: value, What: "a"}}, Assets: []core.PersistAsset{{Name: "a", Count: 2, Size: 3, BlobKey: "l"}},
+		&triggers.NoteFound{Files: 1, Session: "S", Name: "m/t", Look: "L", Version: 1, From: 2, Found: []triggers.Found{{Argument: value, What: "a"}}, Assets: []assets.PersistAsset{{Name: "a", Count: 2, Size: 3, BlobKey: "l"}},
 			Last: true, Memory: []state.TriggerStatePart{{Name: "state", Value: value}}, Dropped: []string{"seen"}},
 		&schedules.SetCalendar{RequestID: "r", Name: "bank", Country: new("DE"), Weekend: []int{0}, NoWeekend: true, Forget: []string{"12-31"}, Days: []state.CalendarDay{{Date: "12-24"}},
 			Import: &state.CalendarImport{File: "a.ics"}},
@@ -231,12 +239,12 @@ func samples() []core.Request {
 		&auth.RequestMail{Run: "R", To: "a@b", Link: "l"},
 		&repair.RepairStep{RequestID: "q", Workspace: "W", Step: "R:2", Arguments: []state.Argument{{Index: 1}}, Result: &state.Value{Data: []byte("1")}, Note: "n", Alone: true, Repeat: true, Check: true},
 		&calls.ReadCalls{Session: "S", Execution: "R:1:2", Step: 2, Run: "Q"},
-		&core.ResetMemoryEstimate{RequestID: "q", Workspace: "W", Module: "m", Target: "t"},
-		&core.ReadVariable{Session: "S", Execution: "R:1:1", Number: 2, Name: "last_id", Peek: true, Replays: 3,
+		&settings.ResetMemoryEstimate{RequestID: "q", Workspace: "W", Module: "m", Target: "t"},
+		&variables.ReadVariable{Session: "S", Execution: "R:1:1", Number: 2, Name: "last_id", Peek: true, Replays: 3,
 			Prepare: true},
-		&core.WriteVariable{Session: "S", Execution: "R:1:1", Number: 2, Name: "last_id", Value: state.Value{Data: []byte("7")}},
-		&core.SetVariable{RequestID: "q", Workspace: "W", Name: "last_id", Value: state.Value{Data: []byte("7")}},
-		&core.DeleteVariable{RequestID: "q", Workspace: "W", Name: "last_id"},
+		&variables.WriteVariable{Session: "S", Execution: "R:1:1", Number: 2, Name: "last_id", Value: state.Value{Data: []byte("7")}},
+		&variables.SetVariable{RequestID: "q", Workspace: "W", Name: "last_id", Value: state.Value{Data: []byte("7")}},
+		&variables.DeleteVariable{RequestID: "q", Workspace: "W", Name: "last_id"},
 		&calls.SendEvent{RequestID: "q", Workspace: "W", Key: "k", Value: value, IdempotencyKey: "i"},
 		&calls.EmitEvent{EventCall: calls.EventCall{Session: "S", Execution: "R:1:1", Number: 1, Key: "k", Call: "c", Item: new(2)}, Value: value, IdempotencyKey: "i", Cleanup: true},
 		&calls.DeleteEvent{RequestID: "q", Workspace: "W", Event: 1},
@@ -270,7 +278,7 @@ func samples() []core.Request {
 		},
 		&once.ForgetOnce{RequestID: "q", Workspace: "W", Key: "k"},
 		&once.EraseOnce{Run: "R"},
-		&core.RevokeTasks{Session: "S", Execution: "R:1:1", Workspace: "W", IDs: []string{"i"}, Terminate: true},
+		&celery.RevokeTasks{Session: "S", Execution: "R:1:1", Workspace: "W", IDs: []string{"i"}, Terminate: true},
 		&pools.SyncPool{Workspace: "W", Name: "gpu", Launcher: "L", LauncherName: "login", Sequence: 1, Submitted: 2, StartError: "s", Listed: true, ListError: "l", TokenHash: "ab", Release: true,
 			Jobs: []pools.PoolJob{{Name: "n", ID: "1", State: pools.JobExited, Reason: "r", Output: "o"}},
 			Spec: state.PoolSpec{Driver: "slurm", Digest: "d", Python: "3.12", Platform: "p", Provides: state.Tags{"a": {"1"}}, Accepts: state.Tags{"b": {"2"}}, Resources: state.Amounts{"cpu": 1000},
@@ -293,7 +301,7 @@ func samples() []core.Request {
 		&once.HoldNewOnceKeys{},
 		&celery.Inspect{Session: "S", Execution: "R:1:1", Query: celery.Query{Subject: "queued", Queues: []string{"q"}, QueueTags: map[string]map[string][]string{"q": {"t": {"v"}}}, Cursor: "c"}},
 		&celery.Purge{Session: "S", Execution: "R:1:1", Workspace: "W", RequestID: "i", Queue: "q", Cursor: "c"},
-		&core.SubmitRuns{Runs: []*core.SubmitRun{{RequestID: "q", Workspace: "W", Module: "m", Target: "t"}}},
+		&runs.SubmitRuns{Runs: []*core.SubmitRun{{RequestID: "q", Workspace: "W", Module: "m", Target: "t"}}},
 		&placement.FailDeadlocked{Execution: "R:2:1", Limit: "db", Holder: "R:1:1"},
 		&periods.Adopt{Workspace: "W", Periods: []*state.Period{{Workspace: "W", Module: "m", Target: "t", Run: "R"}}},
 		&periods.Forget{
@@ -411,7 +419,7 @@ func FuzzDecodeRequest(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if unknown, ok := r.(*core.Unknown); ok { // has lost its body, so it cannot be encoded again
+		if unknown, ok := r.(*scheduler.Unknown); ok { // has lost its body, so it cannot be encoded again
 			if unknown.Schema <= state.Supported.MaxSchema() {
 				t.Errorf("a request of schema %d is unknown", unknown.Schema)
 			}

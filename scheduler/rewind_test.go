@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
@@ -99,7 +99,7 @@ func TestAlertsAreSentOnceAfterClockCorrection(t *testing.T) {
 	r, w := rig.NewAlertRig(t, alerts.PutAlert{On: []string{alerts.AlertFailed, alerts.AlertMissed}})
 	r.Now += 2 * 3_600_000
 	fail := func() {
-		r.OK(&core.ReportResult{Session: "S1", Execution: r.OK(rig.SubmitRun(w, r.Now)).ExecutionID, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
+		r.OK(&executions.ReportResult{Session: "S1", Execution: r.OK(rig.SubmitRun(w, r.Now)).ExecutionID, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 	}
 	fail()
 	r.WantNotifications(r.Notifications(alerts.AlertBatchWindow), "1 failed m/flow E:")
@@ -127,7 +127,7 @@ func TestRunsSubmittedWhileClockWasWrong(t *testing.T) {
 	planned := rig.SubmitRun(w, r.Now)
 	planned.At = startedAt + 5*hour
 	plannedID := r.OK(planned).ExecutionID
-	r.OK(&core.ReportResult{Session: "S1", Execution: r.OK(rig.SubmitRun(w, r.Now)).ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: r.OK(rig.SubmitRun(w, r.Now)).ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}})
 	r.RewindClock(2 * hour)
 	for name, c := range map[string]struct {
 		id   string

@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
@@ -48,7 +49,7 @@ func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 	r.OK(&membership.RecordMember{ID: "N3", Name: "c"}) // has reported nothing
 	r.OK(&membership.RecordMember{ID: "N4", Name: "d", Version: "1.0.0", Schema: previous})
 	r.OK(&membership.RemoveMember{ID: "N4"})
-	worker := &core.OpenSession{Session: "S", Project: "p", Workspace: "w",
+	worker := &sessions.OpenSession{Session: "S", Project: "p", Workspace: "w",
 		Node: core.WorkerPrefix + "1", NodeName: "w1", Boot: "1", Schema: previous}
 	r.OK(worker)
 	pause := &workspaces.PauseWorkspace{RequestID: rig.ULIDAt(r.Now), Workspace: w}
@@ -65,7 +66,7 @@ func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 	wantRefused("c, worker w1")
 	r.OK(&membership.RecordMember{ID: "N3", Name: "c", Version: "2.0.0", Schema: next})
 	wantRefused("worker w1")
-	r.OK(&core.LoseSession{Session: "S"})
+	r.OK(&sessions.LoseSession{Session: "S"})
 	r.OK(pause)
 	r.WantSchema(next)
 	r.OK(&workspaces.ResumeWorkspace{RequestID: rig.ULIDAt(r.Now), Workspace: w})
@@ -92,19 +93,19 @@ func TestSchemaIsRaisedAfterADay(t *testing.T) {
 	r := newFutureFormatsRig(t)
 	wantDue := func(want int) {
 		t.Helper()
-		if got := core.SchemaDue(r.Store.View(), r.Now); got != want {
+		if got := membership.SchemaDue(r.Store.View(), r.Now); got != want {
 			t.Errorf("SchemaDue() = %d, want %d", got, want)
 		}
-		r.OK(&core.RaiseSchema{})
+		r.OK(&membership.RaiseSchema{})
 		r.WantSchema(max(want, previous))
 	}
 	wantDue(0)
 	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Schema: afterNext})
 	r.OK(&membership.RecordMember{ID: "N2", Name: "b", Schema: previous})
-	r.Now += 2 * core.SchemaRaiseDelay
+	r.Now += 2 * membership.SchemaRaiseDelay
 	wantDue(0)
 	r.OK(&membership.RecordMember{ID: "N2", Name: "b", Schema: next})
-	r.Now += core.SchemaRaiseDelay - 1
+	r.Now += membership.SchemaRaiseDelay - 1
 	wantDue(0)
 	r.OK(&membership.RecordMember{ID: "N3", Name: "c", Schema: next}) // a new node does not reset the one-day period
 	r.Now++
@@ -118,10 +119,10 @@ func TestRaiseSchemaNowWaitsOnlyForOlderNodes(t *testing.T) {
 	t.Parallel()
 	r := newFutureFormatsRig(t)
 	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Schema: next})
-	r.Refused(core.CodeUpgradeNeeded, core.RaiseSchemaNow())
+	r.Refused(core.CodeUpgradeNeeded, membership.RaiseSchemaNow())
 	r.WantSchema(previous)
 	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Schema: afterNext})
-	r.OK(core.RaiseSchemaNow())
+	r.OK(membership.RaiseSchemaNow())
 	r.WantSchema(afterNext)
 }
 
@@ -147,8 +148,8 @@ func TestRequestFromNewerVersionIsRefused(t *testing.T) {
 func TestAgentsBeforeThePreviousReleaseAreRefused(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
-	r.OK(&core.RaiseSchema{})
-	worker := &core.OpenSession{Session: "S", Project: "p", Workspace: "w",
+	r.OK(&membership.RaiseSchema{})
+	worker := &sessions.OpenSession{Session: "S", Project: "p", Workspace: "w",
 		Node: core.WorkerPrefix + "1", NodeName: "w1"}
 	for schema, version := range map[int]string{0: "a build before version 0.1.0", 6: "version 0.5.0"} {
 		worker.Schema = schema

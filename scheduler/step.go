@@ -12,7 +12,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/periods"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
@@ -53,7 +55,7 @@ func Step(scratch *state.Scratch, in core.Input) core.Output {
 	placement.CorrectHolds(b)
 	deployments.TakeOver(b)
 	triggers.StartTriggeredRuns(b)
-	if at := core.NextRunExpiry(scratch.View()); at == 0 || at > b.Now { // otherwise, the next batch expires more
+	if at := query.NextRunExpiry(scratch.View()); at == 0 || at > b.Now { // otherwise, the next batch expires more
 		placement.Place(b)
 	}
 	schedules.RecheckWaitingSchedules(b)
@@ -100,7 +102,7 @@ func decideReportingDowngrade(b *core.Batch, r core.Request) (reply core.Reply, 
 
 // decideRequest decides one request. full means that the batch has no room for it.
 func decideRequest(b *core.Batch, r core.Request) (reply core.Reply, full bool) {
-	if many, ok := unwrapRequest(r).(*core.SubmitRuns); ok && len(many.Runs) > 0 {
+	if many, ok := unwrapRequest(r).(*runs.SubmitRuns); ok && len(many.Runs) > 0 {
 		return decideSubmissions(b, r, many.Runs)
 	}
 	format := b.Scratch.Formats().UsedBy(unwrapRequest(r))

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 func newSubmissions(r *rig.Rig, n int) (runs []*core.SubmitRun) {
@@ -19,9 +20,9 @@ func newSubmissions(r *rig.Rig, n int) (runs []*core.SubmitRun) {
 }
 
 // submitAll returns the root executions of the submissions, until a request is refused.
-func submitAll(r *rig.Rig, runs []*core.SubmitRun) (roots []string, refusal *core.Error) {
-	for len(roots) < len(runs) {
-		reply := r.Step(&core.SubmitRuns{Runs: runs[len(roots):]})[0]
+func submitAll(r *rig.Rig, submissions []*core.SubmitRun) (roots []string, refusal *core.Error) {
+	for len(roots) < len(submissions) {
+		reply := r.Step(&runs.SubmitRuns{Runs: submissions[len(roots):]})[0]
 		if reply.Err != nil {
 			return roots, reply.Err
 		}
@@ -56,12 +57,12 @@ func TestSubmissionsStartInOrder(t *testing.T) {
 func TestSubmissionsAreRefusedSeparately(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
-	runs := newSubmissions(r, 4)
-	runs[1].At, runs[2].Sent = -1, &state.SentCode{}
+	submissions := newSubmissions(r, 4)
+	submissions[1].At, submissions[2].Sent = -1, &state.SentCode{}
 	client := core.Unlimited("ann")
 	client.Role = core.RoleSubmit
 	var codes []string
-	for _, reply := range r.OK(&scheduler.Authenticated{By: client, Request: &core.SubmitRuns{Runs: runs}}).Runs.Replies {
+	for _, reply := range r.OK(&scheduler.Authenticated{By: client, Request: &runs.SubmitRuns{Runs: submissions}}).Runs.Replies {
 		if reply.Err != nil {
 			codes = append(codes, reply.Err.Code)
 		}

@@ -6,10 +6,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 )
 
 // timer acts on rows when their time has come.
@@ -41,18 +44,18 @@ const requestsPerHousekeeping = 16
 
 // timers fire in this order.
 var timers = []timer{
-	{core.NextRunExpiry, decided((*core.Decision).ExpireRun), punctual},
+	{query.NextRunExpiry, decided((*core.Decision).ExpireRun), punctual},
 	{backlog.NextDueExecution, decided(backlog.QueueDueExecution), punctual},
 	{calls.NextEventTimer, decided(calls.FireEventTimer), punctual},
 	{once.NextOnceWindowEnd, decided(once.EndOnceWindow), punctual},
 	{connections.NextConnectionExpiry, connections.ExpireConnection, punctual},
-	{core.NextCleanupDeadline, decided((*core.Decision).ExpireCleanup), punctual},
-	{core.NextResumptionTimer, decided((*core.Decision).FireResumptionTimer), punctual},
+	{query.NextCleanupDeadline, decided((*core.Decision).ExpireCleanup), punctual},
+	{query.NextResumptionTimer, decided(executions.FireResumptionTimer), punctual},
 	{pools.NextPoolLeaseExpiry, decided(pools.ExpirePoolLease), punctual},
 	{schedules.NextScheduleTime, schedules.FireSchedule, startsRuns},
-	{core.NextRequestExpiry, decided((*core.Decision).ExpireRequests), housekeeping},
+	{query.NextRequestExpiry, decided((*core.Decision).ExpireRequests), housekeeping},
 	{placement.NextStartsExpiry, decided(placement.ExpireStarts), housekeeping},
-	{core.NextVariableExpiry, decided((*core.Decision).ExpireVariable), housekeeping},
+	{query.NextVariableExpiry, decided(variables.ExpireVariable), housekeeping},
 	{once.NextOnceKeyExpiry, decided(once.ExpireOnceKeys), housekeeping},
 	{pools.NextPoolUsageExpiry, decided(pools.ExpirePoolUsage), housekeeping},
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 func TestTimersFireInOrder(t *testing.T) {
@@ -35,7 +36,7 @@ func TestManyTimersAreSpreadOverBatches(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	root := r.StartRoot()
-	r.Soft = core.Soft{}
+	r.Soft = query.Soft{}
 	for n := int64(1); n <= 1_200; n += 100 {
 		var batch []core.Request
 		for i := range int64(100) {
@@ -154,7 +155,7 @@ func TestNextWakeupLeadsToAnIdleMesh(t *testing.T) {
 		r.Now, wakeups = at, append(wakeups, at-began)
 		r.Drain()
 	}
-	if len(wakeups) != 2 || wakeups[0] != 5000 || wakeups[1] < scheduler.HousekeepingDelay || !r.Execution(id).Due || core.NextRequestExpiry(r.Store.View()) != 0 {
+	if len(wakeups) != 2 || wakeups[0] != 5000 || wakeups[1] < scheduler.HousekeepingDelay || !r.Execution(id).Due || query.NextRequestExpiry(r.Store.View()) != 0 {
 		t.Errorf("wakeups after %v ms, due: %v", wakeups, r.Execution(id).Due)
 	}
 }

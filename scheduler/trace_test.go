@@ -5,8 +5,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // A call has its own trace context or its caller's, and the context never affects matching.
@@ -29,7 +29,7 @@ func TestTraceContextOfCalls(t *testing.T) {
 		{"invalid", "00-xyz", request},
 	} {
 		call := r.OK(&calls.SubmitStep{Session: "S1", Parent: root.ExecutionID, Number: int64(i + 1), Module: "m", Target: c.target, Type: state.TypeTask,
-			Memo: &calls.Memo{Params: core.Params{All: true}}, CallOptions: calls.CallOptions{Trace: c.given}})
+			Memo: &calls.Memo{Params: query.Params{All: true}}, CallOptions: calls.CallOptions{Trace: c.given}})
 		if got := r.Store.View().Step(r.Execution(call.ExecutionID).ID().StepID()).Trace; got != c.want {
 			t.Errorf("call %d has the context %q, want %q", i+1, got, c.want)
 		}

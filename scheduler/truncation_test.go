@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -16,9 +16,9 @@ func TestWhyFindsCauseBelowManyWaitingCalls(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	w := r.Workspace()
-	r.Session("S1", 2*core.MaxSearch)
+	r.Session("S1", 2*query.MaxSearch)
 	root := r.OK(rig.SubmitRun(w, r.Now)).ExecutionID
-	callers := r.CallMany(root, core.MaxSearch+100)
+	callers := r.CallMany(root, query.MaxSearch+100)
 	for _, caller := range callers {
 		c := rig.Call("S1", caller, 1)
 		c.Target = "unserved"

@@ -25,6 +25,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -65,7 +67,7 @@ type Timer interface {
 // Config holds the settings and dependencies of an agent.
 type Config struct {
 	// Open describes the agent. The agent fills in Session and Targets itself.
-	Open   core.OpenSession
+	Open   sessions.OpenSession
 	Runner Runner
 	Values values.Store
 	// UseHashSeed receives Welcome.HashSeed before any execution is assigned. It may be nil.
@@ -206,7 +208,7 @@ type Agent struct {
 	offerOnce     sync.Once
 	lease         lease
 	received      receivedFile
-	previous      *core.PreviousSession // from before the restart, until a session is open
+	previous      *sessions.PreviousSession // from before the restart, until a session is open
 }
 
 // runCache holds the outcomes of a run's executions while any execution of the run is on this
@@ -305,8 +307,8 @@ func (a *Agent) SetCodeReport(r *state.CodeReport) {
 }
 
 // updateLocked returns the request that describes the session. The caller must hold mu.
-func (a *Agent) updateLocked() *core.UpdateSession {
-	r := &core.UpdateSession{Session: a.session, Targets: a.targets, Draining: a.draining, FullDisk: a.fullDisk, Report: a.reportLocked()}
+func (a *Agent) updateLocked() *sessions.UpdateSession {
+	r := &sessions.UpdateSession{Session: a.session, Targets: a.targets, Draining: a.draining, FullDisk: a.fullDisk, Report: a.reportLocked()}
 	if a.Deadline != 0 {
 		r.TimeLeft = max((a.Deadline - a.Clock()).Milliseconds(), 1)
 	}
@@ -386,10 +388,10 @@ func containsManifest(list []core.ModuleManifest, m core.ModuleManifest) bool {
 func (a *Agent) SlotUsage() (used, slots int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	var load core.SoftSession
+	var load query.SoftSession
 	for _, e := range a.executions {
 		if w := e.assign; !e.ended && !e.blockedLocked() {
-			load.Count(core.Sharing{Class: state.Class{Module: w.Module, Target: w.Target, Code: w.Code}, Calls: w.SharedCalls}, 1, 0)
+			load.Count(query.Sharing{Class: state.Class{Module: w.Module, Target: w.Target, Code: w.Code}, Calls: w.SharedCalls}, 1, 0)
 		}
 	}
 	return load.Running, a.Open.Slots

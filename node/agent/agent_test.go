@@ -12,7 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -24,7 +25,7 @@ func withFakeLeaders(t *testing.T, test func(t *testing.T, a *Agent, conns <-cha
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		conns := make(chan wire.Conn)
-		a := New(Config{Open: core.OpenSession{Node: "a", Slots: 1}, Runner: &slowRunner{callers: map[string]pyexec.Caller{}}, Log: hclog.NewNullLogger(),
+		a := New(Config{Open: sessions.OpenSession{Node: "a", Slots: 1}, Runner: &slowRunner{callers: map[string]pyexec.Caller{}}, Log: hclog.NewNullLogger(),
 			Clock: func() time.Duration { return time.Since(start) },
 			Dial: func(ctx context.Context) (wire.Conn, error) {
 				agentConn, leaderConn := wire.Pipe()
@@ -122,7 +123,7 @@ func TestAgentRenewsBlobLeasesOfDelayedResult(t *testing.T) {
 		store := leaseRecordingStore{held: make(chan []string)}
 		a.mu.Lock()
 		a.Values.Blobs = store
-		a.sendRequestLocked(&core.ReportResult{Session: a.session, Execution: "R:1:1",
+		a.sendRequestLocked(&executions.ReportResult{Session: a.session, Execution: "R:1:1",
 			Result: state.Result{Type: state.ResultValue, Value: &state.Value{BlobKey: "ab"}}}, nil)
 		a.mu.Unlock()
 		time.Sleep(3 * time.Hour)

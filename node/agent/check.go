@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 )
 
 // checkQuietPeriod is how long a check lets other threads and coroutines make the remaining recorded
@@ -180,12 +181,12 @@ func (c *check) toLeader(f *wire.Frame) *state.Result {
 		c.waits[f.Select.Number] = false
 	case f.Request != nil:
 		switch r, _ := scheduler.DecodeRequest(f.Request.Body); r := r.(type) {
-		case *core.ReportResult:
+		case *executions.ReportResult:
 			if r.Continue != nil {
 				return &state.Result{Type: state.ResultValue}
 			}
 			return &r.Result
-		case *core.Suspend:
+		case *executions.Suspend:
 			return &state.Result{Type: state.ResultSuspended}
 		case *calls.SubmitStep:
 			c.pendingCalls[f.Request.ID] = r

@@ -9,12 +9,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
 // report compares a replay that has ended with the earlier attempts.
 func (c *check) report(ctx context.Context, e *execution, end *state.Result) wire.CheckReport {
-	if core.StopOf(end).IsAtBadResult() {
+	if query.StopOf(end).IsAtBadResult() {
 		return wire.CheckReport{Status: wire.CheckFails, Message: end.Error.Message}
 	}
 	c.agent.mu.Lock()
@@ -34,7 +35,7 @@ func (c *check) report(ctx context.Context, e *execution, end *state.Result) wir
 	switch {
 	case found.Repeating != nil:
 		report.Status, report.Message = wire.CheckRepeats, "A new call may repeat an earlier one.\n"+e.compareCalls(recorded, callOf(found.Repeating.SubmitStep))+consequence(strict)
-	case end.Error != nil && end.Error.Type == core.ErrorNondeterminism:
+	case end.Error != nil && end.Error.Type == query.ErrorNondeterminism:
 		report = wire.CheckReport{Status: wire.CheckRepeats, Message: end.Error.Message}
 	case conflict != "":
 		report = wire.CheckReport{Status: wire.CheckRepeats, Message: conflict + consequence(strict)}

@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -20,7 +21,7 @@ func TestRefusedTargetsAreReported(t *testing.T) {
 	a.fresh = false
 	a.SetCodeReport(&state.CodeReport{})
 	// declare acts as a leader that accepts at most four targets.
-	declare := func(first, second int) (accepted *core.UpdateSession) {
+	declare := func(first, second int) (accepted *sessions.UpdateSession) {
 		acked := a.Declare(append(slices.Repeat([]state.DeclaredTarget{{Code: "a@1"}}, first), slices.Repeat([]state.DeclaredTarget{{Code: "b@1"}}, second)...), nil)
 		for len(a.requests) > 0 {
 			r, err := scheduler.DecodeRequest(a.requests[a.lastRequestID].body)
@@ -28,7 +29,7 @@ func TestRefusedTargetsAreReported(t *testing.T) {
 				t.Fatal(err)
 			}
 			response := &wire.Response{ID: a.lastRequestID}
-			if accepted = r.(*core.UpdateSession); len(accepted.Targets) > 4 {
+			if accepted = r.(*sessions.UpdateSession); len(accepted.Targets) > 4 {
 				response.Reply.Err = &core.Error{Code: core.CodeTooLarge, Message: "no room"}
 			}
 			a.handleResponse(response)

@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 )
@@ -86,7 +87,7 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 		defer a.Stop()
 		checkDeclaration := func(session string) {
 			t.Helper()
-			want := []core.Request{&deployments.RegisterManifests{Session: session, Modules: manifests}, &core.UpdateSession{Session: session, Targets: targets}}
+			want := []core.Request{&deployments.RegisterManifests{Session: session, Modules: manifests}, &sessions.UpdateSession{Session: session, Targets: targets}}
 			if diff := cmp.Diff(want, l.nextRequests(2)); diff != "" {
 				t.Error(diff)
 			}
@@ -100,7 +101,7 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 		checkDeclaration(first.Open.Session)
 
 		a.Declare(targets, manifests)
-		update := []core.Request{&core.UpdateSession{Session: first.Open.Session, Targets: targets}}
+		update := []core.Request{&sessions.UpdateSession{Session: first.Open.Session, Targets: targets}}
 		if diff := cmp.Diff(update, l.nextRequests(1)); diff != "" {
 			t.Errorf("without a change: %s", diff)
 		}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // drainTick is how often a drain checks for executions that can continue elsewhere. Every
@@ -105,7 +107,7 @@ func (a *Agent) Drain(ctx context.Context, stopping bool) {
 		a.mu.Unlock()
 		return
 	}
-	a.sendRequestLocked(&core.LoseSession{Session: a.session, Reason: a.stopReasonLocked()},
+	a.sendRequestLocked(&sessions.LoseSession{Session: a.session, Reason: a.stopReasonLocked()},
 		func(core.Reply) { close(released) })
 	connected = a.conn != nil
 	a.mu.Unlock()
@@ -254,9 +256,9 @@ func (a *Agent) moveLocked(paused []string) (running, stuck []string, computing 
 		case e.movableLocked():
 			e.migrating = true
 			stuck = append(stuck, e.describeLocked()+" and will continue on another node")
-			var moveRequest core.Request = &core.Suspend{Execution: id, Replays: true}
+			var moveRequest core.Request = &executions.Suspend{Execution: id, Replays: true}
 			if len(e.sameNode) > 0 { // the files of same-node calls stay here, so the next attempt repeats the calls, as after a loss
-				moveRequest = &core.ReportResult{Execution: id, Result: state.Result{Type: state.ResultAbandoned, Reason: a.stopReasonLocked()}}
+				moveRequest = &executions.ReportResult{Execution: id, Result: state.Result{Type: state.ResultAbandoned, Reason: a.stopReasonLocked()}}
 			}
 			e.sendRequestLocked(moveRequest, func(r core.Reply) {
 				if r.Err == nil {

@@ -21,6 +21,9 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/stack"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 	"golang.org/x/sync/semaphore"
 )
@@ -260,7 +263,7 @@ func (e *execution) loadArguments(stored []state.Value) (arguments []pyexec.Valu
 func (e *execution) requeue(cause error) {
 	refused := make(chan struct{})
 	e.a.mu.Lock()
-	e.suspendLocked(&core.Suspend{Execution: e.id, Replays: true}, func(refusal *core.Error) {
+	e.suspendLocked(&executions.Suspend{Execution: e.id, Replays: true}, func(refusal *core.Error) {
 		if refusal != nil {
 			close(refused)
 		}
@@ -408,7 +411,7 @@ func (a *Agent) removeIfDoneLocked(e *execution) {
 	a.recentlyEnded.Add(e.id)
 	a.endClaimLocked(&e.claim)
 	if unreported := e.unreportedUsageLocked(); (e.extended || len(e.writes) > 0 || unreported != nil) && !e.sessionLost {
-		a.sendRequestLocked(&core.EndLease{Session: a.session, Execution: e.id, Used: unreported}, nil)
+		a.sendRequestLocked(&sessions.EndLease{Session: a.session, Execution: e.id, Used: unreported}, nil)
 	}
 	if c := a.runs[e.run]; c != nil {
 		if c.live--; c.live == 0 {
@@ -447,7 +450,7 @@ func (e *execution) Result(r pyexec.Result) {
 			defer cancel()
 		}
 		result, err := e.result(ctx, r)
-		var next *core.ContinueAsNew
+		var next *executions.ContinueAsNew
 		if r.NextArguments != nil {
 			next, err = e.continuation(r.NextArguments, r.NextSignature)
 		}
@@ -496,8 +499,8 @@ func (e *execution) awaitLines() {
 }
 
 // continuation stores the arguments of continue_as_new().
-func (e *execution) continuation(arguments []pyexec.Value, signature string) (*core.ContinueAsNew, error) {
-	next := &core.ContinueAsNew{Signature: state.Signature(signature)}
+func (e *execution) continuation(arguments []pyexec.Value, signature string) (*executions.ContinueAsNew, error) {
+	next := &executions.ContinueAsNew{Signature: state.Signature(signature)}
 	for i := range arguments {
 		value, err := e.scope.StoreValue(e.ctx, &arguments[i])
 		if err != nil {
@@ -537,7 +540,7 @@ func (e *execution) describeCall(target string, arguments []state.Value) string 
 
 func (e *execution) report(result state.Result) { e.reportOrContinue(result, nil) }
 
-func (e *execution) reportOrContinue(result state.Result, next *core.ContinueAsNew) {
+func (e *execution) reportOrContinue(result state.Result, next *executions.ContinueAsNew) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	if e.reported || e.aborted || e.sessionLost {
@@ -551,7 +554,7 @@ func (e *execution) reportOrContinue(result state.Result, next *core.ContinueAsN
 	e.saveLocked()
 	e.releaseSlotLocked()
 	e.applyTimeoutLocked()
-	e.sendResultLocked(&core.ReportResult{Result: result, Used: e.usage, FailedItems: e.failedItems, Raised: e.raised,
+	e.sendResultLocked(&executions.ReportResult{Result: result, Used: e.usage, FailedItems: e.failedItems, Raised: e.raised,
 		Inputs: e.inputs, Reused: e.reused,
 		RetryAfter: e.retryAfter, Continue: next, AfterSIGTERM: e.returnedAfterSIGTERM && result.Type == state.ResultValue,
 		Progressed: e.progressed && result.Type == state.ResultAbandoned && e.a.stopping && e.a.kind() == "worker"}, e.handleResultReply)
@@ -607,9 +610,9 @@ func (e *execution) Lost() {
 }
 
 func (e *execution) end(lostReason string) {
-	reason := core.StreamCrashed
+	reason := query.StreamCrashed
 	if lostReason != "" {
-		reason = core.StreamAbandoned
+		reason = query.StreamAbandoned
 		e.report(state.Result{Type: state.ResultAbandoned, Reason: lostReason})
 	}
 	if lostReason != "" || e.obsolete() {
@@ -632,7 +635,7 @@ func (e *execution) end(lostReason string) {
 	}
 	e.endReadsLocked()
 	if e.migrating {
-		reason = core.StreamAbandoned
+		reason = query.StreamAbandoned
 	}
 	e.abandonStreamsLocked(reason, lostReason)
 	if a.conn == nil {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
@@ -23,7 +24,7 @@ func (e *execution) DownloadBlob(key, path string, part pyexec.ByteRange, reply 
 func (e *execution) PersistAsset(req pyexec.AssetRequest, reply func(pyexec.AssetReply, error)) {
 	e.do(func() {
 		list, err := e.files.AssetList(e.ctx, req)
-		var r *core.PersistAsset
+		var r *assets.PersistAsset
 		if err == nil {
 			r, err = e.a.Values.StoreAssetList(e.ctx, list)
 		}
@@ -46,7 +47,7 @@ func (e *execution) PersistAsset(req pyexec.AssetRequest, reply func(pyexec.Asse
 // GetAsset reads an asset's file list and records the asset as a dependency of the execution.
 func (e *execution) GetAsset(id string, reply func(pyexec.AssetEntries, error)) {
 	e.do(func() {
-		e.sendRequest(&core.UseAsset{Execution: e.id, Asset: id}, func(p core.Reply) {
+		e.sendRequest(&assets.UseAsset{Execution: e.id, Asset: id}, func(p core.Reply) {
 			if p.Err != nil {
 				message := p.Err.Message
 				if p.Err.Code == core.CodeNotFound {

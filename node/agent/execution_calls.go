@@ -15,6 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
@@ -89,7 +91,7 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 // newSubmitStep returns the request for a call, without its caller, options and arguments.
 func newSubmitStep(req pyexec.SubmitRequest) *calls.SubmitStep {
 	return &calls.SubmitStep{Number: req.Number, Module: req.Module, Target: req.Target, Type: state.TargetType(req.Type),
-		Given: core.ExplicitOptions(slices.Values(req.Fields))}
+		Given: query.ExplicitOptions(slices.Values(req.Fields))}
 }
 
 // markSameNode records a call that only this node may run.
@@ -195,7 +197,7 @@ func (e *execution) cancelHandles(handles []string, done func(error)) {
 // cancelChunk cancels executions and inputs in one request. Inputs may be large, so if the changes
 // do not fit in a log entry, it splits the request in half and sends the halves sequentially.
 func (e *execution) cancelChunk(handles []string, done func(error)) {
-	e.sendRequest(&core.CancelHandles{Execution: e.id, Handles: handles}, func(p core.Reply) {
+	e.sendRequest(&runs.CancelHandles{Execution: e.id, Handles: handles}, func(p core.Reply) {
 		switch half := len(handles) / 2; {
 		case p.Err == nil:
 			done(nil)
@@ -251,7 +253,7 @@ func (e *execution) Label(labels map[string]string, reply func(error)) {
 		for name, value := range labels {
 			redacted[m.Text(name)] = m.Text(value)
 		}
-		e.sendRequest(&core.LabelRun{Execution: e.id, Labels: redacted}, func(p core.Reply) {
+		e.sendRequest(&runs.LabelRun{Execution: e.id, Labels: redacted}, func(p core.Reply) {
 			if p.Err != nil {
 				reply(&pyexec.RequestError{Code: "label_error", Message: p.Err.Message})
 				return

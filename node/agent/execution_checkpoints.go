@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // maxUnsaved is the maximum number of checkpoint bytes buffered for one request, which must fit in
@@ -20,16 +21,16 @@ const maxUnsaved = 64 << 10
 // checkpointWrites buffers writes while an earlier checkpoint request is in flight, because a loop
 // may write faster than writes can be committed.
 type checkpointWrites struct {
-	list  []core.CheckpointWrite
+	list  []query.CheckpointWrite
 	bytes int
 	// observed is committed together with the writes.
 	observed []state.Observation
 }
 
 // add buffers a group of related writes. The newest write to each checkpoint wins.
-func (c *checkpointWrites) add(writes ...core.CheckpointWrite) {
+func (c *checkpointWrites) add(writes ...query.CheckpointWrite) {
 	for _, w := range writes {
-		c.list = slices.DeleteFunc(c.list, func(old core.CheckpointWrite) bool { return old.Name == w.Name })
+		c.list = slices.DeleteFunc(c.list, func(old query.CheckpointWrite) bool { return old.Name == w.Name })
 		c.list = append(c.list, w)
 	}
 	c.bytes = 0
@@ -57,17 +58,17 @@ func (e *execution) checkpoints() (map[string]pyexec.Value, error) {
 func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func()) {
 	e.do(func() {
 		defer done()
-		var writes []core.CheckpointWrite
+		var writes []query.CheckpointWrite
 		for name, v := range update.Set {
 			value, err := e.scope.StoreValue(e.ctx, &v)
 			if err != nil {
 				e.saveFailed(fmt.Sprintf("checkpoint %s: %v", name, err))
 				return
 			}
-			writes = append(writes, core.CheckpointWrite{Name: name, Value: &value})
+			writes = append(writes, query.CheckpointWrite{Name: name, Value: &value})
 		}
 		for _, name := range update.Reset {
-			writes = append(writes, core.CheckpointWrite{Name: name})
+			writes = append(writes, query.CheckpointWrite{Name: name})
 		}
 		if len(writes) > 0 && e.failIfHeld() { // the checkpoint would claim that the held call was made
 			return

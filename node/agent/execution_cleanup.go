@@ -7,6 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // cleanup is the state of a workflow with the cleanup option. It is accessed only from the
@@ -30,7 +32,7 @@ func (e *execution) Cleanup(req pyexec.CleanupRequest, reply func(pyexec.Cleanup
 			e.applyLocked(e.history.attempt.Interrupt())
 			e.a.mu.Unlock()
 		}
-		e.sendRequest(&core.SyncCleanup{Execution: e.id, Timeout: int64(req.Timeout), Raised: req.Started, Default: req.Default}, func(p core.Reply) {
+		e.sendRequest(&executions.SyncCleanup{Execution: e.id, Timeout: int64(req.Timeout), Raised: req.Started, Default: req.Default}, func(p core.Reply) {
 			if p.Err != nil {
 				reply(pyexec.CleanupReply{}, &pyexec.RequestError{Code: "cleanup_error", Message: p.Err.Message})
 				return
@@ -56,12 +58,12 @@ func (e *execution) AwaitInterruption(reply func(pyexec.Interruption)) {
 // StartCleanup starts the clean-up of a workflow that has exceeded its timeout.
 func (e *execution) StartCleanup() {
 	e.do(func() {
-		e.sendRequest(&core.SyncCleanup{Execution: e.id, Timeout: cmp.Or(e.cleanup.timeoutMS, e.assign.CleanupMS), TimedOut: e.timeoutReason()}, nil)
+		e.sendRequest(&executions.SyncCleanup{Execution: e.id, Timeout: cmp.Or(e.cleanup.timeoutMS, e.assign.CleanupMS), TimedOut: e.timeoutReason()}, nil)
 	})
 }
 
 func (e *execution) timeoutReason() string {
-	return core.TimeoutReason(e.assign.Target, e.assign.TimeoutMS)
+	return query.TimeoutReason(e.assign.Target, e.assign.TimeoutMS)
 }
 
 func (a *Agent) handleInterrupt(f *wire.Interrupt) {

@@ -291,7 +291,7 @@ func (e *execution) describeRemedy(c *replay.Conflict, earlier *core.Calls) []st
 	return nil
 }
 
-// describeChoices explains how to continue a run that has stopped, one way per line. core.StopOf reads
+// describeChoices explains how to continue a run that has stopped, one way per line. query.StopOf reads
 // the commands.
 func (e *execution) describeChoices(change string, c *replay.Conflict, earlier *core.Calls) string {
 	advice := e.describeRemedy(c, earlier)

@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/diff"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -32,7 +33,7 @@ func (e *execution) sharedDifferenceID(change string, c *replay.Conflict, record
 		arguments = e.differingArguments(recorded.Arguments, c.Call.Arguments)
 	}
 	cause, _, _ := strings.Cut(change, " (step ")
-	return core.SharedDifferenceID(h.Workflow, e.assign.Module, e.assign.Target, cause, c.Kind, c.Caller, c.Remedy, c.Earlier.Failed, before, now, arguments)
+	return query.SharedDifferenceID(h.Workflow, e.assign.Module, e.assign.Target, cause, c.Kind, c.Caller, c.Remedy, c.Earlier.Failed, before, now, arguments)
 }
 
 // numbers matches the numbers and UUIDs in event keys, which vary between runs.

@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/migrate"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -50,7 +50,7 @@ type history struct {
 }
 
 // newHistory returns nil if nothing is recorded.
-func newHistory(h *calls.History, checkpoints []core.CheckpointWrite) *history {
+func newHistory(h *calls.History, checkpoints []query.CheckpointWrite) *history {
 	if h == nil {
 		return nil
 	}
@@ -84,12 +84,12 @@ func (e *execution) beginAttemptLocked(h *calls.History) {
 }
 
 // track records the values of checkpoints, and appends the writes that revert some of them.
-func (h *history) track(writes []core.CheckpointWrite, update *pyexec.CheckpointUpdate) []core.CheckpointWrite {
+func (h *history) track(writes []query.CheckpointWrite, update *pyexec.CheckpointUpdate) []query.CheckpointWrite {
 	if h == nil {
 		return writes
 	}
 	for _, name := range update.Revert {
-		writes = append(writes, core.CheckpointWrite{Name: name, Value: h.previous[name]})
+		writes = append(writes, query.CheckpointWrite{Name: name, Value: h.previous[name]})
 	}
 	for _, w := range writes {
 		if update.SavePrevious || len(update.Revert) > 0 {

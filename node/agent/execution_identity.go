@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // callIdentities numbers the equal calls and maps of an execution, for their idempotency keys. It is
@@ -31,11 +31,11 @@ func (c *callIdentities) number(scope, content string) string {
 }
 
 // identityOf returns the identity of a call that numberCall has seen, or nil if it has none.
-func (e *execution) identityOf(r *calls.SubmitStep, origin pyexec.CallOrigin) *core.CallIdentity {
+func (e *execution) identityOf(r *calls.SubmitStep, origin pyexec.CallOrigin) *query.CallIdentity {
 	if e.assign.Items > 0 && origin.Scope == "" {
 		return nil
 	}
-	id, ids, part := &core.CallIdentity{Scope: origin.Scope}, &e.identities, origin.Part
+	id, ids, part := &query.CallIdentity{Scope: origin.Scope}, &e.identities, origin.Part
 	if part != nil && r.Items == 0 {
 		id.Item = strconv.Itoa(part.Index) + " " + part.Hash
 	}
@@ -70,14 +70,14 @@ func (e *execution) identityOf(r *calls.SubmitStep, origin pyexec.CallOrigin) *c
 }
 
 // mapOf returns the replay.CallHints.Map and the state.Step.Map of a call.
-func mapOf(id *core.CallIdentity, part *pyexec.MapPart) (hint, stored string) {
+func mapOf(id *query.CallIdentity, part *pyexec.MapPart) (hint, stored string) {
 	switch {
 	case part == nil:
 		return "", state.NoMap
 	case id == nil || id.Call == "":
 		return "", ""
 	}
-	hint = core.DeriveKey("map", id.Scope+" "+id.Call)[:10]
+	hint = query.DeriveKey("map", id.Scope+" "+id.Call)[:10]
 	if part.Index == 0 {
 		return hint, state.NoMap
 	}

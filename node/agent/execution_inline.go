@@ -10,13 +10,14 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
 // This file serves the calls that run in their caller's process. See scheduler/RULES.md 27.
 
 const (
-	// uncheckedPeriod is how long after the leader has reported core.StartsUnchecked a call may rely on it.
+	// uncheckedPeriod is how long after the leader has reported query.StartsUnchecked a call may rely on it.
 	// An assignment takes about as long to reach a new process.
 	uncheckedPeriod = 50 * time.Millisecond
 	// A call has no row, and no ID for its log lines, until it is recorded. Its start is committed once
@@ -151,10 +152,10 @@ func (e *execution) RecordInline(req pyexec.InlineRequest, reply func(pyexec.Sub
 }
 
 // inlineReport stores the outcome of a request. It returns nil if there is none.
-func (e *execution) inlineReport(req pyexec.InlineRequest) *core.ReportResult {
+func (e *execution) inlineReport(req pyexec.InlineRequest) *executions.ReportResult {
 	if req.Cancelled {
 		cancelled := state.Result{Type: state.ResultCancelled, Reason: "its caller has stopped it"}
-		return &core.ReportResult{Result: cancelled}
+		return &executions.ReportResult{Result: cancelled}
 	}
 	if req.Result == nil {
 		return nil
@@ -163,7 +164,7 @@ func (e *execution) inlineReport(req pyexec.InlineRequest) *core.ReportResult {
 	if err != nil {
 		return unstoredResult(err.Error())
 	}
-	report := &core.ReportResult{Result: result}
+	report := &executions.ReportResult{Result: result}
 	if raised := req.Result.Error; raised != nil {
 		report.Raised = state.ErrorKind(raised.Kind)
 		report.RetryAfter = (*core.RetryAfter)(raised.RetryAfter)
@@ -171,14 +172,14 @@ func (e *execution) inlineReport(req pyexec.InlineRequest) *core.ReportResult {
 	return report
 }
 
-func unstoredResult(reason string) *core.ReportResult {
+func unstoredResult(reason string) *executions.ReportResult {
 	failure := &state.Error{Type: pyexec.TypeInternal, Message: "result: " + reason}
-	return &core.ReportResult{Result: state.Result{Type: state.ResultError, Error: failure}}
+	return &executions.ReportResult{Result: state.Result{Type: state.ResultError, Error: failure}}
 }
 
 // recordInline sends a calls.RecordInline. It is called only from the effects queue.
 func (e *execution) recordInline(
-	req pyexec.InlineRequest, report *core.ReportResult, reply func(pyexec.SubmitReply, error),
+	req pyexec.InlineRequest, report *executions.ReportResult, reply func(pyexec.SubmitReply, error),
 ) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
@@ -229,7 +230,7 @@ func (e *execution) inlineLocation(c *inlineCall) string {
 // replyToInline passes on the reply to a request for an inline call. report is the outcome that the
 // request had, or nil. If it can block, or the reply has an interruption, it must run in the effects queue.
 func (e *execution) replyToInline(
-	c *inlineCall, report *core.ReportResult, p core.Reply, reply func(pyexec.SubmitReply, error),
+	c *inlineCall, report *executions.ReportResult, p core.Reply, reply func(pyexec.SubmitReply, error),
 ) {
 	next := p.Response.Inline
 	if next == nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -160,6 +161,6 @@ func (e *execution) handleRefusedOffersLocked(refusal *core.Error) {
 		return // the leader ends the attempt, and decides whether it may unwind
 	}
 	e.suspending = true
-	r := &core.Suspend{Session: e.a.session, Execution: e.id, Replays: true}
+	r := &executions.Suspend{Session: e.a.session, Execution: e.id, Replays: true}
 	e.a.sendRequestLocked(r, func(core.Reply) { e.a.abort(e.id) })
 }

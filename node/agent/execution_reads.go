@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // subscription is a stream that an execution reads.
@@ -147,17 +147,17 @@ func (r *subscription) follow(ctx context.Context) {
 		for first := next; more && next < first+int64(len(fetched)); next, more = r.stride.firstFrom(next + 1) {
 			value, err := r.e.scope.LoadValue(ctx, &fetched[next-first])
 			if err != nil {
-				r.sink.Closed(r.request.Subscription, core.StreamErrored, &pyexec.Error{Type: pyexec.TypeInternal, Message: err.Error()})
+				r.sink.Closed(r.request.Subscription, query.StreamErrored, &pyexec.Error{Type: pyexec.TypeInternal, Message: err.Error()})
 				return
 			}
 			items = append(items, pyexec.StreamItem{Number: next, Value: value})
 		}
 		if err := r.sink.Items(r.request.Subscription, items); err != nil {
-			r.sink.Closed(r.request.Subscription, core.StreamErrored, &pyexec.Error{Type: pyexec.TypeInternal, Message: err.Error()})
+			r.sink.Closed(r.request.Subscription, query.StreamErrored, &pyexec.Error{Type: pyexec.TypeInternal, Message: err.Error()})
 			return
 		}
 	}
-	r.sink.Closed(r.request.Subscription, core.StreamComplete, nil)
+	r.sink.Closed(r.request.Subscription, query.StreamComplete, nil)
 }
 
 // awaitCapacity waits until the process can accept more items, and returns how many.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // How long a wait keeps its process under the release-waiting setting, unless memory is short.
@@ -17,7 +17,7 @@ const (
 
 // crowdPerSlot is the number of waiting workflows per slot from which crowdedWait applies. They thus
 // make room before they keep new runs from starting.
-const crowdPerSlot = core.RootsPerSlot / 2
+const crowdPerSlot = query.RootsPerSlot / 2
 
 var _ pyexec.ReleaseHost = (*execution)(nil)
 

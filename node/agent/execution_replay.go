@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -113,7 +114,7 @@ func (e *execution) stopWithCallee(r *state.Result) bool {
 		return false
 	}
 	e.a.mu.Lock()
-	stops := e.history.attempt.StopsWith(r) || core.StopOf(r).IsAtBadResult()
+	stops := e.history.attempt.StopsWith(r) || query.StopOf(r).IsAtBadResult()
 	e.a.mu.Unlock()
 	if stops {
 		e.do(func() { e.failChanged(e.describeCalleeStop(r.Error.Message)) })
@@ -197,7 +198,7 @@ func (e *execution) failStrict(message string) { e.stop(message, "") }
 func (e *execution) failChanged(message string) { e.stop(message, state.ReasonChangedCode.Text()) }
 
 func (e *execution) stop(message, reason string) {
-	e.abortWith(core.ErrorNondeterminism, message, reason)
+	e.abortWith(query.ErrorNondeterminism, message, reason)
 }
 
 // abortWith reports an error of the given type that is not retried, and kills the process.

@@ -6,6 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/celery"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
@@ -43,7 +44,7 @@ func (e *execution) StartRun(req pyexec.StartRunRequest, reply func(string, erro
 // RevokeTasks revokes Celery tasks in the execution's workspace.
 func (e *execution) RevokeTasks(req pyexec.RevokeRequest, reply func(error)) {
 	e.do(func() {
-		e.sendRequest(&core.RevokeTasks{Execution: e.id, IDs: req.IDs, Terminate: req.Terminate}, func(p core.Reply) {
+		e.sendRequest(&celery.RevokeTasks{Execution: e.id, IDs: req.IDs, Terminate: req.Terminate}, func(p core.Reply) {
 			if p.Err != nil {
 				reply(&pyexec.RequestError{Code: p.Err.Code, Message: p.Err.Message})
 				return

@@ -5,6 +5,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 )
 
 // Suspend ends the execution without an outcome, so that another attempt can resume it later. The
@@ -15,12 +16,12 @@ func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 			return
 		}
 		e.warnIfDiverged(false)
-		r := &core.Suspend{Execution: e.id, Delay: int64(req.Delay), ExecuteAfter: int64(req.ExecuteAfter), Replays: req.Replay}
+		r := &executions.Suspend{Execution: e.id, Delay: int64(req.Delay), ExecuteAfter: int64(req.ExecuteAfter), Replays: req.Replay}
 		if r.Delay > 0 {
 			r.ExecuteAfter = 0 // it was computed with a different clock
 		}
 		if w := req.Release; w != nil {
-			r.Release = &core.Release{WakeAfter: int64(w.WakeAfter), OpenBlock: w.OpenBlock}
+			r.Release = &executions.Release{WakeAfter: int64(w.WakeAfter), OpenBlock: w.OpenBlock}
 			r.Handles = make([]state.Reference, len(w.Handles))
 			for i, h := range w.Handles {
 				r.Handles[i] = state.Reference{Kind: h.Type, ID: h.ID}
@@ -43,7 +44,7 @@ func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 
 // suspendLocked requests the suspension. done is called with the reason if the request is refused,
 // or with nil right before the process is killed. The caller must hold mu.
-func (e *execution) suspendLocked(r *core.Suspend, done func(refusal *core.Error)) {
+func (e *execution) suspendLocked(r *executions.Suspend, done func(refusal *core.Error)) {
 	e.suspending = true
 	e.flushStreamsLocked()
 	e.saveLocked()
@@ -64,7 +65,7 @@ func (e *execution) suspendLocked(r *core.Suspend, done func(refusal *core.Error
 // its limits: a mesh that refuses the option releases them anyway.
 func (e *execution) KeepLimits(keep bool, reply func(error)) {
 	e.do(func() {
-		r := &core.KeepLimits{Execution: e.id, Keep: keep}
+		r := &executions.KeepLimits{Execution: e.id, Keep: keep}
 		if !keep {
 			e.sendRequest(r, nil)
 			reply(nil)
@@ -85,7 +86,7 @@ func (e *execution) KeepLimits(keep bool, reply func(error)) {
 // hold mu.
 func (q *pendingSelect) suspendLocked() {
 	q.suspending = true
-	r := &core.Suspend{Execution: q.e.id}
+	r := &executions.Suspend{Execution: q.e.id}
 	for _, h := range q.handles {
 		kind := state.KindExecution
 		if _, isInput := state.ParseInputID(h); isInput {

@@ -3,10 +3,10 @@ package agent
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
-// This file ends the callers of a task with on_unknown="stop". See scheduler/core/once_stops.go.
+// This file ends the callers of a task with on_unknown="stop". See scheduler/query/once_stops.go.
 
 // stopWithUnknown fails the execution if it must not receive an outcome, and reports whether it did so.
 func (e *execution) stopWithUnknown(o *wire.Outcome) bool {
@@ -30,7 +30,7 @@ func (e *execution) stopCleanup() bool {
 	return e.cleanup.stop != ""
 }
 
-// failUnknown fails the execution with a result of core.CallerStop. It is called only from the effects queue.
+// failUnknown fails the execution with a result of query.CallerStop. It is called only from the effects queue.
 func (e *execution) failUnknown(message string) {
-	e.abortWith(core.ErrorEffectUnknown, message, state.ReasonUnknownCall.Text())
+	e.abortWith(query.ErrorEffectUnknown, message, state.ReasonUnknownCall.Text())
 }

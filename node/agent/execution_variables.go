@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 )
 
 // State reads or writes a variable. If another run holds its lock, the reply has a handle to wait
@@ -15,7 +16,7 @@ func (e *execution) State(req pyexec.StateRequest, reply func(pyexec.StateReply,
 			reply(pyexec.StateReply{}, fmt.Errorf("a state name must not contain a secret"))
 			return
 		}
-		var r core.Request = &core.ReadVariable{
+		var r core.Request = &variables.ReadVariable{
 			Execution: e.id,
 			Number:    req.Number,
 			Name:      req.Name,
@@ -29,7 +30,7 @@ func (e *execution) State(req pyexec.StateRequest, reply func(pyexec.StateReply,
 				reply(pyexec.StateReply{}, fmt.Errorf("state %s: %w", req.Name, err))
 				return
 			}
-			r = &core.WriteVariable{Execution: e.id, Number: req.Number, Name: req.Name, Value: value}
+			r = &variables.WriteVariable{Execution: e.id, Number: req.Number, Name: req.Name, Value: value}
 		}
 		e.sendRequest(r, func(p core.Reply) {
 			go func() { reply(e.stateReply(req.Name, p)) }() // it may have to fetch blobs

@@ -11,6 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/streams"
 )
 
 const (
@@ -47,7 +49,7 @@ type streamWriter struct {
 // OpenStream opens a stream, to which the function writes items while it runs.
 func (e *execution) OpenStream(req pyexec.StreamRequest, sink pyexec.Streams, reply func(pyexec.StreamReply, error)) {
 	e.do(func() {
-		e.sendRequest(&core.OpenStream{Execution: e.id, Position: req.Position}, func(p core.Reply) {
+		e.sendRequest(&streams.OpenStream{Execution: e.id, Position: req.Position}, func(p core.Reply) {
 			if p.Err != nil {
 				reply(pyexec.StreamReply{}, &pyexec.RequestError{Code: "stream_error", Message: p.Err.Message})
 				return
@@ -58,14 +60,14 @@ func (e *execution) OpenStream(req pyexec.StreamRequest, sink pyexec.Streams, re
 			e.a.mu.Lock()
 			e.writes = append(e.writes, w)
 			if w.timeout = req.Timeout.Duration(); w.timeout > 0 {
-				w.timer = e.a.AfterFunc(w.timeout, func() { w.end(core.StreamTimeout) })
+				w.timer = e.a.AfterFunc(w.timeout, func() { w.end(query.StreamTimeout) })
 			}
 			e.a.mu.Unlock()
 			head := p.Response.Length - 1 // items may follow as soon as the process has the reply
 			reply(pyexec.StreamReply{ID: w.id, Index: w.index, Head: head}, nil)
 			switch {
 			case p.Response.Ended: // an earlier attempt closed the stream
-				sink.Close(w.index, core.StreamComplete)
+				sink.Close(w.index, query.StreamComplete)
 			case req.Buffer != nil:
 				w.grantCredit(head) // as for a stream without readers
 				e.a.send(&wire.Frame{StreamDemand: &wire.StreamDemand{Stream: w.id, Query: true}})
@@ -119,7 +121,7 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 		switch {
 		case alreadyEnded:
 		case err != nil:
-			w.ending = &state.StreamEnd{Reason: core.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: fmt.Sprintf("item %d: %v", item.Number, err)}}
+			w.ending = &state.StreamEnd{Reason: query.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: fmt.Sprintf("item %d: %v", item.Number, err)}}
 			w.sendLocked()
 		default:
 			w.items = append(w.items, value)
@@ -136,7 +138,7 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 			e.backlog.Release(int64(size))
 		}
 		if !alreadyEnded && err != nil {
-			w.sink.Close(index, core.StreamErrored)
+			w.sink.Close(index, query.StreamErrored)
 		}
 	})
 }
@@ -157,15 +159,15 @@ func (e *execution) estimateSize(v *pyexec.Value) int {
 func (e *execution) CloseStream(index int, failure *pyexec.Error) {
 	arrivedAt := e.a.Clock()
 	e.do(func() {
-		ending := &state.StreamEnd{Reason: core.StreamComplete}
+		ending := &state.StreamEnd{Reason: query.StreamComplete}
 		switch afterSIGTERM := e.followsSIGTERM(arrivedAt, failure != nil); {
 		case afterSIGTERM && failure != nil:
-			ending.Reason, ending.Error = core.StreamAbandoned, &state.Error{Type: pyexec.TypeInternal, Message: e.a.stopReasonAfterSignal()}
+			ending.Reason, ending.Error = query.StreamAbandoned, &state.Error{Type: pyexec.TypeInternal, Message: e.a.stopReasonAfterSignal()}
 		case afterSIGTERM:
 			e.noteReturnAfterSIGTERM()
 		case failure != nil:
 			redacted := values.RedactError(e.scope.Mask(), failure)
-			ending.Reason = core.StreamErrored
+			ending.Reason = query.StreamErrored
 			ending.Error = values.ResultToState(pyexec.Result{Error: redacted}).Error
 			ending.Error.Location = e.location()
 		}
@@ -199,7 +201,7 @@ func (w *streamWriter) sendLocked() {
 		return
 	}
 	e, size := w.e, int64(w.bytes)
-	r := &core.WriteStream{Execution: e.id, Index: w.index, First: w.next, Items: w.items, Ending: w.ending, AfterSIGTERM: e.returnedAfterSIGTERM && w.ending != nil}
+	r := &streams.WriteStream{Execution: e.id, Index: w.index, First: w.next, Items: w.items, Ending: w.ending, AfterSIGTERM: e.returnedAfterSIGTERM && w.ending != nil}
 	w.next += int64(len(w.items))
 	w.items, w.bytes, w.closed = nil, 0, w.ending != nil
 	if w.closed && w.timer != nil {
@@ -218,7 +220,7 @@ func (w *streamWriter) sendLocked() {
 		}
 		e.a.mu.Unlock()
 		if refused {
-			w.sink.Close(w.index, core.StreamErrored)
+			w.sink.Close(w.index, query.StreamErrored)
 		}
 	})
 }
@@ -229,7 +231,7 @@ func (w *streamWriter) handleRefusalLocked(refusal *core.Error) {
 	w.e.backlog.Release(int64(w.bytes))
 	w.items, w.bytes, w.closed = nil, 0, true
 	if refusal.Code != core.CodeFenced && refusal.Code != core.CodeCancelled {
-		w.e.sendRequestLocked(&core.WriteStream{Execution: w.e.id, Index: w.index, Ending: &state.StreamEnd{Reason: core.StreamErrored,
+		w.e.sendRequestLocked(&streams.WriteStream{Execution: w.e.id, Index: w.index, Ending: &state.StreamEnd{Reason: query.StreamErrored,
 			Error: &state.Error{Type: pyexec.TypeInternal, Message: "an item was refused: " + refusal.Message}}}, nil)
 	}
 }
@@ -301,7 +303,7 @@ func (e *execution) applyTimeoutLocked() {
 	}
 	remaining := e.timeout() - (e.a.Clock() - e.acceptedAt)
 	for _, w := range e.writes {
-		e.a.AfterFunc(max(remaining, 0), func() { w.end(core.StreamTimeout) }) // no effect on streams that have ended by then
+		e.a.AfterFunc(max(remaining, 0), func() { w.end(query.StreamTimeout) }) // no effect on streams that have ended by then
 	}
 }
 
@@ -334,7 +336,7 @@ func (a *Agent) handleStreamDemand(f *wire.StreamDemand) {
 		case !f.NoReaders:
 			w.grantCredit(f.Item)
 		case w.credit.Buffer != nil: // unbounded streams do not depend on readers
-			w.end(core.StreamCancelled)
+			w.end(query.StreamCancelled)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file implements "The end of a job" in ../DESIGN.md.
@@ -100,7 +100,7 @@ func (e *execution) isInterruption(r pyexec.Result, at time.Duration) bool {
 	}
 	e.interruptedBy = e.a.stopReasonAfterSignal()
 	if r.Error != nil && !r.Error.Crashed && !r.Exited { // it may have failed to save
-		message := core.TruncateLine(e.scope.Mask().Text(r.Error.Message))
+		message := query.TruncateLine(e.scope.Mask().Text(r.Error.Message))
 		raised := e.assign.Target + " raised " + r.Error.Type + ": " + message
 		e.interruptedBy += ", and then " + raised
 		lines := []string{"after SIGTERM, " + raised + ". That counts as an interruption"}
@@ -126,7 +126,7 @@ func (a *Agent) logUndelivered() {
 
 // noteReturnAfterSIGTERM marks the result or the end of a stream that is reported next.
 func (e *execution) noteReturnAfterSIGTERM() {
-	e.logWarning(core.ReturnedAfterSIGTERM(e.assign.Target))
+	e.logWarning(query.ReturnedAfterSIGTERM(e.assign.Target))
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	e.returnedAfterSIGTERM = true
@@ -134,9 +134,9 @@ func (e *execution) noteReturnAfterSIGTERM() {
 
 // noteProgressLocked records whether checkpoints differ from those that the execution began with. The
 // caller must hold a.mu.
-func (e *execution) noteProgressLocked(writes []core.CheckpointWrite) {
-	e.progressed = e.progressed || slices.ContainsFunc(writes, func(w core.CheckpointWrite) bool {
-		i := slices.IndexFunc(e.assign.Checkpoints, func(c core.CheckpointWrite) bool { return c.Name == w.Name })
-		return w.Value != nil && core.IsProgressCheckpoint(w.Name) && (i < 0 || !core.SameValue(w.Value, e.assign.Checkpoints[i].Value))
+func (e *execution) noteProgressLocked(writes []query.CheckpointWrite) {
+	e.progressed = e.progressed || slices.ContainsFunc(writes, func(w query.CheckpointWrite) bool {
+		i := slices.IndexFunc(e.assign.Checkpoints, func(c query.CheckpointWrite) bool { return c.Name == w.Name })
+		return w.Value != nil && query.IsProgressCheckpoint(w.Name) && (i < 0 || !query.SameValue(w.Value, e.assign.Checkpoints[i].Value))
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 )
 
 // The value of a call with once= or restart=False is delivered even if its attempt has been abandoned,
@@ -21,7 +22,7 @@ func (e *execution) mustDeliverLocked() bool {
 	return (e.isOnce.Load() || e.assign.Once) && !e.aborted && !e.sessionLost
 }
 
-// isIrreplaceable reports whether a kill would leave its key unknown. See core.IsSafeToLose.
+// isIrreplaceable reports whether a kill would leave its key unknown. See query.IsSafeToLose.
 func (e *execution) isIrreplaceable() bool {
 	return e.isOnce.Load() && !e.assign.CanRelease && (e.assign.Once || !e.hasReadKey.Load())
 }
@@ -42,11 +43,11 @@ func (e *execution) lateContext() (context.Context, context.CancelFunc) {
 // reportLateLocked reports the value of an attempt that has been given up. The caller must hold mu.
 func (e *execution) reportLateLocked(result state.Result) {
 	e.reported = true
-	e.sendResultLocked(&core.ReportResult{Result: result, AfterSIGTERM: e.returnedAfterSIGTERM}, nil)
+	e.sendResultLocked(&executions.ReportResult{Result: result, AfterSIGTERM: e.returnedAfterSIGTERM}, nil)
 }
 
 // sendResultLocked sends a report, which outlives the session if it must. The caller must hold mu.
-func (e *execution) sendResultLocked(r *core.ReportResult, done func(core.Reply)) {
+func (e *execution) sendResultLocked(r *executions.ReportResult, done func(core.Reply)) {
 	if e.awaitsOffersLocked() {
 		e.deferLocked(func() { e.sendResultLocked(r, done) })
 		return

@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 const (
@@ -173,7 +174,7 @@ func (e *execution) requestLeaseLocked(done func(core.Reply)) {
 	if e.needsLockLease {
 		atLeast = max(atLeast, pyexec.LockLease)
 	}
-	request := &core.ExtendLease{Session: e.a.session, Execution: e.id, AtLeast: atLeast.Milliseconds()}
+	request := &sessions.ExtendLease{Session: e.a.session, Execution: e.id, AtLeast: atLeast.Milliseconds()}
 	e.a.sendRequestLocked(request, done)
 }
 

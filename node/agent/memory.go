@@ -4,7 +4,7 @@ import (
 	"maps"
 
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // minWaitRenewals is the number of renewals that an execution must spend in the same wait before it
@@ -42,10 +42,10 @@ func (r *memoryReporter) next() *wire.MemoryReport {
 	}
 	r.a.mu.Unlock()
 	r.waits = waits
-	report := &wire.MemoryReport{Executions: map[string]core.MemoryUsage{}}
+	report := &wire.MemoryReport{Executions: map[string]query.MemoryUsage{}}
 	for id, w := range waits {
 		if bytes, ok := r.a.Runner.Memory(id, w.renewals == 1); ok {
-			report.Executions[id] = core.MemoryUsage{Bytes: bytes, Waiting: w.renewals >= minWaitRenewals}
+			report.Executions[id] = query.MemoryUsage{Bytes: bytes, Waiting: w.renewals >= minWaitRenewals}
 		}
 	}
 	if r.sent != nil && maps.Equal(r.sent.Executions, report.Executions) {

@@ -3,7 +3,7 @@ package agent
 import (
 	"testing"
 
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // idleRunner detects a change in memory usage only when a new sample is requested.
@@ -27,16 +27,16 @@ func TestWaitIsReportedWithAFreshSample(t *testing.T) {
 	a.Runner = &idleRunner{sampled: 1, actual: 2}
 	r := memoryReporter{a: a}
 	for i, c := range []struct {
-		wait int64             // ID of the pending select, or 0 for none
-		want *core.MemoryUsage // nil for no report
+		wait int64              // ID of the pending select, or 0 for none
+		want *query.MemoryUsage // nil for no report
 	}{
-		{0, &core.MemoryUsage{Bytes: 1}},
+		{0, &query.MemoryUsage{Bytes: 1}},
 		{1, nil},
-		{2, &core.MemoryUsage{Bytes: 2}},
+		{2, &query.MemoryUsage{Bytes: 2}},
 		{2, nil},
-		{2, &core.MemoryUsage{Bytes: 2, Waiting: true}},
+		{2, &query.MemoryUsage{Bytes: 2, Waiting: true}},
 		{2, nil},
-		{0, &core.MemoryUsage{Bytes: 2}},
+		{0, &query.MemoryUsage{Bytes: 2}},
 	} {
 		if e.selects = nil; c.wait > 0 {
 			e.selects = map[int64]*pendingSelect{c.wait: {}}

@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -87,8 +87,8 @@ func parseMemo(raw json.RawMessage) (*calls.Memo, error) {
 }
 
 // parseParams parses the arguments that a call option applies to: true or a list of indexes.
-func parseParams(option string, raw json.RawMessage) (*core.Params, error) {
-	p := &core.Params{}
+func parseParams(option string, raw json.RawMessage) (*query.Params, error) {
+	p := &query.Params{}
 	if err := json.Unmarshal(raw, &p.All); err == nil && p.All {
 		return p, nil
 	}

@@ -9,7 +9,7 @@ import (
 	"runtime/debug"
 	"syscall"
 
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // The file consists of NUL-padded slots. The first holds the session ID, and the second holds
@@ -38,7 +38,7 @@ type receivedFile struct {
 
 // open locks the file, and returns what an earlier process has recorded, or nil if that is unknown.
 // The record stays in the file until begin is called.
-func (r *receivedFile) open(path string) (_ *core.PreviousSession, err error) {
+func (r *receivedFile) open(path string) (_ *sessions.PreviousSession, err error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return nil, err
@@ -68,7 +68,7 @@ func (r *receivedFile) open(path string) (_ *core.PreviousSession, err error) {
 
 // readReceived returns the record in f, or nil if it is missing or incomplete. It does not use the
 // mapping, because that would allocate every page.
-func readReceived(f io.Reader) *core.PreviousSession {
+func readReceived(f io.Reader) *sessions.PreviousSession {
 	data := make([]byte, receivedFileBytes)
 	if _, err := io.ReadFull(f, data); err != nil {
 		return nil
@@ -79,7 +79,7 @@ func readReceived(f io.Reader) *core.PreviousSession {
 	if slot(sessionSlot) == "" || slot(overflowSlot) != "" {
 		return nil
 	}
-	previous := &core.PreviousSession{Session: slot(sessionSlot)}
+	previous := &sessions.PreviousSession{Session: slot(sessionSlot)}
 	for i := overflowSlot + 1; i < maxReceivedSlots; i++ {
 		if id := slot(i); id != "" {
 			previous.Received = append(previous.Received, id)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -34,12 +34,12 @@ func TestReceivedFile(t *testing.T) {
 		}
 		return slots
 	}
-	record := func(session string, received ...string) *core.PreviousSession {
-		return &core.PreviousSession{Session: session, Received: received}
+	record := func(session string, received ...string) *sessions.PreviousSession {
+		return &sessions.PreviousSession{Session: session, Received: received}
 	}
 	for name, c := range map[string]struct {
 		change func(r *receivedFile, path string)
-		want   *core.PreviousSession
+		want   *sessions.PreviousSession
 	}{
 		"a crash": {func(*receivedFile, string) {}, record("S1", "Ra:1:1")},
 		"a reused slot": {func(r *receivedFile, _ string) {
@@ -124,7 +124,7 @@ func TestFencedExecutionsStayReceived(t *testing.T) {
 		a.Runner.Kill("Ra:1:1")
 		testkit.Next(t, <-conns, wire.IsHello)
 		data, err := os.ReadFile(a.ReceivedPath)
-		want := &core.PreviousSession{Session: session, Received: []string{"Ra:1:1"}}
+		want := &sessions.PreviousSession{Session: session, Received: []string{"Ra:1:1"}}
 		if diff := cmp.Diff(want, readReceived(bytes.NewReader(data))); diff != "" || err != nil {
 			t.Errorf("unexpected record (%v):\n%s", err, diff)
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 )
 
 // These constants limit the in-flight requests on one connection; further requests queue in the
@@ -32,7 +33,7 @@ type pendingRequest struct {
 	session  string
 	original []byte
 	// lasting is the request if it outlives its session.
-	lasting *core.ReportResult
+	lasting *executions.ReportResult
 }
 
 // requestWindow tracks the requests sent on the current connection.
@@ -58,7 +59,7 @@ func (a *Agent) sendRequestLocked(r core.Request, done func(core.Reply)) {
 		q.request = r
 		break
 	}
-	_, q.isResult = r.(*core.ReportResult)
+	_, q.isResult = r.(*executions.ReportResult)
 	a.requests[q.id] = q
 	a.signalBusy()
 	a.flushRequestsLocked()

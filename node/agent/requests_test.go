@@ -19,7 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -158,7 +158,7 @@ func TestResultFileOutlivesTheProcess(t *testing.T) {
 	for _, q := range a.requests {
 		if got, err := scheduler.DecodeRequest(q.body); err != nil {
 			t.Error(err)
-		} else if r := got.(*core.ReportResult).Result; r.Type != state.ResultValue || string(r.Value.Data) != `"large"` {
+		} else if r := got.(*executions.ReportResult).Result; r.Type != state.ResultValue || string(r.Value.Data) != `"large"` {
 			t.Errorf("the result is %s", fmt.Sprintf("%+v", r))
 		}
 	}

@@ -7,13 +7,13 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Resources returns an agent's detected resources, overridden by the --resource values in items.
 // gpus lists the names of the agent's GPUs in order.
 func Resources(items []string) (all state.Amounts, gpus []string, err error) {
-	overrides, err := core.ParseResources(items)
+	overrides, err := query.ParseResources(items)
 	if err != nil {
 		return nil, nil, fmt.Errorf("--resource: %w", err)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 func TestStateSizeLimit(t *testing.T) {
@@ -24,10 +24,10 @@ func TestStateSizeLimit(t *testing.T) {
 	set := func(size int) error { // json.Marshal would turn each "<" into six bytes
 		return c.SetState(t.Context(), workspace, "seen", []byte(`"`+strings.Repeat("<", size-2)+`"`))
 	}
-	if err := set(core.MaxVariableBytes); err != nil {
+	if err := set(query.MaxVariableBytes); err != nil {
 		t.Error(err)
 	}
-	if err := set(core.MaxVariableBytes + 1); !client.IsCode(err, client.CodeTooLarge) || !strings.Contains(err.Error(), "16 MiB") {
+	if err := set(query.MaxVariableBytes + 1); !client.IsCode(err, client.CodeTooLarge) || !strings.Contains(err.Error(), "16 MiB") {
 		t.Errorf("got %v, want a refusal that names the limit", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // agents is the leader's in-memory information about its agents, beyond the replicated state. It is
@@ -58,21 +59,21 @@ type agentConn struct {
 	session   string
 	workspace string
 	conn      wire.Conn
-	shared    core.SharedTargets
+	shared    query.SharedTargets
 	// held contains the executions assigned to the agent whose processes may still be alive.
 	held          map[string]*heldExecution
 	saturated     bool          // see wire.Terminated
 	underPressure bool          // see wire.Renew
 	lastHeldAt    time.Duration // the latest heldAt
 	// soft counts the held executions. Its Serves and Memory are replaced, never modified.
-	soft core.SoftSession
+	soft query.SoftSession
 	prefetch
 	pings
 }
 
 type heldExecution struct {
 	roots   int // 1 if it is a root
-	sharing core.Sharing
+	sharing query.Sharing
 	heldAt  time.Duration          // when it was assigned or its agent connected, by Clock
 	blocked bool                   // in a wait, using no slot
 	waits   map[int64]*wire.Select // by wait number
@@ -115,14 +116,14 @@ func (a *agents) SendValuesKeys() {
 }
 
 // Soft returns the scheduler's view of the reachable agents.
-func (a *agents) Soft() core.Soft {
+func (a *agents) Soft() query.Soft {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.softLocked()
 }
 
-func (a *agents) softLocked() core.Soft {
-	soft := core.Soft{Sessions: make(map[string]core.SoftSession, len(a.conns)), Holds: a.holds, Working: a.activeExecutions, LastMessageAge: func(session string) int64 {
+func (a *agents) softLocked() query.Soft {
+	soft := query.Soft{Sessions: make(map[string]query.SoftSession, len(a.conns)), Holds: a.holds, Working: a.activeExecutions, LastMessageAge: func(session string) int64 {
 		sinceContact, _ := a.timeSinceContact(session)
 		return sinceContact.Milliseconds()
 	}}
@@ -142,7 +143,7 @@ func (a *agents) softLocked() core.Soft {
 	return soft
 }
 
-// isVoter implements core.Soft.IsVoter.
+// isVoter implements query.Soft.IsVoter.
 func (a *agents) isVoter(node string) bool {
 	for _, s := range a.l.Host.Servers() {
 		if s.ID == node {
@@ -159,7 +160,7 @@ func (a *agents) recordMemoryReport(session string, report *wire.MemoryReport) {
 	}
 	a.mu.Lock()
 	if k := a.conns[session]; k != nil {
-		k.soft.Memory = map[string]core.MemoryUsage{}
+		k.soft.Memory = map[string]query.MemoryUsage{}
 		maps.Copy(k.soft.Memory, report.Executions)
 	}
 	a.mu.Unlock()
@@ -216,7 +217,7 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 	if old = a.conns[id]; old != nil {
 		a.dropLocked(old)
 	}
-	k := &agentConn{session: id, workspace: row.Workspace, conn: s, held: map[string]*heldExecution{}, shared: core.SharedTargetsOf(row)}
+	k := &agentConn{session: id, workspace: row.Workspace, conn: s, held: map[string]*heldExecution{}, shared: query.SharedTargetsOf(row)}
 	k.soft.Serves, k.underPressure = servedClasses(row), hello.UnderPressure
 	welcome.ValuesKeys = a.l.ValuesKeys()
 	s.Send(&wire.Frame{Welcome: welcome})
@@ -243,7 +244,7 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 	}
 	for name := range known {
 		if !slices.Contains(hello.Ended, name) {
-			k.hold(name, false, core.Sharing{}, a.l.Clock())
+			k.hold(name, false, query.Sharing{}, a.l.Clock())
 		}
 		if mayKeepRunning(view, id, name) {
 			continue
@@ -268,7 +269,7 @@ func mayKeepRunning(view *state.View, session, execution string) bool {
 		if s.Attempt == e.Attempt && s.End == nil {
 			return true
 		}
-		cancelled = cancelled || s.Attempt == e.Attempt && s.End.Reason == core.StreamCancelled
+		cancelled = cancelled || s.Attempt == e.Attempt && s.End.Reason == query.StreamCancelled
 	}
 	return !cancelled
 }
@@ -294,7 +295,7 @@ func (a *agents) dropLocked(k *agentConn) {
 // refreshTargets reloads the targets that a session declares.
 func (a *agents) refreshTargets(session string) {
 	row := a.l.Store.View().Session(session)
-	classes, shared := servedClasses(row), core.SharedTargetsOf(row)
+	classes, shared := servedClasses(row), query.SharedTargetsOf(row)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if k := a.conns[session]; k != nil {
@@ -316,7 +317,7 @@ func servedClasses(s *state.Session) map[state.Class]bool {
 	return classes
 }
 
-func (k *agentConn) hold(execution string, root bool, sharing core.Sharing, now time.Duration) {
+func (k *agentConn) hold(execution string, root bool, sharing query.Sharing, now time.Duration) {
 	if k.held[execution] != nil {
 		return
 	}
@@ -459,7 +460,7 @@ func (a *agents) sendOutcomesLocked(k *agentConn, q *wire.Select) (sent bool) {
 // there is none yet.
 func lookupOutcome(view *state.View, workspace, name string) *wire.Outcome {
 	if state.IsLockHandle(name) {
-		if core.LockPending(view, name) {
+		if query.LockPending(view, name) {
 			return nil
 		}
 		return lockOutcome(name)
@@ -468,7 +469,7 @@ func lookupOutcome(view *state.View, workspace, name string) *wire.Outcome {
 		return runOutcome(view, workspace, name)
 	}
 	if _, ok := state.ParseInputID(name); ok {
-		in := core.VisibleInput(view, workspace, name)
+		in := query.VisibleInput(view, workspace, name)
 		switch {
 		case in == nil:
 			return &wire.Outcome{Execution: name, Unknown: true}
@@ -477,12 +478,12 @@ func lookupOutcome(view *state.View, workspace, name string) *wire.Outcome {
 		}
 		return &wire.Outcome{Execution: name, Response: in.Response, At: calls.ArrivedAt(in)}
 	}
-	e := core.Visible(view, workspace, name)
+	e := query.Visible(view, workspace, name)
 	if e == nil {
 		return &wire.Outcome{Execution: name, Unknown: true}
 	}
-	if last := core.Last(view, e.ID()); last != nil && last.Result != nil {
-		return &wire.Outcome{Execution: name, Result: last.Result, At: last.CompletedAt, Stop: core.CallerStop(view, last)}
+	if last := query.Last(view, e.ID()); last != nil && last.Result != nil {
+		return &wire.Outcome{Execution: name, Result: last.Result, At: last.CompletedAt, Stop: query.CallerStop(view, last)}
 	}
 	return nil
 }

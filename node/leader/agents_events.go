@@ -5,6 +5,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
@@ -78,7 +79,7 @@ func (a *agents) handleAssignedLocked(view *state.View, e core.Event) *heldExecu
 	} else {
 		a.sendAssignLocked(view, k, execution)
 	}
-	if sharing.Calls == 0 && core.MayPrefetch(view, execution) {
+	if sharing.Calls == 0 && query.MayPrefetch(view, execution) {
 		k.held[name].class = execution.Class().Untagged()
 	}
 	return k.held[name]
@@ -100,7 +101,7 @@ func (k *agentConn) sendInterruption(e *state.Execution) {
 
 // assign returns the frame that assigns an execution to its agent, including the secrets that it
 // requests.
-func (a *agents) assign(view *state.View, e *state.Execution, sharing core.Sharing) *wire.Frame {
+func (a *agents) assign(view *state.View, e *state.Execution, sharing query.Sharing) *wire.Frame {
 	f := AssignFrame(view, e)
 	f.Assign.Secrets, f.Assign.SharedCalls = a.l.secretsFor(view, e), sharing.Calls
 	f.Assign.Cache = a.l.cacheDetails(view, e)
@@ -116,20 +117,20 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 		a.Signature, a.Pausable = string(s.Signature), s.Lease == 0
 		a.Once = s.Once
 		addTraceDetails(&a.Details, view, s, e)
-		a.Key, a.KeysByIndex = core.IdempotencyKey(view, e), s.Items > 0 && core.CalledByClient(view, s)
-		a.ItemProgress, a.Layouts = string(core.ItemProgressOf(view, s, e)), core.WritesLayouts(view, s, e)
+		a.Key, a.KeysByIndex = query.IdempotencyKey(view, e), s.Items > 0 && query.CalledByClient(view, s)
+		a.ItemProgress, a.Layouts = string(query.ItemProgressOf(view, s, e)), query.WritesLayouts(view, s, e)
 	}
 	if a.StepDurable && e.Step == 1 {
 		a.CanRelease = true
-		a.TimeoutLeftMS = core.TimeoutLeft(e)
-		a.Releases = core.CountReleases(view, e)
+		a.TimeoutLeftMS = query.TimeoutLeft(e)
+		a.Releases = query.CountReleases(view, e)
 	}
 	if e.Resumption != nil {
 		a.ReleasedAt, a.ResumedAt = e.CreatedAt, e.AssignedAt
 	}
-	a.Follows, a.Revoked = core.Redelivery(view, e)
-	a.StartsUnmarked = core.StartsUnmarked(e)
-	a.Checkpoints, a.History = core.Checkpoints(view, e), calls.HistoryOf(view, e)
+	a.Follows, a.Revoked = query.Redelivery(view, e)
+	a.StartsUnmarked = query.StartsUnmarked(e)
+	a.Checkpoints, a.History = query.Checkpoints(view, e), calls.HistoryOf(view, e)
 	if w := view.Workspace(e.Workspace); w != nil {
 		a.WorkspaceName = w.Name
 	}
@@ -148,7 +149,7 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 		a.ReportsTimeRead = schedules.AwaitsTimeRead(view, run)
 		a.RunDurable, a.ScheduledAt, a.Zone, a.Memo = run.Durable, run.ScheduledAt, run.Zone, run.Memo && !run.Durable
 		a.Inline = run.Durable
-		a.StartsUnchecked = a.Inline && core.StartsUnchecked(view, e)
+		a.StartsUnchecked = a.Inline && query.StartsUnchecked(view, e)
 	}
 	return &wire.Frame{Assign: a}
 }
@@ -158,7 +159,7 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 // parent, so that most later waits are resolved locally on that node. A failure that is followed by
 // another attempt is not sent.
 func (a *agents) handleFinishedLocked(view *state.View, id state.ExecutionID) {
-	last := core.Last(view, id)
+	last := query.Last(view, id)
 	if last == nil || last.Result == nil {
 		return
 	}
@@ -166,8 +167,8 @@ func (a *agents) handleFinishedLocked(view *state.View, id state.ExecutionID) {
 	if hasReturnedInline && len(a.waiters[last.ID().String()]) == 0 {
 		return // the caller has reported the value itself
 	}
-	stop := core.CallerStop(view, last)
-	for e := range core.Chain(view, id) {
+	stop := query.CallerStop(view, last)
+	for e := range query.Chain(view, id) {
 		name := e.ID().String()
 		outcome := &wire.Outcome{Execution: name, Result: last.Result, At: last.CompletedAt, Stop: stop}
 		notified := a.resolveLocked(outcome)

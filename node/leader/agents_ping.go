@@ -5,7 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file withholds a call that would not be restarted until its agent has answered a ping. If it
@@ -35,7 +35,7 @@ func (a *agents) needsPingLocked(view *state.View, k *agentConn, e *state.Execut
 // isWorthReturning reports whether e would fail with its node, and can return to the queue. A later
 // attempt cannot if it has limits, because it may have kept them from the previous one.
 func isWorthReturning(view *state.View, e *state.Execution) bool {
-	return !core.WillRestart(view, e) && (e.Attempt == 1 || view.Hold(e) == nil)
+	return !query.WillRestart(view, e) && (e.Attempt == 1 || view.Hold(e) == nil)
 }
 
 func (a *agents) sendAfterPingLocked(k *agentConn, id state.ExecutionID) {

@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // An execution with two threads waits for two children. As long as either thread is waiting, the
@@ -262,7 +263,7 @@ func TestReadersInOtherProjectsAreIgnored(t *testing.T) {
 // detect that its stream was cancelled.
 func TestStreamCancelledWhileWriterIsDisconnected(t *testing.T) {
 	t.Parallel()
-	for reason, want := range map[string]string{core.StreamCancelled: "abort", core.StreamComplete: ""} {
+	for reason, want := range map[string]string{query.StreamCancelled: "abort", query.StreamComplete: ""} {
 		h, _ := newTestAgents(t, clock.Boot, writerAndReaders(&state.StreamEnd{Reason: reason})...)
 		if got := attachReaders(t, h, nil)(); got != want {
 			t.Errorf("%s: the agent received %q, want %q", reason, got, want)

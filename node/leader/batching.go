@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 )
 
 const (
@@ -38,7 +38,7 @@ func (l *leader) countBlocking() (n int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, p := range l.waiting {
-		if _, isResult := p.request.(*core.ReportResult); !isResult && !p.lazy {
+		if _, isResult := p.request.(*executions.ReportResult); !isResult && !p.lazy {
 			n++
 		}
 	}

@@ -9,13 +9,14 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 )
 
 // The leader delays a commit only while queued work would keep all CPUs busy anyway.
 func TestBatchDelay(t *testing.T) {
 	t.Parallel()
 	const sinceCommit = time.Millisecond
-	result, call := &core.ReportResult{}, &calls.SubmitStep{}
+	result, call := &executions.ReportResult{}, &calls.SubmitStep{}
 	for name, c := range map[string]struct {
 		running  []int // by agent; each has 2 CPUs and 4 slots
 		age      time.Duration

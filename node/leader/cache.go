@@ -5,14 +5,14 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec/call"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // cacheDetails returns what the process of e needs to record and check the inputs of a cached call,
 // or nil if no cache depends on e.
 func (c Config) cacheDetails(view *state.View, e *state.Execution) *call.Cache {
 	step := view.Step(e.ID().StepID())
-	if !core.RecordsInputs(e) || step == nil || c.Vault == nil {
+	if !query.RecordsInputs(e) || step == nil || c.Vault == nil {
 		return nil
 	}
 	root := e.Workspace // a workspace shares the results of its base, and so needs the same key
@@ -29,7 +29,7 @@ func (c Config) cacheDetails(view *state.View, e *state.Execution) *call.Cache {
 			details.Ignored = append(details.Ignored, i)
 		}
 	}
-	for _, unchecked := range core.UncheckedEntries(view, e) {
+	for _, unchecked := range query.UncheckedEntries(view, e) {
 		entry := call.CacheEntry{Execution: unchecked.Execution}
 		for _, check := range unchecked.Checks {
 			entry.Checks = append(entry.Checks, call.CacheCheck(check))

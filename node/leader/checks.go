@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -65,7 +66,7 @@ func (l *leader) checkOnce(ctx context.Context, q scheduler.RunCheck) (wire.Chec
 	if refusal != nil {
 		return wire.CheckReport{}, "", refusal
 	}
-	assign := l.Agents.assign(dryRun.View(), dryRun.Execution, core.Sharing{})
+	assign := l.Agents.assign(dryRun.View(), dryRun.Execution, query.Sharing{})
 	if q.OnlyChanged && !assign.Assign.History.FollowsChange() {
 		return wire.CheckReport{Status: wire.CheckUnknown, Message: "The workflow was not replayed, because nothing has changed since its calls."}, "", nil
 	}

@@ -7,11 +7,11 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 func helloFor(session string) *wire.Hello {
-	return &wire.Hello{Open: core.OpenSession{Session: session}}
+	return &wire.Hello{Open: sessions.OpenSession{Session: session}}
 }
 
 // newTestAgents returns the agents of a leader that makes no decisions, on a state with the given

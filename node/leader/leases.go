@@ -9,6 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // checkLeases expires the leases of executions whose agents have been out of contact for too long.
@@ -58,7 +60,7 @@ func (l *leader) checkSessionLeases(view *state.View, s *state.Session) {
 	leaseFree := contacted && s.Node == l.Self && l.Host.IsSoleVoter()
 	if leaseFree || sinceContact < wire.Millis(s.Lease) {
 		if s.UnresponsiveSince != 0 && contacted {
-			l.enqueueBestEffort(&core.RecordContact{Session: s.ID})
+			l.enqueueBestEffort(&sessions.RecordContact{Session: s.ID})
 		}
 		return
 	}
@@ -67,7 +69,7 @@ func (l *leader) checkSessionLeases(view *state.View, s *state.Session) {
 	var expired []*state.Execution
 	anyAlive := false
 	for e := range view.Leased(s.ID) {
-		if sinceContact < wire.Millis(core.AbandonAfter(view, s, e)) {
+		if sinceContact < wire.Millis(query.AbandonAfter(view, s, e)) {
 			anyAlive = true
 		} else {
 			expired = append(expired, e)
@@ -77,17 +79,17 @@ func (l *leader) checkSessionLeases(view *state.View, s *state.Session) {
 	if !anyAlive {
 		if l.Agents.beginExpiry(s.ID, wire.Millis(s.Lease), 1) {
 			l.Log.Warn("session lost: its last lease has expired", "session", s.ID, "node", s.NodeName)
-			l.submitExpiry(s.ID, &core.LoseSession{Session: s.ID, Reason: reason})
+			l.submitExpiry(s.ID, &sessions.LoseSession{Session: s.ID, Reason: reason})
 		}
 		return
 	}
 	if s.UnresponsiveSince == 0 {
 		l.Log.Warn("agent is unreachable; its executions will be abandoned when their leases expire", "session", s.ID, "node", s.NodeName)
-		l.enqueueBestEffort(&core.RecordContact{Session: s.ID, Silent: sinceContact.Milliseconds()})
+		l.enqueueBestEffort(&sessions.RecordContact{Session: s.ID, Silent: sinceContact.Milliseconds()})
 	}
 	if len(expired) > 0 && l.Agents.beginExpiry(s.ID, sinceContact, len(expired)) {
 		for _, e := range expired {
-			l.submitExpiry(s.ID, &core.EndLease{Session: s.ID, Execution: e.ID().String(), Reason: reason})
+			l.submitExpiry(s.ID, &sessions.EndLease{Session: s.ID, Execution: e.ID().String(), Reason: reason})
 		}
 	}
 }

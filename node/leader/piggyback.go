@@ -6,6 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 )
 
 // This file lets results and Celery's acknowledgements share the entry that is about to follow, instead
@@ -70,7 +71,7 @@ func (l *leader) canPiggyback(session string, r core.Request) bool {
 		return false
 	}
 	switch r := r.(type) {
-	case *core.ReportResult:
+	case *executions.ReportResult:
 		e := k.held[r.Execution]
 		if e == nil || r.Result.Type != state.ResultValue {
 			return false

@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
@@ -197,7 +198,7 @@ func (p *poller) chooseAgentLocked(view *state.View, t *state.Trigger, ps *pollS
 		return nil, "", false
 	}
 	if v := p.visible[triggerKey{t.Workspace, t.Name()}]; v != nil {
-		if withAccess := slices.DeleteFunc(slices.Clone(candidates), func(s *state.Session) bool { return v.bySession[s.ID] != core.DirectoryVisible }); len(withAccess) > 0 {
+		if withAccess := slices.DeleteFunc(slices.Clone(candidates), func(s *state.Session) bool { return v.bySession[s.ID] != query.DirectoryVisible }); len(withAccess) > 0 {
 			candidates = withAccess
 		}
 	}

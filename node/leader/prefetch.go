@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file withholds prefetched executions until their agent has a free slot (DESIGN.md).
@@ -68,7 +69,7 @@ func (p *prefetch) quota(now time.Duration) int {
 }
 
 // addTo counts the withheld executions as running.
-func (p *prefetch) addTo(soft *core.SoftSession) {
+func (p *prefetch) addTo(soft *query.SoftSession) {
 	for _, w := range p.withheld {
 		if soft.Running++; w.root {
 			soft.Roots++
@@ -77,7 +78,7 @@ func (p *prefetch) addTo(soft *core.SoftSession) {
 }
 
 // beginBatch returns the soft state for a batch, and the executions that it must first unassign.
-func (a *agents) beginBatch(requests []core.Request) (core.Soft, []state.ExecutionID) {
+func (a *agents) beginBatch(requests []core.Request) (query.Soft, []state.ExecutionID) {
 	now, view := a.l.Clock(), a.l.Store.View()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -168,7 +169,7 @@ func (k *agentConn) findSurplus(view *state.View, known map[string]bool, freeSlo
 	for e := range view.Assigned(k.session) {
 		switch {
 		case known[e.ID().String()]:
-		case core.MayPrefetch(view, e) && view.Hold(e) == nil && k.shared.SharingOf(view, e).Calls == 0:
+		case query.MayPrefetch(view, e) && view.Hold(e) == nil && k.shared.SharingOf(view, e).Calls == 0:
 			optional = append(optional, e.ID())
 		default:
 			freeSlots--

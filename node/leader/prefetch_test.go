@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // However a connection changes during a commit, one slot gets at most one execution, and exactly those
@@ -54,7 +55,7 @@ func TestPrefetchDuringReconnect(t *testing.T) {
 				}
 			}
 		}
-		_, returned := a.beginBatch([]core.Request{&core.Cancel{}})
+		_, returned := a.beginBatch([]core.Request{&runs.Cancel{}})
 		if len(sent) != c.sent || len(returned) != 3-c.sent || slices.ContainsFunc(returned, func(id state.ExecutionID) bool { return sent[id.String()] }) {
 			t.Errorf("%v: sent %v, returned %v", c.steps, sent, returned)
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // HandleStreamDemand records the stream item that a session's readers need next, and sends the
@@ -55,7 +55,7 @@ func (a *agents) notifyWritersLocked(view *state.View, streams ...string) {
 		}
 		id, _ := state.ParseStreamID(stream)
 		item, s := a.demand.Lowest(stream), view.Stream(id)
-		if awaited := core.AwaitedItem(view, stream); item < 0 || awaited >= 0 && awaited < item {
+		if awaited := query.AwaitedItem(view, stream); item < 0 || awaited >= 0 && awaited < item {
 			item = awaited
 		}
 		if s == nil || s.End != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // requiredArchivedRun returns the archived run that a decision needs, or "" if it needs none.
@@ -85,7 +86,7 @@ func archivedRunOf(view *state.View, workspace string, handles []string) string 
 		if view.Run(run) != nil {
 			continue
 		}
-		if p := core.VisiblePack(view, workspace, run); p != nil && p.Has(run) {
+		if p := query.VisiblePack(view, workspace, run); p != nil && p.Has(run) {
 			return run
 		}
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // DefaultWorkspace is the workspace of requests and nodes that do not specify one.
@@ -49,7 +49,7 @@ func inlineCaller(view *state.View, e *state.Execution) *state.Execution {
 	if first == nil || first.InlineIn == 0 {
 		return nil
 	}
-	return core.ParentOf(view, e.ID().StepID())
+	return query.ParentOf(view, e.ID().StepID())
 }
 
 // projectSecrets returns the names of the secrets that a project lists. A project is deployed code

@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // HelloTimeout is how long a new connection may take to send Hello.
@@ -178,7 +179,7 @@ func (l *leader) handleRequest(session string, conn wire.Conn, req *wire.Request
 		respond(core.Reply{Err: &core.Error{Code: core.CodeBadRequest, Message: err.Error()}}, nil)
 		return
 	}
-	if _, ok := r.(*core.UpdateSession); ok {
+	if _, ok := r.(*sessions.UpdateSession); ok {
 		send := respond
 		respond = func(reply core.Reply, err error) {
 			send(reply, err)

@@ -6,6 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/trace"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 )
 
 // traceBatch records the stages of one iteration of the leader's loop for all calls and results in
@@ -28,7 +29,7 @@ func traceBatch(t *trace.Tracer, decided []*pending, out core.Output, started, p
 		switch r := p.request.(type) {
 		case *calls.SubmitStep:
 			t.RecordAt(out.Replies[i].Response.ExecutionID, "request_queued", p.at)
-		case *core.ReportResult:
+		case *executions.ReportResult:
 			t.RecordAt(r.Execution, "result_queued", p.at)
 			t.RecordAt(r.Execution, "result_proposed", proposed)
 			t.RecordAt(r.Execution, "result_committed", committed)

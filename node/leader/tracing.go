@@ -3,7 +3,7 @@ package leader
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec/call"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // addTraceDetails sets what an attempt needs for its OpenTelemetry spans.
@@ -34,7 +34,7 @@ func lastAwaited(view *state.View, e *state.Execution) (handle string) {
 		if !isCall {
 			continue
 		}
-		switch last := core.Last(view, id); {
+		switch last := query.Last(view, id); {
 		case last == nil:
 		case last.Result == nil:
 			return d.On

@@ -6,7 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // unreadTimeout is how long a stream returned by a run waits for a client. It is documented for
@@ -18,7 +18,7 @@ const unreadTimeout = 2 * time.Minute
 const clientReadTTL = 3 * idleLeaseCheckInterval
 
 // stopUnreadWriters stops the writers of streams that have no reader and cannot get one
-// (core.PotentialReaders). It is called only from the periodic lease check.
+// (query.PotentialReaders). It is called only from the periodic lease check.
 func (a *agents) stopUnreadWriters(view *state.View) {
 	unread := map[state.ExecutionID]time.Duration{}
 	for e, session := range a.unreadWriters(view) {
@@ -26,10 +26,10 @@ func (a *agents) stopUnreadWriters(view *state.View) {
 		if !ok {
 			since = a.l.Uptime()
 		}
-		switch core.PotentialReaders(view, view.Execution(e)) {
-		case core.ReadersTasks:
+		switch query.PotentialReaders(view, view.Execution(e)) {
+		case query.ReadersTasks:
 			continue
-		case core.ReadersClients:
+		case query.ReadersClients:
 			if a.l.Uptime()-since < unreadTimeout {
 				unread[e] = since
 				continue

@@ -11,7 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
@@ -31,7 +31,7 @@ const (
 // is indistinguishable from an empty directory on a single node, so before each poll the leader
 // compares the first files that each node sees. poller.mu guards it.
 type visibility struct {
-	bySession map[string]core.Visibility // by session
+	bySession map[string]query.Visibility // by session
 	// failed holds the sessions that count as not seeing the directories only because of an error.
 	failed map[string]bool
 	// awaitedSessions holds the sessions for which placement is waiting.
@@ -62,22 +62,22 @@ type survey struct {
 
 func (p *poller) visibilityLocked(key triggerKey) *visibility {
 	if p.visible[key] == nil {
-		p.visible[key] = &visibility{bySession: map[string]core.Visibility{}, failed: map[string]bool{}, awaitedSessions: map[string]bool{}}
+		p.visible[key] = &visibility{bySession: map[string]query.Visibility{}, failed: map[string]bool{}, awaitedSessions: map[string]bool{}}
 	}
 	return p.visible[key]
 }
 
-// visibility implements core.Soft.Visibility.
-func (p *poller) visibility(t *state.Trigger, session string) core.Visibility {
+// visibility implements query.Soft.Visibility.
+func (p *poller) visibility(t *state.Trigger, session string) query.Visibility {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	v := p.visibilityLocked(triggerKey{t.Workspace, t.Name()})
 	if s := v.survey; s != nil && s.ended && len(s.sessions) > 0 && p.l.Clock() >= s.deadline+maxSurveyAge {
 		v.stale = true
 	}
-	if v.stale || v.bySession[session] == core.VisibilityUnknown {
+	if v.stale || v.bySession[session] == query.VisibilityUnknown {
 		v.awaitedSessions[session] = true
-		return core.VisibilityUnknown
+		return query.VisibilityUnknown
 	}
 	return v.bySession[session]
 }
@@ -108,16 +108,16 @@ func (p *poller) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibi
 	}
 	for session := range v.awaitedSessions {
 		if s.pending[session] == nil { // the session cannot be probed, because its tags or code differ
-			v.bySession[session] = cmp.Or(v.bySession[session], core.DirectoryVisible)
+			v.bySession[session] = cmp.Or(v.bySession[session], query.DirectoryVisible)
 		}
 	}
-	maps.DeleteFunc(v.bySession, func(session string, _ core.Visibility) bool { return view.Session(session) == nil })
+	maps.DeleteFunc(v.bySession, func(session string, _ query.Visibility) bool { return view.Session(session) == nil })
 	maps.DeleteFunc(v.failed, func(session string, _ bool) bool { return view.Session(session) == nil })
 	v.survey, v.fresh = s, false
-	singleNode := len(s.sessions) == 1 && v.bySession[s.sessions[0].ID] != core.DirectoryMissing
+	singleNode := len(s.sessions) == 1 && v.bySession[s.sessions[0].ID] != query.DirectoryMissing
 	if singleNode {
 		for _, session := range s.sessions {
-			v.bySession[session.ID] = core.DirectoryVisible
+			v.bySession[session.ID] = query.DirectoryVisible
 		}
 		s.sessions, s.pending, v.problem = nil, nil, ""
 	}
@@ -183,12 +183,12 @@ func (v *visibility) canConclude() bool {
 			return true
 		}
 	}
-	return !slices.ContainsFunc(v.survey.sessions, func(s *state.Session) bool { return v.bySession[s.ID] == core.VisibilityUnknown })
+	return !slices.ContainsFunc(v.survey.sessions, func(s *state.Session) bool { return v.bySession[s.ID] == query.VisibilityUnknown })
 }
 
 // anyMissing reports whether a node of the latest survey does not see the directories.
 func (v *visibility) anyMissing() bool {
-	return v.survey != nil && slices.ContainsFunc(v.survey.sessions, func(s *state.Session) bool { return v.bySession[s.ID] == core.DirectoryMissing })
+	return v.survey != nil && slices.ContainsFunc(v.survey.sessions, func(s *state.Session) bool { return v.bySession[s.ID] == query.DirectoryMissing })
 }
 
 func (p *poller) endSurveyLocked(key triggerKey, v *visibility) {
@@ -224,23 +224,23 @@ func (v *visibility) evaluate(pollingNode string) {
 		}
 		switch resp := s.responses[session.ID]; {
 		case reference == nil: // all failed; the poll will report why
-			v.bySession[session.ID] = core.DirectoryVisible
+			v.bySession[session.ID] = query.DirectoryVisible
 		case resp == nil:
-			v.failed[session.ID] = v.bySession[session.ID] == core.VisibilityUnknown
-			v.bySession[session.ID] = cmp.Or(v.bySession[session.ID], core.DirectoryMissing)
+			v.failed[session.ID] = v.bySession[session.ID] == query.VisibilityUnknown
+			v.bySession[session.ID] = cmp.Or(v.bySession[session.ID], query.DirectoryMissing)
 		case resp.Error != "":
-			problem, v.failed[session.ID] = "on "+session.NodeName+", "+resp.Error, v.bySession[session.ID] != core.DirectoryMissing
+			problem, v.failed[session.ID] = "on "+session.NodeName+", "+resp.Error, v.bySession[session.ID] != query.DirectoryMissing
 		case missingFile(resp, reference) != "":
 			problem, hidden = fmt.Sprintf("%s has %s, which %s does not see", session.NodeName, missingFile(resp, reference), best.NodeName), true
 		case missingFile(reference, resp) != "":
 			problem = fmt.Sprintf("%s does not see %s, which %s has", session.NodeName, missingFile(reference, resp), best.NodeName)
 		case v.empty:
-			v.bySession[session.ID] = cmp.Or(v.bySession[session.ID], core.DirectoryVisible)
+			v.bySession[session.ID] = cmp.Or(v.bySession[session.ID], query.DirectoryVisible)
 		default:
-			v.bySession[session.ID] = core.DirectoryVisible
+			v.bySession[session.ID] = query.DirectoryVisible
 		}
 		if problem != "" {
-			v.bySession[session.ID], problems = core.DirectoryMissing, append(problems, problem)
+			v.bySession[session.ID], problems = query.DirectoryMissing, append(problems, problem)
 		}
 	}
 	switch {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // parseSurvey returns a survey with the responses of nodes a, b and c, such as "x y||!": files, no
@@ -47,13 +47,13 @@ func TestDirectoryVisibility(t *testing.T) {
 		{[]string{"?|x|x"}, "bc", "", ""},
 		{[]string{"x|x|x", "?|x|x"}, "abc", "", ""},
 	} {
-		v, visibleTo := &visibility{bySession: map[string]core.Visibility{}, failed: map[string]bool{}}, ""
+		v, visibleTo := &visibility{bySession: map[string]query.Visibility{}, failed: map[string]bool{}}, ""
 		for _, responses := range c.surveys {
 			v.survey = parseSurvey(responses)
 			v.evaluate("a")
 		}
 		for _, s := range v.survey.sessions {
-			if v.bySession[s.ID] == core.DirectoryVisible {
+			if v.bySession[s.ID] == query.DirectoryVisible {
 				visibleTo += s.ID
 			}
 		}
@@ -106,7 +106,7 @@ func TestPlacementIgnoresStaleSurvey(t *testing.T) {
 	p.endSurveyLocked(key, v)
 	fresh := p.visibility(trigger, "a")
 	now += 2 * maxSurveyAge
-	if old := p.visibility(trigger, "a"); fresh != core.DirectoryVisible || old != core.VisibilityUnknown || !v.awaitedSessions["a"] {
+	if old := p.visibility(trigger, "a"); fresh != query.DirectoryVisible || old != query.VisibilityUnknown || !v.awaitedSessions["a"] {
 		t.Errorf("initially %v, later %v, awaited sessions %v", fresh, old, v.awaitedSessions)
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Protocol is the version of the protocol. The plugin refuses a node with another version.
@@ -176,7 +177,7 @@ func (s *server) settle(runs []string) (any, error) {
 		st.NextTimer = new(max(next-s.Clock.Now(), 0))
 	}
 	for _, run := range runs {
-		if core.Outcome(view, state.ExecutionID{Run: run, Step: 1, Attempt: 1}) != nil {
+		if query.Outcome(view, state.ExecutionID{Run: run, Step: 1, Attempt: 1}) != nil {
 			st.Finished = append(st.Finished, run)
 		}
 	}

@@ -2,7 +2,7 @@ package testnode
 
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -23,7 +23,7 @@ func (s *server) failures(workspace string) (any, error) {
 	finder := why.NewFailureFinder(view)
 	for call := range view.AllUnrequestedFailures() {
 		run := view.Run(call.Run)
-		if run == nil || run.Workspace != workspace || core.IsWaived(view, call) {
+		if run == nil || run.Workspace != workspace || query.IsWaived(view, call) {
 			continue
 		}
 		if unread := finder.InCall(run, call); unread.Count > 0 {
@@ -36,8 +36,8 @@ func (s *server) failures(workspace string) (any, error) {
 		if run == nil || e.Workspace != workspace || run.Parent != "" || view.LatestAttempt(e.ID().StepID()) != e {
 			continue
 		}
-		if outcome := core.Outcome(view, e.ID()); outcome != nil && outcome.Type.Failed() {
-			found = append(found, failure{Step: e.Run, Text: e.Target + ": " + core.FailureReason(outcome)})
+		if outcome := query.Outcome(view, e.ID()); outcome != nil && outcome.Type.Failed() {
+			found = append(found, failure{Step: e.Run, Text: e.Target + ": " + query.FailureReason(outcome)})
 		}
 	}
 	return append(found, awaitingRetry(view, workspace)...), nil
@@ -46,19 +46,19 @@ func (s *server) failures(workspace string) (any, error) {
 // awaitingRetry returns the failures of the calls whose next attempt has not started.
 func awaitingRetry(view *state.View, workspace string) (found []failure) {
 	for e := range view.AllUnfinished() {
-		if e.Workspace != workspace || e.Session != "" || core.IsWaived(view, e) {
+		if e.Workspace != workspace || e.Session != "" || query.IsWaived(view, e) {
 			continue
 		}
-		failed := core.PredecessorOf(view, e)
+		failed := query.PredecessorOf(view, e)
 		if failed == nil || !failed.Result.Type.Failed() {
 			continue
 		}
-		f := failure{Step: failed.ID().String(), Text: e.Target + ": " + core.FailureReason(failed.Result)}
+		f := failure{Step: failed.ID().String(), Text: e.Target + ": " + query.FailureReason(failed.Result)}
 		run := view.Run(e.Run)
 		for run.Parent != "" && view.Run(state.ExtractRunID(run.Parent)) != nil {
 			run = view.Run(state.ExtractRunID(run.Parent))
 		}
-		if core.Outcome(view, state.ExecutionID{Run: run.ID, Step: 1, Attempt: 1}) == nil {
+		if query.Outcome(view, state.ExecutionID{Run: run.ID, Step: 1, Attempt: 1}) == nil {
 			f.Pending = run.ID
 		}
 		found = append(found, f)

@@ -12,6 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/call"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
@@ -61,7 +63,7 @@ type Frame struct {
 // Hello is the first frame of a connection: it describes the agent, and reports all the work that
 // it holds (node/RULES.md 2 and 3).
 type Hello struct {
-	Open core.OpenSession `codec:"o"`
+	Open sessions.OpenSession `codec:"o"`
 	// Principal is the principal that runs the worker, or nil for a node's agent.
 	Principal *core.Principal `codec:"p,omitempty"`
 	// Fresh indicates that the session has never received a Welcome, so the leader may create it. A
@@ -150,7 +152,7 @@ type Renew struct {
 // MemoryReport holds the measured memory of an agent's executions, except for those that have not
 // been sampled yet.
 type MemoryReport struct {
-	Executions map[string]core.MemoryUsage `codec:"e"`
+	Executions map[string]query.MemoryUsage `codec:"e"`
 }
 
 // Welcome is the response to Hello. It also counts as the response to a lease renewal.
@@ -192,14 +194,14 @@ type Assign struct {
 	Root        bool          `codec:"r,omitempty"`
 	// CleanupMS is the cleanup option of the attempt that this one continues, or 0.
 	CleanupMS int64 `codec:"cl,omitempty"`
-	// CanRelease indicates that the step may use core.Release. TimeoutLeftMS, unless it is 0, is what
+	// CanRelease indicates that the step may use executions.Release. TimeoutLeftMS, unless it is 0, is what
 	// remains of TimeoutMS after one.
 	CanRelease    bool  `codec:"crl,omitempty"`
 	TimeoutLeftMS int64 `codec:"tlf,omitempty"`
 	// Edited indicates that a user has overridden arguments. Every node that supports repairs
 	// recognizes the field.
 	Edited bool `codec:"ed,omitempty"`
-	// StartsUnchecked is the result of that function of scheduler/core, if the execution has Inline.
+	// StartsUnchecked is the result of that function of scheduler/query, if the execution has Inline.
 	StartsUnchecked bool `codec:"su,omitempty"`
 	// EventTypes allows a wait to record the type that it expects. Only a leader of version 0.7.0 may
 	// leave it unset.
@@ -214,7 +216,7 @@ type Assign struct {
 	// GPUs lists the indexes of the GPUs that the execution may use, among those of its session.
 	GPUs []int `codec:"g,omitempty"`
 	// Checkpoints holds the checkpoints saved by earlier attempts.
-	Checkpoints []core.CheckpointWrite `codec:"cp,omitempty"`
+	Checkpoints []query.CheckpointWrite `codec:"cp,omitempty"`
 	// History is what a step of a durable run replays.
 	History *calls.History `codec:"hi,omitempty"`
 	// Once indicates that the step has restart=False.
@@ -265,7 +267,7 @@ type Outcome struct {
 	Response  *state.Response `codec:"p,omitempty"` // set for an input
 	// At is the log time at which the outcome arrived, or 0 if it is unknown.
 	At int64 `codec:"t,omitempty"`
-	// Stop is as in core.CallerStop.
+	// Stop is as in query.CallerStop.
 	Stop string `codec:"s,omitempty"`
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Launch is what a pool has declared about its workers. The mesh plans with it, so a worker that
@@ -58,7 +58,7 @@ func (l *Launch) check(found state.Amounts, a confine.Allocation, python string)
 				hint = ". If Slurm does not manage the GPUs, set " + confine.CUDADevices + " in the template"
 			}
 			return fmt.Errorf("the pool declares %s, but this job has %s: request more in its template or arguments, or lower resources in the pool file%s",
-				core.FormatAmount(name, l.Resources[name]), core.FormatAmount(name, found[name]), hint)
+				query.FormatAmount(name, l.Resources[name]), query.FormatAmount(name, found[name]), hint)
 		}
 	}
 	if declared := strings.SplitN(l.Python, ".", 3); l.Python != "" && !strings.HasPrefix(python+".", strings.Join(declared[:min(2, len(declared))], ".")+".") {

@@ -103,7 +103,7 @@ func authorizeFrame(f *wire.Frame, session string) (response *wire.Frame, err er
 		if err != nil {
 			return nil, err
 		}
-		if unknown, ok := r.(*core.Unknown); ok {
+		if unknown, ok := r.(*scheduler.Unknown); ok {
 			return &wire.Frame{Response: &wire.Response{ID: f.Request.ID, Reply: core.Reply{Err: unknown.Refuse("the node to which this worker is attached")}}}, nil
 		}
 		if requestSession := core.SessionField(r); requestSession == nil || *requestSession != session {

@@ -16,6 +16,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
@@ -34,7 +37,7 @@ func startRelay(t *testing.T, dialErr error) (worker, leader wire.Conn, relayErr
 }
 
 func helloFrom(node string) *wire.Frame {
-	open := core.OpenSession{Session: "S1", Node: node, Project: "other", Schema: state.Baseline}
+	open := sessions.OpenSession{Session: "S1", Node: node, Project: "other", Schema: state.Baseline}
 	return &wire.Frame{Hello: &wire.Hello{Fresh: true, Open: open}}
 }
 
@@ -53,7 +56,7 @@ func TestRelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		worker, leader, relayErr := startRelay(t, nil)
 		worker.Send(helloFrom("worker-a"))
-		worker.Send(requestFrame(t, &core.UpdateSession{Session: "S1"}))
+		worker.Send(requestFrame(t, &sessions.UpdateSession{Session: "S1"}))
 		worker.Send(&wire.Frame{Renew: &wire.Renew{Seq: 7}})
 		var got []*wire.Frame
 		for len(got) < 3 {
@@ -91,9 +94,9 @@ func TestRelayRefuses(t *testing.T) {
 		"node":                   {[]*wire.Frame{helloFrom("01M8AHCRJ8KJPWQ5P2YSJGJSAY")}, "identify itself as node"},
 		"no hello":               {[]*wire.Frame{{Renew: &wire.Renew{Seq: 1}}}, "must be hello"},
 		"two hellos":             {[]*wire.Frame{helloFrom("worker-a"), helloFrom("worker-b")}, "twice"},
-		"other session":          {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &core.ReportResult{Session: "S2", Execution: "R1:1:1"})}, "own session"},
-		"non-session request":    {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &core.PutSetting{Name: state.SettingVoters, Value: 1})}, "own session"},
-		"opens a second session": {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &core.OpenSession{Session: "S1", Node: "n"})}, "own session"},
+		"other session":          {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &executions.ReportResult{Session: "S2", Execution: "R1:1:1"})}, "own session"},
+		"non-session request":    {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &settings.PutSetting{Name: state.SettingVoters, Value: 1})}, "own session"},
+		"opens a second session": {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &sessions.OpenSession{Session: "S1", Node: "n"})}, "own session"},
 		"garbage":                {[]*wire.Frame{helloFrom("worker-a"), {Request: &wire.Request{ID: 1, Body: []byte{1, 2, 3}}}}, "decode"},
 	}
 	for name, tt := range tests {

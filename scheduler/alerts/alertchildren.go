@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -37,7 +37,7 @@ func (w *alertEvaluator) failedChildren() (children []failedChild) {
 		event.At = found.At
 		event.Run = state.ExtractRunID(call.Result.Link)
 		event.Schedule = ""
-		event.Text = core.TruncateLine(found.Reason())
+		event.Text = query.TruncateLine(found.Reason())
 		position := state.AlertPosition{At: found.At, Run: caller.ID}
 		children = append(children, failedChild{position, event, failingCondition(call) + " "})
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
@@ -61,7 +61,7 @@ func (w *alertEvaluator) addOverdue(
 	event.Text = fmt.Sprintf("no run for %s has succeeded by %s",
 		time.UnixMilli(o.Due).In(zone).Format("2006-01-02 15:04 MST"), workflow.Alerting.DeadlineAt)
 	if o.Schedule.Paused {
-		event.Text = core.TruncateLine(event.Text + ": schedule " + o.Schedule.Name + " is paused")
+		event.Text = query.TruncateLine(event.Text + ": schedule " + o.Schedule.Name + " is paused")
 	}
 	for _, outcome := range o.Schedule.History {
 		if outcome.At == o.Due && schedule != "" {

@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
@@ -272,12 +273,12 @@ func (w *alertEvaluator) scanEndedRuns() {
 		if e.Result.Retry > 0 || !w.appliesTo(e.Workspace, e.Module, e.Target) {
 			continue
 		}
-		submitted := core.SubmittedRoot(&w.View, e)
+		submitted := query.SubmittedRoot(&w.View, e)
 		run := w.Run(submitted.Run)
-		if run == nil || w.servesAlert(run) || core.HasContinued(&w.View, e.Run) {
+		if run == nil || w.servesAlert(run) || query.HasContinued(&w.View, e.Run) {
 			continue
 		}
-		result := core.Outcome(&w.View, e.ID())
+		result := query.Outcome(&w.View, e.ID())
 		if result == nil || result.Type == state.ResultCancelled || (run.Parent != "" && result.Type.Failed()) {
 			continue
 		}
@@ -285,7 +286,7 @@ func (w *alertEvaluator) scanEndedRuns() {
 		event.Schedule = w.Run(submitted.Run).Schedule
 		condition := failingCondition(e) + " " + w.failingSeries(run)
 		if result.Type.Failed() {
-			event.Text = core.FailureReason(result)
+			event.Text = query.FailureReason(result)
 			w.addFailure(condition, event)
 		} else if !w.hasOtherBackfillFailures(e, event.Schedule) && !w.hasFailedPeriods(run, condition) {
 			event.Kind = AlertRecovered
@@ -358,7 +359,7 @@ func (w *alertEvaluator) scanSchedules() {
 				if o.Before > 0 {
 					event.Text += " and later times"
 				} else if isMismatch {
-					event.Text = core.TruncateLine(event.Text + ": " + mismatch)
+					event.Text = query.TruncateLine(event.Text + ": " + mismatch)
 				}
 				if !isMismatch || !w.isRepeat(missedPrefix+s.Workspace+" "+s.Name, event) {
 					w.events = append(w.events, event)
@@ -374,10 +375,10 @@ func (w *alertEvaluator) findPausedSchedules(_ int64, found map[string]AlertEven
 	for s := range w.AllSchedules() {
 		if s.Reason != "" && !s.Removed && w.appliesTo(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			found["paused "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.Now, Workspace: w.workspaceName(s.Workspace),
-				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: core.TruncateLine("schedule " + s.Name + " is paused: " + s.Reason)}
+				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: query.TruncateLine("schedule " + s.Name + " is paused: " + s.Reason)}
 		} else if reason := schedules.BlockedReason(&w.View, s); reason != "" && s.Active() && !w.Archived(s.Workspace) && w.appliesTo(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			found["blocked "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.Now, Workspace: w.workspaceName(s.Workspace),
-				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: core.TruncateLine("schedule " + s.Name + " cannot start: " + reason)}
+				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: query.TruncateLine("schedule " + s.Name + " cannot start: " + reason)}
 		}
 	}
 }
@@ -416,7 +417,7 @@ func (w *alertEvaluator) findLateRuns(found map[string]AlertEvent) {
 		if timeouts == (runAlertTimeouts{}) {
 			continue // so that a backlog of runs without a time limit is cheap to scan
 		}
-		e = core.SubmittedRoot(&w.View, e)
+		e = query.SubmittedRoot(&w.View, e)
 		run := w.Run(e.Run)
 		if run == nil || run.Parent != "" {
 			continue
@@ -464,7 +465,7 @@ func (w *alertEvaluator) findUnansweredQuestions(since int64, found map[string]A
 			continue
 		}
 		found[AlertQuestion+" "+in.ID().String()] = AlertEvent{Kind: AlertQuestion, At: in.CreatedAt, Workspace: w.workspaceName(in.Workspace),
-			Workflow: run.Module + "/" + run.Target, Schedule: run.Schedule, Run: in.Run, Text: core.TruncateLine(cmp.Or(in.Title, in.Template))}
+			Workflow: run.Module + "/" + run.Target, Schedule: run.Schedule, Run: in.Run, Text: query.TruncateLine(cmp.Or(in.Title, in.Template))}
 	}
 }
 
@@ -480,7 +481,7 @@ func (w *alertEvaluator) findUnschedulableRuns(since int64, found map[string]Ale
 			continue
 		}
 		waiting, _ := explainer.UnschedulableRun(s)
-		if waiting == nil || core.WaitingSince(waiting) > min(since, w.Now-UnschedulableGracePeriod) {
+		if waiting == nil || query.WaitingSince(waiting) > min(since, w.Now-UnschedulableGracePeriod) {
 			continue
 		}
 		reason := why.UnmetReason(&w.View, waiting.Class())
@@ -488,8 +489,8 @@ func (w *alertEvaluator) findUnschedulableRuns(since int64, found map[string]Ale
 			continue // no node serves it at all, so the nodes are probably restarting
 		}
 		event := w.event(AlertMissed, waiting)
-		event.At, event.Workflow, event.Schedule = core.WaitingSince(waiting), s.Plan.Module+"/"+s.Plan.Target, s.Name
-		event.Text = core.TruncateLine("the run of schedule " + s.Name + " is waiting: " + reason)
+		event.At, event.Workflow, event.Schedule = query.WaitingSince(waiting), s.Plan.Module+"/"+s.Plan.Target, s.Name
+		event.Text = query.TruncateLine("the run of schedule " + s.Name + " is waiting: " + reason)
 		found["stranded "+s.Workspace+" "+s.Name+" "+event.Run] = event
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -103,8 +104,8 @@ func (w *alertEvaluator) possibleRunEvents() (events []possibleEvent) {
 			continue
 		}
 		event := possibleEvent{AlertPosition: state.AlertPosition{At: e.CompletedAt, Run: e.Run}}
-		if result := core.Outcome(&w.View, e.ID()); result != nil && result.Type.Failed() {
-			event.text = core.FailureReason(result)
+		if result := query.Outcome(&w.View, e.ID()); result != nil && result.Type.Failed() {
+			event.text = query.FailureReason(result)
 		} else if !w.subscribesTo(AlertRecovered) {
 			continue
 		}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
@@ -21,7 +21,7 @@ func (w *alertEvaluator) scanGaps(s *state.Schedule, event AlertEvent) {
 		if gap.Last > gap.First {
 			event.Text += " and later times"
 		}
-		event.Text = core.TruncateLine(event.Text + ": " + schedules.GapReason(gap))
+		event.Text = query.TruncateLine(event.Text + ": " + schedules.GapReason(gap))
 		if !w.isRepeat(missedPrefix+s.Workspace+" "+s.Name, event) {
 			w.events = append(w.events, event)
 		}
@@ -50,7 +50,7 @@ func (w *alertEvaluator) hasFailedPeriods(run *state.Run, condition string) bool
 	if run.Period == nil || (!w.reported[condition] && len(w.Repeats) == 0) {
 		return false
 	}
-	key := core.PeriodKeyOf(&w.View, run)
+	key := query.PeriodKeyOf(&w.View, run)
 	isTimed := w.timedSchedule(run) != nil
 	if key.IsZero() || (!isTimed && run.Period.Key == nil) {
 		return false

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -68,11 +68,11 @@ func (w *alertEvaluator) failingGroups(workspace string, since int64, limit int)
 func (w *alertEvaluator) retryingEvent(g *why.RetryGroup) AlertEvent {
 	run, failed := g.Latest.Run, g.Latest.Origin
 	event := w.event(AlertRetrying, failed)
-	event.At, event.Workflow, event.Text = g.FailingSince, run.Module+"/"+run.Target, core.FailureReason(failed.Result)
+	event.At, event.Workflow, event.Text = g.FailingSince, run.Module+"/"+run.Target, query.FailureReason(failed.Result)
 	if event.Group, event.Runs = g.ID, g.Runs; failed.Attempt > 0 {
 		event.Execution = failed.ID().String()
 	}
-	if versions := core.RememberedVersions(&w.View, run.Workspace, g.ID); versions.Deployment != "" {
+	if versions := query.RememberedVersions(&w.View, run.Workspace, g.ID); versions.Deployment != "" {
 		event.FirstVersion = fmt.Sprintf("%s@%d", versions.Deployment, versions.Began())
 	}
 	return event

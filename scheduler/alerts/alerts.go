@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -91,7 +92,7 @@ func (r *PutAlert) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, err
 	}
 	if old := d.Alert(r.Workspace, r.Name); old != nil && old.Deployment != "" {
-		return core.Response{}, core.DeclaredSetting("alert", r.Name, old.Deployment)
+		return core.Response{}, settings.DeclaredSetting("alert", r.Name, old.Deployment)
 	} else if old != nil {
 		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "an alert named " + r.Name + " is already defined", Hint: "delete it first, or choose another name", Details: map[string]string{"name": "exists"}}
 	}
@@ -139,7 +140,7 @@ func (r *DeleteAlert) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
 	}
 	if old.Deployment != "" {
-		return core.Response{}, core.DeclaredSetting("alert", r.Name, old.Deployment)
+		return core.Response{}, settings.DeclaredSetting("alert", r.Name, old.Deployment)
 	}
 	RemoveAlert(d, old)
 	return core.Response{}, nil

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/quotas"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
@@ -33,7 +33,7 @@ func (w *alertEvaluator) findStalledSchedules(since int64, found map[string]Aler
 		condition := AlertSkipped + " " + stall.Run.ID
 		event := AlertEvent{Kind: AlertSkipped, At: w.Now, Workspace: w.workspaceName(s.Workspace), Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Run: stall.Run.ID}
 		if !w.reported[condition] {
-			event.Text = core.TruncateLine("the schedule " + explainer.Stalled(stall, w.Now))
+			event.Text = query.TruncateLine("the schedule " + explainer.Stalled(stall, w.Now))
 		}
 		found[condition] = event
 	}

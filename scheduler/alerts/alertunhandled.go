@@ -2,7 +2,7 @@ package alerts
 
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -50,7 +50,7 @@ func (w *alertEvaluator) groupNewFailures(finder *why.FailureFinder, run *state.
 }
 
 func eventText(u why.UnhandledFailures) string {
-	return core.TruncateLine(u.Latest.Target + ": " + u.Reason())
+	return query.TruncateLine(u.Latest.Target + ": " + u.Reason())
 }
 
 func (w *alertEvaluator) addTaskFailed(found why.UnhandledFailures) {

@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // DeskMail is the content of a notification from the desk.
@@ -24,7 +25,7 @@ func CreateDeskEmails(d *core.Decision) error {
 	for _, old := range slices.Collect(d.DeskRunsNeedingEmail()) {
 		mail := DeskMail{To: old.Email, Workflow: old.Target, Ending: "has ended", Link: old.Link} // nothing more is available for an archived run
 		if e := auth.DeskRunRoot(d, old); e != nil {
-			result := core.Outcome(&d.View, e.ID())
+			result := query.Outcome(&d.View, e.ID())
 			if result == nil {
 				continue
 			}

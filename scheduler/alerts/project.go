@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // MaxProjectAlerts limits the alerts that one deployment declares, because each is evaluated every few
@@ -77,7 +78,7 @@ func applyProjectAlert(d *core.Decision, deployment *state.Deployment, name stri
 			a.MutedUntil = state.MutedIndefinitely
 		}
 	case old.Deployment == "": // only an admin may change it
-		return core.SettingConflict("alert", name, "was created by hand",
+		return settings.SettingConflict("alert", name, "was created by hand",
 			"delete it with 'coflux alerts delete "+name+"', or declare the alert under another name")
 	case state.Equal(old, withDeclaration(*old, deployment.Name, declared)):
 		return nil

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
@@ -18,7 +18,7 @@ func (w *alertEvaluator) failingTriggers(_ int64, found map[string]AlertEvent) {
 			text = "trigger " + t.Name() + " is paused: " + t.Reason
 		}
 		if t.LastError+t.Reason != "" && !t.Removed && !w.Archived(t.Workspace) && w.appliesTo(t.Workspace, t.Module, t.Target) {
-			found["trigger "+t.Workspace+" "+t.Name()] = AlertEvent{Kind: AlertTrigger, At: w.Now, Workspace: w.workspaceName(t.Workspace), Workflow: t.Name(), Text: core.TruncateLine(text)}
+			found["trigger "+t.Workspace+" "+t.Name()] = AlertEvent{Kind: AlertTrigger, At: w.Now, Workspace: w.workspaceName(t.Workspace), Workflow: t.Name(), Text: query.TruncateLine(text)}
 		}
 	}
 }
@@ -38,7 +38,7 @@ func (w *alertEvaluator) overdueTriggers(_ int64, found map[string]AlertEvent) {
 			problem += "; it is paused"
 		}
 		found["overdue "+t.Workspace+" "+t.Name()+" "+strconv.FormatInt(deadline, 10)] = AlertEvent{Kind: AlertTrigger, At: w.Now,
-			Workspace: w.workspaceName(t.Workspace), Workflow: t.Name(), Text: core.TruncateLine("trigger " + t.Name() + ": " + problem)}
+			Workspace: w.workspaceName(t.Workspace), Workflow: t.Name(), Text: query.TruncateLine("trigger " + t.Name() + ": " + problem)}
 	}
 }
 
@@ -76,7 +76,7 @@ func (w *alertEvaluator) unmatchedSuccesses(_ int64, found map[string]AlertEvent
 		}
 		found[subject+" "+strconv.FormatInt(since, 10)] = AlertEvent{
 			Kind: AlertTrigger, At: w.Now, Workspace: w.workspaceName(t.Workspace), Workflow: t.Name(),
-			Text: core.TruncateLine("trigger " + t.Name() + ": " + triggers.DescribeUnmatched(overdue)),
+			Text: query.TruncateLine("trigger " + t.Name() + ": " + triggers.DescribeUnmatched(overdue)),
 		}
 	}
 }
@@ -89,7 +89,7 @@ func (w *alertEvaluator) refusedDeliveries() {
 		report := func(at int64, text string) {
 			if at != 0 && w.inPage(at, "") && w.appliesTo(h.Workspace, h.Terms.Module, h.Terms.Target) {
 				w.events = append(w.events, AlertEvent{Kind: AlertMissed, At: at, Workspace: w.workspaceName(h.Workspace),
-					Workflow: strings.TrimPrefix(h.Terms.Module+"/"+h.Terms.Target, "/"), Text: core.TruncateLine("webhook " + h.Name + " refused " + text)})
+					Workflow: strings.TrimPrefix(h.Terms.Module+"/"+h.Terms.Target, "/"), Text: query.TruncateLine("webhook " + h.Name + " refused " + text)})
 			}
 		}
 		report(h.LimitedAt, "deliveries above its rate limit: raise it with 'coflux webhooks update "+h.Name+" --per-minute N', and resend them if the sender does not retry")

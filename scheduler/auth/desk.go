@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 const (
@@ -127,7 +128,7 @@ func (r *StopAtDesk) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, err
 	}
 	if e := DeskRunRoot(d, row); e != nil && e.Result == nil { // an execution with a result may link to another user's run
-		return (&core.Cancel{Workspace: row.Workspace, Execution: e.ID().String()}).Decide(d)
+		return (&runs.Cancel{Workspace: row.Workspace, Execution: e.ID().String()}).Decide(d)
 	}
 	return core.Response{}, nil
 }

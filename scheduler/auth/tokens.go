@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // CreateToken creates an access token for a user or a program. Hash is the hash of a fresh random
@@ -141,7 +142,7 @@ func (r *RevokeToken) Decide(d *core.Decision) (core.Response, error) {
 
 // ValidPattern reports whether pattern is a valid workspace pattern for a Principal.
 func ValidPattern(pattern string) bool {
-	return pattern == core.AllWorkspaces || core.ValidWorkspace(strings.TrimSuffix(pattern, "/*"))
+	return pattern == query.AllWorkspaces || query.ValidWorkspace(strings.TrimSuffix(pattern, "/*"))
 }
 
 // unknownRoleMessage is the error message for a role that does not exist.

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
@@ -21,7 +22,7 @@ func (r *KeepUpload) Decide(d *core.Decision) (core.Response, error) {
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
 		return core.Response{}, err
 	}
-	a, err := d.PutAsset(r.Workspace, &core.PersistAsset{Name: r.Entry.Path, Count: 1, Size: r.Entry.Size, BlobKey: r.BlobKey, Entry: &r.Entry})
+	a, err := assets.PutAsset(d, r.Workspace, &assets.PersistAsset{Name: r.Entry.Path, Count: 1, Size: r.Entry.Size, BlobKey: r.BlobKey, Entry: &r.Entry})
 	if err != nil {
 		return core.Response{}, err
 	}

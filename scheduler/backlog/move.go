@@ -3,6 +3,8 @@ package backlog
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // MoveRun continues an unfinished durable run on the current code. Unlike a rerun, it cancels
@@ -52,7 +54,7 @@ func (r *MoveRun) moveWorkflow(d *core.Decision) (core.Response, error) {
 	switch {
 	case e == nil || e.Workspace != r.Workspace:
 		return core.Response{}, core.Refuse(core.CodeNotFound, "run %s does not exist in this workspace", r.Run)
-	case e.Result != nil && e.Result.Type == state.ResultCached && core.Outcome(&d.View, e.ID()) == nil:
+	case e.Result != nil && e.Result.Type == state.ResultCached && query.Outcome(&d.View, e.ID()) == nil:
 		first := state.ExtractRunID(e.Result.Link)
 		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "run " + r.Run + " runs no code, and only waits for the outcome of run " + first, Hint: "move that one"}
 	case e.Result != nil:
@@ -110,10 +112,10 @@ func Interrupt(d *core.Decision, e *state.Execution) (*state.Execution, error) {
 	if err := RequireDurable(d, e); err != nil || e.Session == "" {
 		return e, err
 	}
-	if core.HasOpenedStream(&d.View, e) {
+	if query.HasOpenedStream(&d.View, e) {
 		return nil, core.Refuse(core.CodeBadRequest, "the workflow of run %s has opened a stream, so it cannot be replayed", e.Run)
 	}
-	if _, err := (&core.Suspend{Session: e.Session, Execution: e.ID().String(), Replays: true}).Decide(d); err != nil {
+	if _, err := (&executions.Suspend{Session: e.Session, Execution: e.ID().String(), Replays: true}).Decide(d); err != nil {
 		return nil, err
 	}
 	return d.LatestAttempt(e.ID().StepID()), nil

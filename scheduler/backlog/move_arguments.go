@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file checks the stored arguments of a run against the current definition of its workflow.
@@ -41,13 +42,13 @@ func (m *Mover) definition(w *state.Workflow) *definition {
 }
 
 // callee returns what the nodes declare about the current code of a workflow.
-func (m *Mover) callee(w *state.Workflow) core.Callee {
+func (m *Mover) callee(w *state.Workflow) query.Callee {
 	callee, isCached := m.callees[w]
 	if !isCached {
 		code := m.view.CodeForModule(w.Workspace, w.Module)
-		callee = core.CalleeOf(m.view, state.Class{Workspace: w.Workspace, Module: w.Module, Target: w.Name, Type: state.TypeWorkflow, Code: code})
+		callee = query.CalleeOf(m.view, state.Class{Workspace: w.Workspace, Module: w.Module, Target: w.Name, Type: state.TypeWorkflow, Code: code})
 		if m.callees == nil {
-			m.callees = map[*state.Workflow]core.Callee{}
+			m.callees = map[*state.Workflow]query.Callee{}
 		}
 		m.callees[w] = callee
 	}
@@ -61,7 +62,7 @@ func RecordParameters(v *state.View, workspace string, modules []string) (hashes
 	for _, module := range modules {
 		for w := range v.ModuleWorkflows(workspace, module) {
 			for i, p := range m.definition(w).Parameters {
-				hashes = append(hashes, core.ParameterHash(w, 0, "", nil), core.ParameterHash(w, i, p.Name, nil), core.ParameterHash(w, i, p.Name, p.Schema))
+				hashes = append(hashes, query.ParameterHash(w, 0, "", nil), query.ParameterHash(w, i, p.Name, nil), query.ParameterHash(w, i, p.Name, p.Schema))
 			}
 		}
 	}
@@ -71,7 +72,7 @@ func RecordParameters(v *state.View, workspace string, modules []string) (hashes
 
 // misfit returns why the current code cannot run the root e, or nil.
 func (m *Mover) misfit(e *state.Execution) *core.Error {
-	if state.IsSent(e.Code) || e.Code == core.CurrentCode(m.view, e) {
+	if state.IsSent(e.Code) || e.Code == query.CurrentCode(m.view, e) {
 		return nil
 	}
 	const hint = "let it run on its version, or cancel it"
@@ -106,7 +107,7 @@ func (m *Mover) checkArguments(e *state.Execution, w *state.Workflow) string {
 	if problem != "" {
 		return problem
 	}
-	if name := core.MissingArgument(arguments, current.signature); name != "" {
+	if name := query.MissingArgument(arguments, current.signature); name != "" {
 		return "requires the argument " + name
 	}
 	for i, p := range current.Parameters {
@@ -114,7 +115,7 @@ func (m *Mover) checkArguments(e *state.Execution, w *state.Workflow) string {
 		if byName && step.Signature != current.signature {
 			storedAt = slices.Index(step.Signature.Names(), p.Name)
 		}
-		if core.IsGiven(arguments, i) && !core.HadParameter(version, w, storedAt, p.Name, p.Schema) && !p.shape.accepts(decodeValue(arguments[i])) {
+		if query.IsGiven(arguments, i) && !query.HadParameter(version, w, storedAt, p.Name, p.Schema) && !p.shape.accepts(decodeValue(arguments[i])) {
 			return "expects another type or other fields for " + p.Name
 		}
 	}
@@ -127,7 +128,7 @@ func (m *Mover) bindByName(step *state.Step, w *state.Workflow) (arguments []sta
 	if step.Signature == current {
 		return step.Arguments, ""
 	}
-	if arguments, problem = core.Rearrange(step.Arguments, step.Signature, current); problem != "" {
+	if arguments, problem = query.Rearrange(step.Arguments, step.Signature, current); problem != "" {
 		return nil, problem
 	}
 	return arguments, m.callee(w).Misfit(step)
@@ -137,14 +138,14 @@ func (m *Mover) bindByName(step *state.Step, w *state.Workflow) (arguments []sta
 // has no signature.
 func (m *Mover) checkPositions(step *state.Step, w *state.Workflow, version *state.DeployedVersion) (problem string) {
 	names := m.definition(w).signature.Names()
-	if name := core.MovedParameter(version, w, names, len(step.Arguments)); name != "" {
+	if name := query.MovedParameter(version, w, names, len(step.Arguments)); name != "" {
 		return "has the parameter " + name + " in another position"
 	}
-	if !core.HadParameter(version, w, 0, "", nil) {
+	if !query.HadParameter(version, w, 0, "", nil) {
 		return ""
 	}
 	for i, name := range names {
-		if core.IsGiven(step.Arguments, i) && !core.HadParameter(version, w, i, name, nil) {
+		if query.IsGiven(step.Arguments, i) && !query.HadParameter(version, w, i, name, nil) {
 			return "has the parameter " + name + " in place of another"
 		}
 	}

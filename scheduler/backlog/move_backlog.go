@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file moves a backlog after a deploy or a rollback, and counts what remains (../RULES.md 22).
@@ -56,7 +57,7 @@ func (m *Mover) isSwept(s *state.Sweep, e *state.Execution) bool {
 func SweepMove(d *core.Decision, s *state.Sweep, limit int) (used int, done bool) {
 	const scansPerRow = 10
 	m, scanned, moved := NewMover(&d.View), 0, 0
-	inputs := core.NewBadInputs(&d.View, s.Move.Callers)
+	inputs := query.NewBadInputs(&d.View, s.Move.Callers)
 	from, _ := state.ParseExecutionID(s.Move.Next)
 	for e := range d.UnfinishedFrom(s.Subject, from) {
 		if used = moved + scanned/scansPerRow; used >= limit {
@@ -92,7 +93,7 @@ func SweepMove(d *core.Decision, s *state.Sweep, limit int) (used int, done bool
 // It then keeps its code, and a sweep will stop it. Without a sweep in progress, only an attempt that follows a
 // marked one can have such arguments.
 func leaveToSweep(d *core.Decision, e *state.Execution) bool {
-	if !core.IsOnEndedVersion(&d.View, e) {
+	if !query.IsOnEndedVersion(&d.View, e) {
 		return false
 	}
 	deployment, _ := d.BadVersionOf(e)
@@ -109,7 +110,7 @@ func leaveToSweep(d *core.Decision, e *state.Execution) bool {
 			next.Move.Next = sweep.Move.Next
 		}
 	}
-	if core.NewBadInputs(&d.View, next.Move.Callers).FirstBefore(e) == nil {
+	if query.NewBadInputs(&d.View, next.Move.Callers).FirstBefore(e) == nil {
 		return false
 	}
 	d.Put(next)
@@ -118,10 +119,10 @@ func leaveToSweep(d *core.Decision, e *state.Execution) bool {
 
 // followsMark reports whether e or the attempt before it has Facts.FollowsBadResult.
 func followsMark(v *state.View, e *state.Execution) bool {
-	for earlier := range core.EarlierAttempts(v, e) {
-		return core.FactsOf(earlier).FollowsBadResult
+	for earlier := range query.EarlierAttempts(v, e) {
+		return query.FactsOf(earlier).FollowsBadResult
 	}
-	return core.FactsOf(e).FollowsBadResult
+	return query.FactsOf(e).FollowsBadResult
 }
 
 // IsMovingBacklog reports whether any backlog is being moved.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file decides which runs can change their code without a replay (../RULES.md 22).
@@ -56,7 +57,7 @@ func (r *MoveQueuedRun) Decide(d *core.Decision) (core.Response, error) {
 type Mover struct {
 	view        *state.View
 	definitions map[*state.Workflow]*definition
-	callees     map[*state.Workflow]core.Callee
+	callees     map[*state.Workflow]query.Callee
 }
 
 // NewMover returns a Mover for a view.
@@ -73,7 +74,7 @@ func isPendingRoot(e *state.Execution) bool {
 }
 
 func (m *Mover) isCurrent(e *state.Execution) bool {
-	return e.Code == core.CurrentCode(m.view, e) && e.EnvRevision == m.view.EnvRevision(e.Workspace)
+	return e.Code == query.CurrentCode(m.view, e) && e.EnvRevision == m.view.EnvRevision(e.Workspace)
 }
 
 // isUnstarted reports whether a root waits to run its workflow from the beginning. That includes a
@@ -84,15 +85,15 @@ func (m *Mover) isUnstarted(e *state.Execution) bool {
 		return false
 	case e.Attempt == 1 || e.RecurrenceStart == e.Attempt:
 		return true
-	case core.PredecessorOf(m.view, e) == nil:
+	case query.PredecessorOf(m.view, e) == nil:
 		run := m.view.Run(e.Run)
 		return isSingleStep(run) || !run.Durable && !run.Memo && e.Repair == nil
 	}
-	return core.CeleryID(m.view, e) != "" && core.CeleryStartedAttempt(m.view, e) < core.FirstAttempt(m.view, e).Attempt
+	return query.CeleryID(m.view, e) != "" && query.CeleryStartedAttempt(m.view, e) < query.FirstAttempt(m.view, e).Attempt
 }
 
 func (m *Mover) isBetweenRetries(e *state.Execution) bool {
-	previous := core.PredecessorOf(m.view, e)
+	previous := query.PredecessorOf(m.view, e)
 	return isPendingRoot(e) && previous != nil && previous.Result.Type.Failed() && isSingleStep(m.view.Run(e.Run))
 }
 
@@ -103,7 +104,7 @@ func (m *Mover) wantsLatest(e *state.Execution) bool {
 	if state.IsSent(e.Code) {
 		return false
 	}
-	if core.CeleryID(m.view, e) != "" {
+	if query.CeleryID(m.view, e) != "" {
 		return true
 	}
 	w := m.view.Workflow(e.Workspace, e.Module, e.Target)
@@ -117,7 +118,7 @@ func (m *Mover) followsLatest(e *state.Execution) bool {
 
 // obstacle returns why the root e must keep its code and variables, or nil.
 func (m *Mover) obstacle(e *state.Execution) *core.Error {
-	first := core.FirstAttempt(m.view, e).Attempt
+	first := query.FirstAttempt(m.view, e).Attempt
 	switch {
 	case e.RecurrenceStart > first || first > 1 && e.Job.Unpinned: // it has taken the code that was current
 	case first > 1:
@@ -137,7 +138,7 @@ func (m *Mover) isBoundToCaller(e *state.Execution) bool {
 
 // moveQueued gives an unassigned root the current code, and a revision of the variables.
 func moveQueued(d *core.Decision, e *state.Execution, envRevision int64) {
-	putWithCode(d, e, core.CurrentCode(&d.View, e), e.CacheKey != "" && cacheHasChanged(d, e), envRevision)
+	putWithCode(d, e, query.CurrentCode(&d.View, e), e.CacheKey != "" && cacheHasChanged(d, e), envRevision)
 }
 
 // putWithCode changes the code and the variables of an unassigned execution.
@@ -212,12 +213,12 @@ func deleteUnusedGate(d *core.Decision, c state.Class) {
 // TakesVariablesAtStart reports whether e gets the current variables when it is assigned. They do not
 // determine its queue, so a change of variables needs no sweep.
 func (m *Mover) TakesVariablesAtStart(e *state.Execution) bool {
-	return e.Step == 1 && e.EnvRevision != m.view.EnvRevision(e.Workspace) && e.Code == core.CurrentCode(m.view, e) && m.followsLatest(e)
+	return e.Step == 1 && e.EnvRevision != m.view.EnvRevision(e.Workspace) && e.Code == query.CurrentCode(m.view, e) && m.followsLatest(e)
 }
 
 // WithMoveAdvice adds the command that takes the run of e off its code, if it waits for old code.
 func WithMoveAdvice(v *state.View, e *state.Execution, reason string) string {
-	if !strings.Contains(reason, core.OldCodeNote) {
+	if !strings.Contains(reason, query.OldCodeNote) {
 		return reason
 	}
 	command := "rerun " + e.Run
@@ -226,5 +227,5 @@ func WithMoveAdvice(v *state.View, e *state.Execution, reason string) string {
 	} else if e.Step == 1 && v.Run(e.Run).Durable {
 		command = "move " + e.Run
 	}
-	return strings.Replace(reason, core.OldCodeNote, core.OldCodeNote+". If so, 'coflux runs "+command+"' uses the current version", 1)
+	return strings.Replace(reason, query.OldCodeNote, query.OldCodeNote+". If so, 'coflux runs "+command+"' uses the current version", 1)
 }

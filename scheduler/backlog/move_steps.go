@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file moves the steps of started runs along a state.CodeMove (../RULES.md 22).
@@ -73,7 +74,7 @@ func (m *Mover) stepObstacle(e *state.Execution, move *state.CodeMove) *core.Err
 		return core.Refuse(CodeFunctionMissing, "the other version lacks %s", name)
 	case change.Once:
 		return core.Refuse(CodeOnceChanged, "%s has another once= key there, so its effect could repeat", name)
-	case core.HasOwnCheckpoint(m.view, e):
+	case query.HasOwnCheckpoint(m.view, e):
 		return core.Refuse(CodeCheckpoint, "%s has a checkpoint, which the other version may read differently", name)
 	}
 	if change.Parameters {
@@ -87,7 +88,7 @@ func (m *Mover) stepObstacle(e *state.Execution, move *state.CodeMove) *core.Err
 // earlierCalls returns why the calls that the step of e has made keep it on its code, or nil.
 func (m *Mover) earlierCalls(e *state.Execution, move *state.CodeMove) *core.Error {
 	run, name := m.view.Run(e.Run), e.Module+"/"+e.Target
-	if !core.HasCalled(m.view, e) {
+	if !query.HasCalled(m.view, e) {
 		return nil
 	}
 	if slices.ContainsFunc(move.Changes, func(c state.FunctionChange) bool { return c.Once }) {
@@ -123,19 +124,19 @@ func (m *Mover) callWithOtherKey(run *state.Run, move *state.CodeMove) string {
 // changedParameters returns why the arguments of e may not fit a function with other parameters, or nil.
 func (m *Mover) changedParameters(e *state.Execution, to string, change state.FunctionChange) *core.Error {
 	step, name := m.view.Step(e.ID().StepID()), e.Module+"/"+e.Target
-	if e.Step == 1 && to == core.CurrentCode(m.view, e) {
+	if e.Step == 1 && to == query.CurrentCode(m.view, e) {
 		return m.misfit(e)
 	}
 	unchecked := core.Refuse(CodeArgumentsUnchecked, "%s has other parameters or types there, and its arguments cannot be checked", name)
 	if e.Step == 1 || step.Items > 0 || !step.Signature.HasNames() || !change.Signature.HasNames() {
 		return unchecked
 	}
-	problem := core.Callee{Signatures: []state.Signature{change.Signature}}.Misfit(step)
+	problem := query.Callee{Signatures: []state.Signature{change.Signature}}.Misfit(step)
 	if problem != "" {
 		return core.Refuse(CodeArgumentsMismatch, "its arguments do not fit the other version of %s, which %s", name, problem)
 	}
 	for i, parameter := range step.Signature.Names() {
-		if core.IsGiven(step.Arguments, i) && slices.Contains(change.Retyped, parameter) {
+		if query.IsGiven(step.Arguments, i) && slices.Contains(change.Retyped, parameter) {
 			return unchecked
 		}
 	}
@@ -180,5 +181,5 @@ func StayingRetry(v *state.View, workspace, run string) *core.Error {
 }
 
 func hasOldCode(v *state.View, e *state.Execution) bool {
-	return e.Code != "" && !state.IsSent(e.Code) && e.Code != core.CurrentCode(v, e)
+	return e.Code != "" && !state.IsSent(e.Code) && e.Code != query.CurrentCode(v, e)
 }

@@ -6,15 +6,16 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // CanonicalCallKey is like CallKey but uses the canonical keys of the arguments. It returns "" if
 // they have none. The result never equals a CallKey.
 func CanonicalCallKey(r *SubmitStep) string {
-	if !slices.ContainsFunc(r.Arguments, core.HasCanonical) {
+	if !slices.ContainsFunc(r.Arguments, query.HasCanonical) {
 		return ""
 	}
-	return core.ArgumentsKey(r.Callee(), "", core.Params{All: true}, core.Canonical(r.Arguments, true))
+	return query.ArgumentsKey(r.Callee(), "", query.Params{All: true}, query.Canonical(r.Arguments, true))
 }
 
 // stepScope returns a scope that is shared by the attempts of one step within one recurrence.
@@ -26,15 +27,15 @@ func stepScope(e *state.Execution) string {
 func durableScope(e *state.Execution) string { return "durable " + stepScope(e) }
 
 // aliasContent returns the alias of a call without its ordinal.
-func aliasContent(r *SubmitStep, scope string, arguments []state.Value) core.MatchKey {
-	canonical := core.Canonical(arguments, true)
-	return core.MatchKey(core.ArgumentsKey(r.calleeKey(), scope, core.Params{All: true}, canonical))
+func aliasContent(r *SubmitStep, scope string, arguments []state.Value) query.MatchKey {
+	canonical := query.Canonical(arguments, true)
+	return query.MatchKey(query.ArgumentsKey(r.calleeKey(), scope, query.Params{All: true}, canonical))
 }
 
 // resolveAlias takes a call's regular memo key and returns the key under which the call is looked
 // up and stored, along with its alias. If an earlier step has the same alias, that step's key is
 // returned.
-func resolveAlias(d *core.Decision, run *state.Run, parent *state.Execution, r *SubmitStep, key core.MatchKey) (_, alias core.MatchKey) {
+func resolveAlias(d *core.Decision, run *state.Run, parent *state.Execution, r *SubmitStep, key query.MatchKey) (_, alias query.MatchKey) {
 	if key == "" {
 		return "", ""
 	}
@@ -43,7 +44,7 @@ func resolveAlias(d *core.Decision, run *state.Run, parent *state.Execution, r *
 	if r.Memo != nil && !r.Memo.All {
 		arguments = selectArguments(arguments, r.Memo.Indexes)
 	}
-	if !slices.ContainsFunc(arguments, core.HasCanonical) {
+	if !slices.ContainsFunc(arguments, query.HasCanonical) {
 		return key, ""
 	}
 	// A call with same_node=True works on the caller's files, and a new attempt has new
@@ -68,9 +69,9 @@ func resolveAlias(d *core.Decision, run *state.Run, parent *state.Execution, r *
 	content := aliasContent(r, scope, arguments)
 	alias = content.Numbered(ordinal)
 	if s := d.StepByAlias(run.ID, alias.String()); s != nil {
-		return core.MatchKey(s.MemoKey), alias
+		return query.MatchKey(s.MemoKey), alias
 	}
-	if s := d.AliasedStep(run.ID, key.String()); s != nil && core.MatchKey(s.Alias).IsAliasOf(content) {
+	if s := d.AliasedStep(run.ID, key.String()); s != nil && query.MatchKey(s.Alias).IsAliasOf(content) {
 		// In an earlier attempt, this regular key belonged to a different call with equal
 		// arguments.
 		if usesFiles {

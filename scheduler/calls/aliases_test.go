@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // valueWithKeys returns a value with a regular key and a canonical key. An older agent leaves the
@@ -46,7 +47,7 @@ func callWithValues(r *rig.Rig, parent string, change func(*calls.SubmitStep), v
 func TestLaterAttemptsMatchCallsByEitherKey(t *testing.T) {
 	t.Parallel()
 	type values = []state.Value
-	memo := func(c *calls.SubmitStep) { c.Memo = &calls.Memo{Params: core.Params{Indexes: []int{0, 3}}} }
+	memo := func(c *calls.SubmitStep) { c.Memo = &calls.Memo{Params: query.Params{Indexes: []int{0, 3}}} }
 	sameNode := func(c *calls.SubmitStep) { c.SameNode = true }
 	a, b, c := valueWithKeys("a", "X"), valueWithKeys("b", "X"), valueWithKeys("c", "X")
 	oldA, oldB := valueWithKeys("a", ""), valueWithKeys("b", "")

@@ -5,6 +5,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // A bad result is recomputed only when a replay makes its call again. Running the step earlier would use
@@ -15,10 +17,10 @@ import (
 func replaceBadResult(
 	d *core.Decision, c *stepCall, matched *state.Execution,
 ) (_ *state.Execution, stop string, _ error) {
-	if c.item.failed() || !core.ChecksBadResults(&d.View, c.caller) {
+	if c.item.failed() || !query.ChecksBadResults(&d.View, c.caller) {
 		return matched, "", nil
 	}
-	results := core.BadResultsIn(&d.View, matched, c.caller)
+	results := query.BadResultsIn(&d.View, matched, c.caller)
 	for _, result := range results {
 		if result.Result.Type != state.ResultSpawned {
 			continue
@@ -27,7 +29,7 @@ func replaceBadResult(
 			return nil, "", err
 		}
 	}
-	if i := slices.IndexFunc(results, func(r core.BadResult) bool { return !r.Recomputes }); i >= 0 {
+	if i := slices.IndexFunc(results, func(r query.BadResult) bool { return !r.Recomputes }); i >= 0 {
 		return nil, d.StopAtBadResult(c.caller, results[i], nil), nil
 	}
 	i := slices.IndexFunc(results, canRecompute)
@@ -36,7 +38,7 @@ func replaceBadResult(
 	}
 	latest := d.LatestAttempt(matched.ID().StepID())
 	if isRecomputed(d, c, latest) {
-		return core.FirstAttempt(&d.View, latest), "", nil
+		return query.FirstAttempt(&d.View, latest), "", nil
 	}
 	next, refusal, err := recompute(d, c, latest)
 	if refusal != nil {
@@ -48,22 +50,22 @@ func replaceBadResult(
 // isRecomputed reports whether the latest attempt of a step can replace its bad result. As for any call,
 // only a caller that resumes gets an earlier failure.
 func isRecomputed(d *core.Decision, c *stepCall, latest *state.Execution) bool {
-	outcome := core.Outcome(&d.View, latest.ID())
+	outcome := query.Outcome(&d.View, latest.ID())
 	if outcome != nil && outcome.Type != state.ResultValue && c.caller.ReplayFrom == 0 {
 		return false
 	}
-	return !slices.ContainsFunc(core.BadResultsIn(&d.View, latest, c.caller), canRecompute)
+	return !slices.ContainsFunc(query.BadResultsIn(&d.View, latest, c.caller), canRecompute)
 }
 
-func canRecompute(r core.BadResult) bool { return !r.Kept }
+func canRecompute(r query.BadResult) bool { return !r.Kept }
 
 // recompute gives the step of a call another attempt with the current code. A durable step reuses its own
 // calls, unless they are bad too. refusal is as in ResumeRun.
 func recompute(d *core.Decision, c *stepCall, latest *state.Execution) (next *state.Execution, refusal, err error) {
 	step := *d.Step(latest.ID().StepID())
-	rerun := &core.RerunStep{Workspace: c.caller.Workspace}
+	rerun := &runs.RerunStep{Workspace: c.caller.Workspace}
 	if root := d.Spawned(latest); root != nil {
-		if root, refusal, err = d.ResumeRun(rerun, root.Run); root == nil {
+		if root, refusal, err = runs.ResumeRun(d, rerun, root.Run); root == nil {
 			return nil, refusal, err
 		}
 		next = newAttemptForCaller(d, c.caller, &step, latest)

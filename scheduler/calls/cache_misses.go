@@ -3,6 +3,7 @@ package calls
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // RejectCached turns a cache hit into a miss, because an execution cannot load its value.
@@ -33,9 +34,9 @@ func (r *RejectCached) Decide(d *core.Decision) (core.Response, error) {
 	if err != nil {
 		return core.Response{}, err
 	}
-	hit := core.Visible(&d.View, reader.Workspace, r.Handle)
+	hit := query.Visible(&d.View, reader.Workspace, r.Handle)
 	for hit != nil && hit.Result != nil && hit.Result.Type == state.ResultDeferred {
-		hit = core.Visible(&d.View, reader.Workspace, hit.Result.Link)
+		hit = query.Visible(&d.View, reader.Workspace, hit.Result.Link)
 	}
 	if hit == nil || hit.Result == nil || d.Run(hit.Run) == nil {
 		return core.Response{}, nil
@@ -43,7 +44,7 @@ func (r *RejectCached) Decide(d *core.Decision) (core.Response, error) {
 	next := hit.ID()
 	next.Attempt++
 	response := core.Response{ExecutionID: next.String()}
-	if core.IsRejectedHit(hit) {
+	if query.IsRejectedHit(hit) {
 		return response, nil
 	}
 	if !canReject(d, hit, reader) {
@@ -62,13 +63,13 @@ func hasCachedValue(d *core.Decision, e *state.Execution) bool {
 	if e.CacheKey == "" || e.Result == nil || e.Result.Type != state.ResultCached {
 		return false
 	}
-	outcome := core.Outcome(&d.View, e.ID())
+	outcome := query.Outcome(&d.View, e.ID())
 	return outcome != nil && outcome.Type == state.ResultValue
 }
 
 func canReject(d *core.Decision, hit, reader *state.Execution) bool {
 	step := hit.ID().StepID()
-	caller := core.ParentOf(&d.View, step)
+	caller := query.ParentOf(&d.View, step)
 	switch {
 	case caller == nil, !hasCachedValue(d, hit), hit.Workspace != reader.Workspace:
 		return false
@@ -86,7 +87,7 @@ func mayHaveUsed(d *core.Decision, e, hit *state.Execution) bool {
 	if !d.Run(e.Run).Durable {
 		return false
 	}
-	for earlier := range core.EarlierAttempts(&d.View, e) {
+	for earlier := range query.EarlierAttempts(&d.View, e) {
 		if earlier.CompletedAt < hit.CompletedAt {
 			break
 		}
@@ -114,7 +115,7 @@ func replaceHit(d *core.Decision, hit, reader *state.Execution) {
 
 func similarHits(d *core.Decision, hit *state.Execution) *core.ExecutionList {
 	similar := &core.ExecutionList{}
-	for s := range d.Children(core.ParentOf(&d.View, hit.ID().StepID()).ID()) {
+	for s := range d.Children(query.ParentOf(&d.View, hit.ID().StepID()).ID()) {
 		if s.Number <= hit.Step || s.Module != hit.Module || s.Target != hit.Target {
 			continue
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Limits on the checkpoints of a step, all of which are sent with each attempt.
@@ -19,7 +20,7 @@ type SaveCheckpoints struct {
 	Session, Execution string
 	// Writes names each checkpoint at most once. If it is empty, the response confirms that all
 	// earlier requests of the session are stored.
-	Writes []core.CheckpointWrite
+	Writes []query.CheckpointWrite
 	// Observed is committed with the writes, because it records which calls a replay skips as a
 	// result of those writes.
 	Observed *Observed `codec:",omitempty"`
@@ -47,7 +48,7 @@ func (r *SaveCheckpoints) Decide(d *core.Decision) (core.Response, error) {
 	if existing := slices.Collect(d.Checkpoints(step, e.Workspace)); len(existing) == 0 {
 		// From now on the base workspace is not consulted, because its values may be inconsistent
 		// with the new ones.
-		for _, c := range core.Checkpoints(&d.View, e) {
+		for _, c := range query.Checkpoints(&d.View, e) {
 			d.Put(&state.Checkpoint{Run: e.Run, Step: e.Step, Workspace: e.Workspace, Name: c.Name, Value: c.Value})
 		}
 	}
@@ -68,7 +69,7 @@ func (r *SaveCheckpoints) Decide(d *core.Decision) (core.Response, error) {
 			}
 			c.Value = &value
 		}
-		if e.Losses > 0 && !core.SameValue(values[w.Name], c.Value) {
+		if e.Losses > 0 && !query.SameValue(values[w.Name], c.Value) {
 			changed = append(changed, w.Name)
 		}
 		values[w.Name] = c.Value

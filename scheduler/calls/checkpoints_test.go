@@ -8,7 +8,11 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -18,7 +22,7 @@ func saveRequest(session, execution, writes string) *calls.SaveCheckpoints {
 	r := &calls.SaveCheckpoints{Session: session, Execution: execution}
 	for _, text := range strings.Fields(writes) {
 		name, json, set := strings.Cut(text, "=")
-		w := core.CheckpointWrite{Name: name}
+		w := query.CheckpointWrite{Name: name}
 		if set {
 			w.Value = &state.Value{Data: []byte(json)}
 		}
@@ -32,7 +36,7 @@ func saveRequest(session, execution, writes string) *calls.SaveCheckpoints {
 func initialCheckpoints(r *rig.Rig, execution string) string {
 	r.Helper()
 	var out []string
-	for _, c := range core.Checkpoints(r.Store.View(), r.Execution(execution)) {
+	for _, c := range query.Checkpoints(r.Store.View(), r.Execution(execution)) {
 		out = append(out, c.Name+"="+string(c.Value.Data))
 	}
 	return strings.Join(out, " ")
@@ -50,8 +54,8 @@ func TestNextAttemptSeesCheckpoints(t *testing.T) {
 	retryLimit := 1
 	for name, endAttempt := range map[string]func(r *rig.Rig, e string){
 		"an error":       func(r *rig.Rig, e string) { r.OK(rig.Failed("S1", e, state.ResultError)) },
-		"a lost session": func(r *rig.Rig, _ string) { r.OK(&core.LoseSession{Session: "S1"}); r.Drain() },
-		"a suspension":   func(r *rig.Rig, e string) { r.OK(&core.Suspend{Session: "S1", Execution: e}) },
+		"a lost session": func(r *rig.Rig, _ string) { r.OK(&sessions.LoseSession{Session: "S1"}); r.Drain() },
+		"a suspension":   func(r *rig.Rig, e string) { r.OK(&executions.Suspend{Session: "S1", Execution: e}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -85,7 +89,7 @@ func TestCheckpointWritesAreAtomic(t *testing.T) {
 	r.Refused(core.CodeNotFound, missingAsset)
 	largeRequest := saveRequest("S1", root, "")
 	for i := range calls.MaxCheckpoints + 1 {
-		largeRequest.Writes = append(largeRequest.Writes, core.CheckpointWrite{Name: fmt.Sprint(i), Value: &state.Value{Data: []byte("1")}})
+		largeRequest.Writes = append(largeRequest.Writes, query.CheckpointWrite{Name: fmt.Sprint(i), Value: &state.Value{Data: []byte("1")}})
 	}
 	r.Refused(core.CodeTooLarge, largeRequest)
 	wantInitialCheckpoints(r, root, "")
@@ -103,9 +107,9 @@ func TestCheckpointsInDerivedWorkspace(t *testing.T) {
 	r.OK(saveRequest("S1", root, "cursor=3 total=30"))
 	r.OK(rig.ReportValue("S1", root, "1"))
 	derived := r.OK(&workspaces.CreateWorkspace{Project: "p", Name: "derived", Base: r.Execution(root).Workspace}).WorkspaceID
-	rerunID := r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: derived, Step: strings.TrimSuffix(root, ":1")}).ExecutionID
+	rerunID := r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: derived, Step: strings.TrimSuffix(root, ":1")}).ExecutionID
 	wantInitialCheckpoints(r, rerunID, "cursor=3 total=30")
-	r.OK(&core.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 1})
+	r.OK(&sessions.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 1})
 	r.MarkReady("S2", derived)
 	r.Step()
 	r.OK(saveRequest("S2", rerunID, "cursor"))

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 )
 
@@ -16,7 +16,9 @@ func TestOnlyAReplayKeepsDeadlines(t *testing.T) {
 		interrupt   func(r *rig.Rig, root string)
 	}{
 		{"a loss", "deadline", func(r *rig.Rig, root string) { r.OK(rig.ProcessDied("S1", root)) }},
-		{"a drain", "deadline", func(r *rig.Rig, root string) { r.OK(&core.Suspend{Session: "S1", Execution: root, Replays: true}) }},
+		{"a drain", "deadline", func(r *rig.Rig, root string) {
+			r.OK(&executions.Suspend{Session: "S1", Execution: root, Replays: true})
+		}},
 		{"suspend()", "", func(r *rig.Rig, root string) { r.OK(rig.Suspend("S1", root)) }},
 		{"a rerun", "", func(r *rig.Rig, root string) {
 			r.OK(rig.Failed("S1", root, state.ResultError))

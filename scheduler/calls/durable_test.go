@@ -9,7 +9,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 func TestDurableReusesItsSteps(t *testing.T) {
@@ -64,7 +68,7 @@ func TestDurableReusesItsSteps(t *testing.T) {
 func TestResumableOutcomes(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		report  *core.ReportResult
+		report  *executions.ReportResult
 		durable bool
 		resumed bool
 	}{
@@ -243,7 +247,7 @@ func TestDurableRerun(t *testing.T) {
 	r.OK(rig.Failed("S1", second, state.ResultError))
 	r.OK(rig.Failed("S1", root, state.ResultError))
 	e := r.Execution(root)
-	root = r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: e.Workspace, Step: e.ID().StepID().String()}).ExecutionID
+	root = r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: e.Workspace, Step: e.ID().StepID().String()}).ExecutionID
 	r.Drain()
 	if got := r.DurableCall(root, 1, "1", 0); got != first {
 		t.Errorf("the completed step is %s, want %s", got, first)
@@ -259,7 +263,7 @@ func TestDurableReusesOpenStepAfterManySuspensions(t *testing.T) {
 	r := rig.New(t)
 	root := r.StartDurableRun()
 	step := r.DurableCall(root, 1, "1", 0)
-	for range core.MaxSearch + 1 {
+	for range query.MaxSearch + 1 {
 		r.Now++
 		r.OK(rig.Suspend("S1", root))
 		root = rig.Next(root, 1)
@@ -273,24 +277,24 @@ func TestDurableReusesOpenStepAfterManySuspensions(t *testing.T) {
 // meantime. Before it starts, it may be deferred.
 func TestDurableIsNotDeferredOnceStarted(t *testing.T) {
 	t.Parallel()
-	withDefer := func(q *core.SubmitRun) { q.Defer = &core.Params{All: true} }
+	withDefer := func(q *core.SubmitRun) { q.Defer = &query.Params{All: true} }
 	lose := func(r *rig.Rig, root string) { r.OK(rig.Failed("S1", root, state.ResultAbandoned)) }
 	for name, c := range map[string]struct {
 		endAttempt func(r *rig.Rig, root string)
 		want       string
 	}{
 		"lost":      {lose, "none"},
-		"suspended": {func(r *rig.Rig, root string) { r.OK(&core.Suspend{Session: "S1", Execution: root, Delay: 50}) }, "none"},
+		"suspended": {func(r *rig.Rig, root string) { r.OK(&executions.Suspend{Session: "S1", Execution: root, Delay: 50}) }, "none"},
 		"rerun": {func(r *rig.Rig, root string) {
 			e := r.Execution(root)
 			r.OK(rig.ReportValue("S1", root, "1"))
-			r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: e.Workspace, Step: e.ID().StepID().String()})
+			r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: e.Workspace, Step: e.ID().StepID().String()})
 		}, "deferred"},
 	} {
 		r := rig.New(t)
 		root := r.StartDurableRun(withDefer)
 		soft := r.Soft
-		r.Soft = core.Soft{} // nothing is placed from here on
+		r.Soft = query.Soft{} // nothing is placed from here on
 		c.endAttempt(r, root)
 		q := rig.SubmitRun(r.Execution(root).Workspace, r.Now)
 		withDefer(q)
@@ -356,10 +360,10 @@ func TestReplayIgnoresStepsOfOtherWorkspaces(t *testing.T) {
 		r := rig.New(t)
 		base := r.StartDurableRun()
 		derived := r.NewWorkspace("p", "derived", r.Execution(base).Workspace)
-		r.OK(&core.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
+		r.OK(&sessions.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
 		r.MarkReady("S2", derived)
 		step := r.Execution(base).ID().StepID()
-		root := r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: derived, Step: step.String()}).ExecutionID
+		root := r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: derived, Step: step.String()}).ExecutionID
 		derivedCall := r.OK(rig.Call("S2", root, 1)).ExecutionID
 		r.OK(rig.ReportValue("S2", derivedCall, "1"))
 		base = r.RerunAfterFailure(base)
@@ -393,7 +397,7 @@ func TestReplayIgnoresRerunOfReplacedStep(t *testing.T) {
 					rerun := func(id string) string {
 						r.Now++
 						e := r.Execution(id)
-						return r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: e.Workspace, Step: e.ID().StepID().String()}).ExecutionID
+						return r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: e.Workspace, Step: e.ID().StepID().String()}).ExecutionID
 					}
 					root := r.StartDurableRun()
 					other := r.DurableCall(root, 1, "1", 0)
@@ -431,7 +435,7 @@ func TestReplayCostWithManyStepsForOneCall(t *testing.T) {
 	rerun := func(r *rig.Rig, id string) string {
 		r.Now++
 		e := r.Execution(id)
-		return r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: e.Workspace, Step: e.ID().StepID().String()}).ExecutionID
+		return r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: e.Workspace, Step: e.ID().StepID().String()}).ExecutionID
 	}
 	for _, c := range []struct {
 		name      string

@@ -7,18 +7,19 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // keyStreamsByWriter returns arguments with each stream identified by the call that writes it. A
 // reader's call therefore keeps its key after a lost stream has been rewritten.
 func keyStreamsByWriter(d *core.Decision, parent *state.Execution, arguments []state.Value) []state.Value {
-	if len(core.StreamsIn(arguments)) == 0 {
+	if len(query.StreamsIn(arguments)) == 0 {
 		return arguments
 	}
 	arguments = slices.Clone(arguments)
 	for i := range arguments {
-		arguments[i].Data = core.StreamRefPattern.ReplaceAllFunc(arguments[i].Data, func(match []byte) []byte {
-			m := core.StreamRefPattern.FindSubmatch(match)
+		arguments[i].Data = query.StreamRefPattern.ReplaceAllFunc(arguments[i].Data, func(match []byte) []byte {
+			m := query.StreamRefPattern.FindSubmatch(match)
 			id, _ := state.ParseStreamID(string(m[2]))
 			s := d.Stream(id)
 			if s == nil {
@@ -51,8 +52,8 @@ func callMemoKey(d *core.Decision, id state.StepID) string {
 // readsSameStreams reports whether an execution's step was passed the same streams as those in
 // arguments.
 func readsSameStreams(d *core.Decision, e *state.Execution, arguments []state.Value) bool {
-	ids := core.StreamsIn(arguments)
-	return len(ids) == 0 || slices.Equal(ids, core.StreamsIn(d.Step(e.ID().StepID()).Arguments))
+	ids := query.StreamsIn(arguments)
+	return len(ids) == 0 || slices.Equal(ids, query.StreamsIn(d.Step(e.ID().StepID()).Arguments))
 }
 
 // mustRewriteStream reports whether a call must be repeated because it returned a stream that ended
@@ -66,10 +67,10 @@ func mustRewriteStream(d *core.Decision, e, last, requester *state.Execution) bo
 	}
 	lost, incompleteStreams := r.Lost() && last.Once, []string(nil)
 	if r.Type == state.ResultValue && r.Value != nil {
-		incompleteStreams = slices.DeleteFunc(core.StreamsIn([]state.Value{*r.Value}), func(name string) bool {
+		incompleteStreams = slices.DeleteFunc(query.StreamsIn([]state.Value{*r.Value}), func(name string) bool {
 			id, _ := state.ParseStreamID(name)
 			s := d.Stream(id)
-			return s == nil || s.End == nil || s.End.Reason == core.StreamComplete
+			return s == nil || s.End == nil || s.End.Reason == query.StreamComplete
 		})
 	}
 	if !lost && len(incompleteStreams) == 0 || d.Step(e.ID().StepID()).Once {
@@ -89,10 +90,10 @@ func hasUnreadStreams(d *core.Decision, e *state.Execution, streams []string) bo
 		if s == nil {
 			break
 		}
-		if !slices.ContainsFunc(core.StreamsIn(s.Arguments), func(name string) bool { return slices.Contains(streams, name) }) {
+		if !slices.ContainsFunc(query.StreamsIn(s.Arguments), func(name string) bool { return slices.Contains(streams, name) }) {
 			continue
 		}
-		if o := core.Outcome(&d.View, d.LatestAttempt(id).ID()); o == nil || o.Type != state.ResultValue {
+		if o := query.Outcome(&d.View, d.LatestAttempt(id).ID()); o == nil || o.Type != state.ResultValue {
 			return true
 		}
 		hasReader = true
@@ -115,7 +116,7 @@ func inheritCheckpoints(d *core.Decision, s *state.Step, workspace string) {
 	if newest == nil {
 		return
 	}
-	for _, c := range core.Checkpoints(&d.View, newest) {
+	for _, c := range query.Checkpoints(&d.View, newest) {
 		d.Put(&state.Checkpoint{Run: s.Run, Step: s.Number, Workspace: workspace, Name: c.Name, Value: c.Value})
 	}
 }

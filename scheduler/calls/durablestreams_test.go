@@ -5,8 +5,10 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // streamingTask creates a task of a durable run that returns a stream. It returns the task and the
@@ -28,12 +30,12 @@ func TestLostStreamsAreRewritten(t *testing.T) {
 		rewritten    bool
 	}{
 		"node lost": {lose: func(r *rig.Rig, task string) {
-			r.OK(&core.EndLease{Session: "S1", Execution: task, Reason: "node n1 was lost"})
+			r.OK(&sessions.EndLease{Session: "S1", Execution: task, Reason: "node n1 was lost"})
 		}, rewritten: true},
-		"generator failed":         {lose: func(r *rig.Rig, task string) { r.OK(rig.WriteItems("S1", task, 0, 0, 1, core.StreamErrored)) }, rewritten: true},
-		"stream complete":          {lose: func(r *rig.Rig, task string) { r.OK(rig.WriteItems("S1", task, 0, 0, 1, core.StreamComplete)) }},
-		"not needed by the reader": {lose: func(r *rig.Rig, task string) { r.OK(rig.WriteItems("S1", task, 0, 0, 1, core.StreamErrored)) }, read: true},
-		"run resumed, not rerun":   {lose: func(r *rig.Rig, task string) { r.OK(rig.WriteItems("S1", task, 0, 0, 1, core.StreamErrored)) }, resume: true},
+		"generator failed":         {lose: func(r *rig.Rig, task string) { r.OK(rig.WriteItems("S1", task, 0, 0, 1, query.StreamErrored)) }, rewritten: true},
+		"stream complete":          {lose: func(r *rig.Rig, task string) { r.OK(rig.WriteItems("S1", task, 0, 0, 1, query.StreamComplete)) }},
+		"not needed by the reader": {lose: func(r *rig.Rig, task string) { r.OK(rig.WriteItems("S1", task, 0, 0, 1, query.StreamErrored)) }, read: true},
+		"run resumed, not rerun":   {lose: func(r *rig.Rig, task string) { r.OK(rig.WriteItems("S1", task, 0, 0, 1, query.StreamErrored)) }, resume: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -53,7 +55,7 @@ func TestLostStreamsAreRewritten(t *testing.T) {
 				root = rig.Next(root, 1)
 			} else {
 				r.OK(rig.Failed("S1", root, state.ResultError))
-				root = r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: e.Workspace, Step: e.ID().StepID().String()}).ExecutionID
+				root = r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: e.Workspace, Step: e.ID().StepID().String()}).ExecutionID
 			}
 			r.Drain()
 			if got := r.DurableCall(root, 1, "1", 0); (got != task) != c.rewritten {
@@ -66,7 +68,7 @@ func TestLostStreamsAreRewritten(t *testing.T) {
 			if same := c.read || c.resume; (found == reader) != same {
 				t.Errorf("reader reused = %v", found == reader)
 			}
-			if got := core.Checkpoints(r.Store.View(), r.Execution(found)); len(got) != 1 || string(got[0].Value.Data) != "10" {
+			if got := query.Checkpoints(r.Store.View(), r.Execution(found)); len(got) != 1 || string(got[0].Value.Data) != "10" {
 				t.Errorf("the reader starts with %+v", got)
 			}
 		})
@@ -78,9 +80,9 @@ func TestLostStreamNamesItsWriter(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	task, _ := streamingTask(r, r.StartDurableRun())
-	r.OK(&core.EndLease{Session: "S1", Execution: task, Reason: "node n1 has been unreachable for 5s"})
+	r.OK(&sessions.EndLease{Session: "S1", Execution: task, Reason: "node n1 has been unreachable for 5s"})
 	id := r.Execution(task).ID().StepID()
-	ending := core.StreamEnding(r.Store.View(), r.Store.View().Stream(state.StreamID{StepID: id}))
+	ending := query.StreamEnding(r.Store.View(), r.Store.View().Stream(state.StreamID{StepID: id}))
 	if want := "(" + id.String() + ") did not finish its stream: node n1 has been unreachable for 5s"; !strings.HasSuffix(ending.Error.Message, want) {
 		t.Errorf("got %q, want suffix %q", ending.Error.Message, want)
 	}

@@ -3,6 +3,7 @@ package calls
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // ConsumeEvent makes the outcome of a wait final, before the function acts on it (../RULES.md 15).
@@ -20,7 +21,7 @@ func (r *ConsumeEvent) Decide(d *core.Decision) (core.Response, error) {
 	if err != nil {
 		return core.Response{}, err
 	}
-	in := core.VisibleInput(&d.View, caller.Workspace, r.Input)
+	in := query.VisibleInput(&d.View, caller.Workspace, r.Input)
 	if in == nil || in.Event == nil || in.Response == nil || in.Run != caller.Run {
 		return core.Response{}, core.Refuse(core.CodeNotFound, "%s is not a finished wait for an event in this run", r.Input)
 	}

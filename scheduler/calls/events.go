@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // CodeTooManyEvents means that the workspace has reached its limit of pending events.
@@ -82,7 +83,7 @@ func PublishEvent(d *core.Decision, e state.Event, idempotencyKey string) (resp 
 	if e.Value, err = d.Resolve(e.Workspace, e.Value); err != nil {
 		return core.Response{}, err
 	}
-	if size := core.EventSize(&e); size > core.MaxEventBytes {
+	if size := query.EventSize(&e); size > core.MaxEventBytes {
 		return core.Response{}, core.Refuse(core.CodeTooLarge, "the event is %d bytes, excluding blobs: the maximum is %d. Send fewer files and handles in one value", size, core.MaxEventBytes)
 	}
 	counters := d.EventCounters(e.Workspace)
@@ -144,7 +145,7 @@ func stepEventScope(caller *state.Execution) string {
 }
 
 func (c *EventCall) identityIn(scope string) string {
-	return "event " + core.ArgumentsKey(c.Key, scope+" "+c.Call, core.Params{}, nil)
+	return "event " + query.ArgumentsKey(c.Key, scope+" "+c.Call, query.Params{}, nil)
 }
 
 // EmitEvent sends an event on behalf of a running execution, unless an earlier attempt has sent it.
@@ -164,7 +165,7 @@ func (r *EmitEvent) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, err
 	}
 	sent := &state.SentEvent{Run: caller.Run, Workspace: caller.Workspace, Call: r.identity(d, caller), Execution: r.Execution, Request: r.Number,
-		Key: r.Key, Digest: core.ArgumentsKey("", "", core.Params{All: true}, []state.Value{r.Value})[:16]}
+		Key: r.Key, Digest: query.ArgumentsKey("", "", query.Params{All: true}, []state.Value{r.Value})[:16]}
 	if earlier := d.SentEvent(sent.Run, sent.Workspace, sent.Call); earlier != nil {
 		return core.Response{Event: earlier.Number, Stale: earlier.Digest != sent.Digest}, nil
 	}
@@ -214,7 +215,7 @@ func NextEventTimer(v *state.View) (at int64) {
 
 // FireEventTimer times out a wait whose deadline has passed, or else removes an expired event.
 func FireEventTimer(d *core.Decision) {
-	if in := d.NextEventTimeout(); in != nil && core.PastDeadline(in.Event, d.Now) {
+	if in := d.NextEventTimeout(); in != nil && query.PastDeadline(in.Event, d.Now) {
 		d.EndInput(in, &state.Response{Type: state.ResponseTimedOut})
 	} else {
 		removeEvent(d, d.NextExpiringEvent())

@@ -10,7 +10,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/streams"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
@@ -159,8 +163,8 @@ func TestReceivingAnEventIsProgress(t *testing.T) {
 		id := step + ":" + strconv.FormatInt(attempt, 10)
 		r.OK(awaitEventRequest(id, "k", attempt))
 		r.OK(r.SendEventRequest("k", "1"))
-		r.OK(&core.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultAbandoned}})
-		r.OK(&core.EndLease{Session: "S1", Execution: id})
+		r.OK(&executions.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultAbandoned}})
+		r.OK(&sessions.EndLease{Session: "S1", Execution: id})
 	}
 }
 
@@ -197,7 +201,7 @@ func TestCancelledStepRequeuesUnconsumedEvents(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	root, count := r.StartRoot(), 2*state.MaxEntry/(core.MaxEventBytes/2)
-	suspension := &core.Suspend{Session: "S1", Execution: root, Delay: 1000}
+	suspension := &executions.Suspend{Session: "S1", Execution: root, Delay: 1000}
 	for number := range int64(count) {
 		id := r.OK(awaitEventRequest(root, "k", number+1)).InputID
 		suspension.Handles = append(suspension.Handles, state.Reference{Kind: state.KindInput, ID: id})
@@ -208,7 +212,7 @@ func TestCancelledStepRequeuesUnconsumedEvents(t *testing.T) {
 		want = append(want, strconv.Itoa(number+1)+strings.Repeat("0", core.MaxEventBytes/2))
 		r.OK(r.SendEventRequest("k", want[number]))
 	}
-	r.OK(&core.Cancel{Workspace: r.Workspace(), Execution: root})
+	r.OK(&runs.Cancel{Workspace: r.Workspace(), Execution: root})
 	if got := pendingEvents(r); !slices.Equal(got, want) {
 		t.Errorf("%d events are in the queue, want all %d in order", len(got), count)
 	}
@@ -222,7 +226,7 @@ func TestVoidWaitsAreSkipped(t *testing.T) {
 	root := r.StartRoot()
 	const polls = 5
 	for number := range int64(polls) {
-		r.OK(&core.CancelHandles{Session: "S1", Execution: root, Handles: []string{r.OK(awaitEventRequest(root, "k", number+1)).InputID}})
+		r.OK(&runs.CancelHandles{Session: "S1", Execution: root, Handles: []string{r.OK(awaitEventRequest(root, "k", number+1)).InputID}})
 	}
 	r.OK(rig.Suspend("S1", root))
 	r.Drain()
@@ -256,12 +260,12 @@ func TestRepairClosesEventWaits(t *testing.T) {
 func TestGeneratorClosesEventWaits(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(r *rig.Rig, e string) core.Request{
-		"cancelled": func(r *rig.Rig, e string) core.Request { return &core.Cancel{Workspace: r.Workspace(), Execution: e} },
-		"lost":      func(_ *rig.Rig, e string) core.Request { return &core.EndLease{Session: "S1", Execution: e} },
+		"cancelled": func(r *rig.Rig, e string) core.Request { return &runs.Cancel{Workspace: r.Workspace(), Execution: e} },
+		"lost":      func(_ *rig.Rig, e string) core.Request { return &sessions.EndLease{Session: "S1", Execution: e} },
 	} {
 		r := rig.New(t)
 		generator := r.OK(rig.Call("S1", r.StartRoot(), 1)).ExecutionID
-		stream := r.OK(&core.OpenStream{Session: "S1", Execution: generator}).Stream
+		stream := r.OK(&streams.OpenStream{Session: "S1", Execution: generator}).Stream
 		r.OK(rig.ReportValue("S1", generator, `{"type":"stream","id":"`+stream+`"}`))
 		id := r.OK(awaitEventRequest(generator, "k", 1)).InputID
 		r.OK(end(r, generator))
@@ -302,7 +306,7 @@ func TestRerunKeepsHandledEventTimeout(t *testing.T) {
 		r.OK(rig.ReportValue("S1", r.OK(rig.RecordedCall(root, 3, "2")).ExecutionID, "1"))
 		for range 2 { // the second attempt makes no new call
 			r.Now += 10
-			r.OK(&core.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: tt.raises}}})
+			r.OK(&executions.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: tt.raises}}})
 			rerun := r.Rerun(r.Execution(root).ID().StepID().String())
 			rerun.KeepFailures = tt.keep
 			root = r.OK(rerun).ExecutionID

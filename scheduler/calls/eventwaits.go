@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // MaxEventWaits is the maximum number of open waits of a step. They are closed in the log entry
@@ -124,7 +125,7 @@ func tryResolveWait(d *core.Decision, in *state.Input) {
 			return
 		}
 	}
-	if core.PastDeadline(in.Event, d.Now) {
+	if query.PastDeadline(in.Event, d.Now) {
 		d.EndInput(in, &state.Response{Type: state.ResponseTimedOut})
 	}
 }
@@ -134,8 +135,8 @@ func (r *AwaitEvent) newWait(d *core.Decision, caller *state.Execution) *state.E
 	if r.Timeout != nil {
 		w.Deadline = d.Now + *r.Timeout
 	}
-	old := core.VisibleInput(&d.View, caller.Workspace, r.Continues)
-	if old != nil && old.Event != nil && !(isStaleWait(d, old, caller) && core.PastDeadline(old.Event, d.Now)) {
+	old := query.VisibleInput(&d.View, caller.Workspace, r.Continues)
+	if old != nil && old.Event != nil && !(isStaleWait(d, old, caller) && query.PastDeadline(old.Event, d.Now)) {
 		if w.Position = old.Event.Position; old.Event.Deadline != 0 && r.Timeout != nil {
 			w.Deadline = min(w.Deadline, old.Event.Deadline)
 		}
@@ -167,7 +168,7 @@ func isVoidWait(d *core.Decision, in *state.Input, caller *state.Execution) bool
 func EventReason(w *state.EventWait) string {
 	until := ""
 	if w.Deadline != 0 {
-		until = " until " + core.FormatUTCTime(w.Deadline)
+		until = " until " + query.FormatUTCTime(w.Deadline)
 	}
 	return fmt.Sprintf("is waiting for the event %q%s: send it with 'coflux events send KEY VALUE'", w.Key, until)
 }

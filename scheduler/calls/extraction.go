@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Changed code may move a call into a task or child workflow, whose history does not have it. A step
@@ -38,7 +39,7 @@ func inheritedUnmatched(d *core.Decision, e *state.Execution) []state.UnmatchedC
 		return nil
 	}
 	if step.Number == 1 {
-		call := core.ParentOf(&d.View, step)
+		call := query.ParentOf(&d.View, step)
 		if call == nil {
 			return nil
 		}
@@ -63,7 +64,7 @@ func isStillUnmatched(d *core.Decision, id state.StepID) bool {
 	if d.Step(id) == nil {
 		return false
 	}
-	latest := d.LatestAttempt(core.ParentOf(&d.View, id).ID().StepID())
+	latest := d.LatestAttempt(query.ParentOf(&d.View, id).ID().StepID())
 	for e := range d.Attempts(id) {
 		for h := range d.HitsByExecution(e.ID()) {
 			if by, _ := state.ParseExecutionID(h.Parent); by.StepID() == latest.ID().StepID() && !codeDiffers(d.Execution(by), latest) {

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // History is what an attempt of a step in a durable run replays. See scheduler/replay/DESIGN.md for the rules.
@@ -116,7 +116,7 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 	}
 	h.NoExemption = run.NoExemption
 	h.Now = v.Time()
-	h.Accepted = core.AcceptedDifferences(v, run)
+	h.Accepted = query.AcceptedDifferences(v, run)
 	h.Moved = run.Moved
 	h.Workflow = run.Module + "/" + run.Target
 	return h
@@ -254,7 +254,7 @@ func (r *replay) add(e *state.Execution) {
 	if len(r.effects) > start {
 		r.suspensions = 0
 	}
-	if e.Attempt < r.changed.changedAt && core.HasReturnedEarly(e.Result) {
+	if e.Attempt < r.changed.changedAt && query.HasReturnedEarly(e.Result) {
 		r.returnedEarly = true
 	}
 	start, r.iteration, r.undone = len(r.observed), nil, nil
@@ -329,7 +329,7 @@ func (r *replay) restart(prev, next *state.Execution) {
 		r.operations.forgetChanged()
 	}
 	switch {
-	case core.ResumesCleanup(prev, next):
+	case query.ResumesCleanup(prev, next):
 		r.retryCleanup(prev)
 	case next.ReplayFrom > 0:
 	case prev.Result != nil && prev.Result.Type == state.ResultSuspended && prev.Result.Retry == next.Attempt:
@@ -421,7 +421,7 @@ func (r *replay) unsuccessful(handle string) bool {
 // and for an input.
 func (r *replay) outcome(handle string) state.ResultType {
 	if id, ok := state.ParseExecutionID(handle); ok {
-		if last := core.Last(r.v, id); last != nil && last.Result != nil && last.CompletedAt <= r.asOf {
+		if last := query.Last(r.v, id); last != nil && last.Result != nil && last.CompletedAt <= r.asOf {
 			return last.Result.Type
 		}
 	}
@@ -441,7 +441,7 @@ func wasRerun(v *state.View, execution string, until int64) bool {
 	if e == nil {
 		return false
 	}
-	id.Attempt = core.LastAttempt(v, e).Attempt + 1
+	id.Attempt = query.LastAttempt(v, e).Attempt + 1
 	next := v.Execution(id)
 	return next != nil && next.CreatedAt <= until
 }
@@ -462,7 +462,7 @@ func (r *replay) history() *History {
 		if wasRerun(r.v, c.firstExecution(), r.asOf) {
 			break // it may have a different result now, which leads to different calls
 		}
-		if core.MatchKey(c.MemoKey).DependsOnlyOnCall() && (c.MemoKey == "" || latest[c.MemoKey] == c.Number) {
+		if query.MatchKey(c.MemoKey).DependsOnlyOnCall() && (c.MemoKey == "" || latest[c.MemoKey] == c.Number) {
 			h.Calls = append(h.Calls, recordedCall(r.v, c.Step))
 		}
 	}

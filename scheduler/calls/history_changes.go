@@ -8,7 +8,7 @@ import (
 	"sort"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Some values of History.Change, which completes a sentence about the step.
@@ -49,9 +49,9 @@ type ChangedCall struct {
 	Gone bool `codec:"g,omitempty"`
 	// Unrunnable means that it has not finished, and that no node has its target any more.
 	Unrunnable bool `codec:"u,omitempty"`
-	// OnlyFor is the core.NewCallHash of the call that may reuse it, or "" if any call may.
+	// OnlyFor is the query.NewCallHash of the call that may reuse it, or "" if any call may.
 	OnlyFor string `codec:"o,omitempty"`
-	// Shown is the core.NewCallHash of the call that an error has shown when a user chose to reuse it,
+	// Shown is the query.NewCallHash of the call that an error has shown when a user chose to reuse it,
 	// or "". Unlike with OnlyFor, that call may have other arguments by now.
 	Shown string `codec:"p,omitempty"`
 	// Offered means that the latest error has suggested reusing it, for the call in its own place.
@@ -102,7 +102,7 @@ func newChangedCalls(v *state.View, attempts []*state.Execution) changedCalls {
 		c.active = c.active || e.ReplayFrom == 0 && (prev.Result == nil || prev.Result.Type != state.ResultSuspended)
 		if codeDiffers(prev, e) {
 			c.changedAt, c.change = e.Attempt, ChangeOfCode
-			if _, bad := v.BadVersionOf(prev); bad != nil && core.HasRecomputations(v, e.Run) {
+			if _, bad := v.BadVersionOf(prev); bad != nil && query.HasRecomputations(v, e.Run) {
 				c.change = ChangeOfResults // the old code would not bring the old results back
 			}
 		} else if hasNewArguments(e) {
@@ -134,7 +134,7 @@ func replacementOfResult(v *state.View, id state.StepID) *state.Execution {
 	for next := v.LatestAttempt(id); next.Attempt > 1; {
 		prev := v.Execution(state.ExecutionID{Run: id.Run, Step: id.Number, Attempt: next.Attempt - 1})
 		if prev.Result != nil && prev.Result.Retry == 0 {
-			if outcome := core.Outcome(v, prev.ID()); outcome != nil && outcome.Type == state.ResultValue {
+			if outcome := query.Outcome(v, prev.ID()); outcome != nil && outcome.Type == state.ResultValue {
 				return next
 			}
 		}
@@ -154,7 +154,7 @@ func (c *changedCalls) add(v *state.View, e *state.Execution) {
 		c.requests[s.Number], c.madeIn[s.Number] = s.Request, e.Attempt
 		c.hasUnkeyed = c.hasUnkeyed || isMeantToRepeat(v, s)
 		// A call without a key, or one that works on a node's files, is meant to be made again.
-		if s.Item == nil && s.MemoKey != "" && core.MatchKey(s.MemoKey).DependsOnlyOnCall() && !wasNotStarted(v, e, s) {
+		if s.Item == nil && s.MemoKey != "" && query.MatchKey(s.MemoKey).DependsOnlyOnCall() && !wasNotStarted(v, e, s) {
 			if c.hasUnkeyed && c.byKey[s.MemoKey] == nil {
 				c.renewedIn = e.Attempt
 			}
@@ -245,7 +245,7 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 		}
 		isOld, standing := call.at.attempt < c.changedAt, c.standingOf(v, call)
 		stable[call.ID()] = true
-		if standing == standingWaiting && len(core.EffectsOf(v, call.Step)) > 0 {
+		if standing == standingWaiting && len(query.EffectsOf(v, call.Step)) > 0 {
 			h.WaitingCalls = append(h.WaitingCalls, recordedCall(r.v, call.Step))
 		}
 		_, isOwed := c.owedSince[call.Number]
@@ -266,7 +266,7 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 		wasReplaced := changed.renewable && c.madeIn[call.Number] < c.renewedIn && !v.Run(e.Run).SafeDefaults
 		switch {
 		case !hasEffect || wasReplaced:
-		case !core.IsReplacedByRecomputation(v, call.Step, e):
+		case !query.IsReplacedByRecomputation(v, call.Step, e):
 			h.ChangedCalls = append(h.ChangedCalls, changed)
 		case !slices.Contains(h.Recomputed, call.Target):
 			h.Recomputed = append(h.Recomputed, call.Target)
@@ -289,7 +289,7 @@ func (r *replay) handledFailures() map[int]bool {
 // several steps if the call has failed and was made again. isOld is whether it preceded a change.
 func (c *ChangedCall) addEffects(v *state.View, run string, steps []int, isOld bool) bool {
 	latest := v.LatestAttempt(state.StepID{Run: run, Number: c.Step})
-	outcome := core.Outcome(v, latest.ID())
+	outcome := query.Outcome(v, latest.ID())
 	c.Failed = outcome != nil && outcome.Type != state.ResultValue
 	c.Unrunnable = c.Gone && outcome == nil && latest.Session == "" && latest.Code == ""
 	c.renewable = c.Failed && !c.Handled && !isOld
@@ -300,8 +300,8 @@ func (c *ChangedCall) addEffects(v *state.View, run string, steps []int, isOld b
 	}
 	for _, number := range steps {
 		s := v.Step(state.StepID{Run: run, Number: number})
-		c.KeyRead = c.KeyRead || core.HasReadKey(v, s.ID())
-		for _, e := range core.EffectsOf(v, s) {
+		c.KeyRead = c.KeyRead || query.HasReadKey(v, s.ID())
+		for _, e := range query.EffectsOf(v, s) {
 			if e.ID() != s.ID() && !e.Declared && isMeantToRepeat(v, e.Step) {
 				continue
 			}
@@ -338,12 +338,12 @@ func takesOnlyStableHandles(v *state.View, s *state.Step, stable map[state.StepI
 			if !stable[id.StepID()] {
 				return false
 			}
-			if outcome := core.Outcome(v, id); outcome != nil && outcome.Type != state.ResultValue {
+			if outcome := query.Outcome(v, id); outcome != nil && outcome.Type != state.ResultValue {
 				return false
 			}
 		}
 	}
-	return len(core.StreamsIn(s.Arguments)) == 0
+	return len(query.StreamsIn(s.Arguments)) == 0
 }
 
 // TargetIsGone reports whether the target of an earlier call of e's step no longer exists.
@@ -358,14 +358,14 @@ func TargetIsGone(v *state.View, call *state.Step, e *state.Execution) bool {
 			return !slices.ContainsFunc(module, isTarget)
 		}
 		if v.IsOldCode(e.Workspace, e.Code) {
-			if has, ok := core.OldCodeHasTarget(v, e, call.Module, call.Target); ok {
+			if has, ok := query.OldCodeHasTarget(v, e, call.Module, call.Target); ok {
 				return !has
 			}
 		}
 	}
 	// Nodes keep serving an old version, so a module of the caller's deployment must be in the new one.
 	first := v.Execution(state.ExecutionID{Run: call.Run, Step: call.Number, Attempt: 1})
-	sameDeployment := first.Code != "" && first.Code == core.ParentOf(v, call.ID()).Code
+	sameDeployment := first.Code != "" && first.Code == query.ParentOf(v, call.ID()).Code
 	for session := range v.SessionsByWorkspace(e.Workspace) {
 		if slices.ContainsFunc(session.Targets, func(t state.DeclaredTarget) bool { return isTarget(t) && (!sameDeployment || t.Code == e.Code) }) {
 			return false
@@ -387,7 +387,7 @@ func wasNotStarted(v *state.View, caller *state.Execution, s *state.Step) bool {
 func failedTargetsOf(v *state.View, s *state.Step) (targets []string) {
 	for pending := []*state.Step{s}; len(pending) > 0; pending = pending[1:] {
 		for child := range v.Children(v.LatestAttempt(pending[0].ID()).ID()) {
-			if outcome := core.Outcome(v, v.LatestAttempt(child.ID()).ID()); outcome != nil && outcome.Type != state.ResultValue && !isMeantToRepeat(v, child) {
+			if outcome := query.Outcome(v, v.LatestAttempt(child.ID()).ID()); outcome != nil && outcome.Type != state.ResultValue && !isMeantToRepeat(v, child) {
 				if pending = append(pending, child); !slices.Contains(targets, child.Target) {
 					targets = append(targets, child.Target)
 				}

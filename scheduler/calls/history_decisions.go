@@ -5,7 +5,7 @@ import (
 	"sort"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // decisions collects the questions and event waits of a step that has changed. Once one of them is
@@ -42,7 +42,7 @@ func (uses *decisions) add(v *state.View, e *state.Execution) {
 	}
 	for h := range v.Hits(e.ID()) {
 		id, _ := state.ParseExecutionID(h.Execution)
-		all = append(all, use{h.Request, id.Step, core.VisibleInput(v, e.Workspace, h.Input)})
+		all = append(all, use{h.Request, id.Step, query.VisibleInput(v, e.Workspace, h.Input)})
 	}
 	sort.Slice(all, func(i, j int) bool { return all[i].request < all[j].request })
 	follows := 0
@@ -81,12 +81,12 @@ func (r *replay) decidedOperations(calls []ChangedCall) (list []Operation) {
 		}
 	}
 	for _, use := range r.decisions {
-		if use.at.attempt >= r.changed.changedAt || use.at.compare(r.checkpointAt) < 0 || !core.IsDecided(use.Input) && !timeouts[use.ID().String()] {
+		if use.at.attempt >= r.changed.changedAt || use.at.compare(r.checkpointAt) < 0 || !query.IsDecided(use.Input) && !timeouts[use.ID().String()] {
 			continue
 		}
 		if o, repeats := inputOperation(use.Input); repeats {
 			o.ByGenerator = r.byGenerator[use.at]
-			o.Decision = &Decision{Input: use.Number, TimedOut: !core.IsDecided(use.Input)}
+			o.Decision = &Decision{Input: use.Number, TimedOut: !query.IsDecided(use.Input)}
 			if i := sort.Search(len(calls), func(i int) bool { return calls[i].Step > use.follows }); i > 0 {
 				o.Decision.Follows = calls[i-1].Step
 			}

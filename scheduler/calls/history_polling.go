@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // After suspend(), a function observes everything anew, so even unchanged code makes other calls. An
@@ -96,7 +96,7 @@ func (c *changedCalls) standingOf(v *state.View, call positionedCall) standing {
 		return standingCompared
 	case attempt >= c.changedAt, s != standingCompared && p.varies[call.Target]:
 		return standingIgnored
-	case s == standingObserved && slices.ContainsFunc(core.EffectsOf(v, call.Step), func(e core.Effect) bool { return e.Declared }):
+	case s == standingObserved && slices.ContainsFunc(query.EffectsOf(v, call.Step), func(e query.Effect) bool { return e.Declared }):
 		return standingCompared
 	case s == standingObserved:
 		return standingWaiting

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // retryPolicy determines what a retry, a rerun or a repair keeps of the history.
@@ -29,7 +29,7 @@ func (r *replay) policyFor(prev, next *state.Execution) retryPolicy {
 	}
 }
 
-func timedOut(e *state.Execution) bool { return core.FactsOf(e).Raised == state.ErrorTimeout }
+func timedOut(e *state.Execution) bool { return query.FactsOf(e).Raised == state.ErrorTimeout }
 
 // retry discards the history from the first unsuccessful step onward, so that the step runs again.
 func (r *replay) retry(p retryPolicy) {
@@ -65,7 +65,7 @@ func (r *replay) retry(p retryPolicy) {
 func (r *replay) retryCleanup(prev *state.Execution) {
 	if i := slices.IndexFunc(r.observed, func(o positionedObservation) bool {
 		id, ok := state.ParseExecutionID(o.handle())
-		return ok && id.Run == prev.Run && r.unsuccessful(o.handle()) && r.v.Step(id.StepID()).Cleanup && core.Last(r.v, id).CompletedAt >= prev.Interruption.At
+		return ok && id.Run == prev.Run && r.unsuccessful(o.handle()) && r.v.Step(id.StepID()).Cleanup && query.Last(r.v, id).CompletedAt >= prev.Interruption.At
 	}); i >= 0 {
 		r.truncate(i, failures{})
 	}
@@ -199,7 +199,7 @@ func (r *replay) describe(o positionedObservation) string {
 		// distinguish them from calls that were made because of the failure.
 		text += " with more calls of " + target + ", possibly as part of the same map"
 	case len(laterCalls) > 0:
-		text += " and called " + core.FormatCounts(laterCalls)
+		text += " and called " + query.FormatCounts(laterCalls)
 	}
 	return text
 }
@@ -207,7 +207,7 @@ func (r *replay) describe(o positionedObservation) string {
 // RefersToCalls reports whether the arguments of a step change each time its caller repeats its
 // calls.
 func RefersToCalls(s *state.Step) bool {
-	return len(core.StreamsIn(s.Arguments)) > 0 || slices.ContainsFunc(s.Arguments, func(a state.Value) bool {
+	return len(query.StreamsIn(s.Arguments)) > 0 || slices.ContainsFunc(s.Arguments, func(a state.Value) bool {
 		return slices.ContainsFunc(a.References, func(r state.Reference) bool { return r.Kind != "fragment" && r.Kind != state.KindAsset })
 	})
 }

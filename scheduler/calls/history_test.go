@@ -8,8 +8,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // observe commits observations of an attempt, made before its request with the given number.
@@ -53,7 +54,9 @@ func TestObservationsReplayedByNextAttempt(t *testing.T) {
 		wantDiscardedFailure bool
 	}{
 		{"a loss", false, func(r *rig.Rig, root string) { r.OK(rig.ProcessDied("S1", root)) }, all, 3, false},
-		{"a sleep", false, func(r *rig.Rig, root string) { r.OK(&core.Suspend{Session: "S1", Execution: root, Replays: true}) }, all, 3, false},
+		{"a sleep", false, func(r *rig.Rig, root string) {
+			r.OK(&executions.Suspend{Session: "S1", Execution: root, Replays: true})
+		}, all, 3, false},
 		{"suspend()", false, func(r *rig.Rig, root string) { r.OK(rig.Suspend("S1", root)) }, "done", 0, false},
 		{"a rerun", false, rerun(nil), "done now", 1, true},
 		{"a rerun that keeps failures", false, rerun(new(true)), "done now failure sleep", 2, false},
@@ -171,7 +174,7 @@ func TestRerunResumesTaskThatMadeCalls(t *testing.T) {
 		if warned := len(r.Execution(root).Warnings) > 0; reused == compensates || warned != compensates {
 			t.Errorf("compensates=%v: %s reused its completed call = %v, warned = %v", compensates, retriedTask, reused, warned)
 		}
-		r.OK(&core.Cancel{Workspace: r.Execution(root).Workspace, Execution: root})
+		r.OK(&runs.Cancel{Workspace: r.Execution(root).Workspace, Execution: root})
 		if r.Drain(); r.Result(retriedTask) != "cancelled" {
 			t.Errorf("compensates=%v: after the run was cancelled, %s is %s", compensates, retriedTask, r.Result(retriedTask))
 		}

@@ -5,6 +5,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // SubmitStep usually only allows a new inline call to start, and RecordInline creates its step. See ../RULES.md 27.
@@ -18,7 +20,7 @@ func (r *SubmitStep) MayStartWithoutRow() bool {
 	if r.Cleanup || r.FollowsObservation {
 		return false
 	}
-	if core.SizeOf(r.Arguments) > maxDeferredArguments || slices.ContainsFunc(r.Arguments, mayGrow) {
+	if query.SizeOf(r.Arguments) > maxDeferredArguments || slices.ContainsFunc(r.Arguments, mayGrow) {
 		return false
 	}
 	return core.SetOptions(&state.Step{}, r.Options) == nil
@@ -43,7 +45,7 @@ type RecordInline struct {
 	// KeyRead is as in state.Facts.
 	KeyRead bool `codec:",omitempty"`
 	// Report is nil while the function is running. Its Session and Execution are unused.
-	Report *core.ReportResult `codec:",omitempty"`
+	Report *executions.ReportResult `codec:",omitempty"`
 }
 
 func (r *RecordInline) SessionField() *string { return &r.Session }
@@ -68,7 +70,7 @@ func (r *RecordInline) Decide(d *core.Decision) (core.Response, error) {
 	if e.Result != nil && e.Result.Type == state.ResultValue {
 		resp.Inline = &core.InlineResponse{
 			ReturnedAt:      e.CompletedAt,
-			StartsUnchecked: core.StartsUnchecked(&d.View, caller),
+			StartsUnchecked: query.StartsUnchecked(&d.View, caller),
 		}
 	} else {
 		resp.Inline = continueInline(d, caller, e)
@@ -158,7 +160,7 @@ func (c *stepCall) runsInline() bool {
 // continueInline starts the attempt that follows from e, if it is the caller's to run and is due. It
 // returns nil if the caller has nothing to run.
 func continueInline(d *core.Decision, caller, e *state.Execution) *core.InlineResponse {
-	e = core.LastAttempt(&d.View, e)
+	e = query.LastAttempt(&d.View, e)
 	if !isLeftTo(caller, e) || d.IsBeingCancelled(e) {
 		return nil
 	}
@@ -166,7 +168,7 @@ func continueInline(d *core.Decision, caller, e *state.Execution) *core.InlineRe
 		return &core.InlineResponse{Delay: e.ExecuteAfter - d.Now}
 	}
 	if !e.HasStarted() {
-		if core.IsOnEndedVersion(&d.View, caller) {
+		if query.IsOnEndedVersion(&d.View, caller) {
 			d.QueueInline(e)
 			return nil
 		}
@@ -174,7 +176,7 @@ func continueInline(d *core.Decision, caller, e *state.Execution) *core.InlineRe
 		markStarted(d, e, caller, d.Now)
 		d.Put(e)
 	}
-	return &core.InlineResponse{Run: true, Attempt: e.ID().String(), Key: core.IdempotencyKey(&d.View, e)}
+	return &core.InlineResponse{Run: true, Attempt: e.ID().String(), Key: query.IdempotencyKey(&d.View, e)}
 }
 
 // isLeftTo reports whether e is an unfinished attempt that only the caller can run.
@@ -205,7 +207,7 @@ func resumeInline(d *core.Decision, caller *state.Execution, r *SubmitStep, matc
 	if r.Inline {
 		return continueInline(d, caller, e)
 	}
-	if e = core.LastAttempt(&d.View, e); isLeftTo(caller, e) {
+	if e = query.LastAttempt(&d.View, e); isLeftTo(caller, e) {
 		d.QueueInline(e)
 	}
 	return nil

@@ -8,20 +8,24 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 )
 
 // inlineCall returns a call that is retried once, after a second.
 func inlineCall(parent string) *calls.SubmitStep {
 	c := rig.RecordedCall(parent, 1, "1")
 	c.Inline = true
-	c.Identity = &core.CallIdentity{Call: c.Replay.Call}
+	c.Identity = &query.CallIdentity{Call: c.Replay.Call}
 	c.Retries = rig.LimitedRetries(1, 1000, 1000)
 	return c
 }
 
 // record returns a request about an attempt of that call. report is nil for its start.
-func record(parent, attempt string, report *core.ReportResult) *calls.RecordInline {
+func record(parent, attempt string, report *executions.ReportResult) *calls.RecordInline {
 	r := &calls.RecordInline{Session: "S1", Call: *inlineCall(parent), Attempt: attempt, Report: report}
 	r.KeyRead = report == nil
 	r.Elapsed = 20
@@ -150,7 +154,7 @@ func TestInlineAttemptEndsWithItsCaller(t *testing.T) {
 func TestInterruptedCallerStartsNoInlineStep(t *testing.T) {
 	t.Parallel()
 	r, root := startInlineRun(t)
-	r.OK(&core.SyncCleanup{Session: "S1", Execution: root, Timeout: 60_000})
+	r.OK(&executions.SyncCleanup{Session: "S1", Execution: root, Timeout: 60_000})
 	r.OK(r.Cancel(root))
 	resp := r.OK(record(root, "", nil))
 	if resp.Inline != nil || resp.Interruption == nil {
@@ -224,8 +228,8 @@ func TestRerunWaitsForTheProcessOfAnInlineStep(t *testing.T) {
 func TestInlineAttemptEndsWithItsCallersStream(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(root string) core.Request{
-		"complete": func(root string) core.Request { return rig.WriteItems("S1", root, 0, 0, 0, core.StreamComplete) },
-		"lost":     func(string) core.Request { return &core.LoseSession{Session: "S1", Reason: "lease"} },
+		"complete": func(root string) core.Request { return rig.WriteItems("S1", root, 0, 0, 0, query.StreamComplete) },
+		"lost":     func(string) core.Request { return &sessions.LoseSession{Session: "S1", Reason: "lease"} },
 	} {
 		for _, startsFirst := range []bool{false, true} {
 			r, root := startInlineRun(t)
@@ -252,6 +256,6 @@ func TestCommitQueuesAnInlineAttemptThatItsCallerHasLeft(t *testing.T) {
 	r, root := startInlineRun(t)
 	started := r.OK(record(root, "", nil)).ExecutionID
 	root = loseCaller(r, root)
-	r.OK(&core.ReadVariable{Session: "S1", Execution: root, Name: "v", Prepare: true})
+	r.OK(&variables.ReadVariable{Session: "S1", Execution: root, Name: "v", Prepare: true})
 	r.WantPlacedOn(rig.Next(started, 1), "S1")
 }

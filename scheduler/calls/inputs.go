@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Size limits of a prompt.
@@ -122,7 +123,7 @@ func (r *SubmitInput) check() error {
 	for _, label := range r.Actions {
 		size += len(label)
 	}
-	placeholderBytes := core.SizeOf(placeholderValues(r.Placeholders))
+	placeholderBytes := query.SizeOf(placeholderValues(r.Placeholders))
 	for _, p := range r.Placeholders {
 		placeholderBytes += len(p.Name)
 	}
@@ -140,7 +141,7 @@ func (r *SubmitInput) check() error {
 	case len(r.Actions) != 0 && len(r.Actions) != 2:
 		return core.Refuse(core.CodeBadRequest, "a prompt's actions must be two labels, one to respond and one to dismiss")
 	}
-	if err := core.CheckTags(r.Requires); err != nil {
+	if err := query.CheckTags(r.Requires); err != nil {
 		return core.Refuse(core.CodeBadRequest, "requires: %s", err)
 	}
 	return nil
@@ -183,7 +184,9 @@ func (r *SubmitInput) matches(in *state.Input, placeholders []state.Placeholder,
 }
 
 func equalPlaceholders(a, b []state.Placeholder) bool {
-	key := func(v state.Value) string { return core.ArgumentsKey("", "", core.Params{All: true}, []state.Value{v}) }
+	key := func(v state.Value) string {
+		return query.ArgumentsKey("", "", query.Params{All: true}, []state.Value{v})
+	}
 	return slices.EqualFunc(a, b, func(a, b state.Placeholder) bool {
 		return a.Name == b.Name && (key(a.Value) == key(b.Value) || a.Value.Canonical != "" && a.Value.Canonical == b.Value.Canonical)
 	})
@@ -273,7 +276,7 @@ func isSubmitted(v *state.View, in *state.Input) bool {
 		return false
 	}
 	var attempts []state.ExecutionID
-	for e := latest; e != nil && e.RecurrenceStart == latest.RecurrenceStart; e = core.PredecessorOf(v, e) {
+	for e := latest; e != nil && e.RecurrenceStart == latest.RecurrenceStart; e = query.PredecessorOf(v, e) {
 		if e.ID() == asker {
 			return true
 		}

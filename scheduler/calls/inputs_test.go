@@ -8,7 +8,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/google/go-cmp/cmp"
 )
@@ -106,9 +109,9 @@ func TestKeyIsInheritedOnlyFromBase(t *testing.T) {
 	root := r.StartRoot()
 	step := r.Execution(root).ID().StepID().String()
 	derived := r.OK(&workspaces.CreateWorkspace{Project: "p", Name: "derived", Base: r.Workspace()}).WorkspaceID
-	r.OK(&core.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
+	r.OK(&sessions.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
 	r.MarkReady("S2", derived)
-	inDerived := r.OK(&core.RerunStep{RequestID: rig.ULIDAt(rig.Start), Workspace: derived, Step: step}).ExecutionID
+	inDerived := r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(rig.Start), Workspace: derived, Step: step}).ExecutionID
 	base := r.OK(rig.Question("S1", root, 1, "k"))
 	derivedInput := r.OK(rig.Question("S2", inDerived, 1, "own"))
 	if got := r.OK(rig.Question("S2", inDerived, 2, "k")); got != base {
@@ -135,7 +138,7 @@ func TestFirstResponseWins(t *testing.T) {
 			return &calls.DismissInput{RequestID: rig.ULIDAt(rig.Start), Input: in}
 		}, state.ResponseDismissed},
 		{"cancelled", func(in, root string) core.Request {
-			return &core.CancelHandles{Session: "S1", Execution: root, Handles: []string{"Rnone/i1", in, "Rnone:1:1"}}
+			return &runs.CancelHandles{Session: "S1", Execution: root, Handles: []string{"Rnone/i1", in, "Rnone:1:1"}}
 		}, state.ResponseCancelled},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -158,7 +161,7 @@ func TestFirstResponseWins(t *testing.T) {
 			}
 			r.Refused(core.CodeAlreadyResponded, rig.AnswerTo(in, "1"))
 			r.Refused(core.CodeAlreadyResponded, &calls.DismissInput{RequestID: rig.ULIDAt(rig.Start), Input: in})
-			r.OK(&core.CancelHandles{Session: "S1", Execution: root, Handles: []string{in}})
+			r.OK(&runs.CancelHandles{Session: "S1", Execution: root, Handles: []string{in}})
 			if after := r.Input(in).Response; after != got {
 				t.Errorf("the response changed to %+v", after)
 			}
@@ -227,22 +230,22 @@ func TestInputsCanBePassedWithinProject(t *testing.T) {
 	request.Number, request.Arguments = 3, refArgs("Rnone/i1")
 	r.Refused(core.CodeNotFound, request)
 	value := refArgs(in)[0]
-	r.OK(&core.ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultValue, Value: &value}})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultValue, Value: &value}})
 
-	r.OK(&core.OpenSession{Session: "S9", Project: "other", Workspace: "w", Node: "node-S9", NodeName: "S9", Boot: "1", Slots: 8})
+	r.OK(&sessions.OpenSession{Session: "S9", Project: "other", Workspace: "w", Node: "node-S9", NodeName: "S9", Boot: "1", Slots: 8})
 	otherWorkspace := r.Store.View().WorkspaceByName("other", "w").ID
 	r.MarkReady("S9", otherWorkspace)
 	otherRoot := r.OK(rig.SubmitRun(otherWorkspace, r.Now)).ExecutionID
 	request = rig.Call("S9", otherRoot, 1)
 	request.Arguments = refArgs(in)
 	r.Refused(core.CodeNotFound, request)
-	r.OK(&core.CancelHandles{Session: "S9", Execution: otherRoot, Handles: []string{in}})
+	r.OK(&runs.CancelHandles{Session: "S9", Execution: otherRoot, Handles: []string{in}})
 	r.OK(&calls.AddDependency{Session: "S9", Execution: otherRoot, On: []string{in}})
 	if r.Input(in).Response != nil || r.Store.View().HasDependency(otherRoot, in) {
 		t.Error("another project can access the input")
 	}
 	value = refArgs(in)[0]
-	r.Refused(core.CodeNotFound, &core.ReportResult{Session: "S9", Execution: otherRoot, Result: state.Result{Type: state.ResultValue, Value: &value}})
+	r.Refused(core.CodeNotFound, &executions.ReportResult{Session: "S9", Execution: otherRoot, Result: state.Result{Type: state.ResultValue, Value: &value}})
 }
 
 func TestInputIsAwaitedWhileRequesterIsActive(t *testing.T) {
@@ -263,7 +266,7 @@ func TestInputIsAwaitedWhileRequesterIsActive(t *testing.T) {
 	if !awaited() {
 		t.Error("not awaited")
 	}
-	failed := &core.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}}
+	failed := &executions.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}}
 	r.OK(failed)
 	if !awaited() {
 		t.Error("not awaited although another attempt follows")
@@ -381,7 +384,7 @@ func TestUnsharedQuestionsBelongToTheirStepAndRecurrence(t *testing.T) {
 	submitNew(unsharedQuestion(root, 3, 1))
 	inputIDs := []string{submitNew(unsharedQuestion(child, 1, 1)), submitNew(unsharedQuestion(child, 2, 2))}
 	r.OK(&calls.DismissInput{RequestID: rig.ULIDAt(rig.Start), Input: inputIDs[0]})
-	r.OK(&core.CancelHandles{Session: "S1", Execution: child, Handles: inputIDs[1:]})
+	r.OK(&runs.CancelHandles{Session: "S1", Execution: child, Handles: inputIDs[1:]})
 
 	r.OK(rig.Suspend("S1", child))
 	r.Step()

@@ -3,6 +3,7 @@ package calls
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // A map item that leaves its batch runs again in a step of its own, but the calls that it has made
@@ -32,8 +33,8 @@ func callInBatch(d *core.Decision, c *stepCall) (latest *state.Execution) {
 // matchCallInBatch returns such a call if it has succeeded, is in progress, or must not be repeated.
 func matchCallInBatch(d *core.Decision, c *stepCall) *state.Execution {
 	e := callInBatch(d, c)
-	if e == nil || !canReuse(d, e, c.caller, true) && !(c.Once && core.InterruptedAttempt(&d.View, e) != nil) {
+	if e == nil || !canReuse(d, e, c.caller, true) && !(c.Once && query.InterruptedAttempt(&d.View, e) != nil) {
 		return nil
 	}
-	return core.FirstAttempt(&d.View, e)
+	return query.FirstAttempt(&d.View, e)
 }

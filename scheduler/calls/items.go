@@ -9,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // TypeItem is the SubmitStep.Type of a call for an item that has failed in a batch. Its step is a
@@ -54,17 +55,17 @@ func resolveItem(d *core.Decision, parent *state.Execution, r *SubmitStep) (*Sub
 	}
 	task := *r
 	task.Type = state.TypeTask
-	return &task, &batchItem{r.Item, core.LastAttempt(&d.View, batch)}, nil
+	return &task, &batchItem{r.Item, query.LastAttempt(&d.View, batch)}, nil
 }
 
 // key returns the memo key of the step created for a failed item, or "" if its batch has no memo
 // key. The key does not depend on the arguments or on the count of equal calls, so the caller's
 // other calls keep their keys whether or not the item has a step.
-func (i *batchItem) key() core.MatchKey {
+func (i *batchItem) key() query.MatchKey {
 	if i == nil || i.batch.MemoKey == "" {
 		return ""
 	}
-	return core.MatchKey(core.ArgumentsKey(fmt.Sprintf("item %d", i.Index), i.batch.MemoKey, core.Params{}, nil))
+	return query.MatchKey(query.ArgumentsKey(fmt.Sprintf("item %d", i.Index), i.batch.MemoKey, query.Params{}, nil))
 }
 
 // failed reports whether the call reports a final failure, rather than requesting a retry.
@@ -83,7 +84,7 @@ var timeoutSetting = regexp.MustCompile(`, ?"timeout", ?[0-9.e+-]+`)
 
 // previousMemoKey returns the memo key that a call of a durable map had before the task's retries
 // or timeout were changed, or "". Regular calls keep their key after such a change.
-func previousMemoKey(d *core.Decision, c *stepCall) core.MatchKey {
+func previousMemoKey(d *core.Decision, c *stepCall) query.MatchKey {
 	if c.item != nil && !c.item.failed() {
 		return c.item.key()
 	}
@@ -92,7 +93,7 @@ func previousMemoKey(d *core.Decision, c *stepCall) core.MatchKey {
 		return ""
 	}
 	run, settings := d.Run(parent.Run), timeoutSetting.ReplaceAll(r.Arguments[1].Data, nil)
-	for e := range core.EarlierAttempts(&d.View, parent) {
+	for e := range query.EarlierAttempts(&d.View, parent) {
 		if e.Code == parent.Code && e.Files == parent.Files && e.EnvRevision == parent.EnvRevision {
 			continue // skipped so that a plain resume requires no search
 		}
@@ -119,7 +120,7 @@ func failureApplies(d *core.Decision, i *batchItem, parent *state.Execution) boo
 		return false
 	}
 	restartAttempt := parent
-	for prev := core.PredecessorOf(&d.View, restartAttempt); prev != nil; prev = core.PredecessorOf(&d.View, restartAttempt) {
+	for prev := query.PredecessorOf(&d.View, restartAttempt); prev != nil; prev = query.PredecessorOf(&d.View, restartAttempt) {
 		if restartAttempt.ReplayFrom == 0 && !(prev.Result.Lost() && d.Step(restartAttempt.ID().StepID()).Durable) {
 			break
 		}
@@ -150,15 +151,15 @@ func recordRetriedFailure(d *core.Decision, i *batchItem, e *state.Execution) {
 	if i == nil || i.Retries == nil || !i.Retries.Type.Failed() {
 		return
 	}
-	result := state.Result{Type: i.Retries.Type, Reason: core.TruncateLine(i.Retries.Reason)}
+	result := state.Result{Type: i.Retries.Type, Reason: query.TruncateLine(i.Retries.Reason)}
 	if err := i.Retries.Error; err != nil {
-		result.Error = &state.Error{Type: err.Type, Message: core.TruncateLine(err.Message)}
-		if frame := core.RaisingFrame(err); frame != nil {
+		result.Error = &state.Error{Type: err.Type, Message: query.TruncateLine(err.Message)}
+		if frame := query.RaisingFrame(err); frame != nil {
 			result.Error.Frames = []state.Frame{*frame}
 		}
 	}
 	e.BatchFailure = &state.BatchFailure{Result: result, Code: i.batch.Code}
-	d.RecordFailure(core.FailureInBatch(e))
+	d.RecordFailure(query.FailureInBatch(e))
 }
 
 // ExcludeFromBatches ensures that later attempts of the caller call a repaired item individually,
@@ -166,15 +167,15 @@ func recordRetriedFailure(d *core.Decision, i *batchItem, e *state.Execution) {
 // reuse their batches. The indexes are stored in a checkpoint, which
 // pyexec/sdk/coflux/_parallel/_failed_items.py reads.
 func ExcludeFromBatches(d *core.Decision, s *state.Step) {
-	if s.Item == nil || !core.WasRepaired(s) {
+	if s.Item == nil || !query.WasRepaired(s) {
 		return
 	}
-	caller := core.ParentOf(&d.View, s.ID())
+	caller := query.ParentOf(&d.View, s.ID())
 	name, indexes := "_repaired:"+s.Module+"/"+s.Target, []int{}
 	put := func(name string, value *state.Value) {
 		d.Put(&state.Checkpoint{Run: caller.Run, Step: caller.Step, Workspace: caller.Workspace, Name: name, Value: value})
 	}
-	for _, c := range core.Checkpoints(&d.View, caller) {
+	for _, c := range query.Checkpoints(&d.View, caller) {
 		if c.Name == name {
 			_ = json.Unmarshal(c.Value.Data, &indexes) // only this function writes it
 		} else {

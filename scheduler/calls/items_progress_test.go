@@ -6,7 +6,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // strictBatch starts a strict run, and returns the execution of a batch that it calls.
@@ -19,13 +21,13 @@ func strictBatch(r *rig.Rig) string {
 
 func recordItem(r *rig.Rig, batch string) {
 	r.Helper()
-	r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: batch, Writes: []core.CheckpointWrite{{Name: core.ItemProgressCheckpoint, Value: &state.Value{Data: []byte("1")}}}})
+	r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: batch, Writes: []query.CheckpointWrite{{Name: query.ItemProgressCheckpoint, Value: &state.Value{Data: []byte("1")}}}})
 }
 
-func expectItemProgress(r *rig.Rig, batch string, want core.ItemProgress) {
+func expectItemProgress(r *rig.Rig, batch string, want query.ItemProgress) {
 	r.Helper()
 	e := r.Execution(batch)
-	if got := core.ItemProgressOf(r.Store.View(), r.Store.View().Step(e.ID().StepID()), e); got != want {
+	if got := query.ItemProgressOf(r.Store.View(), r.Store.View().Step(e.ID().StepID()), e); got != want {
 		r.Fatalf("the ItemProgress of %s is %q, want %q", batch, got, want)
 	}
 }
@@ -34,19 +36,19 @@ func TestBatchWithProgressResumes(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	batch := strictBatch(r)
-	expectItemProgress(r, batch, core.ItemsStart)
+	expectItemProgress(r, batch, query.ItemsStart)
 	for range 2 * core.MaxLosses {
 		recordItem(r, batch)
 		r.OK(rig.ProcessDied("S1", batch))
 		batch = rig.Next(batch, 1)
-		expectItemProgress(r, batch, core.ItemsAfterLoss)
+		expectItemProgress(r, batch, query.ItemsAfterLoss)
 	}
 	recordItem(r, batch)
-	r.OK(&core.ReportResult{Session: "S1", Execution: batch, Result: state.Result{Type: state.ResultTimeout}})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: batch, Result: state.Result{Type: state.ResultTimeout}})
 	batch = rig.Next(batch, 1)
-	expectItemProgress(r, batch, core.ItemsAfterTimeout)
+	expectItemProgress(r, batch, query.ItemsAfterTimeout)
 	r.OK(rig.ReportValue("S1", batch, "{}"))
-	if left := core.Checkpoints(r.Store.View(), r.Execution(batch)); len(left) > 0 {
+	if left := query.Checkpoints(r.Store.View(), r.Execution(batch)); len(left) > 0 {
 		t.Errorf("a completed batch has the checkpoints %v", left)
 	}
 }
@@ -70,7 +72,7 @@ func TestBatchOfOtherRunsRecordsNothing(t *testing.T) {
 	r := rig.New(t)
 	batch := r.OK(batchCall(r.StartDurableRun(), 1, "{}")).ExecutionID
 	expectItemProgress(r, batch, "")
-	r.OK(&core.ReportResult{Session: "S1", Execution: batch, Result: state.Result{Type: state.ResultTimeout}})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: batch, Result: state.Result{Type: state.ResultTimeout}})
 	if result := r.Execution(batch).Result; result.Retry != 0 {
 		t.Errorf("a timeout is followed by attempt %d", result.Retry)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
@@ -140,7 +141,7 @@ func TestRepairedItemIsReused(t *testing.T) {
 		r.OK(q)
 		root = rig.Next(root, 1)
 		r.WantValue(r.OK(itemCall(root, 2, finishedBatch(r, root, 1), 1)).ExecutionID, "70")
-		got := core.Checkpoints(r.Store.View(), r.Execution(root))
+		got := query.Checkpoints(r.Store.View(), r.Execution(root))
 		if durable && len(got) > 0 || !durable && (len(got) != 1 || got[0].Name != "_repaired:m/task" || string(got[0].Value.Data) != "[1]") {
 			t.Errorf("durable %v: the caller has checkpoints %+v", durable, got)
 		}

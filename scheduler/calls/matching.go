@@ -6,6 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // stepCall is a validated SubmitStep, with everything that identifies it.
@@ -17,7 +18,7 @@ type stepCall struct {
 	resolved []state.Value
 	requires state.Tags
 	// key is "" if the call is not memoized. See aliases.go for alias.
-	key, alias core.MatchKey
+	key, alias query.MatchKey
 	// own reports that the key is a durableKey, which only attempts of the calling step share.
 	own bool
 	// replaces is the number of an earlier step for the call, or 0. undone reports that this step
@@ -86,10 +87,10 @@ func matchReplayedFailure(d *core.Decision, c *stepCall) *state.Execution {
 		return nil
 	}
 	for e := range executionsWithMemoKey(d, c.caller, c.key) {
-		if outcome := core.Outcome(&d.View, e.ID()); outcome == nil || outcome.Type == state.ResultValue || d.IsRetriedCleanupCall(e, c.caller) {
+		if outcome := query.Outcome(&d.View, e.ID()); outcome == nil || outcome.Type == state.ResultValue || d.IsRetriedCleanupCall(e, c.caller) {
 			continue
 		}
-		if first := core.FirstAttempt(&d.View, e); usedByReplayedAttempt(d, first, c.caller) && !wasRerun(&d.View, first.ID().String(), d.Now) {
+		if first := query.FirstAttempt(&d.View, e); usedByReplayedAttempt(d, first, c.caller) && !wasRerun(&d.View, first.ID().String(), d.Now) {
 			return first
 		}
 	}
@@ -129,7 +130,7 @@ func matchRefused(d *core.Decision, c *stepCall) (found *state.Execution) {
 	anyWithMemoKey(d, c.caller, c.key, func(e *state.Execution) bool {
 		latest := d.LatestAttempt(e.ID().StepID())
 		if latest.Workspace == c.caller.Workspace && once.IsRefusal(&d.View, latest) && !replaysOther(latest) {
-			found = core.FirstAttempt(&d.View, latest)
+			found = query.FirstAttempt(&d.View, latest)
 		}
 		return found != nil
 	})
@@ -145,26 +146,26 @@ func matchRevoked(d *core.Decision, c *stepCall) *state.Execution {
 	}
 	for e := range executionsWithMemoKey(d, c.caller, c.key) {
 		if wasRevoked(d, e, c.caller) && keepsCancellations(d, c.caller) {
-			return core.FirstAttempt(&d.View, e)
+			return query.FirstAttempt(&d.View, e)
 		}
 	}
 	return nil
 }
 
 func wasRevoked(d *core.Decision, e, caller *state.Execution) bool {
-	by, ok := state.ParseExecutionID(core.FactsOf(e).CancelledBy)
+	by, ok := state.ParseExecutionID(query.FactsOf(e).CancelledBy)
 	if !ok || by.Run != caller.Run || by.Step == caller.Step {
 		return false
 	}
-	outcome := core.Outcome(&d.View, by)
+	outcome := query.Outcome(&d.View, by)
 	return outcome == nil || outcome.Type == state.ResultValue
 }
 
 func keepsCancellations(d *core.Decision, caller *state.Execution) bool {
 	first := restartOf(d, caller)
-	for prev := range core.EarlierAttempts(&d.View, first) {
+	for prev := range query.EarlierAttempts(&d.View, first) {
 		r := prev.Result
-		return keepsFailures(first, d.Run(caller.Run).Strict) && r != nil && r.Type != state.ResultSuspended && core.FactsOf(prev).Raised != state.ErrorCancelled
+		return keepsFailures(first, d.Run(caller.Run).Strict) && r != nil && r.Type != state.ResultSuspended && query.FactsOf(prev).Raised != state.ErrorCancelled
 	}
 	return false
 }
@@ -175,7 +176,7 @@ func matchRepaired(d *core.Decision, c *stepCall) *state.Execution {
 	if c.key != "" || c.caller.Attempt == 1 {
 		return nil
 	}
-	key := core.RepairedKey(c.Module, c.Target, c.resolved)
+	key := query.RepairedKey(c.Module, c.Target, c.resolved)
 	if failed := failedRepair(d, c.caller, key, false); failed != nil {
 		return failed
 	}
@@ -193,12 +194,12 @@ func handleFor(d *core.Decision, c *stepCall, e *state.Execution) *state.Executi
 	if e == nil || !c.own {
 		return e
 	}
-	return core.FirstAttempt(&d.View, e)
+	return query.FirstAttempt(&d.View, e)
 }
 
 // failedThenMemoized returns the two indexes of the executions with a key, each newest first. A
 // workflow call counts as memoized even if its run has failed.
-func failedThenMemoized(d *core.Decision, run, workspace string, key core.MatchKey) []iter.Seq[*state.Execution] {
+func failedThenMemoized(d *core.Decision, run, workspace string, key query.MatchKey) []iter.Seq[*state.Execution] {
 	return []iter.Seq[*state.Execution]{d.Failed(run, workspace, key.String()), d.Memoized(run, workspace, key.String())}
 }
 
@@ -206,7 +207,7 @@ func failedThenMemoized(d *core.Decision, run, workspace string, key core.MatchK
 // caller and failed before the caller requested it. The caller gets that failure, just as if it had
 // made the request earlier. A new call would run the task a second time, with the old arguments.
 // ownCall is as in stepCall.
-func failedRepair(d *core.Decision, parent *state.Execution, key core.MatchKey, ownCall bool) *state.Execution {
+func failedRepair(d *core.Decision, parent *state.Execution, key query.MatchKey, ownCall bool) *state.Execution {
 	if parent.Attempt == 1 {
 		return nil
 	}
@@ -219,7 +220,7 @@ func failedRepair(d *core.Decision, parent *state.Execution, key core.MatchKey, 
 			if ownCall && replaysOther(e) {
 				continue
 			}
-			if outcome := core.Outcome(&d.View, e.ID()); outcome != nil && outcome.Type != state.ResultValue && repairedSince(d, e, since) && substitutes(d, e, parent) {
+			if outcome := query.Outcome(&d.View, e.ID()); outcome != nil && outcome.Type != state.ResultValue && repairedSince(d, e, since) && substitutes(d, e, parent) {
 				return e
 			}
 		}
@@ -231,7 +232,7 @@ func failedRepair(d *core.Decision, parent *state.Execution, key core.MatchKey, 
 // after since.
 func repairedSince(d *core.Decision, e *state.Execution, since int64) bool {
 	for e != nil && e.Attempt > 1 && e.CreatedAt >= since {
-		prev := core.PredecessorOf(&d.View, e)
+		prev := query.PredecessorOf(&d.View, e)
 		if prev == nil || e.Repair != nil {
 			return true
 		}
@@ -244,8 +245,8 @@ func repairedSince(d *core.Decision, e *state.Execution, since int64) bool {
 // parent. It substitutes for only one call per attempt, so equal calls remain distinct.
 func substitutes(d *core.Decision, e, parent *state.Execution) bool {
 	step := e.ID().StepID()
-	caller := core.ParentOf(&d.View, step)
-	if caller == nil || caller.Step != parent.Step || caller.RecurrenceStart != parent.RecurrenceStart || caller.Attempt == parent.Attempt || d.LatestAttempt(step).Attempt != core.LastAttempt(&d.View, e).Attempt {
+	caller := query.ParentOf(&d.View, step)
+	if caller == nil || caller.Step != parent.Step || caller.RecurrenceStart != parent.RecurrenceStart || caller.Attempt == parent.Attempt || d.LatestAttempt(step).Attempt != query.LastAttempt(&d.View, e).Attempt {
 		return false
 	}
 	for h := range d.Hits(parent.ID()) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // usesCallerFiles reports whether the call must be made again if its caller moves to another node.
@@ -37,13 +38,13 @@ func durableKey(d *core.Decision, parent *state.Execution, r *SubmitStep) string
 // durableKeyOf is like durableKey, for arguments whose streams have already been replaced.
 func durableKeyOf(parent *state.Execution, r *SubmitStep, arguments []state.Value) string {
 	version := "durable " + strconv.Itoa(parent.Step) + " " + strconv.Itoa(parent.RecurrenceStart) + " " + strconv.Itoa(r.Equal)
-	return core.ArgumentsKey(r.Callee(), version, core.Params{All: true}, arguments)
+	return query.ArgumentsKey(r.Callee(), version, query.Params{All: true}, arguments)
 }
 
 // CallKey returns a key that is equal for calls with equal targets and arguments. Agents use it to
 // compute SubmitStep.Equal.
 func CallKey(r *SubmitStep) string {
-	return core.ArgumentsKey(r.Callee(), "", core.Params{All: true}, r.Arguments)
+	return query.ArgumentsKey(r.Callee(), "", query.Params{All: true}, r.Arguments)
 }
 
 // newStepKey returns the key of a new step for a call.
@@ -51,34 +52,34 @@ func newStepKey(d *core.Decision, c *stepCall) string {
 	caller, id := c.caller, c.Identity
 	switch {
 	case caller.Session == state.ClientSession && c.item != nil:
-		return core.DeriveKey(core.IdempotencyKey(&d.View, c.item.batch), strconv.Itoa(c.item.Index))
+		return query.DeriveKey(query.IdempotencyKey(&d.View, c.item.batch), strconv.Itoa(c.item.Index))
 	case caller.Session == state.ClientSession:
-		return core.DeriveKey(core.IdempotencyKey(&d.View, caller), "request "+strconv.FormatInt(c.Number, 10))
+		return query.DeriveKey(query.IdempotencyKey(&d.View, caller), "request "+strconv.FormatInt(c.Number, 10))
 	case id == nil:
 		return ""
 	case c.item != nil:
-		return core.DeriveKey(core.IdempotencyKey(&d.View, c.item.batch), id.Item)
+		return query.DeriveKey(query.IdempotencyKey(&d.View, c.item.batch), id.Item)
 	case c.replaces != 0 && d.Step(state.StepID{Run: caller.Run, Number: c.replaces}).Key != "":
 		replaced := state.StepID{Run: caller.Run, Number: c.replaces}
-		key := cmp.Or(core.ReusedStep(&d.View, replaced), d.Step(replaced)).Key
+		key := cmp.Or(query.ReusedStep(&d.View, replaced), d.Step(replaced)).Key
 		if c.undone {
-			return core.DeriveKey(key, "restart")
+			return query.DeriveKey(key, "restart")
 		}
 		return key
 	case c.key != "" && !c.own: // equal memoized calls are one call, whichever step makes them
 		memo, _, _ := strings.Cut(c.key.String(), " ")
-		return core.DeriveKey(core.StepKey(&d.View, state.StepID{Run: caller.Run, Number: 1}), "memo "+memo)
+		return query.DeriveKey(query.StepKey(&d.View, state.StepID{Run: caller.Run, Number: 1}), "memo "+memo)
 	}
 	scope := id.Scope
 	if scope == "" {
-		scope = core.IdempotencyKey(&d.View, caller)
+		scope = query.IdempotencyKey(&d.View, caller)
 	}
 	if !c.own {
-		scope = core.DeriveKey(scope, "suspension "+strconv.Itoa(lastSuspension(d, caller)))
+		scope = query.DeriveKey(scope, "suspension "+strconv.Itoa(lastSuspension(d, caller)))
 	}
-	key := core.DeriveKey(scope, id.Call)
+	key := query.DeriveKey(scope, id.Call)
 	if id.Item != "" {
-		return core.DeriveKey(key, id.Item)
+		return query.DeriveKey(key, id.Item)
 	}
 	return key
 }
@@ -101,7 +102,7 @@ func lastSuspension(d *core.Decision, e *state.Execution) int {
 }
 
 // calleeKey identifies what a call runs, for matching it with other calls.
-func (r *SubmitStep) calleeKey() string { return core.CalleeKey(r.Callee(), r.Sent) }
+func (r *SubmitStep) calleeKey() string { return query.CalleeKey(r.Callee(), r.Sent) }
 
 // Callee returns the name of the target in the keys of a call.
 func (r *SubmitStep) Callee() string { return cmp.Or(r.FormerModule, r.Module) + ":" + r.Target }

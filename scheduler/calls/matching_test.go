@@ -9,7 +9,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -75,9 +77,9 @@ func (s *matchingScript) execute(words []string) {
 	case "lose":
 		s.OK(rig.ProcessDied("S1", id))
 	case "cancel":
-		s.OK(&core.Cancel{Workspace: s.Workspace(), Execution: id})
+		s.OK(&runs.Cancel{Workspace: s.Workspace(), Execution: id})
 	case "revoke":
-		s.OK(&core.CancelHandles{Session: "S1", Execution: s.run + ":" + words[1], Handles: []string{id}})
+		s.OK(&runs.CancelHandles{Session: "S1", Execution: s.run + ":" + words[1], Handles: []string{id}})
 	case "propagate":
 		q := rig.Failed("S1", s.workflow(), state.ResultError)
 		q.Result.Error = &state.Error{Type: "coflux._errors.ExecutionCancelled"}
@@ -109,7 +111,7 @@ func (s *matchingScript) request(argument string, options []string) *calls.Submi
 	for _, option := range options {
 		switch name, value, _ := strings.Cut(option, "="); name {
 		case "memo":
-			q.Memo = &calls.Memo{Params: core.Params{All: true}}
+			q.Memo = &calls.Memo{Params: query.Params{All: true}}
 		case "once":
 			q.Once = true
 		case "retry":

@@ -3,6 +3,7 @@ package calls
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Memo specifies whether a call is memoized within its run, and by which arguments. A nil Memo uses
@@ -10,15 +11,15 @@ import (
 type Memo struct {
 	// Off disables memoization regardless of the run's setting.
 	Off bool
-	core.Params
+	query.Params
 }
 
 // memoKey returns the memo key of a call, or "" if it is not memoized.
-func memoKey(d *core.Decision, run *state.Run, parent *state.Execution, r *SubmitStep) core.MatchKey {
-	var params core.Params
+func memoKey(d *core.Decision, run *state.Run, parent *state.Execution, r *SubmitStep) query.MatchKey {
+	var params query.Params
 	switch {
 	case r.Memo == nil && run.Durable:
-		return core.MatchKey(durableKey(d, parent, r))
+		return query.MatchKey(durableKey(d, parent, r))
 	case r.Memo == nil && run.Memo:
 		params.All = true
 	case r.Memo == nil || r.Memo.Off:
@@ -26,7 +27,7 @@ func memoKey(d *core.Decision, run *state.Run, parent *state.Execution, r *Submi
 	default:
 		params = r.Memo.Params
 	}
-	return core.MatchKey(core.ArgumentsKey(r.calleeKey(), "", params, r.Arguments))
+	return query.MatchKey(query.ArgumentsKey(r.calleeKey(), "", params, r.Arguments))
 }
 
 // findMemoized returns the newest execution with the memo key in the caller's run, from the
@@ -34,7 +35,7 @@ func memoKey(d *core.Decision, run *state.Run, parent *state.Execution, r *Submi
 // value, and waiting for it must not block the caller forever. It returns nil if there is none. If
 // the key identifies one of the caller's own calls (durableKey), the execution was created by an
 // earlier attempt of the caller.
-func findMemoized(d *core.Decision, c *stepCall, key core.MatchKey) (newest *state.Execution) {
+func findMemoized(d *core.Decision, c *stepCall, key query.MatchKey) (newest *state.Execution) {
 	caller, ownCall := c.caller, c.own
 	replaysOther := replaysOtherStep(d, caller, key)
 	for w := range d.Lineage(caller.Workspace) {
@@ -55,13 +56,13 @@ func findMemoized(d *core.Decision, c *stepCall, key core.MatchKey) (newest *sta
 // call is one of the caller's own, and a lost call that must not be repeated is reused too. The
 // caller's own earlier calls do not wait for the caller, so that check is skipped for them.
 func canReuse(d *core.Decision, e, caller *state.Execution, ownCall bool) bool {
-	last := core.Last(&d.View, e.ID())
+	last := query.Last(&d.View, e.ID())
 	switch {
 	case ownCall && mustRewriteStream(d, e, last, caller):
 		return false
-	case ownCall && last.Once && last.Result != nil && last.Result.Lost() && !core.FactsOf(last).Claimed:
-		return !core.FactsOf(last).NoEffect
-	case !ownCall && core.HasTruncatedStream(&d.View, last):
+	case ownCall && last.Once && last.Result != nil && last.Result.Lost() && !query.FactsOf(last).Claimed:
+		return !query.FactsOf(last).NoEffect
+	case !ownCall && query.HasTruncatedStream(&d.View, last):
 		return false
 	case last.Result != nil && last.Result.Type != state.ResultValue:
 		return false

@@ -6,13 +6,17 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // memoizedCall returns a call with the given string arguments, memoized on all of them.
 func memoizedCall(session, parent string, number int64, arguments ...string) *calls.SubmitStep {
 	c := rig.Call(session, parent, number)
-	c.Arguments, c.Memo = valuesFromStrings(arguments...), &calls.Memo{Params: core.Params{All: true}}
+	c.Arguments, c.Memo = valuesFromStrings(arguments...), &calls.Memo{Params: query.Params{All: true}}
 	return c
 }
 
@@ -65,7 +69,7 @@ func TestDuplicateHitGetsSameReply(t *testing.T) {
 	root := r.StartRoot()
 	first := r.OK(memoizedCall("S1", root, 1, `1`))
 	r.OK(memoizedCall("S1", root, 2, `1`))
-	r.OK(&core.ReportResult{Session: "S1", Execution: first.ExecutionID, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: first.ExecutionID, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 	if duplicate := r.OK(memoizedCall("S1", root, 2, `1`)); duplicate != first {
 		t.Errorf("the duplicate request returned %+v, want %+v", duplicate, first)
 	}
@@ -87,15 +91,15 @@ func TestMemoReuseByOutcome(t *testing.T) {
 		"open":  func(*rig.Rig, string) {},
 		"value": func(r *rig.Rig, id string) { r.OK(rig.ReportValue("S1", id, "1")) },
 		"error": func(r *rig.Rig, id string) {
-			r.OK(&core.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
+			r.OK(&executions.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 		},
 		"timeout": func(r *rig.Rig, id string) {
-			r.OK(&core.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultTimeout}})
+			r.OK(&executions.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultTimeout}})
 		},
 		"abandoned": func(r *rig.Rig, id string) {
-			r.OK(&core.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultAbandoned}})
+			r.OK(&executions.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultAbandoned}})
 		},
-		"cancelled": func(r *rig.Rig, id string) { r.OK(&core.Cancel{Workspace: r.Execution(id).Workspace, Execution: id}) },
+		"cancelled": func(r *rig.Rig, id string) { r.OK(&runs.Cancel{Workspace: r.Execution(id).Workspace, Execution: id}) },
 	}
 	for name, finish := range outcomes {
 		t.Run(name, func(t *testing.T) {
@@ -110,7 +114,7 @@ func TestMemoReuseByOutcome(t *testing.T) {
 			}
 			// A rerun of the step is the newest execution.
 			r.Now++
-			rerun := r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Execution(root).Workspace, Step: first.StepID})
+			rerun := r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Execution(root).Workspace, Step: first.StepID})
 			if third := r.OK(memoizedCall("S1", root, 3, `1`)); third.ExecutionID != rerun.ExecutionID {
 				t.Errorf("got %s, want the rerun %s", third.ExecutionID, rerun.ExecutionID)
 			}
@@ -126,7 +130,7 @@ func TestCallerRerunReusesCallsOfFirstAttempt(t *testing.T) {
 	r.OK(rig.ReportValue("S1", child.ExecutionID, "1"))
 	r.OK(rig.ReportValue("S1", root, "1"))
 	step, _ := state.ParseExecutionID(root)
-	rerun := r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Execution(root).Workspace, Step: step.StepID().String()})
+	rerun := r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Execution(root).Workspace, Step: step.StepID().String()})
 	r.Step()
 	if got := r.OK(memoizedCall("S1", rerun.ExecutionID, 1, `1`)); got != child {
 		t.Errorf("got %+v, want %+v", got, child)
@@ -141,10 +145,10 @@ func TestDerivedWorkspaceReusesCallsOfBase(t *testing.T) {
 	r.OK(rig.ReportValue("S1", child.ExecutionID, "1"))
 	r.OK(rig.ReportValue("S1", root, "1"))
 	derived := r.NewWorkspace("p", "derived", r.Execution(root).Workspace)
-	r.OK(&core.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
+	r.OK(&sessions.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
 	r.MarkReady("S2", derived)
 	step, _ := state.ParseExecutionID(root)
-	rerun := r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: derived, Step: step.StepID().String()})
+	rerun := r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: derived, Step: step.StepID().String()})
 	if got := r.OK(memoizedCall("S2", rerun.ExecutionID, 1, `1`)); got != child {
 		t.Errorf("got %+v, want %+v", got, child)
 	}
@@ -158,7 +162,7 @@ func TestCancelledExecutionIsNotMemoHit(t *testing.T) {
 	root := r.StartRoot()
 	callerA, callerB := r.OK(rig.Call("S1", root, 1)).ExecutionID, r.OK(rig.Call("S1", root, 2)).ExecutionID
 	shared := r.OK(memoizedCall("S1", callerA, 1, `1`))
-	replies := r.Step(&core.Cancel{Workspace: r.Execution(root).Workspace, Execution: callerA}, memoizedCall("S1", callerB, 1, `1`))
+	replies := r.Step(&runs.Cancel{Workspace: r.Execution(root).Workspace, Execution: callerA}, memoizedCall("S1", callerB, 1, `1`))
 	if replies[0].Err != nil || replies[1].Err != nil || replies[1].Response.ExecutionID == shared.ExecutionID {
 		t.Errorf("%v; %v %+v", replies[0].Err, replies[1].Err, replies[1].Response)
 	}
@@ -177,12 +181,12 @@ func TestCancellationFollowsTheFirstCaller(t *testing.T) {
 	if got := r.OK(memoizedCall("S1", callerB, 1, `1`)); got != shared {
 		t.Fatalf("got %+v, want the shared execution", got)
 	}
-	r.OK(&core.Cancel{Workspace: r.Execution(root).Workspace, Execution: callerB})
+	r.OK(&runs.Cancel{Workspace: r.Execution(root).Workspace, Execution: callerB})
 	r.Drain()
 	if got := r.Result(shared.ExecutionID); got != "none" {
 		t.Errorf("got result %s after its second caller was cancelled", got)
 	}
-	r.OK(&core.Cancel{Workspace: r.Execution(root).Workspace, Execution: callerA})
+	r.OK(&runs.Cancel{Workspace: r.Execution(root).Workspace, Execution: callerA})
 	r.Drain()
 	if got := r.Result(shared.ExecutionID); got != "cancelled" {
 		t.Errorf("got result %s after its first caller was cancelled", got)
@@ -191,7 +195,7 @@ func TestCancellationFollowsTheFirstCaller(t *testing.T) {
 
 func TestRunMemoAndCallMemo(t *testing.T) {
 	t.Parallel()
-	all, off, first := &calls.Memo{Params: core.Params{All: true}}, &calls.Memo{Off: true}, &calls.Memo{Params: core.Params{Indexes: []int{0}}}
+	all, off, first := &calls.Memo{Params: query.Params{All: true}}, &calls.Memo{Off: true}, &calls.Memo{Params: query.Params{Indexes: []int{0}}}
 	for name, c := range map[string]struct {
 		run                   bool
 		firstMemo, secondMemo *calls.Memo
@@ -249,7 +253,7 @@ func TestMemoStaysWithinItsRunAndTarget(t *testing.T) {
 		t.Error("an execution of another target was reused")
 	}
 	r.Refused(core.CodeBadRequest, &calls.SubmitStep{Session: "S1", Parent: root, Number: 9, Module: "m", Target: "task", Type: state.TypeTask,
-		Memo: &calls.Memo{Params: core.Params{Indexes: []int{-1}}}})
+		Memo: &calls.Memo{Params: query.Params{Indexes: []int{-1}}}})
 }
 
 // Semantics 7: only equality of keys matters.
@@ -270,32 +274,32 @@ func TestArgumentsKey(t *testing.T) {
 	}
 	keys := map[string]string{}
 	for name, key := range map[string]string{
-		"a":                     core.ArgumentsKey("n", "", core.Params{All: true}, valuesFromStrings("a")),
-		"a, by index":           core.ArgumentsKey("n", "", core.Params{Indexes: []int{0}}, valuesFromStrings("a", "b")),
-		"a, b":                  core.ArgumentsKey("n", "", core.Params{All: true}, valuesFromStrings("a", "b")),
-		"b, a":                  core.ArgumentsKey("n", "", core.Params{Indexes: []int{1, 0}}, valuesFromStrings("a", "b")),
-		"ab":                    core.ArgumentsKey("n", "", core.Params{All: true}, valuesFromStrings("ab")),
-		"none":                  core.ArgumentsKey("n", "", core.Params{Indexes: []int{}}, valuesFromStrings("a")),
-		"none, other namespace": core.ArgumentsKey("m", "", core.Params{Indexes: []int{}}, valuesFromStrings("a")),
-		"absent":                core.ArgumentsKey("n", "", core.Params{Indexes: []int{1}}, valuesFromStrings("a")),
-		"the string absent":     core.ArgumentsKey("n", "", core.Params{Indexes: []int{0}}, valuesFromStrings("absent")),
-		"version":               core.ArgumentsKey("n", "1", core.Params{Indexes: []int{}}, nil),
-		"namespace, version":    core.ArgumentsKey("", "n", core.Params{Indexes: []int{}}, nil),
-		"1.0":                   core.ArgumentsKey("n", "", core.Params{All: true}, valuesFromStrings("1.0")),
-		"1":                     core.ArgumentsKey("n", "", core.Params{All: true}, valuesFromStrings("1")),
-		"aaa":                   core.ArgumentsKey("n", "", core.Params{All: true}, valuesFromStrings("aaa")),
-		"aaa in a blob":         core.ArgumentsKey("n", "", core.Params{All: true}, []state.Value{blob}),
-		"R:1:1":                 core.ArgumentsKey("n", "", core.Params{All: true}, []state.Value{handle("R:1:1")}),
-		"R:1:1 renamed":         core.ArgumentsKey("n", "", core.Params{All: true}, []state.Value{renamed}),
-		"fragment":              core.ArgumentsKey("n", "", core.Params{All: true}, fragment("bytes", "ab", "{}")),
-		"other format":          core.ArgumentsKey("n", "", core.Params{All: true}, fragment("pickle", "ab", "{}")),
-		"other bytes":           core.ArgumentsKey("n", "", core.Params{All: true}, fragment("bytes", "cd", "{}")),
-		"other metadata":        core.ArgumentsKey("n", "", core.Params{All: true}, fragment("bytes", "ab", `{"a":1}`)),
-		"key of aaa":            core.ArgumentsKey("n", "", core.Params{All: true}, []state.Value{{Data: []byte("a"), Key: blob.BlobKey}}),
-		"exact":                 core.ArgumentsKey("n", "", core.Params{All: true}, exactValue("12", "ab")),
-		"exact, other bytes":    core.ArgumentsKey("n", "", core.Params{All: true}, exactValue("12", "cd")),
-		"exact, other key":      core.ArgumentsKey("n", "", core.Params{All: true}, exactValue("34", "ab")),
-		"R:1:2":                 core.ArgumentsKey("n", "", core.Params{All: true}, []state.Value{handle("R:1:2")}),
+		"a":                     query.ArgumentsKey("n", "", query.Params{All: true}, valuesFromStrings("a")),
+		"a, by index":           query.ArgumentsKey("n", "", query.Params{Indexes: []int{0}}, valuesFromStrings("a", "b")),
+		"a, b":                  query.ArgumentsKey("n", "", query.Params{All: true}, valuesFromStrings("a", "b")),
+		"b, a":                  query.ArgumentsKey("n", "", query.Params{Indexes: []int{1, 0}}, valuesFromStrings("a", "b")),
+		"ab":                    query.ArgumentsKey("n", "", query.Params{All: true}, valuesFromStrings("ab")),
+		"none":                  query.ArgumentsKey("n", "", query.Params{Indexes: []int{}}, valuesFromStrings("a")),
+		"none, other namespace": query.ArgumentsKey("m", "", query.Params{Indexes: []int{}}, valuesFromStrings("a")),
+		"absent":                query.ArgumentsKey("n", "", query.Params{Indexes: []int{1}}, valuesFromStrings("a")),
+		"the string absent":     query.ArgumentsKey("n", "", query.Params{Indexes: []int{0}}, valuesFromStrings("absent")),
+		"version":               query.ArgumentsKey("n", "1", query.Params{Indexes: []int{}}, nil),
+		"namespace, version":    query.ArgumentsKey("", "n", query.Params{Indexes: []int{}}, nil),
+		"1.0":                   query.ArgumentsKey("n", "", query.Params{All: true}, valuesFromStrings("1.0")),
+		"1":                     query.ArgumentsKey("n", "", query.Params{All: true}, valuesFromStrings("1")),
+		"aaa":                   query.ArgumentsKey("n", "", query.Params{All: true}, valuesFromStrings("aaa")),
+		"aaa in a blob":         query.ArgumentsKey("n", "", query.Params{All: true}, []state.Value{blob}),
+		"R:1:1":                 query.ArgumentsKey("n", "", query.Params{All: true}, []state.Value{handle("R:1:1")}),
+		"R:1:1 renamed":         query.ArgumentsKey("n", "", query.Params{All: true}, []state.Value{renamed}),
+		"fragment":              query.ArgumentsKey("n", "", query.Params{All: true}, fragment("bytes", "ab", "{}")),
+		"other format":          query.ArgumentsKey("n", "", query.Params{All: true}, fragment("pickle", "ab", "{}")),
+		"other bytes":           query.ArgumentsKey("n", "", query.Params{All: true}, fragment("bytes", "cd", "{}")),
+		"other metadata":        query.ArgumentsKey("n", "", query.Params{All: true}, fragment("bytes", "ab", `{"a":1}`)),
+		"key of aaa":            query.ArgumentsKey("n", "", query.Params{All: true}, []state.Value{{Data: []byte("a"), Key: blob.BlobKey}}),
+		"exact":                 query.ArgumentsKey("n", "", query.Params{All: true}, exactValue("12", "ab")),
+		"exact, other bytes":    query.ArgumentsKey("n", "", query.Params{All: true}, exactValue("12", "cd")),
+		"exact, other key":      query.ArgumentsKey("n", "", query.Params{All: true}, exactValue("34", "ab")),
+		"R:1:2":                 query.ArgumentsKey("n", "", query.Params{All: true}, []state.Value{handle("R:1:2")}),
 	} {
 		keys[name] = key
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Changed code may move a call out of a task or child workflow whose result is reused. No history
@@ -37,12 +38,12 @@ type codeChange struct {
 // user has accepted all of its differences.
 func codeChangeAbove(d *core.Decision, e *state.Execution) *codeChange {
 	change := codeChange{since: -1}
-	for ; e != nil && d.Run(e.Run) != nil && d.Run(e.Run).Durable; e = core.ParentOf(&d.View, e.ID().StepID()) {
+	for ; e != nil && d.Run(e.Run) != nil && d.Run(e.Run).Durable; e = query.ParentOf(&d.View, e.ID().StepID()) {
 		if e.Attempt > 1 && codeDiffers(d.Execution(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: 1}), e) && !change.add(&d.View, e) {
 			return nil
 		}
 		if e.Step == 1 {
-			if change.runs = append(change.runs, e.Run); core.FirstRunID(d.Run(e.Run)) != "" { // it has started over
+			if change.runs = append(change.runs, e.Run); query.FirstRunID(d.Run(e.Run)) != "" { // it has started over
 				break
 			}
 		}
@@ -57,7 +58,7 @@ func codeChangeAbove(d *core.Decision, e *state.Execution) *codeChange {
 func (c *codeChange) add(v *state.View, e *state.Execution) bool {
 	first := e
 	c.reuse = append(c.reuse, e.Reuse...)
-	for earlier := range core.EarlierAttempts(v, e) {
+	for earlier := range query.EarlierAttempts(v, e) {
 		if first.AcceptChanges || codeDiffers(earlier, e) {
 			break
 		}
@@ -78,12 +79,12 @@ func findMovedCall(d *core.Decision, c *stepCall, change *codeChange) (earlier *
 		examined := 0
 		for s := range d.SimilarSteps(run, like) {
 			if examined++; examined > maxComparedCalls {
-				if core.ParentOf(&d.View, s.ID()).CreatedAt < change.since {
+				if query.ParentOf(&d.View, s.ID()).CreatedAt < change.since {
 					warnPartlyCompared(d, c.caller, maxComparedCalls, "equal calls")
 				}
 				break
 			}
-			caller := core.ParentOf(&d.View, s.ID())
+			caller := query.ParentOf(&d.View, s.ID())
 			isOld, hasMoved := caller.CreatedAt < change.since, caller.Module != c.caller.Module || caller.Target != c.caller.Target
 			if !isOld && !hasMoved || !EqualArguments(s.Arguments, c.resolved) {
 				continue
@@ -98,8 +99,8 @@ func findMovedCall(d *core.Decision, c *stepCall, change *codeChange) (earlier *
 		}
 	}
 	return earlier, earlier != nil && slices.ContainsFunc(change.reuse, func(entry string) bool {
-		step, hash := core.SplitReuse(entry)
-		return step == earlier.ID().String() && (hash == "" || hash == core.NewCallHash(c.caller.Target, c.Replay.Call))
+		step, hash := query.SplitReuse(entry)
+		return step == earlier.ID().String() && (hash == "" || hash == query.NewCallHash(c.caller.Target, c.Replay.Call))
 	})
 }
 
@@ -130,15 +131,15 @@ func warnPartlyCompared(d *core.Decision, caller *state.Execution, limit int, no
 
 func EqualArguments(a, b []state.Value) bool {
 	key := func(values []state.Value) string {
-		return core.ArgumentsKey("", "", core.Params{All: true}, core.Canonical(values, true))
+		return query.ArgumentsKey("", "", query.Params{All: true}, query.Canonical(values, true))
 	}
 	return key(a) == key(b)
 }
 
 // hasOwnEffect reports whether a step may have had an effect that no other call has taken over.
 func hasOwnEffect(d *core.Decision, s *state.Step) bool {
-	isEffect := func(e core.Effect) bool { return e.Declared || !isMeantToRepeat(&d.View, e.Step) }
-	if s.MemoKey == "" || !slices.ContainsFunc(core.EffectsOf(&d.View, s), isEffect) && !callerWentOn(d, s) {
+	isEffect := func(e query.Effect) bool { return e.Declared || !isMeantToRepeat(&d.View, e.Step) }
+	if s.MemoKey == "" || !slices.ContainsFunc(query.EffectsOf(&d.View, s), isEffect) && !callerWentOn(d, s) {
 		return false
 	}
 	for range d.Linked(d.LatestAttempt(s.ID()).ID()) { // another call has taken its result
@@ -151,7 +152,7 @@ func hasOwnEffect(d *core.Decision, s *state.Step) bool {
 // that contains it was reused, or its caller has finished without it.
 func isLeftBehind(d *core.Decision, s *state.Step, since int64) bool {
 	for outer := s; ; {
-		parent := core.ParentOf(&d.View, outer.ID())
+		parent := query.ParentOf(&d.View, outer.ID())
 		if parent == nil {
 			return false
 		}
@@ -167,11 +168,11 @@ func isLeftBehind(d *core.Decision, s *state.Step, since int64) bool {
 
 // callerWentOn reports whether the caller of a failed step has succeeded, or made a call after the failure.
 func callerWentOn(d *core.Decision, s *state.Step) bool {
-	caller := core.ParentOf(&d.View, s.ID())
+	caller := query.ParentOf(&d.View, s.ID())
 	if caller.Result != nil && caller.Result.Type == state.ResultValue {
 		return true
 	}
-	failed := core.Last(&d.View, state.ExecutionID{Run: s.Run, Step: s.Number, Attempt: 1})
+	failed := query.Last(&d.View, state.ExecutionID{Run: s.Run, Step: s.Number, Attempt: 1})
 	for later := range d.Children(caller.ID()) {
 		if failed != nil && later.Number > s.Number && later.CreatedAt >= failed.CompletedAt {
 			return true
@@ -204,7 +205,7 @@ func checkRepetitionByCaller(d *core.Decision, c *stepCall) error {
 		if !isMeantToRepeat(&d.View, d.Step(repeated.ID().StepID())) {
 			continue
 		}
-		replay := core.ParentOf(&d.View, repeated.ID().StepID())
+		replay := query.ParentOf(&d.View, repeated.ID().StepID())
 		earlier := findRepeatedCall(d, c, replay)
 		if earlier == nil || restartOf(d, replay).AcceptChanges {
 			continue
@@ -233,7 +234,7 @@ func findRepeatedCall(d *core.Decision, c *stepCall, replay *state.Execution) *s
 		if !isMeantToRepeat(&d.View, d.Step(e.ID().StepID())) {
 			return false
 		}
-		caller := core.ParentOf(&d.View, e.ID().StepID())
+		caller := query.ParentOf(&d.View, e.ID().StepID())
 		return caller.Step == replay.Step && caller.Attempt > suspendedAt && caller.Attempt < replay.Attempt
 	}
 	examined := 0
@@ -241,9 +242,9 @@ func findRepeatedCall(d *core.Decision, c *stepCall, replay *state.Execution) *s
 		if examined++; examined > maxComparedCalls {
 			break
 		}
-		outcome := core.Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
+		outcome := query.Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
 		if outcome != nil && outcome.Type == state.ResultValue && EqualArguments(s.Arguments, c.resolved) &&
-			slices.ContainsFunc(slices.Collect(callersInRun(d, core.ParentOf(&d.View, s.ID()))), isRepeated) {
+			slices.ContainsFunc(slices.Collect(callersInRun(d, query.ParentOf(&d.View, s.ID()))), isRepeated) {
 			return s
 		}
 	}
@@ -253,7 +254,7 @@ func findRepeatedCall(d *core.Decision, c *stepCall, replay *state.Execution) *s
 // lastSuspendCall returns the latest attempt before e that has called suspend(), or 0.
 func lastSuspendCall(d *core.Decision, e *state.Execution) int {
 	next := e
-	for earlier := range core.EarlierAttempts(&d.View, e) {
+	for earlier := range query.EarlierAttempts(&d.View, e) {
 		if next.ReplayFrom == 0 && earlier.Result != nil && earlier.Result.Type == state.ResultSuspended {
 			return earlier.Attempt
 		}
@@ -266,7 +267,7 @@ func lastSuspendCall(d *core.Decision, e *state.Execution) int {
 func callersInRun(d *core.Decision, e *state.Execution) iter.Seq[*state.Execution] {
 	return func(yield func(*state.Execution) bool) {
 		for e != nil && yield(e) && e.Step > 1 {
-			e = core.ParentOf(&d.View, e.ID().StepID())
+			e = query.ParentOf(&d.View, e.ID().StepID())
 		}
 	}
 }
@@ -274,13 +275,13 @@ func callersInRun(d *core.Decision, e *state.Execution) iter.Seq[*state.Executio
 // movedCallError returns the refusal of a new call that may repeat an earlier one. A run that is not
 // strict gets a warning instead.
 func movedCallError(d *core.Decision, c *stepCall, earlier *state.Step, change *codeChange) error {
-	step, caller := earlier.ID().String(), core.ParentOf(&d.View, earlier.ID()).Target
+	step, caller := earlier.ID().String(), query.ParentOf(&d.View, earlier.ID()).Target
 	if !d.Run(c.caller.Run).Strict {
 		d.Warn(c.caller, "The code has changed, and a call of "+c.Target+" may have repeated step "+step+", which "+caller+
 			" made with the same arguments. A strict run stops before such a call starts.")
 		return nil
 	}
-	outcome := cmp.Or(core.Outcome(&d.View, d.LatestAttempt(earlier.ID()).ID()), &state.Result{Type: state.ResultValue})
+	outcome := cmp.Or(query.Outcome(&d.View, d.LatestAttempt(earlier.ID()).ID()), &state.Result{Type: state.ResultValue})
 	details := map[string]string{"step": step, "caller": caller, "run": change.runs[len(change.runs)-1]}
 	if outcome.Type == state.ResultValue {
 		details["reusable"] = "true"

@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // CodeMovedDecision is the error code for a new question or event wait of a strict run, if another
@@ -23,13 +24,13 @@ func checkMovedDecision(d *core.Decision, caller *state.Execution, name string, 
 		return nil
 	}
 	in, asker := findMovedDecision(d, caller, change, equals)
-	id := core.DifferenceID("0", core.NewCallHash(caller.Target, name))
-	if in == nil || slices.Contains(core.AcceptedDifferences(&d.View, d.Run(caller.Run)), id) {
+	id := query.DifferenceID("0", query.NewCallHash(caller.Target, name))
+	if in == nil || slices.Contains(query.AcceptedDifferences(&d.View, d.Run(caller.Run)), id) {
 		return nil
 	}
 	what := "it asks a question that " + asker + " has already had answered (" + in.ID().String() + ")"
 	switch {
-	case !core.IsDecided(in):
+	case !query.IsDecided(in):
 		what = asker + " is still waiting for the same answer or event (" + in.ID().String() + ")"
 	case in.Event != nil:
 		what = "it waits for the event " + in.Event.Key + ", which " + asker + " has already received"
@@ -56,11 +57,11 @@ func findMovedDecision(d *core.Decision, caller *state.Execution, change *codeCh
 			}
 			id, _ := state.ParseExecutionID(in.Execution)
 			e, latest := d.Execution(id), d.LatestAttempt(id.StepID())
-			isOld, hasMoved := e.CreatedAt < change.since && core.IsDecided(in), e.Module != caller.Module || e.Target != caller.Target
+			isOld, hasMoved := e.CreatedAt < change.since && query.IsDecided(in), e.Module != caller.Module || e.Target != caller.Target
 			if isOld && !hasMoved {
 				return nil, ""
 			}
-			if found != nil || !hasMoved || !core.IsDecided(in) && (in.Response != nil || latest.Result != nil) {
+			if found != nil || !hasMoved || !query.IsDecided(in) && (in.Response != nil || latest.Result != nil) {
 				continue
 			}
 			isLeftBehind := isOld && !change.oldCode && !hasReplayedInput(d, latest, in, change.since)

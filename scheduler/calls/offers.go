@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file lets a replay match its calls without a commit for each. See "Matching without the
@@ -35,27 +36,27 @@ type AcceptedOffer struct {
 
 // OfferKey returns the core.Offer.Key that a call of caller may accept, or "" if only the leader can
 // match the call. It reads only the Step and RecurrenceStart of caller.
-func OfferKey(caller *state.Execution, r *SubmitStep) core.MatchKey {
+func OfferKey(caller *state.Execution, r *SubmitStep) query.MatchKey {
 	isPlainCall := r.Type == state.TypeTask && r.Memo == nil && r.Item == nil && r.Items == 0 && r.Sent == nil &&
 		!r.SameNode && !r.Cleanup && r.Replay.Execution == ""
 	if !isPlainCall || slices.ContainsFunc(r.Arguments, needsResolving) || r.checkOptions() != nil {
 		return ""
 	}
-	if slices.ContainsFunc(r.Arguments, core.HasCanonical) {
+	if slices.ContainsFunc(r.Arguments, query.HasCanonical) {
 		return aliasContent(r, durableScope(caller), r.Arguments).Numbered(r.CanonicalEqual)
 	}
-	return core.MatchKey(durableKeyOf(caller, r, r.Arguments))
+	return query.MatchKey(durableKeyOf(caller, r, r.Arguments))
 }
 
 // needsResolving reports whether a value refers to a handle, an asset or a stream.
 func needsResolving(v state.Value) bool {
 	isRow := func(r state.Reference) bool { return r.Kind != "fragment" }
-	return slices.ContainsFunc(v.References, isRow) || len(core.StreamsIn([]state.Value{v})) > 0
+	return slices.ContainsFunc(v.References, isRow) || len(query.StreamsIn([]state.Value{v})) > 0
 }
 
 func (r *OfferRequest) decide(d *core.Decision, caller *state.Execution) (core.Response, error) {
-	mayOffer := d.Run(caller.Run).Durable && !core.MayHaveBadResults(&d.View, caller) &&
-		!core.FactsOf(caller).FollowsBadResult
+	mayOffer := d.Run(caller.Run).Durable && !query.MayHaveBadResults(&d.View, caller) &&
+		!query.FactsOf(caller).FollowsBadResult
 	for _, accepted := range r.Accepted {
 		if d.Hit(caller.ID(), accepted.Number) != nil {
 			continue // a duplicate
@@ -91,8 +92,8 @@ func matchStep(d *core.Decision, caller *state.Execution, number int) (*stepCall
 	c := &stepCall{
 		SubmitStep: &SubmitStep{Module: s.Module, Target: s.Target, Type: s.Type, Once: s.Once},
 		caller:     caller,
-		key:        core.MatchKey(s.MemoKey),
-		alias:      core.MatchKey(s.Alias),
+		key:        query.MatchKey(s.MemoKey),
+		alias:      query.MatchKey(s.Alias),
 		own:        true,
 	}
 	if s.Alias != "" && d.StepByAlias(s.Run, s.Alias).MemoKey != s.MemoKey {
@@ -102,7 +103,7 @@ func matchStep(d *core.Decision, caller *state.Execution, number int) (*stepCall
 	if e == nil || e.Step != number {
 		return nil, nil
 	}
-	result := core.LastAttempt(&d.View, e).Result
+	result := query.LastAttempt(&d.View, e).Result
 	if result == nil || result.Type != state.ResultValue || result.Link != "" || result.Value == nil {
 		return nil, nil
 	}
@@ -113,7 +114,7 @@ func matchStep(d *core.Decision, caller *state.Execution, number int) (*stepCall
 }
 
 func newOffer(d *core.Decision, c *stepCall, e *state.Execution) core.Offer {
-	last := core.LastAttempt(&d.View, e)
+	last := query.LastAttempt(&d.View, e)
 	offer := core.Offer{Key: c.key, Execution: e.ID().String(), At: last.CompletedAt}
 	if c.alias != "" {
 		offer.Key = c.alias

@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 func offerRequest(execution string, r calls.OfferRequest) *calls.SaveCheckpoints {
@@ -92,7 +93,7 @@ func TestAcceptedOffersAreRecordedTogether(t *testing.T) {
 	hits := func() int { return len(slices.Collect(r.Store.View().Hits(r.Execution(root).ID()))) }
 	rerun := func(execution string) {
 		q := r.Repair(execution, "")
-		r.OK(&core.RerunStep{RequestID: q.RequestID, Workspace: q.Workspace, Step: q.Step})
+		r.OK(&runs.RerunStep{RequestID: q.RequestID, Workspace: q.Workspace, Step: q.Step})
 	}
 
 	first := offerRequest(root, calls.OfferRequest{Accepted: accepted[:1]})

@@ -10,6 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // keyRig makes calls with the key "k" from one durable workflow.
@@ -76,7 +78,7 @@ func TestGenerationsHaveTheirOwnIdempotencyKeys(t *testing.T) {
 	t.Parallel()
 	r := newKeyRig(t)
 	declined, first := r.start("1")
-	if want := core.DeriveKey(r.workspace, "once k"); first != want {
+	if want := query.DeriveKey(r.workspace, "once k"); first != want {
 		t.Errorf("the first generation has the idempotency key %s, want %s", first, want)
 	}
 	r.refuse(declined)
@@ -191,7 +193,7 @@ func TestRerunOnUndoneEffectIsRefused(t *testing.T) {
 	r.succeed("1")
 	r.FailAll(r.root)
 	r.undo()
-	rerun := &core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Step: r.Execution(r.root).ID().StepID().String()}
+	rerun := &runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Step: r.Execution(r.root).ID().StepID().String()}
 	r.Refused(core.CodeCleanedUp, rerun)
 	rerun.KeepFailures = new(false)
 	r.OK(rerun)
@@ -318,7 +320,7 @@ func TestStepBetweenEffectAndUndoIsNotRerun(t *testing.T) {
 	r.OK(&once.UndoOnceInTask{Session: "S1", Execution: refund, Key: "k"})
 	mail := r.call("6")
 	r.FailAll(ship, refund, mail, r.root)
-	rerun := func(id string) *core.RerunStep { return r.Rerun(r.Execution(id).ID().StepID().String()) }
+	rerun := func(id string) *runs.RerunStep { return r.Rerun(r.Execution(id).ID().StepID().String()) }
 	r.Refused(core.CodeCleanedUp, rerun(ship))
 	edit := r.Repair(ship, "1")
 	edit.Result, edit.Arguments = nil, []state.Argument{{Value: state.Value{Data: []byte("7")}}}

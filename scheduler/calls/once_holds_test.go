@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/why"
@@ -58,7 +59,7 @@ func TestWhichCallsAreHeld(t *testing.T) {
 		"its rerun":         {(*rig.Rig).RerunAfterFailure, true},
 		"its grandchild":    {func(r *rig.Rig, root string) string { return child(r, child(r, root)) }, true},
 		"its continuation": {func(r *rig.Rig, root string) string {
-			r.OK(&core.ReportResult{Session: "S1", Execution: root, Continue: &core.ContinueAsNew{}})
+			r.OK(&executions.ReportResult{Session: "S1", Execution: root, Continue: &executions.ContinueAsNew{}})
 			return r.Store.View().Run(r.Execution(root).Run).Continuation.Next + ":1:1"
 		}, true},
 		"a run that it enqueues": {func(r *rig.Rig, root string) string {
@@ -258,7 +259,7 @@ func TestContinuationOfOwnerIsHeld(t *testing.T) {
 	r := rig.New(t)
 	root := r.StartDurableRun()
 	r.OK(r.Claim(root))
-	r.OK(&core.ReportResult{Session: "S1", Execution: root, Continue: &core.ContinueAsNew{}})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: root, Continue: &executions.ContinueAsNew{}})
 	next := r.Store.View().Run(r.Execution(root).Run).Continuation.Next + ":1:1"
 	if loseEntries(r); !isHeld(r, next) {
 		t.Fatal("the continuation is not held")

@@ -9,9 +9,11 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/quotas"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -31,7 +33,7 @@ func useKey(r *rig.Rig, root string, number int64, key string, results ...state.
 	claim.Key = key
 	r.OK(claim)
 	for _, result := range results {
-		r.OK(&core.ReportResult{Session: "S1", Execution: claim.Execution, Result: result})
+		r.OK(&executions.ReportResult{Session: "S1", Execution: claim.Execution, Result: result})
 	}
 }
 
@@ -49,8 +51,8 @@ func expectKeys(r *rig.Rig, workspace, want string) {
 
 func TestOnceLifetime(t *testing.T) {
 	t.Parallel()
-	set := func(workspace string, days int64) *core.PutSetting {
-		return &core.PutSetting{Name: state.ScopedName(state.SettingOnceLifetime, workspace, ""), Value: days * core.DayMillis}
+	set := func(workspace string, days int64) *settings.PutSetting {
+		return &settings.PutSetting{Name: state.ScopedName(state.SettingOnceLifetime, workspace, ""), Value: days * core.DayMillis}
 	}
 	for _, days := range []int64{30, 1000} {
 		r, w, _ := newOnceRig(t)

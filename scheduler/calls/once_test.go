@@ -5,7 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/once"
 )
@@ -58,7 +58,7 @@ func TestOnceStatus(t *testing.T) {
 		first := r.OK(submit).ExecutionID
 		r.OK(r.Claim(first))
 		r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: first, Observed: &calls.Observed{KeyRead: c.keyRead}})
-		r.OK(&core.ReportResult{Session: "S1", Execution: first, Result: c.result})
+		r.OK(&executions.ReportResult{Session: "S1", Execution: first, Result: c.result})
 		if got := r.Store.View().OnceKey(r.Execution(root).Workspace, "k").Status; got != c.want {
 			t.Errorf("%s: the key is %s, want %s", name, got, c.want)
 		}

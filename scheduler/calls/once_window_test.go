@@ -8,8 +8,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 const hour, window = core.DayMillis / 24, 23 * hour
@@ -126,7 +128,7 @@ func TestWindowAppliesOnlyToKeysInDoubt(t *testing.T) {
 		"cancelled": {func(r *keyRig) {
 			e := r.try(r.call("1"), window)
 			r.readKey(e)
-			r.OK(&core.ReportResult{Session: "S1", Execution: e, Result: state.Result{Type: state.ResultCancelled}})
+			r.OK(&executions.ReportResult{Session: "S1", Execution: e, Result: state.Result{Type: state.ResultCancelled}})
 		}, state.OnceUnknown},
 		"still running": {func(r *keyRig) {
 			r.loseResponse(window)
@@ -180,7 +182,7 @@ func TestNextAttemptAfterWindow(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(execution string) core.Request{
 		"crashed":   func(e string) core.Request { return rig.ProcessDied("S1", e) },
-		"suspended": func(e string) core.Request { return &core.Suspend{Session: "S1", Execution: e} },
+		"suspended": func(e string) core.Request { return &executions.Suspend{Session: "S1", Execution: e} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newKeyRig(t)
@@ -308,7 +310,7 @@ func TestWindowEndsHold(t *testing.T) {
 func TestKeyIsKeptUntilWindowEnds(t *testing.T) {
 	t.Parallel()
 	r := newKeyRig(t)
-	r.OK(&core.PutSetting{Name: state.ScopedName(state.SettingOnceLifetime, r.workspace, ""), Value: core.DayMillis})
+	r.OK(&settings.PutSetting{Name: state.ScopedName(state.SettingOnceLifetime, r.workspace, ""), Value: core.DayMillis})
 	r.loseResponse(7 * core.DayMillis)
 	r.wait(3 * core.DayMillis)
 	r.OK(&once.ForgetOnceKeys{Workspace: r.workspace, Keys: []string{"k"}, Before: r.Now})

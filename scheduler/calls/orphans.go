@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // An orphan is a call that its caller has not made again since its code has changed, or a descendant of
@@ -12,13 +13,13 @@ import (
 
 // orphanedBy returns the attempt whose new code has not called a step or one of its callers, or nil.
 func orphanedBy(d *core.Decision, id state.StepID) *state.Execution {
-	for parent := core.ParentOf(&d.View, id); parent != nil; parent = core.ParentOf(&d.View, id) {
+	for parent := query.ParentOf(&d.View, id); parent != nil; parent = query.ParentOf(&d.View, id) {
 		latest := d.LatestAttempt(parent.ID().StepID())
 		hasChanged := parent.RecurrenceStart == latest.RecurrenceStart && codeDiffers(parent, latest)
 		if id.Number > 1 && hasChanged && isStillUnmatched(d, id) {
 			return latest
 		}
-		if id.Number == 1 && core.FirstRunID(d.Run(id.Run)) != "" { // it has started over
+		if id.Number == 1 && query.FirstRunID(d.Run(id.Run)) != "" { // it has started over
 			break
 		}
 		id = parent.ID().StepID()

@@ -3,6 +3,7 @@ package calls
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // reenter repeats a failed call of a durable run as another attempt of its step, if that step has
@@ -15,10 +16,10 @@ func reenter(d *core.Decision, c *stepCall) (*state.Execution, error) {
 		return nil, nil
 	}
 	step := *d.Step(call.ID().StepID())
-	if outcome := core.Outcome(&d.View, call.ID()); outcome == nil || outcome.Type == state.ResultValue || step.Recurrent || step.Edited || step.Type != r.Type {
+	if outcome := query.Outcome(&d.View, call.ID()); outcome == nil || outcome.Type == state.ResultValue || step.Recurrent || step.Edited || step.Type != r.Type {
 		return nil, nil
 	}
-	if reused := core.ReusedStep(&d.View, step.ID()); reused != nil && call.Node == "" {
+	if reused := query.ReusedStep(&d.View, step.ID()); reused != nil && call.Node == "" {
 		return reenterReused(d, c, call, reused)
 	}
 	inner := call // the attempt that ran the function
@@ -29,7 +30,7 @@ func reenter(d *core.Decision, c *stepCall) (*state.Execution, error) {
 	if latest != nil {
 		inner = d.LatestAttempt(latest.ID().StepID())
 	}
-	if inner.Workspace != parent.Workspace || !d.Run(inner.Run).Durable || latest == nil && !core.HasCalled(&d.View, inner) {
+	if inner.Workspace != parent.Workspace || !d.Run(inner.Run).Durable || latest == nil && !query.HasCalled(&d.View, inner) {
 		return nil, nil
 	}
 	first := restartOf(d, parent)
@@ -45,7 +46,7 @@ func reenter(d *core.Decision, c *stepCall) (*state.Execution, error) {
 	case d.WasUndone(inner) && keepFailures:
 		d.Warn(parent, step.Target+" has cleaned up after a cancellation or a timeout, and that outcome is kept. "+
 			"'coflux runs rerun --keep-failures=false' restarts it from scratch.")
-		return core.FirstAttempt(&d.View, call), nil
+		return query.FirstAttempt(&d.View, call), nil
 	case !d.WasUndone(inner) && !Compensated(&d.View, inner):
 	case keepFailures:
 		d.Warn(parent, step.Target+" made calls after the failure that ended it, and that failure is kept, so it will fail again. "+
@@ -71,7 +72,7 @@ func reenter(d *core.Decision, c *stepCall) (*state.Execution, error) {
 		d.Enqueue(next, step.Delay)
 		return next, nil
 	}
-	if outcome := core.Outcome(&d.View, inner.ID()); outcome != nil && outcome.Type != state.ResultValue { // otherwise a user has already rerun it
+	if outcome := query.Outcome(&d.View, inner.ID()); outcome != nil && outcome.Type != state.ResultValue { // otherwise a user has already rerun it
 		root := *d.Step(inner.ID().StepID())
 		if latest == nil && !root.Edited && root.Signature != step.Signature {
 			root.Signature = step.Signature

@@ -3,6 +3,7 @@ package calls
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // CodeNewCall is the error code for a call with OnlyRecorded that no earlier attempt has made.
@@ -56,7 +57,7 @@ func hasNewResult(d *core.Decision, s *state.Step, restart *state.Execution) boo
 
 // resultOf returns the value of a step that has succeeded as a list of one, and otherwise nil.
 func resultOf(d *core.Decision, s *state.Step) []state.Value {
-	if outcome := core.Outcome(&d.View, d.LatestAttempt(s.ID()).ID()); outcome != nil && outcome.Value != nil {
+	if outcome := query.Outcome(&d.View, d.LatestAttempt(s.ID()).ID()); outcome != nil && outcome.Value != nil {
 		return []state.Value{*outcome.Value}
 	}
 	return nil

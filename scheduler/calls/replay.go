@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Replay is the information that an agent attaches to a call of a durable run, from the caller's
@@ -39,7 +40,7 @@ func keepsFailures(e *state.Execution, strict bool) bool {
 
 // executionsWithMemoKey yields the newest executions with a memo key that are visible to a caller,
 // failed ones first.
-func executionsWithMemoKey(d *core.Decision, parent *state.Execution, key core.MatchKey) iter.Seq[*state.Execution] {
+func executionsWithMemoKey(d *core.Decision, parent *state.Execution, key query.MatchKey) iter.Seq[*state.Execution] {
 	return func(yield func(*state.Execution) bool) {
 		replaysOther := replaysOtherStep(d, parent, key)
 		for w := range d.Lineage(parent.Workspace) {
@@ -63,7 +64,7 @@ func executionsWithMemoKey(d *core.Decision, parent *state.Execution, key core.M
 // has several steps. A user may rerun any of them, which makes it the newest, but that must not
 // change the replay. The function caches what it reads, so applying it to all executions with the
 // key takes linear time.
-func replaysOtherStep(d *core.Decision, parent *state.Execution, key core.MatchKey) func(e *state.Execution) bool {
+func replaysOtherStep(d *core.Decision, parent *state.Execution, key query.MatchKey) func(e *state.Execution) bool {
 	if parent.ReplayFrom == 0 {
 		return func(*state.Execution) bool { return false }
 	}
@@ -87,7 +88,7 @@ func replaysOtherStep(d *core.Decision, parent *state.Execution, key core.MatchK
 
 // anyWithMemoKey reports whether an execution that has the memo key and is visible to a caller
 // satisfies match.
-func anyWithMemoKey(d *core.Decision, parent *state.Execution, key core.MatchKey, match func(*state.Execution) bool) bool {
+func anyWithMemoKey(d *core.Decision, parent *state.Execution, key query.MatchKey, match func(*state.Execution) bool) bool {
 	for w := range d.Lineage(parent.Workspace) {
 		for _, executions := range failedThenMemoized(d, parent.Run, w.ID, key) {
 			for e := range executions {
@@ -135,7 +136,7 @@ func usedByReplayedAttempt(d *core.Decision, e, parent *state.Execution) bool {
 
 // replacedStep returns the number of an earlier step for the same call, which is about to be made
 // again, or 0 if the call is new.
-func replacedStep(d *core.Decision, parent *state.Execution, key core.MatchKey) (step int) {
+func replacedStep(d *core.Decision, parent *state.Execution, key query.MatchKey) (step int) {
 	if parent.Attempt > 1 && key != "" {
 		for e := range executionsWithMemoKey(d, parent, key) {
 			step = max(step, e.Step)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // A user or a late result has reported that a call with restart=False has happened. Only its arguments
@@ -19,15 +20,15 @@ func reportedCalls(d *core.Decision, c *stepCall) (steps []*state.Step, rerun *s
 		return nil, nil
 	}
 	for e := range d.UnrepeatableFailures(c.caller.Workspace, c.caller.Run) {
-		if !core.FactsOf(e).HadEffect || e.Step == 1 {
+		if !query.FactsOf(e).HadEffect || e.Step == 1 {
 			continue
 		}
 		step := d.Step(e.ID().StepID())
-		caller := core.Outcome(&d.View, core.ParentOf(&d.View, step.ID()).ID())
+		caller := query.Outcome(&d.View, query.ParentOf(&d.View, step.ID()).ID())
 		if step.Module != c.Module || step.Target != c.Target || caller == nil || caller.Type == state.ResultValue {
 			continue
 		}
-		rerun = core.FirstAttempt(&d.View, d.LatestAttempt(state.StepID{Run: e.Run, Number: 1}))
+		rerun = query.FirstAttempt(&d.View, d.LatestAttempt(state.StepID{Run: e.Run, Number: 1}))
 		latest := d.LatestAttempt(step.ID())
 		hasResult := calledRun(latest) != "" || (latest.Repair != nil && latest.Repair.ResultProvided)
 		if hasResult && latest.Workspace == e.Workspace && rerun.Attempt > 1 && rerun.CreatedAt >= latest.CreatedAt {
@@ -53,7 +54,7 @@ func matchReported(d *core.Decision, c *stepCall) *state.Execution {
 	steps, rerun := reportedCalls(d, c)
 	for _, s := range steps {
 		latest := d.LatestAttempt(s.ID())
-		outcome := core.Outcome(&d.View, latest.ID())
+		outcome := query.Outcome(&d.View, latest.ID())
 		isUsable := outcome == nil || outcome.Type == state.ResultValue // a called run may have failed again
 		if isUsable && EqualArguments(s.Arguments, c.resolved) && !wasReusedSince(d, s.ID(), rerun.CreatedAt) {
 			return latest
@@ -84,7 +85,7 @@ func followReported(d *core.Decision, c *stepCall) (*state.Execution, error) {
 		if root == nil || root.Workspace != call.Workspace {
 			continue
 		}
-		if outcome := core.Outcome(&d.View, root.ID()); outcome == nil || outcome.Type == state.ResultValue {
+		if outcome := query.Outcome(&d.View, root.ID()); outcome == nil || outcome.Type == state.ResultValue {
 			next := newAttemptForCaller(d, c.caller, s, call)
 			next.Wait = state.WaitNone
 			d.End(next, &state.Result{Type: state.ResultSpawned, Link: root.ID().String()}, nil, 0)
@@ -102,7 +103,7 @@ func missedReport(d *core.Decision, c *stepCall) *state.Step {
 	}
 	i := slices.IndexFunc(steps, func(s *state.Step) bool {
 		// A map submits its other items in batches, before it asks for the reported one.
-		isSameMap := s.Item != nil && c.Items > 0 && core.ParentOf(&d.View, s.ID()).Step == c.caller.Step
+		isSameMap := s.Item != nil && c.Items > 0 && query.ParentOf(&d.View, s.ID()).Step == c.caller.Step
 		if s.Type == state.TypeWorkflow && EqualArguments(s.Arguments, c.resolved) {
 			return isSameRun(d, c, s, rerun)
 		}
@@ -119,7 +120,7 @@ func equalsOtherCall(d *core.Decision, c *stepCall, steps []*state.Step) bool {
 	for s := range d.Steps(c.caller.Run) {
 		isEqual := s.Module == c.Module && s.Target == c.Target && EqualArguments(s.Arguments, c.resolved)
 		isAmong := slices.ContainsFunc(steps, func(other *state.Step) bool { return other.Number == s.Number })
-		if isEqual && !isAmong && !core.WasNotCalled(&d.View, s.ID()) {
+		if isEqual && !isAmong && !query.WasNotCalled(&d.View, s.ID()) {
 			return true
 		}
 	}
@@ -131,7 +132,7 @@ func stopAtMissedReport(d *core.Decision, e *state.Execution, reported *state.St
 	message := e.Target + " was not called, because " + describeReport(d, d.Step(e.ID().StepID()), reported)
 	e.Wait = state.WaitNone
 	e.Facts = &state.Facts{StopsCallers: true}
-	failure := &state.Error{Type: core.ErrorEffectUnknown, Message: message}
+	failure := &state.Error{Type: query.ErrorEffectUnknown, Message: message}
 	d.End(e, &state.Result{Type: state.ResultError, Error: failure}, nil, 0)
 }
 
@@ -143,7 +144,7 @@ func describeReport(d *core.Decision, s, reported *state.Step) string {
 	case run == "":
 		return fmt.Sprintf("it may repeat step %s, which has happened with other arguments. ", reported.ID()) +
 			advice + "do its remaining work in a new run."
-	case core.IsDeleted(&d.View, run):
+	case query.IsDeleted(&d.View, run):
 		return "it may repeat an effect of run " + run + ", which was deleted. Do only the remaining work in a new run."
 	case EqualArguments(s.Arguments, reported.Arguments):
 		return "it would repeat an effect of run " + run + ", which has failed. Retry that run first, and then this one."

@@ -5,15 +5,16 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // reusableCalls returns the steps in e.Reuse that earlier attempts of e's step have called. The first
 // is for the call at which the step has last stopped, if its error identifies one.
 func reusableCalls(v *state.View, e *state.Execution) (calls []ChangedCall) {
 	for _, entry := range e.Reuse {
-		name, hash := core.SplitReuse(entry)
+		name, hash := query.SplitReuse(entry)
 		id, _ := state.ParseStepID(name)
-		if s := v.Step(id); s != nil && s.Parent != "" && core.ParentOf(v, id).ID().StepID() == e.ID().StepID() {
+		if s := v.Step(id); s != nil && s.Parent != "" && query.ParentOf(v, id).ID().StepID() == e.ID().StepID() {
 			calls = append(calls, ChangedCall{RecordedCall: recordedCall(v, s), Items: s.Items, OnlyFor: hash, Offered: isOffered(v, e, name)})
 		}
 	}
@@ -23,7 +24,7 @@ func reusableCalls(v *state.View, e *state.Execution) (calls []ChangedCall) {
 	stop := stopForReuse(v, e, calls)
 	shown, _ := state.ParseStepID(stop.Reuse)
 	i := max(slices.IndexFunc(calls, func(c ChangedCall) bool { return c.Step == shown.Number }), 0)
-	recorded, hash := core.SplitDifferenceID(stop.Accept)
+	recorded, hash := query.SplitDifferenceID(stop.Accept)
 	if calls[i].Shown = hash; recorded == "0" && calls[i].Step == shown.Number { // the call has moved to a callee
 		calls[i].OnlyFor = hash
 	}
@@ -33,24 +34,24 @@ func reusableCalls(v *state.View, e *state.Execution) (calls []ChangedCall) {
 // isOffered reports whether the error of the attempt before e suggests reusing a step.
 func isOffered(v *state.View, e *state.Execution, step string) bool {
 	previous := v.Execution(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: e.Attempt - 1})
-	return previous != nil && previous.Result != nil && core.OfferedReuse(previous.Result) == step
+	return previous != nil && previous.Result != nil && query.OfferedReuse(previous.Result) == step
 }
 
 // stopForReuse returns the stop of the attempt before e. If that has ended in another way, it returns the
 // latest stop that offers one of the calls, or an empty one.
-func stopForReuse(v *state.View, e *state.Execution, calls []ChangedCall) core.Stop {
+func stopForReuse(v *state.View, e *state.Execution, calls []ChangedCall) query.Stop {
 	for earlier := range v.AttemptsBefore(e.ID()) {
 		if earlier.Result == nil {
 			continue
 		}
-		stop := core.StopOf(earlier.Result)
+		stop := query.StopOf(earlier.Result)
 		shown, _ := state.ParseStepID(stop.Reuse)
-		isPrevious := earlier.Attempt == e.Attempt-1 && stop != core.Stop{}
+		isPrevious := earlier.Attempt == e.Attempt-1 && stop != query.Stop{}
 		if isPrevious || slices.ContainsFunc(calls, func(c ChangedCall) bool { return c.Step == shown.Number }) {
 			return stop
 		}
 	}
-	return core.Stop{}
+	return query.Stop{}
 }
 
 // reusedAttempt returns the attempt with the result of the step in Replay.Reuse. If that step has
@@ -60,18 +61,18 @@ func reusedAttempt(d *core.Decision, c *stepCall) (*state.Execution, error) {
 	if earlier == nil {
 		return nil, core.Refuse(core.CodeNotFound, "run %s has no step %d", c.caller.Run, c.Replay.Reuse)
 	}
-	if outcome := core.Outcome(&d.View, earlier.ID()); outcome != nil && outcome.Type != state.ResultValue {
+	if outcome := query.Outcome(&d.View, earlier.ID()); outcome != nil && outcome.Type != state.ResultValue {
 		c.replaces = earlier.Step
 		return nil, nil
 	}
 	return earlier, nil
 }
 
-// resumeForReuse resumes the step in Replay.Reuse with its own arguments, if core.ResumesForReuse.
+// resumeForReuse resumes the step in Replay.Reuse with its own arguments, if query.ResumesForReuse.
 // Otherwise it returns nil.
 func resumeForReuse(d *core.Decision, c *stepCall) (*state.Execution, error) {
 	id := state.StepID{Run: c.caller.Run, Number: c.Replay.Reuse}
-	if id.Number == 0 || d.Step(id) == nil || !core.ResumesForReuse(&d.View, id) {
+	if id.Number == 0 || d.Step(id) == nil || !query.ResumesForReuse(&d.View, id) {
 		return nil, nil
 	}
 	return resume(d, c, d.Step(id))
@@ -93,11 +94,11 @@ func resume(d *core.Decision, c *stepCall, s *state.Step) (resumed *state.Execut
 // reenterReused is reenter for a call that has failed together with the step that it has reused.
 func reenterReused(d *core.Decision, c *stepCall, failed *state.Execution, reused *state.Step) (_ *state.Execution, err error) {
 	source := d.LatestAttempt(reused.ID())
-	if core.ResumesForReuse(&d.View, reused.ID()) {
+	if query.ResumesForReuse(&d.View, reused.ID()) {
 		if source, err = resume(d, c, reused); err != nil {
 			return nil, err
 		}
-	} else if outcome := core.Outcome(&d.View, source.ID()); outcome != nil && outcome.Type != state.ResultValue {
+	} else if outcome := query.Outcome(&d.View, source.ID()); outcome != nil && outcome.Type != state.ResultValue {
 		return nil, nil
 	}
 	next := newAttemptForCaller(d, c.caller, d.Step(failed.ID().StepID()), failed)

@@ -8,6 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // A run that an execution starts is independent of it, and shares idempotency keys with clients.
@@ -49,7 +51,7 @@ func TestStartRun(t *testing.T) {
 	fenced := start("other")
 	fenced.Session = "S2"
 	r.Refused(core.CodeFenced, fenced)
-	r.OK(&core.Cancel{Workspace: w, Execution: caller.ExecutionID})
+	r.OK(&runs.Cancel{Workspace: w, Execution: caller.ExecutionID})
 	if result := r.Execution(id + ":1:1").Result; result != nil {
 		t.Errorf("cancelling the caller ended the run: %+v", result)
 	}
@@ -59,7 +61,7 @@ func TestStartRun(t *testing.T) {
 func TestTransientKeyLastsWhileItsCallerRuns(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
-	w := r.OK(&core.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "N", Slots: 8, Schema: state.Supported.MaxSchema()}).WorkspaceID
+	w := r.OK(&sessions.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "N", Slots: 8, Schema: state.Supported.MaxSchema()}).WorkspaceID
 	r.MarkReady("S1", w)
 	r.OK(&deployments.RegisterManifests{Workspace: w, Modules: []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "flow"}}}}})
 	start := func(caller string) string {

@@ -6,6 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // SubmitStep is a call made by a running execution.
@@ -42,7 +43,7 @@ type SubmitStep struct {
 	// Unmatched has the oldest unmatched call of each target in History.ChangedCalls, in a strict run.
 	Unmatched []state.UnmatchedCall `codec:",omitempty"`
 	// Identity is nil for the calls of clients.
-	Identity *core.CallIdentity `codec:",omitempty"`
+	Identity *query.CallIdentity `codec:",omitempty"`
 	// FormerModule is the module by which the run identifies the calls of a task that has moved, or "".
 	FormerModule string `codec:",omitempty"`
 	// Inline reports that the caller runs a new step in its own process.
@@ -159,11 +160,11 @@ func newStepCall(d *core.Decision, parent *state.Execution, r *SubmitStep) (*ste
 	if err := d.RequireAwaitedUnpacked(parent.Workspace, r.WaitFor, c.resolved); err != nil {
 		return nil, err
 	}
-	if size := core.SizeOf(c.resolved) + core.SizeOf(core.ProgramOf(r.Sent)); r.Type == state.TypeWorkflow && size > core.MaxSpawnArguments {
+	if size := query.SizeOf(c.resolved) + query.SizeOf(query.ProgramOf(r.Sent)); r.Type == state.TypeWorkflow && size > core.MaxSpawnArguments {
 		return nil, core.Refuse(core.CodeTooLarge, "the workflow's arguments total %d bytes: the maximum is %d. Combine them into one list or dict, with fewer files and handles", size, core.MaxSpawnArguments)
 	}
 	if r.SameNode {
-		c.requires = core.RequireCallerNode(parent, r.Requires)
+		c.requires = query.RequireCallerNode(parent, r.Requires)
 	}
 	assignKeys(d, c)
 	return c, nil
@@ -171,7 +172,7 @@ func newStepCall(d *core.Decision, parent *state.Execution, r *SubmitStep) (*ste
 
 // checkOptions validates the options that affect matching. SetOptions validates the others.
 func (r *SubmitStep) checkOptions() error {
-	if err := core.CheckTags(r.Requires); err != nil {
+	if err := query.CheckTags(r.Requires); err != nil {
 		return core.Refuse(core.CodeBadRequest, "requires: %s", err)
 	}
 	switch {
@@ -225,9 +226,9 @@ func startCall(d *core.Decision, c *stepCall) (core.Response, error) {
 		}
 	}
 	// After a rollback, only an ordinary attempt waits for the sweep, and gets the restored code.
-	isInline := c.runsInline() && !tooLate && missed == nil && !c.undone && !core.IsOnEndedVersion(&d.View, parent)
+	isInline := c.runsInline() && !tooLate && missed == nil && !c.undone && !query.IsOnEndedVersion(&d.View, parent)
 	if isInline && r.MayStartWithoutRow() {
-		inline := &core.InlineResponse{Run: true, StartsUnchecked: core.StartsUnchecked(&d.View, parent)}
+		inline := &core.InlineResponse{Run: true, StartsUnchecked: query.StartsUnchecked(&d.View, parent)}
 		return core.Response{Inline: inline, Replaces: c.replaces, New: isNew, Repeated: c.repeats}, nil
 	}
 	step, err := createStep(d, c)
@@ -388,7 +389,7 @@ func (r *AddDependency) Decide(d *core.Decision) (core.Response, error) {
 		if err := d.RequireUnpacked(e.Workspace, state.ExtractRunID(dependency)); err != nil {
 			return core.Response{}, err
 		}
-		if !d.HasDependency(e.ID().String(), dependency) && (core.Visible(&d.View, e.Workspace, dependency) != nil || core.VisibleInput(&d.View, e.Workspace, dependency) != nil) {
+		if !d.HasDependency(e.ID().String(), dependency) && (query.Visible(&d.View, e.Workspace, dependency) != nil || query.VisibleInput(&d.View, e.Workspace, dependency) != nil) {
 			d.Put(&state.Dependency{Execution: e.ID().String(), On: dependency})
 		}
 	}
@@ -405,7 +406,7 @@ func withRegisteredOptions(d *core.Decision, workspace string, r *SubmitStep) *S
 		call.Options = d.Options(workspace, r.Module, r.Target, call.Options, r.Given)
 	}
 	if call.Memo == nil && call.Options.Memo {
-		call.Memo = &Memo{Params: core.Params{All: true}}
+		call.Memo = &Memo{Params: query.Params{All: true}}
 	}
 	return &call
 }
@@ -415,7 +416,7 @@ func validType(t state.TargetType) bool { return t == state.TypeTask || t == sta
 
 // warnIfLessStrict warns a strict run that a workflow that it has called is not strict.
 func warnIfLessStrict(d *core.Decision, run *state.Run) {
-	if run.Strict || run.Parent == "" || core.FirstRunID(run) != "" {
+	if run.Strict || run.Parent == "" || query.FirstRunID(run) != "" {
 		return
 	}
 	if caller := d.CallerOfRun(run.ID); caller != nil && d.Run(caller.Run).Strict {

@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -73,7 +74,7 @@ func TestSubmitStepRefusals(t *testing.T) {
 	}{
 		"unknown session":     {change: mutate(func(s *calls.SubmitStep) { s.Session = "S9" }), code: core.CodeFenced},
 		"another session":     {setup: func(r *rig.Rig, _ string) { r.Session("S2", 1) }, change: mutate(func(s *calls.SubmitStep) { s.Session = "S2" }), code: core.CodeFenced},
-		"lost session":        {setup: func(r *rig.Rig, _ string) { r.Step(&core.LoseSession{Session: "S1"}) }, code: core.CodeFenced},
+		"lost session":        {setup: func(r *rig.Rig, _ string) { r.Step(&sessions.LoseSession{Session: "S1"}) }, code: core.CodeFenced},
 		"unknown parent":      {change: mutate(func(s *calls.SubmitStep) { s.Parent = "Rnone:1:1" }), code: core.CodeFenced},
 		"malformed parent ID": {change: mutate(func(s *calls.SubmitStep) { s.Parent = "nonsense" }), code: core.CodeBadRequest},
 		"finished parent":     {setup: func(r *rig.Rig, root string) { r.OK(rig.ReportValue("S1", root, "1")) }, code: core.CodeFenced},
@@ -109,7 +110,7 @@ func TestDuplicateFromFencedSessionIsRefused(t *testing.T) {
 	r := rig.New(t)
 	root := r.StartRoot()
 	r.OK(rig.Call("S1", root, 1))
-	r.Step(&core.LoseSession{Session: "S1"})
+	r.Step(&sessions.LoseSession{Session: "S1"})
 	r.Refused(core.CodeFenced, rig.Call("S1", root, 1))
 }
 
@@ -184,7 +185,7 @@ func TestGroupsAndDependencies(t *testing.T) {
 	if diff := cmp.Diff([]string{"renamed", child}, got); diff != "" {
 		t.Error(diff)
 	}
-	r.Step(&core.LoseSession{Session: "S1"})
+	r.Step(&sessions.LoseSession{Session: "S1"})
 	r.Refused(core.CodeFenced, &calls.RegisterGroup{Session: "S1", Execution: root, ID: 1, Name: "late"})
 	r.Refused(core.CodeFenced, &calls.AddDependency{Session: "S1", Execution: root, On: []string{child}})
 }

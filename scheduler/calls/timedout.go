@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // warnAboutTimedOutWaits warns that e returns while calls continue for which it has stopped waiting.
@@ -17,7 +18,7 @@ func warnAboutTimedOutWaits(d *core.Decision, e *state.Execution, awaited []stri
 		if call == nil || !d.Inherits(e.Workspace, call.Workspace) {
 			continue
 		}
-		last := core.Last(&d.View, id)
+		last := query.Last(&d.View, id)
 		if last != nil && last.Result == nil && last.Interruption == nil && !d.IsBeingCancelled(last) {
 			continuing = append(continuing, call)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // matchUnknownOutcome returns an earlier execution of a call with restart=False or once= that started,
@@ -18,12 +19,12 @@ func matchUnknownOutcome(d *core.Decision, c *stepCall) (found *state.Execution)
 	}
 	replaysOther := replaysOtherStep(d, c.caller, c.key)
 	anyWithMemoKey(d, c.caller, c.key, func(e *state.Execution) bool {
-		started := core.InterruptedAttempt(&d.View, e)
+		started := query.InterruptedAttempt(&d.View, e)
 		if k := once.UnknownOnceKey(d, e); k != nil { // a later attempt may have been refused
 			started = d.Execution(k.Owner())
 		}
 		if started != nil && staysUnknown(d, started, c) && !replaysOther(e) {
-			found = core.FirstAttempt(&d.View, started)
+			found = query.FirstAttempt(&d.View, started)
 		}
 		return found != nil
 	})
@@ -33,11 +34,11 @@ func matchUnknownOutcome(d *core.Decision, c *stepCall) (found *state.Execution)
 // staysUnknown reports whether the interrupted attempt e keeps a call from being made again. Removing
 // an option from the code does not answer what the function itself has doubted.
 func staysUnknown(d *core.Decision, e *state.Execution, c *stepCall) bool {
-	if core.FactsOf(e).NoEffect {
+	if query.FactsOf(e).NoEffect {
 		return false
 	}
 	for attempt := range d.Attempts(e.ID().StepID()) {
-		if core.FactsOf(attempt).Claimed {
+		if query.FactsOf(attempt).Claimed {
 			return once.UnknownOnceKey(d, e) != nil
 		}
 	}
@@ -46,11 +47,11 @@ func staysUnknown(d *core.Decision, e *state.Execution, c *stepCall) bool {
 
 // itemStaysUnknown is like staysUnknown, for an item that has failed in its batch.
 func itemStaysUnknown(d *core.Decision, c *stepCall) bool {
-	if !c.own || !c.Once || !c.item.failed() || core.HasKnownOutcome(c.item.Failure) {
+	if !c.own || !c.Once || !c.item.failed() || query.HasKnownOutcome(c.item.Failure) {
 		return false
 	}
 	earlier := d.LatestAttempt(state.StepID{Run: c.caller.Run, Number: replacedStepOf(d, c)})
-	return earlier == nil || !core.FactsOf(earlier).NoEffect
+	return earlier == nil || !query.FactsOf(earlier).NoEffect
 }
 
 // warnIfRepeated warns that a retry or rerun makes a call with restart=False or once= again, after
@@ -72,18 +73,18 @@ func repetitionWarning(v *state.View, id state.StepID) string {
 	if !step.Once {
 		// A call that has joined a key shares the exception of its owner. The receiver of an idempotency
 		// key recognizes a repetition.
-		e, option = core.Last(v, e.ID()), "once="
-		if e == nil || step.Type != state.TypeTask || !core.FactsOf(e).Claimed || core.HasReadKey(v, e.ID().StepID()) {
+		e, option = query.Last(v, e.ID()), "once="
+		if e == nil || step.Type != state.TypeTask || !query.FactsOf(e).Claimed || query.HasReadKey(v, e.ID().StepID()) {
 			return ""
 		}
-		if core.FactsOf(e).Raised == state.ErrorWithoutEffect {
+		if query.FactsOf(e).Raised == state.ErrorWithoutEffect {
 			return ""
 		}
 	}
-	if !core.HasKnownOutcome(e.Result) || e.Result.Error == nil || e.Result.Error.Type == core.ErrorNondeterminism || e.Result.ReasonCode() == state.ReasonEffectRefused {
+	if !query.HasKnownOutcome(e.Result) || e.Result.Error == nil || e.Result.Error.Type == query.ErrorNondeterminism || e.Result.ReasonCode() == state.ReasonEffectRefused {
 		return ""
 	}
-	if core.WasNotCalled(v, id) {
+	if query.WasNotCalled(v, id) {
 		return ""
 	}
 	return fmt.Sprintf("%s has %s, but runs again, because step %s raised %s. If that can happen after its effect, as with a lost response, raise coflux.EffectUnknown instead.",
@@ -93,14 +94,14 @@ func repetitionWarning(v *state.View, id state.StepID) string {
 // RepetitionWarning returns a warning about a call with restart=False or once= that a rerun of the
 // attempt e would make again, or "". keepsHandled is whether handled failures are replayed.
 func RepetitionWarning(v *state.View, e *state.Execution, keepsHandled bool) string {
-	if id := e.ID().StepID(); e.Result != nil && core.FactsOf(e).Claimed {
+	if id := e.ID().StepID(); e.Result != nil && query.FactsOf(e).Claimed {
 		if text := repetitionWarning(v, id); text != "" {
 			return text
 		}
 	}
 	for pending, seen := []*state.Execution{e}, map[state.StepID]bool{}; len(pending) > 0; pending = pending[1:] {
 		caller := pending[0]
-		if root := core.SpawnedRoot(v, caller); root != nil {
+		if root := query.SpawnedRoot(v, caller); root != nil {
 			caller = v.LatestAttempt(root.ID().StepID())
 		}
 		for _, s := range failedCalls(v, caller, keepsHandled) {
@@ -135,9 +136,9 @@ func RestartWarning(v *state.View, e *state.Execution) string {
 			if !run.Durable && outcomeOfStep(v, call).ReasonCode() == state.ReasonOutcomeDeleted {
 				return call.Target + " runs again, " + reason + ". Its run was deleted, so its effects are unknown."
 			}
-			for _, effect := range core.EffectsOf(v, call) {
-				hasKey := core.FactsOf(v.LatestAttempt(effect.ID())).Claimed
-				mayHaveRun := effect.Exclusive && !core.WasNotCalled(v, effect.ID())
+			for _, effect := range query.EffectsOf(v, call) {
+				hasKey := query.FactsOf(v.LatestAttempt(effect.ID())).Claimed
+				mayHaveRun := effect.Exclusive && !query.WasNotCalled(v, effect.ID())
 				if effect.Once && mayHaveRun && !hasKey && !isKept(effect.Step) {
 					return fmt.Sprintf("%s has restart=False, but may repeat the effect of step %s, %s.",
 						effect.Target, effect.ID(), reason)
@@ -151,7 +152,7 @@ func RestartWarning(v *state.View, e *state.Execution) string {
 // isKeptByRestart reports whether a run that is not durable reuses a call, or stops at it, when it starts over.
 func isKeptByRestart(v *state.View, call *state.Step) bool {
 	for attempt := range v.Attempts(call.ID()) {
-		if core.FactsOf(attempt).HadEffect {
+		if query.FactsOf(attempt).HadEffect {
 			return true
 		}
 	}
@@ -160,7 +161,7 @@ func isKeptByRestart(v *state.View, call *state.Step) bool {
 }
 
 func outcomeOfStep(v *state.View, s *state.Step) *state.Result {
-	return core.Outcome(v, v.LatestAttempt(s.ID()).ID())
+	return query.Outcome(v, v.LatestAttempt(s.ID()).ID())
 }
 
 // failedCalls returns the failed calls that a rerun of the attempt e would make again.
@@ -175,7 +176,7 @@ func failedCalls(v *state.View, e *state.Execution, keepsHandled bool) (failed [
 	replaced := map[string]bool{}
 	for _, attempt := range slices.Backward(slices.Collect(v.Attempts(e.ID().StepID()))) {
 		for s := range v.Children(attempt.ID()) {
-			outcome := core.Outcome(v, v.LatestAttempt(s.ID()).ID())
+			outcome := query.Outcome(v, v.LatestAttempt(s.ID()).ID())
 			if outcome != nil && outcome.Type != state.ResultValue && !kept[s.Number] && !replaced[s.MemoKey] && (s.MemoKey != "" || attempt.Attempt == e.Attempt) {
 				failed = append(failed, s)
 			}
@@ -191,17 +192,17 @@ func recordNotRepeated(d *core.Decision, c *stepCall, e *state.Execution) {
 	if !c.own || c.caller.ReplayFrom != 0 || !c.Once && !e.Once && d.OnceKeyCount() == 0 {
 		return
 	}
-	outcome := core.Outcome(&d.View, e.ID())
+	outcome := query.Outcome(&d.View, e.ID())
 	if outcome == nil || outcome.Type == state.ResultValue {
 		return
 	}
 	if k := once.UnknownOnceKey(d, e); k != nil {
-		if core.CallerStop(&d.View, core.Last(&d.View, e.ID())) == "" { // otherwise the run's error says so
+		if query.CallerStop(&d.View, query.Last(&d.View, e.ID())) == "" { // otherwise the run's error says so
 			warnNotRepeated(d, c, once.RefuseUnknown(d, k).Message)
 		}
 		return
 	}
-	if core.HasKnownOutcome(outcome) || !staysUnknown(d, core.LastAttempt(&d.View, e), c) {
+	if query.HasKnownOutcome(outcome) || !staysUnknown(d, query.LastAttempt(&d.View, e), c) {
 		return
 	}
 	if step := *d.Step(e.ID().StepID()); !outcome.Lost() && step.Timeout != c.Timeout && c.Timeout >= 0 && c.Timeout <= core.MaxBackoff {
@@ -209,7 +210,7 @@ func recordNotRepeated(d *core.Decision, c *stepCall, e *state.Execution) {
 		d.Put(&step)
 	}
 	if c.Replay.Execution == "" { // otherwise the caller has handled the failure
-		warnNotRepeated(d, c, "it may or may not have had its effect: "+core.ResolveAdvice(e.ID().StepID()))
+		warnNotRepeated(d, c, "it may or may not have had its effect: "+query.ResolveAdvice(e.ID().StepID()))
 	}
 }
 
@@ -239,13 +240,13 @@ func (r *replay) noteOnceCall(o state.Observation) {
 func (r *replay) unknownOutcomes() (records []state.Observation) {
 	for _, call := range slices.Sorted(maps.Keys(r.onceCalls)) {
 		id := r.onceCalls[call]
-		if core.HasKnownOutcome(core.Outcome(r.v, id)) {
+		if query.HasKnownOutcome(query.Outcome(r.v, id)) {
 			continue
 		}
 		latest := r.v.LatestAttempt(id.StepID())
-		outcome := core.Outcome(r.v, latest.ID())
-		if core.InterruptedAttempt(r.v, latest) != nil || outcome != nil && outcome.Type == state.ResultValue {
-			records = append(records, state.Observation{Kind: state.ObservedCall, Call: call, Key: core.FirstAttempt(r.v, latest).ID().String()})
+		outcome := query.Outcome(r.v, latest.ID())
+		if query.InterruptedAttempt(r.v, latest) != nil || outcome != nil && outcome.Type == state.ResultValue {
+			records = append(records, state.Observation{Kind: state.ObservedCall, Call: call, Key: query.FirstAttempt(r.v, latest).ID().String()})
 		}
 	}
 	return records

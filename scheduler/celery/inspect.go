@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // The subjects of a Query. The last four are the states of a task.
@@ -104,7 +105,7 @@ func scan(v *state.View, workspace string, from state.ExecutionID, wanted string
 		if e.Step != 1 || stateOf(v, e) != wanted {
 			continue
 		}
-		if queue := core.CeleryQueue(v, e); queue != "" {
+		if queue := query.CeleryQueue(v, e); queue != "" {
 			hasRoom = visit(e, queue)
 		}
 	}
@@ -117,21 +118,21 @@ func stateOf(v *state.View, e *state.Execution) string {
 		return Queued
 	case e.Session == "":
 		return Scheduled
-	case core.CeleryStartedAttempt(v, e) == e.Attempt:
+	case query.CeleryStartedAttempt(v, e) == e.Attempt:
 		return Active
 	}
 	return Reserved
 }
 
 func describe(v *state.View, e *state.Execution, queue string) core.CeleryTask {
-	task := core.CeleryTask{ID: cmp.Or(core.CeleryID(v, e), e.Run), Workflow: e.Module + "/" + e.Target, Queue: queue, At: cmp.Or(e.AssignedAt, e.ExecuteAfter)}
+	task := core.CeleryTask{ID: cmp.Or(query.CeleryID(v, e), e.Run), Workflow: e.Module + "/" + e.Target, Queue: queue, At: cmp.Or(e.AssignedAt, e.ExecuteAfter)}
 	if s := v.Session(e.Session); s != nil {
 		task.Worker = s.NodeName
 	}
 	for _, argument := range v.Step(e.ID().StepID()).Arguments {
 		task.Arguments = append(task.Arguments, redacted(argument))
 	}
-	for _, c := range core.Checkpoints(v, e) {
+	for _, c := range query.Checkpoints(v, e) {
 		if c.Name == retryCheckpoint {
 			task.Retry = redacted(*c.Value)
 		}

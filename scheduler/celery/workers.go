@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // importGracePeriod is how long after a deploy a node may still serve only an earlier version, in
@@ -21,8 +22,8 @@ func (q Query) workers(v *state.View, workspace string, now int64) (workers []co
 		app = q.application(v, workspace)
 	}
 	isPaused := v.Paused() || v.Workspace(workspace).State != state.WorkspaceActive
-	standby := core.StandbyWorkers(v, state.Class{Workspace: workspace, Module: core.CeleryModule, Target: core.CeleryCancelled, Type: state.TypeWorkflow,
-		Code: v.CodeForModule(workspace, core.CeleryModule)})
+	standby := query.StandbyWorkers(v, state.Class{Workspace: workspace, Module: query.CeleryModule, Target: query.CeleryCancelled, Type: state.TypeWorkflow,
+		Code: v.CodeForModule(workspace, query.CeleryModule)})
 	for s := range v.SessionsByWorkspace(workspace) {
 		if i := slices.IndexFunc(standby, func(worker *state.Session) bool { return worker.ID == s.ID }); i >= 0 {
 			s = standby[i]
@@ -45,11 +46,11 @@ func (q Query) workers(v *state.View, workspace string, now int64) (workers []co
 // servesApplication looks for the one workflow that every application has.
 func servesApplication(v *state.View, s *state.Session, now int64) bool {
 	code, isNew := "", false
-	if d := v.DeploymentByModule(s.Workspace, core.CeleryModule); d != nil {
+	if d := v.DeploymentByModule(s.Workspace, query.CeleryModule); d != nil {
 		code, isNew = d.Current().Code, now < d.Current().At+importGracePeriod
 	}
 	return slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool {
-		return t.Module == core.CeleryModule && t.Name == core.CeleryCancelled && (t.Code == code || isNew)
+		return t.Module == query.CeleryModule && t.Name == query.CeleryCancelled && (t.Code == code || isNew)
 	})
 }
 
@@ -71,7 +72,7 @@ func (q Query) application(v *state.View, workspace string) application {
 			app.queues[w.CeleryQueue] = w.Options.Requires
 		}
 	}
-	if w := v.Workflow(workspace, core.CeleryModule, core.CeleryCancelled); w != nil {
+	if w := v.Workflow(workspace, query.CeleryModule, query.CeleryCancelled); w != nil {
 		var definition struct{ CeleryQueues map[string]*int }
 		_ = json.Unmarshal(w.Definition, &definition) // the API has validated it
 		names = slices.AppendSeq(names, maps.Keys(definition.CeleryQueues))
@@ -96,6 +97,6 @@ func (a application) tasksOf(s *state.Session) (workflows []string) {
 
 func (a application) queuesOf(s *state.Session) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(a.queues)), func(name string) bool {
-		return !core.Fits(s, state.ParseRequires(a.queues[name].Canonical()))
+		return !query.Fits(s, state.ParseRequires(a.queues[name].Canonical()))
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // A connection is a run whose root is a program outside the mesh, such as a notebook. The program
@@ -57,7 +58,7 @@ func (r *OpenConnection) Decide(d *core.Decision) (core.Response, error) {
 	if err := core.CheckLabels(r.Labels); err != nil {
 		return core.Response{}, err
 	}
-	if err := core.CheckTags(r.Requires); err != nil {
+	if err := query.CheckTags(r.Requires); err != nil {
 		return core.Response{}, core.Refuse(core.CodeBadRequest, "requires: %s", err)
 	}
 	run := &state.Run{ID: d.NewRunID(), Workspace: r.Workspace, Module: connectionModule, Target: r.Name, CreatedAt: d.Now, Steps: 1,
@@ -66,7 +67,7 @@ func (r *OpenConnection) Decide(d *core.Decision) (core.Response, error) {
 	if r.Priority != nil {
 		run.Priority = *r.Priority - state.NormalPriority
 	}
-	step := &state.Step{Run: run.ID, Number: 1, Module: run.Module, Target: run.Target, Type: state.TypeWorkflow, CreatedAt: d.Now, Key: core.NewRunKey(run)}
+	step := &state.Step{Run: run.ID, Number: 1, Module: run.Module, Target: run.Target, Type: state.TypeWorkflow, CreatedAt: d.Now, Key: query.NewRunKey(run)}
 	d.Put(run)
 	d.Put(step)
 	root := d.NewAttempt(step, run.Workspace, 1, state.TierRoot)
@@ -147,7 +148,7 @@ func (r *CancelCalls) Decide(d *core.Decision) (core.Response, error) {
 			continue
 		}
 		d.Cancel(e, d.CancelReason())
-		if outcome := core.Outcome(&d.View, id); outcome != nil && outcome.Type == state.ResultCancelled {
+		if outcome := query.Outcome(&d.View, id); outcome != nil && outcome.Type == state.ResultCancelled {
 			response.Executions.IDs = append(response.Executions.IDs, name)
 		}
 	}
@@ -189,7 +190,7 @@ func closeConnection(d *core.Decision, run, reason string) {
 		return
 	}
 	for call := range d.Children(root.ID()) {
-		if core.Outcome(&d.View, state.ExecutionID{Run: run, Step: call.Number, Attempt: 1}) == nil {
+		if query.Outcome(&d.View, state.ExecutionID{Run: run, Step: call.Number, Attempt: 1}) == nil {
 			d.Cancel(root, reason)
 			return
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Roles. Each role's name is also the name of the permission that the role adds. A request requires
@@ -36,9 +37,6 @@ var Roles = map[string][]string{
 	RoleAdmin:   {RoleRead, RoleSubmit, RoleDesk, RoleWorker, RoleOperate, RoleAdmin},
 }
 
-// AllWorkspaces is the pattern that matches all workspaces.
-const AllWorkspaces = "*"
-
 // Principal is the client that makes a request, with its permissions.
 type Principal struct {
 	// Token is the ID of its token. It is empty if the principal has no token in the state.
@@ -67,7 +65,7 @@ type Principal struct {
 
 // Unlimited returns a principal that has every permission.
 func Unlimited(name string) Principal {
-	return Principal{Name: name, Role: RoleAdmin, Workspaces: []string{AllWorkspaces}}
+	return Principal{Name: name, Role: RoleAdmin, Workspaces: []string{query.AllWorkspaces}}
 }
 
 // TokenPrincipal returns the principal that a token represents.
@@ -119,23 +117,16 @@ func (p Principal) Allows(permission string) bool {
 
 // CanAccess reports whether the principal has access to a workspace of a project.
 func (p Principal) CanAccess(project, workspace string) bool {
-	return p.inProject(project) && slices.ContainsFunc(p.Workspaces, func(pattern string) bool { return CoversPattern(pattern, workspace) })
+	return p.inProject(project) && slices.ContainsFunc(p.Workspaces, func(pattern string) bool { return query.CoversPattern(pattern, workspace) })
 }
 
 // CanAccessAll reports whether the principal has access to all workspaces of a project; "" means
 // all projects.
 func (p Principal) CanAccessAll(project string) bool {
-	return p.inProject(project) && slices.Contains(p.Workspaces, AllWorkspaces)
+	return p.inProject(project) && slices.Contains(p.Workspaces, query.AllWorkspaces)
 }
 
 func (p Principal) inProject(project string) bool { return p.Project == "" || p.Project == project }
-
-// CoversPattern reports whether pattern matches name. If name is itself a pattern, covers reports whether
-// pattern matches everything that name does. It compares whole segments.
-func CoversPattern(pattern, name string) bool {
-	prefix, ok := strings.CutSuffix(pattern, "*")
-	return pattern == name || pattern == AllWorkspaces || ok && strings.HasPrefix(name, prefix)
-}
 
 // CheckRole returns an error if the principal's role lacks the given permission.
 func (p Principal) CheckRole(permission string) error {

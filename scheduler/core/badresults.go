@@ -1,232 +1,201 @@
 package core
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
-// A result is bad if a version that a rollback has passed computed it, with code that has changed since.
-// This file finds such results (../RULES.md 24).
+// This file stops a replay at a bad result, and records how a user continues it. The ID of the rollback
+// takes the place of the ID of a difference.
 
-// BadResult is a step whose outcome is bad, or depends on a call whose outcome is.
-type BadResult struct {
-	*state.Execution
-	Deployment string
-	Version    *state.BadVersion
-	// Kept reports that it must not be recomputed, because it or a caller has once= or restart=False.
-	Kept bool
-	// Recomputes reports that a user has decided to recompute the results of its rollback.
-	Recomputes bool
-	// reader is the run that gets it.
-	reader string
+// SkippedRepeats is the Details["skipped"] of a refusal that RepeatSteps overrides.
+const SkippedRepeats = "repeats_steps"
+
+// SkippedCalled is the Details["skipped"] of a refusal to retry a run instead of its caller.
+const SkippedCalled = "called"
+
+func (d *Decision) PutRollbackDecision(id string, decision state.RollbackDecision) {
+	run := *d.Run(id)
+	isReplaced := func(earlier state.RollbackDecision) bool { return earlier.Rollback == decision.Rollback }
+	run.RollbackDecisions = append(slices.DeleteFunc(slices.Clone(run.RollbackDecisions), isReplaced), decision)
+	d.Put(&run)
 }
 
-// badResultFinder collects bad results, each before its callers. It omits those that a user has decided
-// to reuse.
-type badResultFinder struct {
-	v *state.View
-	// reader is the execution that would get the results.
-	reader *state.Execution
-	// seen has the first bad result within each execution that has been visited, or nil.
-	seen  map[state.ExecutionID]*BadResult
-	found []BadResult
-}
-
-func newBadResultFinder(v *state.View, reader *state.Execution) *badResultFinder {
-	return &badResultFinder{v: v, reader: reader, seen: map[state.ExecutionID]*BadResult{}}
-}
-
-// BadResultsIn returns the bad results in the outcome of a call, which reader is about to get.
-func BadResultsIn(v *state.View, call, reader *state.Execution) []BadResult {
-	f := newBadResultFinder(v, reader)
-	f.visit(call, true)
-	return f.found
-}
-
-// visit returns the first bad result within the outcome of e, or nil. withFailure includes an outcome
-// that is a failure, because a caller may act on it.
-func (f *badResultFinder) visit(e *state.Execution, withFailure bool) *BadResult {
-	if e = LastAttempt(f.v, e); e.Result == nil || e.Workspace != f.reader.Workspace {
-		return nil
-	}
-	if first, isSeen := f.seen[e.ID()]; isSeen {
-		return first
-	}
-	step := f.v.Step(e.ID().StepID())
-	start := len(f.found)
-	isChosenByUser := (step.Reuses != 0 && e.Result.Type == state.ResultCached) ||
-		(e.Repair != nil && e.Repair.ResultProvided)
-	isFailure := e.Result.Type.Failed() && e.Result.ReasonCode() != state.ReasonChangedCode
-	linked, _ := state.ParseExecutionID(e.Result.Link)
-	var first *BadResult
-	switch {
-	case isChosenByUser:
-	case e.Result.Link != "" && f.v.Execution(linked) != nil:
-		first = f.visit(f.v.Execution(linked), withFailure)
-	case e.Result.Type == state.ResultValue, e.Result.Link != "": // a call stands in for an archived run
-		first = f.visitValue(e, step)
-	case !isFailure || !withFailure:
-		return nil
-	default:
-		first = f.add(e, f.ownCode(e))
-	}
-	if len(f.found) > start && mustNotRepeat(f.v, e, step) {
-		for i := range f.found[start:] {
-			f.found[start+i].Kept = true
-		}
-		first = &f.found[start]
-	}
-	f.seen[e.ID()] = first
-	return first
-}
-
-func (f *badResultFinder) visitValue(e *state.Execution, step *state.Step) *BadResult {
-	cause := f.ownCode(e)
-	for earlier := e; cause == nil && step.Items > 0 && earlier != nil; earlier = PredecessorOf(f.v, earlier) {
-		cause = f.ownCode(earlier) // a batch keeps the items that its earlier attempts have finished
-	}
-	for _, call := range callsOf(f.v, e) {
-		if inner := f.visit(call, false); inner != nil && (cause == nil || (cause.Kept && !inner.Kept)) {
-			cause = inner
+// ReuseAllBadResults lets a run reuse the results of all rollbacks in a workspace.
+func (d *Decision) ReuseAllBadResults(workspace, run string) {
+	for deployment := range d.Deployments(workspace) {
+		for _, bad := range deployment.BadVersions {
+			d.PutRollbackDecision(run, state.RollbackDecision{Rollback: bad.Rollback})
 		}
 	}
-	return f.add(e, cause)
 }
 
-// add records that the outcome of e is bad for a cause, unless that is nil.
-func (f *badResultFinder) add(e *state.Execution, cause *BadResult) *BadResult {
-	if cause == nil {
-		return nil
-	}
-	result := *cause
-	result.Execution = e
-	result.reader = f.reader.Run
-	f.found = append(f.found, result)
-	return &result
+// RepeatsCalls reports whether a rerun of a workflow would repeat successful calls whatever a user decides.
+func RepeatsCalls(v *state.View, run *state.Run) bool {
+	return !run.Durable && query.MayHaveEffects(v, run, false)
 }
 
-// ownCode returns the bad result that e has computed by itself, or nil.
-func (f *badResultFinder) ownCode(e *state.Execution) *BadResult {
-	deployment, version := f.v.BadVersionOf(e)
-	if version == nil || !deployment.HasChangedSince(version, e.Module, e.Target) {
-		return nil
+// DescribeRecomputation lists the functions that a replay of e's step would run again to recompute the
+// results of a rollback, and those whose results it would keep. Without counts, similar runs have the
+// same texts.
+func DescribeRecomputation(
+	v *state.View, e *state.Execution, rollback string, withCounts bool,
+) (repeated, kept string) {
+	f := query.NewBadResultFinder(v, e)
+	f.VisitReplay(e.ID().StepID(), map[state.StepID]bool{})
+	steps := map[state.StepID]bool{} // whether each is kept
+	for _, result := range f.Found {
+		if result.Version.Rollback != rollback {
+			continue
+		}
+		steps[result.ID().StepID()] = result.Kept
+		if !result.Kept && !v.Run(result.Run).Durable {
+			for _, effect := range query.EffectsOf(v, v.Step(result.ID().StepID())) {
+				steps[effect.ID()] = false
+			}
+		}
 	}
-	reuses, recomputes := decisionAbout(f.v, f.reader.Run, version.Rollback)
-	if reuses {
-		return nil
+	counts := map[bool]map[string]int{false: {}, true: {}}
+	for id, isKept := range steps {
+		s := v.Step(id)
+		counts[isKept][s.Target] += max(s.Items, 1)
+		if !withCounts {
+			counts[isKept][s.Target] = 1
+		}
 	}
-	return &BadResult{Execution: e, Deployment: deployment.Name, Version: version, Recomputes: recomputes}
+	repeated = cmp.Or(query.FormatCounts(counts[false]), "none")
+	if run := v.Run(e.Run); !run.Durable {
+		repeated = strings.TrimPrefix(repeated+", and all calls that are not memoized", "none, and ")
+	} else if !run.Strict {
+		repeated += ", and any later call whose arguments change"
+	}
+	return repeated, query.FormatCounts(counts[true])
 }
 
-// visitReplay visits the results that a replay of a step may reuse.
-func (f *badResultFinder) visitReplay(id state.StepID, replayed map[state.StepID]bool) {
-	walkReplay(f.v, id, replayed, func(caller, call *state.Execution) {
-		f.visit(call, hasCalledSince(f.v, caller, Last(f.v, call.ID())))
+// describeBadResult returns the error of a replay that has stopped. StopOf reads the commands.
+func describeBadResult(v *state.View, e *state.Execution, result query.BadResult) string {
+	outermost := e
+	for {
+		caller := query.ParentOf(v, outermost.ID().StepID())
+		if caller == nil || v.Run(caller.Run) == nil {
+			break
+		}
+		outermost = caller
+	}
+	id := result.Version.Rollback
+	repeated, kept := DescribeRecomputation(v, outermost, id, true)
+	lines := []string{
+		fmt.Sprintf("%s was stopped before it used a result of version %d of %s, which was rolled back. "+
+			"The code of %s (step %s) has changed since.",
+			e.Target, result.Version.Number, result.Deployment, result.Target, result.ID().StepID()),
+		"Recomputing runs these steps again: " + repeated + ".",
+	}
+	if kept != "" {
+		lines = append(lines, "It keeps these results, to protect calls with once= or restart=False: "+kept+".")
+	}
+	if query.HasOwnCheckpoint(v, e) {
+		lines = append(lines, "It does not change the checkpoints of "+e.Target+", "+
+			"or repeat the calls that they skip. If those matter, submit a new run instead.")
+	}
+	if RepeatsCalls(v, v.Run(e.Run)) {
+		lines = append(lines, "It is not durable, so it can only start again.")
+	} else {
+		lines = append(lines, fmt.Sprintf("To keep the results, run 'coflux runs rerun --reuse %s %s'.", id, e.Run))
+	}
+	return strings.Join(append(lines,
+		fmt.Sprintf("To recompute them, run 'coflux runs rerun --accept %s --repeat-steps %s'.", id, e.Run),
+		query.DescribeBulkDecision(id),
+	), "\n")
+}
+
+// StopAtBadResult fails an assigned execution with an error that its code cannot catch, and returns the
+// message. obstacle is why the result cannot be recomputed, or nil.
+func (d *Decision) StopAtBadResult(e *state.Execution, result query.BadResult, obstacle error) string {
+	message := describeBadResult(&d.View, e, result)
+	if obstacle != nil {
+		message = strings.Replace(message, "\n", "\nIt cannot be recomputed now: "+AsError(obstacle).Message+".\n", 1)
+	}
+	return d.stopAfterRollback(e, message)
+}
+
+func (d *Decision) stopAfterRollback(e *state.Execution, message string) string {
+	d.Finish(e, &state.Result{
+		Type:   state.ResultError,
+		Reason: state.ReasonChangedCode.Text(),
+		Error:  &state.Error{Type: query.ErrorNondeterminism, Message: message, Retryable: new(false)},
 	})
+	if e.Session != "" {
+		d.Emit(EventAbort, e.Session, e.ID())
+	}
+	return message
 }
 
-// walkReplay visits the latest attempts of the calls that a replay of a step may reuse.
-func walkReplay(
-	v *state.View, id state.StepID, replayed map[state.StepID]bool, visit func(caller, call *state.Execution),
-) {
-	replayed[id] = true
-	for attempt := range v.Attempts(id) {
-		if root := SpawnedRoot(v, attempt); root != nil && !replayed[root.ID().StepID()] {
-			walkReplay(v, root.ID().StepID(), replayed, visit)
-		}
-		for _, call := range callsOf(v, attempt) {
-			latest := v.LatestAttempt(call.ID().StepID())
-			if latest.MemoKey == "" || replayed[latest.ID().StepID()] {
-				continue
-			}
-			visit(attempt, latest)
-			if outcome := Outcome(v, latest.ID()); outcome == nil || outcome.Type != state.ResultValue {
-				walkReplay(v, latest.ID().StepID(), replayed, visit)
-			}
+// StopBeforeCall is like StopAtBadResult for an execution whose next call may have arguments from a bad result.
+// It returns "" if e may continue.
+func (d *Decision) StopBeforeCall(e *state.Execution, isCleanup bool) string {
+	if isCleanup || !query.FactsOf(e).FollowsBadResult || !query.IsOnEndedVersion(&d.View, e) {
+		return d.StopAtCheckpoint(e)
+	}
+	if result := query.NewBadInputs(&d.View, nil).FirstBefore(e); result != nil {
+		return d.stopAfterRollback(e, query.DescribeBadArguments(&d.View, e, result))
+	}
+	return d.StopAtOwnCalls(e)
+}
+
+func (d *Decision) StopAtOwnCalls(e *state.Execution) string {
+	for _, result := range query.NewBadInputs(&d.View, nil).ResultsOf(e) {
+		if !result.Recomputes {
+			return d.StopAtBadResult(e, result.BadResult, nil)
 		}
 	}
+	return d.StopAtCheckpoint(e)
 }
 
-// hasCalledSince reports whether an attempt has made a call after another execution, which may be nil,
-// has ended.
-func hasCalledSince(v *state.View, caller, ended *state.Execution) bool {
-	for latest := range v.LatestChildren(caller.ID()) {
-		return ended != nil && latest.CreatedAt >= ended.CompletedAt && latest.ID() != ended.ID().StepID()
+// StopAtCheckpoint is like StopAtBadResult for a replay that is about to make its first call or to return. Its
+// checkpoints may have been computed from bad results whose calls it skips. It returns "" if e may continue.
+func (d *Decision) StopAtCheckpoint(e *state.Execution) string {
+	if e.Attempt == 1 || !query.ChecksBadResults(&d.View, e) || hasMadeCall(&d.View, e) || !query.HasOwnCheckpoint(&d.View, e) {
+		return ""
+	}
+	f := query.NewBadResultFinder(&d.View, e)
+	f.VisitReplay(e.ID().StepID(), map[state.StepID]bool{})
+	if i := slices.IndexFunc(f.Found, func(r query.BadResult) bool { return !r.Recomputes }); i >= 0 {
+		return d.StopAtBadResult(e, f.Found[i], nil)
+	}
+	return ""
+}
+
+func hasMadeCall(v *state.View, e *state.Execution) bool {
+	for range v.Children(e.ID()) {
+		return true
+	}
+	for range v.Hits(e.ID()) {
+		return true
 	}
 	return false
 }
 
-// callsOf returns the executions to which the calls of e were resolved.
-func callsOf(v *state.View, e *state.Execution) (calls []*state.Execution) {
-	for s := range v.Children(e.ID()) {
-		calls = append(calls, v.Execution(state.ExecutionID{Run: s.Run, Step: s.Number, Attempt: 1}))
+// StopAtBadArguments fails an unfinished execution whose arguments may come from a bad result. If it is running
+// and cannot resume, or has such a result of its own, it is marked instead, so that its next call or attempt
+// stops. It reports whether it has changed e.
+func (d *Decision) StopAtBadArguments(e *state.Execution, inputs *query.BadInputs) bool {
+	if !query.IsOnEndedVersion(&d.View, e) {
+		return false
 	}
-	for hit := range v.Hits(e.ID()) {
-		if id, ok := state.ParseExecutionID(hit.Execution); ok {
-			calls = append(calls, v.Execution(id))
-		}
-	}
-	return slices.DeleteFunc(calls, func(call *state.Execution) bool { return call == nil })
-}
-
-// mustNotRepeat reports whether another attempt of a finished step could repeat an effect that has once= or
-// restart=False. In a durable run, that attempt would reuse its calls.
-func mustNotRepeat(v *state.View, e *state.Execution, step *state.Step) bool {
-	if step.Once || usesOnceKey(v, e) {
+	result := inputs.FirstBefore(e)
+	isDurableRoot := e.Step == 1 && d.Step(e.ID().StepID()).Durable
+	if result != nil && (!e.HasStarted() || isDurableRoot) {
+		d.stopAfterRollback(e, query.DescribeBadArguments(&d.View, e, result))
 		return true
 	}
-	return !v.Run(e.Run).Durable && slices.ContainsFunc(EffectsOf(v, step), func(e Effect) bool { return e.Exclusive })
-}
-
-// MayHaveBadResults reports whether the run of e began before a rollback, or with a bad version.
-func MayHaveBadResults(v *state.View, e *state.Execution) bool {
-	for deployment := range v.Deployments(e.Workspace) {
-		bad := deployment.BadVersions
-		if len(bad) > 0 && v.Run(e.Run).CreatedAt <= bad[len(bad)-1].RolledBackAt {
-			return true
-		}
-	}
-	_, version := v.BadVersionOf(v.Execution(state.ExecutionID{Run: e.Run, Step: 1, Attempt: 1}))
-	return version != nil
-}
-
-// ChecksBadResults reports whether e must not reuse a bad result. A clean-up has to undo what has really
-// happened, and a user may have chosen to leave e on its bad version.
-func ChecksBadResults(v *state.View, e *state.Execution) bool {
-	if e.Interruption != nil || !isPartOfReplay(v, e) || !MayHaveBadResults(v, e) {
+	if e.Session == "" || query.FactsOf(e).FollowsBadResult || (result == nil && len(inputs.ResultsOf(e)) == 0) {
 		return false
 	}
-	_, version := v.BadVersionOf(e)
-	return version == nil || IsOnEndedVersion(v, e)
-}
-
-// IsOnEndedVersion reports whether e has a bad version, and is neither left there by a user nor a clean-up.
-func IsOnEndedVersion(v *state.View, e *state.Execution) bool {
-	_, version := v.BadVersionOf(e)
-	if version == nil || e.Job.Pinned || e.Interruption != nil || v.Step(e.ID().StepID()).Cleanup {
-		return false
-	}
-	return version.IsEnded || v.Withdrawal(e.Workspace, e.Code) != nil
-}
-
-// isPartOfReplay reports whether e, or one of its callers in its run, follows an earlier attempt.
-func isPartOfReplay(v *state.View, e *state.Execution) bool {
-	for e != nil && e.Attempt == 1 && e.Step > 1 {
-		e = ParentOf(v, e.ID().StepID())
-	}
-	return e != nil && e.Attempt > 1
-}
-
-// IsReplacedByRecomputation reports whether a user has allowed everything that a step has done to repeat,
-// so that its caller may call it with other arguments.
-func IsReplacedByRecomputation(v *state.View, s *state.Step, caller *state.Execution) bool {
-	if !HasRecomputations(v, caller.Run) {
-		return false
-	}
-	allowed := map[state.StepID]bool{}
-	for _, result := range BadResultsIn(v, v.LatestAttempt(s.ID()), caller) {
-		allowed[result.ID().StepID()] = result.Recomputes && !result.Kept && result.Result.Type == state.ResultValue
-	}
-	return allowed[s.ID()] && !slices.ContainsFunc(EffectsOf(v, s), func(e Effect) bool { return !allowed[e.ID()] })
+	d.Put(e.WithFacts(func(f *state.Facts) { f.FollowsBadResult = true }))
+	return true
 }

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Input is everything that a batch of decisions depends on besides the state.
@@ -17,7 +18,7 @@ type Input struct {
 	// Random is used to generate IDs.
 	Random *rand.Rand
 	// Soft is the leader's unreplicated state about its agents.
-	Soft Soft
+	Soft query.Soft
 	// Requests are in order of arrival.
 	Requests []Request
 	// NoRuns temporarily prevents schedules and triggers from starting runs.
@@ -113,7 +114,7 @@ func (b *Batch) TryOnce(decide func(*Decision) error) error {
 	var events []Event
 	var downgradeEnd *DowngradeEnd
 	err := b.Scratch.Try(func(tx *state.Tx) error {
-		d := &Decision{Tx: tx, Now: b.Now, random: b.Random, Sizes: b.Sizes, formats: b.Scratch.Formats(), soft: &b.Soft, Hooks: b.hooks, newLeader: b.NewLeader,
+		d := &Decision{Tx: tx, Now: b.Now, random: b.Random, Sizes: b.Sizes, Formats: b.Scratch.Formats(), Soft: &b.Soft, Hooks: b.hooks, newLeader: b.NewLeader,
 			position: b.Scratch.Position()}
 		err := decide(d)
 		events, downgradeEnd = d.events, d.downgradeEnd

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // maxCacheText limits the length of a cache's namespace and version.
@@ -18,7 +20,7 @@ func cacheKey(s *state.Step) (string, error) {
 	if c == nil {
 		return "", nil
 	}
-	p := Params{All: c.All, Indexes: c.Params}
+	p := query.Params{All: c.All, Indexes: c.Params}
 	if err := CheckParams("cache", p); err != nil {
 		return "", err
 	}
@@ -52,7 +54,7 @@ func cacheKeyWithoutPositions(s *state.Step) string {
 
 func cacheKeyWithArguments(s *state.Step, arguments []state.Value) string {
 	c := s.Cache
-	return ArgumentsKey(CalleeKey(cmp.Or(c.Namespace, s.Module+":"+s.Target), s.Sent), c.Version, Params{All: c.All, Indexes: c.Params}, arguments)
+	return query.ArgumentsKey(query.CalleeKey(cmp.Or(c.Namespace, s.Module+":"+s.Target), s.Sent), c.Version, query.Params{All: c.All, Indexes: c.Params}, arguments)
 }
 
 // MaxCandidates limits how many executions are examined for a cache hit, because expired values
@@ -70,7 +72,7 @@ func (d *Decision) useCache(e *state.Execution) {
 	}
 	if len(entries) > 0 && !d.needsChecks(e, &entries[0]) {
 		if !d.waitIfCrowded(e, &entries[0]) {
-			d.finishHit(e, &entries[0])
+			d.FinishHit(e, &entries[0])
 		}
 		return
 	}
@@ -78,8 +80,8 @@ func (d *Decision) useCache(e *state.Execution) {
 		updated := *e
 		updated.Unchecked = nil
 		for _, entry := range entries {
-			if entry.inputs != nil && len(updated.Unchecked) < maxUncheckedEntries {
-				updated.Unchecked = append(updated.Unchecked, entry.result.Link)
+			if entry.Inputs != nil && len(updated.Unchecked) < maxUncheckedEntries {
+				updated.Unchecked = append(updated.Unchecked, entry.Result.Link)
 			}
 		}
 		d.Put(&updated)
@@ -97,41 +99,41 @@ func (d *Decision) FindCached(e *state.Execution) (*state.Result, int64) {
 	if len(entries) == 0 || d.needsChecks(e, &entries[0]) {
 		return nil, 0
 	}
-	return entries[0].result, entries[0].createdAt
+	return entries[0].Result, entries[0].CreatedAt
 }
 
-func (d *Decision) needsChecks(e *state.Execution, entry *cacheEntry) bool {
-	if entry.inputs == nil || len(entry.inputs.Checks) == 0 {
+func (d *Decision) needsChecks(e *state.Execution, entry *query.CacheEntry) bool {
+	if entry.Inputs == nil || len(entry.Inputs.Checks) == 0 {
 		return false
 	}
-	checks, _ := pendingChecks(&d.View, e, entry.inputs)
+	checks, _ := query.PendingChecks(&d.View, e, entry.Inputs)
 	return len(checks) > 0
 }
 
 // findEntries returns the entries that e may use as far as the state shows, newest first.
-func (d *Decision) findEntries(e *state.Execution) []cacheEntry {
+func (d *Decision) findEntries(e *state.Execution) []query.CacheEntry {
 	step := d.Step(e.ID().StepID())
 	if step.Cache == nil {
 		return nil
 	}
-	var entries []cacheEntry
+	var entries []query.CacheEntry
 	for _, key := range cacheKeys(e, step) {
 		for w := range d.Lineage(e.Workspace) {
 			entries = append(entries, d.liveEntries(e, w.ID, key, step.Cache.MaxAge)...)
 		}
 		entries = append(entries, d.archivedEntries(e, key, step.Cache.MaxAge)...)
 	}
-	entries = slices.DeleteFunc(entries, func(entry cacheEntry) bool { return isOfOtherPackages(&d.View, e, entry) })
-	slices.SortStableFunc(entries, func(a, b cacheEntry) int { return cmp.Compare(b.createdAt, a.createdAt) })
-	var usable []cacheEntry
+	entries = slices.DeleteFunc(entries, func(entry query.CacheEntry) bool { return isOfOtherPackages(&d.View, e, entry) })
+	slices.SortStableFunc(entries, func(a, b query.CacheEntry) int { return cmp.Compare(b.CreatedAt, a.CreatedAt) })
+	var usable []query.CacheEntry
 	hasChanged := false
 	for _, entry := range entries {
-		checks, ok := pendingChecks(&d.View, e, entry.inputs)
-		if !ok || (hasChanged && entry.inputs == nil && entry.completedAt != 0) {
+		checks, ok := query.PendingChecks(&d.View, e, entry.Inputs)
+		if !ok || (hasChanged && entry.Inputs == nil && entry.CompletedAt != 0) {
 			hasChanged = true // so older results without inputs are probably stale too
 			continue
 		}
-		if d.isOutdated(e, entry.result.Link, entry.createdAt) || d.isRestated(e, &entry) {
+		if d.isOutdated(e, entry.Result.Link, entry.CreatedAt) || d.isRestated(e, &entry) {
 			break
 		}
 		if usable = append(usable, entry); len(checks) == 0 || len(usable) == maxUncheckedEntries {
@@ -147,7 +149,7 @@ func cacheKeys(e *state.Execution, step *state.Step) []string {
 	if hasCacheDigest(step) { // older versions store their entries under Digest
 		keys = append(keys, cacheKeyWithArguments(step, canonicalForCache(step.Arguments, true)))
 	}
-	if slices.ContainsFunc(step.Arguments, HasCanonical) {
+	if slices.ContainsFunc(step.Arguments, query.HasCanonical) {
 		// Older versions store their entries without field names, or under the regular keys.
 		keys = slices.Compact(append(keys, cacheKeyWithArguments(step, canonicalForCache(step.Arguments, false)), cacheKeyWithArguments(step, step.Arguments)))
 	}
@@ -157,30 +159,26 @@ func cacheKeys(e *state.Execution, step *state.Step) []string {
 // liveEntries returns the executions in a workspace that e may reuse, up to the newest that needs no
 // checks. An execution on an unreachable node is not reused here, although memo and durable-run
 // lookups do match it.
-func (d *Decision) liveEntries(e *state.Execution, workspace, key string, maxAge *int64) (entries []cacheEntry) {
+func (d *Decision) liveEntries(e *state.Execution, workspace, key string, maxAge *int64) (entries []query.CacheEntry) {
 	examined := 0
 	for x := range d.Cached(workspace, key) {
 		if examined++; examined > MaxCandidates {
 			break
 		}
 		switch {
-		case x.Run == e.Run && x.Step == e.Step, HasTruncatedStream(&d.View, x):
+		case x.Run == e.Run && x.Step == e.Step, query.HasTruncatedStream(&d.View, x):
 		case d.Run(x.Run) == nil: // being archived
 		case d.Run(x.Run).ValuesExpiredAt != 0, x.Result != nil && HoldsDeletedHandle(&d.View, x.Result.Value):
 		case x.Result != nil && maxAge != nil && (*maxAge == 0 || d.Now-x.CompletedAt > *maxAge):
 		case x.Result == nil && (d.isOutOfContact(x) || d.Archived(x.Workspace) || x.CleaningUp() || d.IsBeingCancelled(x) || d.WaitsFor(x, e)):
 		default:
-			entries = append(entries, liveEntry(x))
-			if checks, ok := pendingChecks(&d.View, e, x.Inputs); ok && len(checks) == 0 {
+			entries = append(entries, query.LiveEntry(x))
+			if checks, ok := query.PendingChecks(&d.View, e, x.Inputs); ok && len(checks) == 0 {
 				return entries
 			}
 		}
 	}
 	return entries
-}
-
-func IsRejectedHit(e *state.Execution) bool {
-	return e != nil && e.Result != nil && e.Result.Type == state.ResultSuspended && e.Session == ""
 }
 
 // replacesRejectedHit reports whether e is the root of a run that was started for a rejected hit.
@@ -190,11 +188,11 @@ func (d *Decision) replacesRejectedHit(e *state.Execution) bool {
 	}
 	id, _ := state.ParseExecutionID(d.Run(e.Run).Parent)
 	call := d.Execution(id)
-	return call != nil && IsRejectedHit(PredecessorOf(&d.View, call))
+	return call != nil && query.IsRejectedHit(query.PredecessorOf(&d.View, call))
 }
 
 // archivedEntries returns the cached values of packed executions that a first attempt can use.
-func (d *Decision) archivedEntries(e *state.Execution, key string, maxAge *int64) (entries []cacheEntry) {
+func (d *Decision) archivedEntries(e *state.Execution, key string, maxAge *int64) (entries []query.CacheEntry) {
 	for w := range d.Lineage(e.Workspace) {
 		for k := range d.CachedValues(w.ID, key) {
 			if maxAge != nil && (*maxAge == 0 || d.Now-k.CompletedAt > *maxAge) || d.refersToRemovedStream(k) {
@@ -203,17 +201,10 @@ func (d *Decision) archivedEntries(e *state.Execution, key string, maxAge *int64
 			if HoldsDeletedHandle(&d.View, &k.Value) {
 				continue
 			}
-			entries = append(entries, archivedEntry(k))
+			entries = append(entries, query.ArchivedEntry(k))
 		}
 	}
 	return entries
-}
-
-func archivedEntry(k *state.CachedValue) cacheEntry {
-	return cacheEntry{
-		result:    &state.Result{Type: state.ResultCached, Link: k.Execution, Value: &k.Value},
-		createdAt: k.CreatedAt, completedAt: k.CompletedAt, workspace: k.Workspace, code: k.Code, inputs: k.Inputs,
-	}
 }
 
 var streamValuePattern = regexp.MustCompile(`"type"\s*:\s*"stream"`)
@@ -227,4 +218,28 @@ func (d *Decision) refersToRemovedStream(k *state.CachedValue) bool {
 	run := state.ExtractRunID(k.Execution)
 	pack := d.PackByRun(run)
 	return d.Run(run) == nil && (pack == nil || !pack.Has(run))
+}
+
+// maxParams limits the number and range of the indexes in Params.
+const maxParams = 100
+
+// CheckParams refuses indexes that are out of range for any call.
+func CheckParams(option string, p query.Params) error {
+	if len(p.Indexes) > maxParams || slices.ContainsFunc(p.Indexes, func(i int) bool { return i < 0 || i >= maxParams }) {
+		return Refuse(CodeBadRequest, "%s: arguments must be selected by at most %d indexes from 0 to %d", option, maxParams, maxParams-1)
+	}
+	return nil
+}
+
+// canonicalForCache is like canonical, but the keys also cover the new fields of migrated objects,
+// and optionally the names of positional fields.
+func canonicalForCache(values []state.Value, withNames bool) []state.Value {
+	out := query.Canonical(values, false)
+	for i, v := range values {
+		_, fields := state.SplitCanonical(v.Canonical)
+		if fields != "" && !v.Local && (withNames || strings.HasPrefix(fields, state.MigratedPrefix)) {
+			out[i].Key += " " + fields
+		}
+	}
+	return out
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // keyDatesAsInPython gives a submitted workflow the cache key of the equal call in Python. A day from
@@ -25,7 +26,7 @@ func (d *Decision) keyDatesAsInPython(workspace string, s *state.Step) (err erro
 		}
 	}
 	_ = json.Unmarshal(w.Definition, &definition) // any other schema is not that of a date
-	names := ArgumentNames(&d.View, workspace, s)
+	names := query.ArgumentNames(&d.View, workspace, s)
 	typed := *s
 	typed.Arguments = slices.Clone(s.Arguments)
 	for _, p := range definition.Parameters {

@@ -1,38 +1,11 @@
 package core
 
-import "github.com/coflux-mesh/coflux/consensus/state"
+import (
+	"time"
 
-// Cancel is an external request to cancel an execution and all its descendants.
-type Cancel struct {
-	Workspace, Execution string
-	// Force ends workflows without a clean-up, or during it.
-	Force bool `codec:",omitempty"`
-	// OnlyQueued refuses to cancel an execution that is running or has finished by itself.
-	OnlyQueued bool `codec:",omitempty"`
-}
-
-func (r *Cancel) Decide(d *Decision) (Response, error) {
-	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-		return Response{}, err
-	}
-	id, ok := state.ParseExecutionID(r.Execution)
-	if err := d.RequireUnpacked(r.Workspace, id.Run); err != nil {
-		return Response{}, err
-	}
-	e := d.Execution(id)
-	if !ok || e == nil || e.Workspace != r.Workspace {
-		return Response{}, Refuse(CodeNotFound, "execution %s does not exist in this workspace", r.Execution)
-	}
-	if r.OnlyQueued && LastAttempt(&d.View, e).Session != "" {
-		return Response{}, Refuse(CodeNotQueued, "the run is no longer queued")
-	}
-	if err := d.checkNotJoined(e); err != nil {
-		return Response{}, err
-	}
-	d.cancelCall(e, d.CancelReason(), r.Force)
-	d.cancelContinuation(e, d.CancelReason(), r.Force)
-	return Response{ExecutionID: r.Execution}, nil
-}
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+)
 
 // CancelReason returns the reason for a client-requested cancellation.
 func (d *Decision) CancelReason() string {
@@ -42,57 +15,21 @@ func (d *Decision) CancelReason() string {
 	return "cancelled on request"
 }
 
-// CancelHandles is a running execution's request to cancel executions, with their descendants, and
-// inputs in its project. Handles that are unknown in the project or have already ended are skipped.
-type CancelHandles struct {
-	Session, Execution string
-	Handles            []string
-}
-
-func (r *CancelHandles) SessionField() *string { return &r.Session }
-
-func (r *CancelHandles) Decide(d *Decision) (Response, error) {
-	caller, err := d.LiveExecution(r.Session, r.Execution)
-	if err != nil {
-		return Response{}, err
-	}
-	for _, h := range r.Handles {
-		d.MarkRequested(caller.Workspace, h) // it may have failed already
-		if id, _ := state.ParseExecutionID(h); hasFailed(&d.View, id) {
-			d.Waive(caller.Workspace, h)
-		}
-		if err := d.RequireUnpacked(caller.Workspace, state.ExtractRunID(h)); err != nil {
-			return Response{}, err
-		}
-		if d.cancelInput(caller, h) {
-			continue
-		}
-		if e := Visible(&d.View, caller.Workspace, h); e != nil {
-			before := LastAttempt(&d.View, e)
-			d.Cancel(e, state.ReasonCancelledByExecution.Text()+r.Execution)
-			if ended := d.Execution(before.ID()); before.Result == nil && ended.Result != nil && d.Run(e.Run).Durable {
-				d.Put(ended.WithFacts(func(f *state.Facts) { f.CancelledBy = r.Execution }))
-			}
-		}
-	}
-	return Response{}, nil
-}
-
 // Cancel ends one execution and marks its descendants. From this log entry on, every decision
 // treats them as cancelled, and the sweep records that row by row (../RULES.md 3). Attempts linked by
 // retries count as one call: cancelling any of them ends the last attempt, along with everything
 // that any of them called. A run that the call spawned is also cancelled, but a call that has
 // superseded this one is not. A workflow with the cleanup option is interrupted instead.
 func (d *Decision) Cancel(e *state.Execution, reason string) {
-	d.cancelCall(e, reason, false)
-	d.cancelContinuation(e, reason, false)
+	d.CancelCall(e, reason, false)
+	d.CancelContinuation(e, reason, false)
 }
 
-// cancelCall is like cancel, but ignores the other runs of a workflow that continues as new.
-func (d *Decision) cancelCall(e *state.Execution, reason string, force bool) {
-	last := LastAttempt(&d.View, e)
-	if cleansUp(last) && !force {
-		d.startCleanup(last, state.ResultCancelled, reason)
+// CancelCall is like cancel, but ignores the other runs of a workflow that continues as new.
+func (d *Decision) CancelCall(e *state.Execution, reason string, force bool) {
+	last := query.LastAttempt(&d.View, e)
+	if CleansUp(last) && !force {
+		d.StartCleanup(last, state.ResultCancelled, reason)
 		return
 	}
 	if last.Result == nil {
@@ -107,11 +44,11 @@ func (d *Decision) cancelCall(e *state.Execution, reason string, force bool) {
 
 // firstCaller returns the earliest attempt whose calls are cancelled together with e.
 func (d *Decision) firstCaller(e *state.Execution) *state.Execution {
-	first := FirstAttempt(&d.View, e)
+	first := query.FirstAttempt(&d.View, e)
 	// After a rerun, the execution reuses steps that earlier attempts called. A workflow call has
 	// no such steps.
 	if d.Run(e.Run).Durable && (e.Step == 1 || e.Type == state.TypeTask) {
-		for earlier := range EarlierAttempts(&d.View, first) {
+		for earlier := range query.EarlierAttempts(&d.View, first) {
 			if earlier.RecurrenceStart != first.RecurrenceStart {
 				break
 			}
@@ -125,14 +62,14 @@ func (d *Decision) firstCaller(e *state.Execution) *state.Execution {
 // whichever attempt is unfinished in the root's workspace, and everything that any attempt called.
 func (d *Decision) cancelRun(root *state.Execution, reason string, force bool) {
 	d.cancelOneRun(root, reason, force)
-	d.cancelContinuation(root, reason, force)
+	d.CancelContinuation(root, reason, force)
 }
 
 func (d *Decision) cancelOneRun(root *state.Execution, reason string, force bool) {
 	last := root.Attempt
 	for e := range d.Attempts(root.ID().StepID()) {
-		if cleansUp(e) && e.Workspace == root.Workspace && !force {
-			d.startCleanup(e, state.ResultCancelled, reason)
+		if CleansUp(e) && e.Workspace == root.Workspace && !force {
+			d.StartCleanup(e, state.ResultCancelled, reason)
 			return
 		}
 		if last = e.Attempt; e.Result == nil && e.Workspace == root.Workspace {
@@ -223,27 +160,11 @@ func covered(v *state.View, e *state.Execution, targets cancelTargets, seen map[
 		return cached
 	}
 	isCovered := false
-	if parent := ParentOf(v, id); parent != nil && parent.Workspace == e.Workspace {
+	if parent := query.ParentOf(v, id); parent != nil && parent.Workspace == e.Workspace {
 		isCovered = covered(v, parent, targets, seen) || targets.has(parent, true) && !v.Step(id).Cleanup
 	}
 	seen[id] = isCovered
 	return isCovered
-}
-
-// ParentOf returns the execution that called a step or, for the root of a run, the one that called
-// the workflow. It returns nil for a run that was started externally.
-func ParentOf(v *state.View, id state.StepID) *state.Execution {
-	parent := ""
-	if s := v.Step(id); s != nil && s.Parent != "" {
-		parent = s.Parent
-	} else if r := v.Run(id.Run); r != nil {
-		parent = r.Parent
-	}
-	e, ok := state.ParseExecutionID(parent)
-	if !ok {
-		return nil
-	}
-	return v.Execution(e)
 }
 
 // SweepCancel cancels the descendants of the subject. Children have higher step numbers than their
@@ -281,4 +202,11 @@ func (d *Decision) SweepCancel(s *state.Sweep, limit int) (used int, done bool) 
 		}
 	}
 	return changed + scanned/scansPerRow, true
+}
+
+// ExpireRun cancels the run that expires first.
+func (d *Decision) ExpireRun() {
+	e := d.NextToExpire()
+	reason := state.ReasonExpired.Text() + (time.Duration(e.Job.Expires) * time.Millisecond).String()
+	d.Finish(e, &state.Result{Type: state.ResultCancelled, Reason: reason})
 }

@@ -2,14 +2,6 @@ package core
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// PurgeCeleryTask cancels a task. Unless it has run before, its result stays PENDING as in Celery,
-// because recording each cancellation would replace a backlog with as many urgent runs.
-func (d *Decision) PurgeCeleryTask(e *state.Execution, reason string) {
-	d.purging = CeleryStartedAttempt(&d.View, e) == 0
-	defer func() { d.purging = false }()
-	d.Cancel(e, reason)
-}
-
 // CeleryReport is one page of the response to celery.Inspect or celery.Purge.
 type CeleryReport struct {
 	Workers []CeleryWorker `codec:"w,omitempty"`

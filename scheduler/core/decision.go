@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // EventKind is the type of an Event.
@@ -53,8 +54,8 @@ type Decision struct {
 	// Requester is the requesting client, or nil for the mesh itself.
 	Requester *Principal
 	Sizes     Sizes
-	formats   *state.Formats
-	soft      *Soft
+	Formats   *state.Formats
+	Soft      *query.Soft
 	Hooks     *Hooks
 	newLeader bool  // as in Input
 	position  int64 // the Scratch.Position before the decision

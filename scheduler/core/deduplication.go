@@ -16,13 +16,6 @@ func (d *Decision) expireRequest(r *state.Request) {
 	d.Delete(r)
 }
 
-func NextRequestExpiry(v *state.View) int64 {
-	for r := range v.RequestsByExpiry() {
-		return r.ExpiresAt
-	}
-	return 0
-}
-
 // ExpireRequests deletes some of the expired deduplication records.
 func (d *Decision) ExpireRequests() {
 	const maxPerBatch = 50

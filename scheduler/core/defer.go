@@ -1,17 +1,20 @@
 package core
 
-import "github.com/coflux-mesh/coflux/consensus/state"
+import (
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+)
 
 // deferKey returns the key shared by a group of calls of which only the last one runs, or "" if p
 // is nil.
-func deferKey(s *state.Step, p *Params) (string, error) {
+func deferKey(s *state.Step, p *query.Params) (string, error) {
 	if p == nil {
 		return "", nil
 	}
 	if err := CheckParams("defer", *p); err != nil {
 		return "", err
 	}
-	return ArgumentsKey(CalleeKey(s.Module+":"+s.Target, s.Sent), "", *p, Canonical(s.Arguments, false)), nil
+	return query.ArgumentsKey(query.CalleeKey(s.Module+":"+s.Target, s.Sent), "", *p, query.Canonical(s.Arguments, false)), nil
 }
 
 // collapse keeps only one of the unassigned executions with e's defer key: the one with the latest
@@ -33,7 +36,7 @@ func (d *Decision) collapse(e *state.Execution) {
 	// the calls that it will reuse from its earlier attempts.
 	mayWait := survivor.Wait != state.WaitNone || survivor.Attempt > 1 && d.Run(survivor.Run).Durable
 	for _, x := range append(others, e) {
-		if r := d.Run(x.Run).Refresh; r != nil && !IncludesRefresh(d.Run(survivor.Run).Refresh, r) {
+		if r := d.Run(x.Run).Refresh; r != nil && !query.IncludesRefresh(d.Run(survivor.Run).Refresh, r) {
 			continue
 		}
 		if x != survivor && !(mayWait && d.WaitsFor(survivor, x)) {

@@ -1,4 +1,4 @@
-// Package core defines a decision, and the life of runs, steps, executions and their results:
-// retries, waits, cancellation and leases. It imports no other package of the scheduler's rules,
-// and reaches them only through Hooks.
+// Package core defines a decision, and starts, queues and ends executions: with their retries, waits,
+// caches and cancellation. It reads the state through package query, and reaches the packages that
+// decide requests only through Hooks.
 package core

@@ -7,7 +7,7 @@ import (
 )
 
 // This file reports the decision after which an upgraded mesh can no longer be downgraded. Every
-// such decision passes through putSchema, so no feature needs a check of its own.
+// such decision passes through PutSchema, so no feature needs a check of its own.
 
 // DowngradeEnd describes a decision that rules out a downgrade.
 type DowngradeEnd struct {
@@ -32,19 +32,4 @@ func (d *Decision) RecordUpgrade(before, after *state.Member) {
 	if before.Schema == state.Baseline && after.Supports(state.Baseline) && hasChanged {
 		d.Put(&state.Setting{Name: state.SettingPreviousSchema, Value: state.Baseline})
 	}
-}
-
-// DowngradeDeadline returns the log time at which the leader rules out a downgrade although no new
-// feature has been used, or 0 if it will not: a node or worker is not upgraded, or the new version
-// has the same formats.
-func DowngradeDeadline(v *state.View, downgrade state.Downgrade) (at int64) {
-	if !downgrade.Possible || len(v.OutdatedNodes(downgrade.Schema+1)) > 0 {
-		return 0
-	}
-	for m := range v.Members() {
-		if !m.Removed {
-			at = max(at, m.SchemaAt+SchemaRaiseDelay)
-		}
-	}
-	return at
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // MaxLosses is the number of consecutive attempts of a durable step that may be lost without any of
@@ -16,17 +17,10 @@ const MaxLosses = 3
 // crash its machine in another thread, after a wait has timed out, or after saving a timestamp.
 const MaxExcusedLosses = 30
 
-// WillRestart reports whether another attempt follows if the execution is lost with its node or its
-// process. The length of its lease also depends on this.
-func WillRestart(v *state.View, e *state.Execution) bool {
-	step := v.Step(e.ID().StepID())
-	return !step.Once && (step.Durable || retriesLeft(v, step, e)) && !HasOpenedStream(v, e)
-}
-
 // lacksLossPolicy reports whether the execution's step specifies no policy for a lost execution.
 func (d *Decision) lacksLossPolicy(e *state.Execution) bool {
 	step := d.Step(e.ID().StepID())
-	mayRepeat := !step.Once && !FactsOf(e).Claimed
+	mayRepeat := !step.Once && !query.FactsOf(e).Claimed
 	return mayRepeat && !step.Durable && step.Retries == nil && !d.Archived(e.Workspace)
 }
 
@@ -35,7 +29,7 @@ func (d *Decision) lacksLossPolicy(e *state.Execution) bool {
 // happen any number of times, as long as steps complete in between. After MaxLosses losses without
 // progress, the loss becomes an error, to which the retry policy applies.
 func (d *Decision) resume(e *state.Execution, result *state.Result) (next *state.Execution, delay int64) {
-	stuck := result.Type == state.ResultTimeout && hasItemProgress(&d.View, e) // only one item has timed out
+	stuck := result.Type == state.ResultTimeout && query.HasItemProgress(&d.View, e) // only one item has timed out
 	if !result.Lost() && !stuck || d.Archived(e.Workspace) {
 		return nil, 0
 	}
@@ -44,7 +38,7 @@ func (d *Decision) resume(e *state.Execution, result *state.Result) (next *state
 		return nil, 0
 	}
 	losses := 0
-	if !d.progressed(e) && !d.isExcused(e, result) {
+	if !d.Progressed(e) && !d.isExcused(e, result) {
 		losses = e.Losses + 1
 	}
 	if losses >= MaxLosses {
@@ -53,13 +47,13 @@ func (d *Decision) resume(e *state.Execution, result *state.Result) (next *state
 			count = fmt.Sprint("more than ", MaxExcusedLosses)
 		}
 		*result = state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal",
-			Message: fmt.Sprintf("lost %s times in a row without completing another step; last reason: %s", count, lossReason(result)) + d.progressHint(e, result)}}
+			Message: fmt.Sprintf("lost %s times in a row without completing another step; last reason: %s", count, query.LossReason(result)) + d.progressHint(e, result)}}
 		return nil, 0
 	}
 	next = d.NewAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
 	next.Failures, next.Losses, next.RecurrenceStart = e.Failures, losses, e.RecurrenceStart
-	markReplay(e, next)
-	InheritCleanup(e, next)
+	MarkReplay(e, next)
+	query.InheritCleanup(e, next)
 	next.DeferKey = "" // already started, so a newer call does not supersede it
 	result.Retry = next.Attempt
 	return next, 0
@@ -75,7 +69,7 @@ func (d *Decision) isExcused(e *state.Execution, result *state.Result) bool {
 		return true
 	}
 	hadNoLeader := d.newLeader && e.Lease != state.LeaseEnded
-	if calls, questions := PendingWaits(&d.View, e); len(calls)+len(questions) == 0 && !hadNoLeader {
+	if calls, questions := query.PendingWaits(&d.View, e); len(calls)+len(questions) == 0 && !hadNoLeader {
 		return false
 	}
 	return !d.followsManyLosses(e, anyLoss)
@@ -85,7 +79,7 @@ func (d *Decision) isExcused(e *state.Execution, result *state.Result) bool {
 // were lost without completing a step.
 func (d *Decision) followsManyLosses(e *state.Execution, counts func(*state.Execution) bool) bool {
 	for range MaxExcusedLosses {
-		if e = PredecessorOf(&d.View, e); e == nil || !e.Result.Lost() || !counts(e) || d.progressed(e) {
+		if e = query.PredecessorOf(&d.View, e); e == nil || !e.Result.Lost() || !counts(e) || d.Progressed(e) {
 			return false
 		}
 	}
@@ -100,7 +94,7 @@ func hasCrashed(e *state.Execution) bool { return e.Result.Error != nil || e.Nod
 // NoteCheckpoints resets the losses of an execution that has written checkpoints, if that is progress.
 // changed has the names of those with new values. A batch counts the losses of each item itself.
 func (d *Decision) NoteCheckpoints(e *state.Execution, changed []string) {
-	if e.Losses > 0 && (slices.ContainsFunc(changed, IsProgressCheckpoint) && !d.followsManyLosses(e, hasCrashed) || hasItemProgress(&d.View, e)) {
+	if e.Losses > 0 && (slices.ContainsFunc(changed, query.IsProgressCheckpoint) && !d.followsManyLosses(e, hasCrashed) || query.HasItemProgress(&d.View, e)) {
 		progressed := *d.Execution(e.ID())
 		progressed.Losses = 0
 		d.Put(&progressed)
@@ -117,18 +111,11 @@ func appendToFailure(r *state.Result, text string) {
 	r.Error.Message += text
 }
 
-func lossReason(r *state.Result) string {
-	if r.Error != nil {
-		return r.Error.Message
-	}
-	return r.Reason
-}
-
-// progressed reports whether a step that e called has completed with a value since e was created,
+// Progressed reports whether a step that e called has completed with a value since e was created,
 // a run ahead of it in the queue of a variable has committed, or e has exchanged an event.
-func (d *Decision) progressed(e *state.Execution) bool {
+func (d *Decision) Progressed(e *state.Execution) bool {
 	succeeded := func(id state.ExecutionID) bool {
-		last := Last(&d.View, id)
+		last := query.Last(&d.View, id)
 		return last != nil && last.Result != nil && last.Result.Type == state.ResultValue && last.CompletedAt >= e.CreatedAt
 	}
 	for s := range d.Children(e.ID()) {
@@ -144,39 +131,25 @@ func (d *Decision) progressed(e *state.Execution) bool {
 	return d.queueAdvanced(e) || d.exchangedEvent(e)
 }
 
-// ErrorNondeterminism is the type of the error with which an agent stops a strict execution.
-const ErrorNondeterminism = "NondeterminismError"
-
-// AttemptBeforeStop returns the last attempt up to e that was not stopped by a strict run's
-// comparison, or the first attempt. Its code is the one that made the recorded calls.
-func AttemptBeforeStop(v *state.View, e *state.Execution) *state.Execution {
-	for earlier := range EarlierAttempts(v, e) {
-		if e.Result == nil || e.Result.Error == nil || e.Result.Error.Type != ErrorNondeterminism {
-			break
-		}
-		e = earlier
-	}
-	return e
-}
-
-// markReplay marks next as an attempt that replays what e observed, including failures.
-func markReplay(e, next *state.Execution) {
+// MarkReplay marks next as an attempt that replays what e observed, including failures.
+func MarkReplay(e, next *state.Execution) {
 	next.ReplayFrom = cmp.Or(e.ReplayFrom, e.Attempt)
 }
 
-// HasCalled reports whether any attempt of a step has made a call, requested human input, or waited
-// for or sent an event.
-func HasCalled(v *state.View, e *state.Execution) bool {
-	for attempt := range v.Attempts(e.ID().StepID()) {
-		for range v.Children(attempt.ID()) {
-			return true
-		}
-		for range v.InputsByExecution(attempt.ID()) {
-			return true
-		}
-		for range v.SentEvents(attempt.ID()) {
-			return true
-		}
+// settleItemProgress handles the recorded items of a batch that ends without another attempt. A
+// value contains them, so they are deleted. An error is marked as not retryable, because the caller
+// would otherwise retry every item.
+func (d *Decision) settleItemProgress(e *state.Execution, result *state.Result) {
+	if !query.HasItemProgress(&d.View, e) {
+		return
 	}
-	return false
+	if result.Type == state.ResultValue {
+		for _, c := range slices.Collect(d.Checkpoints(e.ID().StepID(), e.Workspace)) {
+			d.Delete(c)
+		}
+	} else if result.Error != nil {
+		final := *result.Error
+		final.Retryable = new(false)
+		result.Error = &final
+	}
 }

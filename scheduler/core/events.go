@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Event limits.
@@ -17,18 +18,16 @@ const (
 	// are blobs, which do not count.
 	MaxPendingEvents = 100_000
 	MaxPendingBytes  = 64 << 20
-	// MaxEventBytes limits one value, as counted by storedSize.
+	// MaxEventBytes limits one value, as counted by StoredSize.
 	MaxEventBytes = 64 << 10
 )
-
-func EventSize(e *state.Event) int { return len(e.Key) + storedSize(e.Value) }
 
 // OfferEvent delivers an event to the oldest live wait for its key, and returns that wait's run. If
 // no such wait exists, it queues the event and returns "".
 func (d *Decision) OfferEvent(e *state.Event) (run string) {
 	for in := range d.EventWaitsByKey(e.Workspace, e.Key) {
 		// Timers and sweeps run after requests, so they may not have closed the wait yet.
-		if waiter := EventReceiver(&d.View, in); waiter != nil && !PastDeadline(in.Event, d.Now) && !d.IsBeingCancelled(waiter) {
+		if waiter := query.EventReceiver(&d.View, in); waiter != nil && !query.PastDeadline(in.Event, d.Now) && !d.IsBeingCancelled(waiter) {
 			d.DeliverEvent(in, e)
 			return in.Run
 		}
@@ -42,7 +41,7 @@ func (d *Decision) OfferEvent(e *state.Event) (run string) {
 func (d *Decision) UpdatePendingCounters(e *state.Event, delta int) {
 	counters := d.EventCounters(e.Workspace)
 	counters.Pending += delta
-	counters.Bytes += delta * EventSize(e)
+	counters.Bytes += delta * query.EventSize(e)
 	d.Put(&counters)
 }
 
@@ -84,43 +83,12 @@ func (d *Decision) CloseEventWaits(e, next *state.Execution) {
 	}
 }
 
-func PastDeadline(w *state.EventWait, now int64) bool { return w.Deadline != 0 && w.Deadline <= now }
-
-// EventReceiver returns the unfinished attempt that reads the outcome of an open wait, or nil if
-// there is none.
-func EventReceiver(v *state.View, in *state.Input) *state.Execution {
-	id, _ := state.ParseExecutionID(in.Execution)
-	e := v.Execution(id)
-	if e == nil {
-		return nil
-	}
-	if e = LastAttempt(v, e); e.Result == nil {
-		return e
-	}
-	for e := range v.Attempts(id.StepID()) { // a generator continues after its result
-		if e.Workspace == in.Workspace && (e.Result == nil || e.Result.Type == state.ResultValue && hasOpenOutputStream(v, e)) {
-			return e
-		}
-	}
-	return nil
-}
-
 // DeliverEvent ends an open wait with an event that is not in the queue.
 func (d *Decision) DeliverEvent(in *state.Input, e *state.Event) {
 	received, wait, value := *in, *in.Event, e.Value
 	wait.Number, wait.SentAt, wait.Sender = e.Number, e.CreatedAt, e.Sender
 	received.Event = &wait
 	d.EndInput(&received, &state.Response{Type: state.ResponseEvent, Value: &value, CreatedBy: e.CreatedBy})
-}
-
-// hasOpenOutputStream reports whether an execution has an open stream.
-func hasOpenOutputStream(v *state.View, e *state.Execution) bool {
-	for s := range v.StreamsByStep(e.ID().StepID()) {
-		if s.End == nil && s.Attempt == e.Attempt {
-			return true
-		}
-	}
-	return false
 }
 
 // exchangedEvent reports whether e has sent an event, or whether any of its waits has received an
@@ -133,9 +101,19 @@ func (d *Decision) exchangedEvent(e *state.Execution) bool {
 		return true
 	}
 	for h := range d.Hits(e.ID()) {
-		if received(VisibleInput(&d.View, e.Workspace, h.Input)) {
+		if received(query.VisibleInput(&d.View, e.Workspace, h.Input)) {
 			return true
 		}
 	}
 	return slices.ContainsFunc(slices.Collect(d.InputsByExecution(e.ID())), received)
+}
+
+// EndInput records the input's only response.
+func (d *Decision) EndInput(in *state.Input, response *state.Response) {
+	updated := *in
+	response.CreatedAt = d.Now
+	updated.Response = response
+	d.Put(&updated)
+	d.events = append(d.events, Event{Kind: EventResponded, Input: in.ID()})
+	d.wakeInput(in.ID())
 }

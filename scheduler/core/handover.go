@@ -6,21 +6,16 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file decides what follows when an agent's job ends while executions run (node/DESIGN.md).
-
-// IsProgressCheckpoint reports whether a new value of a checkpoint is progress. The package's own
-// checkpoints, except for positions in streams, may change in every attempt.
-func IsProgressCheckpoint(name string) bool {
-	return !strings.HasPrefix(name, "_") || strings.HasPrefix(name, "_cursor/")
-}
 
 // continueAfterStop creates the next attempt of a step with retries, whose worker has stopped after it
 // made progress. That is not a failure, so it uses no retry. It returns nil for all other steps.
 func (d *Decision) continueAfterStop(e *state.Execution, result *state.Result) *state.Execution {
 	step := d.Step(e.ID().StepID())
-	if result.Type != state.ResultAbandoned || step.Retries == nil || step.Durable || step.Once || HasOpenedStream(&d.View, e) {
+	if result.Type != state.ResultAbandoned || step.Retries == nil || step.Durable || step.Once || query.HasOpenedStream(&d.View, e) {
 		return nil
 	}
 	next := d.NewAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
@@ -39,7 +34,7 @@ func (d *Decision) wasStoppedAtStartup(e *state.Execution) bool {
 	if s == nil || s.State != state.SessionDraining || !strings.HasPrefix(s.Node, WorkerPrefix) || d.Now-e.AssignedAt >= startupTime {
 		return false
 	}
-	return slices.ContainsFunc(Checkpoints(&d.View, e), func(c CheckpointWrite) bool { return IsProgressCheckpoint(c.Name) }) &&
+	return slices.ContainsFunc(query.Checkpoints(&d.View, e), func(c query.CheckpointWrite) bool { return query.IsProgressCheckpoint(c.Name) }) &&
 		!d.followsManyLosses(e, func(x *state.Execution) bool { return x.CompletedAt-x.AssignedAt < startupTime })
 }
 
@@ -51,19 +46,13 @@ func (d *Decision) progressHint(e *state.Execution, result *state.Result) string
 	return ". To continue through any number of jobs, set a Checkpoint to a new value in each: periodically, or on SIGTERM, which needs a handler in the task and checkpoint-grace"
 }
 
-// ReturnedAfterSIGTERM returns the warning for a function that has returned after its job's SIGTERM.
-func ReturnedAfterSIGTERM(target string) string {
-	return target + " returned after SIGTERM, so its result may be incomplete. It is not cached, but a once= key would keep it. " +
-		"If it has stopped early, call sys.exit() instead of returning"
-}
-
-// maxUncachedSteps limits the steps that distrustResult changes, which must fit in a log entry.
+// maxUncachedSteps limits the steps that DistrustResult changes, which must fit in a log entry.
 const maxUncachedSteps = 100
 
-// distrustResult keeps the value of e out of the cache, and the values that will be computed from it:
+// DistrustResult keeps the value of e out of the cache, and the values that will be computed from it:
 // those of its callers, and of the callers of the cache hits that wait for it. It warns their runs.
-func (d *Decision) distrustResult(e *state.Execution) {
-	warning := ReturnedAfterSIGTERM(e.Target)
+func (d *Decision) DistrustResult(e *state.Execution) {
+	warning := query.ReturnedAfterSIGTERM(e.Target)
 	steps := []state.StepID{e.ID().StepID()}
 	add := func(x *state.Execution) {
 		if x != nil && len(steps) < maxUncachedSteps && d.Run(x.Run) != nil && !slices.Contains(steps, x.ID().StepID()) {
@@ -71,7 +60,7 @@ func (d *Decision) distrustResult(e *state.Execution) {
 		}
 	}
 	for i := 0; i < len(steps); i++ {
-		add(ParentOf(&d.View, steps[i]))
+		add(query.ParentOf(&d.View, steps[i]))
 		var latest *state.Execution
 		for x := range d.Attempts(steps[i]) {
 			if x.Workspace == e.Workspace {

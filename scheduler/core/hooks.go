@@ -21,8 +21,8 @@ type Hooks struct {
 	FollowMove func(*Decision, *state.Execution)
 	// ReopenBackfill is called before the workflow of a scheduled run gets another attempt.
 	ReopenBackfill func(*Decision, *state.Run)
-	// AdmitWorker is called before a session opens, and may refuse it.
-	AdmitWorker func(d *Decision, r *OpenSession, workspace string) error
+	// AdmitWorker is called before a session opens on a node, and may refuse it.
+	AdmitWorker func(d *Decision, node, workspace string) error
 	// RecordWorkerEnd is called before a session is marked as lost.
 	RecordWorkerEnd func(d *Decision, s *state.Session, reason string)
 	// AcceptLateResult is called with the value of an attempt that must not repeat, and has been given up.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // An inline attempt runs in the process of its caller, so it has no session and is never placed. See
@@ -26,48 +27,11 @@ type InlineResponse struct {
 	StartsUnchecked bool `codec:"u,omitempty"`
 }
 
-// StartsUnchecked reports whether every call that e makes now is new, and nothing can hold it back: its
-// step and those of its callers are in their first attempts, no rollback has ended its version, and its
-// workspace is not limited to a share of the memory.
-func StartsUnchecked(v *state.View, e *state.Execution) bool {
-	if e.Interruption != nil || IsOnEndedVersion(v, e) {
-		return false
-	}
-	if IsSecondary(v, e.Workspace) {
-		return false
-	}
-	for ; e != nil; e = ParentOf(v, e.ID().StepID()) {
-		if v.LatestAttempt(e.ID().StepID()).Attempt > 1 {
-			return false
-		}
-	}
-	return true
-}
-
-// InlineHost returns the attempt in whose process the function of e may still be running, or nil. Ending an
-// inline attempt does not stop its function.
-func InlineHost(v *state.View, e *state.Execution) *state.Execution {
-	if e.InlineAttempt == 0 || (e.Result != nil && e.Result.Type == state.ResultValue) {
-		return nil
-	}
-	host := v.Execution(state.ExecutionID{Run: e.Run, Step: e.InlineIn, Attempt: e.InlineAttempt})
-	isHostLost := host.Result != nil && host.Result.Type != state.ResultValue
-	if e.Result != nil && e.Result.Type == state.ResultError && !isHostLost { // the function has raised it
-		return nil
-	}
-	for later := range v.Attempts(host.ID().StepID()) {
-		if later.Attempt > host.Attempt && later.Workspace == host.Workspace && later.Session != "" {
-			return nil // it was placed after the host had exited
-		}
-	}
-	return host
-}
-
 // CheckNotRunningInline refuses to rerun a step whose function may be running in a live caller. The new
 // attempt cannot wait for that process to exit, because the caller may wait for the attempt.
 func (d *Decision) CheckNotRunningInline(workspace string, id state.StepID) error {
 	for e := range d.Attempts(id) {
-		host := InlineHost(&d.View, e)
+		host := query.InlineHost(&d.View, e)
 		if host != nil && e.Workspace == workspace && (host.Result == nil || d.Streaming(host)) {
 			return &Error{
 				Code:    CodeBadRequest,

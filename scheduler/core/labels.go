@@ -1,7 +1,6 @@
 package core
 
 import (
-	"maps"
 	"regexp"
 	"strings"
 	"sync"
@@ -36,29 +35,4 @@ func CheckLabels(labels state.Labels) error {
 		}
 	}
 	return nil
-}
-
-// LabelRun sets labels on the run of an execution.
-type LabelRun struct {
-	Session, Execution string
-	// Labels replace existing labels with the same names. An empty value removes the label.
-	Labels state.Labels
-}
-
-func (r *LabelRun) SessionField() *string { return &r.Session }
-
-func (r *LabelRun) Decide(d *Decision) (Response, error) {
-	e, err := d.LiveExecution(r.Session, r.Execution)
-	if err != nil {
-		return Response{}, err
-	}
-	run := *d.Run(e.Run)
-	run.Labels = run.Labels.With(r.Labels)
-	if err := CheckLabels(run.Labels); err != nil {
-		return Response{}, err
-	}
-	if !maps.Equal(run.Labels, d.Run(e.Run).Labels) {
-		d.Put(&run)
-	}
-	return Response{}, nil
 }

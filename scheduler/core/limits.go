@@ -2,383 +2,89 @@ package core
 
 import (
 	"cmp"
-	"encoding/json"
-	"iter"
-	"math"
+	"fmt"
 	"regexp"
-	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// DeclaredLimits holds the limits that targets declare and users set, without their usage. It is
-// valid for a single state.
-type DeclaredLimits struct {
-	view    *state.View
-	targets map[state.Class][]state.DeclaredLimit
-	// Resources holds the names of the resources that a target needs on some node.
-	Resources map[state.Class]map[string]bool
-	// Shared holds the share_process options that some node declares.
-	Shared SharedTargets
-	// Declared holds the limits of all targets, by workspace.
-	Declared map[string][]state.DeclaredLimit
-	bounds   map[LimitKey]*Bound // cache, filled on demand
-	// projectLimits caches the limits that deployments declare, by workspace.
-	projectLimits map[string][]*state.Limit
-	// signatures holds the signatures that the positions in the limits of each target refer to.
-	signatures map[state.Class]state.Signature
-}
-
-// Bound is the effective concurrency and rate limit for a name.
-type Bound struct {
-	MaxConcurrency int // max concurrency; math.MaxInt if unlimited
-	Rate           *state.Rate
-}
-
-// lower reduces b to the given concurrency and rate where those are lower.
-func (b *Bound) lower(maxRunning int, rate *state.Rate) {
-	b.MaxConcurrency = min(b.MaxConcurrency, maxRunning)
-	if rate != nil && (b.Rate == nil || slower(rate, b.Rate)) {
-		b.Rate = rate
-	}
-}
-
-// LimitKey identifies a limit name within a workspace.
-type LimitKey struct{ Workspace, Name string }
-
-// NewDeclaredLimits returns the limits in v without their usage.
-func NewDeclaredLimits(v *state.View) *DeclaredLimits {
-	l := &DeclaredLimits{view: v, targets: map[state.Class][]state.DeclaredLimit{}, Declared: map[string][]state.DeclaredLimit{}, bounds: map[LimitKey]*Bound{},
-		signatures: map[state.Class]state.Signature{}}
-	for s := range v.Sessions() {
-		if s.State != state.SessionLost {
-			l.declareTargets(s)
-		}
-	}
-	l.declareSent()
-	return l
-}
-
-// declareTargets adds the limits and resources of a session's targets.
-func (l *DeclaredLimits) declareTargets(s *state.Session) {
-	for _, t := range s.Targets {
-		if len(t.Limits) > 0 {
-			c := t.Class(s.Workspace)
-			l.declare(c, t.Limits)
-			l.signatures[c] = cmp.Or(l.signatures[c], t.Signature)
-		}
-		if t.SharedCalls > 1 {
-			if l.Shared == nil {
-				l.Shared = SharedTargets{}
-			}
-			l.Shared[t.Class(s.Workspace)] = t.SharedCalls
-		}
-		for name := range t.Resources {
-			l.addResourceNeed(t.Class(s.Workspace), name)
-		}
-	}
-}
-
-// declare adds the limits that one session declares for a target. If nodes have different code, the
-// limits of all of them apply.
-func (l *DeclaredLimits) declare(c state.Class, limits []state.DeclaredLimit) {
-	for _, d := range limits {
-		same := func(other state.DeclaredLimit) bool {
-			return other.Name == d.Name && other.Max == d.Max && sameRate(other.Rate, d.Rate)
-		}
-		if !slices.ContainsFunc(l.targets[c], same) {
-			l.targets[c] = append(l.targets[c], d)
-			slices.SortStableFunc(l.targets[c], byParamCount)
-		}
-		if !slices.ContainsFunc(l.Declared[c.Workspace], same) {
-			l.Declared[c.Workspace] = append(l.Declared[c.Workspace], d)
-		}
-	}
-}
-
-func (l *DeclaredLimits) addResourceNeed(c state.Class, resource string) {
-	if l.Resources == nil {
-		l.Resources = map[state.Class]map[string]bool{}
-	}
-	if l.Resources[c] == nil {
-		l.Resources[c] = map[string]bool{}
-	}
-	l.Resources[c][resource] = true
-}
-
-// Targets returns the limits that apply to the executions of each target, by untagged class.
-func (l *DeclaredLimits) Targets() map[state.Class][]state.DeclaredLimit { return l.targets }
-
-// Bound returns the effective limit for a name: the one that a user has set for the name or for a
-// matching template, or else that of a project's settings, or else the lowest that any target declares.
-func (l *DeclaredLimits) Bound(workspace, name string) *Bound {
-	key := LimitKey{workspace, name}
-	if _, cached := l.bounds[key]; !cached {
-		l.bounds[key] = l.computeBound(workspace, name)
-	}
-	return l.bounds[key]
-}
-
-func (l *DeclaredLimits) computeBound(workspace, name string) *Bound {
-	declared := &Bound{MaxConcurrency: math.MaxInt}
-	for _, d := range l.Declared[workspace] {
-		if Covers(d.Name, name) {
-			declared.lower(DeclaredConcurrency(d), d.Rate)
-		}
-	}
-	for _, d := range QueueLimits(l.view, workspace) {
-		if d.Name == name {
-			declared.lower(d.Max, nil)
-		}
-	}
-	project := configuredBound(slices.Values(l.ProjectLimits(workspace)), name)
-	return configuredBound(l.view.Limits(workspace), name).or(project).or(declared)
-}
-
-// configuredBound returns the limit for exactly a name, or else the lowest of the matching templates.
-func configuredBound(limits iter.Seq[*state.Limit], name string) *Bound {
-	exact := &Bound{MaxConcurrency: math.MaxInt}
-	templates := &Bound{MaxConcurrency: math.MaxInt}
-	for s := range limits {
-		if s.Name == name {
-			exact.lower(ConfiguredConcurrency(s), s.Rate)
-		} else if Covers(s.Name, name) {
-			templates.lower(ConfiguredConcurrency(s), s.Rate)
-		}
-	}
-	return exact.or(templates)
-}
-
-// ProjectLimits returns the limits that the deployments of a workspace declare in their settings.
-func (l *DeclaredLimits) ProjectLimits(workspace string) []*state.Limit {
-	limits, isCached := l.projectLimits[workspace]
-	if isCached {
-		return limits
-	}
-	for limit := range l.view.ProjectLimits(workspace) {
-		limits = append(limits, limit)
-	}
-	if l.projectLimits == nil {
-		l.projectLimits = map[string][]*state.Limit{}
-	}
-	l.projectLimits[workspace] = limits
-	return limits
-}
-
-// or returns a copy of b with its unset fields taken from other.
-func (b *Bound) or(other *Bound) *Bound {
-	merged := *b
-	if merged.MaxConcurrency == math.MaxInt {
-		merged.MaxConcurrency = other.MaxConcurrency
-	}
-	merged.Rate = cmp.Or(merged.Rate, other.Rate)
-	return &merged
-}
-
-// DeclaredConcurrency returns the concurrency limit that a target declares, or math.MaxInt if it is
-// unlimited.
-func DeclaredConcurrency(d state.DeclaredLimit) int {
-	if d.Max == 0 && d.Rate != nil {
-		return math.MaxInt
-	}
-	return d.Max
-}
-
-// ConfiguredConcurrency returns the concurrency limit that a user has set, or math.MaxInt if only a
-// rate was set.
-func ConfiguredConcurrency(s *state.Limit) int {
-	if s.Max == state.MaxNotSet {
-		return math.MaxInt
-	}
-	return s.Max
-}
-
-// NamesFor returns the distinct names of the limits that apply to an execution.
-func (l *DeclaredLimits) NamesFor(e *state.Execution) (names []string) {
-	var arguments []state.Value
-	for _, d := range l.targets[e.Class().Untagged()] {
-		name := d.Name
-		if len(d.Params) > 0 {
-			if arguments == nil {
-				arguments = l.argumentsOf(e)
-			}
-			name = expandLimitName(d, arguments)
-		}
-		if !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	if name := l.queueLimitOf(e); name != "" {
-		names = append(names, name)
-	}
-	return names
-}
-
-// argumentsOf returns the arguments of an execution in the order of the code that declares its limits.
-func (l *DeclaredLimits) argumentsOf(e *state.Execution) []state.Value {
-	step := l.view.Step(e.ID().StepID())
-	if step.Items > 0 {
-		return step.Arguments
-	}
-	arguments, _ := Rearrange(step.Arguments, step.Signature, l.signatures[e.Class().Untagged()]) // otherwise the function does not run
-	return arguments
-}
-
-// PatternOf returns the declared name, such as customer:{id}, of one of the results of NamesFor.
-func (l *DeclaredLimits) PatternOf(e *state.Execution, name string) string {
-	arguments := l.argumentsOf(e)
-	for _, d := range l.targets[e.Class().Untagged()] {
-		if len(d.Params) > 0 && expandLimitName(d, arguments) == name {
-			return d.Name
-		}
-	}
-	return name
-}
-
-// placeholderPattern matches a placeholder for an argument value in a limit name.
-var placeholderPattern = regexp.MustCompile(`\{[^{}]*\}`)
-
-// Covers reports whether name equals template or matches it with its placeholders filled in.
-func Covers(template, name string) bool {
-	if template == name {
-		return true
-	}
-	parts := placeholderPattern.Split(template, -1)
-	rest, ok := strings.CutPrefix(name, parts[0])
-	if !ok || len(parts) == 1 {
-		return false
-	}
-	last := len(parts) - 1
-	for _, part := range parts[1:last] {
-		if _, rest, ok = strings.Cut(rest, part); !ok {
-			return false
-		}
-	}
-	return strings.HasSuffix(rest, parts[last])
-}
-
-// expandLimitName substitutes argument values into a limit name.
-func expandLimitName(d state.DeclaredLimit, arguments []state.Value) string {
-	n := 0
-	name := placeholderPattern.ReplaceAllStringFunc(d.Name, func(string) string {
-		if n++; n > len(d.Params) {
-			return ""
-		}
-		p := d.Params[n-1]
-		if p.Index >= len(arguments) || string(arguments[p.Index].Data) == `{"type":"default"}` {
-			return LimitNamePart(state.Value{Data: []byte(p.Default)})
-		}
-		return LimitNamePart(arguments[p.Index])
-	})
-	return cmp.Or(name, `""`) // an empty name would mean no limit
-}
-
-// maxLimitNamePartBytes is the maximum length of an argument value in a limit name.
-const maxLimitNamePartBytes = 64
-
-// LimitNamePart formats an argument as part of a limit name: a short string or number verbatim,
-// anything else as a hash.
-func LimitNamePart(v state.Value) string {
-	text := string(v.Data)
-	if strings.HasPrefix(text, `"`) {
-		_ = json.Unmarshal(v.Data, &text)
-	}
-	references, _ := v.SplitExtras()
-	plain := v.BlobKey == "" && v.Sealed == nil && len(references) == 0 && len(text) <= maxLimitNamePartBytes
-	if !plain || strings.ContainsFunc(text, unicode.IsControl) {
-		return ArgumentsKey("", "", Params{All: true}, []state.Value{v})[:16]
-	}
-	return text
-}
-
-// SetLimit sets the concurrency or rate limit for a name, overriding what targets declare.
-type SetLimit struct {
-	// RequestID is an optional ULID. A duplicate request with the same ID has no effect.
-	RequestID, Workspace string
-	// Name may contain placeholders: customer:{id} matches the names of all customers that have no
-	// limit of their own.
-	Name string
-	Most int // max concurrency
-	// Rate, if non-nil, is set instead of Most.
-	Rate *state.Rate `codec:",omitempty"`
-	// Clear restores the declared concurrency and rate.
-	Clear bool
-	By    string // the caller's name, "" if it has none
-}
-
 // maxLimitNameBytes is the maximum length of a limit name, in bytes.
 const maxLimitNameBytes = 200
 
-// Check returns an error if the name or the limit is invalid.
-func (r *SetLimit) Check() error {
+// CheckLimit returns an error if the name or the limit is invalid.
+func CheckLimit(name string, concurrency int, rate *state.Rate) error {
 	switch {
-	case r.Name == "" || len(r.Name) > maxLimitNameBytes || strings.ContainsFunc(r.Name, unicode.IsControl):
-		return Refuse(CodeBadRequest, "a limit name must be 1 to %d characters long and contain no line breaks", maxLimitNameBytes)
-	case r.Most < 0:
-		return Refuse(CodeBadRequest, "a limit must be 0 or more, not %d: a limit of 0 blocks all work that needs %s", r.Most, r.Name)
+	case name == "" || len(name) > maxLimitNameBytes || strings.ContainsFunc(name, unicode.IsControl):
+		return Refuse(CodeBadRequest,
+			"a limit name must be 1 to %d characters long and contain no line breaks", maxLimitNameBytes)
+	case concurrency < 0:
+		return Refuse(CodeBadRequest,
+			"a limit must be 0 or more, not %d: a limit of 0 blocks all work that needs %s", concurrency, name)
 	}
-	return CheckRate(r.Rate)
+	return CheckRate(rate)
 }
 
-func (r *SetLimit) Decide(d *Decision) (Response, error) {
-	if previous, err := d.PreviousResponse(r.RequestID); previous != "" || err != nil {
-		return Response{WorkspaceID: previous}, err
-	}
-	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-		return Response{}, err
-	}
-	if err := r.Check(); err != nil {
-		return Response{}, err
-	}
-	old := d.Limit(r.Workspace, r.Name)
-	switch wasPaused := d.endPause(r.Workspace, r.Name); {
-	case !r.Clear:
-		d.Put(r.applyTo(old, d.Now))
-	case old != nil:
-		d.Delete(old)
-	case !wasPaused:
-		for limit, deployment := range d.ProjectLimits(r.Workspace) {
-			if limit.Name == r.Name {
-				return Response{}, DeclaredSetting("limit", r.Name, deployment)
-			}
-		}
-		return Response{}, Refuse(CodeNotFound, "no limit was set for %s in this workspace, so there is nothing to clear", r.Name)
-	}
-	d.StoreResponse(r.RequestID, r.Workspace)
-	return Response{WorkspaceID: r.Workspace}, nil
-}
+// periods lists the units of rates, longest first, with their lengths in milliseconds.
+var periods = []struct {
+	letter, word string
+	ms           int64
+}{{"d", "day", 86_400_000}, {"h", "hour", 3_600_000}, {"m", "minute", 60_000}, {"s", "second", 1000}}
 
-// applyTo returns the limit with either its concurrency or its rate updated.
-func (r *SetLimit) applyTo(old *state.Limit, now int64) *state.Limit {
-	l := &state.Limit{Workspace: r.Workspace, Name: r.Name, Max: state.MaxNotSet}
-	if old != nil {
-		*l = *old
-	}
-	if l.SetAt, l.SetBy = now, r.By; r.Rate != nil {
-		l.Rate = r.Rate
-	} else {
-		l.Max = r.Most
-	}
-	return l
-}
+// ratePattern matches a rate such as 10/m or 100/15m.
+var ratePattern = regexp.MustCompile(`^([1-9][0-9]{0,6})/([1-9][0-9]{0,4})?([smhd])$`)
 
-// byParamCount sorts names without arguments first. If one of those is full, a single check covers
-// the whole target.
-func byParamCount(a, b state.DeclaredLimit) int {
-	return cmp.Or(cmp.Compare(len(a.Params), len(b.Params)), strings.Compare(a.Name, b.Name))
-}
+// maxPeriod is the longest period of a rate, in milliseconds.
+const maxPeriod = 31 * 86_400_000
 
-// declareSent adds the limits and resources of the sent code that has unfinished executions.
-func (l *DeclaredLimits) declareSent() {
-	for c := range l.view.SentClasses() {
-		declared, _ := state.SentDeclaration(c.Code)
-		if len(declared.Limits) > 0 {
-			l.declare(c, declared.Limits)
-		}
-		for name := range declared.Resources {
-			l.addResourceNeed(c, name)
+// ParseRate parses a rate such as 10/m.
+func ParseRate(text string) (*state.Rate, error) {
+	parts := ratePattern.FindStringSubmatch(text)
+	if parts == nil {
+		return nil, Refuse(CodeBadRequest, "%q is not a valid rate: use a count and a period, such as 10/m or 100/15m. The units are s, m, h and d", text)
+	}
+	r := &state.Rate{}
+	r.Count, _ = strconv.Atoi(parts[1])
+	n, _ := strconv.ParseInt(cmp.Or(parts[2], "1"), 10, 64)
+	for _, p := range periods {
+		if p.letter == parts[3] {
+			r.Period = n * p.ms
 		}
 	}
+	return r, CheckRate(r)
+}
+
+// CheckRate returns an error if a rate is invalid. A nil rate means no rate limit and is valid.
+func CheckRate(r *state.Rate) error {
+	switch {
+	case r == nil:
+	case r.Count < 1:
+		return Refuse(CodeBadRequest, "a rate must allow at least one start: to stop all starts, set the limit to 0")
+	case r.Period < 1000 || r.Period > maxPeriod:
+		return Refuse(CodeBadRequest, "a rate's period must be between one second and 31 days")
+	}
+	return nil
+}
+
+// FormatRate formats a rate in the syntax that ParseRate accepts. It returns "" for nil.
+func FormatRate(r *state.Rate) string {
+	if r == nil {
+		return ""
+	}
+	n, letter, _ := SplitPeriod(r)
+	if n == 1 {
+		return fmt.Sprintf("%d/%s", r.Count, letter)
+	}
+	return fmt.Sprintf("%d/%d%s", r.Count, n, letter)
+}
+
+func SplitPeriod(r *state.Rate) (n int64, letter, word string) {
+	for _, p := range periods {
+		if n = r.Period / p.ms; r.Period%p.ms == 0 {
+			return n, p.letter, p.word
+		}
+	}
+	return n, "s", "second"
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file decides which concurrency limits a step keeps between its attempts (../RULES.md 17).
@@ -14,29 +15,8 @@ import (
 // ErrorLimitLost is the type of the error that stops a strict run whose limit another has taken.
 const ErrorLimitLost = "LimitLostError"
 
-// KeepLimits records the keep_limits option of a running execution's code. It is idempotent.
-type KeepLimits struct {
-	Session, Execution string
-	Keep               bool
-}
-
-func (r *KeepLimits) SessionField() *string { return &r.Session }
-
-func (r *KeepLimits) Decide(d *Decision) (Response, error) {
-	e, err := d.LiveExecution(r.Session, r.Execution)
-	if err != nil {
-		return Response{}, err
-	}
-	if e.KeepLimits == nil || *e.KeepLimits != r.Keep {
-		updated := *e
-		updated.KeepLimits = new(r.Keep)
-		d.Put(&updated)
-	}
-	return Response{}, nil
-}
-
-// keepsLimits reports whether an execution has keep_limits=True.
-func keepsLimits(e *state.Execution) bool { return e.KeepLimits != nil && *e.KeepLimits }
+// KeepsLimits reports whether an execution has keep_limits=True.
+func KeepsLimits(e *state.Execution) bool { return e.KeepLimits != nil && *e.KeepLimits }
 
 // passLimitsAfterResult passes e's limits to the attempt that follows its result, if any.
 func (d *Decision) passLimitsAfterResult(e, next *state.Execution, result *state.Result, delay int64) {
@@ -55,7 +35,7 @@ func (d *Decision) PassLimits(e, next *state.Execution, interrupted bool) {
 	if h := d.Hold(e); h != nil {
 		names = h.Limits()
 	}
-	if len(names) == 0 || !keepsLimits(e) && !d.Step(e.ID().StepID()).Durable {
+	if len(names) == 0 || !KeepsLimits(e) && !d.Step(e.ID().StepID()).Durable {
 		return
 	}
 	updated := *d.Execution(next.ID())
@@ -68,7 +48,7 @@ func (d *Decision) PassLimits(e, next *state.Execution, interrupted bool) {
 	interrupted = interrupted || next.Resumption != nil && e.KeepLimits == nil
 	switch updated.KeepLimits = e.KeepLimits; {
 	case len(names) == 0:
-	case !keepsLimits(e) && !interrupted:
+	case !KeepsLimits(e) && !interrupted:
 		if e.KeepLimits == nil {
 			d.warnOfRelease(e, names, "while it waits, so other work may take it before the next attempt. "+
 				"Set keep_limits=True if it is a lock, or keep_limits=False if it limits load.")
@@ -83,11 +63,11 @@ func (d *Decision) PassLimits(e, next *state.Execution, interrupted bool) {
 // concurrencyLimits returns the names, among those that an assigned execution needs, that have a
 // concurrency limit and not only a rate limit.
 func (d *Decision) concurrencyLimits(e *state.Execution, names []string) []string {
-	limits := NewDeclaredLimits(&d.View)
+	limits := query.NewDeclaredLimits(&d.View)
 	if s := d.Session(e.Session); s != nil && s.State == state.SessionLost { // it may have been the only one
-		limits.declareTargets(s)
+		limits.DeclareTargets(s)
 	}
-	if limits.targets[e.Class().Untagged()] == nil && d.IsOldCode(e.Workspace, e.Code) {
+	if limits.Targets()[e.Class().Untagged()] == nil && d.IsOldCode(e.Workspace, e.Code) {
 		return names // its agent withdrew the target just as it was assigned
 	}
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
@@ -150,7 +130,7 @@ func (d *Decision) TakeLapsedLimit(k *state.KeptLimit, taker *state.Execution) {
 	case d.IsBeingCancelled(&e):
 	case d.Run(e.Run).Strict && d.replaysWork(&e):
 		message := fmt.Sprintf("%s lost %s %s. What it has read under the limit may have changed, so the run has stopped. "+
-			"A new run reads it again; 'coflux runs rerun' continues with the earlier results.", e.Target, DescribeLimits([]string{k.Name}), cause)
+			"A new run reads it again; 'coflux runs rerun' continues with the earlier results.", e.Target, query.DescribeLimits([]string{k.Name}), cause)
 		d.Finish(&e, &state.Result{Type: state.ResultError, Error: &state.Error{Type: ErrorLimitLost, Message: message, Retryable: new(false)}})
 	default:
 		d.warnOfRelease(&e, []string{k.Name}, cause+".")
@@ -167,7 +147,7 @@ func (d *Decision) WarnIfResumedWithoutLimits(e *state.Execution, names []string
 	if previous == nil || previous.Result == nil || previous.KeepLimits != nil && !*previous.KeepLimits {
 		return
 	}
-	if last := LastAttempt(&d.View, previous); last.Attempt == e.Attempt || previous.Result.Type == state.ResultValue || previous.Result.Type == state.ResultRecurred {
+	if last := query.LastAttempt(&d.View, previous); last.Attempt == e.Attempt || previous.Result.Type == state.ResultValue || previous.Result.Type == state.ResultRecurred {
 		return
 	}
 	if names = d.concurrencyLimits(e, names); len(names) > 0 {
@@ -187,7 +167,7 @@ func (d *Decision) warnOfRelease(e *state.Execution, names []string, explanation
 			return
 		}
 	}
-	d.Warn(e, e.Target+" released "+DescribeLimits(names)+" "+explanation)
+	d.Warn(e, e.Target+" released "+query.DescribeLimits(names)+" "+explanation)
 }
 
 // replaysWork reports whether a later attempt of e's step may build on an earlier one: it is a
@@ -211,20 +191,12 @@ func (d *Decision) replaysWork(e *state.Execution) bool {
 
 // lastAssignedBefore returns the latest attempt before e in its workspace that was assigned, or nil.
 func lastAssignedBefore(v *state.View, e *state.Execution) *state.Execution {
-	for earlier := range EarlierAttempts(v, e) {
+	for earlier := range query.EarlierAttempts(v, e) {
 		if earlier.Session != "" {
 			return earlier
 		}
 	}
 	return nil
-}
-
-// DescribeLimits returns a phrase such as "the concurrency limit 'db'".
-func DescribeLimits(names []string) string {
-	if len(names) == 1 {
-		return "the concurrency limit '" + names[0] + "'"
-	}
-	return "the concurrency limits '" + strings.Join(names, "' and '") + "'"
 }
 
 // KeptLimitTimeout is how long, in milliseconds, a queued attempt keeps its limits if no node can

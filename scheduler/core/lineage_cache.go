@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file keeps the cache from giving a run a result that a restatement has made wrong
@@ -11,45 +12,6 @@ import (
 
 // maxReplacements limits the refreshed calls that are recorded one by one.
 const maxReplacements = 100_000
-
-// ReplacementOf returns the refresh that has given a cached call other content than its user got, or
-// nil. That user has run between two log times.
-func ReplacementOf(v *state.View, workspace string, use state.Use, startedAt, endedAt int64) *state.Replacement {
-	for w := range v.Lineage(workspace) {
-		for r := range v.Replacements(w.ID, use) {
-			if use.ID == 0 && r.ChangedAt > endedAt { // the user's own calls may be among the earlier ones
-				return r
-			}
-			if use.Content != 0 && use.Content != r.Content && max(r.ChangedAt, r.RefreshedAt) >= startedAt {
-				return r
-			}
-		}
-		if r := v.Replacement(w.ID, state.PeriodRef{Target: use.Target}); r != nil && r.ChangedAt > endedAt {
-			return r
-		}
-	}
-	return nil
-}
-
-// HasChangedFor reports whether a period has had other content since a log time than a workflow has
-// used. What that workflow's own later calls return does not count: they belong to other periods.
-func HasChangedFor(p *state.Period, use state.Use, user uint64, since int64) bool {
-	if p == nil || p.Change == nil || use.Content == 0 || p.Content == use.Content {
-		return false
-	}
-	if use.Kind == state.UseChild && p.Change.Caller == user {
-		return p.Change.OtherAt >= since
-	}
-	return p.Change.At >= since
-}
-
-// withUses returns the inputs of a cached execution that has succeeded, with what it has used.
-func (d *Decision) withUses(e *state.Execution, inputs *state.CacheInputs) *state.CacheInputs {
-	if e.CacheKey != "" {
-		inputs.Uses = LineageOf(&d.View, e).Uses
-	}
-	return inputs
-}
 
 // recordReplacement records the value of a cached execution that has run in order to replace an entry.
 func (d *Decision) recordReplacement(e *state.Execution) {
@@ -60,14 +22,14 @@ func (d *Decision) recordReplacement(e *state.Execution) {
 	if run == nil {
 		return
 	}
-	isRefreshed := run.Refresh != nil && (refreshes(run.Refresh, e.Module, e.Target) || len(callsOf(&d.View, e)) > 0)
+	isRefreshed := run.Refresh != nil && (refreshes(run.Refresh, e.Module, e.Target) || len(query.CallsOf(&d.View, e)) > 0)
 	isRestated := e.Step == 1 && run.Period != nil && run.Period.IsOutdated
 	if !isRefreshed && !isRestated {
 		return
 	}
 	r := &state.Replacement{
 		Workspace: e.Workspace, Module: e.Module, Target: e.Target, Call: state.CallID(e.CacheKey),
-		Content: ContentOf(e.Result.Value), Run: e.Run, ChangedAt: d.Now,
+		Content: query.ContentOf(e.Result.Value), Run: e.Run, ChangedAt: d.Now,
 	}
 	switch earlier := d.Replacement(e.Workspace, r.Ref()); {
 	case earlier != nil && earlier.Content == r.Content:
@@ -76,48 +38,41 @@ func (d *Decision) recordReplacement(e *state.Execution) {
 	case earlier == nil && d.RowCount(state.TableReplacements) >= d.replacementQuota(e.Workspace):
 		r.Call = 0
 	default:
-		r.Arguments = EncodeKeyArguments(KeyArguments(&d.View, e.Workspace, d.Step(e.ID().StepID())))
+		r.Arguments = query.EncodeKeyArguments(query.KeyArguments(&d.View, e.Workspace, d.Step(e.ID().StepID())))
 	}
 	d.Put(r)
 }
 
 func (d *Decision) replacementQuota(workspace string) int {
-	if IsSecondary(&d.View, workspace) {
+	if query.IsSecondary(&d.View, workspace) {
 		return maxReplacements / 2
 	}
 	return maxReplacements
 }
 
 // isRestated reports whether a restatement forbids e to use a cache entry.
-func (d *Decision) isRestated(e *state.Execution, entry *cacheEntry) bool {
+func (d *Decision) isRestated(e *state.Execution, entry *query.CacheEntry) bool {
 	return d.isReplaced(e, entry) || d.usesReplacedResult(e, entry) ||
 		d.isOverwritten(e, entry) || d.followsOtherUpstream(e, entry)
 }
 
 // isReplaced reports whether a refresh has replaced an entry. The new one may have been deleted since.
-func (d *Decision) isReplaced(e *state.Execution, entry *cacheEntry) bool {
-	if entry.completedAt == 0 || d.RowCount(state.TableReplacements) == 0 {
+func (d *Decision) isReplaced(e *state.Execution, entry *query.CacheEntry) bool {
+	if entry.CompletedAt == 0 || d.RowCount(state.TableReplacements) == 0 {
 		return false
 	}
 	r := d.Replacement(
 		e.Workspace,
 		state.PeriodRef{Target: state.TargetHash(e.Module, e.Target), ID: state.CallID(e.CacheKey)},
 	)
-	return r != nil && entry.completedAt < r.ChangedAt
-}
-
-// IsCalledHit reports whether e is the workflow of a called run, and has turned out to be a cache hit. That is
-// no new success: most such calls get their hit without a run.
-func IsCalledHit(v *state.View, e *state.Execution) bool {
-	run := v.Run(e.Run)
-	return e.Result.Type == state.ResultCached && run != nil && run.Parent != "" && FirstRunID(run) == ""
+	return r != nil && entry.CompletedAt < r.ChangedAt
 }
 
 // followsOtherUpstream reports whether e is a workflow that was started for other upstream content than
 // the run of a cache entry, which may be unfinished.
-func (d *Decision) followsOtherUpstream(e *state.Execution, entry *cacheEntry) bool {
+func (d *Decision) followsOtherUpstream(e *state.Execution, entry *query.CacheEntry) bool {
 	own := d.Run(e.Run).Period
-	other := d.Run(state.ExtractRunID(entry.result.Link))
+	other := d.Run(state.ExtractRunID(entry.Result.Link))
 	if e.Step != 1 || own == nil || other == nil || other.Period == nil {
 		return false
 	}
@@ -129,23 +84,23 @@ func (d *Decision) followsOtherUpstream(e *state.Execution, entry *cacheEntry) b
 }
 
 // usesReplacedResult reports whether something that a cache entry was computed from has changed.
-func (d *Decision) usesReplacedResult(e *state.Execution, entry *cacheEntry) bool {
-	if entry.inputs == nil {
+func (d *Decision) usesReplacedResult(e *state.Execution, entry *query.CacheEntry) bool {
+	if entry.Inputs == nil {
 		return false
 	}
-	return slices.ContainsFunc(entry.inputs.Uses, func(use state.Use) bool {
+	return slices.ContainsFunc(entry.Inputs.Uses, func(use state.Use) bool {
 		if use.Kind == state.UseCached {
-			return ReplacementOf(&d.View, e.Workspace, use, entry.createdAt, entry.completedAt) != nil
+			return query.ReplacementOf(&d.View, e.Workspace, use, entry.CreatedAt, entry.CompletedAt) != nil
 		}
 		user := state.TargetHash(e.Module, e.Target)
-		return HasChangedFor(d.Period(e.Workspace, use.Period()), use, user, entry.createdAt)
+		return query.HasChangedFor(d.Period(e.Workspace, use.Period()), use, user, entry.CreatedAt)
 	})
 }
 
 // isOverwritten reports whether e restates a period whose previous run may have overwritten what a
 // cache entry has written, because it is later and has not used that entry.
-func (d *Decision) isOverwritten(e *state.Execution, entry *cacheEntry) bool {
-	if entry.completedAt == 0 {
+func (d *Decision) isOverwritten(e *state.Execution, entry *query.CacheEntry) bool {
+	if entry.CompletedAt == 0 {
 		return false
 	}
 	run := d.Run(e.Run)
@@ -155,15 +110,15 @@ func (d *Decision) isOverwritten(e *state.Execution, entry *cacheEntry) bool {
 		}
 	}
 	p := d.restatedPeriod(run)
-	if p == nil || p.Run == "" || entry.createdAt > min(p.EndedAt, run.CreatedAt-1) {
+	if p == nil || p.Run == "" || entry.CreatedAt > min(p.EndedAt, run.CreatedAt-1) {
 		return false
 	}
 	if e.Step == 1 {
 		if p.Module != e.Module || p.Target != e.Target { // it has no period of its own
 			return false
 		}
-		hasOtherCode := p.CodeHash != "" && p.CodeHash != CurrentCodeHash(&d.View, e.Workspace, e.Module, e.Target)
-		return run.Period.IsOutdated || (hasOtherCode && !ignoresCode(d.Step(e.ID().StepID())))
+		hasOtherCode := p.CodeHash != "" && p.CodeHash != query.CurrentCodeHash(&d.View, e.Workspace, e.Module, e.Target)
+		return run.Period.IsOutdated || (hasOtherCode && !query.IgnoresCode(d.Step(e.ID().StepID())))
 	}
 	target := state.TargetHash(e.Module, e.Target)
 	id := state.CallID(e.CacheKey)
@@ -178,11 +133,11 @@ func (d *Decision) isOverwritten(e *state.Execution, entry *cacheEntry) bool {
 // restatedPeriod returns the record that lists the earlier calls of a run that restates a period, or nil.
 func (d *Decision) restatedPeriod(run *state.Run) *state.Period {
 	for run != nil {
-		run = FirstRun(&d.View, run)
+		run = query.FirstRun(&d.View, run)
 		if run.Period == nil || !run.Period.Restates {
 			return nil
 		}
-		key := PeriodKeyOf(&d.View, run)
+		key := query.PeriodKeyOf(&d.View, run)
 		if run.Parent == "" || !key.IsZero() {
 			return d.Period(
 				run.Workspace,

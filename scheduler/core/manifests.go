@@ -27,9 +27,6 @@ type WorkflowDefinition struct {
 	QueueLimits []state.DeclaredLimit `codec:",omitempty"`
 }
 
-// DefaultArgument makes Python use the default of a parameter.
-var DefaultArgument = state.Value{Data: []byte(`{"type":"default"}`)}
-
 // ListedSchedule is an entry in the list of schedules that a workflow declares.
 type ListedSchedule struct {
 	Name string     // optional

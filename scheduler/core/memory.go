@@ -2,22 +2,11 @@ package core
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/text/bytesize"
-)
-
-// Tasks that do not declare their memory requirement are expected to use as much as they have used
-// before (../RULES.md 10).
-
-const (
-	// maxPeaks is the number of executions of a target whose peak memory is retained, and MinPeaks
-	// the number needed for an estimate.
-	maxPeaks, MinPeaks = 20, 2
-	// With minPeaksForOutlier or more peaks, the highest one is discarded as an outlier.
-	minPeaksForOutlier = 10
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // recordPeak records the peak memory of an execution for its target, replacing any earlier
@@ -34,39 +23,23 @@ func (d *Decision) recordPeak(e *state.Execution, memory int64) {
 	switch {
 	case sent == nil && !d.ranCurrentCode(e):
 		return
-	case estimatedForSentCode(row) && !estimatedForVersion(row, version):
+	case estimatedForSentCode(row) && !EstimatedForVersion(row, version):
 		row.Peaks = nil
 	case sent != nil && !estimatedForSentCode(row) && len(row.Peaks) > 0:
 		return // the estimate belongs to a served target with the same name
 	}
-	row.PeakSource = &state.PeakSource{Version: version, ResetAt: resetAt(row)}
+	row.PeakSource = &state.PeakSource{Version: version, ResetAt: query.ResetAt(row)}
 	row.Peaks = slices.Clone(row.Peaks)
 	if e.Usage != nil {
 		if i := slices.Index(row.Peaks, e.Usage.Memory); i >= 0 {
 			row.Peaks = slices.Delete(row.Peaks, i, i+1)
 		}
 	}
-	row.Peaks = append(row.Peaks[max(0, len(row.Peaks)+1-maxPeaks):], memory)
+	row.Peaks = append(row.Peaks[max(0, len(row.Peaks)+1-query.MaxPeaks):], memory)
 	if slices.Max(row.Peaks) < state.MinTrackedMemory {
 		row.Peaks = nil
 	}
 	d.Put(&row)
-}
-
-// ExpectedMemory returns the number of bytes that the next execution of a target is expected to
-// use, or 0 if that is negligible.
-func ExpectedMemory(target state.TargetHistory) int64 {
-	if len(target.Peaks) < MinPeaks {
-		return 0
-	}
-	peaks := slices.Sorted(slices.Values(target.Peaks))
-	if len(peaks) >= minPeaksForOutlier {
-		peaks = peaks[:len(peaks)-1]
-	}
-	if high := peaks[len(peaks)-1]; high >= state.MinTrackedMemory {
-		return high
-	}
-	return 0
 }
 
 // ExpectedMemoryAfter returns the memory estimate for the attempt after e, independent of the
@@ -74,44 +47,44 @@ func ExpectedMemory(target state.TargetHistory) int64 {
 // it needs.
 func (d *Decision) ExpectedMemoryAfter(e *state.Execution) int64 {
 	target := d.TargetHistory(e.Workspace, e.Module, e.Target)
-	if e.Usage != nil && e.Usage.OOMKilled && e.AssignedAt >= resetAt(target) {
-		return max(InheritedEstimate(e, target), 2*e.Usage.Memory)
+	if e.Usage != nil && e.Usage.OOMKilled && e.AssignedAt >= query.ResetAt(target) {
+		return max(query.InheritedEstimate(e, target), 2*e.Usage.Memory)
 	}
-	return InheritedEstimate(e, target)
+	return query.InheritedEstimate(e, target)
 }
 
-// InheritedEstimate returns the estimate that e has inherited from earlier attempts, unless its
-// target has been reset since.
-func InheritedEstimate(e *state.Execution, target state.TargetHistory) int64 {
-	if e.CreatedAt <= resetAt(target) {
-		return 0
-	}
-	return e.ExpectedMemory
+// A memory estimate is discarded when the code changes, and on request (../RULES.md 10).
+
+func (d *Decision) ResetEstimate(row state.TargetHistory, version string) {
+	row.Peaks, row.PeakSource = nil, &state.PeakSource{Version: version, ResetAt: d.Now}
+	d.Put(&row)
 }
 
-// OOMMessage describes how much memory an execution had when it ran out, and what the user can do.
-func OOMMessage(v *state.View, e *state.Execution) string {
-	session := v.Session(e.Session)
-	total := session.Resources[state.ResourceMemory] / state.AmountUnit
-	text := fmt.Sprintf(
-		"It was using %s of the %s on %s when the node ran out of memory",
-		bytesize.Format(float64(e.Usage.Memory)),
-		bytesize.Format(float64(total)),
-		session.NodeName,
-	)
-	largest, name := total+total/20, ""
-	for _, s := range slices.AppendSeq(StandbyWorkers(v, e.Class()), v.SessionsByWorkspace(e.Workspace)) {
-		if n := s.Resources[state.ResourceMemory] / state.AmountUnit; s.State == state.SessionOpen && n > largest && s.Serves(e.Class()) && Fits(s, state.ParseRequires(e.Requires)) {
-			largest, name = n, s.NodeName
+// ResetEstimatesForVersion discards the estimates of the targets in a newly deployed version.
+func (d *Decision) ResetEstimatesForVersion(workspace string, version state.DeployedVersion) {
+	for _, row := range slices.Collect(d.TargetHistories(workspace)) {
+		if len(row.Peaks) > 0 && slices.Contains(version.Modules, row.Module) && !EstimatedForVersion(*row, version.Code) {
+			d.ResetEstimate(*row, version.Code)
 		}
 	}
-	if name == "" {
-		text += ", and no node that can run it has more."
-	} else {
-		text += fmt.Sprintf(". %s has %s.", name, bytesize.Format(float64(largest)))
+}
+
+func EstimatedForVersion(target state.TargetHistory, version string) bool {
+	return target.PeakSource != nil && target.PeakSource.Version == version
+}
+
+// sentVersionPrefix precedes the digest of sent code in the version of an estimate.
+const sentVersionPrefix = "sent "
+
+func estimatedForSentCode(target state.TargetHistory) bool {
+	return target.PeakSource != nil && strings.HasPrefix(target.PeakSource.Version, sentVersionPrefix)
+}
+
+// ranCurrentCode reports whether an execution's code has not been replaced since it started.
+func (d *Decision) ranCurrentCode(e *state.Execution) bool {
+	if e.Code != d.CodeForModule(e.Workspace, e.Module) {
+		return false
 	}
-	if v.Step(e.ID().StepID()).Retries == nil {
-		text += " With retries=, it would have been retried with more memory."
-	}
-	return text
+	s := d.Session(e.Session)
+	return e.Code != "" || s == nil || s.FilesDigest(e.Class()) == e.Files
 }

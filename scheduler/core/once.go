@@ -2,48 +2,15 @@ package core
 
 import (
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
-
-const (
-	// MaxOnceKeyBytes is the maximum length of a key.
-	MaxOnceKeyBytes = 200
-	// MaxOnceKeys is the maximum number of keys in a mesh. All nodes keep them in memory.
-	MaxOnceKeys = 2_000_000
-	// maxOnceValueBytes is the size from which a result is stored only in its run, so that it counts
-	// toward the disk limit.
-	maxOnceValueBytes = 64 << 10
-)
-
-// checkNotJoined refuses to cancel an execution that only waits for the owner of its key.
-func (d *Decision) checkNotJoined(e *state.Execution) error {
-	r := LastAttempt(&d.View, e).Result
-	if r == nil || r.Type != state.ResultCached || Outcome(&d.View, e.ID()) != nil {
-		return nil
-	}
-	owner, _ := state.ParseExecutionID(r.Link)
-	for k := range d.OnceKeysByStep(owner.StepID()) {
-		return &Error{Code: CodeBadRequest, Message: "step " + e.ID().StepID().String() + " only waits for step " + owner.StepID().String() + ", which has the key " + strconv.Quote(k.Key),
-			Hint: "to cancel both, run 'coflux runs cancel " + owner.StepID().String() + "'"}
-	}
-	return nil
-}
-
-func ShellQuote(word string) string {
-	quoted := "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-	if strings.HasPrefix(word, "-") {
-		return "-- " + quoted
-	}
-	return quoted
-}
 
 // settleOnce updates the key that the step of e owns, once e has its result. continues reports that
 // another attempt follows.
 func (d *Decision) settleOnce(e *state.Execution, continues bool) {
-	if d.OnceKeyCount() == 0 || e.Result.Link != "" || e.Step == 1 && HasContinued(&d.View, e.Run) {
+	if d.OnceKeyCount() == 0 || e.Result.Link != "" || e.Step == 1 && query.HasContinued(&d.View, e.Run) {
 		return
 	}
 	if e.Step == 1 && !continues {
@@ -53,7 +20,7 @@ func (d *Decision) settleOnce(e *state.Execution, continues bool) {
 		d.confirmUndos(e)
 	}
 	steps := []state.StepID{e.ID().StepID()}
-	if first := FirstRunID(d.Run(e.Run)); e.Step == 1 && first != "" { // it shares this outcome
+	if first := query.FirstRunID(d.Run(e.Run)); e.Step == 1 && first != "" { // it shares this outcome
 		steps = append(steps, state.StepID{Run: first, Number: 1})
 	}
 	for _, step := range steps {
@@ -93,9 +60,9 @@ func (d *Decision) applyOnceResult(k *state.OnceKey, e *state.Execution, continu
 		d.PutOnceStatus(k, state.OnceFailed, nil)
 	case isClaimant && isSafeToRepeat(e):
 		k = new(*k)
-		k.RaisedWithoutKey = !HasReadKey(&d.View, e.ID().StepID())
-		k.Partial = slices.ContainsFunc(EffectsOf(&d.View, d.Step(e.ID().StepID())), func(nested Effect) bool {
-			isProtected := nested.KeyRead && !nested.Once || usesOnceKey(&d.View, d.LatestAttempt(nested.ID()))
+		k.RaisedWithoutKey = !query.HasReadKey(&d.View, e.ID().StepID())
+		k.Partial = slices.ContainsFunc(query.EffectsOf(&d.View, d.Step(e.ID().StepID())), func(nested query.Effect) bool {
+			isProtected := nested.KeyRead && !nested.Once || query.UsesOnceKey(&d.View, d.LatestAttempt(nested.ID()))
 			return nested.ID() != e.ID().StepID() && !isProtected
 		})
 		d.PutOnceStatus(k, state.OnceFailed, nil)
@@ -107,7 +74,7 @@ func (d *Decision) applyOnceResult(k *state.OnceKey, e *state.Execution, continu
 // delayWithinWindow shortens the delay of the retry after e, so that the call fails when the window
 // of its key ends.
 func (d *Decision) delayWithinWindow(e *state.Execution, delay int64) int64 {
-	if delay == 0 || !FactsOf(e).Claimed {
+	if delay == 0 || !query.FactsOf(e).Claimed {
 		return delay
 	}
 	for k := range d.OnceKeysByStep(e.ID().StepID()) {
@@ -135,10 +102,10 @@ func lastAwaitedEvent(v *state.View, e *state.Execution) (key string) {
 func isSafeToRepeat(e *state.Execution) bool {
 	if r := e.Result; r.ReasonCode() == state.ReasonEffectUnknown {
 		return false
-	} else if HasKnownOutcome(r) && r.Error != nil && r.Error.Type != errorInternal { // not a result that could not be stored
+	} else if query.HasKnownOutcome(r) && r.Error != nil && r.Error.Type != errorInternal { // not a result that could not be stored
 		return true
 	}
-	return !e.Once && FactsOf(e).KeyRead
+	return !e.Once && query.FactsOf(e).KeyRead
 }
 
 // errorInternal is the type of the errors that no function has raised.
@@ -146,21 +113,10 @@ const errorInternal = "internal"
 
 func (d *Decision) PutOnceStatus(old *state.OnceKey, status state.OnceStatus, result *state.Value) {
 	k := *old
-	if k.Status, k.UsedAt, k.Value = status, d.Now, nil; result != nil && IsSelfContained(result) {
+	if k.Status, k.UsedAt, k.Value = status, d.Now, nil; result != nil && query.IsSelfContained(result) {
 		k.Value = result
 	}
 	d.Put(&k)
-}
-
-// IsSelfContained reports whether a value is small, and refers to no run, file or stream.
-func IsSelfContained(v *state.Value) bool {
-	size := v.Size + int64(storedSize(*v))
-	for _, r := range v.References {
-		if size += r.Size; r.Kind != "fragment" {
-			return false
-		}
-	}
-	return size < maxOnceValueBytes && len(v.HeldIDs()) == 0 && len(StreamsIn([]state.Value{*v})) == 0
 }
 
 // The range of state.SettingOnceLifetime.

@@ -1,20 +1,15 @@
 package core
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // A key gets a new generation, with a new idempotency key, only when the last one is known to have
 // no effect. See "Generations" in ../once/DESIGN.md.
-
-// OnceIdempotencyKey returns the idempotency key of the current generation of a key.
-func OnceIdempotencyKey(k *state.OnceKey) string {
-	return cmp.Or(k.IdempotencyKey, DeriveKey(k.Workspace, "once "+k.Key))
-}
 
 // WithGeneration returns the stored version of e, which uses the current generation of a key.
 func (d *Decision) WithGeneration(e *state.Execution, k *state.OnceKey) *state.Execution {
@@ -22,25 +17,16 @@ func (d *Decision) WithGeneration(e *state.Execution, k *state.OnceKey) *state.E
 	return e.WithFacts(func(f *state.Facts) { f.Once = &state.OnceGeneration{Key: k.Key, Number: k.Generation()} })
 }
 
-// UndoCommand returns the arguments of coflux that undo a key. They name its generation, because
-// an error or a warning may be read after a later call has had its effect.
-func UndoCommand(k *state.OnceKey) string {
-	if generation := k.UndoableGeneration(); generation > 0 {
-		return fmt.Sprintf("once forget --undone --generation %d %s", generation, ShellQuote(k.Key))
-	}
-	return "once forget --undone " + ShellQuote(k.Key)
-}
-
 // acceptRefusal starts a new generation after the owner of a key has raised EffectRefused. It reports
 // false if the refusal does not cover everything that the function has done.
 func (d *Decision) acceptRefusal(k *state.OnceKey, e *state.Execution) bool {
 	if reason := uncoveredEffect(&d.View, e); reason != "" {
 		d.WarnRun(e, fmt.Sprintf("%s was refused, but the key %q keeps its arguments and its idempotency key, because %s. If nothing remains of its work, run: coflux %s",
-			e.Target, k.Key, reason, UndoCommand(k)))
+			e.Target, k.Key, reason, query.UndoCommand(k)))
 		return false
 	}
 	next := k.WithoutCall(state.OnceRefused, d.Now)
-	next.Execution, next.Target, next.IdempotencyKey = k.Execution, k.Target, DeriveKey(OnceIdempotencyKey(k), "refused")
+	next.Execution, next.Target, next.IdempotencyKey = k.Execution, k.Target, query.DeriveKey(query.OnceIdempotencyKey(k), "refused")
 	next.EndedGenerations++
 	d.Put(next)
 	return true
@@ -50,54 +36,18 @@ func (d *Decision) acceptRefusal(k *state.OnceKey, e *state.Execution) bool {
 // returns "".
 func uncoveredEffect(v *state.View, e *state.Execution) string {
 	step := v.Step(e.ID().StepID())
-	for _, nested := range EffectsOf(v, step) {
-		if outcome := Outcome(v, v.LatestAttempt(nested.ID()).ID()); outcome != nil && foundKeyInDoubt(outcome) && !nested.KeyRead {
+	for _, nested := range query.EffectsOf(v, step) {
+		if outcome := query.Outcome(v, v.LatestAttempt(nested.ID()).ID()); outcome != nil && query.FoundKeyInDoubt(outcome) && !nested.KeyRead {
 			continue // its own key has kept it from running
 		}
-		if nested.ID() != step.ID() && !WasRefused(v, nested.ID()) && !usesOnceKey(v, v.LatestAttempt(nested.ID())) {
+		if nested.ID() != step.ID() && !query.WasRefused(v, nested.ID()) && !query.UsesOnceKey(v, v.LatestAttempt(nested.ID())) {
 			return "it has called " + nested.Target + ", which has no once="
 		}
 	}
-	if HasReadKey(v, step.ID()) && HasRefusedCall(v, step.ID()) {
+	if query.HasReadKey(v, step.ID()) && query.HasRefusedCall(v, step.ID()) {
 		return "it has read that idempotency key, and the refusal may be that of one of its calls"
 	}
 	return ""
-}
-
-// HasRefusedCall reports whether a step has made a call that has ended with EffectRefused.
-func HasRefusedCall(v *state.View, id state.StepID) bool {
-	for e := range v.Attempts(id) {
-		for call := range v.Children(e.ID()) {
-			if Outcome(v, state.ExecutionID{Run: call.Run, Step: call.Number, Attempt: 1}).ReasonCode() == state.ReasonEffectRefused ||
-				Outcome(v, v.LatestAttempt(call.ID()).ID()).ReasonCode() == state.ReasonEffectRefused {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// UndoneKey returns the key that e has used, if the generation of e has been undone since.
-func UndoneKey(v *state.View, e *state.Execution) *state.OnceKey {
-	used := generationOf(v, e)
-	if used == nil || Outcome(v, e.ID()).ReasonCode() == state.ReasonEffectRefused {
-		return nil
-	}
-	if k := v.OnceKey(e.Workspace, used.Key); k != nil && used.Number <= k.LastUndone {
-		return k
-	}
-	return nil
-}
-
-// generationOf returns the generation that e has claimed, or whose outcome it has, or nil.
-func generationOf(v *state.View, e *state.Execution) *state.OnceGeneration {
-	if e.Facts != nil && e.Facts.Once != nil {
-		return e.Facts.Once
-	}
-	if last := Last(v, e.ID()); last != nil && last.Facts != nil {
-		return last.Facts.Once
-	}
-	return nil
 }
 
 // checkNotUndone refuses a new attempt after e if it would reuse a result whose effect a user or
@@ -106,16 +56,16 @@ func (d *Decision) checkNotUndone(e *state.Execution) error {
 	if d.OnceKeyCount() == 0 || !d.Run(e.Run).Durable && !d.Run(e.Run).Memo {
 		return nil
 	}
-	for _, call := range EffectsOf(&d.View, d.Step(e.ID().StepID())) {
+	for _, call := range query.EffectsOf(&d.View, d.Step(e.ID().StepID())) {
 		latest := d.LatestAttempt(call.ID())
-		k, outcome := UndoneKey(&d.View, latest), Outcome(&d.View, latest.ID())
+		k, outcome := query.UndoneKey(&d.View, latest), query.Outcome(&d.View, latest.ID())
 		if k == nil || call.ID() == e.ID().StepID() || outcome == nil || outcome.Type != state.ResultValue {
 			continue
 		}
-		if used := FactsOf(latest).Once; used == nil || used.UndoneBy == "" {
+		if used := query.FactsOf(latest).Once; used == nil || used.UndoneBy == "" {
 			startOver := "submit a new run"
 			for own := range d.OnceKeysByStep(state.StepID{Run: e.Run, Number: 1}) {
-				startOver = "to start over, run this and submit again: coflux " + UndoCommand(own)
+				startOver = "to start over, run this and submit again: coflux " + query.UndoCommand(own)
 			}
 			return &Error{Code: CodeCleanedUp, Message: fmt.Sprintf("run %s would reuse the result of %s, but the effect of its key %q has been undone", e.Run, call.Target, k.Key),
 				Hint: fmt.Sprintf("%s. Or first repeat that effect with 'coflux runs rerun %s'. To continue although it is undone, use 'coflux runs rerun --keep-failures=false %s'", startOver, call.ID(), e.Run)}
@@ -131,15 +81,15 @@ func (d *Decision) checkNoEarlierUndo(e *state.Execution) error {
 		return nil
 	}
 	step := d.Step(e.ID().StepID())
-	for _, call := range EffectsOf(&d.View, d.Step(state.StepID{Run: e.Run, Number: 1})) {
+	for _, call := range query.EffectsOf(&d.View, d.Step(state.StepID{Run: e.Run, Number: 1})) {
 		latest := d.LatestAttempt(call.ID())
-		k, outcome := UndoneKey(&d.View, latest), Outcome(&d.View, latest.ID())
+		k, outcome := query.UndoneKey(&d.View, latest), query.Outcome(&d.View, latest.ID())
 		if k == nil || outcome == nil || outcome.Type != state.ResultValue || call.CreatedAt >= step.CreatedAt {
 			continue
 		}
-		if used := FactsOf(latest).Once; used != nil && used.UndoneBy != "" {
+		if used := query.FactsOf(latest).Once; used != nil && used.UndoneBy != "" {
 			undoer, _ := state.ParseStepID(used.UndoneBy)
-			if s := d.Step(undoer); s != nil && s.CreatedAt <= step.CreatedAt || IsWithin(&d.View, undoer, step.ID()) {
+			if s := d.Step(undoer); s != nil && s.CreatedAt <= step.CreatedAt || query.IsWithin(&d.View, undoer, step.ID()) {
 				continue
 			}
 		}
@@ -147,18 +97,6 @@ func (d *Decision) checkNoEarlierUndo(e *state.Execution) error {
 			Hint: fmt.Sprintf("submit a new run. If the step does not depend on that effect, use 'coflux runs rerun --keep-failures=false %s'", step.ID())}
 	}
 	return nil
-}
-
-// IsWithin reports whether a step is another step, or one of its descendants.
-func IsWithin(v *state.View, step, ancestor state.StepID) bool {
-	for depth := 0; step != ancestor; depth++ {
-		parent := ParentOf(v, step)
-		if parent == nil || depth == MaxCallers {
-			return false
-		}
-		step = parent.ID().StepID()
-	}
-	return true
 }
 
 // confirmUndos records that a task that has undone keys has succeeded, because they outlive its run.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // A key cannot know that its effect was undone, as by a refund. But a run shows when that is possible:
@@ -22,7 +23,7 @@ func (d *Decision) markUndoneKeys(root *state.Execution) {
 		return
 	}
 	marked, size, skipped := 0, 0, map[string]bool{}
-	for _, call := range EffectsOf(&d.View, d.Step(root.ID().StepID())) {
+	for _, call := range query.EffectsOf(&d.View, d.Step(root.ID().StepID())) {
 		e := d.LatestAttempt(call.ID())
 		if call.ID() == root.ID().StepID() || call.Cleanup || e.Result == nil || e.Result.Type != state.ResultSpawned && e.CompletedAt > compensation.CreatedAt {
 			continue
@@ -36,7 +37,7 @@ func (d *Decision) markUndoneKeys(root *state.Execution) {
 				continue
 			}
 			if size += len(old.Key) + len(old.Arguments) + len(old.Target) + len(old.IdempotencyKey); old.Value != nil {
-				size += storedSize(*old.Value)
+				size += query.StoredSize(*old.Value)
 			}
 			if marked == maxUndoneKeys || size > maxUndoneBytes {
 				skipped[old.Key] = true
@@ -73,16 +74,16 @@ func (d *Decision) lastCompensation(root *state.Execution) *state.Step {
 		if last = s; s.Cleanup || s.CreatedAt >= failedAt {
 			compensation = s
 		}
-		switch outcome := Outcome(&d.View, e.ID()); {
+		switch outcome := query.Outcome(&d.View, e.ID()); {
 		case outcome == nil || !outcome.Type.Failed():
-			hasEffect = hasEffect || FactsOf(e).Claimed || e.Result != nil && e.Result.Link != ""
+			hasEffect = hasEffect || query.FactsOf(e).Claimed || e.Result != nil && e.Result.Link != ""
 		case replaced[s.MemoKey] > s.Number: // a rerun has made the call again
 		case hasEffect || outcome.ReasonCode() != state.ReasonEffectRefused: // otherwise there is nothing to undo
-			failedAt = min(failedAt, max(e.CompletedAt, Last(&d.View, e.ID()).CompletedAt))
+			failedAt = min(failedAt, max(e.CompletedAt, query.Last(&d.View, e.ID()).CompletedAt))
 		}
 	}
 	// The run does not show when the workflow's own exception was first raised.
-	if r := root.Result; failedAt == never && r.Error != nil && !r.Lost() && r.Error.Type != ErrorNondeterminism {
+	if r := root.Result; failedAt == never && r.Error != nil && !r.Lost() && r.Error.Type != query.ErrorNondeterminism {
 		return last
 	}
 	return compensation
@@ -92,6 +93,6 @@ func (d *Decision) lastCompensation(root *state.Execution) *state.Step {
 func (d *Decision) WarnIfUndone(e *state.Execution, k *state.OnceKey) {
 	if k.MaybeUndone && k.Owner().Run != e.Run {
 		d.WarnRun(e, fmt.Sprintf("%s did not run, and has the result of step %s. A run that used this result has made more calls around a failure or in a clean-up, or the key of one of its own calls has been undone. If its effect is gone, as after a refund, run: coflux %s",
-			e.Target, k.Owner().StepID(), UndoCommand(k)))
+			e.Target, k.Owner().StepID(), query.UndoCommand(k)))
 	}
 }

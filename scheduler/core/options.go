@@ -1,12 +1,12 @@
 package core
 
 import (
-	"iter"
+	"maps"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Options returns the options for a run of a workflow: the registered options, overridden by the
@@ -19,33 +19,12 @@ func (d *Decision) Options(workspace, module, target string, request state.Optio
 	}
 	merged := registered.Options
 	from, to := reflect.ValueOf(request), reflect.ValueOf(&merged).Elem()
-	for _, f := range optionFields {
+	for _, f := range query.OptionFields {
 		if value := from.FieldByIndex(f.Index); !value.IsZero() || slices.Contains(explicit, f.Name) {
 			to.FieldByIndex(f.Index).Set(value)
 		}
 	}
 	return merged
-}
-
-// optionFields are the fields of state.Options, with those of an embedded struct in its place.
-var optionFields = slices.DeleteFunc(
-	reflect.VisibleFields(reflect.TypeFor[state.Options]()),
-	func(f reflect.StructField) bool { return f.Anonymous },
-)
-
-// ExplicitOptions returns the names of the options among the fields of a request, for the Given
-// field of SubmitRun and SubmitStep. Clients spell the names in camel case, Python in snake case.
-func ExplicitOptions(fields iter.Seq[string]) (options []string) {
-	for name := range fields {
-		normalized := strings.ReplaceAll(name, "_", "")
-		for _, f := range optionFields {
-			if strings.EqualFold(f.Name, normalized) {
-				options = append(options, f.Name)
-			}
-		}
-	}
-	slices.Sort(options)
-	return options
 }
 
 // SetOptions validates the options of a call and stores them in its step, whose arguments must
@@ -55,14 +34,14 @@ func SetOptions(s *state.Step, o state.Options) (err error) {
 	if s.Delay, s.Timeout = max(o.Delay, 0), max(o.Timeout, 0); s.Delay > MaxBackoff || s.Timeout > MaxBackoff {
 		return Refuse(CodeBadRequest, "the delay is %d ms and the timeout %d ms: each must be at most 100 years", s.Delay, s.Timeout)
 	}
-	if s.Lease = o.Lease; s.Lease < 0 || s.Lease > MaxLease {
+	if s.Lease = o.Lease; s.Lease < 0 || s.Lease > query.MaxLease {
 		return Refuse(CodeBadRequest, "the lease is %d ms: use at most one year, or 0 for the mesh default", s.Lease)
 	}
 	s.StepOptions = state.StepOptions(o.CommonOptions)
 	if s.Expires < 0 || s.Expires > MaxBackoff {
 		return Refuse(CodeBadRequest, "expires is %d ms: use at most 100 years, or 0 for never", s.Expires)
 	}
-	if err := CheckParams("wait_for", Params{Indexes: s.WaitFor}); err != nil {
+	if err := CheckParams("wait_for", query.Params{Indexes: s.WaitFor}); err != nil {
 		return err
 	}
 	if s.Retries, err = normalizeRetries(o.Retries); err != nil {
@@ -88,4 +67,17 @@ func inheritOptions(root, call *state.Step) {
 	root.Expires = 0
 	root.Streams = call.Streams
 	root.Timeout = call.Timeout
+}
+
+// effectiveTags returns the tags that a step's executions require. The step's tags override the
+// run's by name, and a name without values requires nothing.
+func effectiveTags(run *state.Run, s *state.Step) state.Tags {
+	if len(run.Requires)+len(s.Requires) == 0 {
+		return nil
+	}
+	tags := state.Tags{}
+	maps.Copy(tags, run.Requires)
+	maps.Copy(tags, s.Requires)
+	maps.DeleteFunc(tags, func(_ string, values []string) bool { return len(values) == 0 })
+	return tags
 }

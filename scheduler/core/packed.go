@@ -4,32 +4,17 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
-
-// IsDeleted reports whether a user or the retention settings have removed a run.
-func IsDeleted(v *state.View, run string) bool {
-	if p := v.PackByRun(run); p != nil {
-		return p.HasRemoved(run)
-	}
-	return v.IsForgotten(run)
-}
-
-// withDeletedLink returns a copy of e whose result replaces that of the deleted run it links to.
-// Without an outcome, the run of e would appear to be unfinished forever.
-func withDeletedLink(e *state.Execution) *state.Execution {
-	resolved := *e
-	resolved.Result = &state.Result{Type: state.ResultAbandoned, Reason: state.ReasonOutcomeDeleted.Text()}
-	return &resolved
-}
 
 // HoldsDeletedHandle reports whether a value has the handle of a deleted run. value may be nil.
 func HoldsDeletedHandle(v *state.View, value *state.Value) bool {
 	if value == nil {
 		return false
 	}
-	return slices.ContainsFunc(value.HeldIDs(), func(id string) bool { return IsDeleted(v, id) }) ||
+	return slices.ContainsFunc(value.HeldIDs(), func(id string) bool { return query.IsDeleted(v, id) }) ||
 		slices.ContainsFunc(value.References, func(r state.Reference) bool {
-			return r.Kind == state.KindExecution && IsDeleted(v, state.ExtractRunID(r.ID))
+			return r.Kind == state.KindExecution && query.IsDeleted(v, state.ExtractRunID(r.ID))
 		})
 }
 
@@ -49,7 +34,7 @@ func (d *Decision) checkValuesKept(id state.StepID, checked map[string]bool) err
 			d.LatestAttempt(step).Attempt != e.Attempt || !d.descendsFrom(step, id) {
 			continue
 		}
-		last := Last(&d.View, e.ID()) // in another run than the link if that has continued as new
+		last := query.Last(&d.View, e.ID()) // in another run than the link if that has continued as new
 		if last == nil || last.Result == nil {
 			continue
 		}
@@ -69,7 +54,7 @@ func (d *Decision) checkValuesKept(id state.StepID, checked map[string]bool) err
 // descendsFrom reports whether ancestor has called a step of its run, directly or indirectly.
 func (d *Decision) descendsFrom(step, ancestor state.StepID) bool {
 	for ancestor.Number > 1 && step.Number > ancestor.Number {
-		parent := ParentOf(&d.View, step)
+		parent := query.ParentOf(&d.View, step)
 		if parent == nil {
 			return false
 		}
@@ -88,20 +73,10 @@ func (d *Decision) RequireUnpacked(workspace, run string) error {
 	if run == "" || d.Run(run) != nil {
 		return nil
 	}
-	if p := VisiblePack(&d.View, workspace, run); p != nil && p.Has(run) {
+	if p := query.VisiblePack(&d.View, workspace, run); p != nil && p.Has(run) {
 		return &Error{Code: CodePacked, Message: "run " + run + " is packed", Details: map[string]string{"run": run}}
 	}
 	return nil
-}
-
-// VisiblePack returns the pack of a run as seen from a workspace, or nil if the run is not packed
-// or belongs to another project.
-func VisiblePack(v *state.View, workspace, run string) *state.Pack {
-	p := v.PackByRun(run)
-	if p == nil || p.Workspace != workspace && v.Project(p.Workspace) != v.Project(workspace) {
-		return nil
-	}
-	return p
 }
 
 // RequireAwaitedUnpacked calls RequireUnpacked for the references in the awaited arguments.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -54,15 +55,6 @@ func namesTarget(name, module, target string) bool {
 	return name == target || qualified && m == module && t == target
 }
 
-// RefreshSince returns a copy of r that starts at the given log time, unless r is nil or already
-// has a start. Runs whose refreshes have the same start share their new results.
-func RefreshSince(r *state.Refresh, since int64) *state.Refresh {
-	if r == nil || r.Since != 0 {
-		return r
-	}
-	return &state.Refresh{Tasks: r.Tasks, Since: since}
-}
-
 func refreshes(r *state.Refresh, module, target string) bool {
 	return len(r.Tasks) == 0 || slices.ContainsFunc(r.Tasks, func(name string) bool { return namesTarget(name, module, target) })
 }
@@ -77,18 +69,13 @@ func (d *Decision) isOutdated(e *state.Execution, link string, createdAt int64) 
 	if refreshes(r, e.Module, e.Target) && createdAt < r.Since {
 		return true
 	}
-	if run := d.Run(state.ExtractRunID(link)); run != nil && createdAt >= r.Since && IncludesRefresh(run.Refresh, r) {
+	if run := d.Run(state.ExtractRunID(link)); run != nil && createdAt >= r.Since && query.IncludesRefresh(run.Refresh, r) {
 		return false
 	}
-	w := newSourceWalk(&d.View, maxSourceSteps)
-	return !w.addLink(e, link) || slices.ContainsFunc(w.sources, func(s state.CacheSource) bool {
+	w := query.NewSourceWalk(&d.View, query.MaxSourceSteps)
+	return !w.AddLink(e, link) || slices.ContainsFunc(w.Sources, func(s state.CacheSource) bool {
 		return s.At <= r.Since && refreshes(r, s.Module, s.Target)
 	})
-}
-
-// IncludesRefresh reports whether a run with the refresh a ignores everything that b does.
-func IncludesRefresh(a, b *state.Refresh) bool {
-	return a != nil && a.Since >= b.Since && (len(a.Tasks) == 0 || slices.Equal(a.Tasks, b.Tasks))
 }
 
 // evictUnfinished removes the cache key from the calls in e's workspace that e replaces and that
@@ -128,12 +115,12 @@ func (d *Decision) warnIfNotRefreshed(e *state.Execution) {
 	if run == nil || run.Refresh == nil || len(run.Refresh.Tasks) == 0 || run.Parent != "" {
 		return
 	}
-	w := newSourceWalk(&d.View, maxStepsForWarning)
-	if !w.addStep(e.ID().StepID()) {
+	w := query.NewSourceWalk(&d.View, maxStepsForWarning)
+	if !w.AddStep(e.ID().StepID()) {
 		return
 	}
 	missing := slices.DeleteFunc(slices.Clone(run.Refresh.Tasks), func(name string) bool {
-		return slices.ContainsFunc(w.sources, func(s state.CacheSource) bool { return namesTarget(name, s.Module, s.Target) })
+		return slices.ContainsFunc(w.Sources, func(s state.CacheSource) bool { return namesTarget(name, s.Module, s.Target) })
 	})
 	if len(missing) > 0 {
 		d.Warn(e, "This run did not refresh "+strings.Join(missing, ", ")+", because it made no such call.")

@@ -1,6 +1,9 @@
 package core
 
-import "github.com/coflux-mesh/coflux/consensus/state"
+import (
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+)
 
 // Request is a request to the scheduler. Requests are sent between nodes, so their fields are plain
 // data.
@@ -162,4 +165,31 @@ type Call struct {
 	Module    string        `codec:"m,omitempty"`
 	Target    string        `codec:"t"`
 	Arguments []state.Value `codec:"a,omitempty"`
+}
+
+// Offers is the response to calls.OfferRequest.
+type Offers struct {
+	List []Offer `codec:"l,omitempty"`
+	// RecurrenceStart is the field of the requesting attempt. The keys of its calls depend on it.
+	RecurrenceStart int `codec:"r,omitempty"`
+}
+
+// Offer is the finished execution that a replayed call would get if it were made now.
+type Offer struct {
+	// Key is the calls.OfferKey of that call.
+	Key       query.MatchKey `codec:"k"`
+	Execution string         `codec:"e"`
+	// Value is the result, or nil if it is large or secret. At is the log time at which it arrived.
+	Value *state.Value `codec:"v,omitempty"`
+	At    int64        `codec:"t,omitempty"`
+}
+
+// RunReplies is the response to SubmitRuns.
+type RunReplies struct {
+	// Replies has the replies to the first submissions, at least one. The requester sends the
+	// others again.
+	Replies []Reply `codec:"r"`
+	// Retried reports that an earlier attempt may have started the runs that this one has not. The
+	// requesting node sets it.
+	Retried bool `codec:"-"`
 }

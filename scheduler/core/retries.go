@@ -1,10 +1,10 @@
 package core
 
 import (
-	"iter"
 	"math"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Upper bounds of retry options: a hundred years, and more attempts than are reached in practice.
@@ -42,7 +42,7 @@ func normalizeRetries(r *state.Retries) (*state.Retries, error) {
 // cancelled.
 func (d *Decision) retry(e *state.Execution, result *state.Result) (next *state.Execution, delay int64) {
 	step := d.Step(e.ID().StepID())
-	if !result.Type.Failed() || !retriesLeft(&d.View, step, e) || d.Archived(e.Workspace) {
+	if !result.Type.Failed() || !query.RetriesLeft(&d.View, step, e) || d.Archived(e.Workspace) {
 		return nil, 0
 	}
 	if r := result.Error; r != nil && r.Retryable != nil && !*r.Retryable {
@@ -60,19 +60,7 @@ func (d *Decision) retry(e *state.Execution, result *state.Result) (next *state.
 	if step.Retries.Limit == nil || step.Retries.Exponential {
 		jitter = d.random.Float64()
 	}
-	return next, RetryDelay(step.Retries, e.Failures-earlierFreeRetries(&d.View, e), jitter)
-}
-
-// retriesLeft reports whether the step's retries allow another attempt after a failure of the
-// execution.
-func retriesLeft(v *state.View, s *state.Step, e *state.Execution) bool {
-	limit := 0
-	if s.Retries != nil && s.Retries.Limit == nil {
-		return true
-	} else if s.Retries != nil {
-		limit = *s.Retries.Limit
-	}
-	return e.Failures < limit+max(FactsOf(e).FreeRetries, earlierFreeRetries(v, e))
+	return next, RetryDelay(step.Retries, e.Failures-query.EarlierFreeRetries(&d.View, e), jitter)
 }
 
 // RetryDelay returns the delay before the next attempt, in milliseconds, given the number of
@@ -90,56 +78,4 @@ func RetryDelay(r *state.Retries, failures int, jitter float64) int64 {
 		fraction = float64(failures) / float64(max(*r.Limit-1, 1))
 	}
 	return r.BackoffMin + int64(math.Round(fraction*float64(r.BackoffMax-r.BackoffMin)))
-}
-
-// FailuresAfter returns the number of consecutive failures up to and including e, which must
-// already have its result.
-func FailuresAfter(e *state.Execution) int {
-	if e.Result == nil || !e.Result.Type.Failed() {
-		return 0
-	}
-	return e.Failures + 1
-}
-
-// EarlierAttempts yields the attempts before e in its workspace, newest first. Attempts in other
-// workspaces do not count and do not block e.
-func EarlierAttempts(v *state.View, e *state.Execution) iter.Seq[*state.Execution] {
-	return func(yield func(*state.Execution) bool) {
-		for earlier := range v.AttemptsBefore(e.ID()) {
-			if earlier.Workspace == e.Workspace && !yield(earlier) {
-				return
-			}
-		}
-	}
-}
-
-// LastAttempt returns the last attempt that follows from e by retry, recurrence or suspension, or e
-// itself.
-func LastAttempt(v *state.View, e *state.Execution) *state.Execution {
-	for e.Result != nil && e.Result.Retry > e.Attempt {
-		next := v.Execution(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: e.Result.Retry})
-		if next == nil {
-			break
-		}
-		e = next
-	}
-	return e
-}
-
-// FirstAttempt returns the earliest of e's predecessors, or e itself if it has none.
-func FirstAttempt(v *state.View, e *state.Execution) *state.Execution {
-	for prev := PredecessorOf(v, e); prev != nil; prev = PredecessorOf(v, e) {
-		e = prev
-	}
-	return e
-}
-
-// PredecessorOf returns the attempt that e follows, or nil if it follows none.
-func PredecessorOf(v *state.View, e *state.Execution) *state.Execution {
-	for earlier := range v.AttemptsBefore(e.ID()) {
-		if earlier.Result != nil && earlier.Result.Retry == e.Attempt {
-			return earlier
-		}
-	}
-	return nil
 }

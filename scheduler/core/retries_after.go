@@ -3,9 +3,9 @@ package core
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // RetryAfter is the request of a function that has raised coflux.RetryAfter.
@@ -25,7 +25,7 @@ const MaxFreeRetries = 100
 
 // withFreeRetries returns e with its Facts.FreeRetries, given that it has failed. r may be nil.
 func (d *Decision) withFreeRetries(e *state.Execution, r *RetryAfter) *state.Execution {
-	count := earlierFreeRetries(&d.View, e)
+	count := query.EarlierFreeRetries(&d.View, e)
 	if r != nil && r.Free && count < MaxFreeRetries {
 		count++
 	}
@@ -33,19 +33,6 @@ func (d *Decision) withFreeRetries(e *state.Execution, r *RetryAfter) *state.Exe
 		return e
 	}
 	return e.WithFacts(func(f *state.Facts) { f.FreeRetries = count })
-}
-
-// earlierFreeRetries returns how many of the consecutive failures before e have used no retry.
-func earlierFreeRetries(v *state.View, e *state.Execution) int {
-	if e.Failures == 0 {
-		return 0
-	}
-	for earlier := range EarlierAttempts(v, e) {
-		if earlier.Failures < e.Failures {
-			return FactsOf(earlier).FreeRetries
-		}
-	}
-	return 0
 }
 
 var defaultBackoff = &state.Retries{BackoffMin: 1000, BackoffMax: 60_000, Exponential: true}
@@ -65,7 +52,7 @@ func (d *Decision) applyRetryAfter(e *state.Execution, result *state.Result, r *
 		delay = RetryDelay(step.Retries, e.Failures, d.random.Float64())
 	}
 	note := ""
-	if !isRetried && FactsOf(e).FreeRetries == MaxFreeRetries {
+	if !isRetried && query.FactsOf(e).FreeRetries == MaxFreeRetries {
 		note = fmt.Sprintf(". The call has already been delayed %d times, after which RetryAfter uses a retry: raise retries=, or lower rate=", MaxFreeRetries)
 	} else if !isRetried && step.Retries == nil && step.Item == nil {
 		note = ". The call is not retried, because it has no retries: set retries="
@@ -75,10 +62,10 @@ func (d *Decision) applyRetryAfter(e *state.Execution, result *state.Result, r *
 		annotated.Message += note
 		result.Error = &annotated
 	}
-	limits := NewDeclaredLimits(&d.View)
-	for _, limit := range limits.targets[e.Class().Untagged()] {
+	limits := query.NewDeclaredLimits(&d.View)
+	for _, limit := range limits.Targets()[e.Class().Untagged()] {
 		if limit.Rate != nil && limit.Name == r.Pause {
-			d.pause(e.Workspace, expandLimitName(limit, limits.argumentsOf(e)), d.Now+delay)
+			d.pause(e.Workspace, query.ExpandLimitName(limit, limits.ArgumentsOf(e)), d.Now+delay)
 		}
 	}
 	return delay
@@ -91,23 +78,4 @@ func (d *Decision) pause(workspace, name string, until int64) {
 		paused.PausedUntil, paused.Until = until, max(paused.Until, until)
 		d.Put(&paused)
 	}
-}
-
-// endPause ends the pause of the named rate limit, and reports whether there was one.
-func (d *Decision) endPause(workspace, name string) bool {
-	old := d.Starts(workspace, name)
-	if old == nil || old.PausedUntil <= d.Now {
-		return false
-	}
-	resumed := *old
-	resumed.PausedUntil = 0
-	d.Put(&resumed)
-	for _, c := range slices.Collect(d.GatedTargets()) {
-		// Without a version of the limits, the gate is checked again.
-		gate := &state.Gate{Workspace: c.Workspace, Module: c.Module, Target: c.Target, Type: c.Type, Code: c.Code, Name: name}
-		if c.Workspace == workspace && d.HasGate(gate) {
-			d.Put(gate)
-		}
-	}
-	return true
 }

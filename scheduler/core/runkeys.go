@@ -1,6 +1,9 @@
 package core
 
-import "github.com/coflux-mesh/coflux/consensus/state"
+import (
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+)
 
 // A run key is scoped to its workflow. The first workflow that uses a key stores it under the key alone,
 // where every version finds it. Any other one stores it under its name and the key.
@@ -65,4 +68,13 @@ func (r *SubmitRun) RecordKey(d *Decision, run, caller string) error {
 	}
 	d.Put(&k)
 	return nil
+}
+
+// calledRunKey returns the key of a run whose parent is e, and that the run caller starts. Runs that
+// continue each other may share a parent, so each derives its key from the previous one.
+func (d *Decision) calledRunKey(caller *state.Run, e *state.Execution) string {
+	if caller.ID != e.Run {
+		return query.DeriveKey(query.StepKey(&d.View, state.StepID{Run: caller.ID, Number: 1}), "run")
+	}
+	return query.DeriveKey(query.IdempotencyKey(&d.View, e), "run")
 }

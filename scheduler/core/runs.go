@@ -6,6 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -105,7 +106,7 @@ func (r *SubmitRun) StartPeriod(
 	} else if err := d.CheckSent(r.Workspace, r.Sent); err != nil {
 		return "", err
 	}
-	if err := CheckTags(o.Requires); err != nil {
+	if err := query.CheckTags(o.Requires); err != nil {
 		return "", Refuse(CodeBadRequest, "requires: %s", err)
 	}
 	arguments, err := d.ResolveAll(r.Workspace, r.Arguments)
@@ -119,7 +120,7 @@ func (r *SubmitRun) StartPeriod(
 		ID: d.NewRunID(), Workspace: r.Workspace,
 		Module: r.Module, Target: r.Target, CreatedAt: d.Now, Steps: 1, RequestID: r.RequestID,
 		Requires: o.Requires, Memo: o.Memo, Durable: o.Durable, CreatedBy: d.Creator(),
-		ScheduledAt: r.At, ForAlert: r.ForAlert, Labels: r.Labels.With(nil), Refresh: RefreshSince(r.Refresh, d.Now), Tenant: r.Tenant,
+		ScheduledAt: r.At, ForAlert: r.ForAlert, Labels: r.Labels.With(nil), Refresh: query.RefreshSince(r.Refresh, d.Now), Tenant: r.Tenant,
 	}
 	run.Period = period
 	run.Zone = zone
@@ -142,12 +143,12 @@ func (r *SubmitRun) StartPeriod(
 	}
 	step := &state.Step{
 		Run: run.ID, Number: 1, Module: r.Module, Target: r.Target, Type: state.TypeWorkflow,
-		Arguments: arguments, CreatedAt: d.Now, Durable: o.Durable, Sent: r.Sent, Key: NewRunKey(run), Trace: r.Trace.Sanitized(),
+		Arguments: arguments, CreatedAt: d.Now, Durable: o.Durable, Sent: r.Sent, Key: query.NewRunKey(run), Trace: r.Trace.Sanitized(),
 	}
 	if r.Signature != "" {
 		d.SetSignature(step, r.Signature)
 	} else {
-		d.SetSignature(step, RegisteredSignature(&d.View, r.Workspace, r.Module, r.Target))
+		d.SetSignature(step, query.RegisteredSignature(&d.View, r.Workspace, r.Module, r.Target))
 	}
 	d.MaskArguments(r.Workspace, step)
 	if err := SetOptions(step, o); err != nil {
@@ -157,7 +158,7 @@ func (r *SubmitRun) StartPeriod(
 		return "", err
 	}
 	if o.Memo {
-		step.MemoKey = ArgumentsKey(CalleeKey(r.Module+":"+r.Target, r.Sent), "", Params{All: true}, r.Arguments)
+		step.MemoKey = query.ArgumentsKey(query.CalleeKey(r.Module+":"+r.Target, r.Sent), "", query.Params{All: true}, r.Arguments)
 	}
 	d.Put(run)
 	d.Put(step)

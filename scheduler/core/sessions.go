@@ -1,181 +1,17 @@
 package core
 
 import (
-	"errors"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // WorkerPrefix is the prefix of the node ID of a worker.
 const WorkerPrefix = state.WorkerPrefix
 
-// OpenSession registers an agent. It is idempotent.
-//
-// It also asserts (node/RULES.md 6) that the agent's node holds its data directory and has
-// killed any processes left by an earlier boot, so earlier sessions of the node are lost
-// immediately.
-//
-// An agent never sends the ID of a session that it knows to be lost. Once the session's row has
-// been swept, the ID would count as new and displace a session of the same boot of the node.
-type OpenSession struct {
-	// Session is the ID, chosen by the agent. It is fresh and unguessable at each start and after
-	// each loss.
-	Session string
-	Project string
-	// Workspace is the name of the workspace to serve. It is created if it does not exist.
-	Workspace string
-	// WorkspaceID is the workspace that an earlier session of this boot of the node served, or ""
-	// for the first session. It is served again even if it was renamed. If it was archived, a
-	// workspace named Workspace is served if it exists, but is not created.
-	WorkspaceID    string
-	Node, NodeName string
-	// Boot identifies the boot of the node. Later boots compare greater.
-	Boot    string
-	Slots   int
-	Targets []state.DeclaredTarget
-	// Provides and Accepts are the agent's tags. It also provides node:NAME, unless Provides has a
-	// node tag (see NodeTag).
-	Provides, Accepts state.Tags
-	// Resources are the resources available to executions.
-	Resources state.Amounts `codec:",omitempty"`
-	// Schema is the highest schema number whose frames the agent supports.
-	Schema int
-	// Previous is the session that the node had when it crashed, if its executions are known.
-	Previous *PreviousSession `codec:",omitempty"`
-	// NodeSlots is as in state.Session. If it is set, the session serves WorkspaceID or nothing.
-	NodeSlots int `codec:",omitempty"`
-}
-
-func (r *OpenSession) Decide(d *Decision) (Response, error) {
-	if r.Session == "" || r.Node == "" {
-		return Response{}, Refuse(CodeBadRequest, "a session requires an ID and a node")
-	}
-	if r.Session == state.ClientSession {
-		return Response{}, Refuse(CodeBadRequest, "the session ID %q is reserved", r.Session)
-	}
-	if err := errors.Join(CheckTags(r.Provides), CheckTags(r.Accepts)); err != nil {
-		return Response{}, Refuse(CodeBadRequest, "invalid session tags: %s", err)
-	}
-	if s := d.Session(r.Session); s != nil {
-		if s.State == state.SessionLost || d.Archived(s.Workspace) {
-			return Response{}, Refuse(CodeFenced, "session %s was lost: %s", s.ID, s.Reason)
-		}
-		return Response{WorkspaceID: s.Workspace}, nil
-	}
-	for s := range d.SessionsByNode(r.Node) {
-		if s.Boot > r.Boot {
-			return Response{}, Refuse(CodeFenced, "a newer instance of node %s already has a session", r.NodeName)
-		}
-	}
-	for s := range d.SessionsByNode(r.Node) {
-		if r.replaces(s) {
-			d.unassignUnreceived(s, r.Previous)
-			d.LoseSession(s, "node "+s.NodeName+" was restarted")
-		}
-	}
-	if err := r.CheckVersion(&d.View); err != nil {
-		return Response{}, err
-	}
-	w, err := r.resolveWorkspace(d)
-	if err != nil {
-		return Response{}, err
-	}
-	if err := d.Hooks.AdmitWorker(d, r, w.ID); err != nil {
-		return Response{}, err
-	}
-	d.resetEstimatesForFiles(w.ID, r.Targets)
-	d.PutOpen(state.Session{
-		ID: r.Session, Workspace: w.ID, Node: r.Node, NodeName: r.NodeName, Boot: r.Boot, Slots: r.Slots,
-		Targets: r.Targets, OpenedAt: d.Now, Provides: withNodeTag(r.Provides, r.NodeName), Accepts: r.Accepts, Schema: r.Schema, Resources: r.Resources,
-		Lease: d.Setting(state.SettingShortLease, ShortLease), NodeSlots: r.NodeSlots,
-	})
-	return Response{WorkspaceID: w.ID}, nil
-}
-
-// replaces reports whether the new session ends an earlier one of its node. A secondary session leaves
-// that of the first workspace to its successor, which knows what it has received.
-func (r *OpenSession) replaces(s *state.Session) bool {
-	switch {
-	case !s.IsSecondary():
-		return r.NodeSlots == 0
-	case s.Boot != r.Boot:
-		return true
-	}
-	return r.NodeSlots > 0 && s.Workspace == r.WorkspaceID
-}
-
-// resolveWorkspace returns the workspace that the session serves.
-func (r *OpenSession) resolveWorkspace(d *Decision) (*state.Workspace, error) {
-	previous := d.Workspace(r.WorkspaceID)
-	if r.NodeSlots > 0 && (previous == nil || !previous.Live()) {
-		return nil, Refuse(CodeNotFound, "workspace %s was archived", r.Workspace)
-	}
-	if previous == nil || previous.Project != r.Project {
-		return d.ensureWorkspace(r.Project, r.Workspace)
-	}
-	if previous.Live() {
-		return previous, nil
-	}
-	if w := d.WorkspaceByName(r.Project, r.Workspace); w != nil {
-		return w, nil
-	}
-	return nil, Refuse(CodeNotFound, "workspace %s was archived: create it again, or restart the node to do so", r.Workspace)
-}
-
 // Archived reports whether a workspace is archived.
 func (d *Decision) Archived(workspace string) bool {
 	w := d.Workspace(workspace)
 	return w != nil && !w.Live()
-}
-
-// UpdateSession updates an agent's targets after a reload, or marks it as draining.
-type UpdateSession struct {
-	Session  string
-	Targets  []state.DeclaredTarget
-	Draining bool
-	// TimeLeft is the time until the session's deadline, in milliseconds, or 0 if it has none. It is
-	// relative because clocks differ.
-	TimeLeft int64             `codec:",omitempty"`
-	Report   *state.CodeReport `codec:",omitempty"`
-	FullDisk *state.FullDisk   `codec:",omitempty"`
-}
-
-func (r *UpdateSession) SessionField() *string { return &r.Session }
-
-func (r *UpdateSession) Decide(d *Decision) (Response, error) {
-	old := d.Session(r.Session)
-	if old == nil || old.State == state.SessionLost || d.Archived(old.Workspace) {
-		return Response{}, Refuse(CodeFenced, "session %s was lost", r.Session)
-	}
-	s := *old
-	d.resetEstimatesForFiles(s.Workspace, r.Targets)
-	s.Targets, s.Report = r.Targets, r.Report
-	if deadline := d.Now + r.TimeLeft; r.TimeLeft > 0 && (s.Deadline == 0 || deadline < s.Deadline) { // a delayed request overstates it
-		s.Deadline = deadline
-	}
-	if s.FullDisk = r.FullDisk; r.Draining {
-		s.State, s.Drained = state.SessionDraining, false
-		d.Put(&s)
-	} else {
-		d.PutOpen(s)
-	}
-	return Response{}, nil
-}
-
-// LoseSession marks a session as lost, because its lease has expired at the leader or an operator
-// has declared its processes dead. An unknown session is already lost.
-type LoseSession struct {
-	Session string
-	Reason  string
-}
-
-func (r *LoseSession) SessionField() *string { return &r.Session }
-
-func (r *LoseSession) Decide(d *Decision) (Response, error) {
-	if s := d.Session(r.Session); s != nil {
-		d.LoseSession(s, r.Reason)
-	}
-	return Response{}, nil
 }
 
 // LoseSession fences a session from this log entry on. A sweep abandons its executions.
@@ -224,7 +60,7 @@ func (d *Decision) SweepSession(s *state.Sweep, limit int) (used int, done bool)
 		if used == limit {
 			return used, false
 		}
-		d.endLease(e, s.Reason)
+		d.EndLease(e, s.Reason)
 		used++
 	}
 	if session := d.Session(s.Subject); session != nil {
@@ -234,4 +70,49 @@ func (d *Decision) SweepSession(s *state.Sweep, limit int) (used int, done bool)
 		d.Delete(tally)
 	}
 	return used, true
+}
+
+// Unassign returns a withheld execution to its place in the queue. Its agent must never have
+// received it.
+func (d *Decision) Unassign(id state.ExecutionID) {
+	e := d.Execution(id)
+	if e == nil || e.Session == "" || e.Result != nil {
+		return
+	}
+	if h := d.Hold(e); h != nil {
+		d.ReleaseHold(h, id)
+	}
+	queued := *d.Execution(id)
+	queued.Session, queued.Node, queued.AssignedAt = "", "", 0
+	queued.Files, queued.FilesDiffer = d.preferredFiles(e, d.Step(id.StepID())), false
+	d.Hooks.FollowMove(d, &queued)
+	d.Put(&queued)
+	if tally := d.Tally(e.Session); tally != nil {
+		d.Put(&state.Tally{Session: e.Session, Executions: tally.Executions - 1})
+	}
+	d.Emit(EventUnassigned, e.Session, id)
+}
+
+// HomeNode returns the node to which an execution's calls with same_node=True are attributed. If
+// the execution resumes on another node after a loss, the calls are repeated there because the
+// files are lost, unless they have restart=False. After a suspension they are not repeated, or the
+// execution could keep suspending on them forever.
+func (d *Decision) HomeNode(e *state.Execution) string {
+	for {
+		prev := query.PredecessorOf(&d.View, e)
+		if prev == nil || prev.Result.Type != state.ResultSuspended {
+			return e.Node
+		}
+		e = prev
+	}
+}
+
+// PutOpen writes a session whose agent is ready for work. It is open, unless its machine is
+// drained or its disk is full.
+func (d *Decision) PutOpen(s state.Session) {
+	s.State, s.Drained = state.SessionOpen, d.Drain(s.NodeName) != nil || s.FullDisk != nil
+	if s.Drained {
+		s.State = state.SessionDraining
+	}
+	d.Put(&s)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // OnDue runs the checks that precede placement. It is called when an execution becomes due, and
@@ -28,35 +29,12 @@ func (d *Decision) OnDue(id state.ExecutionID) {
 // everything that is due afterward.
 const MaxSpawnArguments = state.MaxEntry * 3 / 4
 
-// SizeOf returns an upper bound on the size of values in a row, in bytes.
-func SizeOf(values []state.Value) (bytes int) {
-	const overhead = 64 // field names and lengths of a value or reference
-	for i := range values {
-		bytes += len(values[i].Data) + len(values[i].BlobKey) + len(values[i].Key) + len(values[i].Canonical) + len(values[i].Pickle) + overhead
-		for _, r := range values[i].References {
-			bytes += len(r.Kind) + len(r.ID) + len(r.Module) + len(r.Target) + len(r.Format) + len(r.BlobKey) + len(r.Metadata) + len(r.Name) + overhead
-		}
-	}
-	return bytes
-}
-
-// storedSize is like SizeOf, but includes the encrypted copies of values that contain secrets.
-func storedSize(values ...state.Value) int {
-	bytes := SizeOf(values)
-	for i := range values {
-		if sealed := values[i].Sealed; sealed != nil {
-			bytes += storedSize(*sealed)
-		}
-	}
-	return bytes
-}
-
 // spawn starts a run for a workflow call, with the call's arguments, tags, retries, cache and
 // timeout. Delay and defer apply before the start and have already been handled, except for the
 // interval of a recurrent workflow. The caller waits for the run's root, so the root is placed
 // before new runs.
 func (d *Decision) spawn(e *state.Execution, call *state.Step) {
-	first := d.createCalledRun(d.Run(e.Run), e, call)
+	first := d.CreateCalledRun(d.Run(e.Run), e, call)
 	first.Job.Expires = call.Expires
 	if call.Sent != nil {
 		first.Code = e.Code // a rerun may have newer packages than its step
@@ -65,9 +43,9 @@ func (d *Decision) spawn(e *state.Execution, call *state.Step) {
 	d.Enqueue(first, 0)
 }
 
-// createCalledRun creates a run whose parent is e, and that inherits from the run caller. It returns
+// CreateCalledRun creates a run whose parent is e, and that inherits from the run caller. It returns
 // the first attempt of its root, to be queued.
-func (d *Decision) createCalledRun(caller *state.Run, e *state.Execution, call *state.Step) *state.Execution {
+func (d *Decision) CreateCalledRun(caller *state.Run, e *state.Execution, call *state.Step) *state.Execution {
 	run := &state.Run{
 		ID: d.NewRunID(), Workspace: e.Workspace, Module: e.Module, Target: e.Target, CreatedAt: d.Now, Steps: 1,
 		Requires: effectiveTags(caller, call), Parent: e.ID().String(), Memo: call.Memo, Durable: call.Durable,
@@ -98,12 +76,4 @@ func (d *Decision) createCalledRun(caller *state.Run, e *state.Execution, call *
 
 // Spawned returns the root execution of the run that a workflow call started, or nil if e started
 // none.
-func (d *Decision) Spawned(e *state.Execution) *state.Execution { return SpawnedRoot(&d.View, e) }
-
-func SpawnedRoot(v *state.View, e *state.Execution) *state.Execution {
-	if e.Result == nil || e.Result.Type != state.ResultSpawned {
-		return nil
-	}
-	id, _ := state.ParseExecutionID(e.Result.Link)
-	return v.Execution(id)
-}
+func (d *Decision) Spawned(e *state.Execution) *state.Execution { return query.SpawnedRoot(&d.View, e) }

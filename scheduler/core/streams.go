@@ -1,119 +1,15 @@
 package core
 
 import (
-	"fmt"
-	"regexp"
-	"slices"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
-// Reasons for the end of a stream, as reported to readers.
-const (
-	StreamComplete  = "complete"
-	StreamErrored   = "errored"
-	StreamCancelled = "cancelled"
-	StreamAbandoned = "abandoned"
-	StreamCrashed   = "crashed"
-	StreamTimeout   = "timeout"
-	StreamRecurred  = "recurred"
-)
-
-// MaxStreams is the maximum number of streams that an execution may write.
-const MaxStreams = 1000
-
-// OpenStream opens a stream for a running execution to write. After a suspension, it reopens the
-// stream that was previously opened at the same position.
-type OpenStream struct {
-	Session, Execution string
-	// Position is the sequence number of the request within the execution, from 0. It identifies
-	// duplicates.
-	Position int
-}
-
-func (r *OpenStream) SessionField() *string { return &r.Session }
-
-func (r *OpenStream) Decide(d *Decision) (Response, error) {
-	e, err := d.LiveExecution(r.Session, r.Execution)
-	if err != nil {
-		return Response{}, err
-	}
-	s := &state.Stream{Run: e.Run, Step: e.Step, Workspace: e.Workspace, Attempt: e.Attempt, Position: r.Position}
-	exists, opened := false, 0
-	for other := range d.StreamsByStep(e.ID().StepID()) {
-		if other.Attempt == e.Attempt && other.Position == r.Position {
-			*s, exists = *other, true
-			break
-		}
-		if s.Index = max(s.Index, other.Index+1); other.Attempt == e.Attempt {
-			opened++
-		}
-	}
-	if !exists && opened >= MaxStreams {
-		return Response{}, Refuse(CodeTooLarge, "execution %s has opened %d streams, which is the maximum: write the others in separate tasks", e.ID(), MaxStreams)
-	}
-	if !exists || s.Paused {
-		s.Paused = false
-		d.Put(s)
-	}
-	return Response{Stream: s.ID().String(), Length: d.StreamLength(s.ID()), Ended: s.End != nil}, nil
-}
-
-// WriteStream appends items to a stream, ends it, or both. It may arrive after the execution's
-// result, because the process keeps running as long as it has streams to write.
-type WriteStream struct {
-	Session, Execution string
-	Index              int
-	// First is the index of the first of Items. Items that the stream already has are duplicates.
-	First  int64
-	Items  []state.Value
-	Ending *state.StreamEnd
-	// AfterSIGTERM is as in ReportResult, for the generator.
-	AfterSIGTERM bool `codec:",omitempty"`
-}
-
-func (r *WriteStream) SessionField() *string { return &r.Session }
-
-func (r *WriteStream) Decide(d *Decision) (Response, error) {
-	e, err := d.LiveExecution(r.Session, r.Execution)
-	if e == nil || err != nil && (e.Result == nil || e.Result.Type != state.ResultValue) {
-		return Response{}, err
-	}
-	s := d.Stream(state.StreamID{StepID: e.ID().StepID(), Index: r.Index})
-	if s == nil || s.Attempt != e.Attempt || s.Paused {
-		return Response{}, Refuse(CodeFenced, "execution %s is not the writer of stream %d of its step", r.Execution, r.Index)
-	}
-	length := d.StreamLength(s.ID())
-	if r.First+int64(len(r.Items)) <= length && (r.Ending == nil || s.End != nil) {
-		return Response{}, nil // a duplicate
-	}
-	if s.End != nil {
-		return Response{}, Refuse(CodeFenced, "stream %s has ended (%s)", s.ID(), s.End.Reason)
-	}
-	if r.First > length {
-		return Response{}, Refuse(CodeBadRequest, "stream %s has %d items, so the next one cannot be number %d", s.ID(), length, r.First)
-	}
-	if items := r.Items[min(length-r.First, int64(len(r.Items))):]; len(items) > 0 {
-		if items, err = d.ResolveAll(e.Workspace, items); err != nil {
-			return Response{}, err
-		}
-		d.putChunk(s.ID(), &state.Chunk{First: length, Items: items})
-	}
-	if r.Ending != nil {
-		d.endStream(s, r.Ending)
-		d.reportUnfinishedGenerator(e, s.ID())
-	}
-	if r.AfterSIGTERM {
-		d.distrustResult(e)
-	}
-	return Response{}, nil
-}
-
-func (d *Decision) endStream(s *state.Stream, ending *state.StreamEnd) {
+func (d *Decision) EndStream(s *state.Stream, ending *state.StreamEnd) {
 	ended := *s
 	ended.End = ending
 	d.Put(&ended)
-	d.wakeReaders(s.ID())
+	d.WakeReaders(s.ID())
 	writer := d.Execution(s.Writer())
 	if writer != nil && writer.Result != nil && !d.Streaming(writer) {
 		d.endInlineCalls(writer, nil) // a generator also makes calls after its result
@@ -130,72 +26,27 @@ func (d *Decision) openStreams(e *state.Execution) (open []*state.Stream) {
 	return open
 }
 
-// transferStreams transfers the streams of a suspended execution to the next attempt, which reopens
-// all of them, including those that have ended.
-func (d *Decision) transferStreams(e, next *state.Execution) {
-	for _, s := range slices.Collect(d.StreamsByStep(e.ID().StepID())) {
-		if s.Attempt == e.Attempt {
-			transferred := *s
-			transferred.Attempt, transferred.Paused = next.Attempt, true
-			d.Put(&transferred)
-		}
-	}
-}
-
 // endStreams ends the streams that an execution has left open.
 func (d *Decision) endStreams(e *state.Execution, ending *state.StreamEnd) {
 	streams := d.openStreams(e)
 	for _, s := range streams {
-		d.endStream(s, ending)
+		d.EndStream(s, ending)
 	}
 	if len(streams) > 0 && e.Result != nil && e.Result.Type == state.ResultValue {
 		d.CloseEventWaits(e, nil) // a generator also waits after its result
 	}
 }
 
-// StreamEnding returns the reason why a stream has ended, or nil while more items may follow. If
-// the writer itself failed, its error is the stream's error. If the writer ended in another way
-// before its stream did, the error names the step and describes what happened.
-func StreamEnding(v *state.View, s *state.Stream) *state.StreamEnd {
-	if s.End == nil || s.End.Reason == StreamComplete || s.End.Reason == StreamErrored && s.End.Error != nil {
-		return s.End
-	}
-	ending, e := *s.End, v.Execution(s.Writer())
-	switch {
-	case e == nil:
-	case ending.Reason != StreamErrored:
-		message := fmt.Sprintf("%s/%s (%s) did not finish its stream", e.Module, e.Target, e.ID().StepID())
-		if ending.Error != nil {
-			message += ": " + ending.Error.Message
-		} else if e.Result != nil && lossReason(e.Result) != "" {
-			message += ": " + lossReason(e.Result)
-		}
-		ending.Error = streamError(message)
-	case e.Result != nil:
-		ending.Error = e.Result.Error
-	}
-	return &ending
-}
-
-// streamError returns the error for a stream whose writer did not raise one, or nil if reason is
-// empty.
-func streamError(reason string) *state.Error {
-	if reason == "" {
-		return nil
-	}
-	return &state.Error{Message: reason}
-}
-
 // settleStreams updates the streams of an execution that has its result. After a value, the process
 // may continue writing. The execution then keeps its lease, so that the streams end if the node is
 // lost. After a suspension it has no streams; see transferStreams.
 func (d *Decision) settleStreams(e *state.Execution) {
-	reason := StreamAbandoned
+	reason := query.StreamAbandoned
 	switch r := e.Result; r.Type {
 	case state.ResultValue:
 		for _, s := range d.openStreams(e) {
 			if s.Paused { // not reopened
-				d.endStream(s, &state.StreamEnd{Reason: StreamComplete})
+				d.EndStream(s, &state.StreamEnd{Reason: query.StreamComplete})
 			}
 		}
 		if session := d.Session(e.Session); d.Streaming(e) && e.Lease == 0 && session != nil {
@@ -203,17 +54,17 @@ func (d *Decision) settleStreams(e *state.Execution) {
 		}
 		return
 	case state.ResultError:
-		if reason = StreamErrored; r.Lost() {
-			reason = StreamCrashed
+		if reason = query.StreamErrored; r.Lost() {
+			reason = query.StreamCrashed
 		}
 	case state.ResultTimeout:
-		reason = StreamTimeout
+		reason = query.StreamTimeout
 	case state.ResultCancelled:
-		reason = StreamCancelled
+		reason = query.StreamCancelled
 	case state.ResultRecurred:
-		reason = StreamRecurred
+		reason = query.StreamRecurred
 	}
-	e.Once = e.Once || e.Result.Lost() && HasOpenedStream(&d.View, e) // a durable workflow does not call it again either
+	e.Once = e.Once || e.Result.Lost() && query.HasOpenedStream(&d.View, e) // a durable workflow does not call it again either
 	d.endStreams(e, &state.StreamEnd{Reason: reason})
 }
 
@@ -229,7 +80,7 @@ func (d *Decision) CancelStreams(e *state.Execution, reason string) {
 		return
 	}
 	if len(d.openStreams(e)) > 0 {
-		d.endStreams(e, &state.StreamEnd{Reason: StreamCancelled})
+		d.endStreams(e, &state.StreamEnd{Reason: query.StreamCancelled})
 		d.Emit(EventAbort, e.Session, e.ID())
 		return
 	}
@@ -241,40 +92,42 @@ func (d *Decision) CancelStreams(e *state.Execution, reason string) {
 	}
 }
 
-// HasTruncatedStream reports whether an execution returned a value with a stream that ended
-// prematurely, so that no other call should reuse the value. Later attempts may have continued the
-// stream.
-func HasTruncatedStream(v *state.View, e *state.Execution) bool {
-	if e.Result == nil {
-		return false
+// ReportUnfinishedGenerator fails the run of a durable workflow with yield whose stream has ended
+// before its function did. The workflow's result is the stream, and results never change, so the
+// failure is recorded as another attempt. It is not retried, because readers hold the old stream.
+func (d *Decision) ReportUnfinishedGenerator(e *state.Execution, id state.StreamID) {
+	s, step := d.Stream(id), d.Step(id.StepID)
+	if e.Step != 1 || !step.Durable || !query.ReturnedStream(e, id) || d.IsBeingCancelled(e) || d.Archived(e.Workspace) {
+		return
 	}
-	for s := range v.StreamsByStep(e.ID().StepID()) {
-		if s.Attempt >= e.Attempt && s.Workspace == e.Workspace && s.End != nil && s.End.Reason != StreamComplete {
-			return true
+	var cause string
+	switch s.End.Reason {
+	case query.StreamAbandoned:
+		cause = "it was lost with its node"
+	case query.StreamCrashed:
+		cause = "its process crashed"
+	case query.StreamTimeout:
+		cause = "it timed out"
+	case query.StreamCancelled:
+		if d.Run(e.Run).Parent != "" {
+			return // its caller has chosen to stop reading
 		}
+		cause = "its stream had no reader"
+	case query.StreamErrored:
+		cause = "it raised an exception"
+	default:
+		return
 	}
-	return false
-}
-
-// HasOpenedStream reports whether an execution has opened a stream. The stream's readers would
-// never see the items of another attempt, so such an execution is not restarted if it is lost.
-func HasOpenedStream(v *state.View, e *state.Execution) bool {
-	for s := range v.StreamsByStep(e.ID().StepID()) {
-		if s.Attempt == e.Attempt {
-			return true
+	failure := s.End.Error
+	if s.End.Reason != query.StreamErrored || failure == nil {
+		if failure != nil {
+			cause += " (" + failure.Message + ")"
 		}
+		failure = &state.Error{Type: errorInternal, Message: "the remaining work of " + e.Target + " has not run, because " + cause +
+			". A workflow with yield is not resumed: rerun it and read its stream, and move the yield to a task"}
 	}
-	return false
-}
-
-// StreamRefPattern matches the stream references in a value, as the Python package encodes them.
-var StreamRefPattern = regexp.MustCompile(`("type": ?"stream", ?"id": ?")([^"]+)"`)
-
-func StreamsIn(values []state.Value) (ids []string) {
-	for i := range values {
-		for _, m := range StreamRefPattern.FindAllSubmatch(values[i].Data, -1) {
-			ids = append(ids, string(m[2]))
-		}
-	}
-	return ids
+	failed := d.NewAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
+	failed.CreatedAt, failed.Failures, failed.Wait = e.CreatedAt, e.Failures, state.WaitNone
+	MarkReplay(e, failed)
+	d.End(failed, &state.Result{Type: state.ResultError, Error: failure}, nil, 0)
 }

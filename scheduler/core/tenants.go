@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // checkTenant returns an error if the name of a tenant is invalid. "" means none.
@@ -41,7 +42,7 @@ func (d *Decision) roundOf(e *state.Execution) int64 {
 			return old.Job.Round
 		}
 	}
-	if e.Job.CeleryQueue != "" && NewDeclaredLimits(&d.View).isSerial(e.Workspace, e.Job.CeleryQueue) {
+	if e.Job.CeleryQueue != "" && query.NewDeclaredLimits(&d.View).IsSerial(e.Workspace, e.Job.CeleryQueue) {
 		return 0
 	}
 	return d.NextRound(e)

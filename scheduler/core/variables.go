@@ -1,124 +1,15 @@
 package core
 
 import (
-	"regexp"
+	"cmp"
 	"slices"
-	"unicode/utf8"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
-// Limits on variables, which the user-facing API calls state.
-const (
-	// MaxVariableBytes is the maximum size of a value, including its blobs.
-	MaxVariableBytes = 16 << 20
-	// MaxVariables is the maximum number of variables with a value in a workspace.
-	MaxVariables = 10_000
-	// MaxVariableVersions is the number of versions retained per variable.
-	MaxVariableVersions = 20
-	// DeletedVariableRetention is how long the history of a deleted variable is kept, in
-	// milliseconds.
-	DeletedVariableRetention = 30 * 24 * 3600 * 1000
-	// MaxRunVariables limits the number of locks per run, and MaxUncommittedBytes limits the total
-	// size of a run's writes as counted by storedSize, because one log entry commits them all.
-	MaxRunVariables     = 100
-	MaxUncommittedBytes = 192 << 10
-)
-
-// CodeLocked means that a run holds the lock of a variable.
-const CodeLocked = "locked"
-
-// variableNamePattern matches names that are also valid as a segment of a URL path.
-// The length is checked separately, because a counted repetition would compile to megabytes.
-var variableNamePattern = regexp.MustCompile(`^[\pL\pN_][\pL\pN_.:@+=-]*$`)
-
-// CheckVariableName returns an error if name is not a valid name for a variable.
-func CheckVariableName(name string) error {
-	if utf8.RuneCountInString(name) <= 200 && variableNamePattern.MatchString(name) {
-		return nil
-	}
-	return Refuse(CodeBadRequest, "%.200q is not a valid state name: use 1 to 200 letters, digits and _.:@+=-, starting with a letter, a digit or _", name)
-}
-
-// SetVariable is a client's request to set a variable.
-type SetVariable struct {
-	// RequestID is an optional ULID. A duplicate request with the same ID has no effect.
-	RequestID       string
-	Workspace, Name string
-	Value           state.Value
-}
-
-func (r *SetVariable) Decide(d *Decision) (Response, error) {
-	return d.changeVariable(r.RequestID, r.Workspace, r.Name, &r.Value)
-}
-
-// DeleteVariable is a client's request to delete a workspace's own value of a variable.
-type DeleteVariable struct {
-	RequestID, Workspace, Name string // as in SetVariable
-}
-
-func (r *DeleteVariable) Decide(d *Decision) (Response, error) {
-	return d.changeVariable(r.RequestID, r.Workspace, r.Name, nil)
-}
-
-// changeVariable sets a variable for a client, or deletes it if value is nil.
-func (d *Decision) changeVariable(requestID, workspace, name string, value *state.Value) (Response, error) {
-	if previous, err := d.PreviousResponse(requestID); previous != "" || err != nil {
-		return Response{WorkspaceID: previous}, err
-	}
-	if _, err := d.RequireWorkspace(workspace); err != nil {
-		return Response{}, err
-	}
-	if err := CheckVariableName(name); err != nil {
-		return Response{}, err
-	}
-	if holder := d.VariableHolder(workspace, name); holder != nil {
-		err := Refuse(CodeLocked, "state %s is locked by %s, which would overwrite the change", name, DescribeRun(&d.View, holder.Run))
-		err.Hint = "the lock is held until the run ends: first wait for it with 'coflux runs inspect --wait " + holder.Run + "', or cancel it with 'coflux runs cancel " + holder.Run + "'"
-		return Response{}, err
-	}
-	if value != nil {
-		if err := d.checkVariable(workspace, name, value); err != nil {
-			return Response{}, err
-		}
-	} else if own := d.Variable(workspace, name); own == nil || own.Value == nil {
-		err := Refuse(CodeNotFound, "state %s has no value in this workspace", name)
-		if base := d.InheritedVariable(workspace, name); base != nil {
-			err.Hint = "the value is inherited from workspace " + d.Workspace(base.Workspace).Name
-		}
-		return Response{}, err
-	}
-	d.addVersion(&state.Variable{Workspace: workspace, Name: name, Value: value, SetBy: d.Author()})
-	d.StoreResponse(requestID, workspace)
-	return Response{WorkspaceID: workspace}, nil
-}
-
-// checkVariable returns an error if the variable cannot be set to value.
-func (d *Decision) checkVariable(workspace, name string, value *state.Value) error {
-	size := ContentSize(value)
-	transient := len(StreamsIn([]state.Value{*value})) > 0
-	for _, ref := range value.References {
-		transient = transient || ref.Kind != "fragment"
-	}
-	switch {
-	case transient:
-		return Refuse(CodeBadRequest, "state %s cannot hold a handle, a stream, a file or an asset, because those are deleted with their run: store the result or the bytes instead", name)
-	case size > MaxVariableBytes:
-		return Refuse(CodeTooLarge, "the value of state %s is %d bytes: the maximum is %d MiB. Store the data elsewhere, and its location in the state", name, size, MaxVariableBytes>>20)
-	case storedSize(*value) > MaxUncommittedBytes:
-		return Refuse(CodeTooLarge, "the value of state %s has %d separately stored parts, such as bytes or arrays, which is too many: combine them", name, len(value.References))
-	}
-	if own := d.Variable(workspace, name); own != nil && own.Value != nil {
-		return nil
-	}
-	if d.VariableCount(workspace) >= MaxVariables {
-		return Refuse(CodeTooLarge, "state %s cannot be added, because the workspace has the maximum of %d state values: delete some with 'coflux state delete'", name, MaxVariables)
-	}
-	return nil
-}
-
-// addVersion makes x the committed version of its variable, and trims the history.
-func (d *Decision) addVersion(x *state.Variable) {
+// AddVersion makes x the committed version of its variable, and trims the history.
+func (d *Decision) AddVersion(x *state.Variable) {
 	history := slices.Collect(d.VariableHistory(x.Workspace, x.Name))
 	x.Version, x.SetAt = 1, d.Now
 	if len(history) > 0 {
@@ -129,33 +20,137 @@ func (d *Decision) addVersion(x *state.Variable) {
 	} else if !hadValue && x.Value != nil {
 		d.Put(&state.VariableCount{Workspace: x.Workspace, Values: d.VariableCount(x.Workspace) + 1})
 	}
-	for _, old := range history[min(len(history), MaxVariableVersions-1):] {
+	for _, old := range history[min(len(history), query.MaxVariableVersions-1):] {
 		d.Delete(old)
 	}
 	d.Put(x)
 }
 
-func NextVariableExpiry(v *state.View) int64 {
-	if deletion := v.OldestVariableDeletion(); deletion != nil {
-		return deletion.SetAt + DeletedVariableRetention
-	}
-	return 0
+// VariableResponse is the response to ReadVariable and WriteVariable.
+type VariableResponse struct {
+	// Wait, if not empty, is the handle of the lock. The request had no other effect, and must be
+	// retried once the handle is final.
+	Wait string `codec:"w,omitempty"`
+	// Suspend reports that the execution must wait without its process.
+	Suspend bool `codec:"s,omitempty"`
+	// Value and FromClient are as in state.VariableRead.
+	Value      *state.Value `codec:"v,omitempty"`
+	FromClient bool         `codec:"c,omitempty"`
+	// Read is the number of the run's state.VariableRead, or 0 for an uncommitted value.
+	Read int64 `codec:"r,omitempty"`
+	// Pending has some of the unfinished calls that a commit waits for. If there are none, Unread is
+	// a call whose failure prevents the commit, or "".
+	Pending      []string `codec:"p,omitempty"`
+	Unread       string   `codec:"u,omitempty"`
+	UnreadTarget string   `codec:"t,omitempty"`
 }
 
-// ExpireVariable removes a variable's history up to an expired deletion, which frees its blobs.
-func (d *Decision) ExpireVariable() {
-	deletion := d.OldestVariableDeletion()
-	for _, x := range slices.Collect(d.VariableHistory(deletion.Workspace, deletion.Name)) {
-		if x.Version <= deletion.Version {
-			d.Delete(x)
+// OutdatedVariable returns the name of a variable that a new attempt of the finished workflow e
+// could not use, and the error that the attempt would get. The error is nil if there is no such
+// variable.
+func (d *Decision) OutdatedVariable(e *state.Execution) (string, error) {
+	for lock := range d.VariableLocks(e.Run, e.Workspace) {
+		if lock.Ticket == 0 && lock.Read > 0 && lock.Recurrence == e.RecurrenceStart {
+			if err := d.CheckRerun(lock); err != nil {
+				return lock.Name, err
+			}
+		}
+	}
+	return "", nil
+}
+
+// CheckRerun returns an error if a run that has released a lock must not use the variable again.
+// Its recorded results, times and arguments depend on the value that it first read (../RULES.md 14).
+func (d *Decision) CheckRerun(lock *state.VariableLock) error {
+	var value *state.Value
+	current := d.InheritedVariable(lock.Workspace, lock.Name)
+	if current != nil {
+		value = current.Value
+	}
+	const advice = "Start a new run, or restore the earlier value with 'coflux state set' and rerun this one"
+	switch {
+	case lock.Committed && current != nil && current.Run != "" && d.committedIn(lock, current.Workspace):
+		return Refuse(CodeBadRequest, "this run has already committed state %s, so a rerun would apply its change twice. %s", lock.Name, advice)
+	case query.SameValue(value, d.VariableRead(lock.Run, lock.Name, lock.Read).Value):
+		return nil
+	}
+	changedBy := "a user"
+	if latest := cmp.Or(d.Variable(lock.Workspace, lock.Name), current); latest != nil && latest.Run != "" {
+		changedBy = "run " + latest.Run
+	} else if latest != nil {
+		changedBy = cmp.Or(latest.SetBy, changedBy)
+	}
+	return Refuse(CodeBadRequest, "state %s was changed by %s after this run read it, so a rerun would work from an outdated value. %s", lock.Name, changedBy, advice)
+}
+
+// committedIn reports whether the run of a lock has committed its variable in a workspace, or in
+// one that the workspace inherits from.
+func (d *Decision) committedIn(lock *state.VariableLock, workspace string) bool {
+	for w := range d.Lineage(workspace) {
+		if l := d.VariableLock(lock.Run, w.ID, lock.Name); l != nil && l.Committed && l.Recurrence == lock.Recurrence {
+			return true
+		}
+	}
+	return false
+}
+
+// RunLocks returns the locks that e's run holds or waits for in e's workspace.
+func (d *Decision) RunLocks(e *state.Execution) (locks []*state.VariableLock) {
+	for lock := range d.ActiveVariableLocks(e.Run) {
+		if lock.Workspace == e.Workspace {
+			locks = append(locks, lock)
+		}
+	}
+	return locks
+}
+
+// queueAdvanced reports whether a variable that e holds or waits for has changed since e was
+// created. A long queue can outlast several node losses that its waiters did not cause.
+func (d *Decision) queueAdvanced(e *state.Execution) bool {
+	return e.Step == 1 && slices.ContainsFunc(d.RunLocks(e), func(lock *state.VariableLock) bool {
+		x := d.Variable(lock.Workspace, lock.Name)
+		return x != nil && x.SetAt >= e.CreatedAt
+	})
+}
+
+// settleVariables releases the locks of the run or recurrence that ends with e's result. If e
+// succeeded, its writes are committed.
+func (d *Decision) settleVariables(e *state.Execution) {
+	succeeded := e.Result.Type == state.ResultValue || e.Result.Type == state.ResultRecurred
+	if e.Step != 1 || e.Result.Retry > 0 && !succeeded {
+		return
+	}
+	for _, lock := range d.RunLocks(e) {
+		wasHolder := !query.LockPending(&d.View, lock.Handle)
+		released := *lock
+		released.Ticket, released.Handle, released.Write = 0, "", nil
+		if w := lock.Write; succeeded && w != nil && w.Attempt == e.Attempt {
+			d.AddVersion(&state.Variable{Workspace: e.Workspace, Name: lock.Name, Value: &w.Value, Run: e.Run, Workflow: e.Module + "/" + e.Target})
+			released.Committed = true
+		}
+		d.Put(&released)
+		for _, w := range slices.Collect(d.Waiters(state.KindLock, lock.Handle)) {
+			d.Delete(w)
+		}
+		if next := d.VariableHolder(lock.Workspace, lock.Name); next != nil && wasHolder {
+			d.events = append(d.events, Event{Kind: EventLocked, Lock: next.Handle})
+			for _, w := range slices.Collect(d.Waiters(state.KindLock, next.Handle)) {
+				d.resolveWait(w)
+			}
 		}
 	}
 }
 
-// DescribeRun returns a run's ID and workflow, as in "run R (shop/order)".
-func DescribeRun(v *state.View, id string) string {
-	if run := v.Run(id); run != nil {
-		return "run " + id + " (" + run.Module + "/" + run.Target + ")"
+// Waive records that the run of a call does not depend on its success, on behalf of an execution in a
+// workspace.
+func (d *Decision) Waive(workspace, handle string) {
+	e := query.Visible(&d.View, workspace, handle)
+	if e != nil && !query.IsWaived(&d.View, e) {
+		d.Put(query.FirstAttempt(&d.View, e).WithFacts(func(f *state.Facts) { f.Waived = true }))
 	}
-	return "run " + id
+}
+
+func HasFailed(v *state.View, id state.ExecutionID) bool {
+	outcome := query.Outcome(v, id)
+	return outcome != nil && outcome.Type.Failed()
 }

@@ -1,18 +1,9 @@
 package core
 
 import (
-	"regexp"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
-
-// workspaceNamePattern matches one or more segments separated by slashes.
-var workspaceNamePattern = regexp.MustCompile(`^[A-Za-z0-9_-]+(/[A-Za-z0-9_-]+)*$`)
-
-// ValidWorkspace reports whether name is a valid workspace name.
-func ValidWorkspace(name string) bool {
-	return len(name) <= 200 && workspaceNamePattern.MatchString(name)
-}
 
 // WorkspaceNameUsed reports whether any workspace of the project, archived or not, has the name.
 func (d *Decision) WorkspaceNameUsed(project, name string) bool {
@@ -24,15 +15,8 @@ func (d *Decision) WorkspaceNameUsed(project, name string) bool {
 	return false
 }
 
-func (d *Decision) ensureWorkspace(project, name string) (*state.Workspace, error) {
-	if w := d.WorkspaceByName(project, name); w != nil {
-		return w, nil
-	}
-	return d.NewWorkspace(project, name, "")
-}
-
 func (d *Decision) NewWorkspace(project, name, base string) (*state.Workspace, error) {
-	if !ValidWorkspace(name) {
+	if !query.ValidWorkspace(name) {
 		return nil, InvalidNameError()
 	}
 	w := &state.Workspace{ID: d.NewID("W", 4, func(id string) bool { return d.Workspace(id) != nil }),
@@ -81,20 +65,6 @@ func (d *Decision) RequireWorkspace(id string) (*state.Workspace, error) {
 		return w, nil
 	}
 	return nil, Refuse(CodeNotFound, "workspace %s does not exist", id)
-}
-
-// Visible returns an execution as seen from a workspace, or nil if it is unknown or belongs to
-// another project.
-func Visible(v *state.View, workspace, execution string) *state.Execution {
-	id, ok := state.ParseExecutionID(execution)
-	if !ok {
-		return nil
-	}
-	e := v.Execution(id)
-	if e == nil || e.Workspace != workspace && v.Project(e.Workspace) != v.Project(workspace) {
-		return nil
-	}
-	return e
 }
 
 // ChangeWorkspace applies a change to a workspace once per request ID, so that a duplicate, however

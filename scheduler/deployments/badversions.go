@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file records the versions that rollbacks have passed (../RULES.md 24).
@@ -60,7 +61,7 @@ func (r *Deploy) updateBadVersions(d *core.Decision, deployment *state.Deploymen
 	if r.From != 0 {
 		all = slices.DeleteFunc(all, func(b state.BadVersion) bool { return b.Code == code }) // a user trusts it again
 		for _, bad := range NewBadVersions(&d.View, deployment, r.From) {
-			bad.Rollback = core.SharedDifferenceID("rollback", r.Workspace, r.Name, r.Expects, r.From)
+			bad.Rollback = query.SharedDifferenceID("rollback", r.Workspace, r.Name, r.Expects, r.From)
 			bad.RolledBackAt = d.Now
 			bad.IsEnded = r.MovesStarted
 			if digests := r.digestsOf(bad.Code); digests != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -269,7 +270,7 @@ func claimModules(d *core.Decision, target *state.Deployment, modules []string, 
 		other, owner := d.DeploymentByModule(target.Workspace, module), ""
 		if other != nil {
 			owner = "deployment " + other.Name
-		} else if node := core.ServingNode(&d.View, target.Workspace, module); node != "" {
+		} else if node := query.ServingNode(&d.View, target.Workspace, module); node != "" {
 			owner = "node " + node + ", which has it in its local files"
 		}
 		switch {
@@ -296,7 +297,7 @@ func TakeOver(b *core.Batch) {
 				if c.Code != "" {
 					continue
 				}
-				if core.ServingNode(v, deployment.Workspace, module) != "" {
+				if query.ServingNode(v, deployment.Workspace, module) != "" {
 					break
 				}
 				if takeOverClass(b, v, c, deployment.Current().Code) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -58,7 +59,7 @@ func KeepVersionOfFailedRun(d *core.Decision, e *state.Execution) {
 	if e.Step != 1 || e.Result.Type == state.ResultValue || e.Result.Link != "" || !d.Run(e.Run).Durable {
 		return
 	}
-	code := state.DeployedCode(core.AttemptBeforeStop(&d.View, e).Code)
+	code := state.DeployedCode(query.AttemptBeforeStop(&d.View, e).Code)
 	old, version := d.DeploymentByCode(e.Workspace, code)
 	if old == nil || old.FailedAt[code] > 0 && d.Now-old.FailedAt[code] < core.DayMillis { // the rows are large
 		return

@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 const (
@@ -57,7 +58,7 @@ func (r *ChangeEnv) checkNotDeclared(v *state.View) error {
 	}
 	for _, name := range changed {
 		if owner := v.VariableOwner(r.Workspace, name); owner != "" {
-			return core.DeclaredSetting(KindVariable, name, owner)
+			return settings.DeclaredSetting(KindVariable, name, owner)
 		}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // This file applies the settings that a version declares (../RULES.md 26).
@@ -25,11 +26,11 @@ func CheckSettings(s state.ProjectSettings) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Limits)) {
 		limit := s.Limits[name]
-		request := core.SetLimit{Name: name, Most: limit.Max, Rate: limit.Rate}
+		concurrency := limit.Max
 		if limit.Max == state.MaxNotSet && limit.Rate != nil {
-			request.Most = 0
+			concurrency = 0
 		}
-		if err := request.Check(); err != nil {
+		if err := core.CheckLimit(name, concurrency, limit.Rate); err != nil {
 			return err
 		}
 	}
@@ -209,7 +210,7 @@ func (r *Deploy) checkScriptKeepsSettings(v *state.View, before state.ProjectSet
 func checkUnclaimed[V any](kind string, declared, taken map[string]V, owner string) error {
 	for _, name := range slices.Sorted(maps.Keys(declared)) {
 		if has(taken, name) {
-			return core.SettingConflict(kind, name, "is already declared by deployment "+owner,
+			return settings.SettingConflict(kind, name, "is already declared by deployment "+owner,
 				"declare it in only one project, or give it another name")
 		}
 	}
@@ -224,7 +225,7 @@ func (r *Deploy) adoptVariables(d *core.Decision, before, adopted state.ProjectS
 			continue
 		}
 		if value != manual.Value {
-			return core.SettingConflict(
+			return settings.SettingConflict(
 				KindVariable,
 				manual.Name,
 				"was set by hand to another value",
@@ -248,7 +249,7 @@ func (r *Deploy) adoptLimits(d *core.Decision, before, adopted state.ProjectSett
 			adopted.Limits[manual.Name] = limit
 			d.Delete(manual)
 		} else if r.From == 0 {
-			return core.SettingConflict(
+			return settings.SettingConflict(
 				KindLimit,
 				manual.Name,
 				"was set by hand to another value",

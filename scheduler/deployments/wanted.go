@@ -2,8 +2,8 @@ package deployments
 
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
@@ -69,11 +69,11 @@ func addQueued(v *state.View, s *state.Session, now int64, wanted map[string]boo
 		}
 		if code == "" || wanted[code] || gated[c.Untagged()] > maxGatedClasses {
 			next = c.PositionAfter("")
-		} else if core.CouldRun(v, s, c) {
+		} else if query.CouldRun(v, s, c) {
 			if limits == nil {
 				limits = placement.NewLimits(v, now)
 			}
-			if !limits.Closed(c) || core.NoSessionReason(v, c) != "" { // a full limit needs no further agent
+			if !limits.Closed(c) || query.NoSessionReason(v, c) != "" { // a full limit needs no further agent
 				wanted[code] = true
 			}
 		}
@@ -86,11 +86,11 @@ func addQueued(v *state.View, s *state.Session, now int64, wanted map[string]boo
 func addAwaited(v *state.View, s *state.Session, wanted map[string]bool) {
 	for e := range v.Leased(s.ID) {
 		for step := range v.Children(e.ID()) {
-			call := core.Last(v, state.ExecutionID{Run: step.Run, Step: step.Number, Attempt: 1})
+			call := query.Last(v, state.ExecutionID{Run: step.Run, Step: step.Number, Attempt: 1})
 			if call == nil || !call.Queued() {
 				continue
 			}
-			if code := state.DeployedCode(call.Class().Code); !wanted[code] && core.CouldRun(v, s, call.Class()) && len(core.CapableSessions(v, call)) == 0 {
+			if code := state.DeployedCode(call.Class().Code); !wanted[code] && query.CouldRun(v, s, call.Class()) && len(query.CapableSessions(v, call)) == 0 {
 				wanted[code] = true
 			}
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // UnreachableAfter is how long, in milliseconds, a node must be out of contact with all other nodes
@@ -152,7 +153,7 @@ func reassignSchedules(d *core.Decision, id, name string) {
 		s := *old
 		s.Plan.Requires = maps.Clone(old.Plan.Requires)
 		s.Plan.Requires["node"] = slices.Clone(values)
-		s.Plan.Requires["node"][i] = core.NodeTag(name)
+		s.Plan.Requires["node"][i] = query.NodeTag(name)
 		d.Put(&s)
 	}
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // recordLayoutUpgrades sets Member.Schema4At, by which steps that started before the upgrade keep
-// their idempotency keys (core.WritesLayouts). A time also covers the steps of archived runs.
+// their idempotency keys (query.WritesLayouts). A time also covers the steps of archived runs.
 func recordLayoutUpgrades(v *state.View) (changes []change) {
 	for m := range v.Members() {
 		lacksLayouts := !m.Removed && !m.Supports(state.SchemaLayouts)

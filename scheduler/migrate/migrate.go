@@ -14,6 +14,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 )
 
 // A step returns the changes that the data needs. Each is one decision, and must fit in a log entry.
@@ -58,5 +59,5 @@ func Run(b *core.Batch) (done bool) {
 // commitBaseline makes older programs stop before they apply anything that this version decides.
 // The previous release commits its own schema number only on first use.
 func commitBaseline(*state.View) []change {
-	return []change{(*core.Decision).CommitBaseline}
+	return []change{membership.CommitBaseline}
 }

@@ -6,11 +6,12 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // hash returns the hash of the arguments that the record of the key stores.
 func (r *ClaimOnce) hash(e *state.Execution, arguments string) string {
-	return core.DeriveKey(e.Workspace+" "+r.Key, arguments)
+	return query.DeriveKey(e.Workspace+" "+r.Key, arguments)
 }
 
 // compareArguments refuses a call whose hash differs from that of a key, unless once_compare= has
@@ -73,6 +74,6 @@ func isSameArgument(first, second []state.Value, i int) bool {
 	if i < len(first) && i < len(second) && first[i].Canonical != "" && first[i].Canonical == second[i].Canonical {
 		return true
 	}
-	position := core.Params{Indexes: []int{i}}
-	return core.ArgumentsKey("", "", position, first) == core.ArgumentsKey("", "", position, second)
+	position := query.Params{Indexes: []int{i}}
+	return query.ArgumentsKey("", "", position, first) == query.ArgumentsKey("", "", position, second)
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // The process of a function with once= claims its key before it calls the function. See "Keys of
@@ -89,7 +91,7 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, 
 		return claimOnce(d, e, k, arguments, r.Window)
 	}
 	isDuplicate := k.Execution == r.Execution && k.Status != state.OnceUnknown
-	if isDuplicate || k.Resumes && k.Owner().Run == core.FirstRunID(d.Run(e.Run)) {
+	if isDuplicate || k.Resumes && k.Owner().Run == query.FirstRunID(d.Run(e.Run)) {
 		if k.Execution != r.Execution && k.Status != state.OnceSucceeded && mustHoldOnce(d, e, k.Key) {
 			return core.Response{}, holdOnce(d, e, k.Key)
 		}
@@ -127,7 +129,7 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, 
 		return core.Response{}, shareOnceResult(d, e, k)
 	case k.Resumes:
 		return core.Response{}, resumeOnceOwner(d, e, k)
-	case !isOwner && d.Execution(k.Owner()) != nil && core.Outcome(&d.View, k.Owner()) == nil:
+	case !isOwner && d.Execution(k.Owner()) != nil && query.Outcome(&d.View, k.Owner()) == nil:
 		noteStoppedRun(d, e, k.Key)
 		return core.Response{}, joinOnce(d, e, k, d.Execution(k.Owner()), nil)
 	case k.Partial:
@@ -139,26 +141,26 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, 
 // checkOnceQuota returns an error with a code if the mesh has no room for another key.
 func checkOnceQuota(d *core.Decision, workspace, code string) error {
 	keys := d.OnceKeys(workspace, "", "")
-	if core.ExceedsSecondaryShare(&d.View, workspace, int64(d.OnceKeyCount()), core.MaxOnceKeys, keys) {
+	if query.ExceedsSecondaryShare(&d.View, workspace, int64(d.OnceKeyCount()), query.MaxOnceKeys, keys) {
 		const format = "the mesh has over half of its %d keys of once=, and keeps the rest for the first workspace of its nodes"
-		return &core.Error{Code: code, Message: fmt.Sprintf(format, core.MaxOnceKeys), Hint: OnceQuotaRemedy}
+		return &core.Error{Code: code, Message: fmt.Sprintf(format, query.MaxOnceKeys), Hint: OnceQuotaRemedy}
 	}
-	if d.OnceKeyCount() < core.MaxOnceKeys {
+	if d.OnceKeyCount() < query.MaxOnceKeys {
 		return nil
 	}
-	return &core.Error{Code: code, Message: fmt.Sprintf("the mesh has %d keys of once=, which is the maximum", core.MaxOnceKeys), Hint: OnceQuotaRemedy}
+	return &core.Error{Code: code, Message: fmt.Sprintf("the mesh has %d keys of once=, which is the maximum", query.MaxOnceKeys), Hint: OnceQuotaRemedy}
 }
 
 // permitCall returns the response to the execution that owns a key.
 func permitCall(k *state.OnceKey) core.Response {
 	once := &core.OnceResponse{Repeats: k.Repeats, Generation: k.Generation()}
-	return core.Response{Key: core.OnceIdempotencyKey(k), Once: once}
+	return core.Response{Key: query.OnceIdempotencyKey(k), Once: once}
 }
 
 // CheckOnceKey returns an error if a key is invalid.
 func CheckOnceKey(key string) error {
-	if key == "" || len(key) > core.MaxOnceKeyBytes || !utf8.ValidString(key) || strings.ContainsFunc(key, unicode.IsControl) {
-		return core.Refuse(core.CodeBadRequest, "%.250s is not a valid key for once=: use 1 to %d bytes without control characters", strconv.Quote(key), core.MaxOnceKeyBytes)
+	if key == "" || len(key) > query.MaxOnceKeyBytes || !utf8.ValidString(key) || strings.ContainsFunc(key, unicode.IsControl) {
+		return core.Refuse(core.CodeBadRequest, "%.250s is not a valid key for once=: use 1 to %d bytes without control characters", strconv.Quote(key), query.MaxOnceKeyBytes)
 	}
 	return nil
 }
@@ -167,10 +169,10 @@ func CheckOnceKey(key string) error {
 // this once= key, or "".
 func usedIdempotencyKey(d *core.Decision, e *state.Execution) string {
 	step := d.Step(e.ID().StepID())
-	used := core.HasReadKey(&d.View, step.ID()) || core.HasCalled(&d.View, e)
+	used := query.HasReadKey(&d.View, step.ID()) || query.HasCalled(&d.View, e)
 	if step.MemoKey != "" {
 		for earlier := range d.Failed(e.Run, e.Workspace, step.MemoKey) {
-			used = used || d.Step(earlier.ID().StepID()).Key == step.Key && core.HasReadKey(&d.View, earlier.ID().StepID())
+			used = used || d.Step(earlier.ID().StepID()).Key == step.Key && query.HasReadKey(&d.View, earlier.ID().StepID())
 		}
 	}
 	if !used || d.Step(e.ID().StepID()).Edited { // new arguments may be another effect
@@ -198,19 +200,19 @@ func RefuseUnknown(d *core.Decision, k *state.OnceKey) *core.Error {
 func refuseOnce(d *core.Decision, k *state.OnceKey, code, problem string) *core.Error {
 	err := &core.Error{Code: code, Message: "the key " + strconv.Quote(k.Key) + " " + problem}
 	step := k.Owner().StepID().String()
-	undo := "run: coflux " + core.UndoCommand(k)
+	undo := "run: coflux " + query.UndoCommand(k)
 	if k.Execution != "" {
 		err.Message += " (" + k.Target + ", step " + step + ")"
 	}
 	switch {
 	case k.Status == state.OnceClosed:
-		err.Hint = "To open it again, run: coflux once forget " + core.ShellQuote(k.Key)
+		err.Hint = "To open it again, run: coflux once forget " + query.ShellQuote(k.Key)
 	case k.Status == state.OnceRunning:
 		err.Hint = "That call is still running. Wait for its outcome, and then try again."
 	case k.Resumes && k.Status != state.OnceSucceeded:
 		err.Hint = "That workflow has not succeeded. To finish it, use 'coflux runs rerun " + k.Owner().Run + "'. If its calls have had no effect, or you have undone them, " + undo
-	case core.HasUnknownEffect(&d.View, k):
-		err.Message += ": " + core.ResolveAdvice(k.Owner().StepID()) + core.DescribeEndedWindow(k)
+	case query.HasUnknownEffect(&d.View, k):
+		err.Message += ": " + query.ResolveAdvice(k.Owner().StepID()) + query.DescribeEndedWindow(k)
 	case k.InDoubt():
 		err.Hint = "Find out what has happened. " +
 			"If it has had its effect, provide its result with 'coflux runs repair " + step +
@@ -230,7 +232,7 @@ func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, argumen
 		return core.Response{}, err
 	}
 	old = withTries(d, e, old, window)
-	if core.HasWindowEnded(old, d.Now) {
+	if query.HasWindowEnded(old, d.Now) {
 		return refuseLateClaim(d, e, old), nil
 	}
 	if mustHoldOnce(d, e, old.Key) {
@@ -256,7 +258,7 @@ func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, argumen
 	k.Status, k.UsedAt, k.Partial, k.RaisedWithoutKey, k.UndoneBy = state.OnceRunning, d.Now, false, false, ""
 	d.Put(&k)
 	d.Put(d.WithGeneration(e, &k).WithFacts(func(f *state.Facts) { f.Claimed = true }))
-	if key := core.OnceIdempotencyKey(&k); step.Key != key {
+	if key := query.OnceIdempotencyKey(&k); step.Key != key {
 		step.Key = key
 		d.Put(&step)
 	}
@@ -269,27 +271,27 @@ func mayHaveHadEffect(v *state.View, k *state.OnceKey) bool {
 		return k.Repeats || k.Status == state.OnceRunning
 	}
 	last := v.Execution(k.Owner())
-	return last == nil || core.FactsOf(last).Raised != state.ErrorWithoutEffect || core.HasCalled(v, last)
+	return last == nil || query.FactsOf(last).Raised != state.ErrorWithoutEffect || query.HasCalled(v, last)
 }
 
 // isUnused reports whether a task has ended without the effect of its key, and without reading its
 // idempotency key. Nothing then depends on its arguments.
 func isUnused(v *state.View, k *state.OnceKey) bool {
 	hasFailed := k.Status == state.OnceFailed && !k.Resumes && !mayHaveHadEffect(v, k)
-	return hasFailed && k.RaisedWithoutKey && !k.SentEarlier && core.Outcome(v, k.Owner()) != nil
+	return hasFailed && k.RaisedWithoutKey && !k.SentEarlier && query.Outcome(v, k.Owner()) != nil
 }
 
 // checkOwnGeneration refuses a step that would replay the calls that it made in a generation that has
 // been undone, and so complete a new generation without their effects.
 func checkOwnGeneration(d *core.Decision, e *state.Execution, k *state.OnceKey) error {
-	if k.LastUndone == 0 || !d.Run(e.Run).Durable || !core.HasCalled(&d.View, e) {
+	if k.LastUndone == 0 || !d.Run(e.Run).Durable || !query.HasCalled(&d.View, e) {
 		return nil
 	}
-	for earlier := range core.EarlierAttempts(&d.View, e) {
+	for earlier := range query.EarlierAttempts(&d.View, e) {
 		if earlier.Result != nil && earlier.Result.Type == state.ResultCached {
 			continue // it has only joined another step
 		}
-		if undone := core.UndoneKey(&d.View, earlier); undone != nil && undone.Key == k.Key {
+		if undone := query.UndoneKey(&d.View, earlier); undone != nil && undone.Key == k.Key {
 			return &core.Error{Code: CodeOnceRefused, Message: "the key " + strconv.Quote(k.Key) + " has been undone since this step used it, but the step would reuse its earlier calls",
 				Hint: "Submit a new run."}
 		}
@@ -313,7 +315,7 @@ func shareOnceResult(d *core.Decision, e *state.Execution, k *state.OnceKey) err
 		return joinOnce(d, e, k, first, k.Value)
 	}
 	if run := d.Run(first.Run); run != nil && run.ValuesExpiredAt == 0 {
-		if outcome := core.Outcome(&d.View, first.ID()); outcome == nil || outcome.Type == state.ResultValue && !outcome.Value.Expired() {
+		if outcome := query.Outcome(&d.View, first.ID()); outcome == nil || outcome.Type == state.ResultValue && !outcome.Value.Expired() {
 			return joinOnce(d, e, k, d.Execution(first.ID()), nil)
 		}
 	}
@@ -329,7 +331,7 @@ func resumeOnceOwner(d *core.Decision, e *state.Execution, k *state.OnceKey) err
 	if owner == nil || d.Run(owner.Run) == nil {
 		return refuseOnce(d, k, CodeOnceRefused, "was used by a run that failed, and that retention has removed since")
 	}
-	if owner.Workspace != e.Workspace || core.Outcome(&d.View, owner.ID()) != nil {
+	if owner.Workspace != e.Workspace || query.Outcome(&d.View, owner.ID()) != nil {
 		isGone := d.Workflow(e.Workspace, owner.Module, owner.Target) == nil && !state.IsSent(owner.Code)
 		if isGone && owner.Code == "" {
 			return refuseOnce(d, k, CodeOnceRefused, "was used by a run that failed, and whose workflow no longer exists")
@@ -338,12 +340,12 @@ func resumeOnceOwner(d *core.Decision, e *state.Execution, k *state.OnceKey) err
 			return &core.Error{Code: CodeOnceRefused, Message: "the key " + strconv.Quote(k.Key) + " was used by run " + owner.Run + ", which has handled the failure of a step that has run again since",
 				Hint: "It would now take another branch, and keep the calls that it made because of that failure. To accept that, run: coflux runs rerun " + owner.Run}
 		}
-		resumed, refusal, err := d.ResumeRun(&core.RerunStep{Workspace: e.Workspace, SameVersion: isGone}, owner.Run)
+		resumed, refusal, err := runs.ResumeRun(d, &runs.RerunStep{Workspace: e.Workspace, SameVersion: isGone}, owner.Run)
 		if err != nil {
 			return err
 		} else if refusal != nil {
 			stop := refuseOnce(d, k, CodeOnceRefused, "was used by a run that failed, and cannot be resumed: "+core.AsError(refusal).Message)
-			stop.Hint = "If nothing remains of its work, run this and submit again: coflux " + core.UndoCommand(k)
+			stop.Hint = "If nothing remains of its work, run this and submit again: coflux " + query.UndoCommand(k)
 			return stop
 		}
 		warnAboutResumption(d, e, k, owner, resumed)
@@ -355,15 +357,15 @@ func resumeOnceOwner(d *core.Decision, e *state.Execution, k *state.OnceKey) err
 // joinOnce ends e with the outcome of first. value is that outcome if first may no longer exist.
 func joinOnce(d *core.Decision, e *state.Execution, k *state.OnceKey, first *state.Execution, value *state.Value) error {
 	if value == nil {
-		waiting, _ := core.TransitiveWaiters(&d.View, e)
-		if last := core.Last(&d.View, first.ID()); last != nil && last.Result == nil && waiting[last.ID()] {
+		waiting, _ := query.TransitiveWaiters(&d.View, e)
+		if last := query.Last(&d.View, first.ID()); last != nil && last.Result == nil && waiting[last.ID()] {
 			return &core.Error{Code: CodeOnceRefused, Message: "the key " + strconv.Quote(k.Key) + " is in use by step " + first.ID().StepID().String() + ", which waits for this call",
 				Hint: "Give the two functions different keys."}
 		}
 	}
 	if first.ID().StepID() == e.ID().StepID() {
 		d.Warn(e, e.Target+" did not run again, because it has once=. "+
-			"If its effect has been undone, first run: coflux "+core.UndoCommand(k))
+			"If its effect has been undone, first run: coflux "+query.UndoCommand(k))
 	}
 	endWithoutCall(d, e, k, &state.Result{Type: state.ResultCached, Link: first.ID().String(), Value: value})
 	return nil

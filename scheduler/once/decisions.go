@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Users report what only they can know about a key. See undo.go too.
@@ -105,7 +106,7 @@ func confirms(entry RecordedKey, k *state.OnceKey) bool {
 
 // CheckRecordedKey returns an error if a key or its result is invalid.
 func CheckRecordedKey(entry RecordedKey) error {
-	if entry.Value != nil && !core.IsSelfContained(entry.Value) {
+	if entry.Value != nil && !query.IsSelfContained(entry.Value) {
 		return core.Refuse(core.CodeTooLarge, "the result of the key %.250s is too large: it must be smaller than 64 KiB", strconv.Quote(entry.Key))
 	}
 	return CheckOnceKey(entry.Key)

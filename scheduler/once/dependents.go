@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Runs and other keys may have built on an effect that is then undone. Only a user can decide about them.
@@ -20,7 +21,7 @@ const maxWarnedRuns = 20
 func warnUnfinishedUsers(d *core.Decision, k *state.OnceKey, undoer string) string {
 	var runs []string
 	for user := range d.ExecutionsByOnceKey(k.Workspace, k.Key) {
-		used, outcome := user.Facts.Once, core.Outcome(&d.View, user.ID())
+		used, outcome := user.Facts.Once, query.Outcome(&d.View, user.ID())
 		if used.Number == k.Generation() && used.UndoneBy == "" && outcome != nil && outcome.Type == state.ResultValue {
 			if run := unfinishedCaller(d, user.Run); run != "" && (undoer == "" || !isCalledBy(d, state.ExtractRunID(undoer), run)) {
 				runs = append(runs, run)
@@ -43,8 +44,8 @@ func warnUnfinishedUsers(d *core.Decision, k *state.OnceKey, undoer string) stri
 
 // unfinishedCaller returns a run if it is unfinished, or else the nearest such run that has called it, or "".
 func unfinishedCaller(d *core.Decision, run string) string {
-	for range core.MaxCallers {
-		if core.Outcome(&d.View, d.LatestAttempt(state.StepID{Run: run, Number: 1}).ID()) == nil {
+	for range query.MaxCallers {
+		if query.Outcome(&d.View, d.LatestAttempt(state.StepID{Run: run, Number: 1}).ID()) == nil {
 			return run
 		}
 		caller := d.CallerOfRun(run)
@@ -65,7 +66,7 @@ func markRelatedKeys(d *core.Decision, k *state.OnceKey, withLater bool) string 
 			users = append(users, user.ID().StepID())
 		}
 	}
-	toClose := []string{core.ShellQuote(k.Key)}
+	toClose := []string{query.ShellQuote(k.Key)}
 	related, runs := map[string]bool{}, map[string]bool{}
 	isStanding := func(other *state.OnceKey) bool {
 		return other.Key != k.Key && other.Workspace == k.Workspace && other.Status == state.OnceSucceeded
@@ -74,9 +75,9 @@ func markRelatedKeys(d *core.Decision, k *state.OnceKey, withLater bool) string 
 		for _, caller := range callersOf(d, user) {
 			runs[caller.Run] = true
 			for _, outer := range slices.Collect(d.OnceKeysByStep(caller)) {
-				if marked := *outer; isStanding(outer) && !related[core.ShellQuote(outer.Key)] {
-					toClose = append(toClose, core.ShellQuote(outer.Key))
-					marked.MaybeUndone, related[core.ShellQuote(outer.Key)] = true, true
+				if marked := *outer; isStanding(outer) && !related[query.ShellQuote(outer.Key)] {
+					toClose = append(toClose, query.ShellQuote(outer.Key))
+					marked.MaybeUndone, related[query.ShellQuote(outer.Key)] = true, true
 					d.Put(&marked)
 				}
 			}
@@ -86,7 +87,7 @@ func markRelatedKeys(d *core.Decision, k *state.OnceKey, withLater bool) string 
 		for other := range d.OnceKeysByRun(run) {
 			// Other calls of the same function are for other subjects, such as the next customer.
 			if withLater && isStanding(other) && other.UsedAt >= k.UsedAt && other.Target != k.Target {
-				related[core.ShellQuote(other.Key)] = true
+				related[query.ShellQuote(other.Key)] = true
 			}
 		}
 	}
@@ -104,7 +105,7 @@ func markRelatedKeys(d *core.Decision, k *state.OnceKey, withLater bool) string 
 // callersOf returns the steps above a step. For one in an archived run, that is only its workflow.
 func callersOf(d *core.Decision, step state.StepID) []state.StepID {
 	callers := []state.StepID{{Run: step.Run, Number: 1}}
-	for parent := core.ParentOf(&d.View, step); parent != nil && len(callers) < core.MaxCallers; parent = core.ParentOf(&d.View, parent.ID().StepID()) {
+	for parent := query.ParentOf(&d.View, step); parent != nil && len(callers) < query.MaxCallers; parent = query.ParentOf(&d.View, parent.ID().StepID()) {
 		callers = append(callers, parent.ID().StepID())
 	}
 	return callers

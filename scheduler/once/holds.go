@@ -6,6 +6,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // After a restore or recovery, a claim waits until an operator has checked its key. See "Held calls"
@@ -26,8 +29,8 @@ func NextOnceGap(v *state.View, workspace string) *state.OnceGap {
 func OpenOnceGaps(v *state.View) (requests []core.Request) {
 	for w := range v.WorkspacesOfAllProjects() {
 		if gap := NextOnceGap(v, w.ID); w.Live() {
-			requests = append(requests, &core.PutSetting{Name: state.ScopedName(state.SettingOnceGapSince, w.ID, ""), Value: gap.Since},
-				&core.PutSetting{Name: state.ScopedName(state.SettingOnceGapUntil, w.ID, ""), Value: gap.Until})
+			requests = append(requests, &settings.PutSetting{Name: state.ScopedName(state.SettingOnceGapSince, w.ID, ""), Value: gap.Since},
+				&settings.PutSetting{Name: state.ScopedName(state.SettingOnceGapUntil, w.ID, ""), Value: gap.Until})
 		}
 	}
 	return requests
@@ -71,7 +74,7 @@ func isInUse(d *core.Decision, k *state.OnceKey) bool {
 	}
 	next := d.LatestAttempt(k.Owner().StepID())
 	if next != nil {
-		next = core.Last(&d.View, next.ID()) // the run that continues it, if any
+		next = query.Last(&d.View, next.ID()) // the run that continues it, if any
 	}
 	return next == nil || next.Result != nil || next.Session != "" || !mustHoldOnce(d, next, k.Key)
 }
@@ -79,7 +82,7 @@ func isInUse(d *core.Decision, k *state.OnceKey) bool {
 // holdOnce suspends e until its key is released. The next attempt claims the key again.
 func holdOnce(d *core.Decision, e *state.Execution, key string) error {
 	wait := state.Reference{Kind: state.KindOnceKey, ID: state.OnceKeySubject(e.Workspace, key)}
-	_, err := (&core.Suspend{Session: e.Session, Execution: e.ID().String(), Handles: []state.Reference{wait}}).Decide(d)
+	_, err := (&executions.Suspend{Session: e.Session, Execution: e.ID().String(), Handles: []state.Reference{wait}}).Decide(d)
 	return err
 }
 
@@ -96,8 +99,8 @@ func HeldReason(v *state.View, e *state.Execution) string {
 	if k := v.OnceKey(e.Workspace, key); k != nil && k.Status == state.OnceUndone && k.UsedAt > gap.Until {
 		return "is held, because the key " + strconv.Quote(key) + " has been undone since the mesh was restored or recovered. " + releaseOrClose(key)
 	}
-	word := core.ShellQuote(key)
-	return "is held, because the mesh was restored or recovered, and has no record of what has happened to the key " + strconv.Quote(key) + " since " + core.FormatUTCTime(gap.Since) +
+	word := query.ShellQuote(key)
+	return "is held, because the mesh was restored or recovered, and has no record of what has happened to the key " + strconv.Quote(key) + " since " + query.FormatUTCTime(gap.Since) +
 		". Check the receiver's records. If the effect has happened and remains, run: coflux once record --value JSON " + word +
 		". If it was undone or refused, run instead: coflux once forget --undone " + word + ". To let the call run: coflux once release " + word +
 		". For many keys, see 'coflux once missing'"
@@ -105,7 +108,7 @@ func HeldReason(v *state.View, e *state.Execution) string {
 
 // releaseOrClose returns the choices for a held key that has been undone.
 func releaseOrClose(key string) string {
-	word := core.ShellQuote(key)
+	word := query.ShellQuote(key)
 	return "A release lets a call have the effect again. To prevent that, as for an order that was refunded for good, run: coflux once record --closed " + word +
 		". Otherwise, if it has had no effect since, run: coflux once release " + word
 }

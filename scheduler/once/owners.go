@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // checkOnceOwner refuses a call whose key belongs to another function. If that function no longer
@@ -44,7 +45,7 @@ func checkOnceOwner(v *state.View, e *state.Execution, k *state.OnceKey) error {
 // another deployment. module is "" if it is not known.
 func functionExists(v *state.View, e *state.Execution, module, name string) bool {
 	if v.IsOldCode(e.Workspace, e.Code) {
-		if has, ok := core.OldCodeHasTarget(v, e, module, name); ok {
+		if has, ok := query.OldCodeHasTarget(v, e, module, name); ok {
 			return has
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // A replayed call keeps the outcome of its own generation, whatever has happened to its key since.
@@ -21,8 +22,8 @@ type MatchedCall struct {
 // by itself. One that only passes on the refusal of a call resumes instead, because a user may have
 // rerun that call.
 func IsRefusal(v *state.View, e *state.Execution) bool {
-	last := core.Last(v, e.ID())
-	return last != nil && last.Result.ReasonCode() == state.ReasonEffectRefused && core.FactsOf(last).Claimed && !core.HasRefusedCall(v, last.ID().StepID())
+	last := query.Last(v, e.ID())
+	return last != nil && last.Result.ReasonCode() == state.ReasonEffectRefused && query.FactsOf(last).Claimed && !query.HasRefusedCall(v, last.ID().StepID())
 }
 
 // WarnAboutEarlierGeneration tells a retry or a rerun that a call was not made in the current
@@ -31,8 +32,8 @@ func WarnAboutEarlierGeneration(d *core.Decision, c MatchedCall, e *state.Execut
 	if c.Caller.Attempt == 1 || c.Caller.ReplayFrom != 0 || d.OnceKeyCount() == 0 {
 		return
 	}
-	outcome := core.Outcome(&d.View, e.ID())
-	if k := core.UndoneKey(&d.View, e); k != nil && outcome != nil && outcome.Type == state.ResultValue {
+	outcome := query.Outcome(&d.View, e.ID())
+	if k := query.UndoneKey(&d.View, e); k != nil && outcome != nil && outcome.Type == state.ResultValue {
 		d.Warn(
 			c.Caller,
 			fmt.Sprintf(

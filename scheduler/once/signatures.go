@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // matchesByName reports whether a call has the arguments with which a key was claimed for another
@@ -25,11 +25,11 @@ func (r *ClaimOnce) matchesByName(e *state.Execution, k *state.OnceKey, first *s
 		}
 	}
 	hasOthers := slices.ContainsFunc(unmatched, func(digest string) bool { return digest != "" })
-	return !hasOthers && r.hash(e, core.DeriveKey("arguments", strings.Join(parts, " "))) == k.Arguments
+	return !hasOthers && r.hash(e, query.DeriveKey("arguments", strings.Join(parts, " "))) == k.Arguments
 }
 
 // argumentsOf returns the arguments of a step in the order of the function that claims the key.
 func (r *ClaimOnce) argumentsOf(s *state.Step) []state.Value {
-	arguments, _ := core.Rearrange(s.Arguments, s.Signature, r.Signature) // otherwise they are compared by position
+	arguments, _ := query.Rearrange(s.Arguments, s.Signature, r.Signature) // otherwise they are compared by position
 	return arguments
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // UndoOnce is an external request that ends the current generation of a key, because it has had no
@@ -59,7 +61,7 @@ func (r *UndoOnce) checkGeneration(k *state.OnceKey) error {
 		return nil
 	}
 	return &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("the key %q was not changed, because its last call with an effect is not that of generation %d", r.Key, r.Generation),
-		Hint: "if the command is from an earlier error, rerun that run instead. To see the key, run: coflux once inspect " + core.ShellQuote(r.Key)}
+		Hint: "if the command is from an earlier error, rerun that run instead. To see the key, run: coflux once inspect " + query.ShellQuote(r.Key)}
 }
 
 // UndoOnceInTask is like UndoOnce, for a task. It ends one particular generation, and is therefore
@@ -112,18 +114,18 @@ func (r *UndoOnceInTask) Decide(d *core.Decision) (core.Response, error) {
 		if r.Generation > 0 && k.Status == state.OnceSucceeded && k.Execution == "" {
 			d.WarnRun(e, fmt.Sprintf("%s has left the key %q as it is, because a user has recorded a result for a later generation than %d. "+
 				"If that is the effect that it undoes, run: coflux %s",
-				e.Target, r.Key, generation, core.UndoCommand(k)))
+				e.Target, r.Key, generation, query.UndoCommand(k)))
 		}
 		return resp, nil
 	case generation != k.Generation():
 		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("the key %q is in generation %d, and has no generation %d with an effect", r.Key, k.Generation(), generation),
 			Hint: "Pass the current().generation of the call that had the effect. " +
-				"To undo the current generation, run: coflux " + core.UndoCommand(k)}
+				"To undo the current generation, run: coflux " + query.UndoCommand(k)}
 	case r.Generation > 0 && k.Status == state.OnceSucceeded && k.Execution == "":
 		d.WarnRun(e, fmt.Sprintf("%s has undone the key %q, but a user had recorded its result, which may belong to a later generation than %d. "+
 			"If that effect remains, record it again with 'coflux once record'.", e.Target, r.Key, generation))
 	}
-	undone, err := undoOnce(d, undo{workspace: e.Workspace, key: r.Key, generation: generation, step: e.ID().StepID().String(), cause: cmp.Or(core.IdempotencyKey(&d.View, e), r.Execution)})
+	undone, err := undoOnce(d, undo{workspace: e.Workspace, key: r.Key, generation: generation, step: e.ID().StepID().String(), cause: cmp.Or(query.IdempotencyKey(&d.View, e), r.Execution)})
 	if err != nil {
 		return core.Response{}, err
 	}
@@ -141,7 +143,7 @@ func noteEarlierUsers(d *core.Decision, k *state.OnceKey) error {
 		return err
 	}
 	for _, user := range append(slices.Collect(d.Linked(k.Owner())), d.Execution(k.Owner())) {
-		if user != nil && user.Workspace == k.Workspace && core.FactsOf(user).Once == nil {
+		if user != nil && user.Workspace == k.Workspace && query.FactsOf(user).Once == nil {
 			d.Put(d.WithGeneration(user, k))
 		}
 	}
@@ -157,7 +159,7 @@ func receivedGeneration(d *core.Decision, e *state.Execution, key string) (int, 
 		recorded = k.Generation()
 	}
 	for user := range d.ExecutionsByOnceKey(e.Workspace, key) {
-		outcome := core.Outcome(&d.View, user.ID())
+		outcome := query.Outcome(&d.View, user.ID())
 		if user.Run != e.Run || user.CreatedAt > calledAt || outcome == nil {
 			continue
 		}
@@ -209,7 +211,7 @@ func undoOnce(d *core.Decision, u undo) (*core.OnceResponse, error) {
 		return nil, err
 	}
 	next := k.WithoutCall(state.OnceUndone, d.Now)
-	next.IdempotencyKey = core.DeriveKey(core.OnceIdempotencyKey(k), "undone "+u.cause)
+	next.IdempotencyKey = query.DeriveKey(query.OnceIdempotencyKey(k), "undone "+u.cause)
 	next.UndoneBy = u.step
 	gap := d.OnceGap(u.workspace) // there, each report stands for one lost generation
 	isLost := u.step == "" && gap != nil && !isReleased(d, u.workspace, u.key, gap)
@@ -219,7 +221,7 @@ func undoOnce(d *core.Decision, u undo) (*core.OnceResponse, error) {
 	if k.Status == state.OnceSucceeded {
 		resp.Warning = strings.TrimSpace(warnUnfinishedUsers(d, k, u.step) + "\n" + markRelatedKeys(d, k, u.step == ""))
 	} else if k.Status == state.OnceFailed && !k.Resumes && u.step == "" {
-		resp.Warning = "Its last call has failed, but may have had the effect, as when a response is lost. Check the receiver's records. If the effect remains, run: coflux once record --value VALUE " + core.ShellQuote(k.Key)
+		resp.Warning = "Its last call has failed, but may have had the effect, as when a response is lost. Check the receiver's records. If the effect remains, run: coflux once record --value VALUE " + query.ShellQuote(k.Key)
 	}
 	d.Put(next)
 	resp.Generation = next.Generation()
@@ -245,11 +247,11 @@ func checkNotRetrying(d *core.Decision, k *state.OnceKey) error {
 func awaitUndo(d *core.Decision, e *state.Execution, k *state.OnceKey) (suspended bool, err error) {
 	step, _ := state.ParseStepID(k.UndoneBy)
 	undoer := d.LatestAttempt(step)
-	if undoer == nil || core.Outcome(&d.View, undoer.ID()) != nil || e.Interruption != nil || core.IsWithin(&d.View, e.ID().StepID(), step) {
+	if undoer == nil || query.Outcome(&d.View, undoer.ID()) != nil || e.Interruption != nil || query.IsWithin(&d.View, e.ID().StepID(), step) {
 		return false, nil
 	}
 	wait := state.Reference{Kind: state.KindExecution, ID: undoer.ID().String()}
-	_, err = (&core.Suspend{Session: e.Session, Execution: e.ID().String(), Handles: []state.Reference{wait}}).Decide(d)
+	_, err = (&executions.Suspend{Session: e.Session, Execution: e.ID().String(), Handles: []state.Reference{wait}}).Decide(d)
 	return true, err
 }
 
@@ -266,7 +268,7 @@ func checkUndoSucceeded(d *core.Decision, k *state.OnceKey) error {
 	return &core.Error{Code: CodeOnceUnknown, Message: fmt.Sprintf("the effect of the key %q may remain, because the task that was to undo it has not succeeded (step %s)", k.Key, step),
 		Hint: fmt.Sprintf("Find out what has happened. If the effect remains, rerun that task, "+
 			"or keep the effect with: coflux once record --value VALUE %s\nIf it is gone, run: coflux %s",
-			core.ShellQuote(k.Key), core.UndoCommand(k))}
+			query.ShellQuote(k.Key), query.UndoCommand(k))}
 }
 
 // hasUndoFailed reports whether the task that has undone a key has ended without a value.
@@ -276,7 +278,7 @@ func hasUndoFailed(d *core.Decision, k *state.OnceKey) bool {
 	if latest == nil { // its success would have cleared the field
 		return k.UndoneBy != ""
 	}
-	outcome := core.Outcome(&d.View, latest.ID())
+	outcome := query.Outcome(&d.View, latest.ID())
 	return outcome != nil && outcome.Type != state.ResultValue
 }
 
@@ -284,7 +286,7 @@ func hasUndoFailed(d *core.Decision, k *state.OnceKey) bool {
 func isCalledBy(d *core.Decision, run, ancestor string) bool {
 	for depth := 0; run != ancestor; depth++ {
 		caller := d.CallerOfRun(run)
-		if caller == nil || depth == core.MaxCallers {
+		if caller == nil || depth == query.MaxCallers {
 			return false
 		}
 		run = caller.Run

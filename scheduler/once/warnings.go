@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // These uses of once= behave as documented, but probably not as their authors expect.
@@ -41,8 +42,8 @@ func warnAboutResumption(d *core.Decision, e *state.Execution, k *state.OnceKey,
 			break
 		}
 	}
-	key := core.ShellQuote(k.Key)
-	switch outcome := core.Outcome(&d.View, ended.ID()); {
+	key := query.ShellQuote(k.Key)
+	switch outcome := query.Outcome(&d.View, ended.ID()); {
 	case outcome != nil && outcome.Type == state.ResultCancelled:
 		text := fmt.Sprintf("Run %s had been cancelled, but run %s has resumed it, because both have the key %q. "+
 			"To keep a cancelled workflow from resuming, run: coflux once record --closed %s", ended.Run, e.Run, k.Key, key)
@@ -51,7 +52,7 @@ func warnAboutResumption(d *core.Decision, e *state.Execution, k *state.OnceKey,
 	case d.Hooks.Compensated(&d.View, ended):
 		d.Warn(e, fmt.Sprintf("This run resumes run %s, because both have the key %q. That run has made calls after a failure, which it keeps, so it will probably fail again. "+
 			"If those calls have undone its work, run this and submit again: coflux %s",
-			ended.Run, k.Key, core.UndoCommand(k)))
+			ended.Run, k.Key, query.UndoCommand(k)))
 	}
 }
 

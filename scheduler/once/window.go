@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Receivers forget idempotency keys, so a key is sent again only within its window (once_window=).
@@ -24,7 +25,7 @@ func withTries(d *core.Decision, e *state.Execution, old *state.OnceKey, window 
 	}
 	k.SentEarlier = old.HasSentKey()
 	if old.Status == state.OnceRunning { // its owner was suspended
-		k.SentEarlier = k.SentEarlier || core.HasReadKey(&d.View, old.Owner().StepID())
+		k.SentEarlier = k.SentEarlier || query.HasReadKey(&d.View, old.Owner().StepID())
 	}
 	if k.FirstTryAt == 0 {
 		k.FirstTryAt = onlyTryTime(d, old)
@@ -39,7 +40,7 @@ func withTries(d *core.Decision, e *state.Execution, old *state.OnceKey, window 
 // to be the only try of its generation. Versions before 0.5.0 record neither Repeats nor Facts.Once.
 func onlyTryTime(d *core.Decision, k *state.OnceKey) int64 {
 	owner := d.Execution(k.Owner())
-	if k.Repeats || owner == nil || core.FactsOf(owner).Once == nil {
+	if k.Repeats || owner == nil || query.FactsOf(owner).Once == nil {
 		return 0
 	}
 	return owner.AssignedAt
@@ -60,12 +61,12 @@ func inheritTries(d *core.Decision, e *state.Execution, k *state.OnceKey) {
 	k.FirstTryAt = d.Now
 	for _, id := range steps {
 		for attempt := range d.Attempts(id) {
-			if core.FactsOf(attempt).KeyRead {
+			if query.FactsOf(attempt).KeyRead {
 				k.FirstTryAt, k.SentEarlier = min(k.FirstTryAt, attempt.AssignedAt), true
 			}
 		}
 		for former := range d.OnceKeysByStep(id) { // the template has changed
-			if former.FirstTryAt != 0 && core.OnceIdempotencyKey(former) == k.IdempotencyKey {
+			if former.FirstTryAt != 0 && query.OnceIdempotencyKey(former) == k.IdempotencyKey {
 				k.FirstTryAt = min(k.FirstTryAt, former.FirstTryAt)
 				k.SentEarlier = k.SentEarlier || former.SentEarlier
 			}

@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // PackRuns moves finished runs from the tables to a pack that has already been stored. The leader
@@ -157,7 +158,7 @@ func Packable(v *state.View, run string, before int64, batchRuns map[string]bool
 		}
 	}
 	for e := range v.RunExecutions(run, 0) {
-		if e.Result == nil || e.Lease > 0 || e.CompletedAt > before || core.Outcome(v, e.ID()) == nil {
+		if e.Result == nil || e.Lease > 0 || e.CompletedAt > before || query.Outcome(v, e.ID()) == nil {
 			return false
 		}
 		for other := range v.Linked(e.ID()) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Status is the state of a period. The values are those of the API.
@@ -63,12 +63,12 @@ func NewBoard(v *state.View, workspace string) *Board {
 // runs that it has called.
 func (b *Board) AddRun(v *state.View, run *state.Run) {
 	root := rootOf(v, run)
-	if root == nil || run.ForAlert || core.FirstRunID(run) != "" || core.Outcome(v, root.ID()) == nil {
+	if root == nil || run.ForAlert || query.FirstRunID(run) != "" || query.Outcome(v, root.ID()) == nil {
 		return
 	}
-	ref := state.PeriodRef{Target: state.TargetHash(run.Module, run.Target), ID: core.PeriodKeyOf(v, run).ID()}
+	ref := state.PeriodRef{Target: state.TargetHash(run.Module, run.Target), ID: query.PeriodKeyOf(v, run).ID()}
 	known := b.Period(ref)
-	lineage := core.LineageOf(v, root)
+	lineage := query.LineageOf(v, root)
 	name := run.Module + "/" + run.Target
 	b.calls[name] = withNames(b.calls[name], lineage.Workflows...) // a backfill stores a run without them
 	if known != nil && (known.Run == run.ID || known.EndedAt >= root.CompletedAt) {
@@ -182,10 +182,10 @@ func newestUnfinishedRuns(v *state.View, workspace, module, target string, limit
 	count := 0
 	for run := range v.RunsByTarget(workspace, module, target, 0, "") {
 		root := rootOf(v, run)
-		if root == nil || core.FirstRunID(run) != "" || core.Outcome(v, root.ID()) != nil {
+		if root == nil || query.FirstRunID(run) != "" || query.Outcome(v, root.ID()) != nil {
 			continue
 		}
-		if key := core.PeriodKeyOf(v, run); runs[key] == nil {
+		if key := query.PeriodKeyOf(v, run); runs[key] == nil {
 			runs[key] = run
 		}
 		count++

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // CauseKind says what has outdated a period. The values are those of the API.
@@ -99,7 +100,7 @@ func (j *Judge) causeOf(p *state.Period, target uint64, use state.Use) *Cause {
 		return nil
 	}
 	if use.Kind == state.UseCached {
-		r := core.ReplacementOf(j.view, j.workspace, use, p.StartedAt, p.EndedAt)
+		r := query.ReplacementOf(j.view, j.workspace, use, p.StartedAt, p.EndedAt)
 		if r == nil {
 			return nil
 		}
@@ -116,7 +117,7 @@ func (j *Judge) causeOf(p *state.Period, target uint64, use state.Use) *Cause {
 	used := j.Period(use.Period())
 	var at int64
 	switch {
-	case core.HasChangedFor(used, use, target, p.StartedAt):
+	case query.HasChangedFor(used, use, target, p.StartedAt):
 		at = used.Change.At
 	case used != nil && use.Kind == state.UseUpstream && ranDuringFailure(p, used):
 		at = used.RecoveredAt
@@ -193,7 +194,7 @@ func (j *Judge) restatedUpstreams(p *state.Period) (causes []Cause) {
 func (j *Judge) codeHash(p *state.Period, target uint64) string {
 	hash, isKnown := j.codeHashes[target]
 	if !isKnown {
-		hash = core.CurrentCodeHash(j.view, j.workspace, p.Module, p.Target)
+		hash = query.CurrentCodeHash(j.view, j.workspace, p.Module, p.Target)
 		j.codeHashes[target] = hash
 	}
 	return hash

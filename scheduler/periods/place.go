@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
@@ -35,7 +35,7 @@ func PlaceOf(p *state.Period) Place {
 	if p.Time != 0 {
 		place = placeOfTime(p.Time, p.Unit, p.Zone)
 	}
-	arguments := core.DecodeKeyArguments(p.Arguments)
+	arguments := query.DecodeKeyArguments(p.Arguments)
 	var words []string
 	for _, name := range argumentNames(p.Signature, arguments) {
 		text := argumentText(arguments[name])

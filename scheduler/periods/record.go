@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -17,7 +18,7 @@ const (
 
 // BeginRun decides whether the period of a new run is recorded, and whether the run restates it.
 func BeginRun(d *core.Decision, run *state.Run) {
-	if run.ForAlert || core.FirstRunID(run) != "" {
+	if run.ForAlert || query.FirstRunID(run) != "" {
 		return
 	}
 	caller := callerOf(&d.View, run)
@@ -36,7 +37,7 @@ func BeginRun(d *core.Decision, run *state.Run) {
 		marked.Restates = caller.Period.Restates
 		marked.Backfill = caller.Period.Backfill
 	}
-	key := core.PeriodKeyOf(&d.View, run)
+	key := query.PeriodKeyOf(&d.View, run)
 	marked.Arguments = key.Arguments
 	p := d.Period(run.Workspace, state.PeriodRef{Target: target, ID: key.ID()})
 	var causes []Cause
@@ -89,7 +90,7 @@ func callerOf(v *state.View, run *state.Run) *state.Run {
 		return nil
 	}
 	if caller := v.Run(state.ExtractRunID(run.Parent)); caller != nil {
-		return core.FirstRun(v, caller)
+		return query.FirstRun(v, caller)
 	}
 	return nil
 }
@@ -97,26 +98,26 @@ func callerOf(v *state.View, run *state.Run) *state.Run {
 // EndRun records the periods of the runs that end with an execution: its own, and those that have been
 // waiting for its result.
 func EndRun(d *core.Decision, last *state.Execution) {
-	if last.Step != 1 || last.Result.Retry > 0 || core.HasContinued(&d.View, last.Run) {
+	if last.Step != 1 || last.Result.Retry > 0 || query.HasContinued(&d.View, last.Run) {
 		return
 	}
-	if core.Outcome(&d.View, last.ID()) == nil {
+	if query.Outcome(&d.View, last.ID()) == nil {
 		return
 	}
-	for _, e := range slices.Collect(core.Chain(&d.View, last.ID())) {
+	for _, e := range slices.Collect(query.Chain(&d.View, last.ID())) {
 		run := d.Run(e.Run)
 		isEnd := e.Step == 1 && e.Result.Retry == 0 && e.Result.Type != state.ResultDeferred
-		if isEnd && run != nil && !core.IsCalledHit(&d.View, e) && run.Period != nil && run.Workspace == e.Workspace {
+		if isEnd && run != nil && !query.IsCalledHit(&d.View, e) && run.Period != nil && run.Workspace == e.Workspace {
 			record(d, run, e)
 		}
 	}
 }
 
 func record(d *core.Decision, run *state.Run, root *state.Execution) {
-	lineage := core.LineageOf(&d.View, root)
+	lineage := query.LineageOf(&d.View, root)
 	p := describe(&d.View, run, root, &lineage)
 	p.EndedAt = d.Now
-	first := core.FirstAttempt(&d.View, root)
+	first := query.FirstAttempt(&d.View, root)
 	for earlier := range d.AttemptsBefore(first.ID()) {
 		p.Idle = &state.Interval{From: earlier.CompletedAt, Until: first.CreatedAt}
 		break
@@ -178,10 +179,10 @@ func adoptFirstRun(d *core.Decision, p *state.Period) {
 // Describe returns the record of a run, or nil if it has not finished.
 func Describe(v *state.View, run *state.Run) *state.Period {
 	root := rootOf(v, run)
-	if root == nil || core.Outcome(v, root.ID()) == nil {
+	if root == nil || query.Outcome(v, root.ID()) == nil {
 		return nil
 	}
-	lineage := core.LineageOf(v, root)
+	lineage := query.LineageOf(v, root)
 	return describe(v, run, root, &lineage)
 }
 
@@ -195,14 +196,14 @@ func rootOf(v *state.View, run *state.Run) (root *state.Execution) {
 	return root
 }
 
-func describe(v *state.View, run *state.Run, root *state.Execution, lineage *core.Lineage) *state.Period {
+func describe(v *state.View, run *state.Run, root *state.Execution, lineage *query.Lineage) *state.Period {
 	step := v.Step(root.ID().StepID())
-	last := core.Last(v, root.ID())
+	last := query.Last(v, root.ID())
 	p := &state.Period{
 		Workspace:   run.Workspace,
 		Module:      run.Module,
 		Target:      run.Target,
-		PeriodKey:   core.PeriodKeyOf(v, run),
+		PeriodKey:   query.PeriodKeyOf(v, run),
 		Run:         run.ID,
 		Outcome:     last.Result.Type,
 		StartedAt:   run.CreatedAt,
@@ -219,10 +220,10 @@ func describe(v *state.View, run *state.Run, root *state.Execution, lineage *cor
 	if p.Succeeded() {
 		p.IsWrapper = isWrapper(v, root)
 	} else {
-		p.Error = core.FailureReason(last.Result)
+		p.Error = query.FailureReason(last.Result)
 		p.Refresh = run.Refresh
 	}
-	if _, version := core.ExecutedVersion(v, root); version != nil {
+	if _, version := query.ExecutedVersion(v, root); version != nil {
 		p.Version = version.Number
 		p.Commit = formatCommit(version.Git)
 	}
@@ -269,7 +270,7 @@ func isWrapper(v *state.View, root *state.Execution) bool {
 		if step.Number == 1 {
 			continue
 		}
-		if call != nil && !isFailure(core.Outcome(v, call.ID())) { // a later attempt may repeat a failed call
+		if call != nil && !isFailure(query.Outcome(v, call.ID())) { // a later attempt may repeat a failed call
 			return false
 		}
 		call = v.LatestAttempt(step.ID())
@@ -280,11 +281,11 @@ func isWrapper(v *state.View, root *state.Execution) bool {
 	if call == nil {
 		return false
 	}
-	result := core.Outcome(v, call.ID())
+	result := query.Outcome(v, call.ID())
 	if result == nil || result.Type != state.ResultValue {
 		return false
 	}
-	return core.ContentOf(result.Value) == core.ContentOf(core.Outcome(v, root.ID()).Value)
+	return query.ContentOf(result.Value) == query.ContentOf(query.Outcome(v, root.ID()).Value)
 }
 
 func isFailure(r *state.Result) bool { return r != nil && r.Type.Failed() }
@@ -366,7 +367,7 @@ func usesAfterFailure(own, earlier []state.Use) []state.Use {
 			uses = append(uses, use)
 		}
 	}
-	return core.MergeUses(uses)
+	return query.MergeUses(uses)
 }
 
 // withNames returns a list that also has the names, and has dropped its oldest if it is full.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -126,12 +127,12 @@ func FindExpired(v *state.View) (requests []*Forget) {
 		addNeeded := func(uses []state.Use, startedAt, endedAt int64) {
 			for _, use := range uses {
 				if use.Kind == state.UseCached {
-					needed[core.ReplacementOf(v, w.ID, use, startedAt, endedAt)] = true
+					needed[query.ReplacementOf(v, w.ID, use, startedAt, endedAt)] = true
 				}
 			}
 		}
 		for p := range v.WorkspacePeriods(w.ID) {
-			if !w.Live() || (v.Series(w.ID, p.Ref().Target).IsTemporary && core.IsDeleted(v, p.Run)) {
+			if !w.Live() || (v.Series(w.ID, p.Ref().Target).IsTemporary && query.IsDeleted(v, p.Run)) {
 				all.Periods = append(all.Periods, Record{p.Ref(), p.Run})
 			} else {
 				addNeeded(p.Uses, p.StartedAt, p.EndedAt)
@@ -148,7 +149,7 @@ func FindExpired(v *state.View) (requests []*Forget) {
 		}
 		for r := range v.WorkspaceReplacements(w.ID) {
 			hidesEntry := oldestEntries[r.Call] != 0 && oldestEntries[r.Call] < r.ChangedAt
-			if !w.Live() || (!needed[r] && !hidesEntry && (r.Run == "" || core.IsDeleted(v, r.Run))) {
+			if !w.Live() || (!needed[r] && !hidesEntry && (r.Run == "" || query.IsDeleted(v, r.Run))) {
 				all.Replacements = append(all.Replacements, Record{r.Ref(), r.Run})
 			}
 		}

@@ -6,13 +6,13 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file limits the workflows that have a process on an agent (node/RULES.md 1).
 
 const (
-	// MaxWaitingRoots is the number of waiting workflows that an agent holds beyond core.RootsPerSlot.
+	// MaxWaitingRoots is the number of waiting workflows that an agent holds beyond query.RootsPerSlot.
 	MaxWaitingRoots = 2000
 	// processOverhead is the memory that the kernel and the node need for a process, in bytes.
 	processOverhead = 1 << 20
@@ -25,8 +25,8 @@ const (
 
 // atRootLimit reports whether the agent has too many roots to take e. A root that keeps limits is
 // exempt, because the others may be waiting for them.
-func (c *candidate) atRootLimit(e *state.Execution, sharing core.Sharing) bool {
-	excess := c.soft.Roots - core.RootsPerSlot*c.session.Slots
+func (c *candidate) atRootLimit(e *state.Execution, sharing query.Sharing) bool {
+	excess := c.soft.Roots - query.RootsPerSlot*c.session.Slots
 	if e.Tier != state.TierRoot || len(e.KeptLimits) > 0 || excess < 0 {
 		return false
 	}
@@ -93,7 +93,7 @@ func awaitsQueuedCall(v *state.View, e *state.Execution) bool {
 				return false
 			}
 			id, _ := state.ParseExecutionID(d.On)
-			switch call := core.Last(v, id); {
+			switch call := query.Last(v, id); {
 			case call == nil || call.Result != nil:
 			case call.Queued():
 				return true
@@ -115,7 +115,7 @@ type RootLimit struct {
 	Roots map[string]int
 }
 
-// RootLimit returns nil unless every session that has a free slot for e is at core.RootsPerSlot.
+// RootLimit returns nil unless every session that has a free slot for e is at query.RootsPerSlot.
 func (ex *QueueExplainer) RootLimit(e *state.Execution) *RootLimit {
 	if e.Tier != state.TierRoot || len(e.KeptLimits) > 0 {
 		return nil
@@ -134,10 +134,10 @@ func (ex *QueueExplainer) findRootLimit(e *state.Execution) *RootLimit {
 		roots, usage := ex.usageOf(s)
 		switch {
 		case !ex.mayAccept(s, e) || s.UnresponsiveSince != 0 || usage.Running >= s.Slots:
-		case usage.Roots < core.RootsPerSlot*s.Slots:
+		case usage.Roots < query.RootsPerSlot*s.Slots:
 			return nil
 		default:
-			names, all, limit = append(names, s.NodeName), append(all, roots...), limit+core.RootsPerSlot*s.Slots
+			names, all, limit = append(names, s.NodeName), append(all, roots...), limit+query.RootsPerSlot*s.Slots
 		}
 	}
 	if len(names) == 0 {
@@ -147,13 +147,13 @@ func (ex *QueueExplainer) findRootLimit(e *state.Execution) *RootLimit {
 	nodes := strings.Join(slices.Compact(names), " and ")
 	if earlier := backlogged(ex.view, all, e); len(earlier) > limit/2 {
 		return &RootLimit{Reason: fmt.Sprintf("%d earlier runs of it on %s are waiting for their queued calls, such as those of run %s. A node starts at most %d runs per slot ahead of their calls",
-			len(earlier), nodes, earlier[0].Run, core.RootsPerSlot)}
+			len(earlier), nodes, earlier[0].Run, query.RootsPerSlot)}
 	}
 	// The remedy comes first, because the home page shows only two lines.
 	const reason = "%d workflows already hold processes on %s. With durable=True and the default release-waiting, " +
 		"workflows wait without a process. Beyond %d per slot, a node adds more only while the waiting ones fit in " +
 		"half of its memory, and at most %d"
-	l := &RootLimit{Reason: fmt.Sprintf(reason, len(all), nodes, core.RootsPerSlot, MaxWaitingRoots)}
+	l := &RootLimit{Reason: fmt.Sprintf(reason, len(all), nodes, query.RootsPerSlot, MaxWaitingRoots)}
 	l.Roots = map[string]int{}
 	for _, root := range all {
 		l.FullSince = max(l.FullSince, root.AssignedAt)
@@ -163,11 +163,11 @@ func (ex *QueueExplainer) findRootLimit(e *state.Execution) *RootLimit {
 }
 
 // usageOf returns the roots of a session, and infers from the state what its agent reports.
-func (ex *QueueExplainer) usageOf(s *state.Session) (roots []*state.Execution, usage core.SoftSession) {
-	shared := core.SharedTargetsOf(s)
+func (ex *QueueExplainer) usageOf(s *state.Session) (roots []*state.Execution, usage query.SoftSession) {
+	shared := query.SharedTargetsOf(s)
 	for e := range ex.view.Assigned(s.ID) {
 		sharing := shared.SharingOf(ex.view, e)
-		if calls, questions := core.PendingWaits(ex.view, e); len(calls)+len(questions) == 0 {
+		if calls, questions := query.PendingWaits(ex.view, e); len(calls)+len(questions) == 0 {
 			usage.Count(sharing, 1, 0)
 		}
 		if e.Tier == state.TierRoot {

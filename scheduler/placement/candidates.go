@@ -5,7 +5,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // hasFiles reports whether the agent has the preferred files of e, or e has no preference.
@@ -21,15 +21,15 @@ func rendezvousHash(e *state.Execution, session string) uint64 {
 type candidate struct {
 	view    *state.View
 	session *state.Session
-	soft    core.SoftSession
+	soft    query.SoftSession
 	needs   map[state.Class]state.Amounts // by target; nil if none needs resources
 	// sentNeeds caches the needs of sent code, by its ID. All candidates share it.
 	sentNeeds map[string]state.Amounts
-	shared    core.SharedTargets
+	shared    query.SharedTargets
 	// slotAwaited and rootAwaited report that an execution has found no free slot here, or too many
 	// roots. started has the shared processes that this batch has added.
 	slotAwaited, rootAwaited bool
-	started                  map[core.Sharing]bool
+	started                  map[query.Sharing]bool
 	waiting                  *waitingRoots // nil until needed
 	node                     *sharedNode   // nil unless its node has secondary sessions
 }
@@ -40,7 +40,7 @@ func (c *candidate) free() bool {
 
 func (c *candidate) isDraining() bool { return c.session.State == state.SessionDraining }
 
-func (c *candidate) canTake(e *state.Execution, sharing core.Sharing) bool {
+func (c *candidate) canTake(e *state.Execution, sharing query.Sharing) bool {
 	return (c.free() || c.canJoin(sharing)) && !c.atRootLimit(e, sharing)
 }
 
@@ -57,7 +57,7 @@ func (c *candidate) resourcesFor(e *state.Execution) state.Amounts {
 	if state.IsSent(e.Code) {
 		needs, cached := c.sentNeeds[e.Code]
 		if !cached {
-			needs = core.SentNeeds(e.Code)
+			needs = query.SentNeeds(e.Code)
 			c.sentNeeds[e.Code] = needs
 		}
 		return needs
@@ -79,7 +79,7 @@ func (p *placer) choose(candidates []*candidate, memDemand demand, overcommit bo
 		p.capacity = newCapacity(p.view, p.now)
 	}
 	e, avoid := memDemand.Execution, ""
-	for earlier := range core.EarlierAttempts(p.view, e) {
+	for earlier := range query.EarlierAttempts(p.view, e) {
 		if earlier.Result != nil && earlier.Result.Type.Failed() {
 			avoid = earlier.Node
 		}
@@ -96,7 +96,7 @@ func (p *placer) choose(candidates []*candidate, memDemand demand, overcommit bo
 			continue
 		}
 		if c.isDraining() {
-			if draining := core.DrainingSessionFor(p.view, e); draining == nil || draining.ID != c.session.ID {
+			if draining := query.DrainingSessionFor(p.view, e); draining == nil || draining.ID != c.session.ID {
 				continue
 			}
 		}
@@ -149,10 +149,10 @@ func (c *candidate) preferredTo(other *candidate, e *state.Execution, avoid, hol
 // is under pressure, because e has filled another node's disk, or because of its deadline.
 func (p *placer) declines(c *candidate, e *state.Execution) bool {
 	isOverloaded := c.soft.PressureSlots > 0 && c.soft.Running >= c.soft.PressureSlots
-	if isOverloaded && !core.IsCleanup(p.view, e) {
+	if isOverloaded && !query.IsCleanup(p.view, e) {
 		return true
 	}
-	if filled := core.FilledSession(p.view, e); filled != nil && filled.Node != c.session.Node {
+	if filled := query.FilledSession(p.view, e); filled != nil && filled.Node != c.session.Node {
 		return true
 	}
 	return p.deadlines.Obstacle(c.session, e) != ""

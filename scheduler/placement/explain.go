@@ -5,7 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // QueueExplainer explains why placement does not assign queued executions. It is valid for a single
@@ -15,11 +15,11 @@ type QueueExplainer struct {
 	Limits         *Limits
 	capacity       *capacity
 	classes        map[state.Class]string
-	startEstimates map[core.LimitKey]string     // start times of executions waiting for a rate limit
+	startEstimates map[query.LimitKey]string    // start times of executions waiting for a rate limit
 	contended      map[contentionKey]string     // resource contention, for executions that have no reason in classes
 	queues         map[string]*rankedQueue      // by workspace
 	orders         map[state.ExecutionID]string // by the head of a lane
-	deadlines      *core.Deadlines
+	deadlines      *query.Deadlines
 	pools          Launcher
 	rootLimits     map[state.Class]*RootLimit
 }
@@ -40,8 +40,8 @@ type contentionKey struct {
 
 // NewQueueExplainer returns a QueueExplainer for the state v.
 func NewQueueExplainer(v *state.View, pools Launcher) *QueueExplainer {
-	return &QueueExplainer{view: v, classes: map[state.Class]string{}, startEstimates: map[core.LimitKey]string{}, contended: map[contentionKey]string{},
-		queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}, deadlines: core.NewDeadlines(v, v.Time()), pools: pools,
+	return &QueueExplainer{view: v, classes: map[state.Class]string{}, startEstimates: map[query.LimitKey]string{}, contended: map[contentionKey]string{},
+		queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}, deadlines: query.NewDeadlines(v, v.Time()), pools: pools,
 		rootLimits: map[state.Class]*RootLimit{}}
 }
 
@@ -80,7 +80,7 @@ func (ex *QueueExplainer) QueuedReason(e *state.Execution) (reason, name string)
 		}
 		return ex.limitReachedReason(e.Workspace, name, slices.Contains(e.KeptLimits, name))
 	}
-	if alive := core.EarlierAttemptAlive(ex.view, e); alive != "" || reason == "" {
+	if alive := query.EarlierAttemptAlive(ex.view, e); alive != "" || reason == "" {
 		return alive, ""
 	}
 	return ex.pools.WithPools(e, reason), ""
@@ -89,16 +89,16 @@ func (ex *QueueExplainer) QueuedReason(e *state.Execution) (reason, name string)
 // RunsDuringDrain reports whether a node accepts an execution even though it is stopping.
 func (ex *QueueExplainer) RunsDuringDrain(e *state.Execution) bool {
 	w := ex.view.Workspace(e.Workspace)
-	return w != nil && w.State == state.WorkspaceActive && !ex.view.Paused() && core.DrainingSessionFor(ex.view, e) != nil
+	return w != nil && w.State == state.WorkspaceActive && !ex.view.Paused() && query.DrainingSessionFor(ex.view, e) != nil
 }
 
 // mayAccept reports whether a session may accept an execution, given enough capacity.
 func (ex *QueueExplainer) mayAccept(s *state.Session, e *state.Execution) bool {
 	if s.State == state.SessionDraining {
-		draining := core.DrainingSessionFor(ex.view, e)
+		draining := query.DrainingSessionFor(ex.view, e)
 		return draining != nil && draining.ID == s.ID
 	}
-	if filled := core.FilledSession(ex.view, e); filled != nil && filled.Node != s.Node {
+	if filled := query.FilledSession(ex.view, e); filled != nil && filled.Node != s.Node {
 		return false
 	}
 	return s.State == state.SessionOpen && ex.deadlines.Obstacle(s, e) == ""
@@ -120,8 +120,8 @@ func (ex *QueueExplainer) classReason(c state.Class) string {
 	if backlog.AwaitsMove(ex.view, c) {
 		return "the queued runs of its workflow are being moved to the current code, and start when that is done"
 	}
-	if reason := core.NoSessionReason(ex.view, c); reason != "" {
-		return reason + core.UnfitWorkersSuffix(ex.view, c)
+	if reason := query.NoSessionReason(ex.view, c); reason != "" {
+		return reason + query.UnfitWorkersSuffix(ex.view, c)
 	}
 	return ""
 }
@@ -130,7 +130,7 @@ func (ex *QueueExplainer) classReason(c state.Class) string {
 func (ex *QueueExplainer) running(sessions []*state.Session) (ids []string) {
 	for _, s := range sessions {
 		for e := range ex.view.Leased(s.ID) {
-			if (e.Result == nil || core.WritesStreams(ex.view, e)) && !core.IsWaiting(ex.view, e.ID()) {
+			if (e.Result == nil || query.WritesStreams(ex.view, e)) && !query.IsWaiting(ex.view, e.ID()) {
 				ids = append(ids, e.ID().String())
 			}
 		}
@@ -157,5 +157,5 @@ func (ex *QueueExplainer) timeLimitReason(e *state.Execution) string {
 	if len(obstacles) == 0 {
 		return ""
 	}
-	return "no worker has enough time for it (--time-limit): " + core.ListWorkers(obstacles) + core.SameNodeSuffix(e.Requires)
+	return "no worker has enough time for it (--time-limit): " + query.ListWorkers(obstacles) + query.SameNodeSuffix(e.Requires)
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // SlotWaitReason describes the nodes that could run an execution, returns the executions running
@@ -20,7 +20,7 @@ func (ex *QueueExplainer) SlotWaitReason(e *state.Execution) (reason string, hol
 	required := state.ParseRequires(e.Requires)
 	for s := range ex.view.SessionsByWorkspace(e.Workspace) {
 		switch {
-		case !ex.mayAccept(s, e) || !s.Serves(e.Class()) || !core.Fits(s, required) || !ex.hasRoom(s, e):
+		case !ex.mayAccept(s, e) || !s.Serves(e.Class()) || !query.Fits(s, required) || !ex.hasRoom(s, e):
 		case s.UnresponsiveSince != 0:
 			unreachable = append(unreachable, s.NodeName)
 		default:
@@ -28,15 +28,15 @@ func (ex *QueueExplainer) SlotWaitReason(e *state.Execution) (reason string, hol
 		}
 	}
 	if len(names) == 0 {
-		return "the nodes that could run it are unreachable: " + strings.Join(unreachable, ", ") + core.SameNodeSuffix(e.Requires), nil, 0
+		return "the nodes that could run it are unreachable: " + strings.Join(unreachable, ", ") + query.SameNodeSuffix(e.Requires), nil, 0
 	}
-	if core.FilledSession(ex.view, e) != nil {
+	if query.FilledSession(ex.view, e) != nil {
 		return "it will start when a slot is free on " + names[0] + ", the only node that retries it, because it was filling the disk there", ex.running(eligible), ex.countAhead(e, eligible)
 	}
 	slices.Sort(names)
 	reason = "it will start when a slot is free on " + strings.Join(slices.Compact(names), " or ")
-	reason += ex.sharedSlotsSuffix(eligible) + core.SameNodeSuffix(e.Requires)
-	reason += core.UnfitWorkersSuffix(ex.view, e.Class())
+	reason += ex.sharedSlotsSuffix(eligible) + query.SameNodeSuffix(e.Requires)
+	reason += query.UnfitWorkersSuffix(ex.view, e.Class())
 	return reason, ex.running(eligible), ex.countAhead(e, eligible)
 }
 
@@ -45,7 +45,7 @@ func (ex *QueueExplainer) hasRoom(s *state.Session, e *state.Execution) bool {
 	if ex.capacity == nil {
 		ex.capacity = newCapacity(ex.view, ex.view.Time())
 	}
-	needs, demand := core.NeedsOf(s, e.Class()), ex.demand(e)
+	needs, demand := query.NeedsOf(s, e.Class()), ex.demand(e)
 	if _, ok := ex.capacity.findGrant(s, needs); !ok || ex.capacity.fits(s, needs, demand) {
 		return ok
 	}
@@ -60,27 +60,27 @@ func (ex *QueueExplainer) ResourcesInUse(e *state.Execution) (reason string, mat
 	needed, shortages := "", map[string][]string{} // by session
 	required := state.ParseRequires(e.Requires)
 	for s := range ex.view.SessionsByWorkspace(e.Workspace) {
-		if !ex.mayAccept(s, e) || !s.Serves(e.Class()) || !core.Fits(s, required) || len(core.MissingResources(s, e.Class())) > 0 {
+		if !ex.mayAccept(s, e) || !s.Serves(e.Class()) || !query.Fits(s, required) || len(query.MissingResources(s, e.Class())) > 0 {
 			continue
 		}
 		if ex.hasRoom(s, e) {
 			return "", nil
 		}
-		needs := core.NeedsOf(s, e.Class())
+		needs := query.NeedsOf(s, e.Class())
 		for _, name := range slices.Sorted(maps.Keys(needs)) {
 			used := ex.capacity.Used(s.ID, name)
 			if used+needs[name] > s.Resources[name] || name == state.ResourceGPU && ex.capacity.pickGPUs(s, needs[name]) == nil {
 				shortages[s.ID] = append(shortages[s.ID], name)
-				_, total, _ := strings.Cut(core.FormatAmount(name, s.Resources[name]), "=")
-				parts = append(parts, fmt.Sprintf("%s of %s on %s", core.FormatAmount(name, used), total, s.NodeName))
+				_, total, _ := strings.Cut(query.FormatAmount(name, s.Resources[name]), "=")
+				parts = append(parts, fmt.Sprintf("%s of %s on %s", query.FormatAmount(name, used), total, s.NodeName))
 			}
 		}
-		needed = core.FormatAmounts(needs, shortages[s.ID])
+		needed = query.FormatAmounts(needs, shortages[s.ID])
 	}
 	if len(parts) == 0 {
 		return ex.memoryWaitReason(e)
 	}
-	return fmt.Sprintf("it needs %s, but other executions are using %s%s", needed, strings.Join(parts, ", "), core.SameNodeSuffix(e.Requires)), func(h *state.Hold) bool {
+	return fmt.Sprintf("it needs %s, but other executions are using %s%s", needed, strings.Join(parts, ", "), query.SameNodeSuffix(e.Requires)), func(h *state.Hold) bool {
 		return slices.ContainsFunc(shortages[h.Session], func(name string) bool { return h.Resources[name] > 0 })
 	}
 }
@@ -92,7 +92,7 @@ func (ex *QueueExplainer) memoryWaitReason(e *state.Execution) (reason string, m
 	if len(eligible) == 0 || slices.ContainsFunc(eligible, func(s *state.Session) bool { return ex.hasRoom(s, e) }) {
 		return "", nil
 	}
-	bytes, estimated := m.bytesFor(core.NeedsOf(eligible[0], e.Class()))
+	bytes, estimated := m.bytesFor(query.NeedsOf(eligible[0], e.Class()))
 	largeEnough := slices.DeleteFunc(slices.Clone(eligible), func(s *state.Session) bool { return allocatableMemory(s) < bytes })
 	switch {
 	case !estimated:
@@ -126,7 +126,7 @@ func (ex *QueueExplainer) memoryWaitReason(e *state.Execution) (reason string, m
 	if omitted := len(largeEnough) - len(parts); omitted > 0 {
 		parts = append(parts, fmt.Sprintf("too much on %d more node(s)", omitted))
 	}
-	return reason + ". Other executions are expected to use " + strings.Join(parts, ", ") + core.SameNodeSuffix(e.Requires) + hint, func(h *state.Hold) bool {
+	return reason + ". Other executions are expected to use " + strings.Join(parts, ", ") + query.SameNodeSuffix(e.Requires) + hint, func(h *state.Hold) bool {
 		return h.Memory() > 0 && slices.ContainsFunc(largeEnough, func(s *state.Session) bool { return s.ID == h.Session })
 	}
 }
@@ -140,7 +140,7 @@ func (ex *QueueExplainer) SlotAdvice(e *state.Execution) string {
 	switch {
 	case ex.Limits.Shared[e.Class().Untagged()] == 0:
 		return "To run more at once, raise the node's --concurrency, or set share_process= on async functions that mostly wait."
-	case e.Attempt > 1 && core.NeedsOwnProcess(ex.view, e):
+	case e.Attempt > 1 && query.NeedsOwnProcess(ex.view, e):
 		return "It needs its own process despite share_process, as every call does after a crash."
 	}
 	return "To run more at once, raise its share_process=, or the node's --concurrency."

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file explains the order of the queue. It ranks lanes as placement does, but infers from the
@@ -70,7 +70,7 @@ func (ex *QueueExplainer) workspaceQueue(workspace string) *rankedQueue {
 	for first := queue.first(); first != nil; first = queue.first() {
 		lane := rankedLane{first.head, l.rank(first.head, true)}
 		l.lanes = append(l.lanes, lane)
-		if limits.mayReserve(lane.head) && !limits.gateClosed(lane.head.Class()) && core.EarlierAttemptAlive(ex.view, lane.head) == "" {
+		if limits.mayReserve(lane.head) && !limits.gateClosed(lane.head.Class()) && query.EarlierAttemptAlive(ex.view, lane.head) == "" {
 			if plan := capacity.planReservation(limits, lane.head, func(*state.Session) bool { return true }); plan != nil {
 				limits.reserved.add(plan)
 				l.reservations = append(l.reservations, rankedReservation{lane, plan})
@@ -203,7 +203,7 @@ func (ex *QueueExplainer) ReservedReason(e *state.Execution) string {
 		if name := ex.Limits.FirstFull(e, names); name != "" {
 			subject = fmt.Sprintf("the free capacity of '%s' is", name)
 		} else if len(sessions) > 0 && !slices.ContainsFunc(sessions, func(s *state.Session) bool {
-			return !ex.Limits.reserved.blocks(ex.capacity.Allocations, s, core.NeedsOf(s, e.Class()))
+			return !ex.Limits.reserved.blocks(ex.capacity.Allocations, s, query.NeedsOf(s, e.Class()))
 		}) {
 			subject = "the free resources on " + r.session.NodeName + " are"
 		}
@@ -229,23 +229,23 @@ func (ex *QueueExplainer) countAhead(e *state.Execution, sessions []*state.Sessi
 		return n
 	}
 	ownLane := l.laneOf(e)
-	turns := count(e, core.MaxSearch, func(q *state.Execution) bool { return q.ID() != e.ID() })
+	turns := count(e, query.MaxSearch, func(q *state.Execution) bool { return q.ID() != e.ID() })
 	n := turns
 	for _, other := range l.lanes {
 		c, limit := other.head.Class(), turns
 		required := state.ParseRequires(c.Requires)
-		if other.head == ownLane.head || c.BlockedBy != "" || !slices.ContainsFunc(sessions, func(s *state.Session) bool { return s.Serves(c) && core.Fits(s, required) }) {
+		if other.head == ownLane.head || c.BlockedBy != "" || !slices.ContainsFunc(sessions, func(s *state.Session) bool { return s.Serves(c) && query.Fits(s, required) }) {
 			continue
 		}
 		switch first := other.before(ownLane); {
 		case first && other.head.Priority > e.Priority:
-			limit = core.MaxSearch
+			limit = query.MaxSearch
 		case first:
 			limit++
 		case other.head.Priority < e.Priority:
 			limit = 0
 		}
-		n += count(other.head, min(limit, core.MaxSearch-n), func(*state.Execution) bool { return true })
+		n += count(other.head, min(limit, query.MaxSearch-n), func(*state.Execution) bool { return true })
 	}
 	return n
 }

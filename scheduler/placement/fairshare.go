@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file ranks the lanes of the queue. Both placement and Why use it (../RULES.md 12).
@@ -133,7 +133,7 @@ func (s *shares) waitingSince(e *state.Execution, target *contender, shareKey st
 	if at, ok := target.turns[shareKey]; ok {
 		return at
 	}
-	since, at := core.WaitingSince(e), target.LastTurn(shareKey)
+	since, at := query.WaitingSince(e), target.LastTurn(shareKey)
 	if at > 0 && at >= s.latest {
 		return s.now
 	}

@@ -5,32 +5,33 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Limits tracks the concurrency limit, rate limit and current usage of each limit name. It is valid
 // for a single state.
 type Limits struct {
-	*core.DeclaredLimits
+	*query.DeclaredLimits
 	view *state.View
 	now  int64
 	// reserved holds the reservations, which Full counts as usage.
 	reserved reservations
-	running  map[core.LimitKey]int
-	lent     map[core.LimitKey][]*loan             // the part of running that others may use; nil if there is none
-	Starts   map[core.LimitKey]*state.RecentStarts // cache; includes the starts of this batch
+	running  map[query.LimitKey]int
+	lent     map[query.LimitKey][]*loan             // the part of running that others may use; nil if there is none
+	Starts   map[query.LimitKey]*state.RecentStarts // cache; includes the starts of this batch
 	// reopensAt is the earliest log time at which a rate limit that was found exhausted allows
 	// another start, or 0 if there is none.
 	reopensAt    int64
-	fingerprints map[state.Class]int64      // cache, by untagged class
-	keepers      map[core.LimitKey]*keepers // cache, filled on demand
-	withoutHold  map[core.LimitKey]int      // nil until a queue limit is checked
-	allocations  Allocations                // nil until a kept limit may have lapsed
+	fingerprints map[state.Class]int64       // cache, by untagged class
+	keepers      map[query.LimitKey]*keepers // cache, filled on demand
+	withoutHold  map[query.LimitKey]int      // nil until a queue limit is checked
+	allocations  Allocations                 // nil until a kept limit may have lapsed
 }
 
 // NewLimits returns the limits in v and counts the executions that hold them. now is log time.
 func NewLimits(v *state.View, now int64) *Limits {
-	l := &Limits{DeclaredLimits: core.NewDeclaredLimits(v), view: v, now: now,
-		running: map[core.LimitKey]int{}, Starts: map[core.LimitKey]*state.RecentStarts{}, fingerprints: map[state.Class]int64{}}
+	l := &Limits{DeclaredLimits: query.NewDeclaredLimits(v), view: v, now: now,
+		running: map[query.LimitKey]int{}, Starts: map[query.LimitKey]*state.RecentStarts{}, fingerprints: map[state.Class]int64{}}
 	for h := range v.Holds() {
 		l.Acquire(h.Workspace, h.Limits())
 		if h.Lent {
@@ -41,19 +42,19 @@ func NewLimits(v *state.View, now int64) *Limits {
 }
 
 // startedBeforeLimit counts the running tasks of a Celery queue that do not hold its limit.
-func (l *Limits) startedBeforeLimit(key core.LimitKey) int {
-	if !core.IsQueueLimit(key.Name) {
+func (l *Limits) startedBeforeLimit(key query.LimitKey) int {
+	if !query.IsQueueLimit(key.Name) {
 		return 0
 	}
 	if l.withoutHold == nil {
-		l.withoutHold = map[core.LimitKey]int{}
+		l.withoutHold = map[query.LimitKey]int{}
 		for s := range l.view.Sessions() {
 			for e := range l.view.Assigned(s.ID) {
 				if e.Job.CeleryQueue == "" {
 					continue
 				}
-				if h := l.view.Hold(e); h == nil || !slices.ContainsFunc(h.Limits(), core.IsQueueLimit) {
-					l.withoutHold[core.LimitKey{Workspace: e.Workspace, Name: core.QueueLimitPrefix + e.Job.CeleryQueue}]++
+				if h := l.view.Hold(e); h == nil || !slices.ContainsFunc(h.Limits(), query.IsQueueLimit) {
+					l.withoutHold[query.LimitKey{Workspace: e.Workspace, Name: query.QueueLimitPrefix + e.Job.CeleryQueue}]++
 				}
 			}
 		}
@@ -63,20 +64,20 @@ func (l *Limits) startedBeforeLimit(key core.LimitKey) int {
 
 func (l *Limits) Acquire(workspace string, names []string) {
 	for _, name := range names {
-		l.running[core.LimitKey{Workspace: workspace, Name: name}]++
+		l.running[query.LimitKey{Workspace: workspace, Name: name}]++
 	}
 }
 
 // Full reports whether the named limit prevents another execution of a class from starting now.
 func (l *Limits) Full(c state.Class, name string) bool {
-	key := core.LimitKey{Workspace: c.Workspace, Name: name}
+	key := query.LimitKey{Workspace: c.Workspace, Name: name}
 	used := l.Used(key) + l.reserved.permits[key] - l.lentTo(c, key)
 	return used >= l.Bound(c.Workspace, name).MaxConcurrency || l.rateExhausted(c.Workspace, name)
 }
 
 // rateExhausted reports whether the rate of the named limit prevents another start now.
 func (l *Limits) rateExhausted(workspace, name string) bool {
-	key, bound := core.LimitKey{Workspace: workspace, Name: name}, l.Bound(workspace, name)
+	key, bound := query.LimitKey{Workspace: workspace, Name: name}, l.Bound(workspace, name)
 	at := l.NextStart(workspace, name)
 	if n := l.reserved.tokens[key]; n > 0 {
 		if n >= bound.Rate.Count {
@@ -106,11 +107,11 @@ func (l *Limits) Closed(c state.Class) bool {
 
 // gateClosed reports whether a class waits behind a limit that still applies to it and is full.
 func (l *Limits) gateClosed(c state.Class) bool {
-	applies := func(d state.DeclaredLimit) bool { return core.Covers(d.Name, c.BlockedBy) }
+	applies := func(d state.DeclaredLimit) bool { return query.Covers(d.Name, c.BlockedBy) }
 	if c.BlockedBy == "" {
 		return false
 	}
-	isLimited := core.IsQueueLimit(c.BlockedBy) || slices.ContainsFunc(l.Targets()[c.Untagged()], applies)
+	isLimited := query.IsQueueLimit(c.BlockedBy) || slices.ContainsFunc(l.Targets()[c.Untagged()], applies)
 	return isLimited && l.Full(c, c.BlockedBy)
 }
 
@@ -123,7 +124,7 @@ func ReleaseHolds(b *core.Batch) {
 		if e == nil { // archived or deleted
 			e = &state.Execution{Run: id.Run, Step: id.Step, Attempt: id.Attempt, Session: h.Session, Result: &state.Result{}}
 		}
-		if e.Result == nil || !core.ProcessesExited(v, b.Soft, e) {
+		if e.Result == nil || !query.ProcessesExited(v, b.Soft, e) {
 			continue
 		}
 		if b.Try(func(d *core.Decision) error { d.ReleaseHold(h, id); return nil }) != nil {

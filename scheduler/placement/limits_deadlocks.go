@@ -9,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file fails a call that needs a concurrency limit whose holders cannot end without it
@@ -38,7 +39,7 @@ func (r *FailDeadlocked) Decide(d *core.Decision) (core.Response, error) {
 	}
 	const format = "%s can never start: it needs %s, which is used up by callers that are waiting for it, such as " +
 		"%s (step %s). Declare the limit on the caller or on what it calls, but not on both."
-	message := fmt.Sprintf(format, e.Target, core.DescribeLimits([]string{r.Limit}), holder.Target, holderID.StepID())
+	message := fmt.Sprintf(format, e.Target, query.DescribeLimits([]string{r.Limit}), holder.Target, holderID.StepID())
 	failure := &state.Error{Type: ErrorDeadlock, Message: message, Retryable: new(false)}
 	d.Finish(e, &state.Result{Type: state.ResultError, Error: failure})
 	return core.Response{}, nil
@@ -46,7 +47,7 @@ func (r *FailDeadlocked) Decide(d *core.Decision) (core.Response, error) {
 
 // FindDeadlocks returns the calls whose failure lets one holder of each deadlocked limit continue.
 func FindDeadlocks(v *state.View, waits EndlessWaits) (found []*FailDeadlocked) {
-	g := &waitGraph{view: v, waits: waits, nodes: map[string]*waitNode{}, holders: map[core.LimitKey][]*waitNode{}}
+	g := &waitGraph{view: v, waits: waits, nodes: map[string]*waitNode{}, holders: map[query.LimitKey][]*waitNode{}}
 	for h := range v.Holds() {
 		if h.Names != "" && !h.Lent {
 			g.addHolder(h.Workspace, h.Execution, h.Limits()...)
@@ -58,7 +59,7 @@ func FindDeadlocks(v *state.View, waits EndlessWaits) (found []*FailDeadlocked) 
 		}
 	}
 	g.clearThoseThatCanEnd()
-	byName := func(a, b core.LimitKey) int {
+	byName := func(a, b query.LimitKey) int {
 		return cmp.Or(cmp.Compare(a.Workspace, b.Workspace), cmp.Compare(a.Name, b.Name))
 	}
 	for _, key := range slices.SortedFunc(maps.Keys(g.holders), byName) {
@@ -79,9 +80,9 @@ func FindDeadlocks(v *state.View, waits EndlessWaits) (found []*FailDeadlocked) 
 type waitGraph struct {
 	view    *state.View
 	waits   EndlessWaits
-	limits  *core.DeclaredLimits // nil until a queued execution is reached
-	nodes   map[string]*waitNode // by execution
-	holders map[core.LimitKey][]*waitNode
+	limits  *query.DeclaredLimits // nil until a queued execution is reached
+	nodes   map[string]*waitNode  // by execution
+	holders map[query.LimitKey][]*waitNode
 }
 
 // waitNode is an unfinished execution that waits for other executions, or for limits.
@@ -90,7 +91,7 @@ type waitNode struct {
 	awaited []*waitNode
 	// needsAll reports that it continues only after all of awaited, instead of the first.
 	needsAll bool
-	needs    []core.LimitKey
+	needs    []query.LimitKey
 	isStuck  bool
 	isVictim bool
 }
@@ -105,7 +106,7 @@ func (g *waitGraph) addHolder(workspace, execution string, names ...string) {
 		return
 	}
 	for _, name := range names {
-		key := core.LimitKey{Workspace: workspace, Name: name}
+		key := query.LimitKey{Workspace: workspace, Name: name}
 		g.holders[key] = append(g.holders[key], n)
 	}
 }
@@ -127,7 +128,7 @@ func (g *waitGraph) add(e *state.Execution) *waitNode {
 	case e.Queued():
 		n.needs = g.neededLimits(e)
 	case e.Resumption == nil || e.Resumption.WakeAt == 0:
-		for _, r := range core.WaitsFor(g.view, e) {
+		for _, r := range query.WaitsFor(g.view, e) {
 			handles = append(handles, r.ID)
 		}
 	}
@@ -146,16 +147,16 @@ func (g *waitGraph) addHandle(handle string) *waitNode {
 	if !isExecution || state.IsLockHandle(handle) {
 		return canEnd
 	}
-	return g.add(core.Last(g.view, id))
+	return g.add(query.Last(g.view, id))
 }
 
-func (g *waitGraph) neededLimits(e *state.Execution) (keys []core.LimitKey) {
+func (g *waitGraph) neededLimits(e *state.Execution) (keys []query.LimitKey) {
 	if g.limits == nil {
-		g.limits = core.NewDeclaredLimits(g.view)
+		g.limits = query.NewDeclaredLimits(g.view)
 	}
 	for _, name := range g.limits.NamesFor(e) {
 		if !slices.Contains(e.KeptLimits, name) {
-			keys = append(keys, core.LimitKey{Workspace: e.Workspace, Name: name})
+			keys = append(keys, query.LimitKey{Workspace: e.Workspace, Name: name})
 		}
 	}
 	return keys
@@ -165,7 +166,7 @@ func (g *waitGraph) neededLimits(e *state.Execution) (keys []core.LimitKey) {
 func (g *waitGraph) clearThoseThatCanEnd() {
 	for hasChanged := true; hasChanged; {
 		hasChanged = false
-		exhausted := map[core.LimitKey]bool{}
+		exhausted := map[query.LimitKey]bool{}
 		for key := range g.holders {
 			exhausted[key] = g.isExhausted(key)
 		}
@@ -178,10 +179,10 @@ func (g *waitGraph) clearThoseThatCanEnd() {
 	}
 }
 
-func (n *waitNode) staysStuck(exhausted map[core.LimitKey]bool) bool {
+func (n *waitNode) staysStuck(exhausted map[query.LimitKey]bool) bool {
 	switch {
 	case len(n.needs) > 0:
-		return slices.ContainsFunc(n.needs, func(key core.LimitKey) bool { return exhausted[key] })
+		return slices.ContainsFunc(n.needs, func(key query.LimitKey) bool { return exhausted[key] })
 	case n.needsAll:
 		return slices.ContainsFunc(n.awaited, func(other *waitNode) bool { return other.isStuck })
 	}
@@ -190,14 +191,14 @@ func (n *waitNode) staysStuck(exhausted map[core.LimitKey]bool) bool {
 
 // isExhausted reports whether stuck executions use all of a limit. If a user has lowered it, they must
 // also use all that the code declares, because the user may raise it again.
-func (g *waitGraph) isExhausted(key core.LimitKey) bool {
+func (g *waitGraph) isExhausted(key query.LimitKey) bool {
 	if g.limits == nil {
 		return false
 	}
 	declared := math.MaxInt
 	for _, d := range g.limits.Declared[key.Workspace] {
-		if core.Covers(d.Name, key.Name) {
-			declared = min(declared, core.DeclaredConcurrency(d))
+		if query.Covers(d.Name, key.Name) {
+			declared = min(declared, query.DeclaredConcurrency(d))
 		}
 	}
 	stuck := 0
@@ -209,14 +210,14 @@ func (g *waitGraph) isExhausted(key core.LimitKey) bool {
 	return stuck >= max(declared, g.limits.Bound(key.Workspace, key.Name).MaxConcurrency, 1)
 }
 
-func (g *waitGraph) newestStuckHolder(key core.LimitKey) *waitNode {
+func (g *waitGraph) newestStuckHolder(key query.LimitKey) *waitNode {
 	holders := slices.DeleteFunc(slices.Clone(g.holders[key]), func(n *waitNode) bool { return !n.isStuck })
 	return slices.MaxFunc(holders, func(a, b *waitNode) int { return cmp.Compare(a.e.CreatedAt, b.e.CreatedAt) })
 }
 
 // victims returns the calls that need a limit, and that its holder waits for, also through the holders of
 // other limits. It returns nil if the holder waits for an earlier victim, whose failure may be enough.
-func (g *waitGraph) victims(holder *waitNode, key core.LimitKey) (found []*waitNode) {
+func (g *waitGraph) victims(holder *waitNode, key query.LimitKey) (found []*waitNode) {
 	seen := map[*waitNode]bool{}
 	for pending := []*waitNode{holder}; len(pending) > 0; pending = pending[1:] {
 		n := pending[0]

@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file counts kept limits for placement (../RULES.md 17).
@@ -20,14 +21,14 @@ type keepers struct {
 
 // keepersOf returns the steps that keep a limit. They are read only for names that are in demand, so
 // waiting steps add nothing to the cost of other work.
-func (l *Limits) keepersOf(key core.LimitKey) *keepers {
+func (l *Limits) keepersOf(key query.LimitKey) *keepers {
 	k := l.keepers[key]
 	if k != nil {
 		return k
 	}
 	k = &keepers{}
 	if l.keepers == nil {
-		l.keepers = map[core.LimitKey]*keepers{}
+		l.keepers = map[query.LimitKey]*keepers{}
 	}
 	l.keepers[key] = k
 	for row := range l.view.KeptLimits(key.Workspace, key.Name) {
@@ -53,7 +54,7 @@ func (l *Limits) canResume(k *state.KeptLimit) bool {
 	}
 	e := keeperOf(l.view, k)
 	return slices.ContainsFunc(eligibleSessions(l.view, e), func(s *state.Session) bool {
-		_, ok := l.allocations.findGrant(s, core.NeedsOf(s, e.Class()))
+		_, ok := l.allocations.findGrant(s, query.NeedsOf(s, e.Class()))
 		return ok
 	})
 }
@@ -64,7 +65,7 @@ func keeperOf(v *state.View, k *state.KeptLimit) *state.Execution {
 }
 
 // Used returns the number of executions and steps that count toward a concurrency limit.
-func (l *Limits) Used(key core.LimitKey) int {
+func (l *Limits) Used(key query.LimitKey) int {
 	if l.Bound(key.Workspace, key.Name).MaxConcurrency == math.MaxInt {
 		return l.running[key]
 	}
@@ -76,7 +77,7 @@ func (l *Limits) Used(key core.LimitKey) int {
 func (l *Limits) FirstFull(e *state.Execution, names []string) string {
 	for _, name := range names {
 		if !slices.Contains(e.KeptLimits, name) {
-			if l.Full(e.Class(), name) || (core.IsQueueLimit(name) && l.MustFollow(e) != nil) {
+			if l.Full(e.Class(), name) || (query.IsQueueLimit(name) && l.MustFollow(e) != nil) {
 				return name
 			}
 		} else if l.Bound(e.Workspace, name).MaxConcurrency == 0 || l.rateExhausted(e.Workspace, name) {
@@ -95,7 +96,7 @@ func (l *Limits) keeperMustWait(e *state.Execution) bool {
 // lapsedToTake returns the lapsed rows whose places e takes by starting, one for each step.
 func (l *Limits) lapsedToTake(e *state.Execution, names []string) (taken []*state.KeptLimit) {
 	for _, name := range names {
-		key, limit := core.LimitKey{Workspace: e.Workspace, Name: name}, l.Bound(e.Workspace, name).MaxConcurrency
+		key, limit := query.LimitKey{Workspace: e.Workspace, Name: name}, l.Bound(e.Workspace, name).MaxConcurrency
 		if limit == math.MaxInt || slices.Contains(e.KeptLimits, name) {
 			continue
 		}
@@ -113,7 +114,7 @@ func (l *Limits) lapsedToTake(e *state.Execution, names []string) (taken []*stat
 // forgetKeeper stops counting the limits that an execution kept.
 func (l *Limits) forgetKeeper(e *state.Execution) {
 	for _, name := range e.KeptLimits {
-		k, id := l.keepersOf(core.LimitKey{Workspace: e.Workspace, Name: name}), e.ID().String()
+		k, id := l.keepersOf(query.LimitKey{Workspace: e.Workspace, Name: name}), e.ID().String()
 		isOwn := func(row *state.KeptLimit) bool { return row.Execution == id }
 		k.active, k.lapsed = slices.DeleteFunc(k.active, isOwn), slices.DeleteFunc(k.lapsed, isOwn)
 	}
@@ -125,5 +126,5 @@ func KeepsSuffix(e *state.Execution) string {
 	if len(e.KeptLimits) == 0 {
 		return ""
 	}
-	return ". Meanwhile, it keeps " + core.DescribeLimits(e.KeptLimits)
+	return ". Meanwhile, it keeps " + query.DescribeLimits(e.KeptLimits)
 }

@@ -2,7 +2,7 @@ package placement
 
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file lends the permits of a workflow that waits to commit a variable (../RULES.md 23).
@@ -17,17 +17,17 @@ type workflowName struct{ module, target string }
 
 func (l *Limits) lend(h *state.Hold) {
 	if l.lent == nil {
-		l.lent = map[core.LimitKey][]*loan{}
+		l.lent = map[query.LimitKey][]*loan{}
 	}
 	lent := &loan{run: state.ExtractRunID(h.Execution)}
 	for _, name := range h.Limits() {
-		key := core.LimitKey{Workspace: h.Workspace, Name: name}
+		key := query.LimitKey{Workspace: h.Workspace, Name: name}
 		l.lent[key] = append(l.lent[key], lent)
 	}
 }
 
 // lentTo returns the number of lent permits of a limit that a class may use.
-func (l *Limits) lentTo(c state.Class, key core.LimitKey) (n int) {
+func (l *Limits) lentTo(c state.Class, key query.LimitKey) (n int) {
 	for _, lent := range l.lent[key] {
 		if c.Type == state.TypeTask || lent.awaitedWorkflows(l.view)[workflowName{c.Module, c.Target}] {
 			n++
@@ -44,7 +44,7 @@ func (o *loan) awaitedWorkflows(v *state.View) map[workflowName]bool {
 	o.workflows = map[workflowName]bool{}
 	for child := range v.CalledRuns(o.run) {
 		call, _ := state.ParseExecutionID(child.Parent)
-		caller := core.ParentOf(v, call.StepID())
+		caller := query.ParentOf(v, call.StepID())
 		if caller != nil && caller.Step > 1 && v.LatestAttempt(caller.ID().StepID()).Result == nil {
 			o.add(v, child.ID)
 		}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file determines whether a session has room for the memory that an execution is expected to
@@ -36,7 +36,7 @@ type demandKind struct {
 }
 
 func newDemand(v *state.View, e *state.Execution, target state.TargetHistory, now int64) demand {
-	m := demand{e, demandKind{max(core.InheritedEstimate(e, target), core.ExpectedMemory(target)), e.Tier != state.TierRoot || e.Attempt > 1, now-core.WaitingSince(e) >= MeasuredAdmissionDelay}}
+	m := demand{e, demandKind{max(query.InheritedEstimate(e, target), query.ExpectedMemory(target)), e.Tier != state.TierRoot || e.Attempt > 1, now-query.WaitingSince(e) >= MeasuredAdmissionDelay}}
 	if !m.awaited && e.CacheKey != "" {
 		for range v.Linked(e.ID()) {
 			m.awaited = true
@@ -51,7 +51,7 @@ func newDemand(v *state.View, e *state.Execution, target state.TargetHistory, no
 // When in doubt it returns true.
 func supersedesCall(v *state.View, e *state.Execution) bool {
 	visited := 0
-	for x := range core.Chain(v, e.ID()) {
+	for x := range query.Chain(v, e.ID()) {
 		if visited++; x.Tier != state.TierRoot || x.Attempt > 1 || visited > maxCallsVisited {
 			return true
 		}
@@ -118,7 +118,7 @@ type memoryForecast struct {
 // if executions that depend on the queue hold another resource that the execution needs.
 func (r *capacity) forecasts(m demand) (result []memoryForecast) {
 	for _, s := range eligibleSessions(r.view, m.Execution) {
-		needs, blockedAllocations := core.NeedsOf(s, m.Class()), Allocations{}
+		needs, blockedAllocations := query.NeedsOf(s, m.Class()), Allocations{}
 		forecast := memoryForecast{session: s, eventuallyFree: allocatableMemory(s)}
 		forecast.required, _ = m.bytesFor(needs)
 		for _, h := range r.holds(s.ID) {
@@ -200,7 +200,7 @@ func (r *capacity) findOverdue() {
 		}
 		for e := range r.view.Owners(c) {
 			target := r.view.TargetHistory(c.Workspace, c.Module, c.Target)
-			since := core.WaitingSince(e)
+			since := query.WaitingSince(e)
 			if e.ExpectedMemory == 0 { // otherwise the executions that were served have overtaken it
 				since = max(since, target.At)
 			}
@@ -250,7 +250,7 @@ func (r *capacity) waitsForQueue(first *state.Execution) (waits bool) {
 	v, visited := r.view, 0
 	queue, seen := []*state.Execution{first}, map[state.ExecutionID]bool{}
 	follow := func(id state.ExecutionID) (found bool) {
-		e := core.Last(v, id)
+		e := query.Last(v, id)
 		if visited++; e != nil && e.Result == nil && !seen[e.ID()] {
 			seen[e.ID()], queue = true, append(queue, e)
 		}
@@ -258,7 +258,7 @@ func (r *capacity) waitsForQueue(first *state.Execution) (waits bool) {
 	}
 	for ; len(queue) > 0; queue = queue[1:] {
 		e := queue[0]
-		if core.WritesStreams(v, e) {
+		if query.WritesStreams(v, e) {
 			return true
 		}
 		if e.Result != nil {
@@ -281,7 +281,7 @@ func (r *capacity) waitsForQueue(first *state.Execution) (waits bool) {
 			if id, ok := state.ParseStreamID(d.On); ok && v.Stream(id) != nil && v.Stream(id).End == nil {
 				return true
 			}
-			if in := core.VisibleInput(v, e.Workspace, d.On); in != nil && in.Response == nil {
+			if in := query.VisibleInput(v, e.Workspace, d.On); in != nil && in.Response == nil {
 				return true
 			}
 		}
@@ -291,9 +291,9 @@ func (r *capacity) waitsForQueue(first *state.Execution) (waits bool) {
 
 // eligibleSessions returns the sessions that could run an execution if they were idle.
 func eligibleSessions(v *state.View, e *state.Execution) []*state.Session {
-	if draining := core.DrainingSessionFor(v, e); draining != nil {
+	if draining := query.DrainingSessionFor(v, e); draining != nil {
 		return []*state.Session{draining}
 	}
-	d := core.NewDeadlines(v, v.Time())
-	return slices.DeleteFunc(core.CapableSessions(v, e), func(s *state.Session) bool { return d.Obstacle(s, e) != "" })
+	d := query.NewDeadlines(v, v.Time())
+	return slices.DeleteFunc(query.CapableSessions(v, e), func(s *state.Session) bool { return d.Obstacle(s, e) != "" })
 }

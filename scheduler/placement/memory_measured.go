@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Measurements of running executions correct the memory estimates, which would otherwise change
@@ -79,7 +80,7 @@ func (p *placer) fitsMeasured(c *candidate, m demand) bool {
 	}
 	bytes, estimated := m.bytesFor(c.resourcesFor(m.Execution))
 	if target := p.view.TargetHistory(m.Workspace, m.Module, m.Target); estimated && noneRunning && len(target.Peaks) > 0 {
-		bytes = max(slices.Min(target.Peaks), bytes/2, core.InheritedEstimate(m.Execution, target))
+		bytes = max(slices.Min(target.Peaks), bytes/2, query.InheritedEstimate(m.Execution, target))
 	}
 	return bytes <= free && (!estimated || p.capacity.reservedForOther(c.session, m) == nil)
 }

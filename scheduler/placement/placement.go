@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // MaxPlace is the number of executions placed in one batch.
@@ -87,8 +88,8 @@ func assign(d *core.Decision, m move) error {
 	if backlog.NewMover(&d.View).TakesVariablesAtStart(e) {
 		assigned.EnvRevision = d.EnvRevision(e.Workspace)
 	}
-	assigned.StartsUnmarked = core.MayStartUnmarked(&d.View, e, s)
-	core.RecordFiles(&assigned, s)
+	assigned.StartsUnmarked = query.MayStartUnmarked(&d.View, e, s)
+	query.RecordFiles(&assigned, s)
 	d.EndImportAllowance(&assigned)
 	d.Put(&assigned)
 	tally := &state.Tally{Session: s.ID, Executions: 1}
@@ -125,7 +126,7 @@ func assign(d *core.Decision, m move) error {
 // placer merges the queues of all classes that some free agent serves.
 type placer struct {
 	view       *state.View
-	soft       core.Soft
+	soft       query.Soft
 	candidates map[string][]*candidate // by workspace, sorted by session ID
 	open       []string                // workspaces in which something may be placed, sorted
 	limits     *Limits
@@ -143,7 +144,7 @@ type placer struct {
 	remeasure bool
 	// nonVoterDeadline is the earliest time at which a wait for a non-voter ends, or 0.
 	nonVoterDeadline int64
-	deadlines        *core.Deadlines
+	deadlines        *query.Deadlines
 	moving           bool // a backlog is being moved to other code
 }
 
@@ -152,7 +153,7 @@ type placer struct {
 type move struct {
 	execution  *state.Execution
 	to         *candidate
-	sharing    core.Sharing
+	sharing    query.Sharing
 	names      []string              // limits that apply to it
 	hold       *state.Hold           // nil if it needs nothing
 	starts     []*state.RecentStarts // updated rows of its rate limits
@@ -168,12 +169,12 @@ type move struct {
 // in one batch, so that they do not delay other classes.
 const MaxGatedPerBatch = 200
 
-func NewPlacer(v *state.View, soft core.Soft, now int64) *placer {
-	p := &placer{view: v, soft: soft, candidates: map[string][]*candidate{}, now: now, deadlines: core.NewDeadlines(v, now), moving: backlog.IsMovingBacklog(v)}
+func NewPlacer(v *state.View, soft query.Soft, now int64) *placer {
+	p := &placer{view: v, soft: soft, candidates: map[string][]*candidate{}, now: now, deadlines: query.NewDeadlines(v, now), moving: backlog.IsMovingBacklog(v)}
 	sentNeeds := map[string]state.Amounts{}
 	for _, id := range slices.Sorted(maps.Keys(soft.Sessions)) {
 		if s := v.Session(id); s != nil && s.State != state.SessionLost && !soft.Sessions[id].Silent {
-			c := &candidate{view: v, session: s, soft: soft.Sessions[id], needs: core.ResourceNeeds(s), sentNeeds: sentNeeds, shared: core.SharedTargetsOf(s)}
+			c := &candidate{view: v, session: s, soft: soft.Sessions[id], needs: query.ResourceNeeds(s), sentNeeds: sentNeeds, shared: query.SharedTargetsOf(s)}
 			c.soft.Shared = maps.Clone(c.soft.Shared)
 			p.candidates[s.Workspace] = append(p.candidates[s.Workspace], c)
 			if c.needs != nil && p.capacity == nil {
@@ -262,24 +263,24 @@ func (p *placer) eligibleAgents(c state.Class) (eligible []*candidate, after str
 	}
 	required, prefix := state.ParseRequires(c.Requires), ""
 	for _, r := range required {
-		if r.Name == core.SameNode && core.NodeGone(p.view, c.Workspace, r.Values[0]) {
+		if r.Name == query.SameNode && query.NodeGone(p.view, c.Workspace, r.Values[0]) {
 			p.gates, p.more = append(p.gates, func(d *core.Decision) error { abandonClass(d, c); return nil }), true
 			return nil, c.Next()
 		}
-		if !slices.ContainsFunc(serving, func(a *candidate) bool { return core.HasTag(a.session, r.Name) }) {
+		if !slices.ContainsFunc(serving, func(a *candidate) bool { return query.HasTag(a.session, r.Name) }) {
 			return nil, c.PositionAfter(prefix + r.Name + ":")
 		}
 		prefix += state.Tags{r.Name: r.Values}.Canonical()
-		if !slices.ContainsFunc(serving, func(a *candidate) bool { return core.Provides(a.session, r) }) {
+		if !slices.ContainsFunc(serving, func(a *candidate) bool { return query.Provides(a.session, r) }) {
 			return nil, c.PositionAfter(prefix)
 		}
 	}
 	for _, a := range serving {
-		if core.Fits(a.session, required) {
+		if query.Fits(a.session, required) {
 			eligible = append(eligible, a)
 		}
 	}
-	if slices.ContainsFunc(eligible, (*candidate).isDraining) && core.NoSessionReason(p.view, c) == "" && !p.deadlines.Any(c.Workspace) {
+	if slices.ContainsFunc(eligible, (*candidate).isDraining) && query.NoSessionReason(p.view, c) == "" && !p.deadlines.Any(c.Workspace) {
 		eligible = slices.DeleteFunc(eligible, (*candidate).isDraining)
 	}
 	return eligible, c.Next()
@@ -368,7 +369,7 @@ func (p *placer) next() (m move, ok bool) {
 // because a caller is older than its calls; if callers came first, they would pile up.
 func (p *placer) nextOvercommitted() (m move, ok bool) {
 	slices.SortStableFunc(p.unplaced, func(a, b unplaced) int {
-		return cmp.Or(cmp.Compare(core.WaitingSince(b.Execution), core.WaitingSince(a.Execution)), cmp.Compare(b.Step, a.Step))
+		return cmp.Or(cmp.Compare(query.WaitingSince(b.Execution), query.WaitingSince(a.Execution)), cmp.Compare(b.Step, a.Step))
 	})
 	for _, u := range p.unplaced {
 		if a, _ := p.choose(u.eligible, u.demand, true); a != nil && !p.limits.Closed(u.Class()) && !p.limits.keeperMustWait(u.Execution) && p.earlierAttemptsExited(u.Execution) {
@@ -424,16 +425,16 @@ func (p *placer) earlierAttemptsExited(e *state.Execution) bool {
 	if e.Attempt == 1 {
 		return true
 	}
-	for earlier := range core.EarlierAttempts(p.view, e) {
+	for earlier := range query.EarlierAttempts(p.view, e) {
 		if !earlier.HasStarted() {
 			continue
 		}
-		if host := core.InlineHost(p.view, earlier); host != nil {
+		if host := query.InlineHost(p.view, earlier); host != nil {
 			earlier = host
 		}
 		// Checking the latest attempt that ran suffices: it was placed only after the earlier
 		// attempts had exited.
-		return core.ProcessesExited(p.view, p.soft, earlier)
+		return query.ProcessesExited(p.view, p.soft, earlier)
 	}
 	return true
 }
@@ -457,7 +458,7 @@ func (p *placer) recordMove(m move) {
 	}
 	if m.sharing.Calls > 0 && c.soft.Running+c.soft.Roots > before {
 		if c.started == nil {
-			c.started = map[core.Sharing]bool{}
+			c.started = map[query.Sharing]bool{}
 		}
 		c.started[m.sharing] = true
 	}
@@ -473,7 +474,7 @@ func (p *placer) recordMove(m move) {
 		clear(p.capacity.waitCache)
 	}
 	for _, s := range m.starts {
-		p.limits.Starts[core.LimitKey{Workspace: s.Workspace, Name: s.Name}] = s
+		p.limits.Starts[query.LimitKey{Workspace: s.Workspace, Name: s.Name}] = s
 	}
 }
 

@@ -3,7 +3,7 @@ package placement
 import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -35,7 +35,7 @@ func dataHolder(v *state.View, e *state.Execution, candidates []*candidate) (nod
 			}
 			handles++
 			id, _ := state.ParseExecutionID(r.ID)
-			if last := core.Last(v, id); last != nil && last.Result != nil && last.Result.Value != nil {
+			if last := query.Last(v, id); last != nil && last.Result != nil && last.Result.Value != nil {
 				var result blobTotal
 				result.add(last.Result.Value)
 				bytes[last.Node] += result.bytes
@@ -43,7 +43,7 @@ func dataHolder(v *state.View, e *state.Execution, candidates []*candidate) (nod
 		}
 	}
 	if passed.bytes >= MinLocalBytes {
-		if caller := core.ParentOf(v, step.ID()); caller != nil && caller.Session != "" && caller.Session != state.ClientSession {
+		if caller := query.ParentOf(v, step.ID()); caller != nil && caller.Session != "" && caller.Session != state.ClientSession {
 			bytes[caller.Node] += passed.bytes
 		} else {
 			bytes[nodeForBlob(passed.largestKey, candidates)] += passed.bytes

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // NonVoterTimeout is how long, in milliseconds, a call whose node was lost waits for a busy
@@ -20,7 +20,7 @@ const NonVoterTimeout = 30_000
 // so the cost of skipping them does not depend on the backlog.
 func (p *placer) avoidVoters(chosen *candidate, m demand, overcommit bool) *candidate {
 	e := m.Execution
-	if e.Attempt == 1 || p.soft.IsVoter == nil || len(core.EarlierNodeLosses(p.view, e)) == 0 || !p.soft.IsVoter(chosen.session.Node) {
+	if e.Attempt == 1 || p.soft.IsVoter == nil || len(query.EarlierNodeLosses(p.view, e)) == 0 || !p.soft.IsVoter(chosen.session.Node) {
 		return chosen
 	}
 	// Disconnected sessions count too: if the lost node was the leader, they are still reconnecting.
@@ -37,7 +37,7 @@ func (p *placer) avoidVoters(chosen *candidate, m demand, overcommit bool) *cand
 	if a, _ := p.choose(connected, m, overcommit); a != nil {
 		return a
 	}
-	deadline := core.WaitingSince(e) + NonVoterTimeout
+	deadline := query.WaitingSince(e) + NonVoterTimeout
 	if len(nonVoters) == 0 || p.now >= deadline {
 		return chosen
 	}
@@ -50,9 +50,9 @@ func (p *placer) avoidVoters(chosen *candidate, m demand, overcommit bool) *cand
 // NonVoterSuffix returns a note to append to a wait reason if the execution may be waiting for a
 // non-voter. The replicated state does not say which nodes vote.
 func NonVoterSuffix(v *state.View, e *state.Execution, now int64) string {
-	losses, deadline := core.EarlierNodeLosses(v, e), core.WaitingSince(e)+NonVoterTimeout
+	losses, deadline := query.EarlierNodeLosses(v, e), query.WaitingSince(e)+NonVoterTimeout
 	if len(losses) == 0 || now >= deadline {
 		return ""
 	}
-	return fmt.Sprintf(". Because %s was lost while running it, it waits until %s for a worker or non-voter, if one can run it", losses[0].NodeName, core.FormatUTCTime(deadline))
+	return fmt.Sprintf(". Because %s was lost while running it, it waits until %s for a worker or non-voter, if one can run it", losses[0].NodeName, query.FormatUTCTime(deadline))
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // filterByVisibility returns the candidates that may run an execution. If a trigger has passed a
@@ -22,15 +22,15 @@ func (p *placer) filterByVisibility(candidates []*candidate, e *state.Execution)
 	if t == nil || t.Removed || !t.Source.OnAllNodes() || t.Source.Bare {
 		return candidates
 	}
-	visibility := func(c *candidate) core.Visibility { return p.soft.Visibility(t, c.session.ID) }
+	visibility := func(c *candidate) query.Visibility { return p.soft.Visibility(t, c.session.ID) }
 	// A workflow that is passed a path waits for a node that sees the directory. A later step may
 	// need tags that only the other nodes have.
 	class := e.Class()
 	required := state.ParseRequires(class.Requires)
 	if first := e.Step == 1 && e.Attempt == 1 && !t.Source.Copy; !first && !slices.ContainsFunc(p.candidates[e.Workspace], func(c *candidate) bool {
-		return c.soft.Serves[class.Untagged()] && core.Fits(c.session, required) && len(core.MissingResources(c.session, class)) == 0 && visibility(c) != core.DirectoryMissing
+		return c.soft.Serves[class.Untagged()] && query.Fits(c.session, required) && len(query.MissingResources(c.session, class)) == 0 && visibility(c) != query.DirectoryMissing
 	}) {
 		return candidates
 	}
-	return slices.DeleteFunc(slices.Clone(candidates), func(c *candidate) bool { return visibility(c) != core.DirectoryVisible })
+	return slices.DeleteFunc(slices.Clone(candidates), func(c *candidate) bool { return visibility(c) != query.DirectoryVisible })
 }

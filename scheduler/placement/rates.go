@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // NextAllowedStart returns the log time from which another execution may start, or 0 if one may
@@ -61,7 +62,7 @@ func (l *Limits) Start(workspace string, names []string) (rows []*state.RecentSt
 }
 
 func (l *Limits) recentStarts(workspace, name string) *state.RecentStarts {
-	key := core.LimitKey{Workspace: workspace, Name: name}
+	key := query.LimitKey{Workspace: workspace, Name: name}
 	if _, cached := l.Starts[key]; !cached {
 		l.Starts[key] = l.view.Starts(workspace, name)
 	}
@@ -99,7 +100,7 @@ const maxCounted = 10_000
 // countWaiting counts the executions that wait for the named limit, up to maxCounted.
 func (l *Limits) countWaiting(workspace, name string) (n int) {
 	for c, declared := range l.Targets() {
-		if c.Workspace != workspace || !slices.ContainsFunc(declared, func(d state.DeclaredLimit) bool { return core.Covers(d.Name, name) }) {
+		if c.Workspace != workspace || !slices.ContainsFunc(declared, func(d state.DeclaredLimit) bool { return query.Covers(d.Name, name) }) {
 			continue
 		}
 		for _, blockedBy := range []string{"", name} {

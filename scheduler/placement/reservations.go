@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // An execution that needs several limits or resources simultaneously would starve if other
@@ -50,7 +50,7 @@ func (r *capacity) planReservation(limits *Limits, e *state.Execution, usable fu
 		}
 	}
 	if readyAt-r.now <= ReserveAfter {
-		plan.permits, plan.needs = permits, core.NeedsOf(plan.session, e.Class())
+		plan.permits, plan.needs = permits, query.NeedsOf(plan.session, e.Class())
 	}
 	return plan
 }
@@ -68,7 +68,7 @@ func (r *capacity) mayNotRelease(h *state.Hold) bool {
 
 // willHavePermit reports whether a concurrency limit will have room if nothing else starts.
 func (r *capacity) willHavePermit(limits *Limits, workspace, name string) bool {
-	key, remaining := core.LimitKey{Workspace: workspace, Name: name}, limits.Bound(workspace, name).MaxConcurrency
+	key, remaining := query.LimitKey{Workspace: workspace, Name: name}, limits.Bound(workspace, name).MaxConcurrency
 	if limits.Used(key) < remaining {
 		return true
 	}
@@ -87,7 +87,7 @@ func (r *capacity) willHavePermit(limits *Limits, workspace, name string) bool {
 func (r *capacity) closestSession(e *state.Execution, usable func(*state.Session) bool) (closest *state.Session) {
 	var minShortfall float64
 	for _, s := range eligibleSessions(r.view, e) {
-		needs, retained, shortfall := core.NeedsOf(s, e.Class()), Allocations{}, 0.0
+		needs, retained, shortfall := query.NeedsOf(s, e.Class()), Allocations{}, 0.0
 		for name, n := range needs {
 			shortfall = max(shortfall, float64(r.Used(s.ID, name)+n-s.Resources[name])/float64(max(n, 1)))
 		}
@@ -108,22 +108,22 @@ func (r *capacity) closestSession(e *state.Execution, usable func(*state.Session
 
 // reservations is the sum of the reservations of the executions that rank ahead.
 type reservations struct {
-	permits, tokens map[core.LimitKey]int
+	permits, tokens map[query.LimitKey]int
 	needs           map[string]state.Amounts // by node
 	targets         map[state.Class]bool     // each has at most one reservation
 }
 
 func (r *reservations) add(plan *reservation) {
 	if r.targets == nil {
-		*r = reservations{map[core.LimitKey]int{}, map[core.LimitKey]int{}, map[string]state.Amounts{}, map[state.Class]bool{}}
+		*r = reservations{map[query.LimitKey]int{}, map[query.LimitKey]int{}, map[string]state.Amounts{}, map[state.Class]bool{}}
 	}
 	e := plan.execution
 	r.targets[e.Class().Untagged()] = true
 	for _, name := range plan.permits {
-		r.permits[core.LimitKey{Workspace: e.Workspace, Name: name}]++
+		r.permits[query.LimitKey{Workspace: e.Workspace, Name: name}]++
 	}
 	for _, name := range plan.tokens {
-		r.tokens[core.LimitKey{Workspace: e.Workspace, Name: name}]++
+		r.tokens[query.LimitKey{Workspace: e.Workspace, Name: name}]++
 	}
 	for name, n := range plan.needs {
 		if r.needs[plan.session.Node] == nil {
@@ -147,7 +147,7 @@ func (r *reservations) blocks(used Allocations, s *state.Session, needs state.Am
 // limit or resource.
 func (l *Limits) mayReserve(e *state.Execution) bool {
 	c := e.Class().Untagged()
-	return l.now-core.WaitingSince(e) >= ReserveAfter && len(l.Targets()[c])+len(l.Resources[c]) > 0 && !l.reserved.targets[c] && l.MustFollow(e) == nil
+	return l.now-query.WaitingSince(e) >= ReserveAfter && len(l.Targets()[c])+len(l.Resources[c]) > 0 && !l.reserved.targets[c] && l.MustFollow(e) == nil
 }
 
 // needsSeveral reports whether a class needs more than one limit, or a limit and a resource.
@@ -180,8 +180,8 @@ func (p *placer) willHaveSlot(c *candidate, e *state.Execution) bool {
 	if p.declines(c, e) {
 		return false
 	}
-	if c.free() || c.atRootLimit(e, core.Sharing{}) {
-		return c.canTake(e, core.Sharing{})
+	if c.free() || c.atRootLimit(e, query.Sharing{}) {
+		return c.canTake(e, query.Sharing{})
 	}
 	for running := range p.view.Assigned(c.session.ID) {
 		if !p.capacity.mayNotEnd(running) {

@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // A node that serves several workspaces has a session for each. This file shares its slots among them.
@@ -95,7 +95,7 @@ func (p *placer) hasQueuedWork(a *candidate) bool {
 	}
 	c, ok := p.view.ClassFrom(state.QueuePosition(s.Workspace))
 	for examined := 0; ok && c.Workspace == s.Workspace && examined < maxExaminedClasses; examined++ {
-		fits := c.BlockedBy == "" && a.serves(c) && core.Fits(s, state.ParseRequires(c.Requires))
+		fits := c.BlockedBy == "" && a.serves(c) && query.Fits(s, state.ParseRequires(c.Requires))
 		if fits && !p.lacksResourcesOrLimits(s, c) {
 			return true
 		}
@@ -110,7 +110,7 @@ func (p *placer) lacksResourcesOrLimits(s *state.Session, c state.Class) bool {
 	if p.limits == nil {
 		p.limits = NewLimits(p.view, p.now)
 	}
-	needs := core.NeedsOf(s, c)
+	needs := query.NeedsOf(s, c)
 	if len(needs) == 0 {
 		return p.limits.Closed(c)
 	}

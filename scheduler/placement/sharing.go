@@ -2,7 +2,7 @@ package placement
 
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // hasRoom reports whether the agent may be able to take an execution: in a free slot, in a shared
@@ -22,7 +22,7 @@ func (c *candidate) hasRoom() bool {
 // canJoin reports whether an execution can start in a process that already uses a slot. While work
 // that ranks higher waits for a slot, only a process that this batch has started is filled, so that
 // the others eventually end.
-func (c *candidate) canJoin(sharing core.Sharing) bool {
+func (c *candidate) canJoin(sharing query.Sharing) bool {
 	return sharing.Calls > 0 && c.soft.Shared[sharing].Running%sharing.Calls != 0 && (!c.slotAwaited || c.started[sharing])
 }
 
@@ -30,6 +30,6 @@ func (c *candidate) canJoin(sharing core.Sharing) bool {
 func awaitRoom(agents []*candidate, e *state.Execution) {
 	for _, c := range agents {
 		c.slotAwaited = c.slotAwaited || !c.free()
-		c.rootAwaited = c.rootAwaited || c.atRootLimit(e, core.Sharing{})
+		c.rootAwaited = c.rootAwaited || c.atRootLimit(e, query.Sharing{})
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file explains what pools are doing, for 'coflux why', health checks and alerts.
@@ -67,7 +68,7 @@ func describeLaunch(l *state.Launch) string {
 }
 
 func describeWaitingLaunch(l *state.Launch) string {
-	text := describeLaunch(l) + " has been pending since " + core.FormatUTCTime(l.CreatedAt)
+	text := describeLaunch(l) + " has been pending since " + query.FormatUTCTime(l.CreatedAt)
 	if l.StartedAt != 0 {
 		text = "the job of " + describeLaunch(l) + " is running, but its worker has not connected yet"
 	}
@@ -194,7 +195,7 @@ func (p *poolPlan) describeObstacle(v *state.View, now int64) string {
 			formatHours(p.Spec.MaxPerDay), formatHours(h.Used), formatHours(h.Reserved), formatHours(dailyShare(p.Spec.TimeLimit))) + p.describeCapEnd(v, h, now)
 	case obstacleBackoff:
 		if now < p.FailedAt+p.Backoff {
-			return "the next launch is at " + core.FormatUTCTime(p.FailedAt+p.Backoff) + ", or after 'coflux pools enable " + p.Name + "'"
+			return "the next launch is at " + query.FormatUTCTime(p.FailedAt+p.Backoff) + ", or after 'coflux pools enable " + p.Name + "'"
 		}
 	}
 	return ""
@@ -205,7 +206,7 @@ func (p *poolPlan) describeObstacle(v *state.View, now int64) string {
 func (p *poolPlan) describeCapEnd(v *state.View, h PoolHours, now int64) string {
 	for u := range v.PoolUsageSince(p.Pool, now-core.DayMillis-now%hourMillis) {
 		if h.Used -= u.Time; p.live == 0 && h.Used+dailyShare(p.Spec.TimeLimit) <= p.Spec.MaxPerDay {
-			return ". The next launch is at " + core.FormatUTCTime(u.Hour+hourMillis+core.DayMillis)
+			return ". The next launch is at " + query.FormatUTCTime(u.Hour+hourMillis+core.DayMillis)
 		}
 	}
 	return ""
@@ -232,7 +233,7 @@ func (p *poolPlan) describe(v *state.View, now int64) string {
 	if l := p.failingLaunch(v); l != nil {
 		text := p.describeFailure(l)
 		if l.Output != "" {
-			text += ". Its last line was: " + core.TruncateLine(l.Output[strings.LastIndex(l.Output, "\n")+1:]) + " ('coflux pools logs " + l.WorkerName() + "' has more)"
+			text += ". Its last line was: " + query.TruncateLine(l.Output[strings.LastIndex(l.Output, "\n")+1:]) + " ('coflux pools logs " + l.WorkerName() + "' has more)"
 		}
 		parts = append(parts, text)
 	}
@@ -317,7 +318,7 @@ func (ex *PoolExplainer) poolNote(e *state.Execution) poolNote {
 
 func (pl *poolPlanner) explain(e *state.Execution) poolNote {
 	needs, isKnown := poolNeeds(pl.view, e.Class())
-	if node, _ := core.SplitCallerNode(e.Requires); node != "" || !isKnown && e.Code != "" {
+	if node, _ := query.SplitCallerNode(e.Requires); node != "" || !isKnown && e.Code != "" {
 		return poolNote{}
 	}
 	var able, unable []string
@@ -345,7 +346,7 @@ func (pl *poolPlanner) explain(e *state.Execution) poolNote {
 func (ex *PoolExplainer) WithPools(e *state.Execution, reason string) string {
 	switch note := ex.poolNote(e); {
 	case note.canRun:
-		return "it is waiting for a worker of " + note.text + core.UnfitWorkersSuffix(ex.view, e.Class())
+		return "it is waiting for a worker of " + note.text + query.UnfitWorkersSuffix(ex.view, e.Class())
 	case note.text != "":
 		return reason + ". No pool can run it: " + note.text
 	}

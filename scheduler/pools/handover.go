@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // CheckHandover validates the checkpoint grace period and the lease of a pool or a worker. Each
@@ -17,7 +17,7 @@ func CheckHandover(timeLimit, checkpointGrace, lease time.Duration) error {
 	if checkpointGrace != 0 && checkpointGrace < time.Second {
 		return &PoolSpecError{"checkpoint-grace", "must be at least 1s"}
 	}
-	if lease != 0 && (lease.Milliseconds() < core.ShortLease || lease.Milliseconds() > core.MaxLease) {
+	if lease != 0 && (lease.Milliseconds() < query.ShortLease || lease.Milliseconds() > query.MaxLease) {
 		return &PoolSpecError{"lease", "must be from 10s to 365d"}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file has the requests about pools. See "Pools" in DESIGN.md.
@@ -116,7 +117,7 @@ func (r *SyncPool) takeLease(d *core.Decision, old *state.Pool) error {
 		resetFailures(&p)
 		p.Python, p.Platform, p.ChangedAt = "", "", d.Now
 	}
-	p.Spec, p.Launcher, p.LauncherName, p.RenewedAt, p.Sequence = r.Spec, r.Launcher, core.TruncateLine(r.LauncherName), d.Now, r.Sequence
+	p.Spec, p.Launcher, p.LauncherName, p.RenewedAt, p.Sequence = r.Spec, r.Launcher, query.TruncateLine(r.LauncherName), d.Now, r.Sequence
 	d.Put(&p)
 	return nil
 }
@@ -179,14 +180,14 @@ func CheckPoolSpec(s state.PoolSpec) error {
 		return invalid("resources", "has more than 20 entries")
 	}
 	for name, amount := range s.Resources {
-		if !core.TagNamePattern.MatchString(name) || amount < 0 || amount > core.MaxAmount*state.AmountUnit {
+		if !query.TagNamePattern.MatchString(name) || amount < 0 || amount > query.MaxAmount*state.AmountUnit {
 			return invalid("resources", "has an invalid name or amount")
 		}
 	}
-	if err := core.CheckTags(s.Provides); err != nil {
+	if err := query.CheckTags(s.Provides); err != nil {
 		return invalid("provides", "is invalid: %s", err)
 	}
-	if err := core.CheckTags(s.Accepts); err != nil {
+	if err := query.CheckTags(s.Accepts); err != nil {
 		return invalid("accepts", "is invalid: %s", err)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file computes how many workers each pool needs. Placement runs in every batch, so work that is
@@ -106,12 +107,12 @@ type poolPlanner struct {
 	pools     []*poolPlan // by name
 	workers   []*expectedWorker
 	limits    *placement.Limits // nil until needed
-	deadlines *core.Deadlines
+	deadlines *query.Deadlines
 	skipped   int // in the current target
 }
 
 func newPoolPlanner(v *state.View, workspace string, now int64) *poolPlanner {
-	pl := &poolPlanner{view: v, workspace: workspace, now: now, deadlines: core.NewDeadlines(v, now)}
+	pl := &poolPlanner{view: v, workspace: workspace, now: now, deadlines: query.NewDeadlines(v, now)}
 	for p := range v.Pools(workspace) {
 		pl.addPool(p)
 	}
@@ -247,9 +248,9 @@ func (pl *poolPlanner) packClass(c state.Class) {
 			k.workers = append(k.workers, w)
 		}
 	}
-	k.hasSession = slices.ContainsFunc(core.InstallingWorkers(pl.view, c), func(s *state.Session) bool { return s.Deadline == 0 })
+	k.hasSession = slices.ContainsFunc(query.InstallingWorkers(pl.view, c), func(s *state.Session) bool { return s.Deadline == 0 })
 	for head := range pl.view.Lanes(c) {
-		k.hasSession = k.hasSession || len(core.CapableSessions(pl.view, head)) > 0 && pl.deadlines.Obstacles(head) == nil
+		k.hasSession = k.hasSession || len(query.CapableSessions(pl.view, head)) > 0 && pl.deadlines.Obstacles(head) == nil
 		var skipped []*state.Execution
 		for e := head; e != nil && len(skipped) < MaxSkippedPerLane; e = pl.view.NextInLane(e) {
 			if pl.pack(k, e) {
@@ -316,7 +317,7 @@ func (pl *poolPlanner) pack(k *classPacking, e *state.Execution) bool {
 	names := pl.limits.NamesFor(e)
 	pl.limits.Acquire(e.Workspace, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(e.KeptLimits, name) }))
 	for _, s := range pl.limits.Start(e.Workspace, names) {
-		pl.limits.Starts[core.LimitKey{Workspace: s.Workspace, Name: s.Name}] = s
+		pl.limits.Starts[query.LimitKey{Workspace: s.Workspace, Name: s.Name}] = s
 	}
 	return true
 }
@@ -329,14 +330,14 @@ func (pl *poolPlanner) newWorker(k *classPacking, e *state.Execution) *expectedW
 		case pl.deadlines.Obstacle(p.model, e) != "":
 		case p.wanted >= p.room:
 			full = append(full, p)
-		case k.hasSession && pl.now-core.WaitingSince(e) < p.Spec.ScaleUpDelay:
+		case k.hasSession && pl.now-query.WaitingSince(e) < p.Spec.ScaleUpDelay:
 		default:
 			p.wanted, p.cause = p.wanted+1, cmp.Or(p.cause, e.ID().String())
 			return &expectedWorker{pool: p, session: p.model, used: state.Amounts{}}
 		}
 	}
 	for _, p := range full {
-		p.blockedSince = min(cmp.Or(p.blockedSince, pl.now), core.WaitingSince(e))
+		p.blockedSince = min(cmp.Or(p.blockedSince, pl.now), query.WaitingSince(e))
 	}
 	return nil
 }
@@ -344,7 +345,7 @@ func (pl *poolPlanner) newWorker(k *classPacking, e *state.Execution) *expectedW
 // isBlocked reports whether a queued execution would not start even on a free worker.
 func (pl *poolPlanner) isBlocked(e *state.Execution) bool {
 	limits := pl.loadLimits()
-	return limits.FirstFull(e, limits.NamesFor(e)) != "" || core.EarlierAttemptAlive(pl.view, e) != ""
+	return limits.FirstFull(e, limits.NamesFor(e)) != "" || query.EarlierAttemptAlive(pl.view, e) != ""
 }
 
 // poolsFor returns the pools whose workers can run a class, and the resources that it needs.
@@ -364,11 +365,11 @@ func poolNeeds(v *state.View, c state.Class) (needs state.Amounts, ok bool) {
 	if state.IsSent(c.Code) {
 		code := state.DeployedCode(c.Code)
 		deployment, _ := v.DeploymentByCode(c.Workspace, code)
-		return core.SentNeeds(c.Code), code == "" || deployment != nil
+		return query.SentNeeds(c.Code), code == "" || deployment != nil
 	}
 	for s := range v.SessionsByWorkspace(c.Workspace) {
 		if c.Code != "" && s.State != state.SessionLost && s.Serves(c) {
-			return core.NeedsOf(s, c), true
+			return query.NeedsOf(s, c), true
 		}
 	}
 	return nil, false
@@ -379,19 +380,19 @@ func poolNeeds(v *state.View, c state.Class) (needs state.Amounts, ok bool) {
 func PoolMismatch(p *state.Pool, c state.Class, needs state.Amounts) string {
 	model, required := &state.Session{Node: core.WorkerPrefix, Provides: p.Spec.Provides, Accepts: p.Spec.Accepts}, state.ParseRequires(c.Requires)
 	for _, r := range required {
-		if !core.Provides(model, r) {
-			return "does not provide " + core.FormatRequirement(r)
+		if !query.Provides(model, r) {
+			return "does not provide " + query.FormatRequirement(r)
 		}
 	}
-	if !core.Accepts(model, required) {
-		return "accepts only work that requires " + core.FormatRequirements(state.ParseRequires(p.Spec.Accepts.Canonical()))
+	if !query.Accepts(model, required) {
+		return "accepts only work that requires " + query.FormatRequirements(state.ParseRequires(p.Spec.Accepts.Canonical()))
 	}
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		if has := p.Spec.Resources[name]; has < needs[name] {
 			return fmt.Sprintf(
 				"declares %s in its resources, but %s is needed",
-				core.FormatAmount(name, has),
-				core.FormatAmount(name, needs[name]),
+				query.FormatAmount(name, has),
+				query.FormatAmount(name, needs[name]),
 			)
 		}
 	}

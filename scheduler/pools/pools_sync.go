@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file follows each launch from its creation to its end.
@@ -206,7 +207,7 @@ func (s *poolSync) applyJob(l *state.Launch, job *PoolJob) {
 		s.end(l, &PoolJob{State: JobStopped})
 		return
 	}
-	l.JobID, l.Reason, l.Missing = job.ID, core.TruncateLine(job.Reason), 0
+	l.JobID, l.Reason, l.Missing = job.ID, query.TruncateLine(job.Reason), 0
 	if job.State == JobRunning || job.State.HasEnded() && (l.StopReason == "" || job.State == JobExited) {
 		markStarted(l, &s.pool)
 	}
@@ -252,7 +253,7 @@ func (s *poolSync) end(l *state.Launch, job *PoolJob) {
 		noteSessionEnd(s.Decision, l, worker)
 	}
 	if l.ClosedAt != 0 && job.State == JobStopped { // the worker cannot tell why the engine has stopped it
-		l.CloseReason += parenthesized(core.TruncateLine(job.Reason))
+		l.CloseReason += parenthesized(query.TruncateLine(job.Reason))
 	}
 	switch {
 	case job.State == JobPreempted:

@@ -2,7 +2,7 @@ package pools
 
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file handles jobs that the engine has accepted but never listed. See "Pools" in DESIGN.md.
@@ -35,5 +35,5 @@ const unlistedReason = "its job was submitted, but the engine has never listed i
 
 func describeUnlisted(l *state.Launch) string {
 	return describeLaunch(l) + " is missing: " + unlistedReason + ". It counts against max-workers until " +
-		core.FormatUTCTime(unlistedUntil(l)) + ", or until the pool is disabled"
+		query.FormatUTCTime(unlistedUntil(l)) + ", or until the pool is disabled"
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file connects launches to the sessions of their workers.
@@ -35,7 +36,7 @@ func LaunchCalls(v *state.View, l *state.Launch) int {
 
 // AdmitWorker binds the launch whose token opens a session to that worker. It refuses any other
 // worker, so a job that the engine has duplicated or restarted exits.
-func AdmitWorker(d *core.Decision, r *core.OpenSession, workspace string) error {
+func AdmitWorker(d *core.Decision, node, workspace string) error {
 	if d.Requester == nil {
 		return nil
 	}
@@ -43,14 +44,15 @@ func AdmitWorker(d *core.Decision, r *core.OpenSession, workspace string) error 
 	switch {
 	case old == nil:
 		return nil
-	case old.Node != "" && old.Node != r.Node || old.Workspace != workspace:
+	case old.Node != "" && old.Node != node || old.Workspace != workspace:
 		return core.Refuse(core.CodeForbidden, "the token of launch %s admits only its first worker, in the pool's workspace", old.WorkerName())
 	case old.StopReason != "":
 		return core.Refuse(core.CodeForbidden, "launch %s was cancelled, because %s", old.WorkerName(), old.StopReason)
 	}
 	l := *old
 	if l.Node == "" {
-		l.Node, l.ConnectedAt = r.Node, d.Now
+		l.Node = node
+		l.ConnectedAt = d.Now
 		expireToken(d, &l, l.TimeLimit+ExitGracePeriod)
 	}
 	l.ClosedAt, l.UnneededSince, l.Missing = 0, 0, 0
@@ -64,7 +66,7 @@ func RecordWorkerEnd(d *core.Decision, s *state.Session, reason string) {
 	if old := d.LaunchByNode(s.Node); old != nil {
 		l := *old
 		if noteSessionEnd(d, &l, s); l.ClosedAt != 0 {
-			l.CloseReason = core.TruncateLine(reason)
+			l.CloseReason = query.TruncateLine(reason)
 		}
 		d.Put(&l)
 	}
@@ -109,13 +111,13 @@ func codeError(s *state.Session) string {
 	if s.Report == nil || len(s.Report.Errors) == 0 {
 		return ""
 	}
-	return core.TruncateLine(slices.Min(slices.Collect(maps.Values(s.Report.Errors))))
+	return query.TruncateLine(slices.Min(slices.Collect(maps.Values(s.Report.Errors))))
 }
 
 // noteWorker records in the pool what its worker has reported, and that a launch has succeeded.
 func (s *poolSync) noteWorker(l *state.Launch) {
 	if worker := workerOf(&s.View, l); worker != nil && worker.Report != nil && l.CreatedAt >= s.pool.ChangedAt {
-		s.pool.Python, s.pool.Platform = core.TruncateLine(worker.Report.Python), core.TruncateLine(worker.Report.Platform)
+		s.pool.Python, s.pool.Platform = query.TruncateLine(worker.Report.Python), query.TruncateLine(worker.Report.Platform)
 	}
 	if !l.Used && LaunchCalls(&s.View, l) > 0 {
 		l.Used = true

@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
@@ -49,7 +50,7 @@ var quotaKinds = []quotaKind{
 	{
 		name: "states", noun: "states",
 		usage: func(v *state.View, workspace string) Quota {
-			return Quota{Used: v.VariableCount(workspace), Limit: core.MaxVariables}
+			return Quota{Used: v.VariableCount(workspace), Limit: query.MaxVariables}
 		},
 		largest: largestStateWriter,
 		remedy:  "see 'coflux state list{workspace}', and remove unneeded states with 'coflux state delete'",
@@ -94,7 +95,7 @@ var quotaKinds = []quotaKind{
 	{
 		name: "once", noun: "once= keys", ofMesh: true,
 		usage: func(v *state.View, _ string) Quota {
-			return Quota{Used: v.OnceKeyCount(), Limit: core.MaxOnceKeys}
+			return Quota{Used: v.OnceKeyCount(), Limit: query.MaxOnceKeys}
 		},
 		remedy: once.OnceQuotaRemedy,
 	},
@@ -219,7 +220,7 @@ func largestEventKey(v *state.View, q Quota) Consumer {
 	usage := map[string]int{}
 	for e := range v.Events(q.Workspace) {
 		if q.InBytes {
-			usage[e.Key] += core.EventSize(e)
+			usage[e.Key] += query.EventSize(e)
 		} else {
 			usage[e.Key]++
 		}

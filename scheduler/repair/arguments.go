@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // A repair never reorders the arguments of a step, because earlier repairs refer to their positions.
@@ -20,12 +21,12 @@ func (r *RepairStep) resolveArguments(d *core.Decision, latest *state.Execution)
 		return r, step.Signature, nil
 	}
 	class, current := latest.Class(), step.Signature
-	class.Code = core.CurrentCode(&d.View, latest)
-	if signatures := core.CalleeOf(&d.View, class).Signatures; len(signatures) > 0 && signatures[0].HasNames() {
+	class.Code = query.CurrentCode(&d.View, latest)
+	if signatures := query.CalleeOf(&d.View, class).Signatures; len(signatures) > 0 && signatures[0].HasNames() {
 		current = signatures[0]
 	}
 	named := step.Arguments[:min(len(step.Arguments), len(step.Signature.Names()))]
-	if _, problem := core.Rearrange(named, step.Signature, current); problem != "" {
+	if _, problem := query.Rearrange(named, step.Signature, current); problem != "" {
 		return nil, "", core.Refuse(core.CodeArgumentsMismatch, "the arguments of step %s do not fit the current %s, which %s: rerun it with --same-version, change its parameters back, or start a new run", r.Step, step.Target, problem)
 	}
 	resolved := *r

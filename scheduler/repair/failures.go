@@ -6,6 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -54,7 +56,7 @@ func LatestRoot(v *state.View, run *state.Run) (root, last *state.Execution) {
 	if root == nil {
 		return nil, nil
 	}
-	return root, core.Last(v, root.ID())
+	return root, query.Last(v, root.ID())
 }
 
 // HappenedSince reports whether an event is more recent than a log time. One in the future is not: it
@@ -107,7 +109,7 @@ func dismissPeriod(d *core.Decision, run *state.Run) {
 	if run.Period == nil {
 		return
 	}
-	key := core.PeriodKeyOf(&d.View, run)
+	key := query.PeriodKeyOf(&d.View, run)
 	target := state.TargetHash(run.Module, run.Target)
 	// The record has no time if the run has ended before its schedule first read it.
 	for _, id := range []uint64{key.ID(), state.PeriodKey{Arguments: key.Arguments}.ID()} {
@@ -127,11 +129,11 @@ type RetryRun struct {
 	EndedBy        int64
 	// RepeatSteps accepts that work may be done twice.
 	RepeatSteps bool `codec:",omitempty"`
-	// Accept or Reuse is a core.SharedDifferenceID. The run must have stopped at that difference, and
+	// Accept or Reuse is a query.SharedDifferenceID. The run must have stopped at that difference, and
 	// the decision applies only to the call that its error shows.
 	Accept string `codec:",omitempty"`
 	Reuse  string `codec:",omitempty"`
-	// Moved is as in core.RerunStep.
+	// Moved is as in runs.RerunStep.
 	Moved []string `codec:",omitempty"`
 }
 
@@ -143,8 +145,8 @@ func (r *RetryRun) Decide(d *core.Decision) (core.Response, error) {
 	if last.Run != root.Run && last.Workspace == root.Workspace {
 		return core.Response{}, skip(SkippedShared, "it has only the outcome of another run: retry that run instead")
 	}
-	stop := core.StopOf(last.Result)
-	if r.Accept != "" && r.Accept == stop.Shared && core.IsReplacedByCaller(&d.View, last) {
+	stop := query.StopOf(last.Result)
+	if r.Accept != "" && r.Accept == stop.Shared && query.IsReplacedByCaller(&d.View, last) {
 		return (&DismissRun{Workspace: r.Workspace, Run: r.Run, EndedBy: r.EndedBy}).Decide(d)
 	}
 	if last.Result.Type == state.ResultValue && cmp.Or(r.Accept, r.Reuse) != "" {
@@ -156,7 +158,7 @@ func (r *RetryRun) Decide(d *core.Decision) (core.Response, error) {
 	if HasUnknownOutcome(&d.View, r.Workspace, r.Run) {
 		return core.Response{}, errUnknownOutcome()
 	}
-	rerun := &core.RerunStep{Workspace: r.Workspace, Moved: r.Moved, RepeatSteps: r.RepeatSteps}
+	rerun := &runs.RerunStep{Workspace: r.Workspace, Moved: r.Moved, RepeatSteps: r.RepeatSteps}
 	step := root.ID().StepID()
 	switch difference := cmp.Or(r.Accept, r.Reuse); {
 	case difference == "":
@@ -172,7 +174,7 @@ func (r *RetryRun) Decide(d *core.Decision) (core.Response, error) {
 	if err := rerun.Check(d, step); err != nil {
 		return core.Response{}, err
 	}
-	if r.Accept+r.Reuse == "" && stop.IsAtBadResult() && core.AwaitsDecision(&d.View, root, stop.Shared) {
+	if r.Accept+r.Reuse == "" && stop.IsAtBadResult() && query.AwaitsDecision(&d.View, root, stop.Shared) {
 		return core.Response{}, skip(SkippedBadResults,
 			"it would stop again at the results of a version that was rolled back: "+
 				"recompute or keep them, as 'coflux failures' and the page of its group offer")
@@ -193,7 +195,7 @@ func checkCallerCompleted(d *core.Decision, run *state.Run) error {
 	if err := d.RequireFirstRunUnpacked(run); err != nil {
 		return err
 	}
-	call, ok := state.ParseExecutionID(core.FirstRun(&d.View, run).Parent)
+	call, ok := state.ParseExecutionID(query.FirstRun(&d.View, run).Parent)
 	if !ok {
 		return nil
 	}
@@ -221,19 +223,19 @@ func repetitionRisk(v *state.View, root *state.Execution) string {
 		return "a file trigger has started it, and starts another run if the file is corrected"
 	case calls.RepetitionWarning(v, root, run.Strict) != "":
 		return "a call with restart=False or once= has raised an exception, and would run again"
-	case core.ReplacementWarning(v, root.Workspace, root.ID().StepID()) != "":
+	case query.ReplacementWarning(v, root.Workspace, root.ID().StepID()) != "":
 		return "its caller has already called it again"
 	case run.Durable:
 		if h := calls.HistoryThrough(v, root); h.DiscardedFailure != "" && (!h.Strict || calls.DiscardsHandledFailure(v, root)) {
 			return "it has handled a failure, and may now take the other branch as well"
 		}
-		changed := root.Code != core.CurrentCode(v, root) || root.EnvRevision != v.EnvRevision(root.Workspace)
-		if changed && !run.Strict && core.MayHaveEffects(v, run, true) {
+		changed := root.Code != query.CurrentCode(v, root) || root.EnvRevision != v.EnvRevision(root.Workspace)
+		if changed && !run.Strict && query.MayHaveEffects(v, run, true) {
 			return "it is not strict, so a successful call runs again if the new code or variables change its arguments: 'coflux runs check' shows whether they do"
 		}
 	case root.Result.Lost():
 		return "its process was lost, so it may have had its effect"
-	case core.MayHaveEffects(v, run, false):
+	case query.MayHaveEffects(v, run, false):
 		return "it is not durable, so its successful steps, or the workflows that it has called, would run again"
 	}
 	return ""

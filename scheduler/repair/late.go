@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // A value that arrives after its attempt was abandoned or cancelled proves that the call has had its
@@ -25,7 +26,7 @@ func AcceptLateResult(d *core.Decision, e *state.Execution, value *state.Value) 
 	if slices.Contains(e.Warnings, lateWarning) || LateConflict(e) != "" {
 		return nil
 	}
-	facts := core.FactsOf(e)
+	facts := query.FactsOf(e)
 	var k *state.OnceKey
 	if facts.Once != nil {
 		k = d.OnceKey(e.Workspace, facts.Once.Key)
@@ -78,15 +79,15 @@ func provideLateResult(d *core.Decision, e *state.Execution, value *state.Value)
 	recordEffect(d, e.ID().StepID(), e.Workspace)
 	step := *d.Step(e.ID().StepID())
 	latest := d.LatestAttempt(step.ID())
-	if step.MemoKey == "" && step.Parent != "" && !core.FactsOf(e).Claimed { // no key leads a rerun to it
-		step.MemoKey = core.RepairedKey(step.Module, step.Target, step.Arguments).String()
+	if step.MemoKey == "" && step.Parent != "" && !query.FactsOf(e).Claimed { // no key leads a rerun to it
+		step.MemoKey = query.RepairedKey(step.Module, step.Target, step.Arguments).String()
 		d.Put(&step)
 	}
 	// Callers that were to be stopped have received no outcome. One that asks now must not get the failure.
-	isWithheld := latest.Result != nil && latest.Result.Type.Failed() && core.CallerStop(&d.View, latest) != ""
+	isWithheld := latest.Result != nil && latest.Result.Type.Failed() && query.CallerStop(&d.View, latest) != ""
 	next := d.NewAttempt(&step, e.Workspace, latest.Attempt+1, latest.Tier)
 	next.Repair = &state.Repair{Note: lateNote, ResultProvided: true}
-	next.Facts = &state.Facts{Claimed: core.FactsOf(e).Claimed}
+	next.Facts = &state.Facts{Claimed: query.FactsOf(e).Claimed}
 	next.Code = e.Code
 	next.RecurrenceStart = latest.RecurrenceStart
 	next.CacheKey = ""
@@ -118,7 +119,7 @@ func isInterrupted(d *core.Decision, run string) bool {
 // callers, if a bulk retry would. Otherwise the run stays an open failure.
 func continueRun(d *core.Decision, workspace, id string) error {
 	var outermost *state.Run
-	for range core.MaxCallers {
+	for range query.MaxCallers {
 		if err := d.RequireUnpacked(workspace, id); err != nil {
 			return err
 		}
@@ -166,7 +167,7 @@ func ContinueIfResolved(d *core.Decision, root *state.Execution) error {
 
 // keyConflict describes a decision about the key of e that its value contradicts, or returns "".
 func keyConflict(d *core.Decision, e *state.Execution, k *state.OnceKey, value *state.Value) string {
-	used := core.FactsOf(e).Once
+	used := query.FactsOf(e).Once
 	key := "the key " + strconv.Quote(used.Key)
 	switch {
 	case k != nil && used.Number <= k.LastUndone:
@@ -178,7 +179,7 @@ func keyConflict(d *core.Decision, e *state.Execution, k *state.OnceKey, value *
 			return ""
 		}
 		return key + " keeps another result, which a user had provided."
-	case core.IsSafeToLose(d.Step(e.ID().StepID()), e): // the receiver recognizes a repetition
+	case query.IsSafeToLose(d.Step(e.ID().StepID()), e): // the receiver recognizes a repetition
 		return ""
 	}
 	return key + " had been forgotten. The effect may have been repeated."
@@ -236,7 +237,7 @@ func LateConflict(e *state.Execution) string {
 // openConflict returns an attempt of a step that has a LateConflict that nobody has dismissed, or nil.
 func openConflict(v *state.View, id state.StepID) *state.Execution {
 	for e := range v.Attempts(id) {
-		if LateConflict(e) != "" && !core.FactsOf(e).Dismissed {
+		if LateConflict(e) != "" && !query.FactsOf(e).Dismissed {
 			return e
 		}
 	}

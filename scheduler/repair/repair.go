@@ -11,6 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 const (
@@ -81,7 +83,7 @@ func (r *RepairStep) apply(d *core.Decision) (core.Response, error) {
 	}
 	resp := r.addAttempts(d, chain, signature)
 	for _, root := range cleanups {
-		if _, err := (&core.RerunStep{Workspace: r.Workspace}).Start(d, root.ID().StepID()); err != nil {
+		if _, err := (&runs.RerunStep{Workspace: r.Workspace}).Start(d, root.ID().StepID()); err != nil {
 			return core.Response{}, err
 		}
 		resp.RunID = root.Run
@@ -102,7 +104,7 @@ func (r *RepairStep) addAttempts(
 	for i, old := range chain {
 		step := *d.Step(old.ID().StepID())
 		if step.MemoKey == "" && step.Parent != "" && (r.Manual() || i < len(chain)-1) {
-			step.MemoKey = core.RepairedKey(step.Module, step.Target, step.Arguments).String()
+			step.MemoKey = query.RepairedKey(step.Module, step.Target, step.Arguments).String()
 		}
 		var repair *state.Repair
 		if i == 0 {
@@ -114,7 +116,7 @@ func (r *RepairStep) addAttempts(
 		d.Put(&step)
 		e := newManualAttempt(d, &step, old)
 		e.Repair = repair
-		e.Warnings = append(e.Warnings, core.SharingWarnings(&step, repair)...)
+		e.Warnings = append(e.Warnings, query.SharingWarnings(&step, repair)...)
 		switch {
 		case i == 0 && r.Result != nil:
 			e.CacheKey, e.DeferKey, e.Wait = "", "", state.WaitNone // not computed by the code, so other runs must not reuse it
@@ -174,17 +176,17 @@ func (r *RepairStep) chain(d *core.Decision) ([]*state.Execution, error) {
 				return nil, err
 			}
 		}
-		caller := core.ParentOf(&d.View, e.ID().StepID())
-		continues := e.Step == 1 && core.FirstRunID(d.Run(e.Run)) != "" // the first run always follows the latest
+		caller := query.ParentOf(&d.View, e.ID().StepID())
+		continues := e.Step == 1 && query.FirstRunID(d.Run(e.Run)) != "" // the first run always follows the latest
 		if caller == nil || caller.Session == state.ClientSession || r.Alone && !continues && (caller.Step == 1 || e.Step == 1) {
 			break
 		}
 		e = d.LatestAttempt(caller.ID().StepID())
-		if outcome := core.Outcome(&d.View, e.ID()); outcome == nil || outcome.Type == state.ResultValue {
+		if outcome := query.Outcome(&d.View, e.ID()); outcome == nil || outcome.Type == state.ResultValue {
 			break
 		}
-		if len(chain) > core.MaxCallers {
-			return nil, core.Refuse(core.CodeTooLarge, "step %s has more than %d callers above it: repair a step further up", r.Step, core.MaxCallers)
+		if len(chain) > query.MaxCallers {
+			return nil, core.Refuse(core.CodeTooLarge, "step %s has more than %d callers above it: repair a step further up", r.Step, query.MaxCallers)
 		}
 	}
 	if !r.Manual() && len(chain) > 1 && chain[0].Step != 1 && chain[0].Result != nil {
@@ -205,7 +207,7 @@ func (r *RepairStep) splitAtCleanup(d *core.Decision, chain []*state.Execution) 
 		return chain, nil
 	}
 	end := 1 + slices.IndexFunc(chain[1:], func(e *state.Execution) bool {
-		return e == cleanups[0] || core.Outcome(&d.View, e.ID()).Type == state.ResultCancelled
+		return e == cleanups[0] || query.Outcome(&d.View, e.ID()).Type == state.ResultCancelled
 	})
 	return chain[:end], cleanups
 }
@@ -232,10 +234,10 @@ func (r *RepairStep) check(d *core.Decision, chain []*state.Execution, signature
 	case r.Manual() && step.Items > 0:
 		return &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("step %s is a batch of %d calls, whose arguments or result cannot be set manually", r.Step, step.Items),
 			Hint: batchAdvice(d, step, r.Workspace)}
-	case r.Result != nil && core.CeleryID(&d.View, first) != "":
+	case r.Result != nil && query.CeleryID(&d.View, first) != "":
 		return &core.Error{Code: core.CodeBadRequest, Message: "step " + r.Step + " is a Celery task, and Celery would not learn of a result that is set manually",
 			Hint: "rerun it, repair its arguments, or cancel it"}
-	case spawned != nil && core.Outcome(&d.View, first.ID()) == nil:
+	case spawned != nil && query.Outcome(&d.View, first.ID()) == nil:
 		return core.Refuse(core.CodeBadRequest, "step %s continues as run %s: repair %[2]s:1 instead", r.Step, spawned.Run)
 	}
 	count := len(step.Arguments)
@@ -253,11 +255,11 @@ func (r *RepairStep) check(d *core.Decision, chain []*state.Execution, signature
 			return err
 		}
 		if state.IsSent(e.Code) && (i > 0 || r.Result == nil) {
-			if err := d.CheckSentPackages(e.Workspace, core.CurrentCode(&d.View, e)); err != nil {
+			if err := d.CheckSentPackages(e.Workspace, query.CurrentCode(&d.View, e)); err != nil {
 				return err
 			}
 		}
-		if caller := core.ParentOf(&d.View, e.ID().StepID()); caller != nil && d.IsBeingCancelled(caller) {
+		if caller := query.ParentOf(&d.View, e.ID().StepID()); caller != nil && d.IsBeingCancelled(caller) {
 			return core.Refuse(core.CodeCancelled, "step %s is being cancelled through an ancestor: repair it once the cancellation has finished", r.Step)
 		}
 		if r.Manual() && (i < len(chain)-1 || r.Alone) {
@@ -267,7 +269,7 @@ func (r *RepairStep) check(d *core.Decision, chain []*state.Execution, signature
 		}
 	}
 	if repeats := r.countRepeatedCalls(d, chain); len(repeats) > 0 && !r.Repeat {
-		return &core.Error{Code: CodeWouldRepeat, Message: "these steps have succeeded and would run again, because they were neither durable nor memoized when they ran, which no code change can fix: " + core.FormatCounts(repeats)}
+		return &core.Error{Code: CodeWouldRepeat, Message: "these steps have succeeded and would run again, because they were neither durable nor memoized when they ran, which no code change can fix: " + query.FormatCounts(repeats)}
 	}
 	return nil
 }
@@ -284,7 +286,7 @@ func batchAdvice(d *core.Decision, batch *state.Step, workspace string) string {
 
 // checkReusable refuses a step that a rerun of its caller would not recognize.
 func checkReusable(s *state.Step) error {
-	if s.Parent == "" || (s.MemoKey != "" && !core.WasRepaired(s)) || !calls.RefersToCalls(s) {
+	if s.Parent == "" || (s.MemoKey != "" && !query.WasRepaired(s)) || !calls.RefersToCalls(s) {
 		return nil
 	}
 	return &core.Error{Code: core.CodeBadRequest, Message: "the workflow is not durable, and has passed handles to step " + s.ID().String() + ", so it would not reuse the repaired step",
@@ -313,12 +315,12 @@ func (r *RepairStep) countRepeatedCalls(d *core.Decision, chain []*state.Executi
 			}
 		}
 		if e.Result == nil && e.Session == "" { // waiting for a retry; it has made no calls itself
-			if prev := core.PredecessorOf(&d.View, e); prev != nil {
+			if prev := query.PredecessorOf(&d.View, e); prev != nil {
 				e = prev
 			}
 		}
 		for s := range d.Children(e.ID()) {
-			outcome := core.Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
+			outcome := query.Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
 			if !inChain[s.ID()] && s.MemoKey == "" && (outcome == nil || outcome.Type == state.ResultValue || outcome.ReasonCode() == state.ReasonOutcomeDeleted) {
 				counts[s.Target] += max(s.Items, 1)
 			}
@@ -330,7 +332,7 @@ func (r *RepairStep) countRepeatedCalls(d *core.Decision, chain []*state.Executi
 // dropAddedArguments removes the arguments that earlier repairs added to a failed step, unless they
 // are passed again. Otherwise a surplus argument could never be removed.
 func (r *RepairStep) dropAddedArguments(d *core.Decision, s *state.Step, latest *state.Execution) {
-	if outcome := core.Outcome(&d.View, latest.ID()); len(r.Arguments) == 0 || outcome == nil || outcome.Type == state.ResultValue {
+	if outcome := query.Outcome(&d.View, latest.ID()); len(r.Arguments) == 0 || outcome == nil || outcome.Type == state.ResultValue {
 		return
 	}
 	keep := len(s.Arguments)
@@ -356,7 +358,7 @@ func (r *RepairStep) applyTo(s *state.Step, signature state.Signature) *state.Re
 	s.Arguments, s.Signature = slices.Clone(s.Arguments), signature
 	for _, a := range r.Arguments {
 		for len(s.Arguments) < a.Index {
-			s.Arguments = append(s.Arguments, core.DefaultArgument)
+			s.Arguments = append(s.Arguments, query.DefaultArgument)
 		}
 		oldArgument := state.Argument{Index: a.Index}
 		if a.Index < len(s.Arguments) {
@@ -378,9 +380,9 @@ func newManualAttempt(d *core.Decision, s *state.Step, latest *state.Execution) 
 	d.UseCurrentCode(e)
 	if latest.Result == nil {
 		e.Failures = latest.Failures
-		core.InheritCleanup(latest, e)
+		query.InheritCleanup(latest, e)
 	} else {
-		e.Failures = core.FailuresAfter(latest)
+		e.Failures = query.FailuresAfter(latest)
 	}
 	return e
 }
@@ -402,5 +404,5 @@ func supersede(d *core.Decision, old, next *state.Execution) {
 
 // outcomeWasDeleted reports whether e has the outcome of a deleted run, which may have succeeded.
 func outcomeWasDeleted(v *state.View, e *state.Execution) bool {
-	return core.Outcome(v, e.ID()).ReasonCode() == state.ReasonOutcomeDeleted
+	return query.Outcome(v, e.ID()).ReasonCode() == state.ReasonOutcomeDeleted
 }

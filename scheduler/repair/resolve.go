@@ -11,6 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // ResolveOutcome records whether a call with an unknown outcome has had its effect, and continues the
@@ -81,7 +83,7 @@ func (r *ResolveOutcome) resolve(d *core.Decision) (continued, reason string, er
 		return r.rerunCallers(d, callers, nil, risk)
 	}
 	for _, root := range cleanups {
-		if _, err := (&core.RerunStep{Workspace: r.Workspace}).Start(d, root.ID().StepID()); err != nil {
+		if _, err := (&runs.RerunStep{Workspace: r.Workspace}).Start(d, root.ID().StepID()); err != nil {
 			return "", "", err
 		}
 	}
@@ -118,7 +120,7 @@ func (r *ResolveOutcome) find(d *core.Decision) (id state.StepID, key *state.Onc
 // a step with restart=False.
 func unknownCall(v *state.View, workspace string, id state.StepID) (key *state.OnceKey, at int64) {
 	for k := range v.OnceKeysByStep(id) {
-		if k.Workspace == workspace && core.HasUnknownEffect(v, k) {
+		if k.Workspace == workspace && query.HasUnknownEffect(v, k) {
 			return k, k.UsedAt
 		}
 	}
@@ -143,7 +145,7 @@ func stoppedCallers(d *core.Decision, workspace, id string) (callers []*state.Ex
 	}
 	for _, e := range callers {
 		run := d.Run(e.Run)
-		outcome := core.Outcome(&d.View, e.ID())
+		outcome := query.Outcome(&d.View, e.ID())
 		switch {
 		case outcome == nil:
 			return nil, "it is still in progress", nil
@@ -158,7 +160,7 @@ func stoppedCallers(d *core.Decision, workspace, id string) (callers []*state.Ex
 			return nil, "run " + run.Successor.Run + " has replaced it", nil
 		}
 	}
-	if outermost := callers[len(callers)-1]; outermost.Step > 1 && !core.FactsOf(outermost).Unrequested {
+	if outermost := callers[len(callers)-1]; outermost.Step > 1 && !query.FactsOf(outermost).Unrequested {
 		return nil, "its caller has already received the error", nil
 	}
 	return callers, "", nil
@@ -208,11 +210,11 @@ func (r *ResolveOutcome) record(d *core.Decision, id state.StepID, key *state.On
 // isUnseen reports whether no caller can have reacted to the failure of e, directly or through the failure
 // of another caller, and none has started over.
 func isUnseen(d *core.Decision, e *state.Execution) bool {
-	if !core.FactsOf(e).Unrequested {
+	if !query.FactsOf(e).Unrequested {
 		return false
 	}
 	for e.Step > 1 {
-		e = core.ParentOf(&d.View, e.ID().StepID())
+		e = query.ParentOf(&d.View, e.ID().StepID())
 		isDurable := d.Step(e.ID().StepID()).Durable
 		for attempt := range d.Attempts(e.ID().StepID()) {
 			if attempt.Workspace == e.Workspace && attempt.Attempt >= e.Attempt && !isOnCourse(attempt, isDurable) {
@@ -242,7 +244,7 @@ func (r *ResolveOutcome) addAttempt(d *core.Decision, latest *state.Execution) e
 	if err := cmp.Or(d.CheckRepeatable(latest.ID().StepID()), repair.check(d, chain, signature)); err != nil {
 		return err
 	}
-	if core.FactsOf(latest).Unrequested && latest.Result.Type.Failed() {
+	if query.FactsOf(latest).Unrequested && latest.Result.Type.Failed() {
 		forwardOutcome(d, latest, latest.Attempt+1)
 	}
 	repair.addAttempts(d, chain, signature)
@@ -282,7 +284,7 @@ func compensationRisk(d *core.Decision, id state.StepID, callers []*state.Execut
 // callingTasks returns the latest attempts of the unsuccessful tasks between a step and its workflow.
 func callingTasks(d *core.Decision, id state.StepID) (tasks []*state.Execution) {
 	for id.Number > 1 {
-		id = core.ParentOf(&d.View, id).ID().StepID()
+		id = query.ParentOf(&d.View, id).ID().StepID()
 		e := d.LatestAttempt(id)
 		if id.Number > 1 && e.Result != nil && e.Result.Type != state.ResultValue {
 			tasks = append(tasks, e)
@@ -295,12 +297,12 @@ func callingTasks(d *core.Decision, id state.StepID) (tasks []*state.Execution) 
 func callAfterFailure(d *core.Decision, run string) *state.Step {
 	failedAt := int64(math.MaxInt64)
 	for e := range d.RunExecutions(run, 2) {
-		if last := core.Last(&d.View, e.ID()); last != nil && last.Result != nil && last.Result.Type.Failed() {
+		if last := query.Last(&d.View, e.ID()); last != nil && last.Result != nil && last.Result.Type.Failed() {
 			failedAt = min(failedAt, last.CompletedAt)
 		}
 	}
 	for s := range d.Steps(run) {
-		outcome := core.Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
+		outcome := query.Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
 		if s.CreatedAt >= failedAt && (outcome == nil || outcome.Type == state.ResultValue) {
 			return s
 		}
@@ -350,7 +352,7 @@ func (r *ResolveOutcome) checkReruns(d *core.Decision, callers []*state.Executio
 		if e.Step > 1 || d.Spawned(e) != nil { // the latter only follows the run that continues it
 			continue
 		}
-		if err := (&core.RerunStep{Workspace: r.Workspace}).Check(d, e.ID().StepID()); err != nil {
+		if err := (&runs.RerunStep{Workspace: r.Workspace}).Check(d, e.ID().StepID()); err != nil {
 			return err
 		}
 		risk = cmp.Or(risk, repetitionRisk(&d.View, e))

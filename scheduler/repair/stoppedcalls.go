@@ -6,6 +6,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -24,7 +26,7 @@ func (r *RetryRun) stoppedCalls(v *state.View) iter.Seq[*state.Execution] {
 			if failed == nil || (failed != call && r.Accept == "") {
 				continue
 			}
-			if core.RollbackOfArguments(v, failed) == cmp.Or(r.Accept, r.Reuse) && !yield(failed) {
+			if query.RollbackOfArguments(v, failed) == cmp.Or(r.Accept, r.Reuse) && !yield(failed) {
 				return
 			}
 		}
@@ -51,7 +53,7 @@ func (r *RetryRun) continueStoppedCalls(d *core.Decision, root *state.Execution)
 	if len(steps) == 0 {
 		return resp, skip(SkippedDifference, "it has not stopped at the difference "+cmp.Or(r.Accept, r.Reuse))
 	}
-	rerun := &core.RerunStep{Workspace: r.Workspace, RepeatSteps: r.RepeatSteps, Reuse: []string{r.Reuse}}
+	rerun := &runs.RerunStep{Workspace: r.Workspace, RepeatSteps: r.RepeatSteps, Reuse: []string{r.Reuse}}
 	if r.Accept != "" {
 		if HasUnknownOutcome(&d.View, r.Workspace, r.Run) {
 			return resp, errUnknownOutcome()

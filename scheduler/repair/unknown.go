@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // An effect that must not repeat, and may or may not have happened, stays an open failure until a user
@@ -31,7 +32,7 @@ func UnknownSteps(v *state.View, workspace, run string) (found []*state.Executio
 		}
 		step := v.Step(id)
 		e := unknownAttempt(v, step, workspace)
-		if e == nil || core.FactsOf(e).Dismissed {
+		if e == nil || query.FactsOf(e).Dismissed {
 			continue
 		}
 		if step.Items > 0 && itemSteps[e.Run] == nil {
@@ -51,15 +52,15 @@ func unknownAttempt(v *state.View, step *state.Step, workspace string) *state.Ex
 	if step == nil {
 		return nil
 	}
-	e := core.InterruptedAttempt(v, &state.Execution{Run: step.Run, Step: step.Number, Workspace: workspace})
-	if e == nil || core.FactsOf(e).Claimed {
+	e := query.InterruptedAttempt(v, &state.Execution{Run: step.Run, Step: step.Number, Workspace: workspace})
+	if e == nil || query.FactsOf(e).Claimed {
 		return nil
 	}
 	for later := range v.Attempts(step.ID()) {
 		if later.Workspace != workspace || later.Attempt < e.Attempt {
 			continue
 		}
-		if outcome := core.Outcome(v, later.ID()); outcome == nil || outcome.Type == state.ResultValue {
+		if outcome := query.Outcome(v, later.ID()); outcome == nil || outcome.Type == state.ResultValue {
 			return nil
 		}
 	}
@@ -74,7 +75,7 @@ func recordEffect(d *core.Decision, id state.StepID, workspace string) {
 		return
 	}
 	e := unknownAttempt(&d.View, step, workspace)
-	for range core.MaxCallers {
+	for range query.MaxCallers {
 		if e == nil {
 			return
 		}
@@ -88,7 +89,7 @@ func recordEffect(d *core.Decision, id state.StepID, workspace string) {
 // been reported, or has called such a run.
 func hasReportedOutcome(v *state.View, e *state.Execution) bool {
 	for failed := range v.UnrepeatableFailures(e.Workspace, e.Run) {
-		if facts := core.FactsOf(failed); facts.HadEffect || facts.NoEffect {
+		if facts := query.FactsOf(failed); facts.HadEffect || facts.NoEffect {
 			return true
 		}
 	}
@@ -139,7 +140,7 @@ func WithCalledRuns(v *state.View, workspace, run string) []string {
 // UnknownKeys returns the keys with an unknown outcome that a run owns, or at which it has stopped.
 func UnknownKeys(v *state.View, workspace, run string) (keys []*state.OnceKey) {
 	for k := range v.OnceKeysByRun(run) {
-		if k.Workspace == workspace && core.HasUnknownEffect(v, k) {
+		if k.Workspace == workspace && query.HasUnknownEffect(v, k) {
 			keys = append(keys, k)
 		}
 	}
@@ -154,7 +155,7 @@ func UnknownKeys(v *state.View, workspace, run string) (keys []*state.OnceKey) {
 // CurrentWarnings returns the warnings of e, without the lines about outcomes that are no longer unknown.
 func CurrentWarnings(v *state.View, e *state.Execution) (warnings []string) {
 	isResolved := func(line string) bool {
-		step, ok := core.StepToResolve(line)
+		step, ok := query.StepToResolve(line)
 		if !ok {
 			return false
 		}
@@ -197,7 +198,7 @@ func receivedSameError(v *state.View, e *state.Execution) bool {
 	for attempt := range v.Attempts(e.ID().StepID()) {
 		for call := range v.Children(attempt.ID()) {
 			for called := range v.Attempts(call.ID()) {
-				outcome := core.Outcome(v, called.ID())
+				outcome := query.Outcome(v, called.ID())
 				if outcome != nil && outcome.Error != nil && e.Result.Error != nil && outcome.Error.Type == e.Result.Error.Type {
 					return true
 				}
@@ -219,7 +220,7 @@ func (r *DismissOutcome) Decide(d *core.Decision) (core.Response, error) {
 	for k := range d.OnceKeysByStep(id) {
 		if k.Workspace == r.Workspace && k.Status == state.OnceUnknown {
 			return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "step " + r.Step + " has the key " + strconv.Quote(k.Key) + ", whose later calls fail until its outcome is known",
-				Hint: core.ResolveAdvice(id)}
+				Hint: query.ResolveAdvice(id)}
 		}
 	}
 	if err := d.RequireUnpacked(r.Workspace, id.Run); err != nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 func parseAccepted(ids []string) (byHash map[string][]string) {
@@ -14,7 +14,7 @@ func parseAccepted(ids []string) (byHash map[string][]string) {
 		if byHash == nil {
 			byHash = map[string][]string{}
 		}
-		recorded, hash := core.SplitDifferenceID(id)
+		recorded, hash := query.SplitDifferenceID(id)
 		byHash[hash] = append(byHash[hash], recorded)
 	}
 	return byHash
@@ -57,10 +57,10 @@ func (a *Attempt) acceptsOperation(o *Operation) bool {
 	return len(shown) > 0
 }
 
-func (a *Attempt) callHash(c *Call) string { return core.NewCallHash(a.target, c.Replay.Call) }
+func (a *Attempt) callHash(c *Call) string { return query.NewCallHash(a.target, c.Replay.Call) }
 
 func (a *Attempt) operationHash(o *Operation) string {
-	return core.NewCallHash(a.target, strings.Join(o.Names[:min(len(o.Names), 1)], ""))
+	return query.NewCallHash(a.target, strings.Join(o.Names[:min(len(o.Names), 1)], ""))
 }
 
 // decisionName returns the first part of the ID of a difference with a decision.

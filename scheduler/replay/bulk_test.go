@@ -3,9 +3,9 @@ package replay_test
 import (
 	"testing"
 
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 const sharedID = "D0123456789"
@@ -48,7 +48,7 @@ func TestRetryWithDecision(t *testing.T) {
 				shown = "charge_once(2)"
 			}
 			w := ruleCase{before: c.before, after: shown}.start(t, true)
-			w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
+			w.checkRerun(runs.RerunStep{}, replay.RepeatsCall, "")
 			w.deploy(shop.with(program{"flow": c.latest}))
 			c.retry.Workspace, c.retry.Run, c.retry.EndedBy = w.workspace, w.run, w.now
 			if err := w.commit(&c.retry)[0].Err; (err != nil) != c.skipped || err != nil && err.Details["skipped"] != repair.SkippedDifference {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // shop has the tasks that the cases call.
@@ -79,7 +79,7 @@ func (c ruleCase) start(t *testing.T, strict bool) *world {
 }
 
 // checkRerun reruns the workflow, and compares the outcome with stop and effects as in ruleCase.
-func (w *world) checkRerun(r core.RerunStep, stop replay.Kind, effects string) {
+func (w *world) checkRerun(r runs.RerunStep, stop replay.Kind, effects string) {
 	w.t.Helper()
 	w.effects, w.stops = nil, nil
 	w.rerun(r)
@@ -97,10 +97,10 @@ func TestManualRows(t *testing.T) {
 	t.Parallel()
 	for _, cases := range manualRows {
 		for _, c := range cases {
-			t.Run(c.name, func(t *testing.T) { c.start(t, true).checkRerun(core.RerunStep{}, c.stop, c.effects) })
+			t.Run(c.name, func(t *testing.T) { c.start(t, true).checkRerun(runs.RerunStep{}, c.stop, c.effects) })
 			t.Run(c.name+", not strict", func(t *testing.T) {
 				w := c.start(t, false)
-				if w.rerun(core.RerunStep{}); !w.finish() {
+				if w.rerun(runs.RerunStep{}); !w.finish() {
 					t.Error("the rerun has failed")
 				}
 			})
@@ -118,7 +118,7 @@ func TestKeyOfAnotherRun(t *testing.T) {
 			w.submit()
 			w.finish()
 			w.deploy(shop.with(program{"flow": "bill(1)"}))
-			w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
+			w.checkRerun(runs.RerunStep{}, replay.RepeatsCall, "")
 		})
 	}
 }
@@ -132,17 +132,17 @@ func TestRefusalAfterDoubt(t *testing.T) {
 	w.submit()
 	w.finish()
 	w.deploy(shop.with(program{"flow": "bill(1)"}))
-	w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
+	w.checkRerun(runs.RerunStep{}, replay.RepeatsCall, "")
 }
 
 // A reused result protects like the call that has produced it.
 func TestReusedKeyStaysExclusive(t *testing.T) {
 	t.Parallel()
 	w := ruleCase{before: "charge_key(1)", after: "charge_key(2) fail()"}.start(t, true)
-	w.rerun(core.RerunStep{Reuse: []string{w.run + ":2"}})
+	w.rerun(runs.RerunStep{Reuse: []string{w.run + ":2"}})
 	w.finish()
 	w.deploy(shop.with(program{"flow": "bill(1)"}))
-	w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
+	w.checkRerun(runs.RerunStep{}, replay.RepeatsCall, "")
 }
 
 func TestRerunAfterExceptionWarns(t *testing.T) {
@@ -154,7 +154,7 @@ func TestRerunAfterExceptionWarns(t *testing.T) {
 			w.finish()
 			root := state.StepID{Run: w.run, Number: 1}
 			before := calls.RepetitionWarning(w.store.View(), w.store.View().LatestAttempt(root), true)
-			w.rerun(core.RerunStep{})
+			w.rerun(runs.RerunStep{})
 			w.finish()
 			after := strings.Join(w.store.View().LatestAttempt(root).Warnings, "")
 			if !strings.Contains(before, want) || want == "" && before != "" || strings.Contains(after, "runs again") != (want != "") {
@@ -186,17 +186,17 @@ func TestEveryManualRowHasCases(t *testing.T) {
 // Each choice but --accept-changes resolves only the conflict that was shown.
 func TestContinueAfterStop(t *testing.T) {
 	t.Parallel()
-	reuse := func(w *world) core.RerunStep {
-		return core.RerunStep{Reuse: []string{w.earlierStep(w.stops[0]).ID().String()}}
+	reuse := func(w *world) runs.RerunStep {
+		return runs.RerunStep{Reuse: []string{w.earlierStep(w.stops[0]).ID().String()}}
 	}
-	accept := func(w *world) core.RerunStep {
-		return core.RerunStep{Accept: []string{w.stops[0].DifferenceID}}
+	accept := func(w *world) runs.RerunStep {
+		return runs.RerunStep{Accept: []string{w.stops[0].DifferenceID}}
 	}
-	acceptAll := func(*world) core.RerunStep { return core.RerunStep{AcceptChanges: true} }
+	acceptAll := func(*world) runs.RerunStep { return runs.RerunStep{AcceptChanges: true} }
 	for _, tt := range []struct {
 		ruleCase
 		remedy replay.Remedy
-		choose func(*world) core.RerunStep
+		choose func(*world) runs.RerunStep
 	}{
 		{ruleCase{"reuse a result", "charge(1) ship(1)", "charge(2) ship(2)", nil, replay.RepeatsCall, ""}, replay.ReuseResult, reuse},
 		{ruleCase{"reuse a key", "keyed(1)", "keyed(2)", program{"keyed": ""}, 0, "keyed(2)"}, replay.ReuseKey, reuse},
@@ -208,7 +208,7 @@ func TestContinueAfterStop(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := tt.start(t, true)
-			if w.rerun(core.RerunStep{}); w.finish() || len(w.stops) != 1 || w.stops[0].Remedy != tt.remedy {
+			if w.rerun(runs.RerunStep{}); w.finish() || len(w.stops) != 1 || w.stops[0].Remedy != tt.remedy {
 				t.Fatalf("want one stop with remedy %d", tt.remedy)
 			}
 			w.checkRerun(tt.choose(w), tt.stop, tt.effects)
@@ -241,9 +241,9 @@ func TestStopsAndWarnings(t *testing.T) {
 				}
 				return w
 			}
-			start(true).checkRerun(core.RerunStep{}, tt.stop, "")
+			start(true).checkRerun(runs.RerunStep{}, tt.stop, "")
 			w := start(false)
-			if w.checkRerun(core.RerunStep{}, 0, tt.after); len(w.warnings) == 0 || w.warnings[0].Kind != tt.warning {
+			if w.checkRerun(runs.RerunStep{}, 0, tt.after); len(w.warnings) == 0 || w.warnings[0].Kind != tt.warning {
 				t.Errorf("want a warning of kind %d", tt.warning)
 			}
 		})

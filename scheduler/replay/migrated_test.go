@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // These tests cover migrate.History, and the comparisons for the calls that it marks as passed.
@@ -25,7 +25,7 @@ func startWithOldDefaults(t *testing.T, body string) *world {
 // continueAndUpgrade changes the code, and lets an attempt of version 0.6.0 run the start of a body.
 func (w *world) continueAndUpgrade(code program, start string) {
 	w.deploy(code.with(program{"flow": start + " fail()"}))
-	w.rerun(core.RerunStep{})
+	w.rerun(runs.RerunStep{})
 	w.finish()
 	w.beforeUpgrade = false
 	w.code = code
@@ -69,9 +69,9 @@ func TestContinuedAfterChange(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			w := startWithOldDefaults(t, "refund(0) "+c.before)
 			w.continueAndUpgrade(shop.with(c.tasks).with(program{"flow": "refund(0) " + c.after}), "refund(0)")
-			w.checkRerun(core.RerunStep{}, c.stop, c.effects)
+			w.checkRerun(runs.RerunStep{}, c.stop, c.effects)
 			if c.stop != 0 {
-				w.checkRerun(core.RerunStep{}, c.stop, "")
+				w.checkRerun(runs.RerunStep{}, c.stop, "")
 			}
 		})
 	}
@@ -82,9 +82,9 @@ func TestPassedCallIsOwedOnceMadeAgain(t *testing.T) {
 	for _, statement := range []string{"charge(1)", "ask(ok)", "wait(paid)"} {
 		w := startWithOldDefaults(t, "bill(1) "+statement)
 		w.continueAndUpgrade(shop.with(program{"flow": "pass()"}), statement)
-		w.checkRerun(core.RerunStep{}, replay.ReturnsEarly, "")
+		w.checkRerun(runs.RerunStep{}, replay.ReturnsEarly, "")
 		w.code["flow"] = statement
-		w.checkRerun(core.RerunStep{}, 0, "")
+		w.checkRerun(runs.RerunStep{}, 0, "")
 	}
 }
 
@@ -93,9 +93,9 @@ func TestEarlyReturnBeforeUpgradeStopsAgain(t *testing.T) {
 	for _, skipped := range []string{"charge(1)", "ask(ok)"} {
 		w := startWithOldDefaults(t, "bill(1) "+skipped)
 		w.code["flow"] = "bill(1)"
-		w.checkRerun(core.RerunStep{}, replay.ReturnsEarly, "")
+		w.checkRerun(runs.RerunStep{}, replay.ReturnsEarly, "")
 		w.continueAndUpgrade(w.code, "bill(1)")
-		w.checkRerun(core.RerunStep{}, replay.ReturnsEarly, "")
+		w.checkRerun(runs.RerunStep{}, replay.ReturnsEarly, "")
 	}
 }
 
@@ -117,7 +117,7 @@ func TestChangeAfterUpgradeOwesEverything(t *testing.T) {
 				w.beforeUpgrade = false
 				w.deploy(shop.with(program{"flow": c.after}))
 				for range 3 {
-					w.checkRerun(core.RerunStep{}, c.stop, "")
+					w.checkRerun(runs.RerunStep{}, c.stop, "")
 				}
 			})
 		}

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 func (w *world) move(module string, tasks ...string) {
@@ -27,7 +27,7 @@ func TestMovedTasks(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			w := c.start(t, true)
 			w.move("n", "charge", "pay", "ship")
-			w.checkRerun(core.RerunStep{Moved: []string{"m=n"}}, c.stop, c.effects)
+			w.checkRerun(runs.RerunStep{Moved: []string{"m=n"}}, c.stop, c.effects)
 		})
 	}
 }
@@ -36,11 +36,11 @@ func TestTaskMovesTwice(t *testing.T) {
 	t.Parallel()
 	w := ruleCase{before: "charge(1)", after: "charge(1) charge(2) fail()"}.start(t, true)
 	w.move("n", "charge")
-	w.rerun(core.RerunStep{Moved: []string{"m=n"}})
+	w.rerun(runs.RerunStep{Moved: []string{"m=n"}})
 	w.finish()
 	w.code = w.code.with(program{"flow": "charge(1) charge(2)"})
 	w.move("o", "charge")
-	w.checkRerun(core.RerunStep{Moved: []string{"n=o"}}, 0, "")
+	w.checkRerun(runs.RerunStep{Moved: []string{"n=o"}}, 0, "")
 }
 
 func TestMoveIsRefused(t *testing.T) {
@@ -54,14 +54,14 @@ func TestMoveIsRefused(t *testing.T) {
 		},
 		"it was called in both": func(w *world) {
 			w.move("n", "charge")
-			w.rerun(core.RerunStep{AcceptChanges: true})
+			w.rerun(runs.RerunStep{AcceptChanges: true})
 			w.finish()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := ruleCase{before: "charge(1)", after: "charge(1) fail()"}.start(t, true)
 			prepare(w)
-			err := w.commit(&core.RerunStep{RequestID: w.requestID(), Workspace: w.workspace, Step: w.run + ":1", Moved: []string{"m=n"}})[0].Err
+			err := w.commit(&runs.RerunStep{RequestID: w.requestID(), Workspace: w.workspace, Step: w.run + ":1", Moved: []string{"m=n"}})[0].Err
 			if err == nil || !strings.Contains(err.Message, "no task that has moved") {
 				t.Errorf("the rerun has returned %v", err)
 			}

@@ -47,7 +47,7 @@ var mutationSuite = mutation.Suite{
 			" || slices.Contains(h.Observations, calls.OwesAll)", ""},
 		{"the later items of a new map start", "", "scheduler/replay/calls.go", "a.undecided[c.Target] > 0", "false"},
 		{"a map hides the other calls of its task", "", "scheduler/replay/rule.go", "n -= a.owed.laterItems[target]", "n -= a.owed.byTarget[target]"},
-		{"a reused call loses its effects when it fails", "ReusedCallThatFails", "scheduler/core/reuse.go", "s.Reuses != 0;", "false;"},
+		{"a reused call loses its effects when it fails", "ReusedCallThatFails", "scheduler/query/stops.go", "s.Reuses != 0;", "false;"},
 		{"an orphan repeats a call", "OrphanRaces", "scheduler/calls/moved.go",
 			"|| racesWithOrphan(d, c, s, change)", ""},
 		{"a reused result goes to a call before its own", "ReuseWithVaryingArguments", "scheduler/replay/reuse.go", "own.Original != 0 {", "false {"},

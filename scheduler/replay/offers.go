@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -37,7 +38,7 @@ type Offers struct {
 type page struct {
 	start       int // index in Offers.steps
 	requestedAt time.Duration
-	offers      map[core.MatchKey]*core.Offer
+	offers      map[query.MatchKey]*core.Offer
 }
 
 // NewOffers returns the offers for an attempt of a step, or nil if its history is too short.
@@ -146,7 +147,7 @@ func (o *Offers) Reply(p core.Reply) bool {
 		return len(request.Accepted)+len(o.accepted) == 0
 	}
 	if len(request.Steps) > 0 {
-		offers := make(map[core.MatchKey]*core.Offer, len(response.List))
+		offers := make(map[query.MatchKey]*core.Offer, len(response.List))
 		for i := range response.List {
 			offers[response.List[i].Key] = &response.List[i]
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // OperationHints is pyexec.OperationHints: what else the process may do while an operation is held.
@@ -104,7 +105,7 @@ func (a *Attempt) OperationTimeout(o *Operation, finished bool) *Conflict {
 		return nil
 	}
 	return &Conflict{Kind: ContradictsDecision, Operation: o, EarlierOperation: decided,
-		Run: a.run, DifferenceID: core.DifferenceID(decisionName(decided), a.operationHash(o))}
+		Run: a.run, DifferenceID: query.DifferenceID(decisionName(decided), a.operationHash(o))}
 }
 
 // replacementBy returns the result of replacedBy as a conflict, or nil.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // A task of the old code has yet to make a call that the new code makes through another task. Whichever
@@ -21,9 +21,9 @@ func TestOrphanRacesWithNewCode(t *testing.T) {
 		w.deploy(code.with(program{"flow": "fresh(1)"}))
 		w.processes[0].fail()
 		runWorkflowAlone(w)
-		w.rerun(core.RerunStep{})
+		w.rerun(runs.RerunStep{})
 		runWorkflowAlone(w)
-		w.rerun(core.RerunStep{Accept: []string{w.stops[0].DifferenceID}})
+		w.rerun(runs.RerunStep{Accept: []string{w.stops[0].DifferenceID}})
 		runWorkflowAlone(w)
 		w.finish()
 		charges := slices.DeleteFunc(slices.Clone(w.effects), func(effect string) bool { return effect != "charge(1)" })

@@ -11,8 +11,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/migrate"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -229,7 +231,7 @@ func (p *process) submit(t *thread, s statement, mapID string, continuesMap bool
 	r.FormerModule = state.FormerModule(p.history.Moved, r.Module, r.Target)
 	key := formatCall(r.Target, r.Arguments)
 	r.Equal, r.Replay.Call = p.counts[key], fmt.Sprintf("%s#%d", key, p.counts[key])
-	r.Identity = &core.CallIdentity{Call: r.Replay.Call}
+	r.Identity = &query.CallIdentity{Call: r.Replay.Call}
 	if r.Replay.Map = state.NoMap; continuesMap {
 		r.Replay.Map = mapID
 	}
@@ -241,7 +243,7 @@ func (p *process) submit(t *thread, s statement, mapID string, continuesMap bool
 	}
 	done := p.await(t, func(response core.Response) func() {
 		id, _ := state.ParseExecutionID(response.ExecutionID)
-		switch result := core.Outcome(p.w.store.View(), id); {
+		switch result := query.Outcome(p.w.store.View(), id); {
 		case result == nil:
 			return nil
 		case result.Type == state.ResultValue:
@@ -288,7 +290,7 @@ func (p *process) runInline(r *calls.SubmitStep, done func(core.Reply)) func(cor
 			start.KeyRead = true
 			p.outbox = append(p.outbox, func() { p.w.ok(&start) })
 		}
-		record.Report = &core.ReportResult{Result: state.Result{Type: state.ResultValue, Value: &null}}
+		record.Report = &executions.ReportResult{Result: state.Result{Type: state.ResultValue, Value: &null}}
 		p.outbox = append(p.outbox, func() {
 			p.noteEffect(formatCall(r.Target, r.Arguments))
 			response := p.w.ok(&record)
@@ -357,7 +359,7 @@ func (p *process) apply(d replay.Decision) {
 	if d.Stop != nil {
 		p.log(fmt.Sprintf("stops at a conflict of kind %d", d.Stop.Kind))
 		p.w.stops, p.w.stoppedRun = append(p.w.stops, d.Stop), p.execution.Run
-		result := state.Result{Type: state.ResultError, Error: &state.Error{Type: core.ErrorNondeterminism, Message: p.w.describeStop(d.Stop), Retryable: new(false)}}
+		result := state.Result{Type: state.ResultError, Error: &state.Error{Type: query.ErrorNondeterminism, Message: p.w.describeStop(d.Stop), Retryable: new(false)}}
 		if d.Stop.StopsCallers() {
 			result.Reason = state.ReasonChangedCode.Text()
 		}
@@ -421,5 +423,5 @@ func (p *process) report(result state.Result) {
 	if p.hasEffect && result.Type == state.ResultValue {
 		p.noteEffect(p.call)
 	}
-	p.w.ok(&core.ReportResult{Session: session, Execution: p.id, Result: result})
+	p.w.ok(&executions.ReportResult{Session: session, Execution: p.id, Result: result})
 }

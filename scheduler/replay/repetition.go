@@ -6,7 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // These comparisons find the earlier call or decision that a new call may repeat or contradict. They cover
@@ -43,21 +43,21 @@ func (a *Attempt) conflictOf(c *Call) *Conflict {
 		return a.repetition(c, earlierCall(a.changed.waiting[c.Target], c.Target))
 	}
 	if step := a.changed.nestedRepeatedBy(c).Step; step != "" {
-		return &Conflict{Kind: RepeatsNestedCall, Call: c, Step: step, Run: a.run, DifferenceID: core.DifferenceID("0", a.callHash(c))}
+		return &Conflict{Kind: RepeatsNestedCall, Call: c, Step: step, Run: a.run, DifferenceID: query.DifferenceID("0", a.callHash(c))}
 	}
 	decided := a.contradictedByCall(c)
-	return &Conflict{Kind: ContradictsDecision, Call: c, EarlierOperation: decided, Run: a.run, DifferenceID: core.DifferenceID(decisionName(decided), a.callHash(c))}
+	return &Conflict{Kind: ContradictsDecision, Call: c, EarlierOperation: decided, Run: a.run, DifferenceID: query.DifferenceID(decisionName(decided), a.callHash(c))}
 }
 
 func (a *Attempt) repetition(c *Call, earlier calls.ChangedCall) *Conflict {
 	return &Conflict{Kind: RepeatsCall, Call: c, Earlier: earlier, Remedy: remedyFor(earlier, c.Target),
-		Run: a.run, DifferenceID: core.DifferenceID(strconv.Itoa(earlier.Step), a.callHash(c))}
+		Run: a.run, DifferenceID: query.DifferenceID(strconv.Itoa(earlier.Step), a.callHash(c))}
 }
 
 // movedCall returns the conflict for the details of a calls.CodeExtractedCall.
 func (a *Attempt) movedCall(c *Call, details map[string]string) *Conflict {
 	id, _ := state.ParseStepID(details["step"])
-	found := &Conflict{Kind: RepeatsMovedCall, Call: c, Step: details["step"], Run: id.Run, DifferenceID: core.DifferenceID("0", a.callHash(c))}
+	found := &Conflict{Kind: RepeatsMovedCall, Call: c, Step: details["step"], Run: id.Run, DifferenceID: query.DifferenceID("0", a.callHash(c))}
 	if details["caller"] != "" {
 		found.Caller, found.Run = details["caller"], details["run"]
 	}

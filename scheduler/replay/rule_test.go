@@ -5,8 +5,9 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 var ruleTasks = program{"settle": "charge(1) fail()", "child_settle": "charge(1) fail()"}
@@ -35,9 +36,9 @@ func TestRule(t *testing.T) {
 		{"reordered", "charge(1) bill(1)", "bill(1) charge(1) ship(1)", nil, 0, "ship(1)"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			startUnchanged(t, c.before, c.after, true).checkRerun(core.RerunStep{}, c.stop, c.effects)
+			startUnchanged(t, c.before, c.after, true).checkRerun(runs.RerunStep{}, c.stop, c.effects)
 			w := startUnchanged(t, c.before, c.after, false)
-			w.rerun(core.RerunStep{})
+			w.rerun(runs.RerunStep{})
 			if w.finish(); c.stop == replay.ReturnsEarly && len(w.warnings) != 1 {
 				t.Errorf("a run that is not strict has %d warnings, want 1", len(w.warnings))
 			}
@@ -52,20 +53,20 @@ func TestUnfinishedMaps(t *testing.T) {
 		simulate(t, seed)
 	}
 	w := startUnchanged(t, "first:charge(1) charge(2)", "first:charge(1) charge(3)", true)
-	w.checkRerun(core.RerunStep{}, replay.ReplacesCall, "")
+	w.checkRerun(runs.RerunStep{}, replay.ReplacesCall, "")
 }
 
 func TestReuseResumesFailedCall(t *testing.T) {
 	t.Parallel()
 	for _, task := range []string{"settle", "child_settle"} {
 		w := startUnchanged(t, task+"(1)", task+"(2)", true)
-		reuse := core.RerunStep{Reuse: []string{w.run + ":2"}}
+		reuse := runs.RerunStep{Reuse: []string{w.run + ":2"}}
 		w.effects = nil
 		if w.rerun(reuse); w.finish() || len(w.effects) > 0 {
 			t.Fatalf("%s has not failed again, or has had the effects %q", task, w.effects)
 		}
 		w.code[task], w.code["flow"] = "charge(1) ship(1)", task+"(3)"
-		w.checkRerun(core.RerunStep{}, 0, "ship(1)")
+		w.checkRerun(runs.RerunStep{}, 0, "ship(1)")
 	}
 }
 
@@ -87,9 +88,9 @@ func startFailedReuse(t *testing.T, task string) *world {
 	w.code["flow"] = task + "(2)"
 	w.processes[0].fail()
 	runWorkflow()
-	w.rerun(core.RerunStep{Reuse: []string{w.run + ":2"}})
+	w.rerun(runs.RerunStep{Reuse: []string{w.run + ":2"}})
 	runWorkflow()
-	if reused := core.ReusedStep(w.store.View(), state.StepID{Run: w.run, Number: 3}); reused == nil || w.finish() {
+	if reused := query.ReusedStep(w.store.View(), state.StepID{Run: w.run, Number: 3}); reused == nil || w.finish() {
 		t.Fatalf("step 3 has reused %v, and the run has the result %v", reused, w.result())
 	}
 	return w
@@ -100,12 +101,12 @@ func TestReusedCallThatFailsKeepsItsEffects(t *testing.T) {
 	for _, task := range []string{"settle", "child_settle"} {
 		w := startFailedReuse(t, task)
 		w.code[task] = "charge(1) ship(1)"
-		w.checkRerun(core.RerunStep{}, 0, "ship(1)")
+		w.checkRerun(runs.RerunStep{}, 0, "ship(1)")
 
 		w = startFailedReuse(t, task)
 		w.code[task], w.code["flow"] = "charge(1) ship(1)", task+"(3)"
-		w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
-		w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":3"}}, 0, "ship(1)")
+		w.checkRerun(runs.RerunStep{}, replay.RepeatsCall, "")
+		w.checkRerun(runs.RerunStep{Reuse: []string{w.run + ":3"}}, 0, "ship(1)")
 	}
 }
 
@@ -113,8 +114,8 @@ func TestReusedCallThatFailsKeepsItsKey(t *testing.T) {
 	t.Parallel()
 	w := startFailedReuse(t, "keyed")
 	w.code["keyed"], w.code["flow"] = "", "keyed(3)"
-	w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
-	w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":3"}}, 0, "keyed(3)")
+	w.checkRerun(runs.RerunStep{}, replay.RepeatsCall, "")
+	w.checkRerun(runs.RerunStep{Reuse: []string{w.run + ":3"}}, 0, "keyed(3)")
 	keyOf := func(step int) string { return w.store.View().Step(state.StepID{Run: w.run, Number: step}).Key }
 	if keyOf(2) == "" || keyOf(4) != keyOf(2) {
 		t.Errorf("the new call has the key %q, want %q", keyOf(4), keyOf(2))
@@ -124,10 +125,10 @@ func TestReusedCallThatFailsKeepsItsKey(t *testing.T) {
 func TestReusedCallKeepsItsNestedCalls(t *testing.T) {
 	t.Parallel()
 	w := ruleCase{before: "pay(1)", after: "pay(2) fail()"}.start(t, true)
-	w.rerun(core.RerunStep{Reuse: []string{w.run + ":2"}})
+	w.rerun(runs.RerunStep{Reuse: []string{w.run + ":2"}})
 	w.finish()
 	w.deploy(shop.with(program{"flow": "charge(2)"}))
-	w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
+	w.checkRerun(runs.RerunStep{}, replay.RepeatsCall, "")
 }
 
 func TestReuseGoesToShownCall(t *testing.T) {
@@ -135,9 +136,9 @@ func TestReuseGoesToShownCall(t *testing.T) {
 	for seed := range uint64(20) {
 		w := ruleCase{before: "charge(1)", after: "charge(2) | charge(3)"}.start(t, true)
 		w.random = rand.New(rand.NewPCG(seed, 0))
-		w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
+		w.checkRerun(runs.RerunStep{}, replay.RepeatsCall, "")
 		other := map[string]string{"charge(2)": "charge(3)", "charge(3)": "charge(2)"}[formatCall("charge", w.stops[0].Call.Arguments)]
-		w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":2"}}, 0, other)
+		w.checkRerun(runs.RerunStep{Reuse: []string{w.run + ":2"}}, 0, other)
 	}
 }
 
@@ -145,17 +146,17 @@ func TestReuseGoesToShownCall(t *testing.T) {
 func TestReuseWithVaryingArguments(t *testing.T) {
 	t.Parallel()
 	w := startUnchanged(t, "charge(a0) charge(b0)", "charge(a1) charge(b1)", true)
-	w.checkRerun(core.RerunStep{}, replay.ReplacesCall, "")
+	w.checkRerun(runs.RerunStep{}, replay.ReplacesCall, "")
 	w.code["flow"] = "charge(a2) charge(b2)"
-	w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":2"}}, replay.ReplacesCall, "")
+	w.checkRerun(runs.RerunStep{Reuse: []string{w.run + ":2"}}, replay.ReplacesCall, "")
 	if shown := w.stops[len(w.stops)-1].Earlier.Step; shown != 3 {
 		t.Fatalf("the stop shows step %d", shown)
 	}
 	for _, body := range []string{"charge(a3) charge(b3)", "charge(a4) charge(b4)"} {
 		w.code["flow"] = body
-		w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":3"}}, 0, "")
+		w.checkRerun(runs.RerunStep{Reuse: []string{w.run + ":3"}}, 0, "")
 		for s := range w.store.View().Steps(w.run) {
-			if reused := core.ReusedStep(w.store.View(), s.ID()); reused != nil {
+			if reused := query.ReusedStep(w.store.View(), s.ID()); reused != nil {
 				if now, before := formatCall("", s.Arguments), formatCall("", reused.Arguments); now[:2] != before[:2] {
 					t.Errorf("charge%s has the result of charge%s", now, before)
 				}
@@ -167,19 +168,19 @@ func TestReuseWithVaryingArguments(t *testing.T) {
 func TestRenamedMap(t *testing.T) {
 	t.Parallel()
 	w := ruleCase{before: "map:charge(1)", after: "map:bill(1)", tasks: program{"charge": deleted}}.start(t, true)
-	w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
-	w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":2"}}, replay.RepeatsCall, "")
-	w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":3", w.run + ":4"}}, 0, "")
+	w.checkRerun(runs.RerunStep{}, replay.RepeatsCall, "")
+	w.checkRerun(runs.RerunStep{Reuse: []string{w.run + ":2"}}, replay.RepeatsCall, "")
+	w.checkRerun(runs.RerunStep{Reuse: []string{w.run + ":3", w.run + ":4"}}, 0, "")
 }
 
 func TestEarlyReturnOutlastsChange(t *testing.T) {
 	t.Parallel()
 	for _, recorded := range []string{"charge(1)", "ask(ok)"} {
 		w := startUnchanged(t, recorded, "pass()", true)
-		w.checkRerun(core.RerunStep{}, replay.ReturnsEarly, "")
+		w.checkRerun(runs.RerunStep{}, replay.ReturnsEarly, "")
 		w.deploy(w.code)
-		w.checkRerun(core.RerunStep{}, replay.ReturnsEarly, "")
+		w.checkRerun(runs.RerunStep{}, replay.ReturnsEarly, "")
 		w.deploy(w.code.with(program{"flow": recorded + " refund(1)"}))
-		w.checkRerun(core.RerunStep{}, 0, "refund(1)")
+		w.checkRerun(runs.RerunStep{}, 0, "refund(1)")
 	}
 }

@@ -13,8 +13,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // TestStrictSimulator runs a random program as a strict run, with crashes, failures and one edit. See
@@ -76,11 +77,11 @@ func simulate(t *testing.T, seed uint64) {
 		return
 	}
 	stops := len(w.stops)
-	w.rerun(core.RerunStep{AcceptChanges: true})
+	w.rerun(runs.RerunStep{AcceptChanges: true})
 	if !w.finish() && len(w.stops) == stops {
 		// A strict run keeps a failure that a call has followed, even if that was another thread's call after
 		// a crash.
-		w.rerun(core.RerunStep{KeepFailures: new(false)})
+		w.rerun(runs.RerunStep{KeepFailures: new(false)})
 	}
 	if !w.finish() {
 		t.Fatalf("edit %q: --accept-changes does not continue the run", kind.name)
@@ -127,7 +128,7 @@ func (w *world) runWithFaults() {
 		for n := w.random.IntN(40); n > 0 && w.step(); n-- {
 		}
 		if r := w.result(); r != nil && r.Type != state.ResultValue {
-			w.rerun(core.RerunStep{})
+			w.rerun(runs.RerunStep{})
 		}
 		if len(w.processes) == 0 {
 			continue
@@ -160,13 +161,13 @@ func (w *world) restart(code program, hidden bool) {
 		p.crash()
 	}
 	if w.result() != nil {
-		w.rerun(core.RerunStep{})
+		w.rerun(runs.RerunStep{})
 	}
 }
 
 // chooseRerun acts as a user who knows the purpose of each call: it reuses the result of an equivalent
 // call, and accepts a call that the edit has added.
-func (w *world) chooseRerun() (r core.RerunStep) {
+func (w *world) chooseRerun() (r runs.RerunStep) {
 	if len(w.stops) == 0 || w.stops[len(w.stops)-1].Call == nil {
 		return r
 	}
@@ -176,8 +177,8 @@ func (w *world) chooseRerun() (r core.RerunStep) {
 		r.Accept = []string{c.DifferenceID}
 	} else if isOffered := c.Remedy == replay.ReuseResult || c.Remedy == replay.ResumeEarlier; isOffered && purpose == purposeOf(formatCall(earlier.Target, earlier.Arguments)) {
 		v := w.store.View()
-		result := core.Outcome(v, v.LatestAttempt(earlier.ID()).ID())
-		if result == nil || !result.Type.Failed() || core.ResumesForReuse(v, earlier.ID()) { // it may have failed since
+		result := query.Outcome(v, v.LatestAttempt(earlier.ID()).ID())
+		if result == nil || !result.Type.Failed() || query.ResumesForReuse(v, earlier.ID()) { // it may have failed since
 			r.Reuse = []string{earlier.ID().String()}
 		}
 	}

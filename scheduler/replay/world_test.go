@@ -12,7 +12,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -46,7 +49,7 @@ type world struct {
 
 func newWorld(t *testing.T, random *rand.Rand, code program, strict bool) *world {
 	w := &world{t: t, random: random, store: state.New(), now: 1_700_000_000_000, strict: strict}
-	w.workspace = w.ok(&core.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "n", NodeName: "n", Boot: "1", Slots: 100, Schema: state.Supported.MaxSchema()}).WorkspaceID
+	w.workspace = w.ok(&sessions.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "n", NodeName: "n", Boot: "1", Slots: 100, Schema: state.Supported.MaxSchema()}).WorkspaceID
 	w.deploy(code)
 	w.submit()
 	return w
@@ -61,7 +64,7 @@ func (w *world) submit() {
 func (w *world) commit(requests ...core.Request) []core.Reply {
 	w.now++
 	scratch := w.store.Scratch()
-	soft := core.Soft{Sessions: map[string]core.SoftSession{session: {Serves: w.serves}}}
+	soft := query.Soft{Sessions: map[string]query.SoftSession{session: {Serves: w.serves}}}
 	out := scheduler.Step(scratch, core.Input{Now: w.now, Random: w.random, Soft: soft, Requests: requests})
 	data, err := scratch.Entry(w.now).Encode()
 	if err == nil {
@@ -103,10 +106,10 @@ func (w *world) deploy(code program) {
 	for _, target := range targets {
 		w.serves[target.Class(w.workspace)] = true
 	}
-	w.ok(&core.UpdateSession{Session: session, Targets: targets})
+	w.ok(&sessions.UpdateSession{Session: session, Targets: targets})
 }
 
-func (w *world) rerun(r core.RerunStep) {
+func (w *world) rerun(r runs.RerunStep) {
 	w.t.Logf("rerun: reuse %v, accept %v", r.Reuse, r.Accept)
 	r.RequestID, r.Workspace, r.Step = w.requestID(), w.workspace, w.run+":1"
 	w.ok(&r)

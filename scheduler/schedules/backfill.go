@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -182,7 +183,7 @@ func MakeSameCalls(a, b *state.Plan) bool {
 
 // replacesRunsOf reports whether the runs of backfill a refresh everything that those of b do.
 func replacesRunsOf(a, b *state.Schedule) bool {
-	return b.Plan.Refresh == nil || core.IncludesRefresh(a.Plan.Refresh, b.Plan.Refresh)
+	return b.Plan.Refresh == nil || query.IncludesRefresh(a.Plan.Refresh, b.Plan.Refresh)
 }
 
 // trackBackfillRun makes the outcome of a run that of value n.
@@ -202,7 +203,7 @@ func (f *firing) latestOutcome(run string) *state.Result {
 			latest = e.ID()
 		}
 	}
-	return core.Outcome(&f.View, latest)
+	return query.Outcome(&f.View, latest)
 }
 
 // ReopenBackfillValue makes backfills track a finished run again when it is rerun or repaired.

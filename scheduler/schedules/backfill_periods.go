@@ -8,6 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // A backfill of periods decides about each when its turn comes, because the runs of the earlier stages
@@ -58,7 +60,7 @@ func (f *firing) hasNewUpstream(p *state.Period) bool {
 // PeriodValue returns the value that represents a period in a backfill.
 func PeriodValue(p *state.Period) string {
 	label := strings.TrimSpace(p.Target + " " + periods.PlaceOf(p).Label)
-	text, _ := json.Marshal(core.TruncateLine(label)) // a string can be encoded
+	text, _ := json.Marshal(query.TruncateLine(label)) // a string can be encoded
 	return string(text)
 }
 
@@ -97,7 +99,7 @@ var periodProblems = []string{core.CodeBadRequest, core.CodeNotFound}
 
 func (f *firing) failPeriod(n int, problem string) {
 	f.Failed = append(f.Failed, n)
-	f.setProblem(n, core.TruncateLine(problem))
+	f.setProblem(n, query.TruncateLine(problem))
 }
 
 func (f *firing) setProblem(n int, problem string) {
@@ -213,10 +215,10 @@ func (f *firing) resumeFailedRun(p *state.Period) (isResumed bool, obstacle stri
 		return false, "it was deleted", nil
 	case !run.Durable:
 		return false, "", nil
-	case p.Refresh != nil && !core.IncludesRefresh(run.Refresh, p.Refresh):
+	case p.Refresh != nil && !query.IncludesRefresh(run.Refresh, p.Refresh):
 		return false, "it does not refresh what an earlier run was to refresh", nil
 	}
-	_, refusal, err := f.ResumeRun(&core.RerunStep{Workspace: f.Workspace}, p.Run)
+	_, refusal, err := runs.ResumeRun(f.Decision, &runs.RerunStep{Workspace: f.Workspace}, p.Run)
 	if refusal != nil {
 		return false, core.AsError(refusal).Message, err
 	}
@@ -296,9 +298,9 @@ func (f *firing) repeatedRun(p *state.Period) (r *core.SubmitRun, err error) {
 		}
 		arguments = f.Step(state.StepID{Run: p.Run, Number: 1}).Arguments
 	}
-	current := core.RegisteredSignature(&f.View, p.Workspace, p.Module, p.Target)
-	arranged, problem := core.Rearrange(arguments, p.Signature, current)
-	if name := core.MissingArgument(arranged, current); problem == "" && name != "" {
+	current := query.RegisteredSignature(&f.View, p.Workspace, p.Module, p.Target)
+	arranged, problem := query.Rearrange(arguments, p.Signature, current)
+	if name := query.MissingArgument(arranged, current); problem == "" && name != "" {
 		problem = "now requires the argument " + name
 	}
 	if problem != "" {

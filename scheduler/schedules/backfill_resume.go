@@ -6,6 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // resumeOrStart resumes the earlier run of value n of a backfill if that is durable, because a new run
@@ -30,7 +32,7 @@ func (f *firing) resumeOrStart(n int, r *core.SubmitRun) (string, error) {
 		f.Runs = append(f.Runs, earlier)
 		return earlier, nil
 	default:
-		_, refusal, err := f.ResumeRun(&core.RerunStep{Workspace: f.Workspace}, earlier)
+		_, refusal, err := runs.ResumeRun(f.Decision, &runs.RerunStep{Workspace: f.Workspace}, earlier)
 		if err != nil {
 			return "", err
 		} else if refusal == nil {
@@ -55,7 +57,7 @@ func (f *firing) warnNotResumed(started, earlier, obstacle string) {
 // canStandFor reports whether an earlier run does what r asks for.
 func (f *firing) canStandFor(run *state.Run, r *core.SubmitRun) bool {
 	root := f.Step(state.StepID{Run: run.ID, Number: 1})
-	arguments, _ := core.Rearrange(root.Arguments, root.Signature, f.Plan.Signature) // otherwise they are compared by position
+	arguments, _ := query.Rearrange(root.Arguments, root.Signature, f.Plan.Signature) // otherwise they are compared by position
 	isOwn := run.Schedule == f.Name && run.CreatedAt >= f.CreatedAt
 	return run.Module == r.Module && run.Target == r.Target && (isOwn || r.Refresh == nil) && (root.Edited || calls.EqualArguments(arguments, r.Arguments))
 }

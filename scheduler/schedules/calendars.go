@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/holidays"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -108,7 +109,7 @@ func (r *SetCalendar) setDays(c *state.Calendar) (err error) {
 		c.Imports = slices.DeleteFunc(c.Imports, func(i state.CalendarImport) bool { return i.File == name })
 	}
 	if len(r.Forget) > 0 && size() == oldSize {
-		return &core.Error{Code: core.CodeNotFound, Message: "calendar " + c.Name + " has no custom day or imported file " + core.TruncateLine(r.Forget[0]),
+		return &core.Error{Code: core.CodeNotFound, Message: "calendar " + c.Name + " has no custom day or imported file " + query.TruncateLine(r.Forget[0]),
 			Hint: "to work on a public holiday or on an imported day, set it as a working day"}
 	}
 	if c.Days, err = normalizeDays(append(c.Days, r.Days...)); err != nil {
@@ -138,7 +139,7 @@ func normalizeDays(days []state.CalendarDay) ([]state.CalendarDay, error) {
 	for _, day := range days {
 		_, dateErr := time.Parse(time.DateOnly, day.Date)
 		if _, yearlyErr := time.Parse(time.DateOnly, "2028-"+day.Date); dateErr != nil && yearlyErr != nil {
-			return nil, core.Refuse(core.CodeBadRequest, "%q is not a valid day: use 2027-12-24, or 12-24 for every year", core.TruncateLine(day.Date))
+			return nil, core.Refuse(core.CodeBadRequest, "%q is not a valid day: use 2027-12-24, or 12-24 for every year", query.TruncateLine(day.Date))
 		}
 		if utf8.RuneCountInString(day.Name) > maxDayName {
 			return nil, core.Refuse(core.CodeBadRequest, "the name of %s is longer than %d characters", day.Date, maxDayName)

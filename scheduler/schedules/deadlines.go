@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/cron"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file evaluates deadline="07:00". A due time has the first such time of day after it.
@@ -170,7 +171,7 @@ func mayHaveSucceededUnrecorded(v *state.View, s *state.Schedule, due int64) boo
 	if v.Run(id) == nil {
 		return len(LatestRuns(v, s.Workspace, s.Plan.Module, s.Plan.Target)) == 0
 	}
-	result := core.Outcome(v, v.LatestAttempt(state.StepID{Run: id, Number: 1}).ID())
+	result := query.Outcome(v, v.LatestAttempt(state.StepID{Run: id, Number: 1}).ID())
 	return result != nil && result.Type == state.ResultValue
 }
 
@@ -179,7 +180,7 @@ func unfinishedTime(v *state.View, window *deadlineWindow) int64 {
 	s := window.Schedule
 	pending := slices.Clone(s.Waiting)
 	for _, id := range s.Runs {
-		if run := v.Run(id); run != nil && core.Outcome(v, state.ExecutionID{Run: id, Step: 1, Attempt: 1}) == nil {
+		if run := v.Run(id); run != nil && query.Outcome(v, state.ExecutionID{Run: id, Step: 1, Attempt: 1}) == nil {
 			pending = append(pending, run.ScheduledAt)
 		}
 	}

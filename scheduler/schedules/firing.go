@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -298,7 +299,7 @@ func (f *firing) busy() bool {
 
 func (f *firing) alive(run string) bool {
 	return anyExecution(&f.View, run, func(e *state.Execution) bool {
-		return e.Result == nil || e.Session != "" && !core.ProcessesExited(&f.View, f.batch.Soft, e)
+		return e.Result == nil || e.Session != "" && !query.ProcessesExited(&f.View, f.batch.Soft, e)
 	})
 }
 
@@ -318,11 +319,11 @@ func anyExecution(v *state.View, run string, match func(*state.Execution) bool) 
 		if match(e) {
 			return true
 		}
-		if root := core.SpawnedRoot(v, e); root != nil && anyExecution(v, root.Run, match) {
+		if root := query.SpawnedRoot(v, e); root != nil && anyExecution(v, root.Run, match) {
 			return true
 		}
 	}
-	if core.HasContinued(v, run) {
+	if query.HasContinued(v, run) {
 		return slices.ContainsFunc(v.Run(run).Continuation.Busy, func(busy string) bool { return anyExecution(v, busy, match) })
 	}
 	return false
@@ -343,7 +344,7 @@ func (f *firing) cancelOutdated() (cancelled bool) {
 
 func (f *firing) outdated(run string) bool {
 	explainer, root := why.NewExplainer(&f.View), state.ExecutionID{Run: run, Step: 1, Attempt: 1}
-	if core.Outcome(&f.View, root) == nil { // usually something is running, so checking part of the run suffices
+	if query.Outcome(&f.View, root) == nil { // usually something is running, so checking part of the run suffices
 		if waiting, _ := explainer.Unschedulable(root.String()); waiting == nil {
 			return false
 		}
@@ -358,7 +359,7 @@ func (f *firing) outdated(run string) bool {
 	if waiting != nil && waiting.ID() == root && f.hasNewCode(waiting) && f.versionLacksTarget(waiting.Class()) {
 		return f.Workflow(f.Workspace, f.Plan.Module, f.Plan.Target) != nil
 	}
-	if waiting == nil || f.Now-core.WaitingSince(waiting) < maxLateness || why.UnmetReason(&f.View, waiting.Class()) == "" {
+	if waiting == nil || f.Now-query.WaitingSince(waiting) < maxLateness || why.UnmetReason(&f.View, waiting.Class()) == "" {
 		return false // if nodes do not serve the target at all, the cause may be different
 	}
 	current := f.Options(f.Workspace, f.Plan.Module, f.Plan.Target, state.Options{Requires: f.Plan.Requires}, nil)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file maintains the gaps of a schedule that reads its time.
@@ -33,7 +34,7 @@ func (f *firing) addGap(o state.Outcome) {
 	if err != nil {
 		timetable = nil // the first time is still recorded
 	}
-	gap := state.Gap{First: o.At, Last: o.At, Skipped: core.TruncateLine(o.Skipped), OpenedAt: o.DecidedAt}
+	gap := state.Gap{First: o.At, Last: o.At, Skipped: query.TruncateLine(o.Skipped), OpenedAt: o.DecidedAt}
 	if timetable != nil && o.Before > o.At {
 		gap.Last = timetable.Latest(o.At, o.Before-1)
 	}

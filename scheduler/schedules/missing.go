@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/cron"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // GapTimes iterates over the due times of a gap, newest first, up to periods.MaxPeriods. A merged gap has
@@ -65,9 +65,9 @@ func HasMissingTimes(s *state.Schedule, from, to int64) bool {
 func PeriodKey(v *state.View, s *state.Schedule, at int64) state.PeriodKey {
 	arguments, _ := NewScheduleExplainer(v).ScheduleArguments(s) // otherwise they keep their positions
 	call := &state.Step{Module: s.Plan.Module, Target: s.Plan.Target, Type: state.TypeWorkflow, Arguments: arguments}
-	call.Signature = core.RegisteredSignature(v, s.Workspace, call.Module, call.Target)
+	call.Signature = query.RegisteredSignature(v, s.Workspace, call.Module, call.Target)
 	call.Arguments = v.Workflow(s.Workspace, call.Module, call.Target).MaskArguments(call.Signature.Names(), arguments)
-	return state.PeriodKey{Time: at, Arguments: core.EncodeKeyArguments(core.KeyArguments(v, s.Workspace, call))}
+	return state.PeriodKey{Time: at, Arguments: query.EncodeKeyArguments(query.KeyArguments(v, s.Workspace, call))}
 }
 
 // NewBoard returns the periods of a workspace, with the missing times of its schedules.

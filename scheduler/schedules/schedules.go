@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // DefaultCatchUp is the default maximum age, in milliseconds, at which the latest missed due time
@@ -58,7 +59,7 @@ func (r *PutSchedule) Decide(d *core.Decision) (core.Response, error) {
 				return "", err
 			}
 			if !copiesStoredArguments(d, r.Workspace, r.Plan) {
-				s.Plan.Signature = core.RegisteredSignature(&d.View, r.Workspace, r.Plan.Module, r.Plan.Target)
+				s.Plan.Signature = query.RegisteredSignature(&d.View, r.Workspace, r.Plan.Module, r.Plan.Target)
 			}
 		case old == nil:
 			return "", scheduleNotFound(r.Name)
@@ -76,7 +77,7 @@ func (r *PutSchedule) Decide(d *core.Decision) (core.Response, error) {
 				nameArguments(d, r.Workspace, &s.Plan)
 			}
 			if slices.Contains(r.Given, "Arguments") || s.Plan.Module != old.Plan.Module || s.Plan.Target != old.Plan.Target {
-				s.Plan.Signature = core.RegisteredSignature(&d.View, r.Workspace, s.Plan.Module, s.Plan.Target)
+				s.Plan.Signature = query.RegisteredSignature(&d.View, r.Workspace, s.Plan.Module, s.Plan.Target)
 			}
 			if s.Plan.Calendar == "" && !slices.Contains(r.Given, "FreeDay") {
 				s.Plan.FreeDay = ""
@@ -102,7 +103,7 @@ func savePlan(d *core.Decision, s, old *state.Schedule) (err error) {
 	if p.CatchUp < state.CatchUpAll || p.Jitter < 0 {
 		return core.Refuse(core.CodeBadRequest, "durations cannot be negative")
 	}
-	if err := core.CheckTags(p.Requires); err != nil {
+	if err := query.CheckTags(p.Requires); err != nil {
 		return core.Refuse(core.CodeBadRequest, "requires: %s", err)
 	}
 	if err := core.CheckLabels(p.Labels); err != nil {
@@ -116,7 +117,7 @@ func savePlan(d *core.Decision, s, old *state.Schedule) (err error) {
 		if err == nil && old == nil {
 			err = d.CheckRefresh(s.Workspace, p.Refresh)
 		}
-		p.Refresh = core.RefreshSince(p.Refresh, d.Now) // its runs share their new results
+		p.Refresh = query.RefreshSince(p.Refresh, d.Now) // its runs share their new results
 		d.Put(s)
 		return err
 	}

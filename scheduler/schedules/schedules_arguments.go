@@ -3,6 +3,7 @@ package schedules
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -62,11 +63,11 @@ func (ex *ScheduleExplainer) bind(s *state.Schedule, arguments []state.Value) ([
 	if p.BindsByName() {
 		stored = partialSignature(p.Parameters)
 	}
-	arranged, problem := core.Rearrange(arguments, stored, current)
+	arranged, problem := query.Rearrange(arguments, stored, current)
 	if problem != "" {
 		return arguments, core.Refuse(core.CodeBadRequest, "%s %s: restore it, or set the schedule again", p.Target, problem)
 	}
-	if name := core.MissingArgument(arranged, current); name != "" {
+	if name := query.MissingArgument(arranged, current); name != "" {
 		return arguments, core.Refuse(core.CodeBadRequest, "%s now requires the argument %s: give it a default, or set the schedule again", p.Target, name)
 	}
 	return arranged, nil

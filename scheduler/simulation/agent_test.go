@@ -9,6 +9,10 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -43,13 +47,13 @@ func (u *simUser) act() {
 		case u.chance(5):
 			if id := u.oracle.anyExecution(u.rng); id != "" {
 				step, _ := state.ParseExecutionID(id)
-				u.request = &core.RerunStep{RequestID: u.ulid(u.now), Workspace: u.pickWorkspace(u.oracle.originWorkspace(step)), Step: step.StepID().String()}
+				u.request = &runs.RerunStep{RequestID: u.ulid(u.now), Workspace: u.pickWorkspace(u.oracle.originWorkspace(step)), Step: step.StepID().String()}
 			}
 		case u.chance(7):
 			u.request = u.changeWorkspaces()
 		case u.chance(6):
 			if id := u.oracle.anyExecution(u.rng); id != "" {
-				u.request = &core.Cancel{Workspace: u.pickWorkspace(u.oracle.execs[id].workspace), Execution: id}
+				u.request = &runs.Cancel{Workspace: u.pickWorkspace(u.oracle.execs[id].workspace), Execution: id}
 			}
 		}
 		if u.request == nil {
@@ -186,7 +190,7 @@ func (a *simAgent) fault() {
 		if a.reconciled {
 			a.tracef("%s starts draining", a.node)
 			a.draining = true
-			a.send(&core.UpdateSession{Session: a.session, Targets: a.declaredTargets(), Draining: true}, nil)
+			a.send(&sessions.UpdateSession{Session: a.session, Targets: a.declaredTargets(), Draining: true}, nil)
 		}
 	case 0, 1:
 		a.tracef("%s loses its stream", a.node)
@@ -199,14 +203,14 @@ func (a *simAgent) fault() {
 		if a.frozen = !a.chance(70); !a.frozen {
 			a.procs = map[string]*simExecution{}
 		}
-		a.send(&core.LoseSession{Session: old, Reason: "lease"}, nil)
+		a.send(&sessions.LoseSession{Session: old, Reason: "lease"}, nil)
 	case 3:
 		a.tracef("%s restarts", a.node)
 		for _, id := range slices.Sorted(maps.Keys(a.results)) {
 			a.sent = append(a.sent, a.report(id)) // sent just before the node went down
 		}
 		if a.chance(50) {
-			a.send(&core.LoseSession{Session: a.session, Reason: "guard"}, nil)
+			a.send(&sessions.LoseSession{Session: a.session, Reason: "guard"}, nil)
 		}
 		a.restart()
 	}
@@ -243,8 +247,8 @@ func (a *simAgent) act() {
 	}
 }
 
-func (a *simAgent) report(id string) *core.ReportResult {
-	return &core.ReportResult{Session: a.session, Execution: id, Result: a.results[id], Used: a.reportedUsage(id, a.results[id])}
+func (a *simAgent) report(id string) *executions.ReportResult {
+	return &executions.ReportResult{Session: a.session, Execution: id, Result: a.results[id], Used: a.reportedUsage(id, a.results[id])}
 }
 
 // sendOnStream sends a request whose reply is lost if the stream disconnects.
@@ -263,7 +267,7 @@ func (a *simAgent) open() {
 		return
 	}
 	a.opening = true
-	a.sendOnStream(&core.OpenSession{Session: a.session, Project: a.project, Workspace: a.name, WorkspaceID: a.workspaceID, Node: a.node,
+	a.sendOnStream(&sessions.OpenSession{Session: a.session, Project: a.project, Workspace: a.name, WorkspaceID: a.workspaceID, Node: a.node,
 		NodeName: a.node, Boot: fmt.Sprint(a.boot), Slots: a.slots, Targets: a.declaredTargets(), Provides: a.provides, Accepts: a.accepts, Resources: a.resources, Schema: state.Supported.MaxSchema()}, func(r core.Reply) {
 		a.opening = false
 		a.refused = r.Err != nil && r.Err.Code == core.CodeNotFound
@@ -342,8 +346,8 @@ func (a *simAgent) idle() bool {
 }
 
 // soft returns the leader's soft state for the connected agents.
-func (s *sim) soft() core.Soft {
-	soft := core.Soft{Sessions: map[string]core.SoftSession{}, Holds: s.holds, LastMessageAge: func(session string) int64 { return s.leases.lastMessageAge[session] }}
+func (s *sim) soft() query.Soft {
+	soft := query.Soft{Sessions: map[string]query.SoftSession{}, Holds: s.holds, LastMessageAge: func(session string) int64 { return s.leases.lastMessageAge[session] }}
 	v := s.view()
 	for _, a := range s.agents {
 		if !a.reconciled || a.stream != s.term {
@@ -353,7 +357,7 @@ func (s *sim) soft() core.Soft {
 		if row == nil {
 			continue
 		}
-		ss := core.SoftSession{Serves: map[state.Class]bool{}}
+		ss := query.SoftSession{Serves: map[state.Class]bool{}}
 		for _, t := range row.Targets {
 			ss.Serves[t.Class(row.Workspace)] = true
 			for kind, code := range simSentCode {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
@@ -39,11 +40,11 @@ func (b *simExecution) maybeUseAssets() bool {
 	case n < 10:
 		k.remaining--
 		i := k.rng.IntN(len(assetKeys))
-		b.request = &core.PersistAsset{Session: b.session, Execution: b.id, Count: i + 2, Size: int64(i), BlobKey: assetKeys[i]}
+		b.request = &assets.PersistAsset{Session: b.session, Execution: b.id, Count: i + 2, Size: int64(i), BlobKey: assetKeys[i]}
 	default:
 		k.remaining--
-		id, _ := core.AssetID(assetKeys[k.rng.IntN(len(assetKeys))])
-		b.request = &core.UseAsset{Session: b.session, Execution: b.id, Asset: id}
+		id, _ := assets.AssetID(assetKeys[k.rng.IntN(len(assetKeys))])
+		b.request = &assets.UseAsset{Session: b.session, Execution: b.id, Asset: id}
 	}
 	b.onReply = func(reply core.Reply) {
 		if reply.Err != nil && reply.Err.Code == core.CodeNotFound {
@@ -70,7 +71,7 @@ func (k *assetUser) randomRefs() (refs []state.Reference) {
 type simAssetCollector struct {
 	*sim
 	rng     *rand.Rand
-	pending *core.DeleteAssets
+	pending *assets.DeleteAssets
 }
 
 func (c *simAssetCollector) act() {
@@ -80,7 +81,7 @@ func (c *simAssetCollector) act() {
 		c.pending = nil
 	case c.pending == nil && c.rng.IntN(3) == 0:
 		v := c.stores[c.leaderIndex].View()
-		c.pending = &core.DeleteAssets{Before: v.Meta().Time - simTouchInterval}
+		c.pending = &assets.DeleteAssets{Before: v.Meta().Time - simTouchInterval}
 		used := c.usedKeys(v)
 		for a := range v.Assets() {
 			if !used[a.BlobKey] {
@@ -135,16 +136,16 @@ func (o *oracle) checkAssetReply(r core.Request, reply core.Reply) (handled bool
 	switch r := r.(type) {
 	case *calls.SaveCheckpoints:
 		return true, o.recordCheckpoints(r, reply)
-	case *core.PersistAsset:
+	case *assets.PersistAsset:
 		return true, o.checkAssetResponse(r.Session, r.Execution, reply, r.BlobKey, true)
-	case *core.UseAsset:
+	case *assets.UseAsset:
 		for _, key := range assetKeys {
-			if id, _ := core.AssetID(key); id == r.Asset {
+			if id, _ := assets.AssetID(key); id == r.Asset {
 				err = o.checkAssetResponse(r.Session, r.Execution, reply, key, false)
 			}
 		}
 		return true, err
-	case *core.DeleteAssets:
+	case *assets.DeleteAssets:
 		for _, id := range r.Assets {
 			delete(o.assets, id)
 		}
@@ -158,7 +159,7 @@ func (o *oracle) checkAssetReply(r core.Request, reply core.Reply) (handled bool
 
 // checkAssetResponse checks the reply to a request that creates or uses the asset with a blob key.
 func (o *oracle) checkAssetResponse(session, execution string, reply core.Reply, key string, creates bool) error {
-	id, _ := core.AssetID(key)
+	id, _ := assets.AssetID(key)
 	e, code := o.authorize(session, execution)
 	switch {
 	case e == nil:

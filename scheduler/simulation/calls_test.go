@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 func (o *oracle) submitRun(r *core.SubmitRun, reply core.Reply, now int64) error {
@@ -54,7 +55,7 @@ func (o *oracle) submitRun(r *core.SubmitRun, reply core.Reply, now int64) error
 }
 
 // rerun records a new attempt of a step. Unfinished attempts are cancelled with their descendants.
-func (o *oracle) rerun(r *core.RerunStep, reply core.Reply, now int64) error {
+func (o *oracle) rerun(r *runs.RerunStep, reply core.Reply, now int64) error {
 	if reply.Err != nil && reply.Err.Code == core.CodeExpired && expired(r.RequestID, now) {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // compare checks the tables against the oracle's model.
@@ -183,7 +184,7 @@ func (o *oracle) liveEarlierAttempt(t *turn, v *state.View, e *state.Execution) 
 			v.Session(earlier.Session) == nil || o.execs[earlier.ID().String()].exited || earlier.Lease == state.LeaseEnded {
 			continue
 		}
-		if t.soft.LastMessageAge(earlier.Session) >= core.LeaseOf(v.Session(earlier.Session), earlier) {
+		if t.soft.LastMessageAge(earlier.Session) >= query.LeaseOf(v.Session(earlier.Session), earlier) {
 			continue
 		}
 		if _, reachable := t.soft.Sessions[earlier.Session]; !reachable || t.soft.Holds(earlier.Session, earlier.ID().String()) {
@@ -208,7 +209,7 @@ func (o *oracle) checkRetryNode(t *turn, v *state.View, want *oracleExec, e *sta
 	for id, soft := range t.soft.Sessions {
 		s := v.Session(id)
 		if s != nil && s.State == state.SessionOpen && s.Node != want.node && soft.Serves[e.Class().Untagged()] && o.tagsMatch(id, want) && hasCapacity(v, s, e) && soft.Running+assigned[id] < s.Slots &&
-			soft.Roots+assigned[id] < core.RootsPerSlot*s.Slots {
+			soft.Roots+assigned[id] < query.RootsPerSlot*s.Slots {
 			return fmt.Errorf("assigned to %s, where the previous attempt failed, although %s could take it", want.node, s.Node)
 		}
 	}

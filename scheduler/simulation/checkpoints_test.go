@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // maybeSaveCheckpoints occasionally writes checkpoints, and reports whether it did.
@@ -18,7 +19,7 @@ func (b *simExecution) maybeSaveCheckpoints() bool {
 	}
 	r := &calls.SaveCheckpoints{Session: b.session, Execution: b.id}
 	for _, name := range []string{"a", "b", "c"} {
-		w := core.CheckpointWrite{Name: name}
+		w := query.CheckpointWrite{Name: name}
 		switch b.checkpointRNG.IntN(4) {
 		case 0, 1:
 			w.Value = &state.Value{Data: fmt.Append(nil, b.checkpointRNG.IntN(100))}
@@ -71,7 +72,7 @@ func (o *oracle) initialCheckpoints(e *oracleExec) map[string]string {
 // inheritCheckpoints copies the checkpoints of the latest identical failed call to a new step of a
 // durable run, if the step has received any checkpoints.
 func (o *oracle) inheritCheckpoints(v *state.View, e *oracleExec, row *state.Execution) {
-	if row.MemoKey == "" || o.initialCheckpoints(e) != nil || len(core.Checkpoints(v, row)) == 0 {
+	if row.MemoKey == "" || o.initialCheckpoints(e) != nil || len(query.Checkpoints(v, row)) == 0 {
 		return
 	}
 	for earlier := range v.RunExecutions(row.Run, 0) {
@@ -95,7 +96,7 @@ func (o *oracle) compareCheckpoints(v *state.View) error {
 			continue
 		}
 		var got, want []string
-		for _, c := range core.Checkpoints(v, row) {
+		for _, c := range query.Checkpoints(v, row) {
 			got = append(got, c.Name+"="+string(c.Value.Data))
 		}
 		expected := o.initialCheckpoints(e)

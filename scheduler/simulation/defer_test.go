@@ -7,12 +7,12 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // randomParams selects either all arguments or none. With none, all calls of a target are
 // equivalent.
-func randomParams(rng *rand.Rand) *core.Params { return &core.Params{All: rng.IntN(4) == 0} }
+func randomParams(rng *rand.Rand) *query.Params { return &query.Params{All: rng.IntN(4) == 0} }
 
 // earliestStart returns the earliest start time of a call made at now, or 0 for immediately.
 func earliestStart(now, delay int64) int64 {
@@ -24,7 +24,7 @@ func earliestStart(now, delay int64) int64 {
 
 // computeDeferKey returns a call's defer key, or "" if it has none. Among calls that share a key,
 // only the last one runs.
-func computeDeferKey(module, target string, p *core.Params, arguments []state.Value) string {
+func computeDeferKey(module, target string, p *query.Params, arguments []state.Value) string {
 	if p == nil {
 		return ""
 	}

@@ -12,7 +12,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -36,7 +40,7 @@ func TestEventSimulator(t *testing.T) {
 type eventSim struct {
 	rng        *rand.Rand
 	store      *state.Store
-	soft       core.Soft
+	soft       query.Soft
 	now        int64
 	workspaces []string // base workspace first
 	steps      []*simWaiter
@@ -64,12 +68,12 @@ type eventAction struct {
 
 func newEventSim(seed uint64) *eventSim {
 	s := &eventSim{rng: rand.New(rand.NewPCG(seed, 7)), store: state.New(), now: 1_700_000_000_000,
-		soft: core.Soft{Sessions: map[string]core.SoftSession{}}, oracle: newEventOracle()}
+		soft: query.Soft{Sessions: map[string]query.SoftSession{}}, oracle: newEventOracle()}
 	base := ""
 	for _, name := range []string{"base", "derived"} {
 		id := s.must(&workspaces.CreateWorkspace{RequestID: s.requestID(), Project: "p", Name: name, Base: base}).WorkspaceID
-		s.must(&core.OpenSession{Session: id, Project: "p", Workspace: name, Node: name, NodeName: name, Boot: "1", Slots: 100, Schema: state.Supported.MaxSchema()})
-		s.soft.Sessions[id] = core.SoftSession{Serves: map[state.Class]bool{
+		s.must(&sessions.OpenSession{Session: id, Project: "p", Workspace: name, Node: name, NodeName: name, Boot: "1", Slots: 100, Schema: state.Supported.MaxSchema()})
+		s.soft.Sessions[id] = query.SoftSession{Serves: map[state.Class]bool{
 			{Workspace: id, Module: "m", Target: "flow", Type: state.TypeWorkflow}: true,
 			{Workspace: id, Module: "m", Target: "task", Type: state.TypeTask}:     true,
 		}}
@@ -157,7 +161,7 @@ func (s *eventSim) startAttempts() {
 	for _, session := range s.workspaces {
 		for e := range s.store.View().Leased(session) {
 			if e.Result != nil {
-				s.must(&core.EndLease{Session: session, Execution: e.ID().String()})
+				s.must(&sessions.EndLease{Session: session, Execution: e.ID().String()})
 			}
 		}
 	}
@@ -211,7 +215,7 @@ func (s *eventSim) randomActions(w *simWaiter) []eventAction {
 			func(reply core.Reply) error { return s.oracle.consume(w, wait, reply) }})
 	case n < 65 && len(w.waits) > 0:
 		wait := w.waits[s.rng.IntN(len(w.waits))]
-		return s.maybeDuplicate(eventAction{&core.CancelHandles{Session: w.workspace, Execution: w.execution, Handles: []string{wait.id}},
+		return s.maybeDuplicate(eventAction{&runs.CancelHandles{Session: w.workspace, Execution: w.execution, Handles: []string{wait.id}},
 			func(reply core.Reply) error { s.oracle.withdraw(w, wait); return expectRefusal(reply, "") }})
 	case n < 80:
 		r := &calls.EmitEvent{EventCall: s.call(w, "send"), Value: state.Value{Data: fmt.Append(nil, s.rng.Uint32())}}
@@ -250,9 +254,9 @@ func (s *eventSim) await(w *simWaiter) []eventAction {
 // end ends the running attempt with a random outcome that its process could produce.
 func (s *eventSim) end(w *simWaiter) []eventAction {
 	report := func(result state.Result) core.Request {
-		return &core.ReportResult{Session: w.workspace, Execution: w.execution, Result: result}
+		return &executions.ReportResult{Session: w.workspace, Execution: w.execution, Result: result}
 	}
-	suspend := &core.Suspend{Session: w.workspace, Execution: w.execution}
+	suspend := &executions.Suspend{Session: w.workspace, Execution: w.execution}
 	var request core.Request = suspend
 	resumes := false
 	switch n := s.rng.IntN(6); {
@@ -277,7 +281,7 @@ func (s *eventSim) end(w *simWaiter) []eventAction {
 func (s *eventSim) userActions(w *simWaiter) []eventAction {
 	if w.step.Number > 1 && w.base == nil && s.rng.IntN(3) == 0 {
 		root := state.ExecutionID{Run: w.step.Run, Step: 1, Attempt: 1}.String()
-		return []eventAction{{&core.Cancel{Workspace: w.workspace, Execution: root}, func(reply core.Reply) error {
+		return []eventAction{{&runs.Cancel{Workspace: w.workspace, Execution: root}, func(reply core.Reply) error {
 			s.oracle.cancelled[w] = true
 			return expectRefusal(reply, "")
 		}}}
@@ -292,7 +296,7 @@ func (s *eventSim) userActions(w *simWaiter) []eventAction {
 		w = &simWaiter{step: w.step, workspace: s.workspaces[1], base: w, durable: w.durable}
 		s.steps = append(s.steps, w)
 	}
-	return []eventAction{{&core.RerunStep{RequestID: s.requestID(), Workspace: w.workspace, Step: w.step.String()}, func(reply core.Reply) error {
+	return []eventAction{{&runs.RerunStep{RequestID: s.requestID(), Workspace: w.workspace, Step: w.step.String()}, func(reply core.Reply) error {
 		s.oracle.restart(w)
 		return expectRefusal(reply, "")
 	}}}

@@ -7,6 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // simExecution simulates user code: it calls, waits, cancels, raises or returns, as its argument
@@ -96,9 +98,9 @@ func (b *simExecution) next() {
 		b.awaitedChild = b.children[b.rng.IntN(len(b.children))]
 	case len(b.children) > 0 && n < 80:
 		child := b.children[b.rng.IntN(len(b.children))]
-		b.request = &core.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{child, "Rnone:1:1"}}
+		b.request = &runs.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{child, "Rnone:1:1"}}
 		if b.rng.IntN(4) == 0 { // or any other execution, in any project
-			b.request = &core.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{b.oracle.anyExecution(b.rng)}}
+			b.request = &runs.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{b.oracle.anyExecution(b.rng)}}
 		}
 		b.onReply = b.exitIfRefused
 	case n < 83 && attempt(b.id) < maxSimSuspensions && !b.faultsDisabled:
@@ -186,7 +188,7 @@ func (b *simExecution) exitIfRefused(r core.Reply) {
 // pollOutcome reads the outcome of the awaited execution, and reports whether there is one.
 func (b *simExecution) pollOutcome() bool {
 	id, _ := state.ParseExecutionID(b.awaitedChild)
-	r := core.Outcome(b.view(), id)
+	r := query.Outcome(b.view(), id)
 	b.blocked = r == nil
 	if r == nil {
 		return false

@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 )
 
 // makeInlineCall calls a task that the replays of the execution may call with or without the option.
@@ -46,10 +47,10 @@ func (b *simExecution) continueInline(r *calls.SubmitStep, reply core.Reply) {
 		record.KeyRead = true
 	case n < 7:
 		failure := &state.Error{Type: "ValueError", Message: b.id}
-		record.Report = &core.ReportResult{Result: state.Result{Type: state.ResultError, Error: failure}}
+		record.Report = &executions.ReportResult{Result: state.Result{Type: state.ResultError, Error: failure}}
 	default:
 		value := &state.Value{Data: []byte("null")}
-		record.Report = &core.ReportResult{Result: state.Result{Type: state.ResultValue, Value: value}}
+		record.Report = &executions.ReportResult{Result: state.Result{Type: state.ResultValue, Value: value}}
 	}
 }
 

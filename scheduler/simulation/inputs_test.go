@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // inputUser holds an execution's input state. It has its own random source, so that executions that
@@ -34,7 +35,7 @@ func (b *simExecution) maybeUseInputs() bool {
 		user.awaitedInput = user.inputs[user.rng.IntN(len(user.inputs))]
 	case len(user.inputs) > 0 && n < 33 && !b.faultsDisabled:
 		inputIDs := slices.Sorted(maps.Keys(b.oracle.inputs)) // from any run and project
-		b.request = &core.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{"Rnone/i1", inputIDs[user.rng.IntN(len(inputIDs))]}}
+		b.request = &runs.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{"Rnone/i1", inputIDs[user.rng.IntN(len(inputIDs))]}}
 		b.onReply = b.exitIfRefused
 	default:
 		return false

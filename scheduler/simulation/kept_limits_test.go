@@ -6,6 +6,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // keptLimitTimeout is how long a queued attempt that no node can run keeps its limits.
@@ -23,7 +25,7 @@ type oracleKeeper struct {
 // declareKeepLimits makes some tasks start by declaring keep_limits. All attempts of a step agree.
 func (b *simExecution) declareKeepLimits(e *state.Execution, programSeed uint64) {
 	if choice := programSeed % 4; choice < 2 && e.Type == state.TypeTask {
-		b.request = &core.KeepLimits{Session: b.session, Execution: b.id, Keep: choice == 0}
+		b.request = &executions.KeepLimits{Session: b.session, Execution: b.id, Keep: choice == 0}
 		b.onReply = b.exitIfRefused
 	}
 }
@@ -33,7 +35,7 @@ func (b *simExecution) declareKeepLimits(e *state.Execution, programSeed uint64)
 func (l *simLimiter) provokeLapse(workspace string) bool {
 	for k := range l.view().KeptLimits(workspace) {
 		if k.QueuedAt > 0 && l.rng.IntN(3) == 0 {
-			l.inbox, l.changed = append(l.inbox, pendingRequest{&core.SetLimit{Workspace: workspace, Name: k.Name, Most: 1}, nil}), true
+			l.inbox, l.changed = append(l.inbox, pendingRequest{&settings.SetLimit{Workspace: workspace, Name: k.Name, Most: 1}, nil}), true
 			l.now += keptLimitTimeout
 			return true
 		}
@@ -41,7 +43,7 @@ func (l *simLimiter) provokeLapse(workspace string) bool {
 	return false
 }
 
-func (o *oracle) recordKeepLimits(r *core.KeepLimits, reply core.Reply) error {
+func (o *oracle) recordKeepLimits(r *executions.KeepLimits, reply core.Reply) error {
 	e, code := o.authorize(r.Session, r.Execution)
 	if code == "" {
 		e.keeper.option = &r.Keep

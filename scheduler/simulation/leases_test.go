@@ -9,6 +9,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // simLeases makes agents request longer leases, become unreachable until their short leases expire,
@@ -38,7 +40,7 @@ func (l *simLeases) act() {
 	case n < 40:
 		for _, id := range slices.Sorted(maps.Keys(a.procs)) {
 			if l.rng.IntN(2) == 0 {
-				a.sendOnStream(&core.ExtendLease{Session: a.session, Execution: id}, func(core.Reply) {})
+				a.sendOnStream(&sessions.ExtendLease{Session: a.session, Execution: id}, func(core.Reply) {})
 			}
 		}
 	}
@@ -47,21 +49,21 @@ func (l *simLeases) act() {
 // partition disconnects an agent for the duration of a short lease. Its fence kills the executions
 // that have no extended lease, and the leader abandons some of them.
 func (l *simLeases) partition(a *simAgent) {
-	l.tracef("%s is unreachable for %d ms", a.node, core.ShortLease)
+	l.tracef("%s is unreachable for %d ms", a.node, query.ShortLease)
 	a.disconnect()
 	a.reconnectDelay = 2 + l.rng.IntN(6)
-	l.lastMessageAge[a.session] = core.ShortLease
+	l.lastMessageAge[a.session] = query.ShortLease
 	for _, id := range slices.Sorted(maps.Keys(a.procs)) {
 		if execution(l.view(), id).Lease <= 0 {
 			delete(a.procs, id)
 		}
 	}
 	session := a.session
-	l.inbox = append(l.inbox, pendingRequest{&core.RecordContact{Session: session, Silent: core.ShortLease}, nil})
+	l.inbox = append(l.inbox, pendingRequest{&sessions.RecordContact{Session: session, Silent: query.ShortLease}, nil})
 	for e := range l.view().Leased(session) {
 		if e.Lease <= 0 && l.rng.IntN(4) > 0 {
 			l.revoking[session]++
-			l.inbox = append(l.inbox, pendingRequest{&core.EndLease{Session: session, Execution: e.ID().String(), Reason: "silence"},
+			l.inbox = append(l.inbox, pendingRequest{&sessions.EndLease{Session: session, Execution: e.ID().String(), Reason: "silence"},
 				func(core.Reply) { l.revoking[session]-- }})
 		}
 	}
@@ -80,7 +82,7 @@ func (l *simLeases) readmit(a *simAgent) bool {
 		return false
 	}
 	if l.lastMessageAge[a.session] > 0 {
-		l.inbox = append(l.inbox, pendingRequest{&core.RecordContact{Session: a.session}, nil})
+		l.inbox = append(l.inbox, pendingRequest{&sessions.RecordContact{Session: a.session}, nil})
 		delete(l.lastMessageAge, a.session)
 	}
 	return true
@@ -90,7 +92,7 @@ func (l *simLeases) readmit(a *simAgent) bool {
 // already has.
 func (a *simAgent) releaseLease(id string) {
 	if e := execution(a.view(), id); e != nil && e.Lease > 0 && e.Result != nil && e.Session == a.session {
-		a.inbox = append(a.inbox, pendingRequest{&core.EndLease{Session: a.session, Execution: id}, nil})
+		a.inbox = append(a.inbox, pendingRequest{&sessions.EndLease{Session: a.session, Execution: id}, nil})
 	}
 }
 
@@ -125,7 +127,7 @@ func (o *oracle) recordLeaseEnd(e *oracleExec, reason string, now int64) {
 // checkLeaseReply checks and records requests about leases.
 func (o *oracle) checkLeaseReply(r core.Request, reply core.Reply, now int64) (handled bool, err error) {
 	switch r := r.(type) {
-	case *core.ExtendLease:
+	case *sessions.ExtendLease:
 		e, code := o.authorize(r.Session, r.Execution)
 		if err := expectRefusal(reply, code); err != nil || code != "" {
 			return true, err
@@ -135,7 +137,7 @@ func (o *oracle) checkLeaseReply(r core.Request, reply core.Reply, now int64) (h
 			return true, fmt.Errorf("want a long lease: %v", e.longLease)
 		}
 		return true, nil
-	case *core.EndLease:
+	case *sessions.EndLease:
 		e := o.execs[r.Execution]
 		if reply.Err != nil {
 			return true, errors.New("ending a lease was refused")
@@ -149,7 +151,7 @@ func (o *oracle) checkLeaseReply(r core.Request, reply core.Reply, now int64) (h
 			o.recordLeaseEnd(e, r.Reason, now)
 		}
 		return true, nil
-	case *core.RecordContact:
+	case *sessions.RecordContact:
 		return true, nil
 	}
 	return false, nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // simKey returns a limit keyed by the second argument, which has few distinct values.
@@ -29,19 +30,19 @@ func (l *simLimiter) act() {
 		case l.faultsDisabled:
 			// Calls that need a limit held by their callers would wait forever.
 			if override := l.view().Limit(id, "{any}"); len(l.inbox) == 0 && (override == nil || override.Max < 1000) {
-				l.send(&core.SetLimit{Workspace: id, Name: "{any}", Most: 1000}, nil)
+				l.send(&settings.SetLimit{Workspace: id, Name: "{any}", Most: 1000}, nil)
 			} else if len(l.inbox) == 0 && (override.Rate == nil || override.Rate.Count < 1000) {
-				l.send(&core.SetLimit{Workspace: id, Name: "{any}", Rate: &state.Rate{Count: 1000, Period: simPeriod}}, nil)
+				l.send(&settings.SetLimit{Workspace: id, Name: "{any}", Rate: &state.Rate{Count: 1000, Period: simPeriod}}, nil)
 			}
 			for override := range l.view().Limits(id) {
 				if override.Name != "{any}" && len(l.inbox) == 0 {
-					l.send(&core.SetLimit{Workspace: id, Name: override.Name, Clear: true}, nil)
+					l.send(&settings.SetLimit{Workspace: id, Name: override.Name, Clear: true}, nil)
 				}
 			}
 		case l.provokeLapse(id):
 		case l.rng.IntN(100) < 4:
 			name := []string{"shared", "key:1", "{any}"}[l.rng.IntN(3)]
-			change := &core.SetLimit{Workspace: id, Name: name, Most: l.rng.IntN(4), Clear: l.rng.IntN(2) == 0}
+			change := &settings.SetLimit{Workspace: id, Name: name, Most: l.rng.IntN(4), Clear: l.rng.IntN(2) == 0}
 			if l.rng.IntN(2) == 0 {
 				change.Rate = &state.Rate{Count: 1 + l.rng.IntN(5), Period: simPeriod}
 			}

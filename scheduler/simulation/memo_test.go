@@ -9,7 +9,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // randomizeMemo sets a call's memo options and usually picks its target and arguments from a small
@@ -24,9 +25,9 @@ func randomizeMemo(r *calls.SubmitStep, depth byte, rng *rand.Rand) {
 		r.Module, r.Target = "m", "a"
 	}
 	r.Arguments = []state.Value{program(depth, seed), {Data: []byte(fmt.Sprint(rng.IntN(2)))}}
-	all, first := &calls.Memo{Params: core.Params{All: true}}, &calls.Memo{Params: core.Params{Indexes: []int{0}}}
-	r.Memo = []*calls.Memo{nil, nil, nil, all, all, first, first, {Off: true}, {Params: core.Params{Indexes: []int{1, 0}}},
-		{Params: core.Params{Indexes: []int{0, 7}}}}[rng.IntN(10)]
+	all, first := &calls.Memo{Params: query.Params{All: true}}, &calls.Memo{Params: query.Params{Indexes: []int{0}}}
+	r.Memo = []*calls.Memo{nil, nil, nil, all, all, first, first, {Off: true}, {Params: query.Params{Indexes: []int{1, 0}}},
+		{Params: query.Params{Indexes: []int{0, 7}}}}[rng.IntN(10)]
 }
 
 // memoKey returns the key of the calls that may share this call's result, or "" for none.
@@ -248,12 +249,12 @@ func (b *simExecution) raceWithUser(r *calls.SubmitStep) {
 		}
 		workspace := execution(b.view(), b.id).Workspace
 		if rerun {
-			b.send(&core.RerunStep{RequestID: randomULID(b.now, b.rng), Workspace: workspace, Step: step.ID().String()}, nil)
+			b.send(&runs.RerunStep{RequestID: randomULID(b.now, b.rng), Workspace: workspace, Step: step.ID().String()}, nil)
 		} else {
-			b.send(&core.Cancel{Workspace: workspace, Execution: step.Parent}, nil)
+			b.send(&runs.Cancel{Workspace: workspace, Execution: step.Parent}, nil)
 		}
 		r.Type, r.Module, r.Target, r.Arguments, r.Sent = step.Type, step.Module, step.Target, step.Arguments, step.Sent
-		r.Memo = &calls.Memo{Params: core.Params{All: true}}
+		r.Memo = &calls.Memo{Params: query.Params{All: true}}
 		return
 	}
 }

@@ -11,6 +11,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -190,22 +194,22 @@ func (o *oracle) checkReply(r core.Request, reply core.Reply, now int64) error {
 		if o.execs[r.Run+":1:1"].result == "" || o.view.Connection(r.Run) == nil { // a packed run's connection expires instead
 			o.closeConnection(r.Run)
 		}
-	case *core.RerunStep:
+	case *runs.RerunStep:
 		return o.rerun(r, reply, now)
-	case *core.ReportResult:
+	case *executions.ReportResult:
 		return o.report(r, reply, now)
-	case *core.Suspend:
+	case *executions.Suspend:
 		return o.recordSuspension(r, reply, now)
-	case *core.KeepLimits:
+	case *executions.KeepLimits:
 		return o.recordKeepLimits(r, reply)
-	case *core.Cancel:
+	case *runs.Cancel:
 		e := o.execs[r.Execution]
 		if known := e != nil && e.workspace == r.Workspace && o.live(r.Workspace); known != (reply.Err == nil) {
 			return errors.New("a cancel must be refused if and only if the execution is unknown in the workspace")
 		} else if known {
 			o.cancel(e)
 		}
-	case *core.CancelHandles:
+	case *runs.CancelHandles:
 		return o.cancelHandles(r, reply)
 	case *calls.SubmitInput:
 		return o.submitInput(r, reply)
@@ -213,15 +217,15 @@ func (o *oracle) checkReply(r core.Request, reply core.Reply, now int64) error {
 		return o.recordResponse(r.Input, r.RequestID, "value "+string(r.Value.Data), reply, now)
 	case *calls.DismissInput:
 		return o.recordResponse(r.Input, r.RequestID, "dismissed", reply, now)
-	case *core.ReadVariable:
+	case *variables.ReadVariable:
 		return o.useVariable(r.Session, r.Execution, r.Name, r.Number, r.Peek, "", reply)
-	case *core.WriteVariable:
+	case *variables.WriteVariable:
 		return o.useVariable(r.Session, r.Execution, r.Name, r.Number, false, string(r.Value.Data), reply)
 	case *calls.AddDependency:
 		return o.recordDependency(r, reply)
-	case *core.OpenSession:
+	case *sessions.OpenSession:
 		return o.recordOpen(r, reply)
-	case *core.UpdateSession:
+	case *sessions.UpdateSession:
 		s := o.sessions[r.Session]
 		if (s == nil || s.lost) != (reply.Err != nil) {
 			return errors.New("an update must be refused if and only if the session is lost")
@@ -229,7 +233,7 @@ func (o *oracle) checkReply(r core.Request, reply core.Reply, now int64) error {
 		if s != nil {
 			s.draining = s.draining || r.Draining
 		}
-	case *core.LoseSession:
+	case *sessions.LoseSession:
 		if o.sessions[r.Session] != nil {
 			o.loseSession(r.Session)
 		}
@@ -256,7 +260,7 @@ func runOf(execution string) string {
 	return run
 }
 
-func (o *oracle) report(r *core.ReportResult, reply core.Reply, now int64) error {
+func (o *oracle) report(r *executions.ReportResult, reply core.Reply, now int64) error {
 	e, code := o.authorize(r.Session, r.Execution)
 	if e == nil {
 		return expectRefusal(reply, code)
@@ -292,7 +296,7 @@ func (o *oracle) recordResult(e *oracleExec, r *state.Result, now int64) {
 	}
 }
 
-func (o *oracle) cancelHandles(r *core.CancelHandles, reply core.Reply) error {
+func (o *oracle) cancelHandles(r *runs.CancelHandles, reply core.Reply) error {
 	caller, code := o.authorize(r.Session, r.Execution)
 	if err := expectRefusal(reply, code); err != nil || code != "" {
 		return err

@@ -6,9 +6,12 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // simPacker moves finished runs out of the tables, and restores them when a decision needs them.
@@ -221,19 +224,19 @@ func requestingExecution(r core.Request) string {
 	switch r := r.(type) {
 	case *calls.SubmitStep:
 		return r.Parent
-	case *core.ReportResult:
+	case *executions.ReportResult:
 		return r.Execution
-	case *core.CancelHandles:
+	case *runs.CancelHandles:
 		return r.Execution
 	case *calls.SubmitInput:
 		return r.Execution
 	case *calls.AddDependency:
 		return r.Execution
-	case *core.Suspend:
+	case *executions.Suspend:
 		return r.Execution
-	case *core.PersistAsset:
+	case *assets.PersistAsset:
 		return r.Execution
-	case *core.UseAsset:
+	case *assets.UseAsset:
 		return r.Execution
 	case *calls.SaveCheckpoints:
 		return r.Execution

@@ -10,7 +10,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // simEngine is a batch system with its jobs and their workers.
@@ -114,7 +117,7 @@ func (e *simEngine) advance() {
 	}
 	for _, j := range e.jobs {
 		switch {
-		case j.isCutOff && e.now-j.contactAt >= 7*core.ShortLease/10: // its own lease has ended
+		case j.isCutOff && e.now-j.contactAt >= 7*query.ShortLease/10: // its own lease has ended
 			clear(j.running)
 			j.isCutOff, j.isOff = false, true
 		case j.state.HasEnded():
@@ -159,7 +162,7 @@ func (e *simEngine) runWorker(j *simJob) {
 		clear(j.running)
 		session := j.session
 		e.end(j, pools.JobExited, "is done")
-		e.decide(&core.UpdateSession{Session: session, Draining: true}, &core.LoseSession{Session: session, Reason: "stopped"})
+		e.decide(&sessions.UpdateSession{Session: session, Draining: true}, &sessions.LoseSession{Session: session, Reason: "stopped"})
 	}
 }
 
@@ -172,7 +175,7 @@ func (e *simEngine) finish(j *simJob, execution string) core.Request {
 	delete(j.running, execution)
 	delete(e.open, state.ExtractRunID(execution))
 	j.idleSince = e.now
-	return &core.ReportResult{Session: j.session, Execution: execution, Result: state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}}
+	return &executions.ReportResult{Session: j.session, Execution: execution, Result: state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}}
 }
 
 func (e *simEngine) connect(j *simJob) bool {
@@ -185,7 +188,7 @@ func (e *simEngine) connect(j *simJob) bool {
 	for _, t := range e.targets() {
 		j.serves[t.Class(e.workspace)] = true
 	}
-	open := &core.OpenSession{Session: j.session, Project: "p", Workspace: "w", Node: core.WorkerPrefix + j.id, NodeName: "w" + j.id, Slots: e.spec.Slots,
+	open := &sessions.OpenSession{Session: j.session, Project: "p", Workspace: "w", Node: core.WorkerPrefix + j.id, NodeName: "w" + j.id, Slots: e.spec.Slots,
 		Provides: e.spec.Provides, Schema: state.Supported.MaxSchema()}
 	if e.decide(&scheduler.Authenticated{By: core.TokenPrincipal(token), Request: open})[0].Err != nil {
 		return false
@@ -197,24 +200,24 @@ func (e *simEngine) connect(j *simJob) bool {
 	}
 	e.tracef("job %s has session %s", j.id, j.session)
 	e.workers[j.session], j.wasAdmitted = j, true
-	e.mustDecide(&core.UpdateSession{Session: j.session, Targets: e.targets(), TimeLeft: max(e.deadline(j)-e.now, 1)})
+	e.mustDecide(&sessions.UpdateSession{Session: j.session, Targets: e.targets(), TimeLeft: max(e.deadline(j)-e.now, 1)})
 	return true
 }
 
 // expireSessions does what the leader does about silent workers.
 func (e *simEngine) expireSessions() {
 	for _, id := range slices.Sorted(maps.Keys(e.workers)) {
-		if j := e.workers[id]; j != nil && j.isOff && !j.isCutOff && e.now-max(j.contactAt, e.poolSim.downUntil) >= core.ShortLease {
-			e.mustDecide(&core.LoseSession{Session: id, Reason: "silent"})
+		if j := e.workers[id]; j != nil && j.isOff && !j.isCutOff && e.now-max(j.contactAt, e.poolSim.downUntil) >= query.ShortLease {
+			e.mustDecide(&sessions.LoseSession{Session: id, Reason: "silent"})
 		}
 	}
 }
 
-func (e *simEngine) soft() core.Soft {
-	soft := core.Soft{Sessions: make(map[string]core.SoftSession, len(e.workers)), LastMessageAge: func(string) int64 { return 0 }}
+func (e *simEngine) soft() query.Soft {
+	soft := query.Soft{Sessions: make(map[string]query.SoftSession, len(e.workers)), LastMessageAge: func(string) int64 { return 0 }}
 	for id, j := range e.workers {
 		if !j.isOff && !j.isCutOff {
-			soft.Sessions[id] = core.SoftSession{Running: len(j.running), Serves: j.serves}
+			soft.Sessions[id] = query.SoftSession{Running: len(j.running), Serves: j.serves}
 		}
 	}
 	soft.Working = func() (ids []state.ExecutionID) {

@@ -15,6 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/oklog/ulid/v2"
 )
@@ -78,7 +80,7 @@ func newPoolSim(seed uint64, spec state.PoolSpec, log func(string, ...any)) *poo
 	s.mustDecide(&deployments.Deploy{Workspace: s.workspace, Name: "shop", BlobKey: "b", Size: 1, Imports: []string{"m"},
 		Modules: []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "free", Definition: []byte("{}")}, {Name: "limited", Definition: []byte("{}")}}}}})
 	s.code = s.store.View().Deployment(s.workspace, "shop").Current().Code
-	s.mustDecide(&core.OpenSession{Session: "node", Project: "p", Workspace: "w", Node: "node", NodeName: "node", Slots: 1, Targets: s.targets(), Schema: state.Supported.MaxSchema()})
+	s.mustDecide(&sessions.OpenSession{Session: "node", Project: "p", Workspace: "w", Node: "node", NodeName: "node", Slots: 1, Targets: s.targets(), Schema: state.Supported.MaxSchema()})
 	return s
 }
 
@@ -174,7 +176,7 @@ func (s *poolSim) actAsUser() {
 		}
 	case n < 8:
 		s.dbLimit = 2 * s.rng.IntN(2)
-		s.mustDecide(&core.SetLimit{Workspace: s.workspace, Name: "db", Most: s.dbLimit})
+		s.mustDecide(&settings.SetLimit{Workspace: s.workspace, Name: "db", Most: s.dbLimit})
 	case n < 9 && !s.paused:
 		s.paused = true
 		s.mustDecide(&workspaces.PauseWorkspace{Workspace: s.workspace})
@@ -227,7 +229,7 @@ func (s *poolSim) settle() {
 	s.faults, s.downUntil, s.dbLimit, s.engine.downUntil = 0, 0, 2, 0
 	s.tracef("faults disabled")
 	s.tick(poolSecond)
-	s.decide(&workspaces.ResumeWorkspace{Workspace: s.workspace}, &core.SetLimit{Workspace: s.workspace, Name: "db", Most: 2})
+	s.decide(&workspaces.ResumeWorkspace{Workspace: s.workspace}, &settings.SetLimit{Workspace: s.workspace, Name: "db", Most: 2})
 	s.paused = false
 	for range 20_000 {
 		if p := s.pool(); p != nil && p.Disabled {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // simNeeds are the resources that simTargets need: half a GPU, or a whole GPU plus memory.
@@ -37,13 +38,13 @@ func (s *sim) reportedUsage(id string, result state.Result) *state.Usage {
 
 // memoryReport returns an agent's memory report. In half of the histories with high usage, agents
 // run a version that is too old to send one.
-func (a *simAgent) memoryReport() map[string]core.MemoryUsage {
+func (a *simAgent) memoryReport() map[string]query.MemoryUsage {
 	if a.seed%6 != 0 {
 		return nil
 	}
-	report := map[string]core.MemoryUsage{}
+	report := map[string]query.MemoryUsage{}
 	for id, process := range a.procs {
-		report[id] = core.MemoryUsage{Bytes: int64(crc32.ChecksumIEEE([]byte(id))%3) * gib, Waiting: process.blocked}
+		report[id] = query.MemoryUsage{Bytes: int64(crc32.ChecksumIEEE([]byte(id))%3) * gib, Waiting: process.blocked}
 	}
 	return report
 }
@@ -83,7 +84,7 @@ func hasCapacity(v *state.View, s *state.Session, e *state.Execution) bool {
 	if memory+needs["memory"] > s.Resources["memory"] {
 		return false
 	}
-	required := cmp.Or(needs["memory"], max(e.ExpectedMemory, core.ExpectedMemory(v.TargetHistory(e.Workspace, e.Module, e.Target)))*state.AmountUnit)
+	required := cmp.Or(needs["memory"], max(e.ExpectedMemory, query.ExpectedMemory(v.TargetHistory(e.Workspace, e.Module, e.Target)))*state.AmountUnit)
 	if estimated := expected > 0 || needs["memory"] == 0; required > 0 && estimated && memory+expected+required > s.Resources["memory"]/10*9 {
 		return false // it may still start, and must if it would otherwise wait forever
 	}

@@ -7,6 +7,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // loseOrphanedSessions ends the old sessions of agents that cannot open a new one, as the leader
@@ -15,14 +18,14 @@ func (s *sim) loseOrphanedSessions() {
 	for row := range s.view().Sessions() {
 		for _, a := range s.agents {
 			if a.refused && a.node == row.Node && a.session != row.ID && row.State != state.SessionLost && len(s.inbox) == 0 {
-				s.send(&core.LoseSession{Session: row.ID, Reason: "lease"}, nil)
+				s.send(&sessions.LoseSession{Session: row.ID, Reason: "lease"}, nil)
 			}
 		}
 	}
 }
 
 // recordOpen records a session that is opened or reopened.
-func (o *oracle) recordOpen(r *core.OpenSession, reply core.Reply) error {
+func (o *oracle) recordOpen(r *sessions.OpenSession, reply core.Reply) error {
 	s := o.sessions[r.Session]
 	newer := false
 	for _, other := range o.sessions {
@@ -103,13 +106,13 @@ func withSession(r core.Request, session string) core.Request {
 		other := *r
 		other.Session = session
 		return &other
-	case *core.ReportResult:
+	case *executions.ReportResult:
 		other := *r
 		other.Session = session
 		return &other
-	case *core.Suspend:
-		return &core.Suspend{Session: session, Execution: r.Execution, Handles: r.Handles}
-	case *core.CancelHandles:
+	case *executions.Suspend:
+		return &executions.Suspend{Session: session, Execution: r.Execution, Handles: r.Handles}
+	case *runs.CancelHandles:
 		other := *r
 		other.Session = session
 		return &other

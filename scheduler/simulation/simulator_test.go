@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -246,7 +247,7 @@ func (s *sim) commitTurn(outcome turnOutcome) {
 // turn is one decided batch.
 type turn struct {
 	batch []pendingRequest
-	soft  core.Soft
+	soft  query.Soft
 	out   core.Output
 	entry []byte
 	empty bool

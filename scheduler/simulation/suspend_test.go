@@ -9,6 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // maxSimSuspensions is the attempt number at which a simulated execution stops suspending.
@@ -17,7 +19,7 @@ const maxSimSuspensions = 6
 // suspend makes the execution release its process, for a period or until one of its children
 // finishes.
 func (b *simExecution) suspend() {
-	r := &core.Suspend{Session: b.session, Execution: b.id}
+	r := &executions.Suspend{Session: b.session, Execution: b.id}
 	switch b.rng.IntN(5) {
 	case 4:
 		r.Replays = true // as in a drain
@@ -78,7 +80,7 @@ func referencedIDs(v *state.Value) (ids []string) {
 }
 
 // recordSuspension records the attempt that follows a suspension.
-func (o *oracle) recordSuspension(r *core.Suspend, reply core.Reply, now int64) error {
+func (o *oracle) recordSuspension(r *executions.Suspend, reply core.Reply, now int64) error {
 	e, code := o.authorize(r.Session, r.Execution)
 	if e == nil {
 		return expectRefusal(reply, code)
@@ -284,7 +286,7 @@ func (o *oracle) recordWakeups(t *turn) error {
 // describeWaits describes the handles that executions wait for before they start.
 func (s *sim) describeWaits() (descriptions []string) {
 	for _, id := range s.oracle.order {
-		for _, on := range core.WaitsFor(s.view(), execution(s.view(), id)) {
+		for _, on := range query.WaitsFor(s.view(), execution(s.view(), id)) {
 			descriptions = append(descriptions, id+" waits for "+on.ID)
 		}
 	}

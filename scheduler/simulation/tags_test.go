@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // simTags are all the tags in the simulation.
@@ -112,7 +112,7 @@ func (o *oracle) checkReasons(v *state.View) error {
 		}
 		reason, cached := reasonByClass[e.Class()]
 		if !cached {
-			reason = core.NoSessionReason(v, e.Class())
+			reason = query.NoSessionReason(v, e.Class())
 			reasonByClass[e.Class()] = reason
 		}
 		eligible := o.eligibleSession(v, o.execs[id], e)

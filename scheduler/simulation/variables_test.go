@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 )
 
 // maybeUseVariable occasionally reads or writes a variable in a workflow, and reports whether it
@@ -19,9 +20,9 @@ func (b *simExecution) maybeUseVariable() bool {
 	}
 	b.variableRequests++
 	name := []string{"a", "a", "b"}[b.variableRNG.IntN(3)]
-	b.request = &core.ReadVariable{Session: b.session, Execution: b.id, Number: b.variableRequests, Name: name, Peek: b.variableRNG.IntN(4) == 0}
+	b.request = &variables.ReadVariable{Session: b.session, Execution: b.id, Number: b.variableRequests, Name: name, Peek: b.variableRNG.IntN(4) == 0}
 	if b.variableRNG.IntN(2) == 0 {
-		b.request = &core.WriteVariable{Session: b.session, Execution: b.id, Number: b.variableRequests, Name: name,
+		b.request = &variables.WriteVariable{Session: b.session, Execution: b.id, Number: b.variableRequests, Name: name,
 			Value: state.Value{Data: fmt.Append(nil, b.variableRNG.IntN(4))}}
 	}
 	b.onReply = func(r core.Reply) {

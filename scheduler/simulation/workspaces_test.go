@@ -8,6 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -149,14 +151,14 @@ func (o *oracle) originWorkspace(e state.ExecutionID) string {
 }
 
 // servable reports whether a new session has a workspace to serve.
-func (o *oracle) servable(r *core.OpenSession) bool {
+func (o *oracle) servable(r *sessions.OpenSession) bool {
 	previous := o.workspaces[r.WorkspaceID]
 	return previous == nil || previous.project != r.Project || o.live(r.WorkspaceID) || o.workspaceByName(r.Project, r.Workspace) != ""
 }
 
 // checkSessionWorkspace checks which workspace a new session was assigned, and records the
 // workspace if it was created for the session.
-func (o *oracle) checkSessionWorkspace(r *core.OpenSession, got string) error {
+func (o *oracle) checkSessionWorkspace(r *sessions.OpenSession, got string) error {
 	if !o.servable(r) {
 		return fmt.Errorf("a session was assigned workspace %s although its own was archived", got)
 	}
@@ -211,7 +213,7 @@ func (o *oracle) checkWorkspaceReply(r core.Request, reply core.Reply, now int64
 			}
 			return r.Workspace, nil
 		})
-	case *core.SetLimit:
+	case *settings.SetLimit:
 		return nil // its effects are checked with the assignments
 	case *workspaces.PauseWorkspace:
 		return o.applyOnce(r.RequestID, reply, now, func() (string, error) { return o.setState(r.Workspace, state.WorkspacePaused), nil })

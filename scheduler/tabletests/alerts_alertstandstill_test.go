@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/quotas"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
@@ -78,7 +79,7 @@ func TestQuotaAlertHasHysteresis(t *testing.T) {
 		{79, ""}, {80, "uses 80%"}, {75, ""}, {99, ""}, {100, "exhausted"}, {99, ""}, {100, ""}, {85, ""}, {100, "exhausted"},
 		{0, ""}, {100, "exhausted"}, {85, ""}, {69, ""}, {81, "uses 81%"},
 	} {
-		r.Write(&state.VariableCount{Workspace: w, Values: core.MaxVariables / 100 * step.percent})
+		r.Write(&state.VariableCount{Workspace: w, Values: query.MaxVariables / 100 * step.percent})
 		if got := strings.Join(r.Notifications(rig.Minute), "\n"); strings.HasPrefix(got, "1 quota") != (step.want != "") || !strings.Contains(got, step.want) {
 			t.Errorf("at %d%%: got %q, want %q", step.percent, got, step.want)
 		}
@@ -114,7 +115,7 @@ func TestQuotasNameTheirLargestConsumer(t *testing.T) {
 	}
 	r.Write(&state.Variable{Workspace: w, Name: "cursor", Workflow: "m/sync", Value: &state.Value{Data: []byte("1")}})
 	r.Write(&state.Variable{Workspace: w, Name: "deleted", SetBy: "ann", SetAt: r.Now})
-	r.Write(&state.VariableCount{Workspace: w, Values: core.MaxVariables - 1})
+	r.Write(&state.VariableCount{Workspace: w, Values: query.MaxVariables - 1})
 	check("uses 99% of its quota of 10000 states; the largest consumer is m/sync, with 1",
 		"uses 85% of its quota of 100 deployments; the largest consumer is ci, with 85")
 }

@@ -5,8 +5,9 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 func TestUnfinishedDurableGeneratorFails(t *testing.T) {
@@ -17,17 +18,17 @@ func TestUnfinishedDurableGeneratorFails(t *testing.T) {
 		endsFirst          bool
 	}{
 		"node lost":       {want: "lost with its node"},
-		"crash":           {ending: core.StreamCrashed, want: "crashed"},
-		"timeout":         {ending: core.StreamTimeout, want: "timed out"},
-		"no reader":       {ending: core.StreamCancelled, want: "no reader"},
-		"complete":        {ending: core.StreamComplete},
-		"exception":       {ending: core.StreamErrored, want: "failed"},
+		"crash":           {ending: query.StreamCrashed, want: "crashed"},
+		"timeout":         {ending: query.StreamTimeout, want: "timed out"},
+		"no reader":       {ending: query.StreamCancelled, want: "no reader"},
+		"complete":        {ending: query.StreamComplete},
+		"exception":       {ending: query.StreamErrored, want: "failed"},
 		"not durable":     {plain: true},
 		"not a generator": {otherResult: true},
 
-		"exception before the result": {endsFirst: true, ending: core.StreamErrored, want: "failed"},
-		"timeout before the result":   {endsFirst: true, ending: core.StreamTimeout, want: "timed out"},
-		"complete before the result":  {endsFirst: true, ending: core.StreamComplete},
+		"exception before the result": {endsFirst: true, ending: query.StreamErrored, want: "failed"},
+		"timeout before the result":   {endsFirst: true, ending: query.StreamTimeout, want: "timed out"},
+		"complete before the result":  {endsFirst: true, ending: query.StreamComplete},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -50,7 +51,7 @@ func TestUnfinishedDurableGeneratorFails(t *testing.T) {
 				if c.ending != "" {
 					r.OK(rig.WriteItems("S1", root, 0, 0, 1, c.ending))
 				}
-				r.OK(&core.EndLease{Session: "S1", Execution: root})
+				r.OK(&sessions.EndLease{Session: "S1", Execution: root})
 			}
 			got := r.Notifications(alerts.AlertBatchWindow + 1)
 			if c.want == "" {

@@ -11,9 +11,12 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
@@ -142,7 +145,7 @@ func TestOutcomesNotReportedAsFailures(t *testing.T) {
 	first := r.OK(retried)
 	r.OK(rig.Failure(first.ExecutionID, "once"))
 	cancelled := r.OK(rig.SubmitRun(w, r.Now)).ExecutionID
-	r.OK(&core.Cancel{Workspace: w, Execution: cancelled})
+	r.OK(&runs.Cancel{Workspace: w, Execution: cancelled})
 	alertRun := rig.SubmitRun(w, r.Now)
 	alertRun.ForAlert = true
 	r.OK(rig.Failure(r.OK(alertRun).ExecutionID, "delivery failed"))
@@ -216,15 +219,15 @@ func TestFailureOrigin(t *testing.T) {
 	caught, uncaught := r.OK(rig.Call("S1", root, 1)).ExecutionID, r.OK(rig.Call("S1", root, 2)).ExecutionID
 	for _, failing := range []struct{ id, message string }{{caught, "caught"}, {uncaught, "broken"}, {root, "broken"}} {
 		r.Now++
-		r.OK(&core.ReportResult{Session: "S1", Execution: failing.id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError", Message: failing.message}}})
+		r.OK(&executions.ReportResult{Session: "S1", Execution: failing.id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError", Message: failing.message}}})
 	}
 	id, _ := state.ParseExecutionID(root)
-	if e := core.Origin(r.Store.View(), id.Run); e == nil || e.ID().String() != uncaught {
+	if e := query.Origin(r.Store.View(), id.Run); e == nil || e.ID().String() != uncaught {
 		t.Errorf("the error was raised in %v, want %s", e, uncaught)
 	}
-	rerun := r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: w, Step: id.StepID().String()}).ExecutionID
-	r.OK(&core.ReportResult{Session: "S1", Execution: rerun, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError", Message: "early"}}})
-	if e := core.Origin(r.Store.View(), id.Run); e == nil || e.ID().String() != rerun {
+	rerun := r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: w, Step: id.StepID().String()}).ExecutionID
+	r.OK(&executions.ReportResult{Session: "S1", Execution: rerun, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError", Message: "early"}}})
+	if e := query.Origin(r.Store.View(), id.Run); e == nil || e.ID().String() != rerun {
 		t.Errorf("after a rerun, the error was raised in %v, want %s", e, rerun)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 func startAtDesk(r *rig.Rig, principal core.Principal, workspace string) core.Response {
@@ -21,7 +22,7 @@ func startAtDesk(r *rig.Rig, principal core.Principal, workspace string) core.Re
 	return r.OK(&scheduler.Authenticated{By: principal, Request: &auth.StartAtDesk{RequestID: rig.SubmitRun(workspace, r.Now).RequestID, Workspace: workspace, Module: "m", Target: "flow"}})
 }
 
-var deskUser = core.Principal{User: "ann", Role: "desk:office", Workspaces: []string{core.AllWorkspaces}}
+var deskUser = core.Principal{User: "ann", Role: "desk:office", Workspaces: []string{query.AllWorkspaces}}
 
 func TestDeskRolesAllowNothingElse(t *testing.T) {
 	t.Parallel()
@@ -33,7 +34,7 @@ func TestDeskRolesAllowNothingElse(t *testing.T) {
 	}
 	r := rig.New(t)
 	token := func(role string, expiresAt int64) *auth.CreateToken {
-		return &auth.CreateToken{Hash: strings.Repeat("ab", 32), Role: role, Workspaces: []string{core.AllWorkspaces}, ExpiresAt: expiresAt}
+		return &auth.CreateToken{Hash: strings.Repeat("ab", 32), Role: role, Workspaces: []string{query.AllWorkspaces}, ExpiresAt: expiresAt}
 	}
 	r.Refused(core.CodeBadRequest, token("link:m/flow", 0))
 	r.Refused(core.CodeForbidden, &scheduler.Authenticated{By: deskUser, Request: rig.SubmitRun(r.Workspace(), r.Now)})
@@ -103,7 +104,7 @@ func TestLinkHoldersShareEmailRateLimit(t *testing.T) {
 	request := func(principal core.Principal) *scheduler.Authenticated {
 		return &scheduler.Authenticated{By: principal, Request: &auth.RequestMail{Run: startAtDesk(r, principal, w).RunID, To: "ann@example.com"}}
 	}
-	holder := core.Principal{User: "adviser", Role: "link:m/flow", Workspaces: []string{core.AllWorkspaces}}
+	holder := core.Principal{User: "adviser", Role: "link:m/flow", Workspaces: []string{query.AllWorkspaces}}
 	for range auth.MaxDeskEmails {
 		holder.Visitor += "x"
 		first := request(holder)

@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -16,11 +17,11 @@ import (
 func TestIssuers(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
-	readGrants := []state.Grant{{Role: core.RoleRead, Workspaces: []string{core.AllWorkspaces}}}
+	readGrants := []state.Grant{{Role: core.RoleRead, Workspaces: []string{query.AllWorkspaces}}}
 	add := &auth.AddIssuer{URL: "https://a.example.com", ClientID: "c", ClientSecret: []byte("s"), Grants: readGrants}
 	r.OK(add)
 	r.OK(add)
-	other := &auth.AddIssuer{URL: add.URL, ClientID: "c", ClientSecret: []byte("s"), Grants: []state.Grant{{Role: core.RoleAdmin, Workspaces: []string{core.AllWorkspaces}}}}
+	other := &auth.AddIssuer{URL: add.URL, ClientID: "c", ClientSecret: []byte("s"), Grants: []state.Grant{{Role: core.RoleAdmin, Workspaces: []string{query.AllWorkspaces}}}}
 	r.Refused(core.CodeBadRequest, other)
 	r.Refused(core.CodeBadRequest, &auth.AddIssuer{URL: add.URL, Project: "p", ClientID: "c", ClientSecret: []byte("s"), Grants: readGrants})
 	r.Refused(core.CodeBadRequest, &auth.AddIssuer{URL: add.URL, ClientID: "c", ClientSecret: []byte("s"), Grants: readGrants, Keys: []byte("{}"), Fixed: true})
@@ -35,11 +36,11 @@ func TestIssuers(t *testing.T) {
 	}
 	issuer := r.Store.View().IssuerByURL(add.URL).ID
 	login := func(expires int64) string {
-		q := r.NewToken(core.RoleRead, "", core.AllWorkspaces)
+		q := r.NewToken(core.RoleRead, "", query.AllWorkspaces)
 		q.Issuer, q.User, q.ExpiresAt = issuer, "ann", expires
 		return r.OK(q).TokenID
 	}
-	staticToken := r.Token(nil, core.RoleRead, "", core.AllWorkspaces)
+	staticToken := r.Token(nil, core.RoleRead, "", query.AllWorkspaces)
 	first := login(0)
 	principal := core.TokenPrincipal(r.Store.View().Token(first))
 	if principal.Creator() != "user:ann" {
@@ -55,8 +56,8 @@ func TestIssuers(t *testing.T) {
 	if v := r.Store.View(); v.Token(second) != nil || v.Token(staticToken.Token) == nil {
 		t.Error("removing the issuer deleted the wrong tokens")
 	}
-	q := r.NewToken(core.RoleRead, "", core.AllWorkspaces)
+	q := r.NewToken(core.RoleRead, "", query.AllWorkspaces)
 	q.Issuer = issuer
 	r.Refused(core.CodeUnauthorized, q)
-	r.Refused(core.CodeUnauthorized, &scheduler.Authenticated{By: core.Principal{Issuer: issuer, User: "ann", Role: core.RoleAdmin, Workspaces: []string{core.AllWorkspaces}}, Request: &workspaces.CreateWorkspace{Project: "p", Name: "w"}})
+	r.Refused(core.CodeUnauthorized, &scheduler.Authenticated{By: core.Principal{Issuer: issuer, User: "ann", Role: core.RoleAdmin, Workspaces: []string{query.AllWorkspaces}}, Request: &workspaces.CreateWorkspace{Project: "p", Name: "w"}})
 }

@@ -13,6 +13,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -119,12 +122,12 @@ func TestRequestsRequireWorkspaceAccess(t *testing.T) {
 	prod := r.OK(&workspaces.CreateWorkspace{Project: "p", Name: "prod"}).WorkspaceID
 	dev := r.OK(&workspaces.CreateWorkspace{Project: "p", Name: "dev", Base: prod}).WorkspaceID
 	run := r.OK(rig.SubmitRun(prod, r.Now))
-	r.OK(&core.OpenSession{Session: "S", Project: "p", Workspace: "prod", Node: core.WorkerPrefix + "1", NodeName: "w", Boot: "1"})
+	r.OK(&sessions.OpenSession{Session: "S", Project: "p", Workspace: "prod", Node: core.WorkerPrefix + "1", NodeName: "w", Boot: "1"})
 	id := func() string { return rig.ULIDAt(r.Now) }
 	requests := map[string]func(workspace string) core.Request{
 		"submit":   func(w string) core.Request { return rig.SubmitRun(w, r.Now) },
-		"re-run":   func(w string) core.Request { return &core.RerunStep{RequestID: id(), Workspace: w, Step: run.StepID} },
-		"cancel":   func(w string) core.Request { return &core.Cancel{Workspace: w, Execution: run.ExecutionID} },
+		"re-run":   func(w string) core.Request { return &runs.RerunStep{RequestID: id(), Workspace: w, Step: run.StepID} },
+		"cancel":   func(w string) core.Request { return &runs.Cancel{Workspace: w, Execution: run.ExecutionID} },
 		"register": func(w string) core.Request { return &deployments.RegisterManifests{Workspace: w} },
 		"pause":    func(w string) core.Request { return &workspaces.PauseWorkspace{Workspace: w} },
 		"resume":   func(w string) core.Request { return &workspaces.ResumeWorkspace{Workspace: w} },
@@ -136,13 +139,13 @@ func TestRequestsRequireWorkspaceAccess(t *testing.T) {
 		},
 		"new name": func(w string) core.Request { return &workspaces.UpdateWorkspace{Workspace: dev, Name: "other"} },
 		"worker": func(w string) core.Request {
-			return &core.OpenSession{Session: "S2", Project: "p", Workspace: "prod", Node: core.WorkerPrefix + "2", NodeName: "w", Boot: "1"}
+			return &sessions.OpenSession{Session: "S2", Project: "p", Workspace: "prod", Node: core.WorkerPrefix + "2", NodeName: "w", Boot: "1"}
 		},
-		"old worker": func(w string) core.Request { return &core.LoseSession{Session: "S"} },
+		"old worker": func(w string) core.Request { return &sessions.LoseSession{Session: "S"} },
 		"history": func(w string) core.Request {
-			return &core.PutSetting{Name: state.ScopedName(state.SettingKeepRuns, prod, ""), Value: 1}
+			return &settings.PutSetting{Name: state.ScopedName(state.SettingKeepRuns, prod, ""), Value: 1}
 		},
-		"setting":  func(w string) core.Request { return &core.PutSetting{Name: state.SettingKeepRuns, Value: 1} },
+		"setting":  func(w string) core.Request { return &settings.PutSetting{Name: state.SettingKeepRuns, Value: 1} },
 		"node":     func(w string) core.Request { return &membership.RetireMember{ID: "N"} },
 		"internal": func(w string) core.Request { return &packs.EraseLeftovers{} },
 	}

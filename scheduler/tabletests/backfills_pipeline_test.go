@@ -19,9 +19,12 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // pipeline is a rig whose agent runs this program against a simulated warehouse:
@@ -99,7 +102,7 @@ func newPipeline(t *testing.T, shape pipelineShape, seed uint64) *pipeline {
 	}
 	p.Now = pipelineStart.UnixMilli()
 	p.workspace = p.Workspace()
-	p.OK(core.RaiseSchemaNow())
+	p.OK(membership.RaiseSchemaNow())
 	p.restartAgent()
 	return p
 }
@@ -146,12 +149,12 @@ func (p *pipeline) cacheOf(target string) *state.Cache {
 // restartAgent loses the session, and opens another with the current code.
 func (p *pipeline) restartAgent() {
 	if p.session != "" {
-		p.OK(&core.LoseSession{Session: p.session, Reason: "killed"})
+		p.OK(&sessions.LoseSession{Session: p.session, Reason: "killed"})
 		delete(p.Soft.Sessions, p.session)
 	}
 	p.sessions++
 	p.session = "S" + strconv.Itoa(p.sessions)
-	open := &core.OpenSession{
+	open := &sessions.OpenSession{
 		Session:   p.session,
 		Project:   "p",
 		Workspace: "w",
@@ -177,7 +180,7 @@ func (p *pipeline) restartAgent() {
 	for _, target := range open.Targets {
 		serves[target.Class(p.workspace)] = true
 	}
-	p.Soft.Sessions[p.session] = core.SoftSession{Serves: serves}
+	p.Soft.Sessions[p.session] = query.SoftSession{Serves: serves}
 }
 
 func (p *pipeline) definitionOf(name string) core.WorkflowDefinition {
@@ -385,7 +388,7 @@ func (b *body) call(target string, day int, more ...string) string {
 	} else {
 		id, _ = state.ParseExecutionID(v.Hit(parent, b.calls).Execution)
 	}
-	result := core.Outcome(v, id)
+	result := query.Outcome(v, id)
 	b.isBlocked = result == nil
 	if b.isBlocked || result.Type != state.ResultValue {
 		b.hasFailed = !b.isBlocked

@@ -11,7 +11,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
@@ -67,10 +69,10 @@ func (r *backlogRig) rollBack() {
 func (r *backlogRig) wantStop(id string) string {
 	r.Helper()
 	e := r.Execution(id)
-	if e.Result == nil || !core.StopOf(e.Result).IsAtBadResult() {
+	if e.Result == nil || !query.StopOf(e.Result).IsAtBadResult() {
 		r.Fatalf("%s has not stopped: it has the session %q and the result %+v", id, e.Session, e.Result)
 	}
-	return core.StopOf(e.Result).Shared
+	return query.StopOf(e.Result).Shared
 }
 
 func (r *backlogRig) decide(root string, q repair.RetryRun) core.Response {
@@ -296,7 +298,7 @@ func TestOnlyCallerRecomputesArgumentsOfRunningChild(t *testing.T) {
 	task := r.queueBills(child, 1)
 	r.rollBack()
 	id := r.wantStop(task)
-	r.OK(&core.ReportResult{Session: "S1", Execution: child, Result: *r.Execution(task).Result})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: child, Result: *r.Execution(task).Result})
 	decision := repair.RetryRun{Workspace: r.w, Run: run.ID, EndedBy: r.Now, Accept: id, RepeatSteps: true}
 	if err := r.Step(&decision)[0].Err; err == nil || err.Details["skipped"] != core.SkippedCalled {
 		t.Fatalf("the retry of the child has got %v", err)

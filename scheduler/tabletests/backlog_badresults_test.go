@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
@@ -170,7 +171,7 @@ func TestDecisionContinuesRunWithBadResult(t *testing.T) {
 		r.deployWithHashes("good", 1, "right")
 		r.retry(root, repair.RetryRun{RepeatSteps: true})
 		root = rig.Next(root, 1)
-		id := core.StopOf(r.Execution(root).Result).Shared
+		id := query.StopOf(r.Execution(root).Result).Shared
 		refusal := r.Step(&repair.RetryRun{Workspace: r.w, Run: run.ID, EndedBy: r.Now, RepeatSteps: true})[0].Err
 		if refusal == nil || refusal.Details["skipped"] != repair.SkippedBadResults {
 			t.Fatalf("%+v: without a decision: %v", tt, refusal)
@@ -226,8 +227,8 @@ func TestCheckpointDoesNotHideBadResult(t *testing.T) {
 		r := newBacklogRig(t, "{}")
 		root := r.started(durable)
 		r.OK(rig.ReportValue("S1", r.task(root), "5000"))
-		total := core.CheckpointWrite{Name: "total", Value: &state.Value{Data: []byte("5000")}}
-		r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: root, Writes: []core.CheckpointWrite{total}})
+		total := query.CheckpointWrite{Name: "total", Value: &state.Value{Data: []byte("5000")}}
+		r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: root, Writes: []query.CheckpointWrite{total}})
 		r.fail(root)
 		r.deployWithHashes("good", 1, "right")
 		replay := func(reuse string) *state.Result {
@@ -240,7 +241,7 @@ func TestCheckpointDoesNotHideBadResult(t *testing.T) {
 			r.OK(rig.ReportValue("S1", root, "5000"))
 			return r.Execution(root).Result
 		}
-		stop := core.StopOf(replay(""))
+		stop := query.StopOf(replay(""))
 		if !stop.IsAtBadResult() || replay(stop.Shared).Type != state.ResultValue {
 			t.Errorf("with a call: %v: it has not stopped exactly once", makesCall)
 		}
@@ -271,7 +272,7 @@ func TestRecomputeManyResults(t *testing.T) {
 	if !strings.Contains(stop.Error.Message, "task (10000 times)") {
 		t.Error(stop.Error.Message)
 	}
-	retry.Accept = core.StopOf(stop).Shared
+	retry.Accept = query.StopOf(stop).Shared
 	r.OK(retry)
 	root = rig.Next(root, 2)
 	if h := calls.HistoryOf(r.Store.View(), r.Execution(root)); len(h.ChangedCalls) > 0 {

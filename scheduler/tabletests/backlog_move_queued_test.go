@@ -12,7 +12,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -77,17 +80,17 @@ func (r *backlogRig) started(edits ...func(*core.SubmitRun)) string {
 
 // fail fails a first attempt, and returns the ID of the second.
 func (r *backlogRig) fail(id string) string {
-	r.OK(&core.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 	return strings.TrimSuffix(id, "1") + "2"
 }
 
 func (r *backlogRig) rerun(sameVersion bool) string {
 	step := strings.TrimSuffix(r.fail(r.started()), ":2")
-	return r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.w, Step: step, SameVersion: sameVersion}).ExecutionID
+	return r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.w, Step: step, SameVersion: sameVersion}).ExecutionID
 }
 
 func asCeleryTask(s *core.SubmitRun) {
-	s.Target, s.Labels = "send", state.Labels{core.CeleryIDLabel: "id"}
+	s.Target, s.Labels = "send", state.Labels{query.CeleryIDLabel: "id"}
 }
 
 func withRetry(s *core.SubmitRun) { s.Retries = &state.Retries{Limit: new(1)} }
@@ -351,7 +354,7 @@ func TestAdviceForOldCodeNamesTheRun(t *testing.T) {
 	r.OK(r.deploy("next", "{}", 0))
 	for id, command := range commands {
 		v, e := r.Store.View(), r.Execution(id)
-		if got := backlog.WithMoveAdvice(v, e, core.NoSessionReason(v, e.Class())); !strings.Contains(got, "'coflux runs "+command+e.Run+"'") {
+		if got := backlog.WithMoveAdvice(v, e, query.NoSessionReason(v, e.Class())); !strings.Contains(got, "'coflux runs "+command+e.Run+"'") {
 			t.Errorf("the reason is %q", got)
 		}
 	}

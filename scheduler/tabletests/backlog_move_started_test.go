@@ -8,7 +8,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 func durable(s *core.SubmitRun) { s.Durable = true }
@@ -71,7 +74,7 @@ func TestWhichStartedStepsMove(t *testing.T) {
 	asBatch := func(c *calls.SubmitStep) { c.Items = 2 }
 	save := func(name string) func(*backlogRig, string) {
 		return func(r *backlogRig, task string) {
-			r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: task, Writes: []core.CheckpointWrite{{Name: name, Value: &state.Value{Data: []byte("1")}}}})
+			r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: task, Writes: []query.CheckpointWrite{{Name: name, Value: &state.Value{Data: []byte("1")}}}})
 		}
 	}
 	call := func(r *backlogRig, task string) { r.OK(rig.Call("S1", task, 1)) }
@@ -184,7 +187,7 @@ func TestWithdrawalAppliesToLaterCalls(t *testing.T) {
 	}
 
 	r.ServeBundles("S1", r.w, "bad")
-	pinned := r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.w, Step: state.ExtractRunID(root) + ":1", SameVersion: true}).ExecutionID
+	pinned := r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.w, Step: state.ExtractRunID(root) + ":1", SameVersion: true}).ExecutionID
 	r.wantBundle(pinned, "bad")
 	r.wantBundle(r.OK(rig.Call("S1", pinned, 1)).ExecutionID, "bad")
 
@@ -221,19 +224,19 @@ func TestMoveRunTakesItsRetries(t *testing.T) {
 func TestGroupRemembersItsVersions(t *testing.T) {
 	t.Parallel()
 	r := newBacklogRig(t, "{}")
-	group := core.ErrorKey{Type: "E"}.GroupID("m", "flow")
+	group := query.ErrorKey{Type: "E"}.GroupID("m", "flow")
 	r.fail(r.started())
 	r.Now++
 	r.change(r.deploy("unrelated", "{}", 0))
 	r.ServeBundles("S1", r.w, "unrelated")
 	r.fail(r.submit())
-	if got := core.RememberedVersions(r.Store.View(), r.w, group); got != (core.GroupVersions{Deployment: "shop", First: 2, Last: 3}) {
+	if got := query.RememberedVersions(r.Store.View(), r.w, group); got != (query.GroupVersions{Deployment: "shop", First: 2, Last: 3}) {
 		t.Errorf("%+v", got)
 	}
 	r.change(r.deploy("good", "{}", 1))
 	r.change(r.deploy("also good", "{}", 0))
 	r.change(r.deploy("unrelated", "{}", 0))
-	if r.fail(r.submit()); core.RememberedVersions(r.Store.View(), r.w, group).Began() != 6 {
+	if r.fail(r.submit()); query.RememberedVersions(r.Store.View(), r.w, group).Began() != 6 {
 		t.Error("the error has not returned in version 6")
 	}
 	count := func() (n int) {
@@ -243,7 +246,7 @@ func TestGroupRemembersItsVersions(t *testing.T) {
 		return n
 	}
 	for i := range 1010 {
-		r.OK(&core.ReportResult{Session: "S1", Execution: r.submit(), Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: fmt.Sprint("E", i)}}})
+		r.OK(&executions.ReportResult{Session: "S1", Execution: r.submit(), Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: fmt.Sprint("E", i)}}})
 	}
 	if count() != 1000 {
 		t.Errorf("%d groups are remembered", count())

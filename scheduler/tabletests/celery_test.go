@@ -10,20 +10,22 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 func newRig(t *testing.T) *rig.Rig {
 	t.Parallel()
 	r := rig.New(t)
-	application := core.WorkflowDefinition{Name: core.CeleryCancelled, Definition: []byte(`{"celeryQueues":{"routed":null}}`)}
-	r.OK(&deployments.RegisterManifests{Workspace: r.Workspace(), Modules: []core.ModuleManifest{{Module: core.CeleryModule, Workflows: []core.WorkflowDefinition{application}}}})
+	application := core.WorkflowDefinition{Name: query.CeleryCancelled, Definition: []byte(`{"celeryQueues":{"routed":null}}`)}
+	r.OK(&deployments.RegisterManifests{Workspace: r.Workspace(), Modules: []core.ModuleManifest{{Module: query.CeleryModule, Workflows: []core.WorkflowDefinition{application}}}})
 	return r
 }
 
 func send(r *rig.Rig, queue string, delay int64) string {
 	s := rig.SubmitRun(r.Workspace(), r.Now)
-	s.Labels, s.Delay = state.Labels{core.CeleryIDLabel: s.RequestID, "queue": queue}, delay
+	s.Labels, s.Delay = state.Labels{query.CeleryIDLabel: s.RequestID, "queue": queue}, delay
 	s.Arguments = []state.Value{{Data: []byte(`["***"]`), Sealed: &state.Value{Data: []byte("secret")}}, {Data: []byte("null")}, {Data: []byte("null")}}
 	return r.OK(s).ExecutionID
 }
@@ -57,7 +59,7 @@ func TestInspectAndPurgeInPages(t *testing.T) {
 	active, _ := send(r, "q", 0), send(r, "q", 0)
 	r.OK(&workspaces.PauseWorkspace{Workspace: r.Workspace()})
 	other := send(r, "other", 0)
-	r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: active, Writes: []core.CheckpointWrite{{Name: core.CeleryStartedCheckpoint, Value: &state.Value{Data: []byte("1")}}}})
+	r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: active, Writes: []query.CheckpointWrite{{Name: query.CeleryStartedCheckpoint, Value: &state.Value{Data: []byte("1")}}}})
 	const n = 1100
 	for range n {
 		send(r, "q", 0)
@@ -86,7 +88,7 @@ func TestInspectAndPurgeInPages(t *testing.T) {
 	}
 	wantCounts(r, map[string]int{celery.Active: 1, celery.Reserved: 1, celery.Queued: later, celery.Scheduled: n})
 	r.WantResults([]string{other}, "none")
-	for range r.Store.View().RunsByTarget(r.Workspace(), core.CeleryModule, core.CeleryCancelled, 0, "") {
+	for range r.Store.View().RunsByTarget(r.Workspace(), query.CeleryModule, query.CeleryCancelled, 0, "") {
 		t.Fatal("the purge has started a run")
 	}
 	r.Refused(core.CodeBadRequest, &celery.Purge{Workspace: r.Workspace(), RequestID: rig.ULIDAt(r.Now), Queue: "q", Cursor: "x"})
@@ -97,12 +99,12 @@ func TestWorkersAndTheirQueues(t *testing.T) {
 	r.Session("unrelated", 1)
 	for _, name := range []string{"draining", "gpu", "plain", "silent"} {
 		open := rig.OpenRequest(name, name, "1")
-		open.Targets = []state.DeclaredTarget{{Module: core.CeleryModule, Name: core.CeleryCancelled, Type: state.TypeWorkflow}}
+		open.Targets = []state.DeclaredTarget{{Module: query.CeleryModule, Name: query.CeleryCancelled, Type: state.TypeWorkflow}}
 		open.Provides = rig.TagSet(name + ":true")
 		r.OK(open)
 	}
 	r.MarkDraining("draining")
-	r.OK(&core.RecordContact{Session: "silent", Silent: 1000})
+	r.OK(&sessions.RecordContact{Session: "silent", Silent: 1000})
 	check := func(want string) {
 		t.Helper()
 		got := ""

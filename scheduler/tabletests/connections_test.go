@@ -11,6 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -53,7 +55,7 @@ func TestSubmitCallsIsIdempotent(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	c := r.Connect()
-	memoized := rig.SentTask(func(q *calls.SubmitStep) { q.Memo = &calls.Memo{Params: core.Params{All: true}} })
+	memoized := rig.SentTask(func(q *calls.SubmitStep) { q.Memo = &calls.Memo{Params: query.Params{All: true}} })
 	q := c.Request(rig.SentTask(), rig.SentTask(), memoized, memoized)
 	ids := r.OK(q).Executions.IDs
 	if want := []string{c.Run + ":2:1", c.Run + ":3:1", c.Run + ":4:1", c.Run + ":4:1"}; !slices.Equal(ids, want) {
@@ -265,7 +267,7 @@ func TestConnectionSurvivesLostNode(t *testing.T) {
 	nested := r.OK(rig.SentTask(once, rig.AsFirstCallOf("S1", ids[0]))).ExecutionID
 	r.OK(rig.ReportValue("S1", nested, "1"))
 	r.OpenRuntime("S2", 8)
-	r.OK(&core.LoseSession{Session: "S1", Reason: "killed"})
+	r.OK(&sessions.LoseSession{Session: "S1", Reason: "killed"})
 	r.Drain()
 	if got := r.Outcome(ids[1]); got != "abandoned" {
 		t.Errorf("the call with restart=False has the outcome %s", got)
@@ -347,7 +349,7 @@ func TestWhyConnectionWaits(t *testing.T) {
 	c := r.Connect()
 	r.CheckWaitReason(c.Root, "running R:1 is open for more calls")
 	c.Submit(rig.SentTask())
-	r.OpenRuntime("old", 8, func(q *core.OpenSession) { q.Targets[0] = state.SentCodeOffer("3.10") })
+	r.OpenRuntime("old", 8, func(q *sessions.OpenSession) { q.Targets[0] = state.SentCodeOffer("3.10") })
 	r.CheckWaitReason(c.Root, "queued R:2", "no node in this workspace runs Python 3.12, which the code was sent from (old has 3.10)")
 	r.OpenRuntime("S1", 8)
 	r.Drain()

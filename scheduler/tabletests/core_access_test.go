@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/scheduler/auth"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 func TestPatterns(t *testing.T) {
@@ -18,7 +18,7 @@ func TestPatterns(t *testing.T) {
 		{"prod/*", "prod/eu", true}, {"prod/*", "prod/eu/1", true}, {"prod/*", "prod", false}, {"prod/*", "production", false},
 		{"prod/*", "prod/*", true}, {"prod/*", "prod/eu/*", true}, {"prod/eu/*", "prod/*", false}, {"prod/*", "*", false},
 	} {
-		if got := core.CoversPattern(tt.pattern, tt.name); got != tt.want {
+		if got := query.CoversPattern(tt.pattern, tt.name); got != tt.want {
 			t.Errorf("covers(%s, %s) = %v", tt.pattern, tt.name, got)
 		}
 	}

@@ -5,8 +5,10 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/google/go-cmp/cmp"
 )
@@ -17,7 +19,7 @@ func listKey(n string) string { return strings.Repeat(n, 64/len(n)) }
 // persist creates an asset of two files for an execution.
 func persist(r *rig.Rig, session, execution, list string) state.Reference {
 	r.Helper()
-	return *r.OK(&core.PersistAsset{Session: session, Execution: execution, Name: "n", Count: 2, Size: 30, BlobKey: list}).Asset
+	return *r.OK(&assets.PersistAsset{Session: session, Execution: execution, Name: "n", Count: 2, Size: 30, BlobKey: list}).Asset
 }
 
 func TestAssetMetadataIsFilledIn(t *testing.T) {
@@ -28,7 +30,7 @@ func TestAssetMetadataIsFilledIn(t *testing.T) {
 	root := r.OK(rig.SubmitRun(w, r.Now)).ExecutionID
 	r.Step()
 	want := state.Reference{Kind: state.KindAsset, ID: "A", Name: "n", Count: 2, Size: 30, BlobKey: listKey("ab")}
-	want.ID, _ = core.AssetID(listKey("ab"))
+	want.ID, _ = assets.AssetID(listKey("ab"))
 	if got := persist(r, "S", root, listKey("ab")); !cmp.Equal(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
@@ -60,19 +62,19 @@ func TestAssetMetadataIsFilledIn(t *testing.T) {
 	for name, q := range map[string]core.Request{
 		"argument": &calls.SubmitStep{Session: "S", Parent: root, Number: 2, Module: "m", Target: "t", Type: state.TypeTask,
 			Arguments: []state.Value{{References: []state.Reference{{Kind: state.KindAsset, ID: "Anone"}}}}},
-		"result": &core.ReportResult{Session: "S", Execution: root, Result: state.Result{Type: state.ResultValue,
+		"result": &executions.ReportResult{Session: "S", Execution: root, Result: state.Result{Type: state.ResultValue,
 			Value: &state.Value{References: []state.Reference{{Kind: state.KindAsset, ID: "Anone"}}}}},
-		"use": &core.UseAsset{Session: "S", Execution: root, Asset: "Anone"},
+		"use": &assets.UseAsset{Session: "S", Execution: root, Asset: "Anone"},
 	} {
 		t.Log(name)
 		r.Refused(core.CodeNotFound, q)
 	}
-	for _, q := range []*core.PersistAsset{{Count: 0, BlobKey: listKey("ab")}, {Count: 1, BlobKey: listKey("ab")}, {Count: 2, BlobKey: "ab"}, {Count: 2, Size: -1, BlobKey: listKey("ab")}} {
+	for _, q := range []*assets.PersistAsset{{Count: 0, BlobKey: listKey("ab")}, {Count: 1, BlobKey: listKey("ab")}, {Count: 2, BlobKey: "ab"}, {Count: 2, Size: -1, BlobKey: listKey("ab")}} {
 		q.Session, q.Execution = "S", root
 		r.Refused(core.CodeBadRequest, q)
 	}
-	r.Refused(core.CodeTooLarge, &core.PersistAsset{Session: "S", Execution: root, Count: 2, BlobKey: listKey("ab"), Name: strings.Repeat("n", core.MaxAssetText+1)})
-	r.Refused(core.CodeFenced, &core.PersistAsset{Session: "other", Execution: root, Count: 2, BlobKey: listKey("ef")})
+	r.Refused(core.CodeTooLarge, &assets.PersistAsset{Session: "S", Execution: root, Count: 2, BlobKey: listKey("ab"), Name: strings.Repeat("n", core.MaxAssetText+1)})
+	r.Refused(core.CodeFenced, &assets.PersistAsset{Session: "other", Execution: root, Count: 2, BlobKey: listKey("ef")})
 }
 
 // An asset that the leader found unused is kept if it has been used since.
@@ -88,9 +90,9 @@ func TestOnlyUnusedAssetsAreDeleted(t *testing.T) {
 	r.Now = readAt + 1
 	other := r.OK(rig.SubmitRun(w, r.Now)).ExecutionID
 	r.Step()
-	r.OK(&core.UseAsset{Session: "S", Execution: other, Asset: b.ID})
+	r.OK(&assets.UseAsset{Session: "S", Execution: other, Asset: b.ID})
 	persist(r, "S", other, listKey("ef"))
-	r.OK(&core.DeleteAssets{Assets: []string{a.ID, b.ID, c.ID, "Anone"}, Before: core.AssetGCCutoff(readAt)})
+	r.OK(&assets.DeleteAssets{Assets: []string{a.ID, b.ID, c.ID, "Anone"}, Before: assets.AssetGCCutoff(readAt)})
 	if v := r.Store.View(); v.Asset(a.ID) != nil || v.Asset(b.ID) == nil || v.Asset(c.ID) == nil {
 		t.Errorf("%v %v %v", v.Asset(a.ID), v.Asset(b.ID), v.Asset(c.ID))
 	}
@@ -107,8 +109,8 @@ func TestOnlyUnusedAssetsAreDeleted(t *testing.T) {
 			t.Errorf("no row of the run references %s", ref.ID)
 		}
 	}
-	r.Refused(core.CodeNotFound, &core.UseAsset{Session: "S", Execution: root, Asset: a.ID})
-	r.OK(&core.DeleteAssets{Assets: []string{b.ID}, Before: core.AssetGCCutoff(r.Now)})
+	r.Refused(core.CodeNotFound, &assets.UseAsset{Session: "S", Execution: root, Asset: a.ID})
+	r.OK(&assets.DeleteAssets{Assets: []string{b.ID}, Before: assets.AssetGCCutoff(r.Now)})
 	if r.Store.View().Asset(b.ID) == nil {
 		t.Error("an asset used in the last few minutes was deleted")
 	}

@@ -5,9 +5,10 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 var withCodeHash = state.Cache{All: true, Version: "+0123456789abcdef"}
@@ -53,7 +54,7 @@ func (r *inputsRig) wantRunning(execution string, unchecked ...string) {
 	r.Helper()
 	e := r.Execution(execution)
 	var got []string
-	for _, entry := range core.UncheckedEntries(r.Store.View(), e) {
+	for _, entry := range query.UncheckedEntries(r.Store.View(), e) {
 		got = append(got, entry.Execution)
 	}
 	if e.Result != nil || e.Session == "" || !slices.Equal(got, unchecked) {
@@ -117,7 +118,7 @@ func TestProcessChecksFiles(t *testing.T) {
 	r.finish(first, nil, fileCheck(state.CheckProject))
 	second := r.call(withCodeHash)
 	r.wantRunning(second, first)
-	r.OK(&core.ReportResult{Session: "S1", Execution: second, Reused: first})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: second, Reused: first})
 	r.wantHit(second, first)
 	if origin := r.Execution(second).Origin; origin == nil || origin.At != r.Execution(first).CompletedAt {
 		t.Errorf("the origin is %+v", origin)
@@ -146,8 +147,8 @@ func TestJoinedCallsCompareInputs(t *testing.T) {
 	r.wantHit(changed, first)
 	r.finish(first, []string{"VAT"})
 	r.wantHit(same, first)
-	running := core.Last(r.Store.View(), r.Execution(changed).ID())
-	if other := core.Last(r.Store.View(), r.Execution(alsoChanged).ID()); other.ID() != running.ID() {
+	running := query.Last(r.Store.View(), r.Execution(changed).ID())
+	if other := query.Last(r.Store.View(), r.Execution(alsoChanged).ID()); other.ID() != running.ID() {
 		t.Errorf("equal calls wait for %s and %s", running.ID(), other.ID())
 	}
 	r.wantRunning(running.ID().String())
@@ -168,11 +169,11 @@ func TestAnyNumberOfJoinedCallsCompareInputs(t *testing.T) {
 	}
 	r.finish(first, []string{"VAT"})
 	r.Drain()
-	running := core.Last(r.Store.View(), r.Execution(later[0]).ID())
+	running := query.Last(r.Store.View(), r.Execution(later[0]).ID())
 	r.finish(running.ID().String(), []string{"VAT"})
 	r.Drain()
 	for _, call := range later {
-		if last := core.Last(r.Store.View(), r.Execution(call).ID()); last.ID() != running.ID() {
+		if last := query.Last(r.Store.View(), r.Execution(call).ID()); last.ID() != running.ID() {
 			t.Fatalf("%s has the result of %s, want that of %s", call, last.ID(), running.ID())
 		}
 	}
@@ -206,7 +207,7 @@ func TestArchivedResultKeepsItsInputs(t *testing.T) {
 	}
 	second := r.call(withCodeHash)
 	r.wantRunning(second, first)
-	r.OK(&core.ReportResult{Session: "S1", Execution: second, Reused: first})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: second, Reused: first})
 	r.WantValue(second, "7")
 	r.OK(rig.SetEnv(r.workspace, "VAT", "21"))
 	r.wantRunning(r.call(withCodeHash))

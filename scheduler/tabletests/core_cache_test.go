@@ -6,6 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -77,7 +79,7 @@ func TestCancelledExecutionIsNotCacheHit(t *testing.T) {
 	r.CachedCall(child, 1, state.Cache{}, "1")
 	secondCall := rig.Call("S1", root, 2)
 	secondCall.Cache, secondCall.Arguments = &state.Cache{}, []state.Value{{Data: []byte("1")}}
-	replies := r.Step(&core.Cancel{Workspace: r.Execution(root).Workspace, Execution: child}, secondCall)
+	replies := r.Step(&runs.Cancel{Workspace: r.Execution(root).Workspace, Execution: child}, secondCall)
 	if replies[0].Err != nil || replies[1].Err != nil {
 		t.Fatal(replies)
 	}
@@ -149,7 +151,7 @@ func TestCacheWithDelaysRerunsAndDeferrals(t *testing.T) {
 	root := r.StartRoot()
 	first := r.CachedCall(root, 1, state.Cache{})
 	q := rig.Call("S1", root, 2)
-	q.Cache, q.Delay, q.Defer = &state.Cache{}, 100, &core.Params{}
+	q.Cache, q.Delay, q.Defer = &state.Cache{}, 100, &query.Params{}
 	replaced := r.OK(q).ExecutionID
 	p := *q
 	p.Number = 3

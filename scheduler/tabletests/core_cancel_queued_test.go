@@ -6,6 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // Runs may start, and even finish, between the listing of a backlog and its cancellation.
@@ -15,7 +16,7 @@ func TestCancelOnlyQueued(t *testing.T) {
 	started := r.StartWithLimits(1)
 	r.Occupy("S1", 1, 1)
 	w := r.Execution(started).Workspace
-	cancel := &core.Cancel{Workspace: w, Execution: started, OnlyQueued: true}
+	cancel := &runs.Cancel{Workspace: w, Execution: started, OnlyQueued: true}
 	r.Refused(core.CodeNotQueued, cancel)
 	r.OK(rig.ReportValue("S1", started, "1"))
 	r.Refused(core.CodeNotQueued, cancel)

@@ -7,6 +7,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -86,9 +89,9 @@ func TestCancelRefusals(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	root := r.StartRoot()
-	r.Refused(core.CodeNotFound, &core.Cancel{Workspace: "Wother", Execution: root})
-	r.Refused(core.CodeNotFound, &core.Cancel{Workspace: r.Execution(root).Workspace, Execution: "Rnone:1:1"})
-	r.Refused(core.CodeNotFound, &core.Cancel{Workspace: r.Execution(root).Workspace, Execution: "nonsense"})
+	r.Refused(core.CodeNotFound, &runs.Cancel{Workspace: "Wother", Execution: root})
+	r.Refused(core.CodeNotFound, &runs.Cancel{Workspace: r.Execution(root).Workspace, Execution: "Rnone:1:1"})
+	r.Refused(core.CodeNotFound, &runs.Cancel{Workspace: r.Execution(root).Workspace, Execution: "nonsense"})
 }
 
 func TestCancelHandles(t *testing.T) {
@@ -99,13 +102,13 @@ func TestCancelHandles(t *testing.T) {
 	b := r.OK(rig.Call("S1", root, 2)).ExecutionID
 	ab := r.OK(rig.Call("S1", a, 1)).ExecutionID
 	r.OK(rig.ReportValue("S1", b, "1"))
-	r.OK(&core.CancelHandles{Session: "S1", Execution: root, Handles: []string{"Rnone:1:1", "nonsense", b, a}})
+	r.OK(&runs.CancelHandles{Session: "S1", Execution: root, Handles: []string{"Rnone:1:1", "nonsense", b, a}})
 	r.Drain()
 	if got := [4]string{r.Result(root), r.Result(a), r.Result(b), r.Result(ab)}; got != [4]string{"none", "cancelled", "value", "cancelled"} {
 		t.Errorf("results %v", got)
 	}
-	r.Step(&core.LoseSession{Session: "S1"})
-	r.Refused(core.CodeFenced, &core.CancelHandles{Session: "S1", Execution: root, Handles: []string{b}})
+	r.Step(&sessions.LoseSession{Session: "S1"})
+	r.Refused(core.CodeFenced, &runs.CancelHandles{Session: "S1", Execution: root, Handles: []string{b}})
 }
 
 func TestCancelDeepRecursion(t *testing.T) {
@@ -167,7 +170,7 @@ func TestUnsweptDescendantsCountAsCancelled(t *testing.T) {
 	r := rig.New(t)
 	root := r.StartRoot()
 	savedSoft := r.Soft
-	r.Soft = core.Soft{}
+	r.Soft = query.Soft{}
 	ids := r.CreateDescendants(root, 2_000, false)
 	r.Soft = savedSoft
 	r.Step() // places 8
@@ -178,7 +181,7 @@ func TestUnsweptDescendantsCountAsCancelled(t *testing.T) {
 	if assigned == root || assigned == ids[0] {
 		t.Fatalf("unexpected assigned execution %s", assigned)
 	}
-	r.Soft = core.Soft{}
+	r.Soft = query.Soft{}
 	queued := ids[len(ids)-1]
 	grandchild := r.OK(rig.Call("S1", assigned, 1)).ExecutionID
 	before := r.Result(assigned)

@@ -7,16 +7,21 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/celery"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // newCeleryRig returns a rig whose workspace can record cancellations.
 func newCeleryRig(t *testing.T) *rig.Rig {
 	r := rig.New(t)
 	r.Session("S1", 4)
-	r.OK(&deployments.RegisterManifests{Workspace: r.Workspace(), Modules: []core.ModuleManifest{{Module: core.CeleryModule, Workflows: []core.WorkflowDefinition{{Name: core.CeleryCancelled}}},
+	r.OK(&deployments.RegisterManifests{Workspace: r.Workspace(), Modules: []core.ModuleManifest{{Module: query.CeleryModule, Workflows: []core.WorkflowDefinition{{Name: query.CeleryCancelled}}},
 		{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "flow", CeleryQueue: "celery"}}}}})
 	return r
 }
@@ -24,7 +29,7 @@ func newCeleryRig(t *testing.T) *rig.Rig {
 func sendCeleryTask(r *rig.Rig, id string) string {
 	r.Helper()
 	submission := rig.SubmitRun(r.Workspace(), r.Now)
-	submission.Labels, submission.Retries = state.Labels{core.CeleryIDLabel: id}, &state.Retries{}
+	submission.Labels, submission.Retries = state.Labels{query.CeleryIDLabel: id}, &state.Retries{}
 	submission.Arguments = []state.Value{{Data: fmt.Appendf(nil, "%q", id)}}
 	return r.OK(submission).ExecutionID
 }
@@ -32,7 +37,7 @@ func sendCeleryTask(r *rig.Rig, id string) string {
 func startCeleryTask(r *rig.Rig, id string) string {
 	r.Helper()
 	execution := sendCeleryTask(r, id)
-	r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: execution, Writes: []core.CheckpointWrite{{Name: core.CeleryStartedCheckpoint, Value: &state.Value{Data: []byte("1")}}}})
+	r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: execution, Writes: []query.CheckpointWrite{{Name: query.CeleryStartedCheckpoint, Value: &state.Value{Data: []byte("1")}}}})
 	return execution
 }
 
@@ -41,7 +46,7 @@ func wantRecorded(r *rig.Rig, want ...string) {
 	r.Helper()
 	var got []string
 	v := r.Store.View()
-	for run := range v.RunsByTarget(r.Workspace(), core.CeleryModule, core.CeleryCancelled, 0, "") {
+	for run := range v.RunsByTarget(r.Workspace(), query.CeleryModule, query.CeleryCancelled, 0, "") {
 		arguments := v.Step(state.StepID{Run: run.ID, Number: 1}).Arguments
 		got = append(got, fmt.Sprintf("%s %s", arguments[1].Data, arguments[0].Data))
 	}
@@ -52,7 +57,7 @@ func wantRecorded(r *rig.Rig, want ...string) {
 
 func wantRedelivery(r *rig.Rig, execution, wantFollows string, wantRevoked bool) {
 	r.Helper()
-	if follows, revoked := core.Redelivery(r.Store.View(), r.Execution(execution)); follows != wantFollows || revoked != wantRevoked {
+	if follows, revoked := query.Redelivery(r.Store.View(), r.Execution(execution)); follows != wantFollows || revoked != wantRevoked {
 		r.Errorf("%s follows %q and is revoked: %t, want %q and %t", execution, follows, revoked, wantFollows, wantRevoked)
 	}
 }
@@ -61,7 +66,7 @@ func TestRevokeTasks(t *testing.T) {
 	t.Parallel()
 	r := newCeleryRig(t)
 	running, waiting, other := startCeleryTask(r, "a"), sendCeleryTask(r, "b"), sendCeleryTask(r, "c")
-	revoke := &core.RevokeTasks{Workspace: r.Workspace(), IDs: []string{"a", "b", "later"}}
+	revoke := &celery.RevokeTasks{Workspace: r.Workspace(), IDs: []string{"a", "b", "later"}}
 	r.OK(revoke)
 	r.WantResults([]string{running, waiting, other}, "none", "cancelled", "none")
 	revoke.Terminate = true
@@ -71,12 +76,12 @@ func TestRevokeTasks(t *testing.T) {
 
 	wantRedelivery(r, sendCeleryTask(r, "later"), "submission", true)
 	wantRedelivery(r, other, "submission", false)
-	r.Now += core.RevocationWindow + 1
+	r.Now += query.RevocationWindow + 1
 	r.Drain()
 	wantRedelivery(r, sendCeleryTask(r, "later"), "submission", false)
 
-	for _, ids := range [][]string{nil, {""}, {"two\nlines"}, make([]string, core.MaxRevokedTasks+1)} {
-		r.Refused(core.CodeBadRequest, &core.RevokeTasks{Workspace: r.Workspace(), IDs: ids})
+	for _, ids := range [][]string{nil, {""}, {"two\nlines"}, make([]string, query.MaxRevokedTasks+1)} {
+		r.Refused(core.CodeBadRequest, &celery.RevokeTasks{Workspace: r.Workspace(), IDs: ids})
 	}
 }
 
@@ -85,17 +90,17 @@ func TestRevokeSparesUnmarkedTasks(t *testing.T) {
 	t.Parallel()
 	r := newCeleryRig(t)
 	target := state.DeclaredTarget{Module: "m", Name: "flow", Type: state.TypeWorkflow, AcksLate: true}
-	r.OK(&core.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{target}})
+	r.OK(&sessions.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{target}})
 	running := sendCeleryTask(r, "a")
 	awaiting := sendCeleryTask(r, "b")
-	if !core.StartsUnmarked(r.Execution(running)) {
+	if !query.StartsUnmarked(r.Execution(running)) {
 		t.Fatal("the task has to wait for its mark")
 	}
-	r.OK(&core.RevokeTasks{Workspace: r.Workspace(), IDs: []string{"a", "b"}})
+	r.OK(&celery.RevokeTasks{Workspace: r.Workspace(), IDs: []string{"a", "b"}})
 	attempt := &state.Value{Data: []byte("1")}
-	mark := []core.CheckpointWrite{
-		{Name: core.CeleryStartedCheckpoint, Value: attempt},
-		{Name: core.CeleryAwaitingCheckpoint, Value: attempt},
+	mark := []query.CheckpointWrite{
+		{Name: query.CeleryStartedCheckpoint, Value: attempt},
+		{Name: query.CeleryAwaitingCheckpoint, Value: attempt},
 	}
 	r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: running, Writes: mark[:1]})
 	r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: awaiting, Writes: mark})
@@ -103,8 +108,8 @@ func TestRevokeSparesUnmarkedTasks(t *testing.T) {
 	wantRecorded(r, `"b" false`)
 
 	step := r.Execution(awaiting).ID().StepID().String()
-	rerun := r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Step: step}).ExecutionID
-	if e := r.Execution(rerun); e.Session == "" || core.StartsUnmarked(e) {
+	rerun := r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Step: step}).ExecutionID
+	if e := r.Execution(rerun); e.Session == "" || query.StartsUnmarked(e) {
 		t.Errorf("a rerun must be assigned, and wait for its mark: %+v", e)
 	}
 }
@@ -114,8 +119,8 @@ func TestRevokeTasksFromAnExecution(t *testing.T) {
 	t.Parallel()
 	r := newCeleryRig(t)
 	caller, waiting := sendCeleryTask(r, "a"), sendCeleryTask(r, "b")
-	r.Refused(core.CodeFenced, &core.RevokeTasks{Session: "S2", Execution: caller, Workspace: r.Workspace(), IDs: []string{"b"}})
-	r.OK(&core.RevokeTasks{Session: "S1", Execution: caller, Workspace: "another", IDs: []string{"b"}})
+	r.Refused(core.CodeFenced, &celery.RevokeTasks{Session: "S2", Execution: caller, Workspace: r.Workspace(), IDs: []string{"b"}})
+	r.OK(&celery.RevokeTasks{Session: "S1", Execution: caller, Workspace: "another", IDs: []string{"b"}})
 	r.WantResults([]string{caller, waiting}, "none", "cancelled")
 }
 
@@ -131,9 +136,9 @@ func TestCeleryCancellationIsRecordedOnce(t *testing.T) {
 	r.OK(r.Cancel(task))
 	r.OK(r.Cancel(task))
 	r.Drain()
-	r.OK(&core.EndLease{Session: "S1", Execution: task})
+	r.OK(&sessions.EndLease{Session: "S1", Execution: task})
 	expired := sendCeleryTask(r, "b")
-	r.OK(&core.CancelHandles{Session: "S1", Execution: expired, Handles: []string{expired}})
+	r.OK(&runs.CancelHandles{Session: "S1", Execution: expired, Handles: []string{expired}})
 	wantRecorded(r, `"a" true`)
 }
 
@@ -147,13 +152,13 @@ func TestRedeliveryNamesHowTheTaskEnded(t *testing.T) {
 	} {
 		r := newCeleryRig(t)
 		first, unstarted := startCeleryTask(r, "a"), sendCeleryTask(r, "b")
-		r.OK(&core.ReportResult{Session: "S1", Execution: first, Result: result})
-		r.OK(&core.ReportResult{Session: "S1", Execution: unstarted, Result: result})
+		r.OK(&executions.ReportResult{Session: "S1", Execution: first, Result: result})
+		r.OK(&executions.ReportResult{Session: "S1", Execution: unstarted, Result: result})
 		wantRedelivery(r, state.ExtractRunID(unstarted)+":1:2", "submission", false)
 		second := state.ExtractRunID(first) + ":1:2"
 		wantRedelivery(r, second, want, false)
 		// The attempt that should report the result is lost too.
-		r.OK(&core.ReportResult{Session: "S1", Execution: second, Result: state.Result{Type: state.ResultAbandoned}})
+		r.OK(&executions.ReportResult{Session: "S1", Execution: second, Result: state.Result{Type: state.ResultAbandoned}})
 		wantRedelivery(r, state.ExtractRunID(first)+":1:3", want, false)
 	}
 }
@@ -165,11 +170,11 @@ func TestRerunOfAnUnfinishedCeleryTask(t *testing.T) {
 	first := startCeleryTask(r, "a")
 	run := state.ExtractRunID(first)
 	second := r.OK(r.Rerun(run + ":1")).ExecutionID
-	r.OK(&core.EndLease{Session: "S1", Execution: first})
+	r.OK(&sessions.EndLease{Session: "S1", Execution: first})
 	r.Drain()
 	wantRecorded(r)
 	wantRedelivery(r, second, "rerun", false)
-	r.OK(&core.ReportResult{Session: "S1", Execution: second, Result: state.Result{Type: state.ResultAbandoned}})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: second, Result: state.Result{Type: state.ResultAbandoned}})
 	wantRedelivery(r, run+":1:3", "rerun", false)
 }
 
@@ -180,7 +185,7 @@ func TestCorrectedVariablesReachUnstartedCeleryTasks(t *testing.T) {
 	started, unstarted := startCeleryTask(r, "a"), sendCeleryTask(r, "b")
 	r.OK(rig.SetEnv(r.Workspace(), "A", "right"))
 	for first, wantKept := range map[string]bool{started: true, unstarted: false} {
-		r.OK(&core.ReportResult{Session: "S1", Execution: first, Result: state.Result{Type: state.ResultError, Error: &state.Error{}}})
+		r.OK(&executions.ReportResult{Session: "S1", Execution: first, Result: state.Result{Type: state.ResultError, Error: &state.Error{}}})
 		if kept := r.Env(state.ExtractRunID(first)+":1:2") == r.Env(first); kept != wantKept {
 			t.Errorf("the attempt after %s has kept its variables: %v, want %v", first, kept, wantKept)
 		}
@@ -196,7 +201,7 @@ func TestOnlyRegistrationMakesCeleryTask(t *testing.T) {
 		r := newCeleryRig(t)
 		r.OK(&deployments.RegisterManifests{Workspace: r.Workspace(), Modules: []core.ModuleManifest{rig.Module("m", "flow "+definition)}})
 		e := r.Execution(sendCeleryTask(r, "a"))
-		if got := core.CeleryID(r.Store.View(), e); got != want {
+		if got := query.CeleryID(r.Store.View(), e); got != want {
 			t.Errorf("the ID is %q with %s, want %q", got, definition, want)
 		}
 	}

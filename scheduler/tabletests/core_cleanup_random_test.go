@@ -9,7 +9,11 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // TestRandomCleanups applies random requests to nested workflows, several per batch. Nothing but a
@@ -52,17 +56,17 @@ func randomCleanupRequest(random *rand.Rand, e *state.Execution, number int64) c
 	id := e.ID().String()
 	switch random.IntN(16) {
 	case 0:
-		return &core.Cancel{Workspace: e.Workspace, Execution: id, Force: random.IntN(5) == 0}
+		return &runs.Cancel{Workspace: e.Workspace, Execution: id, Force: random.IntN(5) == 0}
 	case 1:
-		return &core.SyncCleanup{Session: "S1", Execution: id, Timeout: rig.CleanupTimeout, TimedOut: "too slow"}
+		return &executions.SyncCleanup{Session: "S1", Execution: id, Timeout: rig.CleanupTimeout, TimedOut: "too slow"}
 	case 2:
-		return &core.Suspend{Session: "S1", Execution: id, Delay: random.Int64N(rig.CleanupTimeout), Replays: true}
+		return &executions.Suspend{Session: "S1", Execution: id, Delay: random.Int64N(rig.CleanupTimeout), Replays: true}
 	case 3:
-		return &core.EndLease{Session: "S1", Execution: id}
+		return &sessions.EndLease{Session: "S1", Execution: id}
 	case 4:
 		return rig.ReportValue("S1", id, "1")
 	case 5, 6, 7, 8:
-		return &core.SyncCleanup{Session: "S1", Execution: id, Timeout: rig.CleanupTimeout, Raised: true}
+		return &executions.SyncCleanup{Session: "S1", Execution: id, Timeout: rig.CleanupTimeout, Raised: true}
 	}
 	c := rig.Call("S1", id, number)
 	if c.Equal, c.Cleanup = int(number), e.CleaningUp() && random.IntN(2) == 0; random.IntN(3) == 0 {
@@ -83,8 +87,8 @@ func (r *cleanupRig) checkCleanups() {
 		case e.Interruption != nil && e.Result != nil && e.Result.Retry == 0 && e.Result.Type != state.ResultCancelled && e.Result.Type != e.Interruption.Outcome:
 			r.Fatalf("%s was interrupted, and has ended with %s", e.ID(), e.Result.Type)
 		case e.Result == nil && !e.CleaningUp():
-			for step := e.ID().StepID(); !v.Step(step).Cleanup && core.ParentOf(v, step) != nil; {
-				if step = core.ParentOf(v, step).ID().StepID(); v.LatestAttempt(step).Interruption != nil {
+			for step := e.ID().StepID(); !v.Step(step).Cleanup && query.ParentOf(v, step) != nil; {
+				if step = query.ParentOf(v, step).ID().StepID(); v.LatestAttempt(step).Interruption != nil {
 					r.Fatalf("%s continues, although %s was interrupted", e.ID(), step)
 				}
 			}

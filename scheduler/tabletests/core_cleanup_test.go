@@ -9,8 +9,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // cleanupRig has a running workflow with the cleanup option, and one unfinished call.
@@ -25,7 +28,7 @@ func newCleanupRig(t *testing.T, options state.Options) *cleanupRig {
 	submit.Options = options
 	r.Session("S1", 8)
 	r.root = r.OK(submit).ExecutionID
-	r.OK(&core.SyncCleanup{Session: "S1", Execution: r.root, Timeout: rig.CleanupTimeout})
+	r.OK(&executions.SyncCleanup{Session: "S1", Execution: r.root, Timeout: rig.CleanupTimeout})
 	r.work = r.OK(rig.Call("S1", r.root, 1)).ExecutionID
 	return r
 }
@@ -35,15 +38,15 @@ func (r *cleanupRig) latest() *state.Execution {
 }
 
 func (r *cleanupRig) cancel(force bool) {
-	r.OK(&core.Cancel{Workspace: r.Workspace(), Execution: r.root, Force: force})
+	r.OK(&runs.Cancel{Workspace: r.Workspace(), Execution: r.root, Force: force})
 }
 
 func (r *cleanupRig) timeOut() {
-	r.OK(&core.SyncCleanup{Session: "S1", Execution: r.root, Timeout: rig.CleanupTimeout, TimedOut: "too slow"})
+	r.OK(&executions.SyncCleanup{Session: "S1", Execution: r.root, Timeout: rig.CleanupTimeout, TimedOut: "too slow"})
 }
 
 func (r *cleanupRig) isReady() bool {
-	return r.OK(&core.SyncCleanup{Session: "S1", Execution: r.root, Timeout: rig.CleanupTimeout, Raised: true}).Ready
+	return r.OK(&executions.SyncCleanup{Session: "S1", Execution: r.root, Timeout: rig.CleanupTimeout, Raised: true}).Ready
 }
 
 func (r *cleanupRig) cleanupCall() *calls.SubmitStep {
@@ -72,7 +75,7 @@ func TestOnlyCleanupCallsStartAfterInterruption(t *testing.T) {
 	t.Parallel()
 	r := newCleanupRig(t, state.Options{})
 	// All in one batch, so that the sweep finds both calls.
-	replies := r.Step(&core.Cancel{Workspace: r.Workspace(), Execution: r.root}, rig.Call("S1", r.root, 2), r.cleanupCall())
+	replies := r.Step(&runs.Cancel{Workspace: r.Workspace(), Execution: r.root}, rig.Call("S1", r.root, 2), r.cleanupCall())
 	undo := replies[2].Response.ExecutionID
 	late := r.OK(rig.Call("S1", r.root, 3)).ExecutionID
 	r.cancel(false)
@@ -89,7 +92,7 @@ func TestOnlyCleanupCallsStartAfterInterruption(t *testing.T) {
 func TestEndsOfCleanup(t *testing.T) {
 	t.Parallel()
 	report := func(result state.Result) func(*cleanupRig) {
-		return func(r *cleanupRig) { r.OK(&core.ReportResult{Session: "S1", Execution: r.root, Result: result}) }
+		return func(r *cleanupRig) { r.OK(&executions.ReportResult{Session: "S1", Execution: r.root, Result: result}) }
 	}
 	for name, c := range map[string]struct {
 		end              func(*cleanupRig)
@@ -97,7 +100,7 @@ func TestEndsOfCleanup(t *testing.T) {
 	}{
 		"returns": {func(r *cleanupRig) { r.OK(rig.ReportValue("S1", r.root, "1")) }, "cancelled none", "did not wait"},
 		"continues": {func(r *cleanupRig) {
-			r.OK(&core.ReportResult{Session: "S1", Execution: r.root, Continue: &core.ContinueAsNew{}})
+			r.OK(&executions.ReportResult{Session: "S1", Execution: r.root, Continue: &executions.ContinueAsNew{}})
 		}, "cancelled none", "did not wait"},
 		"raises":    {report(state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Message: "boom"}}), "cancelled none", "did not finish: E: boom"},
 		"is lost":   {report(state.Result{Type: state.ResultAbandoned, Reason: "gone"}), "cancelled none", "did not finish: gone"},
@@ -134,14 +137,16 @@ func TestCleanupWaitsForCancelledProcesses(t *testing.T) {
 
 func TestCleanupContinuesInNextAttempt(t *testing.T) {
 	t.Parallel()
-	sleep := func(r *cleanupRig) { r.OK(&core.Suspend{Session: "S1", Execution: r.root, Delay: 1e9, Replays: true}) }
+	sleep := func(r *cleanupRig) {
+		r.OK(&executions.Suspend{Session: "S1", Execution: r.root, Delay: 1e9, Replays: true})
+	}
 	for name, steps := range map[string]func(*cleanupRig){
 		"asleep":         func(r *cleanupRig) { sleep(r); r.cancel(false) },
 		"falling asleep": func(r *cleanupRig) { r.cancel(false); sleep(r) },
 		"lost": func(r *cleanupRig) {
 			r.cancel(false)
 			r.Now += 1000
-			r.OK(&core.EndLease{Session: "S1", Execution: r.root})
+			r.OK(&sessions.EndLease{Session: "S1", Execution: r.root})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -187,7 +192,7 @@ func TestRetryAfterCleanup(t *testing.T) {
 func TestRerunAfterCleanup(t *testing.T) {
 	t.Parallel()
 	r := newCleanupRig(t, state.Options{Durable: true})
-	rerun := &core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Step: r.latest().ID().StepID().String()}
+	rerun := &runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Step: r.latest().ID().StepID().String()}
 	r.cancel(false)
 	r.startCleanup()
 	r.Refused(core.CodeCancelled, rerun)
@@ -207,8 +212,8 @@ func TestCalledWorkflowCleansUp(t *testing.T) {
 		c := rig.Call("S1", root, 1)
 		c.Target, c.Type = "flow", state.TypeWorkflow
 		child := r.Execution(r.OK(c).ExecutionID).Result.Link
-		r.OK(&core.SyncCleanup{Session: "S1", Execution: child, Timeout: rig.CleanupTimeout})
-		r.OK(&core.Cancel{Workspace: r.Workspace(), Execution: root, Force: force})
+		r.OK(&executions.SyncCleanup{Session: "S1", Execution: child, Timeout: rig.CleanupTimeout})
+		r.OK(&runs.Cancel{Workspace: r.Workspace(), Execution: root, Force: force})
 		if r.Drain(); r.Result(child) != want || r.Execution(child).CleaningUp() == force {
 			t.Errorf("with force=%t, the child is %+v", force, r.Execution(child))
 		}
@@ -235,7 +240,7 @@ func TestShieldedCallSurvivesInterruption(t *testing.T) {
 	if r.expectResults("cancelled none", r.work, shielded); !r.isReady() {
 		t.Error("the clean-up waits for a call that was not cancelled")
 	}
-	r.OK(&core.ReportResult{Session: "S1", Execution: shielded, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Message: "boom"}}})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: shielded, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Message: "boom"}}})
 	r.OK(rig.ReportValue("S1", r.root, "null"))
 	if got := strings.Join(r.latest().Warnings, ""); !strings.Contains(got, "did not succeed: E: boom") {
 		t.Errorf("the warnings are %q", got)

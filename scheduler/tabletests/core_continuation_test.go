@@ -7,13 +7,14 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
-func continueWith(execution, argument string) *core.ReportResult {
+func continueWith(execution, argument string) *executions.ReportResult {
 	q := rig.ReportValue("S1", execution, "null")
-	q.Continue = &core.ContinueAsNew{Arguments: []state.Value{{Data: []byte(argument)}}}
+	q.Continue = &executions.ContinueAsNew{Arguments: []state.Value{{Data: []byte(argument)}}}
 	return q
 }
 
@@ -153,7 +154,7 @@ func TestContinueAsNewRefusals(t *testing.T) {
 		q.Target = "unserved"
 		r.OK(q)
 	}
-	for range core.MaxBusyRuns + 1 {
+	for range executions.MaxBusyRuns + 1 {
 		root = continueAsNew(r, root)
 		unserved(root)
 	}

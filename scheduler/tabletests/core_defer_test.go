@@ -6,12 +6,13 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/google/go-cmp/cmp"
 )
 
 // deferredCall makes a call that is due after delay milliseconds and is replaced by later calls
 // with the same arguments.
-func deferredCall(r *rig.Rig, parent string, number, delay int64, p core.Params, arguments ...string) string {
+func deferredCall(r *rig.Rig, parent string, number, delay int64, p query.Params, arguments ...string) string {
 	r.Helper()
 	c := rig.Call("S1", parent, number)
 	c.Delay, c.Defer = delay, &p
@@ -25,21 +26,21 @@ func TestOnlyLastDeferredCallRuns(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	root := r.StartRoot()
-	first := deferredCall(r, root, 1, 100, core.Params{All: true}, "1", "2")
+	first := deferredCall(r, root, 1, 100, query.Params{All: true}, "1", "2")
 	r.Now += 50
-	second := deferredCall(r, root, 2, 100, core.Params{All: true}, "1", "2")
-	other := deferredCall(r, root, 3, 100, core.Params{All: true}, "1", "3")
+	second := deferredCall(r, root, 2, 100, query.Params{All: true}, "1", "2")
+	other := deferredCall(r, root, 3, 100, query.Params{All: true}, "1", "3")
 	r.Now += 60
 	if r.Drain(); r.Execution(first).Session != "" || r.Execution(second).Session != "" {
 		t.Fatal("the delay was not reset")
 	}
-	third := deferredCall(r, root, 4, 100, core.Params{All: true}, "1", "2")
+	third := deferredCall(r, root, 4, 100, query.Params{All: true}, "1", "2")
 	if diff := cmp.Diff([]string{"deferred " + second, "deferred " + third, "none", "none"}, r.Links(first, second, third, other)); diff != "" {
 		t.Error(diff)
 	}
 	r.Now += 100
 	r.Drain()
-	lateCall := deferredCall(r, root, 5, 0, core.Params{All: true}, "1", "2") // the third has started
+	lateCall := deferredCall(r, root, 5, 0, query.Params{All: true}, "1", "2") // the third has started
 	r.OK(rig.ReportValue("S1", third, "7"))
 	if r.Outcome(first) != "value" || r.Outcome(second) != "value" || r.Outcome(lateCall) != "none" || r.Outcome(other) != "none" {
 		t.Errorf("outcomes: %s %s %s %s", r.Outcome(first), r.Outcome(second), r.Outcome(lateCall), r.Outcome(other))
@@ -50,17 +51,17 @@ func TestDeferKeyUsesSelectedArguments(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	root := r.StartRoot()
-	a := deferredCall(r, root, 1, 100, core.Params{Indexes: []int{1}}, "1", "2")
-	b := deferredCall(r, root, 2, 100, core.Params{Indexes: []int{1}}, "9", "2")
-	c := deferredCall(r, root, 3, 100, core.Params{Indexes: []int{1}}, "9", "3")
-	d := deferredCall(r, root, 4, 100, core.Params{Indexes: []int{5}}, "9", "3") // a missing argument
-	e := deferredCall(r, root, 5, 100, core.Params{}, "1", "2")
-	f := deferredCall(r, root, 6, 100, core.Params{}, "7")
+	a := deferredCall(r, root, 1, 100, query.Params{Indexes: []int{1}}, "1", "2")
+	b := deferredCall(r, root, 2, 100, query.Params{Indexes: []int{1}}, "9", "2")
+	c := deferredCall(r, root, 3, 100, query.Params{Indexes: []int{1}}, "9", "3")
+	d := deferredCall(r, root, 4, 100, query.Params{Indexes: []int{5}}, "9", "3") // a missing argument
+	e := deferredCall(r, root, 5, 100, query.Params{}, "1", "2")
+	f := deferredCall(r, root, 6, 100, query.Params{}, "7")
 	if diff := cmp.Diff([]string{"deferred " + b, "none", "none", "none", "deferred " + f, "none"}, r.Links(a, b, c, d, e, f)); diff != "" {
 		t.Error(diff)
 	}
 	bad := rig.Call("S1", root, 7)
-	bad.Defer = &core.Params{Indexes: []int{-1}}
+	bad.Defer = &query.Params{Indexes: []int{-1}}
 	r.Refused(core.CodeBadRequest, bad)
 }
 
@@ -70,15 +71,15 @@ func TestCallWithLatestDueTimeSurvives(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	root := r.StartRoot()
-	delayedCall := deferredCall(r, root, 1, 100, core.Params{})
-	immediateCall := deferredCall(r, root, 2, 0, core.Params{})
+	delayedCall := deferredCall(r, root, 1, 100, query.Params{})
+	immediateCall := deferredCall(r, root, 2, 0, query.Params{})
 	if diff := cmp.Diff([]string{"none", "deferred " + delayedCall}, r.Links(delayedCall, immediateCall)); diff != "" {
 		t.Error(diff)
 	}
 	r.Now += 100
 	r.Drain()
 	r.Occupy("S1", 8, 1)
-	a, b := deferredCall(r, root, 3, 0, core.Params{}), deferredCall(r, root, 4, 0, core.Params{})
+	a, b := deferredCall(r, root, 3, 0, query.Params{}), deferredCall(r, root, 4, 0, query.Params{})
 	if diff := cmp.Diff([]string{"deferred " + b, "none"}, r.Links(a, b)); diff != "" {
 		t.Error(diff)
 	}
@@ -91,7 +92,7 @@ func TestDeferralCrossesRuns(t *testing.T) {
 	var ids []string
 	for range 3 {
 		s := rig.SubmitRun(w, r.Now)
-		s.Delay, s.Defer = 100, &core.Params{All: true}
+		s.Delay, s.Defer = 100, &query.Params{All: true}
 		ids = append(ids, r.OK(s).ExecutionID)
 	}
 	if diff := cmp.Diff([]string{"deferred " + ids[1], "deferred " + ids[2], "none"}, r.Links(ids...)); diff != "" {
@@ -117,10 +118,10 @@ func TestCancelledCallDoesNotReplaceOthers(t *testing.T) {
 		c.Delay = 1000
 		r.OK(c)
 	}
-	cancelledCall := deferredCall(r, root, core.MaxSweep+200, 1000, core.Params{})
+	cancelledCall := deferredCall(r, root, core.MaxSweep+200, 1000, query.Params{})
 	r.Step(r.Cancel(root), func() core.Request { // in the same entry, before the sweep reaches it
 		c := rig.Call("S1", other, 1)
-		c.Delay, c.Defer = 10, &core.Params{}
+		c.Delay, c.Defer = 10, &query.Params{}
 		return c
 	}())
 	live := r.Last.Replies[1].Response.ExecutionID
@@ -135,20 +136,20 @@ func TestRetryParticipatesInDeferral(t *testing.T) {
 	r := rig.New(t)
 	root := r.StartRoot()
 	c := rig.Call("S1", root, 1)
-	c.Retries, c.Defer = rig.LimitedRetries(2, 100, 200), &core.Params{}
+	c.Retries, c.Defer = rig.LimitedRetries(2, 100, 200), &query.Params{}
 	first := r.OK(c).ExecutionID
-	waiting := deferredCall(r, root, 2, 50, core.Params{})
+	waiting := deferredCall(r, root, 2, 50, query.Params{})
 	r.OK(rig.Failed("S1", first, state.ResultError)) // retried in 100 ms, later than the call
 	if diff := cmp.Diff([]string{"error", "none", "deferred " + rig.Next(first, 1)}, r.Links(first, rig.Next(first, 1), waiting)); diff != "" {
 		t.Error(diff)
 	}
-	newer := deferredCall(r, root, 3, 500, core.Params{})
+	newer := deferredCall(r, root, 3, 500, query.Params{})
 	if diff := cmp.Diff([]string{"deferred " + newer, "deferred " + rig.Next(first, 1)}, r.Links(rig.Next(first, 1), waiting)); diff != "" {
 		t.Error(diff)
 	}
 	var chain []string
 	id, _ := state.ParseExecutionID(newer)
-	for e := range core.Chain(r.Store.View(), id) {
+	for e := range query.Chain(r.Store.View(), id) {
 		chain = append(chain, e.ID().String())
 	}
 	if diff := cmp.Diff([]string{newer, rig.Next(first, 1), first, waiting}, chain); diff != "" {
@@ -161,7 +162,7 @@ func TestRetryParticipatesInDeferral(t *testing.T) {
 func TestCallIsNotDeferredToDurableRetryOfItsCaller(t *testing.T) {
 	t.Parallel()
 	deferred := func(r *rig.Rig, parent string, number int64) string {
-		return deferredCall(r, parent, number, 10, core.Params{})
+		return deferredCall(r, parent, number, 10, query.Params{})
 	}
 	for _, c := range []struct {
 		name    string
@@ -176,9 +177,9 @@ func TestCallIsNotDeferredToDurableRetryOfItsCaller(t *testing.T) {
 		}, "none"},
 		{"a call that superseded its own", true, func(r *rig.Rig, root, task string) string {
 			deferred(r, task, 1)
-			return deferredCall(r, root, 2, 10, core.Params{}, "2")
+			return deferredCall(r, root, 2, 10, query.Params{}, "2")
 		}, "none"},
-		{"an unrelated call", true, func(r *rig.Rig, root, _ string) string { return deferredCall(r, root, 2, 10, core.Params{}, "2") }, "deferred"},
+		{"an unrelated call", true, func(r *rig.Rig, root, _ string) string { return deferredCall(r, root, 2, 10, query.Params{}, "2") }, "deferred"},
 		{"its own call, not durable", false, func(r *rig.Rig, _, task string) string { return deferred(r, task, 1) }, "deferred"},
 		{"its own call, not durable, while another call waits", false, func(r *rig.Rig, root, task string) string {
 			callWaitingFor(r, root, 3, []int{0}, rig.Refs(r.OK(rig.Call("S1", root, 2)).ExecutionID))
@@ -189,7 +190,7 @@ func TestCallIsNotDeferredToDurableRetryOfItsCaller(t *testing.T) {
 			r := rig.New(t)
 			root := r.StartDurableRun(func(q *core.SubmitRun) { q.Durable = c.durable })
 			q := rig.Call("S1", root, 1)
-			q.Defer, q.Retries = &core.Params{}, &state.Retries{Limit: new(1), BackoffMin: 100, BackoffMax: 100}
+			q.Defer, q.Retries = &query.Params{}, &state.Retries{Limit: new(1), BackoffMin: 100, BackoffMax: 100}
 			task := r.OK(q).ExecutionID
 			pending := c.pending(r, root, task)
 			r.OK(rig.Failed("S1", task, state.ResultError))

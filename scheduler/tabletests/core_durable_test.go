@@ -8,7 +8,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 func TestOnlyACrashLoopEndsARun(t *testing.T) {
@@ -20,7 +23,7 @@ func TestOnlyACrashLoopEndsARun(t *testing.T) {
 	save := func(name string, step int) action {
 		return func(r *rig.Rig, id string) {
 			value := &state.Value{Data: fmt.Append(nil, step*r.Execution(id).Attempt)}
-			r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: id, Writes: []core.CheckpointWrite{{Name: name, Value: value}}})
+			r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: id, Writes: []query.CheckpointWrite{{Name: name, Value: value}}})
 		}
 	}
 	var (
@@ -29,7 +32,7 @@ func TestOnlyACrashLoopEndsARun(t *testing.T) {
 		submit   action = func(r *rig.Rig, id string) { r.DurableCall(id, 1, "1", 0) }
 		call     action = func(r *rig.Rig, id string) { await(r, id, r.DurableCall(id, 1, "1", 0)) }
 		elect    action = func(r *rig.Rig, _ string) { r.NewLeader = true }
-		loseNode action = func(r *rig.Rig, id string) { r.OK(&core.EndLease{Session: "S1", Execution: id, Reason: "gone"}) }
+		loseNode action = func(r *rig.Rig, id string) { r.OK(&sessions.EndLease{Session: "S1", Execution: id, Reason: "gone"}) }
 		fence    action = func(r *rig.Rig, id string) { r.OK(rig.Failed("S1", id, state.ResultAbandoned)) }
 		crash    action = func(r *rig.Rig, id string) { r.OK(rig.ProcessDied("S1", id)) }
 	)
@@ -50,12 +53,12 @@ func TestOnlyACrashLoopEndsARun(t *testing.T) {
 		"crashing after a change":  {save("time", 1), crash, excused - 1},
 		"killing after a change":   {save("time", 1), loseNode, excused - 1},
 		"repeating a checkpoint":   {save("epoch", 0), fence, core.MaxLosses},
-		"counting Celery's starts": {save(core.CeleryStartedCheckpoint, 1), crash, core.MaxLosses},
+		"counting Celery's starts": {save(query.CeleryStartedCheckpoint, 1), crash, core.MaxLosses},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig.New(t)
 			id := r.StartDurableRun()
-			r.OK(&core.SyncCleanup{Session: "S1", Execution: id, Timeout: rig.CleanupTimeout})
+			r.OK(&executions.SyncCleanup{Session: "S1", Execution: id, Timeout: rig.CleanupTimeout})
 			for ; r.Execution(id).Attempt < never; id = rig.Next(id, 1) {
 				r.Now++
 				tt.do(r, id)

@@ -7,6 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 func TestStopAfterProgressUsesNoRetry(t *testing.T) {
@@ -36,16 +38,16 @@ func TestEarlyPreemptionsDoNotEndTraining(t *testing.T) {
 	for runsFor, want := range map[int64]int{1000: core.MaxExcusedLosses + core.MaxLosses, rig.Hour: core.MaxLosses} {
 		r := rig.New(t)
 		id := r.StartDurableRun()
-		r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: id, Writes: []core.CheckpointWrite{{Name: "epoch", Value: &state.Value{Data: []byte("1")}}}})
-		r.OK(&core.LoseSession{Session: "S1"})
+		r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: id, Writes: []query.CheckpointWrite{{Name: "epoch", Value: &state.Value{Data: []byte("1")}}}})
+		r.OK(&sessions.LoseSession{Session: "S1"})
 		for r.Execution(id).Result.Retry != 0 && r.Execution(id).Attempt <= want {
 			id = rig.Next(id, 1)
 			r.MarkReady(id, r.OK(rig.OpenRequest(id, core.WorkerPrefix+id, "1")).WorkspaceID)
-			r.OK(&core.RecordContact{Session: id})
+			r.OK(&sessions.RecordContact{Session: id})
 			r.Now += runsFor
-			r.OK(&core.UpdateSession{Session: id, Draining: true})
+			r.OK(&sessions.UpdateSession{Session: id, Draining: true})
 			r.OK(rig.Failed(id, id, state.ResultAbandoned))
-			r.OK(&core.LoseSession{Session: id})
+			r.OK(&sessions.LoseSession{Session: id})
 		}
 		if got := r.Execution(id).Attempt; got != want {
 			t.Errorf("jobs of %d ms: %d attempts, want %d", runsFor, got, want)
@@ -82,11 +84,11 @@ func TestLeaseOfWorker(t *testing.T) {
 	for name, tt := range map[string]struct {
 		retries   int
 		own, want int64
-	}{"restartable": {1, 0, workers}, "not restartable": {0, 0, core.LongLease}, "lease=": {1, 20_000, 20_000}} {
+	}{"restartable": {1, 0, workers}, "not restartable": {0, 0, query.LongLease}, "lease=": {1, 20_000, 20_000}} {
 		r := rig.New(t)
 		call := rig.Call("S1", r.StartRoot(), 1)
 		call.Retries, call.Lease = rig.LimitedRetries(tt.retries), tt.own
-		if got := r.OK(&core.ExtendLease{Session: "S1", Execution: r.OK(call).ExecutionID, AtLeast: workers}).Lease; got != tt.want {
+		if got := r.OK(&sessions.ExtendLease{Session: "S1", Execution: r.OK(call).ExecutionID, AtLeast: workers}).Lease; got != tt.want {
 			t.Errorf("%s: the lease is %d ms, want %d", name, got, tt.want)
 		}
 	}

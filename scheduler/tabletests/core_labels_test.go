@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
@@ -29,20 +30,20 @@ func TestRunLabels(t *testing.T) {
 		}
 	}
 	wantLabels(a.RunID, state.Labels{"customer": "4711", "region": "eu"})
-	r.OK(&core.LabelRun{Session: "S1", Execution: a.ExecutionID, Labels: state.Labels{"region": "", "größe": "XL", "customer": "4712"}})
+	r.OK(&runs.LabelRun{Session: "S1", Execution: a.ExecutionID, Labels: state.Labels{"region": "", "größe": "XL", "customer": "4712"}})
 	wantLabels(a.RunID, state.Labels{"customer": "4712", "größe": "XL"})
 	manyLabels := state.Labels{}
 	for i := range core.MaxLabels {
 		manyLabels[fmt.Sprint("n", i)] = "1"
 	}
 	for _, labels := range []state.Labels{manyLabels, {"a=b": "1"}, {"a": "two\nlines"}, {"a": " b"}, {"a": strings.Repeat("x", core.MaxLabelValueBytes+1)}} {
-		r.Refused(core.CodeBadRequest, &core.LabelRun{Session: "S1", Execution: a.ExecutionID, Labels: labels})
+		r.Refused(core.CodeBadRequest, &runs.LabelRun{Session: "S1", Execution: a.ExecutionID, Labels: labels})
 	}
 	wantLabels(a.RunID, state.Labels{"customer": "4712", "größe": "XL"})
 	nested := rig.Call("S1", a.ExecutionID, 1)
 	nested.Target, nested.Type = "flow", state.TypeWorkflow
 	wantLabels(state.ExtractRunID(r.Execution(r.OK(nested).ExecutionID).Result.Link), state.Labels{"customer": "4712", "größe": "XL"})
-	r.Refused(core.CodeFenced, &core.LabelRun{Session: "S2", Execution: a.ExecutionID, Labels: state.Labels{"a": "b"}})
+	r.Refused(core.CodeFenced, &runs.LabelRun{Session: "S2", Execution: a.ExecutionID, Labels: state.Labels{"a": "b"}})
 }
 
 // A schedule's labels are applied to its runs.

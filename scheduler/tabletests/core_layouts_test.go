@@ -6,9 +6,10 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 func layoutFragment(format, key, layout string) state.Reference {
@@ -45,7 +46,7 @@ func TestKeysOfLayouts(t *testing.T) {
 		{fanOut},
 	} {
 		for i, references := range equal {
-			key := core.ArgumentsKey("", "", core.Params{All: true}, []state.Value{valueWithReferences(references...)})
+			key := query.ArgumentsKey("", "", query.Params{All: true}, []state.Value{valueWithReferences(references...)})
 			if other, seen := groups[key]; seen != (i > 0) || seen && other != group {
 				t.Errorf("value %d of group %d: the key was seen before: %v, in group %d", i, group, seen, other)
 			}
@@ -53,11 +54,11 @@ func TestKeysOfLayouts(t *testing.T) {
 		}
 	}
 	a := valueWithReferences(head(`"parts":[1]`), part("a"), graph)
-	if got := core.ContentSize(&a); got != 2+2*placement.MinLocalBytes {
+	if got := query.ContentSize(&a); got != 2+2*placement.MinLocalBytes {
 		t.Errorf("the content has %d bytes, want those of the JSON, the fragment and its part", got)
 	}
 	graph.BlobKey = "other"
-	if b := valueWithReferences(head(`"parts":[1]`), part("a"), graph); core.SameValue(&a, &b) {
+	if b := valueWithReferences(head(`"parts":[1]`), part("a"), graph); query.SameValue(&a, &b) {
 		t.Error("state values with different graphs are the same")
 	}
 }
@@ -98,7 +99,7 @@ func TestPlacementPrefersNodeWithData(t *testing.T) {
 		return id
 	}
 	producer := place(valueWithReferences(), 1, 0, "S2")
-	r.OK(&core.ReportResult{Session: "S2", Execution: producer, Result: state.Result{Type: state.ResultValue, Value: &large}})
+	r.OK(&executions.ReportResult{Session: "S2", Execution: producer, Result: state.Result{Type: state.ResultValue, Value: &large}})
 	submittedTo := map[string]bool{}
 	for range 8 { // other ties are broken by a hash
 		place(large, 1, 0, "S1")

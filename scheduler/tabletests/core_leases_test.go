@@ -7,6 +7,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // startLeasedCall starts a run on S1 whose root calls a task there, with the request modified by
@@ -27,7 +31,7 @@ func TestExtendLease(t *testing.T) {
 		change func(*calls.SubmitStep)
 		want   int64
 	}{
-		"without retries":                    {func(*calls.SubmitStep) {}, core.LongLease},
+		"without retries":                    {func(*calls.SubmitStep) {}, query.LongLease},
 		"with retries":                       {func(s *calls.SubmitStep) { s.Retries = &state.Retries{} }, 0},
 		"with retries and an explicit lease": {func(s *calls.SubmitStep) { s.Retries, s.Lease = &state.Retries{}, 60_000 }, 60_000},
 		"explicit lease":                     {func(s *calls.SubmitStep) { s.Lease = 60_000 }, 60_000},
@@ -40,11 +44,11 @@ func TestExtendLease(t *testing.T) {
 			if e := r.Execution(id); e.Lease != 0 {
 				t.Errorf("the initial lease is %d", e.Lease)
 			}
-			extend := &core.ExtendLease{Session: "S1", Execution: id}
+			extend := &sessions.ExtendLease{Session: "S1", Execution: id}
 			if a := r.OK(extend); a.Lease != c.want || r.Execution(id).Lease != c.want {
 				t.Errorf("returned %d, the row has %d, want %d", a.Lease, r.Execution(id).Lease, c.want)
 			}
-			r.OK(&core.PutSetting{Name: state.SettingLease, Value: 5_000})
+			r.OK(&settings.PutSetting{Name: state.SettingLease, Value: 5_000})
 			if a := r.OK(extend); a.Lease != c.want || r.Execution(id).Lease != c.want {
 				t.Errorf("after the setting changed: returned %d, the row has %d, want %d", a.Lease, r.Execution(id).Lease, c.want)
 			}
@@ -58,16 +62,16 @@ func TestSuccessorsWaitForLease(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	id := startLeasedCall(r, func(*calls.SubmitStep) {})
-	r.OK(&core.ExtendLease{Session: "S1", Execution: id})
+	r.OK(&sessions.ExtendLease{Session: "S1", Execution: id})
 	w, root := r.Execution(id).Workspace, r.Store.View().Step(r.Execution(id).ID().StepID()).Parent
 	short := r.OK(rig.Call("S1", root, 2)).ExecutionID
-	silence := int64(core.ShortLease)
+	silence := int64(query.ShortLease)
 	delete(r.Soft.Sessions, "S1")
 	r.Soft.LastMessageAge = func(string) int64 { return silence }
-	r.OK(&core.RecordContact{Session: "S1", Silent: silence})
+	r.OK(&sessions.RecordContact{Session: "S1", Silent: silence})
 	r.Session("S2", 8)
 	rerun := func(id string) string {
-		return r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: w, Step: r.Execution(id).ID().StepID().String()}).ExecutionID
+		return r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: w, Step: r.Execution(id).ID().StepID().String()}).ExecutionID
 	}
 	successor := rerun(id)
 	if e := r.Execution(rerun(short)); e.Session != "S2" {
@@ -76,7 +80,7 @@ func TestSuccessorsWaitForLease(t *testing.T) {
 	if e := r.Execution(successor); e.Session != "" {
 		t.Errorf("the successor of an attempt with a long lease does not wait: %+v", e)
 	}
-	silence = core.LongLease
+	silence = query.LongLease
 	r.Step()
 	if e := r.Execution(successor); e.Session != "S2" {
 		t.Errorf("the successor waits longer than the lease: %+v", e)
@@ -91,11 +95,11 @@ func TestEndLease(t *testing.T) {
 	parsed, _ := state.ParseExecutionID(id)
 	delete(r.Soft.Sessions, "S1")
 	r.Session("S2", 8)
-	r.OK(&core.EndLease{Session: "S2", Execution: id, Reason: "impostor"})
+	r.OK(&sessions.EndLease{Session: "S2", Execution: id, Reason: "impostor"})
 	if got := r.Result(id); got != "none" {
 		t.Errorf("another session ended the lease: %s", got)
 	}
-	r.OK(&core.EndLease{Session: "S1", Execution: id, Reason: "silence"})
+	r.OK(&sessions.EndLease{Session: "S1", Execution: id, Reason: "silence"})
 	parsed.Attempt = 2
 	if got, next := r.Result(id), r.Execution(parsed.String()); got != "abandoned" || next.Session != "S2" {
 		t.Errorf("the result is %s, the next attempt is %+v", got, next)
@@ -114,19 +118,19 @@ func TestLoseNode(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	id := startLeasedCall(r, func(*calls.SubmitStep) {})
-	r.OK(&core.ExtendLease{Session: "S1", Execution: id})
-	r.Refused(core.CodeNotFound, &core.LoseNode{Node: "S9"})
-	r.Refused(core.CodeInContact, &core.LoseNode{Node: "S1"})
-	r.OK(&core.RecordContact{Session: "S1", Silent: core.ShortLease})
-	if s := r.Store.View().Session("S1"); s.UnresponsiveSince != r.Now-core.ShortLease {
+	r.OK(&sessions.ExtendLease{Session: "S1", Execution: id})
+	r.Refused(core.CodeNotFound, &sessions.LoseNode{Node: "S9"})
+	r.Refused(core.CodeInContact, &sessions.LoseNode{Node: "S1"})
+	r.OK(&sessions.RecordContact{Session: "S1", Silent: query.ShortLease})
+	if s := r.Store.View().Session("S1"); s.UnresponsiveSince != r.Now-query.ShortLease {
 		t.Errorf("UnresponsiveSince = %d", s.UnresponsiveSince)
 	}
-	r.OK(&core.RecordContact{Session: "S1"})
-	r.Refused(core.CodeInContact, &core.LoseNode{Node: "S1"})
-	r.OK(&core.RecordContact{Session: "S1", Silent: core.ShortLease})
-	r.OpenRuntime("S2", 1, func(restarted *core.OpenSession) { restarted.NodeName = "S1" })
-	r.OK(&core.LoseNode{Node: "S1"})
-	r.Refused(core.CodeInContact, &core.LoseNode{Node: "S1"})
+	r.OK(&sessions.RecordContact{Session: "S1"})
+	r.Refused(core.CodeInContact, &sessions.LoseNode{Node: "S1"})
+	r.OK(&sessions.RecordContact{Session: "S1", Silent: query.ShortLease})
+	r.OpenRuntime("S2", 1, func(restarted *sessions.OpenSession) { restarted.NodeName = "S1" })
+	r.OK(&sessions.LoseNode{Node: "S1"})
+	r.Refused(core.CodeInContact, &sessions.LoseNode{Node: "S1"})
 	r.Drain()
 	if got := r.Result(id); got != "abandoned" {
 		t.Errorf("the result is %s", got)
@@ -149,7 +153,7 @@ func TestUnreachableExecutionsAreNotCacheHits(t *testing.T) {
 	if e := submitCall(2); e.Result == nil || e.Result.Link != id {
 		t.Errorf("no hit while the node is reachable: %+v", e.Result)
 	}
-	r.OK(&core.RecordContact{Session: "S1", Silent: core.ShortLease})
+	r.OK(&sessions.RecordContact{Session: "S1", Silent: query.ShortLease})
 	if e := submitCall(3); e.Result != nil {
 		t.Errorf("a hit while the node is unreachable: %+v", e.Result)
 	}
@@ -170,7 +174,7 @@ func TestLossReasonSuggestsOptions(t *testing.T) {
 			t.Parallel()
 			r := rig.New(t)
 			id := startLeasedCall(r, c.change)
-			r.OK(&core.EndLease{Session: "S1", Execution: id, Reason: "node c died"})
+			r.OK(&sessions.EndLease{Session: "S1", Execution: id, Reason: "node c died"})
 			if got := r.Execution(id).Result.Reason; got != c.want {
 				t.Errorf("the reason is %q, want %q", got, c.want)
 			}

@@ -4,8 +4,9 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // A writer ends when its stream can have no more readers.
@@ -14,41 +15,41 @@ func TestPotentialReaders(t *testing.T) {
 	const other = `{"type":"stream","id":"Rother:2_0"}`
 	for name, test := range map[string]struct {
 		action func(r *rig.Rig, root, handle string)
-		want   core.Readers
+		want   query.Readers
 	}{
-		"the caller is running":               {func(*rig.Rig, string, string) {}, core.ReadersTasks},
-		"the run has returned something else": {func(r *rig.Rig, root, _ string) { r.OK(rig.ReportValue("S1", root, other)) }, core.ReadersNone},
-		"the run has returned the stream":     {func(r *rig.Rig, root, handle string) { r.OK(rig.ReportValue("S1", root, "["+handle+"]")) }, core.ReadersClients},
+		"the caller is running":               {func(*rig.Rig, string, string) {}, query.ReadersTasks},
+		"the run has returned something else": {func(r *rig.Rig, root, _ string) { r.OK(rig.ReportValue("S1", root, other)) }, query.ReadersNone},
+		"the run has returned the stream":     {func(r *rig.Rig, root, handle string) { r.OK(rig.ReportValue("S1", root, "["+handle+"]")) }, query.ReadersClients},
 		"the run has returned a blob": {func(r *rig.Rig, root, _ string) {
-			r.OK(&core.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultValue, Value: &state.Value{BlobKey: "ab", Size: 3}}})
-		}, core.ReadersClients},
+			r.OK(&executions.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultValue, Value: &state.Value{BlobKey: "ab", Size: 3}}})
+		}, query.ReadersClients},
 		"the run has failed": {func(r *rig.Rig, root, _ string) {
-			r.OK(&core.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
-		}, core.ReadersNone},
+			r.OK(&executions.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
+		}, query.ReadersNone},
 		"another call has the stream": {func(r *rig.Rig, root, handle string) {
 			callWithArgument(r, root, handle)
 			r.OK(rig.ReportValue("S1", root, "1"))
-		}, core.ReadersTasks},
+		}, query.ReadersTasks},
 		"another call has a different stream": {func(r *rig.Rig, root, _ string) {
 			callWithArgument(r, root, other)
 			r.OK(rig.ReportValue("S1", root, "1"))
-		}, core.ReadersNone},
+		}, query.ReadersNone},
 		"a finished call had the stream": {func(r *rig.Rig, root, handle string) {
 			r.OK(rig.ReportValue("S1", callWithArgument(r, root, handle), "1"))
 			r.OK(rig.ReportValue("S1", root, "1"))
-		}, core.ReadersNone},
+		}, query.ReadersNone},
 		"another call derives a stream from it": {func(r *rig.Rig, root, handle string) {
 			next := callWithArgument(r, root, handle)
 			r.OpenStreams("S1", next, 0)
 			r.OK(rig.ReportValue("S1", next, other))
 			r.OK(rig.ReportValue("S1", root, "1"))
-		}, core.ReadersTasks},
+		}, query.ReadersTasks},
 		"another call has the writer's handle": {func(r *rig.Rig, root, _ string) {
 			q := rig.Call("S1", root, 2)
 			q.Arguments = []state.Value{{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{{Kind: state.KindExecution, ID: firstChild(r, root)}}}}
 			r.OK(q)
 			r.OK(rig.ReportValue("S1", root, "1"))
-		}, core.ReadersTasks},
+		}, query.ReadersTasks},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -58,7 +59,7 @@ func TestPotentialReaders(t *testing.T) {
 			handle := `{"type":"stream","id":"` + r.OpenStreams("S1", task, 0)[0] + `"}`
 			r.OK(rig.ReportValue("S1", task, handle))
 			test.action(r, root, handle)
-			if got := core.PotentialReaders(r.Store.View(), r.Execution(task)); got != test.want {
+			if got := query.PotentialReaders(r.Store.View(), r.Execution(task)); got != test.want {
 				t.Errorf("got %d, want %d", got, test.want)
 			}
 		})
@@ -68,7 +69,7 @@ func TestPotentialReaders(t *testing.T) {
 // A caller, which may run for years, cannot read a stream that the called workflow did not return.
 func TestReadersOutsideCalledWorkflow(t *testing.T) {
 	t.Parallel()
-	for result, want := range map[string]core.Readers{"1": core.ReadersNone, "": core.ReadersTasks} {
+	for result, want := range map[string]query.Readers{"1": query.ReadersNone, "": query.ReadersTasks} {
 		r := rig.New(t)
 		root := r.SpawnedRoot(r.OK(workflowCall(r.StartRoot(), 1)).ExecutionID)
 		r.Step()
@@ -79,7 +80,7 @@ func TestReadersOutsideCalledWorkflow(t *testing.T) {
 			result = handle
 		}
 		r.OK(rig.ReportValue("S1", root, result))
-		if got := core.PotentialReaders(r.Store.View(), r.Execution(task)); got != want {
+		if got := query.PotentialReaders(r.Store.View(), r.Execution(task)); got != want {
 			t.Errorf("after the result %s: got %d, want %d", result, got, want)
 		}
 	}

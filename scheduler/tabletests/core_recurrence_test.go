@@ -5,7 +5,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 func TestNullResultRecursAfterDelay(t *testing.T) {
@@ -56,7 +58,7 @@ func TestRecurrenceEndsWhenRunFails(t *testing.T) {
 		r := rig.New(t)
 		root := r.StartRoot()
 		id := r.RecurringCall(root, 1, 0)
-		r.OK(&core.ReportResult{Session: "S1", Execution: root, Result: c.root})
+		r.OK(&executions.ReportResult{Session: "S1", Execution: root, Result: c.root})
 		r.OK(rig.ReportValue("S1", id, "null"))
 		if got := r.Execution(id).Result.Type.String(); got != c.want {
 			t.Errorf("after the run %s, the recurrence ended as %s", name, got)
@@ -90,7 +92,7 @@ func TestResultsThatEndRecurrence(t *testing.T) {
 			t.Parallel()
 			r := rig.New(t)
 			id := r.RecurringCall(r.StartRoot(), 1, 0)
-			r.OK(&core.ReportResult{Session: "S1", Execution: id, Result: c.result})
+			r.OK(&executions.ReportResult{Session: "S1", Execution: id, Result: c.result})
 			if got := r.Outcome(id); got != c.want {
 				t.Errorf("the outcome is %s, want %s", got, c.want)
 			}
@@ -103,7 +105,7 @@ func TestResultsThatEndRecurrence(t *testing.T) {
 	if got := r.Outcome(plain); got != "value" {
 		t.Errorf("null from a non-recurrent call: %s", got)
 	}
-	r.Refused(core.CodeBadRequest, &core.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultRecurred}})
+	r.Refused(core.CodeBadRequest, &executions.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultRecurred}})
 }
 
 // Cancelling any attempt ends the recurrence, whether the next attempt is waiting or running.
@@ -120,7 +122,7 @@ func TestCancellingEndsRecurrence(t *testing.T) {
 				r.OK(rig.ReportValue("S1", id, "null"))
 				id = rig.Next(id, 1)
 			}
-			r.OK(&core.Cancel{Workspace: r.Execution(root).Workspace, Execution: rig.Next(id, cancelIndex-2)})
+			r.OK(&runs.Cancel{Workspace: r.Execution(root).Workspace, Execution: rig.Next(id, cancelIndex-2)})
 			r.Drain()
 			if got := r.Outcome(rig.Next(id, -2)); got != "cancelled" {
 				t.Errorf("delay %d, cancelled attempt %d: %s", delay, cancelIndex+1, got)
@@ -177,7 +179,7 @@ func TestRecurrentRoot(t *testing.T) {
 		t.Fatalf("the outcome is %s", got)
 	}
 	id, _ := state.ParseExecutionID(root)
-	rerunID := r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: w, Step: id.StepID().String()}).ExecutionID
+	rerunID := r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: w, Step: id.StepID().String()}).ExecutionID
 	r.Step()
 	r.OK(rig.ReportValue("S1", rerunID, "null"))
 	if e := r.Execution(rig.Next(rerunID, 1)); e.Tier != state.TierRoot || e.Session != "S1" {

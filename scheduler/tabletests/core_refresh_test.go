@@ -6,8 +6,11 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // refreshRig runs the cached tasks outer, inner and other. outer calls inner.
@@ -27,12 +30,12 @@ func (r *refreshRig) serve(session, workspace string) string {
 	for _, name := range []string{"outer", "inner", "other"} {
 		targets = append(targets, state.DeclaredTarget{Module: "m", Name: name, Type: state.TypeTask})
 	}
-	id := r.OK(&core.OpenSession{Session: session, Project: "p", Workspace: workspace, Node: "node-" + session, NodeName: session, Boot: "1", Slots: 100, Targets: targets}).WorkspaceID
+	id := r.OK(&sessions.OpenSession{Session: session, Project: "p", Workspace: workspace, Node: "node-" + session, NodeName: session, Boot: "1", Slots: 100, Targets: targets}).WorkspaceID
 	serves := map[state.Class]bool{}
 	for _, target := range targets {
 		serves[target.Class(id)] = true
 	}
-	r.Soft.Sessions[session] = core.SoftSession{Serves: serves}
+	r.Soft.Sessions[session] = query.SoftSession{Serves: serves}
 	return id
 }
 
@@ -105,7 +108,7 @@ func (r *refreshRig) archive(root string, withSources bool) {
 		if e.CacheKey != "" && e.Result.Type == state.ResultValue {
 			k := packs.PackedCacheEntry{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: *e.Result.Value}
 			if withSources {
-				k.Sources = core.CacheSources(v, e.ID().StepID())
+				k.Sources = query.CacheSources(v, e.ID().StepID())
 			}
 			q.Runs[0].Kept = append(q.Runs[0].Kept, k)
 		}
@@ -162,7 +165,7 @@ func TestRunsOfOneRefreshShareResults(t *testing.T) {
 	t.Parallel()
 	r := newRefreshRig(t)
 	r.compute(r.submit(nil))
-	shared := core.RefreshSince(refreshOf(), r.Now)
+	shared := query.RefreshSince(refreshOf(), r.Now)
 	first := r.submit(shared)
 	r.compute(first)
 	r.archive(first, true)
@@ -214,7 +217,7 @@ func TestOlderCallDoesNotReplaceRefreshedResult(t *testing.T) {
 		r.finish(refreshed)
 		r.Now += 500
 		if resumes {
-			r.OK(&core.Suspend{Session: "S1", Execution: older})
+			r.OK(&executions.Suspend{Session: "S1", Execution: older})
 			older = rig.Next(older, 1)
 		}
 		r.finish(older)
@@ -278,7 +281,7 @@ func TestRefreshReportsUnmatchedNames(t *testing.T) {
 func TestRefreshIsDeferredOnlyToAnotherRefresh(t *testing.T) {
 	t.Parallel()
 	r := newRefreshRig(t)
-	deferred := func(q *core.SubmitRun) { q.Defer, q.Delay = &core.Params{}, 100 }
+	deferred := func(q *core.SubmitRun) { q.Defer, q.Delay = &query.Params{}, 100 }
 	first := r.submit(refreshOf("inner"), deferred)
 	if r.submit(nil, deferred); r.Result(first) != "none" {
 		t.Errorf("a run without a refresh made it %s", r.Links(first))

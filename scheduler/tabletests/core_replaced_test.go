@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
@@ -24,7 +25,7 @@ func TestStrictRunRefusesReplacedSteps(t *testing.T) {
 				c.Target, c.Type = "flow", kind
 			}
 			id := r.OK(c).ExecutionID
-			id = cmp.Or(core.SpawnedRoot(r.Store.View(), r.Execution(id)), r.Execution(id)).ID().String()
+			id = cmp.Or(query.SpawnedRoot(r.Store.View(), r.Execution(id)), r.Execution(id)).ID().String()
 			r.OK(rig.Failure(id, "no"))
 			r.OK(rig.ReportValue("S1", caller, "1"))
 			return stepOf(id)

@@ -6,6 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 func TestRerunCreatesOneNewAttempt(t *testing.T) {
@@ -51,7 +53,7 @@ func TestRerunCancelsUnfinishedAttemptAndWaitsForExit(t *testing.T) {
 		t.Fatal("placed while the earlier attempt may be alive")
 	}
 	soft := r.Soft.Sessions
-	r.Soft.Sessions = map[string]core.SoftSession{}
+	r.Soft.Sessions = map[string]query.SoftSession{}
 	r.Session("S2", 8) // S1 is unreachable, so its process may still be alive
 	if placed() {
 		t.Fatal("placed while the state of the earlier attempt is unknown")
@@ -68,10 +70,10 @@ func TestRerunStartsOncePreviousSessionIsLost(t *testing.T) {
 	r := rig.New(t)
 	root := r.StartRoot()
 	id, _ := state.ParseExecutionID(root)
-	r.Soft.Sessions = map[string]core.SoftSession{}
+	r.Soft.Sessions = map[string]query.SoftSession{}
 	rerunID := r.OK(r.Rerun(id.StepID().String())).ExecutionID
 	r.Session("S2", 8)
-	r.OK(&core.LoseSession{Session: "S1", Reason: "lost"})
+	r.OK(&sessions.LoseSession{Session: "S1", Reason: "lost"})
 	r.Drain()
 	if e := r.Execution(rerunID); e.Session != "S2" {
 		t.Errorf("session %q, want S2", e.Session)

@@ -5,7 +5,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -20,7 +22,7 @@ func TestFirstResultWins(t *testing.T) {
 	}
 	r.Now += 5
 	r.OK(rig.ReportValue("S1", root, "2")) // accepted silently, so the agent can discard it
-	r.OK(&core.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultError}})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultError}})
 	if len(r.Last.Events) != 0 {
 		t.Errorf("a second result emitted %v", r.Events())
 	}
@@ -28,7 +30,7 @@ func TestFirstResultWins(t *testing.T) {
 	if string(e.Result.Value.Data) != "1" || e.CompletedAt != rig.Start+5 {
 		t.Errorf("execution is %+v, result %+v", e, e.Result)
 	}
-	if got := core.Outcome(r.Store.View(), e.ID()); got != e.Result {
+	if got := query.Outcome(r.Store.View(), e.ID()); got != e.Result {
 		t.Errorf("outcome is %+v", got)
 	}
 }
@@ -42,8 +44,8 @@ func TestResultRefusals(t *testing.T) {
 	r.Refused(core.CodeFenced, rig.ReportValue("S9", root, "1"))
 	r.Refused(core.CodeFenced, rig.ReportValue("S1", "Rnone:1:1", "1"))
 	r.Refused(core.CodeBadRequest, rig.ReportValue("S1", "nonsense", "1"))
-	r.Refused(core.CodeBadRequest, &core.ReportResult{Session: "S1", Execution: root})
-	r.Refused(core.CodeBadRequest, &core.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: 99}})
+	r.Refused(core.CodeBadRequest, &executions.ReportResult{Session: "S1", Execution: root})
+	r.Refused(core.CodeBadRequest, &executions.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: 99}})
 	r.Refused(core.CodeTooLarge, rig.ReportValue("S1", root, string(make([]byte, state.MaxEntry))))
 	if r.Result(root) != "none" {
 		t.Errorf("result is %s", r.Result(root))
@@ -61,7 +63,7 @@ func TestEffectOfParentResultOnChildren(t *testing.T) {
 			r := rig.New(t)
 			root := r.StartRoot()
 			child := r.OK(rig.Call("S1", root, 1)).ExecutionID
-			r.OK(&core.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: result}})
+			r.OK(&executions.ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: result}})
 			r.Drain()
 			if got := [2]string{r.Result(root), r.Result(child)}; got != [2]string{result.String(), want} {
 				t.Errorf("parent and child results are %v", got)

@@ -6,7 +6,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 func TestFreeRetries(t *testing.T) {
@@ -29,12 +31,12 @@ func TestFreeRetries(t *testing.T) {
 			call := rig.Call("S1", r.StartRoot(), 1)
 			call.Retries = &state.Retries{Limit: &c.retries}
 			first := r.OK(call).ExecutionID
-			last := func() *state.Execution { return core.LastAttempt(r.Store.View(), r.Execution(first)) }
+			last := func() *state.Execution { return query.LastAttempt(r.Store.View(), r.Execution(first)) }
 			for i, kind := range strings.Split(c.failures, "") {
 				if r.Drain(); last().Result != nil {
 					t.Fatalf("failure %d was not retried", i)
 				}
-				report := &core.ReportResult{Session: "S1", Execution: last().ID().String(), Result: state.Result{Type: state.ResultError, Error: &state.Error{}}}
+				report := &executions.ReportResult{Session: "S1", Execution: last().ID().String(), Result: state.Result{Type: state.ResultError, Error: &state.Error{}}}
 				if kind == free {
 					report.RetryAfter = &core.RetryAfter{Delay: new(int64(1000)), Free: true}
 				}

@@ -6,7 +6,10 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -49,13 +52,13 @@ func TestRetryDelays(t *testing.T) {
 func TestRetryableResults(t *testing.T) {
 	t.Parallel()
 	yes, no := true, false
-	errorWith := func(retryable *bool) *core.ReportResult {
+	errorWith := func(retryable *bool) *executions.ReportResult {
 		q := rig.Failed("", "", state.ResultError)
 		q.Result.Error.Retryable = retryable
 		return q
 	}
 	for name, c := range map[string]struct {
-		report  *core.ReportResult
+		report  *executions.ReportResult
 		retried bool
 	}{
 		"error": {rig.Failed("", "", state.ResultError), true}, "timeout": {rig.Failed("", "", state.ResultTimeout), true},
@@ -158,7 +161,7 @@ func TestWorkOfLostSessionIsRetriedElsewhere(t *testing.T) {
 	root := r.OK(submit).ExecutionID
 	r.Session("S2", 8)
 	delete(r.Soft.Sessions, "S1")
-	r.OK(&core.LoseSession{Session: "S1", Reason: "lost"})
+	r.OK(&sessions.LoseSession{Session: "S1", Reason: "lost"})
 	if e := r.Execution(rig.Next(root, 1)); r.Result(root) != "abandoned" || e.Session != "S2" || r.Outcome(root) != "none" {
 		t.Fatalf("%s, then %+v", r.Result(root), e)
 	}
@@ -241,14 +244,14 @@ func TestChain(t *testing.T) {
 	for attempt, want := range map[int][]string{0: {id}, 1: {rig.Next(id, 1), id}, 2: {rig.Next(id, 2)}} {
 		var got []string
 		from, _ := state.ParseExecutionID(rig.Next(id, attempt))
-		for e := range core.Chain(r.Store.View(), from) {
+		for e := range query.Chain(r.Store.View(), from) {
 			got = append(got, e.ID().String())
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Error(diff)
 		}
 	}
-	if core.Last(r.Store.View(), state.ExecutionID{Run: "Rnone", Step: 1, Attempt: 1}) != nil {
+	if query.Last(r.Store.View(), state.ExecutionID{Run: "Rnone", Step: 1, Attempt: 1}) != nil {
 		t.Error("a nonexistent execution has a last attempt")
 	}
 }

@@ -12,7 +12,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 func TestSentCodePlacement(t *testing.T) {
@@ -22,25 +26,25 @@ func TestSentCodePlacement(t *testing.T) {
 		connection func(*connections.OpenConnection)
 		call       func(*calls.SubmitStep)
 		// session describes the node that can run the call.
-		session func(*core.OpenSession)
+		session func(*sessions.OpenSession)
 		reason  string
 	}{
 		"Python release": {
 			call:    func(q *calls.SubmitStep) { q.Sent.ID = state.SentCodeOffer("3.13").Code },
-			session: func(q *core.OpenSession) { q.Targets[0] = state.SentCodeOffer("3.13") },
+			session: func(q *sessions.OpenSession) { q.Targets[0] = state.SentCodeOffer("3.13") },
 			reason:  "runs Python 3.13",
 		},
 		"deployment": {call: rig.WithPackages("a"), session: rig.WithBundles("a"), reason: "no node with Python 3.12 has imported version"},
-		"needs":      {call: rig.WithSentDeclaration(state.Declaration{Resources: gpu}), session: func(q *core.OpenSession) { q.Resources = gpu }, reason: "gpu"},
+		"needs":      {call: rig.WithSentDeclaration(state.Declaration{Resources: gpu}), session: func(q *sessions.OpenSession) { q.Resources = gpu }, reason: "gpu"},
 		"tags of the call": {
 			call:    func(q *calls.SubmitStep) { q.Requires = state.Tags{"zone": {"a"}} },
-			session: func(q *core.OpenSession) { q.Provides = state.Tags{"zone": {"a"}} },
+			session: func(q *sessions.OpenSession) { q.Provides = state.Tags{"zone": {"a"}} },
 			reason:  "zone",
 		},
 		"tags of the connection": {
 			connection: func(q *connections.OpenConnection) { q.Requires = state.Tags{"zone": {"a"}} },
 			call:       func(*calls.SubmitStep) {},
-			session:    func(q *core.OpenSession) { q.Provides = state.Tags{"zone": {"a"}} },
+			session:    func(q *sessions.OpenSession) { q.Provides = state.Tags{"zone": {"a"}} },
 			reason:     "zone",
 		},
 	} {
@@ -69,14 +73,14 @@ func TestSentCodePlacement(t *testing.T) {
 func TestSentCodeSharesLimitsWithServedTasks(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
-	r.OpenRuntime("S1", 8, func(q *core.OpenSession) {
+	r.OpenRuntime("S1", 8, func(q *sessions.OpenSession) {
 		q.Targets = append(q.Targets, state.DeclaredTarget{Module: "m", Name: "task", Type: state.TypeTask, Limits: []state.DeclaredLimit{{Name: "db", Max: 2}}})
 	})
 	served := r.CallWithInts(r.OK(rig.SubmitRun(r.Workspace(), r.Now)).ExecutionID, 1, 1)
 	sent := rig.SentTask(rig.LimitedBy(state.DeclaredLimit{Name: "db", Max: 5})) // the lower limit applies
 	ids := append(served, r.Connect().Submit(sent, sent)...)
 	r.WantAssigned(ids, 0, 1)
-	r.OK(&core.SetLimit{Workspace: r.Workspace(), Name: "db", Most: 3})
+	r.OK(&settings.SetLimit{Workspace: r.Workspace(), Name: "db", Most: 3})
 	r.WantAssigned(ids, 0, 1, 2)
 }
 
@@ -129,8 +133,8 @@ func TestSentCodeIsMatchedByDigest(t *testing.T) {
 	for name, option := range map[string]func(*calls.SubmitStep){
 		"cache":           func(q *calls.SubmitStep) { q.Cache = &state.Cache{All: true} },
 		"cache namespace": func(q *calls.SubmitStep) { q.Cache = &state.Cache{All: true, Namespace: "shared"} },
-		"memo":            func(q *calls.SubmitStep) { q.Memo = &calls.Memo{Params: core.Params{All: true}} },
-		"defer":           func(q *calls.SubmitStep) { q.Defer, q.Delay = &core.Params{All: true}, 1000 },
+		"memo":            func(q *calls.SubmitStep) { q.Memo = &calls.Memo{Params: query.Params{All: true}} },
+		"defer":           func(q *calls.SubmitStep) { q.Defer, q.Delay = &query.Params{All: true}, 1000 },
 	} {
 		for other, tt := range map[string]struct {
 			code   *state.SentCode
@@ -310,10 +314,10 @@ func TestMemoryEstimateOfSentCode(t *testing.T) {
 		{"a served task with the same name", "", rig.GiB, rig.GiB},
 		{"sent code after the served task", "b", 8 * rig.GiB, rig.GiB},
 	} {
-		for range core.MinPeaks {
+		for range query.MinPeaks {
 			run(tt.digest, tt.memory)
 		}
-		if got := core.ExpectedMemory(r.Store.View().TargetHistory(c.Workspace, "m", "task")); got != tt.want {
+		if got := query.ExpectedMemory(r.Store.View().TargetHistory(c.Workspace, "m", "task")); got != tt.want {
 			t.Errorf("%s: estimate = %d, want %d", tt.name, got, tt.want)
 		}
 	}
@@ -341,7 +345,7 @@ func TestSendingCodeRequiresWorkerRole(t *testing.T) {
 		}, senders},
 		"rerun": {func(r *rig.Rig, c *rig.Connection) core.Request { return r.Rerun(step(c)) }, submitters},
 		"rerun in a derived workspace": {func(r *rig.Rig, c *rig.Connection) core.Request {
-			return &core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.NewWorkspace("p", "derived", c.Workspace), Step: step(c)}
+			return &runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.NewWorkspace("p", "derived", c.Workspace), Step: step(c)}
 		}, senders},
 		"repair":               {func(r *rig.Rig, c *rig.Connection) core.Request { return r.Repair(step(c)+":1", "") }, submitters},
 		"repair with a result": {func(r *rig.Rig, c *rig.Connection) core.Request { return r.Repair(step(c)+":1", "1") }, []string{core.RoleOperate, core.RoleAdmin}},

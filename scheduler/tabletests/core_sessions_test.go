@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -60,8 +61,8 @@ func TestOpenSessionsOnSameNode(t *testing.T) {
 		"a new session from the same boot":   {[]core.Request{rig.OpenRequest("S1", "N1", "1"), rig.OpenRequest("S2", "N1", "1")}, "", map[string]string{"S1": "gone", "S2": "open"}},
 		"another node is unaffected":         {[]core.Request{rig.OpenRequest("S1", "N1", "1"), rig.OpenRequest("S2", "N2", "2")}, "", map[string]string{"S1": "open", "S2": "open"}},
 		"a late open from an older boot":     {[]core.Request{rig.OpenRequest("S2", "N1", "2"), rig.OpenRequest("S1", "N1", "1")}, core.CodeFenced, map[string]string{"S1": "gone", "S2": "open"}},
-		"a lost session cannot be reopened":  {[]core.Request{rig.OpenRequest("S1", "N1", "1"), &core.LoseSession{Session: "S1"}, rig.OpenRequest("S1", "N1", "1")}, core.CodeFenced, map[string]string{"S1": "gone"}},
-		"an older boot after the newer one":  {[]core.Request{rig.OpenRequest("S2", "N1", "2"), &core.LoseSession{Session: "S2"}, rig.OpenRequest("S1", "N1", "1")}, core.CodeFenced, map[string]string{"S1": "gone", "S2": "gone"}},
+		"a lost session cannot be reopened":  {[]core.Request{rig.OpenRequest("S1", "N1", "1"), &sessions.LoseSession{Session: "S1"}, rig.OpenRequest("S1", "N1", "1")}, core.CodeFenced, map[string]string{"S1": "gone"}},
+		"an older boot after the newer one":  {[]core.Request{rig.OpenRequest("S2", "N1", "2"), &sessions.LoseSession{Session: "S2"}, rig.OpenRequest("S1", "N1", "1")}, core.CodeFenced, map[string]string{"S1": "gone", "S2": "gone"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -90,16 +91,16 @@ func TestUpdateSession(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	r.OK(rig.OpenRequest("S1", "N1", "1"))
-	r.OK(&core.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "new", Name: "t"}}})
+	r.OK(&sessions.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "new", Name: "t"}}})
 	if s := r.Store.View().Session("S1"); s.Targets[0].Module != "new" || s.State != state.SessionOpen {
 		t.Errorf("session is %+v", s)
 	}
-	r.OK(&core.UpdateSession{Session: "S1", Draining: true})
+	r.OK(&sessions.UpdateSession{Session: "S1", Draining: true})
 	if got := sessionState(r, "S1"); got != "draining" {
 		t.Errorf("session is %s", got)
 	}
-	r.Refused(core.CodeFenced, &core.UpdateSession{Session: "S9"})
-	replies := r.Step(&core.LoseSession{Session: "S1"}, &core.UpdateSession{Session: "S1"})
+	r.Refused(core.CodeFenced, &sessions.UpdateSession{Session: "S9"})
+	replies := r.Step(&sessions.LoseSession{Session: "S1"}, &sessions.UpdateSession{Session: "S1"})
 	if replies[1].Err == nil || replies[1].Err.Code != core.CodeFenced {
 		t.Errorf("a lost session was updated: %+v", replies[1])
 	}
@@ -109,7 +110,7 @@ func TestDrainingSessionFinishesAssignedWork(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	root := r.StartRoot()
-	r.OK(&core.UpdateSession{Session: "S1", Draining: true})
+	r.OK(&sessions.UpdateSession{Session: "S1", Draining: true})
 	child := r.OK(rig.Call("S1", root, 1)).ExecutionID
 	if e := r.Execution(child); e.Session != "" {
 		t.Errorf("a draining session was assigned %s", child)
@@ -119,7 +120,7 @@ func TestDrainingSessionFinishesAssignedWork(t *testing.T) {
 
 func TestLostSessionIsFencedAndItsWorkAbandoned(t *testing.T) {
 	t.Parallel()
-	lose := &core.LoseSession{Session: "S1", Reason: "lease"}
+	lose := &sessions.LoseSession{Session: "S1", Reason: "lease"}
 	r := rig.New(t)
 	root := r.StartRoot()
 	child := r.OK(rig.Call("S1", root, 1)).ExecutionID
@@ -155,7 +156,7 @@ func TestOnlyTheNamedSessionIsLost(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	r.OK(rig.OpenRequest("S1", "N1", "2"))
-	r.OK(&core.LoseSession{Session: "S9"})
+	r.OK(&sessions.LoseSession{Session: "S9"})
 	if got := sessionState(r, "S1"); got != "open" {
 		t.Errorf("session is %s", got)
 	}
@@ -169,7 +170,7 @@ func TestLargeLostSessionIsSweptInBoundedEntries(t *testing.T) {
 	s.Running = -10_000 // all executions are waiting
 	r.Soft.Sessions["S1"] = s
 	r.CreateDescendants(root, 1_500, false)
-	r.Step(&core.LoseSession{Session: "S1", Reason: string(make([]byte, 4<<10))}) // a long reason does not stop the sweep
+	r.Step(&sessions.LoseSession{Session: "S1", Reason: string(make([]byte, 4<<10))}) // a long reason does not stop the sweep
 	for batches := 1; sessionState(r, "S1") != "gone"; batches++ {
 		if batches == 60 {
 			t.Fatal("the sweep does not finish")
@@ -191,7 +192,7 @@ func TestSessionLostDuringCancellation(t *testing.T) {
 	r := rig.New(t)
 	root := r.StartRoot()
 	child := r.OK(rig.Call("S1", root, 1)).ExecutionID
-	r.Step(r.Cancel(root), &core.LoseSession{Session: "S1"})
+	r.Step(r.Cancel(root), &sessions.LoseSession{Session: "S1"})
 	r.Drain()
 	if got := r.Result(child); got != "cancelled" {
 		t.Errorf("result is %s, want cancelled", got)

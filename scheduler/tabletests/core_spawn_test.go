@@ -8,6 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -58,7 +60,7 @@ func TestSpawnedRunInheritsCallTags(t *testing.T) {
 	r := rig.New(t)
 	s := rig.SubmitRun(r.Workspace(), r.Now)
 	s.Requires = state.Tags{"a": {"1"}, "b": {"2"}}
-	r.OK(&core.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "n1", NodeName: "n1", Boot: "1", Slots: 8,
+	r.OK(&sessions.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "n1", NodeName: "n1", Boot: "1", Slots: 8,
 		Provides: state.Tags{"a": {"1"}, "b": {"2"}}})
 	r.MarkReady("S1", r.Workspace())
 	caller := r.OK(s).ExecutionID
@@ -75,7 +77,7 @@ func TestDelayDeferAndCacheApplyBeforeSpawn(t *testing.T) {
 	r := rig.New(t)
 	caller := r.StartRoot()
 	q := workflowCall(caller, 1)
-	q.Delay, q.Defer, q.Cache = 100, &core.Params{}, &state.Cache{}
+	q.Delay, q.Defer, q.Cache = 100, &query.Params{}, &state.Cache{}
 	first := r.OK(q).ExecutionID
 	p := *q
 	p.Number = 2
@@ -183,7 +185,7 @@ func TestMemoizedCallsFollowLinks(t *testing.T) {
 	caller := r.StartRoot()
 	memoizedFlow := func(parent string, number int64) string {
 		q := workflowCall(parent, number)
-		q.Memo = &calls.Memo{Params: core.Params{All: true}}
+		q.Memo = &calls.Memo{Params: query.Params{All: true}}
 		return r.OK(q).ExecutionID
 	}
 	first := memoizedFlow(caller, 1)
@@ -206,7 +208,7 @@ func TestMemoizedCallsFollowLinks(t *testing.T) {
 	}
 	task := func(parent string, number int64) string {
 		q := rig.Call("S1", parent, number)
-		q.Memo = &calls.Memo{Params: core.Params{All: true}}
+		q.Memo = &calls.Memo{Params: query.Params{All: true}}
 		return r.OK(q).ExecutionID
 	}
 	outer := task(caller, 6)

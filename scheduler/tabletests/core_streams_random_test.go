@@ -12,7 +12,12 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/streams"
 )
 
 // A task opens, writes and closes streams while its process, session and step are terminated in
@@ -68,12 +73,12 @@ func (h *streamHistory) randomEvent() {
 	id, index := e.ID().String(), h.rng.IntN(3)
 	switch n := h.rng.IntN(100); {
 	case n < 20:
-		h.sendRequest(&core.OpenStream{Session: e.Session, Execution: id, Position: index})
+		h.sendRequest(&streams.OpenStream{Session: e.Session, Execution: id, Position: index})
 	case n < 60:
 		length := h.Store.View().StreamLength(state.StreamID{StepID: h.step, Index: index})
 		w := rig.WriteItems(e.Session, id, index, max(length+1-int64(h.rng.IntN(4)), 0), int64(h.rng.IntN(4)), "")
 		if h.rng.IntN(8) == 0 {
-			w.Ending = &state.StreamEnd{Reason: core.StreamComplete}
+			w.Ending = &state.StreamEnd{Reason: query.StreamComplete}
 		}
 		h.sendRequest(w)
 	case n < 70 && len(h.sent) > 0:
@@ -81,18 +86,18 @@ func (h *streamHistory) randomEvent() {
 	case n < 76:
 		h.sendRequest(rig.ReportValue(e.Session, id, "1"))
 	case n < 80:
-		h.sendRequest(&core.ReportResult{Session: e.Session, Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
+		h.sendRequest(&executions.ReportResult{Session: e.Session, Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 	case n < 86:
-		h.sendRequest(&core.Suspend{Session: e.Session, Execution: id})
-		h.sendRequest(&core.EndLease{Session: e.Session, Execution: id})
+		h.sendRequest(&executions.Suspend{Session: e.Session, Execution: id})
+		h.sendRequest(&sessions.EndLease{Session: e.Session, Execution: id})
 	case n < 90:
-		h.sendRequest(&core.EndLease{Session: e.Session, Execution: id, Reason: "its process is gone"})
+		h.sendRequest(&sessions.EndLease{Session: e.Session, Execution: id, Reason: "its process is gone"})
 	case n < 93:
-		h.sendRequest(&core.Cancel{Workspace: e.Workspace, Execution: id})
+		h.sendRequest(&runs.Cancel{Workspace: e.Workspace, Execution: id})
 	case n < 97:
-		h.sendRequest(&core.RerunStep{RequestID: rig.ULIDAt(h.Now), Workspace: e.Workspace, Step: h.step.String()})
+		h.sendRequest(&runs.RerunStep{RequestID: rig.ULIDAt(h.Now), Workspace: e.Workspace, Step: h.step.String()})
 	default:
-		h.sendRequest(&core.LoseSession{Session: fmt.Sprint("S", h.sessions)})
+		h.sendRequest(&sessions.LoseSession{Session: fmt.Sprint("S", h.sessions)})
 		h.Drain()
 		h.sessions++
 		h.Session(fmt.Sprint("S", h.sessions), 8)

@@ -8,7 +8,12 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/streams"
 )
 
 // stream returns a stream's items and how it ended, such as "0 1 2 complete".
@@ -26,9 +31,9 @@ func stream(r *rig.Rig, id string) string {
 			out = append(out, string(item.Data))
 		}
 	}
-	if e := core.StreamEnding(v, s); e != nil {
+	if e := query.StreamEnding(v, s); e != nil {
 		out = append(out, e.Reason)
-		if e.Error != nil && e.Reason == core.StreamErrored {
+		if e.Error != nil && e.Reason == query.StreamErrored {
 			out = append(out, e.Error.Type)
 		}
 	}
@@ -58,13 +63,13 @@ func TestStreamHasNoGapsOrDuplicates(t *testing.T) {
 	r.Refused(core.CodeFenced, rig.WriteItems("S1", root, 2, 0, 1, ""))
 	r.Refused(core.CodeFenced, rig.WriteItems("S2", root, 0, 4, 1, ""))
 	wantStream(r, ids[0], "0 1 2 3")
-	r.OK(rig.WriteItems("S1", root, 0, 4, 1, core.StreamComplete))
-	r.OK(rig.WriteItems("S1", root, 0, 4, 1, core.StreamComplete))
+	r.OK(rig.WriteItems("S1", root, 0, 4, 1, query.StreamComplete))
+	r.OK(rig.WriteItems("S1", root, 0, 4, 1, query.StreamComplete))
 	r.OK(rig.WriteItems("S1", root, 0, 3, 1, ""))
 	r.Refused(core.CodeFenced, rig.WriteItems("S1", root, 0, 5, 1, ""))
 	wantStream(r, ids[0], "0 1 2 3 4 complete")
 	wantStream(r, ids[1], "")
-	if resp := r.OK(&core.OpenStream{Session: "S1", Execution: root}); !resp.Ended || resp.Length != 5 {
+	if resp := r.OK(&streams.OpenStream{Session: "S1", Execution: root}); !resp.Ended || resp.Length != 5 {
 		t.Errorf("a duplicate request returned %+v", resp)
 	}
 	v := r.Store.View()
@@ -91,9 +96,9 @@ func TestStreamWritesAfterResult(t *testing.T) {
 		end  func(r *rig.Rig, e string)
 		want string
 	}{
-		"the process has exited": {func(r *rig.Rig, e string) { r.OK(&core.EndLease{Session: "S1", Execution: e}) }, "0 1 abandoned"},
-		"the session is lost":    {func(r *rig.Rig, e string) { r.OK(&core.LoseSession{Session: "S1"}); r.Drain() }, "0 1 abandoned"},
-		"writer ends its stream": {func(r *rig.Rig, e string) { r.OK(rig.WriteItems("S1", e, 0, 2, 1, core.StreamComplete)) }, "0 1 2 complete"},
+		"the process has exited": {func(r *rig.Rig, e string) { r.OK(&sessions.EndLease{Session: "S1", Execution: e}) }, "0 1 abandoned"},
+		"the session is lost":    {func(r *rig.Rig, e string) { r.OK(&sessions.LoseSession{Session: "S1"}); r.Drain() }, "0 1 abandoned"},
+		"writer ends its stream": {func(r *rig.Rig, e string) { r.OK(rig.WriteItems("S1", e, 0, 2, 1, query.StreamComplete)) }, "0 1 2 complete"},
 		"writer is cancelled":    {func(r *rig.Rig, e string) { cancelWriter(r, e) }, "0 1 cancelled"},
 		"caller is cancelled":    {func(r *rig.Rig, e string) { cancelCaller(r, e) }, "0 1 cancelled"},
 		"step is rerun":          {func(r *rig.Rig, e string) { rerunWriterStep(r, e) }, "0 1 cancelled"},
@@ -126,19 +131,19 @@ func callerOf(r *rig.Rig, e string) string {
 }
 
 func cancelWriter(r *rig.Rig, e string) {
-	r.OK(&core.Cancel{Workspace: r.Execution(e).Workspace, Execution: e})
+	r.OK(&runs.Cancel{Workspace: r.Execution(e).Workspace, Execution: e})
 	if !slices.Contains(r.Events(), "abort S1 "+e) {
 		r.Errorf("the writer's process was not killed: %v", r.Events())
 	}
 }
 
 func cancelCaller(r *rig.Rig, e string) {
-	r.OK(&core.Cancel{Workspace: r.Execution(e).Workspace, Execution: callerOf(r, e)})
+	r.OK(&runs.Cancel{Workspace: r.Execution(e).Workspace, Execution: callerOf(r, e)})
 	r.Drain()
 }
 
 func rerunWriterStep(r *rig.Rig, e string) {
-	r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Execution(e).Workspace, Step: r.Execution(e).ID().StepID().String()})
+	r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Execution(e).Workspace, Step: r.Execution(e).ID().StepID().String()})
 }
 
 // An execution's streams are closed however it ends, but a suspension only pauses them.
@@ -160,7 +165,7 @@ func TestStreamsEndWithTheirExecution(t *testing.T) {
 			root := r.StartRoot()
 			ids := r.OpenStreams("S1", root, 0, 1)
 			r.OK(rig.WriteItems("S1", root, 0, 0, 1, ""))
-			r.OK(&core.Suspend{Session: "S1", Execution: root})
+			r.OK(&executions.Suspend{Session: "S1", Execution: root})
 			wantStream(r, ids[0], "0")
 			r.Refused(core.CodeFenced, rig.WriteItems("S1", root, 0, 1, 1, ""))
 			next := strings.TrimSuffix(root, ":1") + ":2"
@@ -168,14 +173,14 @@ func TestStreamsEndWithTheirExecution(t *testing.T) {
 			if r.Execution(next).Session == "" {
 				t.Fatal("the next attempt was not placed")
 			}
-			resumed := r.OK(&core.OpenStream{Session: "S1", Execution: next})
+			resumed := r.OK(&streams.OpenStream{Session: "S1", Execution: next})
 			if resumed.Stream != ids[0] || resumed.Length != 1 {
 				t.Errorf("the next attempt got %+v", resumed)
 			}
 			if result.Type == state.ResultValue {
-				r.OK(rig.WriteItems("S1", next, 0, 1, 1, core.StreamComplete))
+				r.OK(rig.WriteItems("S1", next, 0, 1, 1, query.StreamComplete))
 			}
-			r.OK(&core.ReportResult{Session: "S1", Execution: next, Result: result})
+			r.OK(&executions.ReportResult{Session: "S1", Execution: next, Result: result})
 			wantStream(r, ids[0], want)
 			// The other stream was not reopened.
 			if got := stream(r, ids[1]); got == "" {
@@ -192,21 +197,21 @@ func TestSuspensionAfterTheResult(t *testing.T) {
 	r := rig.New(t)
 	task := r.OK(rig.Call("S1", r.StartRoot(), 1)).ExecutionID
 	id := r.OpenStreams("S1", task, 0, 1)[0]
-	r.OK(rig.WriteItems("S1", task, 1, 0, 1, core.StreamComplete))
+	r.OK(rig.WriteItems("S1", task, 1, 0, 1, query.StreamComplete))
 	r.OK(rig.ReportValue("S1", task, `{"type":"stream"}`))
 	attempt := func(n int) string { return strings.TrimSuffix(task, "1") + fmt.Sprint(n) }
 	for n := int64(1); n < 4; n++ {
 		r.OK(rig.WriteItems("S1", attempt(int(n)), 0, n-1, 1, ""))
-		suspend := &core.Suspend{Session: "S1", Execution: attempt(int(n))}
+		suspend := &executions.Suspend{Session: "S1", Execution: attempt(int(n))}
 		r.OK(suspend)
 		r.OK(suspend)
-		r.OK(&core.EndLease{Session: "S1", Execution: attempt(int(n))})
+		r.OK(&sessions.EndLease{Session: "S1", Execution: attempt(int(n))})
 		r.Step()
-		resumed := r.OK(&core.OpenStream{Session: "S1", Execution: attempt(int(n) + 1)})
+		resumed := r.OK(&streams.OpenStream{Session: "S1", Execution: attempt(int(n) + 1)})
 		if resumed.Stream != id || resumed.Length != n {
 			t.Errorf("after suspension %d the stream is %+v", n, resumed)
 		}
-		if other := r.OK(&core.OpenStream{Session: "S1", Execution: attempt(int(n) + 1), Position: 1}); !other.Ended {
+		if other := r.OK(&streams.OpenStream{Session: "S1", Execution: attempt(int(n) + 1), Position: 1}); !other.Ended {
 			t.Errorf("a completed stream was restarted: %+v", other)
 		}
 		r.OK(rig.ReportValue("S1", attempt(int(n)+1), `{"type":"stream"}`))
@@ -215,7 +220,7 @@ func TestSuspensionAfterTheResult(t *testing.T) {
 	if e := r.Execution(task); r.Result(task) != "value" || e.Result.Retry != 0 || r.Store.View().LatestAttempt(e.ID().StepID()).Attempt != 4 {
 		t.Errorf("%+v", e.Result)
 	}
-	r.OK(&core.Cancel{Workspace: r.Execution(task).Workspace, Execution: task})
+	r.OK(&runs.Cancel{Workspace: r.Execution(task).Workspace, Execution: task})
 	wantStream(r, id, "0 1 2 cancelled")
 }
 
@@ -227,15 +232,15 @@ func TestStreamLimitIsPerAttempt(t *testing.T) {
 	c := rig.Call("S1", root, 1)
 	c.Options.Retries = &state.Retries{}
 	task := r.OK(c).ExecutionID
-	for position := range core.MaxStreams {
-		r.OK(&core.OpenStream{Session: "S1", Execution: task, Position: position})
+	for position := range streams.MaxStreams {
+		r.OK(&streams.OpenStream{Session: "S1", Execution: task, Position: position})
 	}
-	r.Refused(core.CodeTooLarge, &core.OpenStream{Session: "S1", Execution: task, Position: core.MaxStreams})
-	r.OK(&core.ReportResult{Session: "S1", Execution: task, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
-	r.OK(&core.EndLease{Session: "S1", Execution: task})
+	r.Refused(core.CodeTooLarge, &streams.OpenStream{Session: "S1", Execution: task, Position: streams.MaxStreams})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: task, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
+	r.OK(&sessions.EndLease{Session: "S1", Execution: task})
 	r.Step()
-	resp := r.OK(&core.OpenStream{Session: "S1", Execution: strings.TrimSuffix(task, "1") + "2"})
-	if want := fmt.Sprint(strings.TrimSuffix(task, ":1"), "_", core.MaxStreams); resp.Stream != want {
+	resp := r.OK(&streams.OpenStream{Session: "S1", Execution: strings.TrimSuffix(task, "1") + "2"})
+	if want := fmt.Sprint(strings.TrimSuffix(task, ":1"), "_", streams.MaxStreams); resp.Stream != want {
 		t.Errorf("the next attempt opened %s, want %s", resp.Stream, want)
 	}
 }
@@ -252,7 +257,7 @@ func TestStreamWriterIsNotRetriedAfterLoss(t *testing.T) {
 		if streams {
 			r.OpenStreams("S1", task, 0)
 		}
-		r.OK(&core.LoseSession{Session: "S1"})
+		r.OK(&sessions.LoseSession{Session: "S1"})
 		r.Drain()
 		if retried := r.Execution(task).Result.Retry > 0; retried == streams {
 			t.Errorf("has a stream: %v, retried: %v", streams, retried)
@@ -263,7 +268,7 @@ func TestStreamWriterIsNotRetriedAfterLoss(t *testing.T) {
 // The cache returns a stream only to calls that can read it to the end.
 func TestBrokenStreamsAreNotCached(t *testing.T) {
 	t.Parallel()
-	for reason, reused := range map[string]bool{"": true, core.StreamComplete: true, core.StreamTimeout: false, core.StreamErrored: false} {
+	for reason, reused := range map[string]bool{"": true, query.StreamComplete: true, query.StreamTimeout: false, query.StreamErrored: false} {
 		r := rig.New(t)
 		root := r.StartRoot()
 		first := r.CachedCall(root, 1, state.Cache{All: true}, "1")
@@ -287,9 +292,9 @@ func TestStreamBrokenAfterSuspensionIsNotCached(t *testing.T) {
 	first := r.CachedCall(root, 1, state.Cache{All: true}, "1")
 	r.OpenStreams("S1", first, 0)
 	r.OK(rig.ReportValue("S1", first, `{"type":"stream"}`))
-	r.OK(&core.Suspend{Session: "S1", Execution: first})
-	r.OK(&core.EndLease{Session: "S1", Execution: first})
-	r.OK(&core.Cancel{Workspace: r.Execution(first).Workspace, Execution: first})
+	r.OK(&executions.Suspend{Session: "S1", Execution: first})
+	r.OK(&sessions.EndLease{Session: "S1", Execution: first})
+	r.OK(&runs.Cancel{Workspace: r.Execution(first).Workspace, Execution: first})
 	if got := r.Links(r.CachedCall(root, 2, state.Cache{All: true}, "1"))[0]; got != "none" {
 		t.Errorf("a cancelled stream was reused for another caller: %s", got)
 	}
@@ -337,18 +342,18 @@ func TestChunksAreMerged(t *testing.T) {
 		{5, 8, 1, "0-4/1.1 4-6/0.3 6-8/0.4 8-10/0.5"},
 		{4, 12, 1, "0-4/1.1 4-6/0.3 6-8/0.4 8-10/0.5"},
 		{4, 8, 1, "0-4/1.1 4-8/1.2 8-10/0.5"},
-		{0, 8, core.LargeChunkBytes, "0-8/2.0 8-10/0.5"},
+		{0, 8, streams.LargeChunkBytes, "0-8/2.0 8-10/0.5"},
 	} {
-		r.OK(&core.MergeChunks{Stream: id.String(), First: step.first, Next: step.next, BlobKey: "ab", Size: step.size})
+		r.OK(&streams.MergeChunks{Stream: id.String(), First: step.first, Next: step.next, BlobKey: "ab", Size: step.size})
 		if got := rows(); got != step.want {
 			t.Errorf("after merging %d to %d, the rows are %s, want %s", step.first, step.next, got, step.want)
 		}
 	}
-	r.OK(rig.WriteItems("S1", root, 0, 10, 1, core.StreamComplete))
+	r.OK(rig.WriteItems("S1", root, 0, 10, 1, query.StreamComplete))
 	if n := r.Store.View().StreamLength(id); n != 11 {
 		t.Errorf("the stream has %d items", n)
 	}
-	r.OK(&core.MergeChunks{Stream: "R9:1_0", Next: 4, BlobKey: "ab"})
+	r.OK(&streams.MergeChunks{Stream: "R9:1_0", Next: 4, BlobKey: "ab"})
 }
 
 // A suspended reader resumes when its item is available or the stream has ended, and not before.
@@ -363,9 +368,9 @@ func TestWaitingForAnItem(t *testing.T) {
 		"the item is not available": {2, func(r *rig.Rig, w string) {}, false},
 		"the item arrives":          {2, func(r *rig.Rig, w string) { r.OK(rig.WriteItems("S1", w, 0, 2, 1, "")) }, true},
 		"another item arrives":      {3, func(r *rig.Rig, w string) { r.OK(rig.WriteItems("S1", w, 0, 2, 1, "")) }, false},
-		"the stream ends":           {9, func(r *rig.Rig, w string) { r.OK(rig.WriteItems("S1", w, 0, 2, 0, core.StreamComplete)) }, true},
-		"the writer is lost":        {9, func(r *rig.Rig, w string) { r.OK(&core.EndLease{Session: "S1", Execution: w}) }, true},
-		"the writer is suspended":   {2, func(r *rig.Rig, w string) { r.OK(&core.Suspend{Session: "S1", Execution: w, Delay: 1000}) }, false},
+		"the stream ends":           {9, func(r *rig.Rig, w string) { r.OK(rig.WriteItems("S1", w, 0, 2, 0, query.StreamComplete)) }, true},
+		"the writer is lost":        {9, func(r *rig.Rig, w string) { r.OK(&sessions.EndLease{Session: "S1", Execution: w}) }, true},
+		"the writer is suspended":   {2, func(r *rig.Rig, w string) { r.OK(&executions.Suspend{Session: "S1", Execution: w, Delay: 1000}) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -375,8 +380,8 @@ func TestWaitingForAnItem(t *testing.T) {
 			id := r.OpenStreams("S1", writer, 0)[0]
 			r.OK(rig.WriteItems("S1", writer, 0, 0, 2, ""))
 			r.OK(rig.ReportValue("S1", writer, "1"))
-			r.OK(&core.Suspend{Session: "S1", Execution: reader, Stream: id, Item: test.item})
-			if got := core.AwaitedItem(r.Store.View(), id); got >= 0 != (test.item >= 2) {
+			r.OK(&executions.Suspend{Session: "S1", Execution: reader, Stream: id, Item: test.item})
+			if got := query.AwaitedItem(r.Store.View(), id); got >= 0 != (test.item >= 2) {
 				t.Errorf("AwaitedItem = %d before the action", got)
 			}
 			test.action(r, writer)
@@ -385,7 +390,7 @@ func TestWaitingForAnItem(t *testing.T) {
 			if resumed := next.Session != ""; resumed != test.resumes {
 				t.Errorf("resumed = %v, want %v", resumed, test.resumes)
 			}
-			if got := core.AwaitedItem(r.Store.View(), id); got >= 0 == test.resumes {
+			if got := query.AwaitedItem(r.Store.View(), id); got >= 0 == test.resumes {
 				t.Errorf("AwaitedItem = %d after the action", got)
 			}
 		})

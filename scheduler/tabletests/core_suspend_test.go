@@ -9,7 +9,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 func TestSuspensionIsFollowedByAnotherAttempt(t *testing.T) {
@@ -49,7 +52,7 @@ func TestSuspensionLoopWithoutProgressIsRefused(t *testing.T) {
 		refused       bool
 	}{
 		"repeated identical calls": {func(int, *calls.SubmitStep) {}, false, true},
-		"memoized":                 {func(_ int, call *calls.SubmitStep) { call.Memo = &calls.Memo{Params: core.Params{All: true}} }, false, false},
+		"memoized":                 {func(_ int, call *calls.SubmitStep) { call.Memo = &calls.Memo{Params: query.Params{All: true}} }, false, false},
 		"different arguments": {func(attempt int, call *calls.SubmitStep) {
 			call.Arguments = []state.Value{{Data: []byte(strconv.Itoa(attempt))}}
 		}, false, false},
@@ -58,7 +61,7 @@ func TestSuspensionLoopWithoutProgressIsRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := rig.New(t)
 			execution := r.StartRoot()
-			for attempt := range core.MaxRepeatedCalls {
+			for attempt := range executions.MaxRepeatedCalls {
 				request := rig.Call("S1", execution, 1)
 				c.change(attempt, request)
 				child := r.OK(request).ExecutionID
@@ -74,7 +77,7 @@ func TestSuspensionLoopWithoutProgressIsRefused(t *testing.T) {
 				execution = rig.Next(execution, 1)
 			}
 			request := rig.Call("S1", execution, 1)
-			c.change(core.MaxRepeatedCalls, request)
+			c.change(executions.MaxRepeatedCalls, request)
 			last := rig.Suspend("S1", execution, r.OK(request).ExecutionID)
 			if c.refused {
 				r.Refused(core.CodeBadRequest, last)
@@ -102,7 +105,7 @@ func TestSuspendedExecutionResumeTime(t *testing.T) {
 			t.Parallel()
 			r := rig.New(t)
 			root := r.StartRoot()
-			r.OK(&core.Suspend{Session: "S1", Execution: root, Delay: c.delay, ExecuteAfter: c.executeAfter})
+			r.OK(&executions.Suspend{Session: "S1", Execution: root, Delay: c.delay, ExecuteAfter: c.executeAfter})
 			if c.due > 0 {
 				r.Now += c.due - 1
 				if r.Step(); r.Execution(rig.Next(root, 1)).Session != "" {
@@ -118,7 +121,7 @@ func TestSuspendedExecutionResumeTime(t *testing.T) {
 	}
 	r := rig.New(t)
 	root := r.StartRoot()
-	r.Refused(core.CodeBadRequest, &core.Suspend{Session: "S1", Execution: root, Delay: core.MaxBackoff + 1})
+	r.Refused(core.CodeBadRequest, &executions.Suspend{Session: "S1", Execution: root, Delay: core.MaxBackoff + 1})
 	r.Refused(core.CodeFenced, rig.Suspend("S2", root))
 	r.Refused(core.CodeBadRequest, rig.Suspend("S1", "nonsense"))
 }
@@ -169,7 +172,7 @@ func TestCancellationFollowsSuspensions(t *testing.T) {
 	root := r.StartRoot()
 	child := r.OK(rig.Call("S1", root, 1)).ExecutionID
 	r.OK(rig.Suspend("S1", root, child))
-	r.OK(&core.Cancel{Workspace: r.Execution(root).Workspace, Execution: root})
+	r.OK(&runs.Cancel{Workspace: r.Execution(root).Workspace, Execution: root})
 	r.Drain()
 	for _, id := range []string{rig.Next(root, 1), child} {
 		if got := r.Result(id); got != "cancelled" {
@@ -186,7 +189,7 @@ func TestCancelledExecutionDoesNotSuspend(t *testing.T) {
 	r := rig.New(t)
 	root := r.StartRoot()
 	child := r.OK(rig.Call("S1", root, 1)).ExecutionID
-	replies := r.Step(&core.Cancel{Workspace: r.Execution(root).Workspace, Execution: root}, rig.Suspend("S1", child))
+	replies := r.Step(&runs.Cancel{Workspace: r.Execution(root).Workspace, Execution: root}, rig.Suspend("S1", child))
 	if replies[1].Err != nil || r.Result(child) != "cancelled" || len(slices.Collect(r.Store.View().Attempts(r.Execution(child).ID().StepID()))) != 1 {
 		t.Errorf("got error %v, result %s", replies[1].Err, r.Result(child))
 	}
@@ -197,7 +200,7 @@ func TestSuspendedExecutionWaitsForAnyHandle(t *testing.T) {
 	for name, finish := range map[string]func(r *rig.Rig, id string){
 		"a value":        func(r *rig.Rig, id string) { r.OK(rig.ReportValue("S1", id, "1")) },
 		"an error":       func(r *rig.Rig, id string) { r.OK(rig.Failed("S1", id, state.ResultError)) },
-		"a cancellation": func(r *rig.Rig, id string) { r.OK(&core.Cancel{Workspace: r.Execution(id).Workspace, Execution: id}) },
+		"a cancellation": func(r *rig.Rig, id string) { r.OK(&runs.Cancel{Workspace: r.Execution(id).Workspace, Execution: id}) },
 		"an abandonment": func(r *rig.Rig, id string) { r.OK(rig.Failed("S1", id, state.ResultAbandoned)) },
 		"a timeout":      func(r *rig.Rig, id string) { r.OK(rig.Failed("S1", id, state.ResultTimeout)) },
 		"another attempt": func(r *rig.Rig, id string) {
@@ -215,7 +218,7 @@ func TestSuspendedExecutionWaitsForAnyHandle(t *testing.T) {
 			if e := r.Execution(successor); e.Wait != state.WaitAny || e.Session != "" || e.Queued() {
 				t.Fatalf("not waiting: %+v", e)
 			}
-			if got := core.WaitsFor(r.Store.View(), r.Execution(successor)); len(got) != 2 {
+			if got := query.WaitsFor(r.Store.View(), r.Execution(successor)); len(got) != 2 {
 				t.Errorf("waiting for %v", got)
 			}
 			for _, id := range []string{childA, childB} {
@@ -257,7 +260,7 @@ func TestSuspendedExecutionWaitsForAnswer(t *testing.T) {
 		},
 		"a dismissal": func(id string) core.Request { return &calls.DismissInput{RequestID: rig.ULIDAt(rig.Start), Input: id} },
 		"a cancellation": func(id string) core.Request {
-			return &core.CancelHandles{Session: "S1", Execution: "", Handles: []string{id}}
+			return &runs.CancelHandles{Session: "S1", Execution: "", Handles: []string{id}}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -274,7 +277,7 @@ func TestSuspendedExecutionWaitsForAnswer(t *testing.T) {
 				t.Fatalf("not waiting: %+v", e)
 			}
 			request := closeInput(input)
-			if c, ok := request.(*core.CancelHandles); ok {
+			if c, ok := request.(*runs.CancelHandles); ok {
 				c.Execution = child
 			}
 			r.OK(request)
@@ -298,9 +301,9 @@ func TestSuspensionRefusesInvalidHandles(t *testing.T) {
 	r := rig.New(t)
 	root := r.StartRoot()
 	r.Refused(core.CodeNotFound, rig.Suspend("S1", root, "Rnone:1:1"))
-	r.Refused(core.CodeNotFound, &core.Suspend{Session: "S1", Execution: root, Handles: []state.Reference{{Kind: state.KindInput, ID: "R/i1"}}})
-	r.Refused(core.CodeBadRequest, &core.Suspend{Session: "S1", Execution: root, Handles: []state.Reference{{Kind: "asset", ID: "A"}}})
-	handles := make([]string, core.MaxHandles+1)
+	r.Refused(core.CodeNotFound, &executions.Suspend{Session: "S1", Execution: root, Handles: []state.Reference{{Kind: state.KindInput, ID: "R/i1"}}})
+	r.Refused(core.CodeBadRequest, &executions.Suspend{Session: "S1", Execution: root, Handles: []state.Reference{{Kind: "asset", ID: "A"}}})
+	handles := make([]string, executions.MaxHandles+1)
 	for i := range handles {
 		handles[i] = root
 	}

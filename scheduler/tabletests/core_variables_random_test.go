@@ -10,8 +10,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // incrementer simulates a workflow that increments variables, and calls other workflows, in a
@@ -44,7 +44,7 @@ func TestVariableWaitsEnd(t *testing.T) {
 		blocked := func(w *incrementer) bool {
 			v := r.Store.View()
 			if w.awaitedVariable != "" {
-				return core.LockPending(v, v.VariableLock(state.ExtractRunID(w.id), r.w, w.awaitedVariable).Handle)
+				return query.LockPending(v, v.VariableLock(state.ExtractRunID(w.id), r.w, w.awaitedVariable).Handle)
 			}
 			return w.steps == 0 && slices.ContainsFunc(w.calls, func(id string) bool { return r.Result(id) == "none" })
 		}

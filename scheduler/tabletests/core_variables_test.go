@@ -10,8 +10,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
@@ -38,18 +43,18 @@ func (r *variableRig) start(options state.Options) string {
 	return r.OK(submit).ExecutionID
 }
 
-func (r *variableRig) read(e, name string) *core.ReadVariable {
+func (r *variableRig) read(e, name string) *variables.ReadVariable {
 	r.number++
-	return &core.ReadVariable{Session: r.Execution(e).Session, Execution: e, Number: r.number, Name: name}
+	return &variables.ReadVariable{Session: r.Execution(e).Session, Execution: e, Number: r.number, Name: name}
 }
 
-func (r *variableRig) write(e, name, json string) *core.WriteVariable {
+func (r *variableRig) write(e, name, json string) *variables.WriteVariable {
 	r.number++
-	return &core.WriteVariable{Session: r.Execution(e).Session, Execution: e, Number: r.number, Name: name, Value: state.Value{Data: []byte(json)}}
+	return &variables.WriteVariable{Session: r.Execution(e).Session, Execution: e, Number: r.number, Name: name, Value: state.Value{Data: []byte(json)}}
 }
 
-func (r *variableRig) set(name, json string) *core.SetVariable {
-	return &core.SetVariable{Workspace: r.w, Name: name, Value: state.Value{Data: []byte(json)}}
+func (r *variableRig) set(name, json string) *variables.SetVariable {
+	return &variables.SetVariable{Workspace: r.w, Name: name, Value: state.Value{Data: []byte(json)}}
 }
 
 // wantResponse checks the response to a request: its JSON, "unset" or "wait".
@@ -86,7 +91,7 @@ func (r *variableRig) wantRefusal(request core.Request, want string) {
 
 func (r *variableRig) rerun(e string) string {
 	r.Helper()
-	return r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.w, Step: r.Execution(e).ID().StepID().String()}).ExecutionID
+	return r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.w, Step: r.Execution(e).ID().StepID().String()}).ExecutionID
 }
 
 // callWorkflow makes a call that starts a new run, and returns the root execution of that run.
@@ -110,7 +115,7 @@ func TestOnlySuccessCommitsVariables(t *testing.T) {
 		"an error":         {func(_ *variableRig, e string) core.Request { return rig.Failed("S1", e, state.ResultError) }, "unset"},
 		"a timeout":        {func(_ *variableRig, e string) core.Request { return rig.Failed("S1", e, state.ResultTimeout) }, "unset"},
 		"a lost execution": {func(_ *variableRig, e string) core.Request { return rig.Failed("S1", e, state.ResultAbandoned) }, "unset"},
-		"a cancellation":   {func(r *variableRig, e string) core.Request { return &core.Cancel{Workspace: r.w, Execution: e} }, "unset"},
+		"a cancellation":   {func(r *variableRig, e string) core.Request { return &runs.Cancel{Workspace: r.w, Execution: e} }, "unset"},
 		"a repair with a result": {func(r *variableRig, e string) core.Request {
 			return &repair.RepairStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.w, Step: strings.TrimSuffix(e, ":1"), Result: &state.Value{Data: []byte("0")}}
 		}, "unset"},
@@ -124,8 +129,8 @@ func TestOnlySuccessCommitsVariables(t *testing.T) {
 			r.wantResponse(r.read(holder, "a"), "1")
 			handle := r.OK(r.read(waiter, "a")).Variable.Wait
 			r.wantCommitted(r.w, "a", "unset")
-			r.Refused(core.CodeLocked, r.set("a", "2"))
-			r.Refused(core.CodeLocked, &core.DeleteVariable{Workspace: r.w, Name: "a"})
+			r.Refused(variables.CodeLocked, r.set("a", "2"))
+			r.Refused(variables.CodeLocked, &variables.DeleteVariable{Workspace: r.w, Name: "a"})
 			r.OK(tt.end(r, holder))
 			if !slices.Contains(r.Last.Events, core.Event{Kind: core.EventLocked, Lock: handle}) {
 				t.Errorf("the waiter was not notified: %+v", r.Last.Events)
@@ -140,7 +145,7 @@ func TestAttemptsStartFromFirstReadValue(t *testing.T) {
 	t.Parallel()
 	for name, interrupt := range map[string]func(e string) core.Request{
 		"a retry":      func(e string) core.Request { return rig.Failed("S1", e, state.ResultError) },
-		"a suspension": func(e string) core.Request { return &core.Suspend{Session: "S1", Execution: e} },
+		"a suspension": func(e string) core.Request { return &executions.Suspend{Session: "S1", Execution: e} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -222,7 +227,7 @@ func TestSuspendedRunKeepsItsPlaceInTheQueue(t *testing.T) {
 	r.OK(r.write(holder, "a", "1"))
 	handle := r.OK(r.read(e, "a")).Variable.Wait
 	r.wantResponse(r.read(last, "a"), "wait")
-	r.OK(&core.Suspend{Session: "S1", Execution: e, Handles: []state.Reference{{Kind: state.KindLock, ID: handle}}})
+	r.OK(&executions.Suspend{Session: "S1", Execution: e, Handles: []state.Reference{{Kind: state.KindLock, ID: handle}}})
 	e = secondAttempt(e)
 	causes := why.NewExplainer(r.Store.View()).Causes(r.Execution(e).ID(), r.Now)
 	if r.Execution(e).Session != "" || len(causes) != 2 || causes[0].Kind != why.CauseState || !slices.Equal(causes[0].Holders, []string{holder}) || causes[1].Kind != why.CauseRunning {
@@ -288,13 +293,13 @@ func TestWaitersDoNotStarveLockHolder(t *testing.T) {
 	for _, durable := range []bool{false, true} {
 		r := &variableRig{Rig: rig.New(t)}
 		r.w = r.Workspace()
-		r.OK(&core.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "n", NodeName: "n", Boot: "1", Slots: 8,
+		r.OK(&sessions.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "n", NodeName: "n", Boot: "1", Slots: 8,
 			Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Limits: []state.DeclaredLimit{{Name: "flows", Max: 2}}}}})
 		r.MarkReady("S1", r.w)
 		holder, first, second := r.start(state.Options{}), r.start(state.Options{}), r.start(state.Options{Durable: durable})
 		r.OK(r.read(holder, "a"))
 		r.wantResponse(r.read(first, "a"), "wait")
-		r.OK(&core.Suspend{Session: "S1", Execution: holder, Delay: 1000})
+		r.OK(&executions.Suspend{Session: "S1", Execution: holder, Delay: 1000})
 		r.Drain()
 		r.wantResponse(r.read(first, "a"), "wait") // the other permit is held by a run that is still working
 		if !durable {
@@ -309,7 +314,7 @@ func TestDerivedWorkspaceNeverWritesOrBlocksItsBase(t *testing.T) {
 	t.Parallel()
 	r := newVariableRig(t)
 	derived := r.OK(&workspaces.CreateWorkspace{Project: "p", Name: "derived", Base: r.w, Ensure: true}).WorkspaceID
-	r.OK(&core.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "n2", NodeName: "n2", Boot: "1", Slots: 8})
+	r.OK(&sessions.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "n2", NodeName: "n2", Boot: "1", Slots: 8})
 	r.MarkReady("S2", derived)
 	r.OK(r.set("a", "1"))
 	e, base := r.OK(rig.SubmitRun(derived, r.Now)).ExecutionID, r.start(state.Options{})
@@ -321,8 +326,8 @@ func TestDerivedWorkspaceNeverWritesOrBlocksItsBase(t *testing.T) {
 	r.OK(rig.ReportValue("S2", e, "0"))
 	r.wantCommitted(r.w, "a", "2")
 	r.wantCommitted(derived, "a", "7")
-	r.OK(&core.DeleteVariable{Workspace: derived, Name: "a"})
-	r.Refused(core.CodeNotFound, &core.DeleteVariable{Workspace: derived, Name: "a"})
+	r.OK(&variables.DeleteVariable{Workspace: derived, Name: "a"})
+	r.Refused(core.CodeNotFound, &variables.DeleteVariable{Workspace: derived, Name: "a"})
 	r.wantCommitted(derived, "a", "2")
 	r.OK(&workspaces.ArchiveWorkspace{Workspace: derived})
 	r.Drain()
@@ -339,13 +344,13 @@ func TestPeekReplaysAfterTheHistoryIsTrimmed(t *testing.T) {
 	r.wantRefusal(peek, "only the workflow function")
 	peek.Peek = true
 	first := r.OK(peek).Variable.Read
-	for i := range core.MaxVariableVersions + 5 {
+	for i := range query.MaxVariableVersions + 5 {
 		r.OK(r.set("a", fmt.Sprint(i)))
 	}
-	if history := slices.Collect(r.Store.View().VariableHistory(r.w, "a")); len(history) != core.MaxVariableVersions {
+	if history := slices.Collect(r.Store.View().VariableHistory(r.w, "a")); len(history) != query.MaxVariableVersions {
 		t.Errorf("the history has %d versions", len(history))
 	}
-	r.wantResponse(peek, fmt.Sprint(core.MaxVariableVersions+4))
+	r.wantResponse(peek, fmt.Sprint(query.MaxVariableVersions+4))
 	peek.Replays = first
 	r.wantResponse(peek, `"first"`)
 }
@@ -356,11 +361,11 @@ func TestDeletedVariablesExpire(t *testing.T) {
 	set := r.set("a", "1")
 	set.RequestID = rig.ULIDAt(r.Now)
 	r.OK(set)
-	r.OK(&core.DeleteVariable{Workspace: r.w, Name: "a"})
+	r.OK(&variables.DeleteVariable{Workspace: r.w, Name: "a"})
 	r.OK(set) // a duplicate
 	r.wantCommitted(r.w, "a", "unset")
 	r.OK(r.set("a", "2"))
-	r.Now += core.DeletedVariableRetention
+	r.Now += query.DeletedVariableRetention
 	r.Step()
 	if history := slices.Collect(r.Store.View().VariableHistory(r.w, "a")); len(history) != 1 || history[0].Version != 3 {
 		t.Errorf("history = %+v, want only version 3", history)
@@ -373,33 +378,33 @@ func TestVariableLimits(t *testing.T) {
 	for _, name := range []string{"", "a b", "..", "a/b", "a\x00", strings.Repeat("a", 201)} {
 		r.Refused(core.CodeBadRequest, r.set(name, "1"))
 	}
-	r.Refused(core.CodeTooLarge, &core.SetVariable{Workspace: r.w, Name: "a", Value: state.Value{BlobKey: "k", Size: core.MaxVariableBytes + 1}})
+	r.Refused(core.CodeTooLarge, &variables.SetVariable{Workspace: r.w, Name: "a", Value: state.Value{BlobKey: "k", Size: query.MaxVariableBytes + 1}})
 	r.Refused(core.CodeBadRequest, r.set("a", `{"type":"stream","id":"R:1_0"}`))
 
 	// The writes of the largest accepted run fit in the log entry that commits them.
 	e := r.start(state.Options{})
-	large := `"` + strings.Repeat("x", core.MaxUncommittedBytes/core.MaxRunVariables-100) + `"`
+	large := `"` + strings.Repeat("x", query.MaxUncommittedBytes/query.MaxRunVariables-100) + `"`
 	name := func(i int) string { return fmt.Sprint(strings.Repeat("n", 190), i) }
-	for i := range core.MaxRunVariables {
+	for i := range query.MaxRunVariables {
 		r.OK(r.write(e, name(i), large))
 	}
 	r.Refused(core.CodeTooLarge, r.read(e, "one_more"))
 	r.Refused(core.CodeTooLarge, r.write(e, name(0), `"`+strings.Repeat("x", 32<<10)+`"`))
 	r.OK(rig.ReportValue("S1", e, "0"))
-	r.wantCommitted(r.w, name(core.MaxRunVariables-1), large)
+	r.wantCommitted(r.w, name(query.MaxRunVariables-1), large)
 
-	if count := r.Store.View().VariableCount(r.w); count != core.MaxRunVariables {
-		t.Errorf("VariableCount() = %d, want %d", count, core.MaxRunVariables)
+	if count := r.Store.View().VariableCount(r.w); count != query.MaxRunVariables {
+		t.Errorf("VariableCount() = %d, want %d", count, query.MaxRunVariables)
 	}
 	scratch := r.Store.Scratch()
 	_ = scratch.Try(func(tx *state.Tx) error {
-		tx.Put(&state.VariableCount{Workspace: r.w, Values: core.MaxVariables})
+		tx.Put(&state.VariableCount{Workspace: r.w, Values: query.MaxVariables})
 		return nil
 	})
 	r.apply(scratch)
 	r.Refused(core.CodeTooLarge, r.set("new", "1"))
 	r.OK(r.set(name(0), "1"))
-	r.OK(&core.DeleteVariable{Workspace: r.w, Name: name(0)})
+	r.OK(&variables.DeleteVariable{Workspace: r.w, Name: name(0)})
 	r.OK(r.set("new", "1"))
 }
 
@@ -433,7 +438,7 @@ func TestCommitChecksCalls(t *testing.T) {
 		case "value":
 			r.OK(rig.ReportValue("S1", task, "0"))
 		case "cancelled":
-			r.OK(&core.Cancel{Workspace: r.w, Execution: task})
+			r.OK(&runs.Cancel{Workspace: r.w, Execution: task})
 		case "error", "read":
 			r.FailAll(task)
 		}
@@ -506,7 +511,7 @@ func TestRerunInDerivedWorkspaceDetectsChangedVariable(t *testing.T) {
 	t.Parallel()
 	r := newVariableRig(t)
 	derived := r.OK(&workspaces.CreateWorkspace{Project: "p", Name: "derived", Base: r.w, Ensure: true}).WorkspaceID
-	r.OK(&core.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "n2", NodeName: "n2", Boot: "1", Slots: 8})
+	r.OK(&sessions.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "n2", NodeName: "n2", Boot: "1", Slots: 8})
 	r.MarkReady("S2", derived)
 	r.OK(r.set("a", "5"))
 	e := r.start(state.Options{Durable: true})
@@ -539,13 +544,13 @@ func TestRerunInDerivedWorkspaceDetectsCommit(t *testing.T) {
 			set.Workspace = base
 			r.OK(set)
 		}, false},
-		{"a user deletes the derived value", true, func(r *variableRig, _ string) { r.OK(&core.DeleteVariable{Workspace: r.w, Name: "a"}) }, false},
+		{"a user deletes the derived value", true, func(r *variableRig, _ string) { r.OK(&variables.DeleteVariable{Workspace: r.w, Name: "a"}) }, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newVariableRig(t)
 			base := r.w
 			r.w = r.OK(&workspaces.CreateWorkspace{Project: "p", Name: "derived", Base: base, Ensure: true}).WorkspaceID
-			r.OK(&core.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "n2", NodeName: "n2", Boot: "1", Slots: 8})
+			r.OK(&sessions.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "n2", NodeName: "n2", Boot: "1", Slots: 8})
 			r.MarkReady("S2", r.w)
 			r.commit(base, "5")
 			workspace := base
@@ -576,9 +581,9 @@ func TestVariableSizeIncludesSealedValue(t *testing.T) {
 	t.Parallel()
 	r := newVariableRig(t)
 	e := r.start(state.Options{})
-	write := func(name string) *core.WriteVariable {
+	write := func(name string) *variables.WriteVariable {
 		w := r.write(e, name, "1")
-		w.Value.Sealed = &state.Value{Data: make([]byte, core.MaxUncommittedBytes/2)}
+		w.Value.Sealed = &state.Value{Data: make([]byte, query.MaxUncommittedBytes/2)}
 		return w
 	}
 	r.OK(write("a"))

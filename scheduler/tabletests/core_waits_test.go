@@ -7,7 +7,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -20,9 +23,9 @@ func callWaitingFor(r *rig.Rig, parent string, number int64, waitFor []int, argu
 	return r.OK(c).ExecutionID
 }
 
-func reportRefs(execution string, ids ...string) *core.ReportResult {
+func reportRefs(execution string, ids ...string) *executions.ReportResult {
 	v := rig.Refs(ids...)
-	return &core.ReportResult{Session: "S1", Execution: execution, Result: state.Result{Type: state.ResultValue, Value: &v}}
+	return &executions.ReportResult{Session: "S1", Execution: execution, Result: state.Result{Type: state.ResultValue, Value: &v}}
 }
 
 func TestCallWaitsForHandlesInArguments(t *testing.T) {
@@ -37,7 +40,7 @@ func TestCallWaitsForHandlesInArguments(t *testing.T) {
 	wantPending := func(want ...string) {
 		t.Helper()
 		var got []string
-		for _, ref := range core.WaitsFor(r.Store.View(), r.Execution(id)) {
+		for _, ref := range query.WaitsFor(r.Store.View(), r.Execution(id)) {
 			got = append(got, ref.ID)
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
@@ -118,12 +121,12 @@ func TestCallDoesNotWaitForItself(t *testing.T) {
 	id := callWaitingFor(r, root, 3, []int{0}, rig.Refs(producer))
 	second := callWaitingFor(r, root, 4, []int{0}, rig.Refs(id))
 	r.OK(reportRefs(producer, id, second, root, unfinished))
-	if e := r.Execution(id); e.Session != "" || len(core.WaitsFor(r.Store.View(), e)) != 1 {
-		t.Errorf("waiting for %v: %+v", core.WaitsFor(r.Store.View(), e), e)
+	if e := r.Execution(id); e.Session != "" || len(query.WaitsFor(r.Store.View(), e)) != 1 {
+		t.Errorf("waiting for %v: %+v", query.WaitsFor(r.Store.View(), e), e)
 	}
 	r.OK(rig.ReportValue("S1", unfinished, "1"))
 	if e := r.Execution(id); e.Session == "" {
-		t.Errorf("waiting for %v, which in turn wait for this call", core.WaitsFor(r.Store.View(), e))
+		t.Errorf("waiting for %v, which in turn wait for this call", query.WaitsFor(r.Store.View(), e))
 	}
 }
 
@@ -136,7 +139,7 @@ func TestCallDoesNotWaitForNextAttemptOfCaller(t *testing.T) {
 	child := r.OK(rig.Call("S1", root, 1)).ExecutionID
 	r.OK(rig.Suspend("S1", root))
 	if e := r.Execution(callWaitingFor(r, child, 1, []int{0}, rig.Refs(rig.Next(root, 1)))); e.Session == "" {
-		t.Errorf("waiting for %v", core.WaitsFor(r.Store.View(), e))
+		t.Errorf("waiting for %v", query.WaitsFor(r.Store.View(), e))
 	}
 }
 
@@ -266,7 +269,7 @@ func TestLaterAttemptsWaitAgain(t *testing.T) {
 	unfinished := r.OK(rig.Call("S1", root, 1)).ExecutionID
 	id := callWaitingFor(r, root, 2, []int{0}, rig.Refs(unfinished))
 	step, _ := state.ParseExecutionID(id)
-	rerunID := r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Execution(id).Workspace, Step: step.StepID().String()}).ExecutionID
+	rerunID := r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Execution(id).Workspace, Step: step.StepID().String()}).ExecutionID
 	if e := r.Execution(rerunID); r.Result(id) != "cancelled" || e.Wait != state.WaitAll || e.Session != "" {
 		t.Errorf("%s; %+v", r.Result(id), e)
 	}
@@ -367,10 +370,10 @@ func TestWaiterSearchIsLinear(t *testing.T) { // not parallel: it counts allocat
 		}
 		v := r.Store.View()
 		e := r.Execution(root)
-		if waiting, complete := core.TransitiveWaiters(v, e); len(waiting) != count+1 || !complete {
+		if waiting, complete := query.TransitiveWaiters(v, e); len(waiting) != count+1 || !complete {
 			t.Fatalf("found %d of %d attempts", len(waiting), count+1)
 		}
-		allocs[count] = testing.AllocsPerRun(1, func() { core.TransitiveWaiters(v, e) })
+		allocs[count] = testing.AllocsPerRun(1, func() { query.TransitiveWaiters(v, e) })
 	}
 	if allocs[400] > 16*allocs[50] {
 		t.Errorf("with 50 and 400 attempts: %v allocations", allocs)

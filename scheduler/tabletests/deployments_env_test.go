@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
@@ -28,11 +29,11 @@ func TestRunsKeepTheirVariables(t *testing.T) {
 	retried := rig.Call("S1", root, 1)
 	retried.Retries = &state.Retries{}
 	child := r.OK(retried).ExecutionID
-	r.OK(&core.ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 	nested := rig.Call("S1", root, 2)
 	nested.Target, nested.Type = "flow", state.TypeWorkflow
 	calledRoot := r.Execution(r.OK(nested).ExecutionID).Result.Link
-	r.OK(&core.Suspend{Session: "S1", Execution: root})
+	r.OK(&executions.Suspend{Session: "S1", Execution: root})
 	rerun := r.Rerun(strings.TrimSuffix(child, ":1"))
 	rerun.SameVersion = true
 	for _, c := range []struct{ name, execution, want string }{

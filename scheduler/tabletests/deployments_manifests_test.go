@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/google/go-cmp/cmp"
 )
@@ -94,7 +95,7 @@ func TestRegisterManifestsFromSession(t *testing.T) {
 	if a := r.OK(q); a.WorkspaceID != w || len(registered(r, w)) != 1 {
 		t.Errorf("%+v, registered %v", a, registered(r, w))
 	}
-	r.OK(&core.LoseSession{Session: "S1"})
+	r.OK(&sessions.LoseSession{Session: "S1"})
 	r.Refused(core.CodeFenced, q)
 	if len(registered(r, w)) != 1 {
 		t.Error("losing a session removed the workflows it had registered")

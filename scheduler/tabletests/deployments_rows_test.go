@@ -10,7 +10,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // versionsRig deploys a project with 100 packages.
@@ -63,8 +67,8 @@ func (r *versionsRig) declare(bundle int, partial bool) {
 	if !partial {
 		targets = append(targets, state.DeclaredTarget{Module: "m", Name: "task", Type: state.TypeTask, Code: r.code(bundle)})
 	}
-	r.Soft.Sessions["S1"] = core.SoftSession{Serves: map[state.Class]bool{targets[0].Class(r.w): true}}
-	r.OK(&core.UpdateSession{Session: "S1", Targets: targets})
+	r.Soft.Sessions["S1"] = query.SoftSession{Serves: map[state.Class]bool{targets[0].Class(r.w): true}}
+	r.OK(&sessions.UpdateSession{Session: "S1", Targets: targets})
 }
 
 // sleep starts a durable run that sleeps for 30 days on the current version, and returns its next
@@ -74,8 +78,8 @@ func (r *versionsRig) sleep() string {
 	submit := rig.SubmitRun(r.w, r.Now)
 	submit.Options.Durable = true
 	root := r.OK(submit).ExecutionID
-	r.OK(&core.SyncCleanup{Session: "S1", Execution: root, Timeout: rig.CleanupTimeout})
-	r.OK(&core.Suspend{Session: "S1", Execution: root, Delay: 30 * core.DayMillis, Replays: true})
+	r.OK(&executions.SyncCleanup{Session: "S1", Execution: root, Timeout: rig.CleanupTimeout})
+	r.OK(&executions.Suspend{Session: "S1", Execution: root, Delay: 30 * core.DayMillis, Replays: true})
 	return rig.Next(root, 1)
 }
 
@@ -136,7 +140,7 @@ func TestOldCodeThatIsNotFullyDeclared(t *testing.T) {
 	run := r.sleep()
 	r.mustDeploy(2)
 	r.declare(2, false)
-	r.OK(&core.Cancel{Workspace: r.w, Execution: run})
+	r.OK(&runs.Cancel{Workspace: r.w, Execution: run})
 	r.Now += rig.CleanupTimeout + 1
 	if r.Drain(); !r.Store.View().CodeDemand(r.w)[r.code(1)].Urgent {
 		t.Fatalf("the clean-up does not wait for the import: %+v", r.Execution(run).Result)
@@ -151,7 +155,7 @@ func TestOldCodeThatIsNotFullyDeclared(t *testing.T) {
 			t.Errorf("%s is gone: %v", target, got)
 		}
 	}
-	if reason := core.NoSessionReason(v, state.Class{Workspace: r.w, Module: "m", Target: "task", Type: state.TypeTask, Code: e.Code}); !strings.Contains(reason, "when a run needs it") {
+	if reason := query.NoSessionReason(v, state.Class{Workspace: r.w, Module: "m", Target: "task", Type: state.TypeTask, Code: e.Code}); !strings.Contains(reason, "when a run needs it") {
 		t.Errorf("a call of an undeclared task waits because %s", reason)
 	}
 }

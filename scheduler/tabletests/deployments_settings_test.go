@@ -12,6 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -75,7 +77,7 @@ func (r settingsRig) wantEnv(want string) {
 
 func (r settingsRig) wantLimit(name string, want int) {
 	r.Helper()
-	if got := core.NewDeclaredLimits(r.Store.View()).Bound(r.w, name).MaxConcurrency; got != want {
+	if got := query.NewDeclaredLimits(r.Store.View()).Bound(r.w, name).MaxConcurrency; got != want {
 		r.Errorf("limit %s is %d, want %d", name, got, want)
 	}
 }
@@ -118,13 +120,13 @@ func TestDeployAppliesSettings(t *testing.T) {
 
 	r.deploy(r.version("3", declareLimit("customer:{id}", 2)), "removed A, added customer:{id}")
 	r.wantLimit("customer:7", 2)
-	r.OK(&core.SetLimit{Workspace: r.w, Name: "customer:{id}", Most: 0})
+	r.OK(&settings.SetLimit{Workspace: r.w, Name: "customer:{id}", Most: 0})
 	r.deploy(r.version("4", declareLimit("customer:{id}", 3)), "changed customer:{id}")
 	r.wantLimit("customer:7", 0)
-	r.OK(&core.SetLimit{Workspace: r.w, Name: "customer:{id}", Clear: true})
+	r.OK(&settings.SetLimit{Workspace: r.w, Name: "customer:{id}", Clear: true})
 	r.wantLimit("customer:7", 3)
-	r.Refused(core.CodeSettingConflict, &core.SetLimit{Workspace: r.w, Name: "customer:{id}", Clear: true})
-	r.OK(&core.SetLimit{Workspace: r.w, Name: "customer:{id}", Most: 1})
+	r.Refused(core.CodeSettingConflict, &settings.SetLimit{Workspace: r.w, Name: "customer:{id}", Clear: true})
+	r.OK(&settings.SetLimit{Workspace: r.w, Name: "customer:{id}", Most: 1})
 	r.deploy(r.version("5", state.ProjectSettings{}), "released customer:{id}")
 	r.wantLimit("customer:7", 1)
 }
@@ -146,7 +148,7 @@ func TestSettingConflicts(t *testing.T) {
 	t.Parallel()
 	r := newSettingsRig(t)
 	r.OK(rig.SetEnv(r.w, "A", "manual"))
-	r.OK(&core.SetLimit{Workspace: r.w, Name: "db", Most: 2})
+	r.OK(&settings.SetLimit{Workspace: r.w, Name: "db", Most: 2})
 	r.OK(&alerts.PutAlert{Workspace: r.w, Name: "ops", On: []string{alerts.AlertFailed}, To: []byte("x")})
 	r.Refused(core.CodeSettingConflict, r.version("1", declareEnv("A", "other")))
 	r.Refused(core.CodeSettingConflict, r.version("1", declareLimit("db", 3)))
@@ -176,7 +178,7 @@ func TestRollbackRestoresSettings(t *testing.T) {
 	t.Parallel()
 	r := newSettingsRig(t)
 	r.OK(rig.SetEnv(r.w, "A", "manual"))
-	r.OK(&core.SetLimit{Workspace: r.w, Name: "db", Most: 2})
+	r.OK(&settings.SetLimit{Workspace: r.w, Name: "db", Most: 2})
 	r.deploy(r.version("1", declareEnv("OLD", "1")), "added OLD")
 	s := declareLimit("db", 2)
 	s.Env = map[string]string{"A": "manual"}

@@ -9,7 +9,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -46,7 +49,7 @@ func TestModuleIsServedFromOneSource(t *testing.T) {
 	r := rig.New(t)
 	w := r.Workspace()
 	r.Session("S1", 1)
-	r.OK(&core.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}}})
+	r.OK(&sessions.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}}})
 	shop := rig.Deployment(w, "a", 0)
 	r.Refused(core.CodeModuleServed, shop)
 	shop.Replace = true
@@ -92,12 +95,12 @@ func TestRunsKeepTheirVersion(t *testing.T) {
 	retried := rig.Call("S1", old, 1)
 	retried.Retries = &state.Retries{}
 	child := r.OK(retried).ExecutionID
-	r.OK(&core.ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 	nested := rig.Call("S1", old, 2)
 	nested.Target, nested.Type = "flow", state.TypeWorkflow
 	calledRoot := r.Execution(r.OK(nested).ExecutionID).Result.Link
 	suspended := rig.Next(old, 1)
-	r.OK(&core.Suspend{Session: "S1", Execution: old})
+	r.OK(&executions.Suspend{Session: "S1", Execution: old})
 	for name, id := range map[string]string{"the called task": child, "the task's retry": rig.Next(child, 1), "the called workflow": calledRoot, "the suspended workflow": suspended} {
 		if got := r.Bundle(id); got != "a" {
 			t.Errorf("%s has version %s", name, got)
@@ -180,19 +183,19 @@ func TestDeploymentTakesOverRunsFromNodes(t *testing.T) {
 	r := rig.New(t)
 	root := r.StartRoot()
 	w := r.Execution(root).Workspace
-	r.OK(&core.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}}})
+	r.OK(&sessions.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}}})
 	shop := rig.Deployment(w, "a", 0)
 	shop.Replace = true
 	r.OK(shop)
 	tagged := rig.Call("S1", root, 1)
 	tagged.Requires = state.Tags{"gpu": {"1"}}
 	child := r.OK(tagged).ExecutionID
-	r.OK(&core.Suspend{Session: "S1", Execution: root, Delay: 1000})
+	r.OK(&executions.Suspend{Session: "S1", Execution: root, Delay: 1000})
 	sleepingRoot := rig.Next(root, 1)
 	if r.Bundle(child) != "" || r.Bundle(sleepingRoot) != "" {
 		t.Fatal("a run moved to the deployment while its nodes were still up")
 	}
-	r.OK(&core.LoseSession{Session: "S1"})
+	r.OK(&sessions.LoseSession{Session: "S1"})
 	delete(r.Soft.Sessions, "S1")
 	r.Session("S2", 8)
 	r.ServeBundles("S2", w, "a")
@@ -316,8 +319,8 @@ func TestUnservedDeployedTargetReason(t *testing.T) {
 		{"", "no node has imported version 1 of shop yet: 'coflux deployments' shows what is blocking it"},
 		{code, "the workflow m/folw is not in version 1 of shop"},
 	} {
-		r.OK(&core.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: c.served}}})
-		if got := core.NoSessionReason(r.Store.View(), unservedClass); got != c.want {
+		r.OK(&sessions.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: c.served}}})
+		if got := query.NoSessionReason(r.Store.View(), unservedClass); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}

@@ -5,18 +5,19 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/celery"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // openStandby opens a node with one target, and a worker without code. Placement uses neither.
 func openStandby(r *rig.Rig, target state.DeclaredTarget) {
 	for _, id := range []string{"node", "worker"} {
-		r.OK(&core.OpenSession{Session: id, Project: "p", Workspace: "w", Node: id + "-1", NodeName: id, Boot: "1", Slots: 1, Schema: state.Supported.MaxSchema()})
+		r.OK(&sessions.OpenSession{Session: id, Project: "p", Workspace: "w", Node: id + "-1", NodeName: id, Boot: "1", Slots: 1, Schema: state.Supported.MaxSchema()})
 	}
-	r.OK(&core.UpdateSession{Session: "node", Targets: []state.DeclaredTarget{target}})
-	r.OK(&core.UpdateSession{Session: "worker", Report: &state.CodeReport{Python: "3.12.1"}})
+	r.OK(&sessions.UpdateSession{Session: "node", Targets: []state.DeclaredTarget{target}})
+	r.OK(&sessions.UpdateSession{Session: "worker", Report: &state.CodeReport{Python: "3.12.1"}})
 }
 
 func TestWantedCode(t *testing.T) {
@@ -53,9 +54,9 @@ func TestWorkflowWaitsForPermanentWorkerToInstall(t *testing.T) {
 	r.OK(rig.Deployment(w, "a", 0))
 	target := state.DeclaredTarget{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: rig.ShopCode("a")}
 	openStandby(r, target)
-	r.OK(&core.UpdateSession{Session: "node", Targets: []state.DeclaredTarget{target}, TimeLeft: rig.Hour})
+	r.OK(&sessions.UpdateSession{Session: "node", Targets: []state.DeclaredTarget{target}, TimeLeft: rig.Hour})
 	e := r.Execution(r.OK(rig.SubmitRun(w, r.Now)).ExecutionID)
-	if v := r.Store.View(); core.NewDeadlines(v, r.Now).Obstacle(v.Session("node"), e) == "" {
+	if v := r.Store.View(); query.NewDeadlines(v, r.Now).Obstacle(v.Session("node"), e) == "" {
 		t.Error("a session with a time limit takes a workflow that cannot restart")
 	}
 }
@@ -64,9 +65,9 @@ func TestCeleryListsStandbyWorkers(t *testing.T) {
 	r := rig.New(t)
 	w := r.Workspace()
 	deploy := rig.Deployment(w, "a", 0)
-	deploy.Modules[0].Module = core.CeleryModule
+	deploy.Modules[0].Module = query.CeleryModule
 	r.OK(deploy)
-	openStandby(r, state.DeclaredTarget{Module: core.CeleryModule, Name: core.CeleryCancelled, Type: state.TypeWorkflow, Code: rig.ShopCode("a")})
+	openStandby(r, state.DeclaredTarget{Module: query.CeleryModule, Name: query.CeleryCancelled, Type: state.TypeWorkflow, Code: rig.ShopCode("a")})
 	if report, err := (celery.Query{Subject: celery.Registered}).Report(r.Store.View(), w, r.Now); err != nil || len(report.Workers) != 2 {
 		t.Errorf("%+v %v", report, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -29,9 +30,9 @@ func TestDrainedNodeAcceptsNoWorkUntilUndrained(t *testing.T) {
 	}
 	wantWaiting("initially")
 	targets := r.Store.View().Session("S1").Targets
-	r.OK(&core.UpdateSession{Session: "S1", Targets: targets})
+	r.OK(&sessions.UpdateSession{Session: "S1", Targets: targets})
 	wantWaiting("after a code update")
-	r.OK(&core.OpenSession{Session: "S2", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "2", Slots: 8, Schema: 2, Targets: targets})
+	r.OK(&sessions.OpenSession{Session: "S2", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "2", Slots: 8, Schema: 2, Targets: targets})
 	r.MarkReady("S2", w)
 	wantWaiting("after a restart")
 	r.OK(&membership.DrainNode{Node: "S1", Back: true})
@@ -100,7 +101,7 @@ func TestFullWorkerTakesNoWork(t *testing.T) {
 	r.OpenTagged("S1", "", "")
 	s := r.Store.View().Session("S1")
 	report := func(disk *state.FullDisk) {
-		r.OK(&core.UpdateSession{Session: "S1", Targets: s.Targets, FullDisk: disk})
+		r.OK(&sessions.UpdateSession{Session: "S1", Targets: s.Targets, FullDisk: disk})
 	}
 	expect := func(execution string, isPlaced bool) {
 		t.Helper()

@@ -4,10 +4,11 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -17,7 +18,7 @@ func TestSchedulePinnedToNodeID(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	open := func(id string) {
-		resp := r.OK(&core.OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: "db.1", Boot: "1", Slots: 8,
+		resp := r.OK(&sessions.OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: "db.1", Boot: "1", Slots: 8,
 			Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}}})
 		r.MarkReady(id, resp.WorkspaceID)
 		r.OK(&membership.RecordMember{ID: "node-" + id, Name: "db.1"})
@@ -33,17 +34,17 @@ func TestSchedulePinnedToNodeID(t *testing.T) {
 		}
 	}
 	r.OK(&schedules.PutSchedule{Workspace: workspace, Name: "nightly", Create: true, Plan: state.Plan{Module: "m", Target: "flow", Every: 1000, Requires: state.Tags{"node": {"x", "node-A"}}}})
-	r.Step(&core.LoseSession{Session: "A"})
+	r.Step(&sessions.LoseSession{Session: "A"})
 	submit := rig.SubmitRun(workspace, r.Now)
 	submit.Requires = state.Tags{"node": {"node-A"}}
 	e := r.Execution(r.OK(submit).ExecutionID)
 	want := "no node that serves the workflow m/flow provides node:db.1 (node-A); available: node:db-1"
-	if got := core.NoSessionReason(r.Store.View(), e.Class()); e.Session != "" || got != want {
+	if got := query.NoSessionReason(r.Store.View(), e.Class()); e.Session != "" || got != want {
 		t.Errorf("on %q: %s", e.Session, got)
 	}
 	r.OK(&membership.RecordMember{ID: "node-B", Name: "db.2"})
 	want = "it can only run on node db.1, which is offline or does not serve this workspace"
-	if got := core.NoSessionReason(r.Store.View(), e.Class()); got != want {
+	if got := query.NoSessionReason(r.Store.View(), e.Class()); got != want {
 		t.Errorf("with unique names: %s", got)
 	}
 	r.OK(&membership.RecordMember{ID: "node-B", Name: "db.1"})

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // migrate converts the data, and checks that the next leader finds nothing left to do.
@@ -90,7 +90,7 @@ func TestStepsFromBeforeLayoutsKeepTheirKeys(t *testing.T) {
 	for id, want := range map[string]bool{before: false, after: true} {
 		step := r.Execution(id).ID().StepID()
 		e := r.Execution(r.OK(r.Rerun(step.String())).ExecutionID)
-		if v := r.Store.View(); core.WritesLayouts(v, v.Step(step), e) != want {
+		if v := r.Store.View(); query.WritesLayouts(v, v.Step(step), e) != want {
 			t.Errorf("the rerun of %s writes layouts: %v", id, !want)
 		}
 		r.Now++

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 func TestForgottenRunIDsAreNotReused(t *testing.T) {
@@ -47,8 +48,8 @@ func TestForgottenRunsStayDeleted(t *testing.T) {
 	for run, want := range map[string]bool{deleted[0]: true, deleted[2]: true, packed: false, live: false, later: false, "Report": false, "Revenues": false} {
 		for _, v := range []*state.View{lagging, frozen, r.Store.View()} {
 			handle := &state.Value{References: []state.Reference{{Kind: state.KindExecution, ID: run + ":1:1"}}}
-			if core.IsDeleted(v, run) != want || core.HoldsDeletedHandle(v, handle) != want {
-				t.Errorf("IsDeleted(%s) = %v at index %d, want %v, also for its handle", run, core.IsDeleted(v, run), v.Index(), want)
+			if query.IsDeleted(v, run) != want || core.HoldsDeletedHandle(v, handle) != want {
+				t.Errorf("IsDeleted(%s) = %v at index %d, want %v, also for its handle", run, query.IsDeleted(v, run), v.Index(), want)
 			}
 		}
 	}

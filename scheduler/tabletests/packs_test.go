@@ -11,6 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -44,8 +46,8 @@ func TestPackUnpackRoundTrip(t *testing.T) {
 	if v.Run(run) != nil || countRows(v, run)+countRows(v, other) != 0 || r.PackOf(run) != "P1" || r.PackOf(other) != "P1" || r.PackOf("Rnone") != "" {
 		t.Errorf("%d rows remain, packed in %q", countRows(v, run), r.PackOf(run))
 	}
-	r.Refused(core.CodePacked, &core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Step: run + ":2"})
-	r.Refused(core.CodePacked, &core.Cancel{Workspace: r.Workspace(), Execution: run + ":1:1"})
+	r.Refused(core.CodePacked, &runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Step: run + ":2"})
+	r.Refused(core.CodePacked, &runs.Cancel{Workspace: r.Workspace(), Execution: run + ":1:1"})
 	r.Refused(core.CodePacked, &calls.RespondInput{RequestID: rig.ULIDAt(r.Now), Input: run + "/i1"})
 	unpack := &packs.UnpackRuns{Runs: []packs.UnpackedRun{{Run: run, Pack: "P1", Rows: rows[run], Digest: state.RowsDigest(rows[run])}}}
 	r.OK(unpack)
@@ -53,7 +55,7 @@ func TestPackUnpackRoundTrip(t *testing.T) {
 	if diff := cmp.Diff(rows[run], r.RowsToPack(run)[run], rig.EncodedRows); diff != "" || r.PackOf(run) != "" || r.PackOf(other) != "P1" {
 		t.Errorf("the run changed after unpacking: %s", diff)
 	}
-	if rerun := r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Step: run + ":2"}); rerun.ExecutionID != run+":2:2" {
+	if rerun := r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Step: run + ":2"}); rerun.ExecutionID != run+":2:2" {
 		t.Errorf("the rerun has ID %s", rerun.ExecutionID)
 	}
 }
@@ -184,7 +186,7 @@ func TestPackedValuesServeCacheHits(t *testing.T) {
 	if diff := cmp.Diff([]string{"cached " + first}, r.Links(hit)); diff != "" {
 		t.Fatal(diff)
 	}
-	out := core.Outcome(r.Store.View(), r.Execution(hit).ID())
+	out := query.Outcome(r.Store.View(), r.Execution(hit).ID())
 	if out == nil || out.Type != state.ResultValue || string(out.Value.Data) != "7" {
 		t.Errorf("outcome of the cache hit = %+v", out)
 	}
@@ -271,36 +273,36 @@ func TestRemovedRunsAndMergedPacks(t *testing.T) {
 	r := rig.New(t)
 	w := r.Workspace()
 	r.Session("S1", 8)
-	var runs []string
+	var ids []string
 	for range 4 {
-		runs = append(runs, finishedRun(r))
+		ids = append(ids, finishedRun(r))
 	}
-	r.OK(r.PackRequest("P1", runs[0], runs[1]))
-	r.OK(r.PackRequest("P2", runs[2], runs[3]))
-	r.OK(&packs.DeletePackedRuns{Pack: "P1", Runs: []string{runs[0], "Rnone", runs[2]}})
-	r.OK(&packs.DeletePackedRuns{Pack: "P1", Runs: []string{runs[0]}})
+	r.OK(r.PackRequest("P1", ids[0], ids[1]))
+	r.OK(r.PackRequest("P2", ids[2], ids[3]))
+	r.OK(&packs.DeletePackedRuns{Pack: "P1", Runs: []string{ids[0], "Rnone", ids[2]}})
+	r.OK(&packs.DeletePackedRuns{Pack: "P1", Runs: []string{ids[0]}})
 	p := r.Store.View().Pack("P1")
-	if p.Has(runs[0]) || !p.HasRemoved(runs[0]) || !p.Has(runs[1]) || p.HasRemoved("Rnone") {
+	if p.Has(ids[0]) || !p.HasRemoved(ids[0]) || !p.Has(ids[1]) || p.HasRemoved("Rnone") {
 		t.Errorf("%+v", p)
 	}
-	r.Refused(core.CodeNotFound, &core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: w, Step: runs[0] + ":1"})
+	r.Refused(core.CodeNotFound, &runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: w, Step: ids[0] + ":1"})
 	merge := &packs.MergePacks{
 		File: packs.PackFile{ID: "P3", BlobKey: "b", Size: 1},
 		From: []packs.MergedPack{
-			{Pack: "P1", Runs: []string{runs[0], runs[1]}},
-			{Pack: "P2", Runs: []string{runs[2]}},
+			{Pack: "P1", Runs: []string{ids[0], ids[1]}},
+			{Pack: "P2", Runs: []string{ids[2]}},
 		},
 	}
 	r.Refused(core.CodeBadRequest, merge) // it lacks a run of P2
-	merge.From[1].Runs = append(merge.From[1].Runs, runs[3])
+	merge.From[1].Runs = append(merge.From[1].Runs, ids[3])
 	r.OK(merge)
 	r.OK(merge)
 	got := slices.Sorted(r.Store.View().Pack("P3").RunIDs())
-	want := slices.Sorted(slices.Values(runs[1:]))
-	if diff := cmp.Diff(want, got); diff != "" || r.PackOf(runs[0]) != "P3" || r.PackOf(runs[3]) != "P3" {
-		t.Errorf("%s; %s", diff, r.PackOf(runs[0]))
+	want := slices.Sorted(slices.Values(ids[1:]))
+	if diff := cmp.Diff(want, got); diff != "" || r.PackOf(ids[0]) != "P3" || r.PackOf(ids[3]) != "P3" {
+		t.Errorf("%s; %s", diff, r.PackOf(ids[0]))
 	}
-	r.OK(&packs.DeletePackedRuns{Pack: "P3", Runs: runs})
+	r.OK(&packs.DeletePackedRuns{Pack: "P3", Runs: ids})
 	if p := r.Store.View().Pack("P3"); p.BlobKey != "" || len(p.RemovedRuns()) != 4 || p.Count() != 0 {
 		t.Errorf("%+v", p)
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -33,7 +35,7 @@ func TestInvalidTokensExpireAfterTheirRuns(t *testing.T) {
 	names := []string{"first", "valid", "revoked", "used"}
 	for i, name := range names {
 		r.Now++
-		ids[name] = r.OK(&auth.CreateToken{Hash: fmt.Sprintf("%064x", i), Role: core.RoleAdmin, Workspaces: []string{core.AllWorkspaces}}).TokenID
+		ids[name] = r.OK(&auth.CreateToken{Hash: fmt.Sprintf("%064x", i), Role: core.RoleAdmin, Workspaces: []string{query.AllWorkspaces}}).TokenID
 	}
 	run := r.OK(&scheduler.Authenticated{By: core.TokenPrincipal(r.Store.View().Token(ids["used"])), Request: rig.SubmitRun(r.Workspace(), r.Now)})
 	r.Step(&auth.RevokeToken{Token: ids["first"]}, &auth.RevokeToken{Token: ids["revoked"]}, &auth.RevokeToken{Token: ids["used"]})
@@ -67,7 +69,7 @@ func TestArchivedWorkspacesExpireAfterTheirRuns(t *testing.T) {
 	w, run := r.Workspace(), finishedRun(r)
 	r.OK(r.PackRequest("P", run))
 	for i := range 2 * packs.UnusedBatchSize {
-		r.OK(&core.PutSetting{Name: state.ScopedName(state.SettingKeepRuns, w, fmt.Sprint("m/flow", i)), Value: 1})
+		r.OK(&settings.PutSetting{Name: state.ScopedName(state.SettingKeepRuns, w, fmt.Sprint("m/flow", i)), Value: 1})
 	}
 	r.Step(&workspaces.ArchiveWorkspace{Workspace: w}, &workspaces.ArchiveWorkspace{Workspace: first})
 	if expireUnused(r, 20); r.Store.View().Workspace(w) == nil {
@@ -76,8 +78,8 @@ func TestArchivedWorkspacesExpireAfterTheirRuns(t *testing.T) {
 	r.OK(&packs.DeletePackedRuns{Pack: "P", Runs: []string{run}})
 	expireUnused(r, 1)
 	v := r.Store.View()
-	if v.Workspace(w) != nil || v.Workspace(first) == nil || !core.IsDeleted(v, run) {
-		t.Errorf("the workspaces are %+v and %+v; IsDeleted() = %v", v.Workspace(w), v.Workspace(first), core.IsDeleted(v, run))
+	if v.Workspace(w) != nil || v.Workspace(first) == nil || !query.IsDeleted(v, run) {
+		t.Errorf("the workspaces are %+v and %+v; IsDeleted() = %v", v.Workspace(w), v.Workspace(first), query.IsDeleted(v, run))
 	}
 	for row := range v.WorkspaceLeftovers(w) {
 		t.Errorf("%+v remains", row)

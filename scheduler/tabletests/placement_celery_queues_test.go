@@ -11,9 +11,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
-const ledgerLimit = core.QueueLimitPrefix + "ledger"
+const ledgerLimit = query.QueueLimitPrefix + "ledger"
 
 // queueRig has a Celery application with the tasks t0, t1 and t2, whose default queue is ledger.
 type queueRig struct {
@@ -29,14 +31,14 @@ func newQueueRig(t *testing.T, limit int) *queueRig {
 }
 
 func (r *queueRig) register(limit int) {
-	application, tasks := core.WorkflowDefinition{Name: core.CeleryCancelled}, core.ModuleManifest{Module: "m"}
+	application, tasks := core.WorkflowDefinition{Name: query.CeleryCancelled}, core.ModuleManifest{Module: "m"}
 	if limit > 0 {
 		application.QueueLimits = []state.DeclaredLimit{{Name: ledgerLimit, Max: limit}}
 	}
 	for i := range 3 {
 		tasks.Workflows = append(tasks.Workflows, core.WorkflowDefinition{Name: fmt.Sprint("t", i), CeleryQueue: "ledger"})
 	}
-	r.OK(&deployments.RegisterManifests{Workspace: r.w, Modules: []core.ModuleManifest{tasks, {Module: core.CeleryModule, Workflows: []core.WorkflowDefinition{application}}}})
+	r.OK(&deployments.RegisterManifests{Workspace: r.w, Modules: []core.ModuleManifest{tasks, {Module: query.CeleryModule, Workflows: []core.WorkflowDefinition{application}}}})
 }
 
 // serve opens a session on which t2 has a rate limit.
@@ -49,7 +51,7 @@ func (r *queueRig) serve() {
 	}
 	open.Targets[2].Limits = []state.DeclaredLimit{rig.RateLimit("t2", 1, 1000)}
 	r.OK(open)
-	r.Soft.Sessions["S1"] = core.SoftSession{Serves: serves}
+	r.Soft.Sessions["S1"] = query.SoftSession{Serves: serves}
 	r.Drain()
 }
 
@@ -57,7 +59,7 @@ func (r *queueRig) task(n int, queue string) *core.SubmitRun {
 	q := rig.SubmitRun(r.w, r.Now)
 	q.Target, q.Retries = fmt.Sprint("t", n), rig.LimitedRetries(100, 50, 50)
 	if queue != "" {
-		q.Labels = state.Labels{core.CeleryIDLabel: q.RequestID, core.QueueLabel: queue}
+		q.Labels = state.Labels{query.CeleryIDLabel: q.RequestID, query.QueueLabel: queue}
 	}
 	return q
 }
@@ -101,7 +103,7 @@ func TestSerialQueueKeepsOrder(t *testing.T) {
 				r.OK(rig.Failed("S1", id, state.ResultError))
 			case 2: // a time limit, or the task's own retry
 				started := &state.Value{Data: fmt.Append(nil, e.Attempt)}
-				r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: id, Writes: []core.CheckpointWrite{{Name: core.CeleryStartedCheckpoint, Value: started}}})
+				r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: id, Writes: []query.CheckpointWrite{{Name: query.CeleryStartedCheckpoint, Value: started}}})
 				if random.IntN(2) == 0 {
 					r.OK(rig.Failed("S1", id, state.ResultTimeout))
 					continue
@@ -135,11 +137,11 @@ func TestQueueLimitWithBacklog(t *testing.T) {
 		t.Errorf("%d and %d tasks are running, want 2 and 1", ledger, mail)
 	}
 	r.CheckWaitReason(last, "'celery-queue:ledger' has been reached")
-	r.OK(&core.SetLimit{Workspace: r.w, Name: ledgerLimit, Most: 3})
+	r.OK(&settings.SetLimit{Workspace: r.w, Name: ledgerLimit, Most: 3})
 	if n := len(r.running("ledger")); n != 3 {
 		t.Errorf("%d tasks are running with a limit of 3", n)
 	}
-	r.OK(&core.SetLimit{Workspace: r.w, Name: ledgerLimit, Clear: true})
+	r.OK(&settings.SetLimit{Workspace: r.w, Name: ledgerLimit, Clear: true})
 	if r.register(0); len(r.Assigned()) == 0 {
 		t.Error("the removed limit still applies")
 	}

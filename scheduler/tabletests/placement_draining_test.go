@@ -6,8 +6,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -85,7 +85,7 @@ func TestCallsSkippedByDrainingSession(t *testing.T) {
 	if got := r.PlacementOf(r.OK(fromS1).ExecutionID); got != "S1" {
 		t.Errorf("the call behind the skipped call: %q", got)
 	}
-	r.OK(&core.LoseSession{Session: "S2"})
+	r.OK(&sessions.LoseSession{Session: "S2"})
 	if got := r.PlacementOf(r.OK(rig.SubmitRun(r.Execution(root).Workspace, r.Now)).ExecutionID); !strings.Contains(got, "are being stopped") {
 		t.Errorf("a new run: %q", got)
 	}

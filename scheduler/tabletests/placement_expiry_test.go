@@ -5,8 +5,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // expiringRun submits a run that expires after three seconds, while no slot is free.
@@ -27,7 +27,7 @@ func TestRunExpiresAfterItIsDue(t *testing.T) {
 	if r.Step(); r.Execution(id).Result != nil || scheduler.NextWakeup(r.Store.View(), false) != r.Now+1 {
 		t.Fatal("the run must wait for another millisecond")
 	}
-	r.CheckWaitReason(id, "It expires unless it starts by "+core.FormatUTCTime(r.Now+1))
+	r.CheckWaitReason(id, "It expires unless it starts by "+query.FormatUTCTime(r.Now+1))
 	r.Now++
 	r.Step()
 	if got := r.Execution(id).Result; got == nil || got.Type != state.ResultCancelled || got.Retry != 0 || got.ReasonCode() != state.ReasonExpired {
@@ -63,7 +63,7 @@ func TestStartedRunDoesNotExpire(t *testing.T) {
 	workspace := r.Workspace()
 	r.Session("S1", 1)
 	id := expiringRun(r, workspace, 0)
-	if core.MayPrefetch(r.Store.View(), r.Execution(id)) {
+	if query.MayPrefetch(r.Store.View(), r.Execution(id)) {
 		t.Error("a prefetched run could start too late")
 	}
 	r.Occupy("S1", 0, 0)

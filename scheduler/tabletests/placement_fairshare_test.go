@@ -13,11 +13,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
 func user(f *rig.SimNode) *core.Principal {
-	return f.Token(nil, core.RoleSubmit, "", core.AllWorkspaces)
+	return f.Token(nil, core.RoleSubmit, "", query.AllWorkspaces)
 }
 
 // runningTasks returns the number of running tasks of each root's job.
@@ -274,11 +276,11 @@ func TestBacklogWithoutMemoryDoesNotHideOtherLanes(t *testing.T) {
 	t.Parallel()
 	const gib = 1 << 30
 	r := rig.New(t)
-	w := r.OK(&core.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: 99,
+	w := r.OK(&sessions.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: 99,
 		Resources: state.Amounts{state.ResourceMemory: 8 * gib * state.AmountUnit},
 		Targets:   []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}}}).WorkspaceID
 	r.MarkReady("S1", w)
-	other := r.Token(nil, core.RoleSubmit, "", core.AllWorkspaces)
+	other := r.Token(nil, core.RoleSubmit, "", query.AllWorkspaces)
 	for range 3 {
 		result := rig.ReportValue("S1", r.OK(rig.SubmitRun(w, r.Now)).ExecutionID, "1")
 		result.Used = &state.Usage{Memory: 5 * gib}
@@ -342,7 +344,7 @@ func TestStartsOnOtherNodesDoNotUseUpRunsTurn(t *testing.T) {
 		serves[state.Class{Workspace: w, Module: "m", Target: target, Type: state.TypeTask}] = true
 	}
 	for _, s := range []string{"A", "B"} {
-		r.OK(&core.OpenSession{Session: s, Project: "p", Workspace: "w", Node: "node-" + s, NodeName: s, Boot: "1", Slots: 1, Provides: state.Tags{"at": {s}}})
+		r.OK(&sessions.OpenSession{Session: s, Project: "p", Workspace: "w", Node: "node-" + s, NodeName: s, Boot: "1", Slots: 1, Provides: state.Tags{"at": {s}}})
 	}
 	submit := func(root string, number int64, target, node string) string {
 		r.Now++
@@ -357,7 +359,7 @@ func TestStartsOnOtherNodesDoNotUseUpRunsTurn(t *testing.T) {
 	single := submit(roots[2], 1, "x", "A")
 	for _, s := range []string{"B", "A", "B", "A"} {
 		r.Now += 1000
-		r.Soft.Sessions[s] = core.SoftSession{Serves: serves}
+		r.Soft.Sessions[s] = query.SoftSession{Serves: serves}
 		r.Step()
 		delete(r.Soft.Sessions, s)
 		r.Now += 10

@@ -4,14 +4,14 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // openWithFiles opens a session for a node that has its own files.
 func openWithFiles(r *rig.Rig, session, files string) {
 	r.Helper()
-	r.OK(&core.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: 99, Targets: []state.DeclaredTarget{
+	r.OK(&sessions.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: 99, Targets: []state.DeclaredTarget{
 		{Module: "m", Name: "flow", Type: state.TypeWorkflow, Files: files}, {Module: "m", Name: "task", Type: state.TypeTask, Files: files}}})
 	r.MarkReady(session, r.Workspace())
 }
@@ -30,7 +30,7 @@ func TestRunPrefersItsOriginalFiles(t *testing.T) {
 			t.Errorf("%s runs on %s", id, e.Session)
 		}
 	}
-	r.OK(&core.UpdateSession{Session: "S1", Targets: r.Store.View().Session("S2").Targets}) // the node reloads its files; the root's process keeps the old files
+	r.OK(&sessions.UpdateSession{Session: "S1", Targets: r.Store.View().Session("S2").Targets}) // the node reloads its files; the root's process keeps the old files
 	laterCall := r.OK(rig.Call("S1", root, 9)).ExecutionID
 	if e := r.Execution(laterCall); e.Files != "new" || !e.FilesDiffer {
 		t.Errorf("with no node left that has the old files, the execution is %+v", e)

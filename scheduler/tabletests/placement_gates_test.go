@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -29,7 +30,7 @@ func TestFullLimitNamesAreNotExamined(t *testing.T) { // not parallel: it counts
 		r := rig.New(t)
 		root := r.StartWithLimits(9_999, customer)
 		w := r.Execution(root).Workspace
-		r.OK(&core.SetLimit{Workspace: w, Name: customer.Name})
+		r.OK(&settings.SetLimit{Workspace: w, Name: customer.Name})
 		ids := r.CallMany(root, customers)
 		if started, gates := r.AssignedIndexes(ids), countGates(r); len(started) > 0 || gates != customers {
 			t.Fatalf("%d have started, %d of %d are waiting behind gates", len(started), gates, customers)
@@ -37,7 +38,7 @@ func TestFullLimitNamesAreNotExamined(t *testing.T) { // not parallel: it counts
 		allocs := testing.AllocsPerRun(20, func() {
 			scheduler.Step(r.Store.Scratch(), core.Input{Now: r.Now, Random: r.IDs, Soft: r.Soft})
 		})
-		r.OK(&core.SetLimit{Workspace: w, Name: customer.Name, Clear: true})
+		r.OK(&settings.SetLimit{Workspace: w, Name: customer.Name, Clear: true})
 		r.Drain()
 		if started := r.AssignedIndexes(ids); len(started) != customers {
 			t.Errorf("%d of %d have started after the limit was cleared", len(started), customers)
@@ -83,7 +84,7 @@ func TestCallsWaitingWithoutGateStart(t *testing.T) {
 	r := rig.New(t)
 	root := r.StartWithLimits(9_999, customer)
 	w := r.Execution(root).Workspace
-	r.OK(&core.SetLimit{Workspace: w, Name: customer.Name})
+	r.OK(&settings.SetLimit{Workspace: w, Name: customer.Name})
 	ids := r.CallMany(root, 300)
 	scratch := r.Store.Scratch()
 	if err := scratch.Try(func(tx *state.Tx) error {
@@ -100,7 +101,7 @@ func TestCallsWaitingWithoutGateStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.Migrate()
-	r.OK(&core.SetLimit{Workspace: w, Name: customer.Name, Clear: true})
+	r.OK(&settings.SetLimit{Workspace: w, Name: customer.Name, Clear: true})
 	r.Drain()
 	if started := r.AssignedIndexes(ids); len(started) != len(ids) {
 		t.Errorf("%d of %d have started", len(started), len(ids))
@@ -116,7 +117,7 @@ func TestNamesTakeTurns(t *testing.T) {
 	r := rig.New(t)
 	root := r.StartWithLimits(9_999, customer)
 	w := r.Execution(root).Workspace
-	r.OK(&core.SetLimit{Workspace: w, Name: customer.Name})
+	r.OK(&settings.SetLimit{Workspace: w, Name: customer.Name})
 	var ids []string
 	for n := range 3 * customers {
 		ids = append(ids, r.CallWithInts(root, int64(n+1), n%customers)...)
@@ -124,7 +125,7 @@ func TestNamesTakeTurns(t *testing.T) {
 	r.Drain()
 	r.Soft.Holds = func(string, string) bool { return false }
 	r.Occupy("S1", 9_998, 0)
-	r.OK(&core.SetLimit{Workspace: w, Name: customer.Name, Clear: true})
+	r.OK(&settings.SetLimit{Workspace: w, Name: customer.Name, Clear: true})
 	done := map[string]bool{}
 	for len(done) < customers*3/2 {
 		r.Now++
@@ -167,7 +168,7 @@ func TestLimitChangeIsAppliedInBatches(t *testing.T) {
 	if countLimitVersions() != 1 {
 		t.Fatal("the gates differ before the change")
 	}
-	r.OK(&core.SetLimit{Workspace: r.Execution(root).Workspace, Name: "other", Most: 1})
+	r.OK(&settings.SetLimit{Workspace: r.Execution(root).Workspace, Name: "other", Most: 1})
 	if countLimitVersions() != 2 || !r.Last.More {
 		t.Error("all names were examined in one batch")
 	}

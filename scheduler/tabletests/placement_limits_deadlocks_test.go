@@ -6,9 +6,10 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // waiters is a rig whose executions wait without a timeout.
@@ -84,12 +85,12 @@ func TestDeadlocks(t *testing.T) {
 			return nil
 		},
 		"a user has lowered the limit": func(w *waiters) []string {
-			w.Commit(&core.SetLimit{Workspace: w.W, Name: "db", Most: 1})
+			w.Commit(&settings.SetLimit{Workspace: w.W, Name: "db", Most: 1})
 			w.await(w.start("db"), "db")
 			return nil
 		},
 		"a user has raised the limit": func(w *waiters) []string {
-			w.Commit(&core.SetLimit{Workspace: w.W, Name: "lock", Most: 2})
+			w.Commit(&settings.SetLimit{Workspace: w.W, Name: "lock", Most: 2})
 			w.start("lock")
 			w.await(w.start("lock"), "lock")
 			return nil
@@ -113,7 +114,7 @@ func TestDeadlocks(t *testing.T) {
 func TestDeadlockOfKeptLimit(t *testing.T) {
 	t.Parallel()
 	forEachLimit(t, func(r *withdrawals) {
-		r.OK(&core.KeepLimits{Session: "S1", Execution: r.first, Keep: true})
+		r.OK(&executions.KeepLimits{Session: "S1", Execution: r.first, Keep: true})
 		request := rig.Call("S1", r.first, 1)
 		request.Arguments = rig.IntArgs(7)
 		call := r.OK(request).ExecutionID

@@ -7,8 +7,13 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
@@ -49,7 +54,7 @@ func forEachLimit(t *testing.T, test func(*withdrawals), options ...func(*core.S
 // open opens a session that serves the targets. All of them need the limit.
 func (r *withdrawals) open(session string, targets ...string) {
 	r.Helper()
-	open := &core.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: 4, Schema: 4}
+	open := &sessions.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: 4, Schema: 4}
 	serves := map[state.Class]bool{}
 	for _, name := range targets {
 		target := state.DeclaredTarget{Module: "m", Name: name, Type: state.TypeWorkflow, Limits: []state.DeclaredLimit{r.limit}}
@@ -58,13 +63,13 @@ func (r *withdrawals) open(session string, targets ...string) {
 		}
 		open.Targets, serves[target.Class(r.w)] = append(open.Targets, target), true
 	}
-	r.Soft.Sessions[session] = core.SoftSession{Serves: serves}
+	r.Soft.Sessions[session] = query.SoftSession{Serves: serves}
 	r.OK(open)
 }
 
 func (r *withdrawals) lose(session string) {
 	delete(r.Soft.Sessions, session)
-	r.OK(&core.LoseSession{Session: session, Reason: "lost"})
+	r.OK(&sessions.LoseSession{Session: session, Reason: "lost"})
 	r.Drain()
 }
 
@@ -133,15 +138,15 @@ func (r *withdrawals) wantCause(id, want string) why.Cause {
 }
 
 func (r *withdrawals) keep(id string, keep bool) {
-	r.OK(&core.KeepLimits{Session: r.Execution(id).Session, Execution: id, Keep: keep})
+	r.OK(&executions.KeepLimits{Session: r.Execution(id).Session, Execution: id, Keep: keep})
 }
 
 func (r *withdrawals) sleep(id string) {
-	r.end(id, &core.Suspend{Session: r.Execution(id).Session, Execution: id, Delay: 1000, Replays: true})
+	r.end(id, &executions.Suspend{Session: r.Execution(id).Session, Execution: id, Delay: 1000, Replays: true})
 }
 
 func reportError(id string, crashed bool) core.Request {
-	return &core.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Crashed: crashed}}}
+	return &executions.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Crashed: crashed}}}
 }
 
 func TestLimitsBetweenAttempts(t *testing.T) {
@@ -152,7 +157,7 @@ func TestLimitsBetweenAttempts(t *testing.T) {
 			r.Retries = &state.Retries{Limit: new(1), BackoffMin: backoff, BackoffMax: backoff}
 		}
 	}
-	suspend := func(s core.Suspend) func(*withdrawals) core.Request {
+	suspend := func(s executions.Suspend) func(*withdrawals) core.Request {
 		return func(r *withdrawals) core.Request {
 			request := s
 			request.Session, request.Execution = "S1", r.first
@@ -166,15 +171,15 @@ func TestLimitsBetweenAttempts(t *testing.T) {
 		want   [3]string // without keep_limits, with True, and with False
 	}{
 		"crash":              {nil, func(r *withdrawals) core.Request { return reportError(r.first, true) }, [3]string{kept, kept, kept}},
-		"lease expiry":       {nil, func(r *withdrawals) core.Request { return &core.EndLease{Session: "S1", Execution: r.first} }, [3]string{kept, kept, kept}},
-		"drain":              {nil, suspend(core.Suspend{Replays: true}), [3]string{kept, kept, kept}},
+		"lease expiry":       {nil, func(r *withdrawals) core.Request { return &sessions.EndLease{Session: "S1", Execution: r.first} }, [3]string{kept, kept, kept}},
+		"drain":              {nil, suspend(executions.Suspend{Replays: true}), [3]string{kept, kept, kept}},
 		"immediate retry":    {retries(0), fail, [3]string{kept, kept, kept}},
 		"rerun":              {nil, func(r *withdrawals) core.Request { return r.Rerun(r.Execution(r.first).ID().StepID().String()) }, [3]string{kept, kept, kept}},
-		"sleep":              {nil, suspend(core.Suspend{Replays: true, Delay: 1000}), [3]string{warned, kept, released}},
-		"release-waiting":    {nil, suspend(core.Suspend{Release: &core.Release{}, Delay: 1000}), [3]string{kept, kept, released}},
-		"suspend()":          {nil, suspend(core.Suspend{}), [3]string{warned, kept, released}},
+		"sleep":              {nil, suspend(executions.Suspend{Replays: true, Delay: 1000}), [3]string{warned, kept, released}},
+		"release-waiting":    {nil, suspend(executions.Suspend{Release: &executions.Release{}, Delay: 1000}), [3]string{kept, kept, released}},
+		"suspend()":          {nil, suspend(executions.Suspend{}), [3]string{warned, kept, released}},
 		"retry with backoff": {retries(1000), fail, [3]string{warned, kept, released}},
-		"not durable":        {func(r *core.SubmitRun) { r.Durable = false }, suspend(core.Suspend{Delay: 1000}), [3]string{released, kept, released}},
+		"not durable":        {func(r *core.SubmitRun) { r.Durable = false }, suspend(executions.Suspend{Delay: 1000}), [3]string{released, kept, released}},
 		"failure":            {nil, fail, [3]string{released, released, released}},
 		"cancellation":       {nil, func(r *withdrawals) core.Request { return r.Cancel(r.first) }, [3]string{released, released, released}},
 		"recurrence": {func(r *core.SubmitRun) { r.Recurrent = true }, func(r *withdrawals) core.Request { return rig.ReportValue("S1", r.first, "null") },
@@ -241,7 +246,7 @@ func TestKeptLimitLapses(t *testing.T) {
 					r.Fatalf("the other run is on %q, and the next check is at %d, want %d", r.Execution(other).Session, r.Last.RecheckAt, lapsesAt)
 				}
 				r.wantCause(r.first, "Meanwhile, it keeps the concurrency limit '"+r.name+"'")
-				r.wantCause(other, "keeps the limit for its next attempt, until "+core.FormatUTCTime(lapsesAt))
+				r.wantCause(other, "keeps the limit for its next attempt, until "+query.FormatUTCTime(lapsesAt))
 				r.Now++
 				if r.Drain(); r.Execution(other).Session != "S2" {
 					r.Fatal("the other run has not started")
@@ -271,7 +276,7 @@ func TestKeptLimitDoesNotLapse(t *testing.T) {
 		},
 		"while it sleeps": func(r *withdrawals) {
 			r.keep(r.first, true)
-			r.end(r.first, &core.Suspend{Session: "S1", Execution: r.first, Delay: 9 * core.KeptLimitTimeout, Replays: true})
+			r.end(r.first, &executions.Suspend{Session: "S1", Execution: r.first, Delay: 9 * core.KeptLimitTimeout, Replays: true})
 			r.lose("S1")
 		},
 		"when it has just woken": func(r *withdrawals) {
@@ -281,7 +286,7 @@ func TestKeptLimitDoesNotLapse(t *testing.T) {
 		},
 		"if the limit has room for both": func(r *withdrawals) {
 			r.lose("S1")
-			r.OK(&core.SetLimit{Workspace: r.w, Name: r.name, Most: 2})
+			r.OK(&settings.SetLimit{Workspace: r.w, Name: r.name, Most: 2})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -334,16 +339,16 @@ func TestSleepingKeeper(t *testing.T) {
 			r.wantNothingKept()
 		},
 		"a limit of 0 blocks it": func(r *withdrawals) {
-			r.OK(&core.SetLimit{Workspace: r.w, Name: r.name})
+			r.OK(&settings.SetLimit{Workspace: r.w, Name: r.name})
 			r.Now += 1000
 			r.Drain()
 			r.wantStarted()
 			r.wantCause(r.first, "was set to 0")
-			r.OK(&core.SetLimit{Workspace: r.w, Name: r.name, Clear: true})
+			r.OK(&settings.SetLimit{Workspace: r.w, Name: r.name, Clear: true})
 			r.wantStarted(r.first)
 		},
 		"its rate still applies": func(r *withdrawals) {
-			r.OK(&core.SetLimit{Workspace: r.w, Name: r.name, Rate: &state.Rate{Count: 1, Period: 5000}})
+			r.OK(&settings.SetLimit{Workspace: r.w, Name: r.name, Rate: &state.Rate{Count: 1, Period: 5000}})
 			r.Now += 1000
 			r.Drain()
 			r.sleep(r.latest(r.first).ID().String())
@@ -356,7 +361,7 @@ func TestSleepingKeeper(t *testing.T) {
 			r.wantStarted(r.first)
 		},
 		"other roots do not crowd it out": func(r *withdrawals) {
-			r.Occupy("S1", 0, 4*core.RootsPerSlot)
+			r.Occupy("S1", 0, 4*query.RootsPerSlot)
 			r.Now += 1000
 			r.Drain()
 			r.wantStarted(r.first)
@@ -393,8 +398,8 @@ func TestSleepingKeeper(t *testing.T) {
 func TestKeeperCountsOnceUntilItsProcessExits(t *testing.T) {
 	t.Parallel()
 	forEachLimit(t, func(r *withdrawals) {
-		r.OK(&core.Suspend{Session: "S1", Execution: r.first, Replays: true})
-		if used := placement.NewLimits(r.Store.View(), r.Now).Used(core.LimitKey{Workspace: r.w, Name: r.name}); used != 1 {
+		r.OK(&executions.Suspend{Session: "S1", Execution: r.first, Replays: true})
+		if used := placement.NewLimits(r.Store.View(), r.Now).Used(query.LimitKey{Workspace: r.w, Name: r.name}); used != 1 {
 			r.Errorf("the step counts %d times", used)
 		}
 		r.OK(r.Cancel(r.first))
@@ -409,13 +414,13 @@ func TestContinueAsNewReleasesKeptLimits(t *testing.T) {
 	t.Parallel()
 	forEachLimit(t, func(r *withdrawals) {
 		r.keep(r.first, true)
-		r.OK(&core.ReportResult{Session: "S1", Execution: r.first, Continue: &core.ContinueAsNew{Arguments: rig.IntArgs(8)}})
+		r.OK(&executions.ReportResult{Session: "S1", Execution: r.first, Continue: &executions.ContinueAsNew{Arguments: rig.IntArgs(8)}})
 		r.OK(r.Cancel(r.second))
 		r.exited[r.first] = true
 		r.Drain()
 		r.wantNothingKept()
 		r.wantWarning(r.first, "")
-		if next := core.Last(r.Store.View(), r.Execution(r.first).ID()); next.Run == r.Execution(r.first).Run || next.Session == "" {
+		if next := query.Last(r.Store.View(), r.Execution(r.first).ID()); next.Run == r.Execution(r.first).Run || next.Session == "" {
 			r.Errorf("the next run has not started: %+v", next)
 		}
 	})
@@ -474,7 +479,7 @@ func TestCallThatNeedsItsCallersLimit(t *testing.T) {
 				r.OK(r.Cancel(r.second))
 				r.keep(r.first, keep)
 				task := r.CallWithInts(r.first, 1, 7)[0]
-				r.end(r.first, &core.Suspend{Session: "S1", Execution: r.first, Handles: []state.Reference{{Kind: state.KindExecution, ID: task}}})
+				r.end(r.first, &executions.Suspend{Session: "S1", Execution: r.first, Handles: []state.Reference{{Kind: state.KindExecution, ID: task}}})
 				if started := r.Execution(task).Session != ""; started == keep {
 					r.Fatalf("the call has started: %v", started)
 				}
@@ -494,10 +499,10 @@ func TestCallThatNeedsItsCallersLimit(t *testing.T) {
 func TestKeeperCannotWaitForStateOfBlockedRun(t *testing.T) {
 	t.Parallel()
 	forEachLimit(t, func(r *withdrawals) {
-		r.OK(&core.ReadVariable{Session: "S1", Execution: r.first, Name: "count", Number: 1})
+		r.OK(&variables.ReadVariable{Session: "S1", Execution: r.first, Name: "count", Number: 1})
 		r.sleep(r.first)
 		r.keep(r.second, true)
-		if err := r.Step(&core.ReadVariable{Session: "S1", Execution: r.second, Name: "count", Number: 1})[0].Err; err == nil || !strings.Contains(err.Message, "Remove keep_limits=True") {
+		if err := r.Step(&variables.ReadVariable{Session: "S1", Execution: r.second, Name: "count", Number: 1})[0].Err; err == nil || !strings.Contains(err.Message, "Remove keep_limits=True") {
 			r.Errorf("the wait returned %v, want a refusal", err)
 		}
 	})

@@ -9,6 +9,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -60,7 +63,7 @@ func TestLimitIsHeldUntilProcessExits(t *testing.T) {
 	// A leader that has had no contact with the agent waits for the leases of its executions to
 	// expire.
 	silence := int64(0)
-	r.Soft.Sessions, r.Soft.LastMessageAge = map[string]core.SoftSession{}, func(string) int64 { return silence }
+	r.Soft.Sessions, r.Soft.LastMessageAge = map[string]query.SoftSession{}, func(string) int64 { return silence }
 	r.OK(rig.ReportValue("S1", ids[1], "1"))
 	r.OpenWithLimits("S2", 9, state.DeclaredLimit{Name: "db", Max: 1})
 	r.MarkReady("S2", r.Execution(root).Workspace)
@@ -68,7 +71,7 @@ func TestLimitIsHeldUntilProcessExits(t *testing.T) {
 	if got := r.AssignedIndexes(ids); len(got) != 2 {
 		t.Errorf("started %v although the second call's process may be alive", got)
 	}
-	silence = core.ShortLease
+	silence = query.ShortLease
 	r.Step()
 	if got := r.AssignedIndexes(ids); len(got) != 3 {
 		t.Errorf("started %v after the second call's lease expired", got)
@@ -87,9 +90,9 @@ func TestLimitPrecedence(t *testing.T) {
 		change core.Request
 		want   int
 	}{
-		{&core.SetLimit{Workspace: w, Name: "db", Most: 3}, 3},
-		{&core.SetLimit{Workspace: w, Name: "d{x}", Most: 9}, 3}, // db has its own limit
-		{&core.SetLimit{Workspace: w, Name: "db", Clear: true}, 9},
+		{&settings.SetLimit{Workspace: w, Name: "db", Most: 3}, 3},
+		{&settings.SetLimit{Workspace: w, Name: "d{x}", Most: 9}, 3}, // db has its own limit
+		{&settings.SetLimit{Workspace: w, Name: "db", Clear: true}, 9},
 	} {
 		if c.want == 3 && len(r.AssignedIndexes(ids)) < 2 {
 			t.Fatalf("%d have started, want the lowest declared limit", len(r.AssignedIndexes(ids)))
@@ -99,9 +102,9 @@ func TestLimitPrecedence(t *testing.T) {
 			t.Errorf("%d have started after %+v, want %d", got, c.change, c.want)
 		}
 	}
-	r.Refused(core.CodeNotFound, &core.SetLimit{Workspace: w, Name: "db", Clear: true})
-	r.Refused(core.CodeBadRequest, &core.SetLimit{Workspace: w, Name: "db", Most: -1})
-	r.Refused(core.CodeBadRequest, &core.SetLimit{Workspace: w, Name: "a\nb", Most: 1})
+	r.Refused(core.CodeNotFound, &settings.SetLimit{Workspace: w, Name: "db", Clear: true})
+	r.Refused(core.CodeBadRequest, &settings.SetLimit{Workspace: w, Name: "db", Most: -1})
+	r.Refused(core.CodeBadRequest, &settings.SetLimit{Workspace: w, Name: "a\nb", Most: 1})
 }
 
 func TestCovers(t *testing.T) {
@@ -118,7 +121,7 @@ func TestCovers(t *testing.T) {
 			if !want {
 				name = name[1:]
 			}
-			if core.Covers(template, name) != want {
+			if query.Covers(template, name) != want {
 				t.Errorf("Covers(%q, %q) = %v", template, name, !want)
 			}
 		}
@@ -175,7 +178,7 @@ func TestSentCodeIsLimited(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := rig.New(t)
-			r.OpenRuntime("S1", 8, func(q *core.OpenSession) { q.Resources = state.Amounts{"cpu": 4 * state.AmountUnit} })
+			r.OpenRuntime("S1", 8, func(q *sessions.OpenSession) { q.Resources = state.Amounts{"cpu": 4 * state.AmountUnit} })
 			var steps []*calls.SubmitStep
 			for _, customer := range []int{1, 1, 1, 2} {
 				steps = append(steps, rig.SentTask(rig.WithSentDeclaration(tt.declared), func(q *calls.SubmitStep) { q.Arguments = rig.IntArgs(customer) }))
@@ -184,7 +187,7 @@ func TestSentCodeIsLimited(t *testing.T) {
 			r.Drain()
 			r.WantAssigned(ids, tt.before...)
 			r.OK(rig.ReportValue("S1", ids[0], "1"))
-			r.OK(&core.EndLease{Session: "S1", Execution: ids[0]})
+			r.OK(&sessions.EndLease{Session: "S1", Execution: ids[0]})
 			r.Now += tt.wait
 			r.Drain()
 			r.WantAssigned(ids, tt.after...)

@@ -10,10 +10,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // reportMemory replaces the memory report of S1.
-func reportMemory(r *rig.Rig, report map[string]core.MemoryUsage) {
+func reportMemory(r *rig.Rig, report map[string]query.MemoryUsage) {
 	s := r.Soft.Sessions["S1"]
 	s.Memory = report
 	r.Soft.Sessions["S1"] = s
@@ -27,16 +30,16 @@ func TestWaitingExecutionHoldsItsMeasuredMemory(t *testing.T) {
 	_, next := withMemoryHistory(r, 5*rig.GiB)
 	first, second := next(), next()
 	for _, c := range []struct {
-		usage    core.MemoryUsage
+		usage    query.MemoryUsage
 		wantHeld int64
 		started  bool
 	}{
-		{core.MemoryUsage{Bytes: 0}, 5 * rig.GiB, false},
-		{core.MemoryUsage{Bytes: 6 * rig.GiB, Waiting: true}, 6 * rig.GiB, false},
-		{core.MemoryUsage{Bytes: 0, Waiting: true}, 1, true},
-		{core.MemoryUsage{Bytes: 0}, 5 * rig.GiB, true},
+		{query.MemoryUsage{Bytes: 0}, 5 * rig.GiB, false},
+		{query.MemoryUsage{Bytes: 6 * rig.GiB, Waiting: true}, 6 * rig.GiB, false},
+		{query.MemoryUsage{Bytes: 0, Waiting: true}, 1, true},
+		{query.MemoryUsage{Bytes: 0}, 5 * rig.GiB, true},
 	} {
-		reportMemory(r, map[string]core.MemoryUsage{first: c.usage})
+		reportMemory(r, map[string]query.MemoryUsage{first: c.usage})
 		if held, started := r.Store.View().Hold(r.Execution(first)).Memory(), r.PlacementOf(second) == "S1"; held != c.wantHeld || started != c.started {
 			t.Errorf("after %+v: held memory = %d, placement of the next call: %s", c.usage, held, r.PlacementOf(second))
 		}
@@ -56,7 +59,7 @@ func TestMeasuredMemoryAdmitsDelayedCalls(t *testing.T) {
 			t.Fatalf("%s: %d have started, want %d", stage, len(got), want)
 		}
 	}
-	reportMemory(r, map[string]core.MemoryUsage{ids[0]: {Bytes: rig.GiB}})
+	reportMemory(r, map[string]query.MemoryUsage{ids[0]: {Bytes: rig.GiB}})
 	wantStarted(1, "initially")
 	if reason := r.PlacementOf(ids[1]); r.Last.RecheckAt == 0 || !strings.Contains(reason, "After 30 seconds") || !strings.Contains(reason, "'coflux costs forget m/task'") {
 		t.Errorf("RecheckAt = %d, wait reason: %s", r.Last.RecheckAt, reason)
@@ -64,11 +67,11 @@ func TestMeasuredMemoryAdmitsDelayedCalls(t *testing.T) {
 	r.Now += placement.MeasuredAdmissionDelay
 	reportMemory(r, nil)
 	wantStarted(1, "with an agent that does not measure")
-	reportMemory(r, map[string]core.MemoryUsage{ids[0]: {Bytes: rig.GiB}, "without an estimate": {Bytes: 2 * rig.GiB}})
+	reportMemory(r, map[string]query.MemoryUsage{ids[0]: {Bytes: rig.GiB}, "without an estimate": {Bytes: 2 * rig.GiB}})
 	wantStarted(1, "while the memory is in use")
-	reportMemory(r, map[string]core.MemoryUsage{ids[0]: {Bytes: rig.GiB}})
+	reportMemory(r, map[string]query.MemoryUsage{ids[0]: {Bytes: rig.GiB}})
 	wantStarted(2, "once the memory is free")
-	reportMemory(r, map[string]core.MemoryUsage{ids[0]: {Bytes: rig.GiB}, ids[1]: {}})
+	reportMemory(r, map[string]query.MemoryUsage{ids[0]: {Bytes: rig.GiB}, ids[1]: {}})
 	wantStarted(2, "while the second is starting")
 	r.Now += placement.MeasuredAdmissionDelay
 	r.Step()
@@ -97,7 +100,7 @@ func TestOneCallMayCorrectTheEstimate(t *testing.T) {
 		r.FinishWithMemory(next(), c.lowest)
 		ids := []string{next(), next()}
 		r.Now += placement.MeasuredAdmissionDelay
-		reportMemory(r, map[string]core.MemoryUsage{service: {Bytes: c.service}, root: {Waiting: true}})
+		reportMemory(r, map[string]query.MemoryUsage{service: {Bytes: c.service}, root: {Waiting: true}})
 		if got := r.AssignedIndexes(ids); len(got) != c.started {
 			t.Errorf("%s: %d have started, want %d", name, len(got), c.started)
 		}
@@ -110,14 +113,14 @@ func declareFiles(r *rig.Rig, session, files string) {
 	for i := range targets {
 		targets[i].Files = files
 	}
-	r.OK(&core.UpdateSession{Session: session, Targets: targets})
+	r.OK(&sessions.UpdateSession{Session: session, Targets: targets})
 }
 
 func TestEstimateIsReset(t *testing.T) {
 	t.Parallel()
 	for name, reset := range map[string]func(*rig.Rig){
 		"on request": func(r *rig.Rig) {
-			r.OK(&core.ResetMemoryEstimate{Workspace: r.Workspace(), Module: "m", Target: "task"})
+			r.OK(&settings.ResetMemoryEstimate{Workspace: r.Workspace(), Module: "m", Target: "task"})
 		},
 		"by a deploy": func(r *rig.Rig) {
 			deploy := rig.Deployment(r.Workspace(), "a", 0)
@@ -143,7 +146,7 @@ func TestEstimateIsReset(t *testing.T) {
 		}
 	}
 	r := rig.New(t)
-	r.Refused(core.CodeNotFound, &core.ResetMemoryEstimate{Workspace: r.Workspace(), Module: "m", Target: "typo"})
+	r.Refused(core.CodeNotFound, &settings.ResetMemoryEstimate{Workspace: r.Workspace(), Module: "m", Target: "typo"})
 }
 
 func TestOnlyNewCodeAffectsTheEstimate(t *testing.T) {

@@ -6,16 +6,19 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // openMachine opens a session that has size GiB of memory and serves a workflow and a task.
 func openMachine(r *rig.Rig, session string, size int64, needs state.Amounts) {
 	r.Helper()
 	w := r.Workspace()
-	r.OK(&core.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: 99,
+	r.OK(&sessions.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: 99,
 		Resources: state.Amounts{state.ResourceMemory: size * rig.GiB * state.AmountUnit},
 		Targets:   []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}, {Module: "m", Name: "task", Type: state.TypeTask, Resources: needs}}})
 	r.MarkReady(session, w)
@@ -24,7 +27,7 @@ func openMachine(r *rig.Rig, session string, size int64, needs state.Amounts) {
 // oomKill ends an execution as if the kernel had OOM-killed it.
 func oomKill(r *rig.Rig, id string, memory int64) {
 	r.Helper()
-	r.OK(&core.ReportResult{Session: r.Execution(id).Session, Execution: id, Used: &state.Usage{Memory: memory, OOMKilled: true},
+	r.OK(&executions.ReportResult{Session: r.Execution(id).Session, Execution: id, Used: &state.Usage{Memory: memory, OOMKilled: true},
 		Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Message: "killed", Crashed: true}}})
 }
 
@@ -174,10 +177,10 @@ func TestUsageAfterTheResult(t *testing.T) {
 	openMachine(r, "S1", 8, nil)
 	_, next := startCaller(r)
 	id := next()
-	r.OK(&core.Cancel{Workspace: r.Workspace(), Execution: id})
+	r.OK(&runs.Cancel{Workspace: r.Workspace(), Execution: id})
 	r.Drain()
 	for range 2 {
-		r.OK(&core.EndLease{Session: "S1", Execution: id, Used: &state.Usage{CPU: 7, Memory: rig.GiB}})
+		r.OK(&sessions.EndLease{Session: "S1", Execution: id, Used: &state.Usage{CPU: 7, Memory: rig.GiB}})
 	}
 	e := r.Execution(id)
 	if peaks := r.Store.View().TargetHistory(e.Workspace, "m", "task").Peaks; e.Usage == nil || e.Usage.CPU != 7 || e.Result.Type != state.ResultCancelled || len(peaks) != 1 {
@@ -251,7 +254,7 @@ func TestExpectedMemoryWithGPU(t *testing.T) {
 	r := rig.New(t)
 	gpu := state.Amounts{state.ResourceGPU: state.AmountUnit}
 	open := func(name string, size int64) {
-		r.OK(&core.OpenSession{Session: name, Project: "p", Workspace: "w", Node: name, NodeName: name, Boot: "1", Slots: 9,
+		r.OK(&sessions.OpenSession{Session: name, Project: "p", Workspace: "w", Node: name, NodeName: name, Boot: "1", Slots: 9,
 			Resources: state.Amounts{state.ResourceMemory: size * rig.GiB * state.AmountUnit, state.ResourceGPU: state.AmountUnit},
 			Targets:   []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Resources: gpu}, {Module: "m", Name: "task", Type: state.TypeTask, Resources: gpu}}})
 		r.MarkReady(name, r.Workspace())
@@ -275,7 +278,7 @@ func TestOvercommitWaitsForThePreviousAttempt(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	openMachine(r, "S1", 8, nil)
-	r.OK(&core.UpdateSession{Session: "S1", Targets: append(r.Store.View().Session("S1").Targets, state.DeclaredTarget{Module: "m", Name: "inner", Type: state.TypeTask})})
+	r.OK(&sessions.UpdateSession{Session: "S1", Targets: append(r.Store.View().Session("S1").Targets, state.DeclaredTarget{Module: "m", Name: "inner", Type: state.TypeTask})})
 	r.Soft.Sessions["S1"].Serves[state.Class{Workspace: r.Workspace(), Module: "m", Target: "inner", Type: state.TypeTask}] = true
 	_, next := withMemoryHistory(r, 5*rig.GiB)
 	inner := func(c *calls.SubmitStep) { c.Target = "inner" }
@@ -288,7 +291,7 @@ func TestOvercommitWaitsForThePreviousAttempt(t *testing.T) {
 
 	alive := true
 	r.Soft.Holds = func(_, execution string) bool { return execution != first || alive }
-	r.OK(&core.ReportResult{Session: "S1", Execution: first, Result: state.Result{Type: state.ResultTimeout}})
+	r.OK(&executions.ReportResult{Session: "S1", Execution: first, Result: state.Result{Type: state.ResultTimeout}})
 	r.Drain()
 	second := strings.TrimSuffix(first, "1") + "2"
 	if r.Execution(second).Session != "" {
@@ -308,7 +311,7 @@ func TestAwaitedCallsStartBeforeNewCallers(t *testing.T) {
 	for _, size := range []int64{2 * rig.GiB, 4 * rig.GiB} {
 		r := rig.New(t)
 		openMachine(r, "S1", 8, nil)
-		r.OK(&core.UpdateSession{Session: "S1", Targets: append(r.Store.View().Session("S1").Targets, state.DeclaredTarget{Module: "m", Name: "inner", Type: state.TypeTask})})
+		r.OK(&sessions.UpdateSession{Session: "S1", Targets: append(r.Store.View().Session("S1").Targets, state.DeclaredTarget{Module: "m", Name: "inner", Type: state.TypeTask})})
 		r.Soft.Sessions["S1"].Serves[state.Class{Workspace: r.Workspace(), Module: "m", Target: "inner", Type: state.TypeTask}] = true
 		_, next := withMemoryHistory(r, 5*rig.GiB)
 		inner := func(c *calls.SubmitStep) { c.Target = "inner" }
@@ -350,12 +353,12 @@ func TestRunThatSupersededCallIsAwaited(t *testing.T) {
 			for _, kind := range c.order {
 				if kind == "call" {
 					next(func(q *calls.SubmitStep) {
-						q.Target, q.Type, q.Defer, q.Delay = "flow", state.TypeWorkflow, &core.Params{}, 100
+						q.Target, q.Type, q.Defer, q.Delay = "flow", state.TypeWorkflow, &query.Params{}, 100
 					})
 					continue
 				}
 				q := rig.SubmitRun(r.Workspace(), r.Now)
-				q.Defer, q.Delay = &core.Params{}, 100
+				q.Defer, q.Delay = &query.Params{}, 100
 				survivor = r.OK(q).ExecutionID
 			}
 			r.Now += 100

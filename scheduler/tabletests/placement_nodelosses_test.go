@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -25,7 +26,7 @@ var flowAndTask = []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state
 func declaredSession(r *rig.Rig, id string, slots int) {
 	r.Helper()
 	r.Session(id, slots)
-	r.OK(&core.UpdateSession{Session: id, Targets: flowAndTask})
+	r.OK(&sessions.UpdateSession{Session: id, Targets: flowAndTask})
 }
 
 func occupySlots(r *rig.Rig, session string, running int) {
@@ -36,7 +37,7 @@ func occupySlots(r *rig.Rig, session string, running int) {
 
 func TestLostCallPrefersNonVoter(t *testing.T) {
 	t.Parallel()
-	crash := func(r *rig.Rig, _ string) { r.OK(&core.LoseSession{Session: "S1"}) }
+	crash := func(r *rig.Rig, _ string) { r.OK(&sessions.LoseSession{Session: "S1"}) }
 	crashAfter := func(q core.Request) func(*rig.Rig, string) {
 		return func(r *rig.Rig, id string) { r.OK(q); crash(r, id) }
 	}
@@ -45,15 +46,15 @@ func TestLostCallPrefersNonVoter(t *testing.T) {
 		want string
 	}{
 		"node died":     {crash, "W"},
-		"lease expired": {func(r *rig.Rig, id string) { r.OK(&core.EndLease{Session: "S1", Execution: id}) }, "W"},
+		"lease expired": {func(r *rig.Rig, id string) { r.OK(&sessions.EndLease{Session: "S1", Execution: id}) }, "W"},
 		"node restarted": {func(r *rig.Rig, _ string) {
-			r.OK(&core.OpenSession{Session: "S1b", Project: "p", Workspace: "w", Node: "node-S1", Boot: "2"})
+			r.OK(&sessions.OpenSession{Session: "S1b", Project: "p", Workspace: "w", Node: "node-S1", Boot: "2"})
 		}, "W"},
 		"only the process died":      {func(r *rig.Rig, id string) { r.OK(rig.ProcessDied("S1", id)) }, "S2"},
-		"node stopped":               {crashAfter(&core.UpdateSession{Session: "S1", Draining: true}), "S2"},
-		"non-voter is draining":      {crashAfter(&core.UpdateSession{Session: "W", Targets: flowAndTask, Draining: true}), "S2"},
-		"non-voter is unresponsive":  {crashAfter(&core.RecordContact{Session: "W", Silent: 1}), "S2"},
-		"non-voter lacks the module": {crashAfter(&core.UpdateSession{Session: "W"}), "S2"},
+		"node stopped":               {crashAfter(&sessions.UpdateSession{Session: "S1", Draining: true}), "S2"},
+		"non-voter is draining":      {crashAfter(&sessions.UpdateSession{Session: "W", Targets: flowAndTask, Draining: true}), "S2"},
+		"non-voter is unresponsive":  {crashAfter(&sessions.RecordContact{Session: "W", Silent: 1}), "S2"},
+		"non-voter lacks the module": {crashAfter(&sessions.UpdateSession{Session: "W"}), "S2"},
 		"non-voter reconnects after an election": {func(r *rig.Rig, id string) {
 			delete(r.Soft.Sessions, "W")
 			crash(r, id)
@@ -86,7 +87,7 @@ func TestLostCallWaitsForBusyNonVoter(t *testing.T) {
 		declaredSession(r, "S2", 8)
 		declaredSession(r, "W", 1)
 		occupySlots(r, "W", 1)
-		r.OK(&core.LoseSession{Session: "S1"})
+		r.OK(&sessions.LoseSession{Session: "S1"})
 		id, deadline := rig.Next(root, 1), r.Now+placement.NonVoterTimeout
 		r.Now = deadline - 1
 		r.WantPlacedOn(r.OK(rig.SubmitRun(r.Workspace(), r.Now)).ExecutionID, "S2") // it is not held up
@@ -111,7 +112,7 @@ func TestSecondNodeLossNamesTheCall(t *testing.T) {
 		want       string // the suspected target
 	}{
 		"computing": {func(*rig.Rig, string, string) {}, "flow"},
-		"stopped":   {func(r *rig.Rig, s, _ string) { r.OK(&core.UpdateSession{Session: s, Draining: true}) }, ""},
+		"stopped":   {func(r *rig.Rig, s, _ string) { r.OK(&sessions.UpdateSession{Session: s, Draining: true}) }, ""},
 		"waiting for a call": {func(r *rig.Rig, s, root string) {
 			r.OK(&calls.AddDependency{Session: s, Execution: root, On: []string{r.OK(rig.Call(s, root, 1)).ExecutionID}})
 		}, "task"},
@@ -141,12 +142,12 @@ func TestSecondNodeLossNamesTheCall(t *testing.T) {
 				}
 			}
 			c.beforeLoss(r, "S1", root)
-			r.OK(&core.LoseSession{Session: "S1"})
+			r.OK(&sessions.LoseSession{Session: "S1"})
 			check("")
 			declaredSession(r, "S2", 8)
 			r.Drain()
 			c.beforeLoss(r, "S2", rig.Next(root, 1))
-			r.OK(&core.LoseSession{Session: "S2"})
+			r.OK(&sessions.LoseSession{Session: "S2"})
 			check(c.want)
 		})
 	}

@@ -7,6 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 func TestPrefetch(t *testing.T) {
@@ -39,7 +41,7 @@ func TestPrefetch(t *testing.T) {
 			queued, soft := r.Execution(ids[0]), r.Soft.Sessions["S1"]
 			soft.Prefetch, soft.Short = 2, map[state.Class]bool{queued.Class(): !c.long}
 			if c.sharesProcesses {
-				soft.Count(core.Sharing{Calls: 5}, 1, 0)
+				soft.Count(query.Sharing{Calls: 5}, 1, 0)
 			}
 			r.Soft.Sessions["S1"] = soft
 			r.Step()
@@ -87,7 +89,7 @@ func TestRestartUnassignsUnreceivedExecutions(t *testing.T) {
 			r.WantPlacedOn(id, "S1")
 
 			open := rig.OpenRequest("S2", "node-S1", "2")
-			open.Previous = &core.PreviousSession{Session: "S1", Received: []string{root}}
+			open.Previous = &sessions.PreviousSession{Session: "S1", Received: []string{root}}
 			requests := []core.Request{open, open}
 			switch {
 			case c.received:
@@ -97,7 +99,7 @@ func TestRestartUnassignsUnreceivedExecutions(t *testing.T) {
 			case c.stale:
 				open.Previous.Session = "S0"
 			case c.lost:
-				requests[0] = &core.LoseSession{Session: "S1"}
+				requests[0] = &sessions.LoseSession{Session: "S1"}
 			}
 			r.Step(requests...)
 			r.Drain()

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 func setPressure(r *rig.Rig, session string, running, pressureSlots int) {
@@ -45,7 +45,7 @@ func TestRetryStaysOnTheDiskThatItFilled(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	root := r.StartRoot()
-	r.OK(&core.UpdateSession{Session: "S1", Targets: flowAndTask})
+	r.OK(&sessions.UpdateSession{Session: "S1", Targets: flowAndTask})
 	call := rig.Call("S1", root, 1)
 	call.Retries = rig.LimitedRetries(5)
 	id := r.OK(call).ExecutionID
@@ -65,7 +65,7 @@ func TestRetryStaysOnTheDiskThatItFilled(t *testing.T) {
 	r.OK(rig.Failure(rig.Next(id, 1), "no space left on device"))
 	r.WantPlacedOn(rig.Next(id, 2), "S1")
 
-	r.OK(&core.LoseSession{Session: "S1"})
+	r.OK(&sessions.LoseSession{Session: "S1"})
 	r.Drain()
 	r.WantPlacedOn(rig.Next(id, 3), "S2")
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -115,13 +116,13 @@ func TestSetRate(t *testing.T) {
 	w := r.Execution(root).Workspace
 	ids := r.CallWithInts(root, 1, 1, 2, 3, 4, 5, 6, 7, 8, 9)
 	for _, c := range []struct {
-		change core.SetLimit
+		change settings.SetLimit
 		want   int
 	}{
-		{core.SetLimit{}, 1},
-		{core.SetLimit{Rate: &state.Rate{Count: 3, Period: 3_600_000}}, 3},
-		{core.SetLimit{Rate: &state.Rate{Count: 9, Period: 3_600_000}}, 4},
-		{core.SetLimit{Most: 20}, 9},
+		{settings.SetLimit{}, 1},
+		{settings.SetLimit{Rate: &state.Rate{Count: 3, Period: 3_600_000}}, 3},
+		{settings.SetLimit{Rate: &state.Rate{Count: 9, Period: 3_600_000}}, 4},
+		{settings.SetLimit{Most: 20}, 9},
 	} {
 		if c.change.Rate != nil || c.change.Most > 0 {
 			c.change.Workspace, c.change.Name = w, "api"
@@ -131,8 +132,8 @@ func TestSetRate(t *testing.T) {
 			t.Errorf("%d have started after %+v, want %d", got, c.change, c.want)
 		}
 	}
-	r.Refused(core.CodeBadRequest, &core.SetLimit{Workspace: w, Name: "api", Rate: &state.Rate{Period: 1000}})
-	r.Refused(core.CodeBadRequest, &core.SetLimit{Workspace: w, Name: "api", Rate: &state.Rate{Count: 1, Period: 1}})
+	r.Refused(core.CodeBadRequest, &settings.SetLimit{Workspace: w, Name: "api", Rate: &state.Rate{Period: 1000}})
+	r.Refused(core.CodeBadRequest, &settings.SetLimit{Workspace: w, Name: "api", Rate: &state.Rate{Count: 1, Period: 1}})
 }
 
 // Starts that are outside the window of every rate limit are deleted.

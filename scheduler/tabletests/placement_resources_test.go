@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -97,12 +97,12 @@ func TestParseResources(t *testing.T) {
 		}
 	}
 	for _, item := range []string{"", "gpu", "gpu=", "gpu=-1", "gpu=0.5", "gpu=2G", "a b=1", "memory=lots", "memory=9999999T", "memory=1GG", "licence=99999999999999999"} {
-		if a, err := core.ParseResources([]string{item}); err == nil {
+		if a, err := query.ParseResources([]string{item}); err == nil {
 			t.Errorf("%q parsed as %v", item, a)
 		}
 	}
 	for want, a := range map[string][2]any{"gpu=0.5": {"gpu", 500}, "memory=64G": {"memory", 64 << 30 * state.AmountUnit}, "memory=1.5G": {"memory", 3 << 29 * state.AmountUnit}, "memory=12": {"memory", 12 * state.AmountUnit}} {
-		if got := core.FormatAmount(a[0].(string), int64(a[1].(int))); got != want {
+		if got := query.FormatAmount(a[0].(string), int64(a[1].(int))); got != want {
 			t.Errorf("%s is formatted as %s", want, got)
 		}
 	}

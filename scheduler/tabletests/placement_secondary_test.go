@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -28,7 +29,7 @@ func newSharedNode(t *testing.T, slots int, needs state.Amounts) *sharedNode {
 	return n
 }
 
-func (n *sharedNode) openRequest(session, workspace, boot string) *core.OpenSession {
+func (n *sharedNode) openRequest(session, workspace, boot string) *sessions.OpenSession {
 	open := rig.OpenRequest(session, "N", boot)
 	open.Workspace = workspace
 	open.Slots = n.slots

@@ -9,7 +9,11 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -19,13 +23,13 @@ type sharingRig struct {
 	root    string
 	calls   int64
 	queued  []string
-	running map[string]core.Sharing
+	running map[string]query.Sharing
 }
 
 func newSharingRig(t *testing.T, slots int) *sharingRig {
-	r := &sharingRig{Rig: rig.New(t), running: map[string]core.Sharing{}}
+	r := &sharingRig{Rig: rig.New(t), running: map[string]query.Sharing{}}
 	w := r.Workspace()
-	r.OK(&core.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: slots,
+	r.OK(&sessions.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: slots,
 		Targets: []state.DeclaredTarget{{Module: "m", Name: "task", Type: state.TypeTask, SharedCalls: 10}}})
 	r.MarkReady("S1", w)
 	r.Soft.Sessions["S1"].Serves[state.Class{Workspace: w, Module: "m", Target: "plain", Type: state.TypeTask}] = true
@@ -39,7 +43,7 @@ func newSharingRig(t *testing.T, slots int) *sharingRig {
 	return r
 }
 
-func (r *sharingRig) count(sharing core.Sharing, n int) {
+func (r *sharingRig) count(sharing query.Sharing, n int) {
 	s := r.Soft.Sessions["S1"]
 	s.Count(sharing, n, 0)
 	r.Soft.Sessions["S1"] = s
@@ -51,7 +55,7 @@ func (r *sharingRig) observe() {
 	r.queued = slices.DeleteFunc(r.queued, func(id string) bool {
 		e := r.Execution(id)
 		if e.Session != "" {
-			r.running[id] = core.SharedTargetsOf(v.Session("S1")).SharingOf(v, e)
+			r.running[id] = query.SharedTargetsOf(v.Session("S1")).SharingOf(v, e)
 			r.count(r.running[id], 1)
 		}
 		return e.Session != ""
@@ -74,12 +78,12 @@ func (r *sharingRig) submit(target string, n int, changes ...func(*calls.SubmitS
 	return ids
 }
 
-func (r *sharingRig) end(report *core.ReportResult) {
+func (r *sharingRig) end(report *executions.ReportResult) {
 	r.Now++
 	r.count(r.running[report.Execution], -1)
 	delete(r.running, report.Execution)
 	r.OK(report)
-	if next := core.LastAttempt(r.Store.View(), r.Execution(report.Execution)); next.Result == nil {
+	if next := query.LastAttempt(r.Store.View(), r.Execution(report.Execution)); next.Result == nil {
 		r.queued = append(r.queued, next.ID().String())
 	}
 	r.observe()
@@ -169,8 +173,8 @@ func TestCallsThatNeedTheirOwnProcess(t *testing.T) {
 		{state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Crashed: true}}, false},
 		{state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError"}}, false},
 	} {
-		r.end(&core.ReportResult{Session: "S1", Execution: id, Result: c.result})
-		id = core.LastAttempt(r.Store.View(), r.Execution(id)).ID().String()
+		r.end(&executions.ReportResult{Session: "S1", Execution: id, Result: c.result})
+		id = query.LastAttempt(r.Store.View(), r.Execution(id)).ID().String()
 		if sharing, started := r.running[id]; !started || sharing.Calls > 0 != c.shares {
 			t.Errorf("attempt %d: started %v, with %+v", attempt+2, started, sharing)
 		}
@@ -203,8 +207,8 @@ func TestRetryAfter(t *testing.T) {
 			first := rig.Call("S1", root, 1)
 			first.Arguments, first.Retries = rig.IntArgs(1), &state.Retries{Limit: &c.retries, BackoffMin: 5000, BackoffMax: 5000}
 			id, raisedAt := r.OK(first).ExecutionID, r.Now
-			r.OK(&core.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{}}, RetryAfter: &c.request})
-			last := core.LastAttempt(r.Store.View(), r.Execution(id))
+			r.OK(&executions.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{}}, RetryAfter: &c.request})
+			last := query.LastAttempt(r.Store.View(), r.Execution(id))
 			if c.retries > 0 && (last.ExecuteAfter != raisedAt+c.delay || last.Failures != 1) || c.retries == 0 && !strings.Contains(last.Result.Error.Message, "set retries=") {
 				t.Errorf("the last attempt is %+v", last)
 			}
@@ -218,7 +222,7 @@ func TestRetryAfter(t *testing.T) {
 				}
 			}
 			if r.Now++; c.clears != "" {
-				r.OK(&core.SetLimit{Workspace: r.Execution(root).Workspace, Name: c.clears, Clear: true})
+				r.OK(&settings.SetLimit{Workspace: r.Execution(root).Workspace, Name: c.clears, Clear: true})
 			}
 			if r.Drain(); len(r.AssignedIndexes(later)) != 2 {
 				t.Errorf("after the pause, only %v have started", r.AssignedIndexes(later))
@@ -232,11 +236,11 @@ func TestSharedRootsLeaveRoomForAnOlderRun(t *testing.T) {
 	r := rig.New(t)
 	w := r.Workspace()
 	shared := state.DeclaredTarget{Module: "m", Name: "shared", Type: state.TypeWorkflow, SharedCalls: 10}
-	r.OK(&core.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: 1, Targets: []state.DeclaredTarget{shared}})
+	r.OK(&sessions.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: 1, Targets: []state.DeclaredTarget{shared}})
 	r.MarkReady("S1", w)
 	soft := r.Soft.Sessions["S1"]
 	soft.Serves[shared.Class(w)] = true
-	soft.Count(core.Sharing{Class: shared.Class(w), Calls: 10}, 0, 10*core.RootsPerSlot-2)
+	soft.Count(query.Sharing{Class: shared.Class(w), Calls: 10}, 0, 10*query.RootsPerSlot-2)
 	r.Soft.Sessions["S1"] = soft
 	submit := func(target string) bool {
 		r.Now++

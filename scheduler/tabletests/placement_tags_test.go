@@ -10,6 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 	"github.com/google/go-cmp/cmp"
 )
@@ -57,7 +59,7 @@ func TestTagMatching(t *testing.T) {
 			soft := r.Soft.Sessions["S1"]
 			delete(r.Soft.Sessions, "S1") // so that the parent runs on S2
 			parent := r.OK(submit).ExecutionID
-			r.Soft.Sessions = map[string]core.SoftSession{"S1": soft}
+			r.Soft.Sessions = map[string]query.SoftSession{"S1": soft}
 			child := rig.Call("S2", parent, 1)
 			child.Requires = rig.TagSet(c.step)
 			id := r.OK(child).ExecutionID
@@ -65,9 +67,9 @@ func TestTagMatching(t *testing.T) {
 			if got := e.Session == "S1"; got != c.placed {
 				t.Errorf("placed %v, want %v", got, c.placed)
 			}
-			r.Step(&core.LoseSession{Session: "S2"})
+			r.Step(&sessions.LoseSession{Session: "S2"})
 			if e := r.Execution(id); e.Session == "" {
-				if reason := core.NoSessionReason(r.Store.View(), e.Class()); (reason == "") != c.placed {
+				if reason := query.NoSessionReason(r.Store.View(), e.Class()); (reason == "") != c.placed {
 					t.Errorf("the reason is %q", reason)
 				}
 			}
@@ -86,7 +88,7 @@ func TestNoSessionReasons(t *testing.T) {
 		"no node serves " + flow + " in this workspace: deploy it, or start a node with --repo m. If a node has the module, 'coflux nodes' shows why it cannot be imported": {"", func(*rig.Rig) {}},
 		"no node serves " + flow + ", although its module is served: 'coflux nodes' shows which targets are refused, and the code may be older or newer": {"", func(r *rig.Rig) {
 			r.OpenTagged("S1", "", "")
-			r.OK(&core.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "other", Type: state.TypeTask}}})
+			r.OK(&sessions.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "other", Type: state.TypeTask}}})
 		}},
 		"the only nodes that serve " + flow + " are being stopped":                       {"", func(r *rig.Rig) { r.OpenTagged("S1", "", ""); r.MarkDraining("S1") }},
 		"no node that serves " + flow + " provides gpu:a; available: gpu:b":              {"gpu:a", func(r *rig.Rig) { r.OpenTagged("S1", "gpu:b", "") }},
@@ -105,7 +107,7 @@ func TestNoSessionReasons(t *testing.T) {
 			submit := rig.SubmitRun(w, r.Now)
 			submit.Requires = rig.TagSet(c.run)
 			id := r.OK(submit).ExecutionID
-			if got := core.NoSessionReason(r.Store.View(), r.Execution(id).Class()); got != want {
+			if got := query.NoSessionReason(r.Store.View(), r.Execution(id).Class()); got != want {
 				t.Errorf("got %q, want %q", got, want)
 			}
 		})
@@ -125,7 +127,7 @@ func TestInvalidTagsAreRefused(t *testing.T) {
 		"an empty value": {"gpu": {""}}, "a value with a comma": {"gpu": {"a,b"}}, "a long value": {"gpu": {strings.Repeat("v", 31)}},
 		"eleven values": {"gpu": strings.Split(strings.Repeat("v", 11), "")},
 	} {
-		if err := core.CheckTags(tags); err == nil {
+		if err := query.CheckTags(tags); err == nil {
 			t.Errorf("%s: accepted", name)
 			continue
 		}
@@ -135,23 +137,23 @@ func TestInvalidTagsAreRefused(t *testing.T) {
 			r.Refused(core.CodeBadRequest, request)
 		}
 	}
-	if err := core.CheckTags(state.Tags{"a-B_9": {"a-B_9"}, "off": {}}); err != nil {
+	if err := query.CheckTags(state.Tags{"a-B_9": {"a-B_9"}, "off": {}}); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestParseTags(t *testing.T) {
 	t.Parallel()
-	got, err := core.ParseTags([]string{"gpu", " region:eu", "region:us", "region:eu"})
+	got, err := query.ParseTags([]string{"gpu", " region:eu", "region:us", "region:eu"})
 	if diff := cmp.Diff(state.Tags{"gpu": {"true"}, "region": {"eu", "us"}}, got); diff != "" || err != nil {
 		t.Error(err, diff)
 	}
 	for _, bad := range []string{"", ":", "gpu:", ":a", "a:b:c"} {
-		if _, err := core.ParseTags([]string{bad}); err == nil {
+		if _, err := query.ParseTags([]string{bad}); err == nil {
 			t.Errorf("%q was accepted", bad)
 		}
 	}
-	if got, err := core.ParseTags(nil); got != nil || err != nil {
+	if got, err := query.ParseTags(nil); got != nil || err != nil {
 		t.Errorf("%v %v", got, err)
 	}
 }
@@ -166,7 +168,7 @@ func TestPlacementSkipsUnrunnableBacklog(t *testing.T) { // not parallel: it cou
 		r.OpenTagged("S2", "gpu:a region:eu", "")
 		r.OpenTagged("S3", "disk:ssd", "")
 		ready := r.Soft
-		r.Soft = core.Soft{}
+		r.Soft = query.Soft{}
 		for n := 0; n < backlog; n += 100 {
 			var batch []core.Request
 			for i := range 100 {
@@ -231,11 +233,11 @@ func TestSameNode(t *testing.T) {
 		"the node lacks a tag":      {call: func(c *calls.SubmitStep) { c.Requires = rig.TagSet("gpu:a") }, want: "provides gpu:a (with same_node=True"},
 		"the node is being stopped": {before: func(r *rig.Rig) { r.MarkDraining("S1") }, want: "S1"},
 		"the node was restarted":    {before: func(r *rig.Rig) { r.Occupy("S1", 8, 1) }, after: func(r *rig.Rig) { restartNode(r, "S1") }, want: "S1b"},
-		"the node is lost":          {before: func(r *rig.Rig) { r.Occupy("S1", 8, 1) }, after: func(r *rig.Rig) { r.OK(&core.LoseSession{Session: "S1"}) }, want: "abandoned"},
+		"the node is lost":          {before: func(r *rig.Rig) { r.Occupy("S1", 8, 1) }, after: func(r *rig.Rig) { r.OK(&sessions.LoseSession{Session: "S1"}) }, want: "abandoned"},
 		"the node switches to another workspace": {before: func(r *rig.Rig) { r.Occupy("S1", 8, 1) }, after: func(r *rig.Rig) {
-			r.OK(&core.OpenSession{Session: "S1b", Project: "p", Workspace: "other", Node: "node-S1", NodeName: "S1", Boot: "2", Slots: 8, Schema: state.Supported.MaxSchema()})
+			r.OK(&sessions.OpenSession{Session: "S1b", Project: "p", Workspace: "other", Node: "node-S1", NodeName: "S1", Boot: "2", Slots: 8, Schema: state.Supported.MaxSchema()})
 		}, want: "abandoned"},
-		"the node is lost while running the task": {call: func(c *calls.SubmitStep) { c.Retries = &state.Retries{} }, after: func(r *rig.Rig) { r.OK(&core.LoseSession{Session: "S1"}) }, want: "abandoned"},
+		"the node is lost while running the task": {call: func(c *calls.SubmitStep) { c.Retries = &state.Retries{} }, after: func(r *rig.Rig) { r.OK(&sessions.LoseSession{Session: "S1"}) }, want: "abandoned"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -276,7 +278,7 @@ func restartNode(r *rig.Rig, id string) {
 	r.Helper()
 	s := r.Store.View().Session(id)
 	delete(r.Soft.Sessions, id)
-	resp := r.OK(&core.OpenSession{Session: id + "b", Project: "p", Workspace: "w", Node: s.Node, NodeName: s.NodeName, Boot: s.Boot + "1", Slots: 8, Targets: s.Targets, Schema: state.Supported.MaxSchema()})
+	resp := r.OK(&sessions.OpenSession{Session: id + "b", Project: "p", Workspace: "w", Node: s.Node, NodeName: s.NodeName, Boot: s.Boot + "1", Slots: 8, Targets: s.Targets, Schema: state.Supported.MaxSchema()})
 	r.MarkReady(id+"b", resp.WorkspaceID)
 }
 
@@ -288,8 +290,8 @@ func TestSameNodeInDurableRun(t *testing.T) {
 		interrupt    func(r *rig.Rig, root string)
 		once, reused bool
 	}{
-		"lost":                {func(r *rig.Rig, _ string) { r.OK(&core.LoseSession{Session: "S1"}) }, false, false},
-		"lost, restart=False": {func(r *rig.Rig, _ string) { r.OK(&core.LoseSession{Session: "S1"}) }, true, true},
+		"lost":                {func(r *rig.Rig, _ string) { r.OK(&sessions.LoseSession{Session: "S1"}) }, false, false},
+		"lost, restart=False": {func(r *rig.Rig, _ string) { r.OK(&sessions.LoseSession{Session: "S1"}) }, true, true},
 		"suspended":           {func(r *rig.Rig, root string) { r.Occupy("S1", 8, 1); r.OK(rig.Suspend("S1", root)) }, false, true},
 	} {
 		r := rig.New(t)

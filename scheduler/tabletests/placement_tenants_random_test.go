@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // tenantModel follows the queued runs of a tenantQueue.
@@ -74,7 +75,7 @@ func TestTenantsWithRandomCancellationsAndExpiry(t *testing.T) {
 				m.add(string(tenants[rng.IntN(len(tenants))]), int64(rng.IntN(2)*rng.IntN(60)))
 			case action == 6 && len(m.queued) > 0:
 				m.Occupy("S1", tenantSlots, 0)
-				m.OK(&core.Cancel{Workspace: m.workspace, Execution: m.queued[rng.IntN(len(m.queued))]})
+				m.OK(&runs.Cancel{Workspace: m.workspace, Execution: m.queued[rng.IntN(len(m.queued))]})
 			default:
 				m.startOne()
 			}

@@ -9,6 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // tenantQueue is a workspace whose only session starts runs on request.
@@ -106,8 +108,8 @@ func TestNewTenantsDoNotStarveABacklog(t *testing.T) {
 func TestTenantsDoNotEnlargeTheShareOfTheirToken(t *testing.T) {
 	t.Parallel()
 	q := newTenantQueue(t)
-	q.submit(q.Token(nil, core.RoleSubmit, "", core.AllWorkspaces), "abcdef---")
-	q.submit(q.Token(nil, core.RoleSubmit, "", core.AllWorkspaces), "zzzzzz")
+	q.submit(q.Token(nil, core.RoleSubmit, "", query.AllWorkspaces), "abcdef---")
+	q.submit(q.Token(nil, core.RoleSubmit, "", query.AllWorkspaces), "zzzzzz")
 	if got := q.start(8, 1); strings.Count(got, "z") != 4 {
 		t.Errorf("started %s, want four runs of z", got)
 	}
@@ -130,7 +132,7 @@ func TestSerialQueueIgnoresTenants(t *testing.T) {
 	q := newTenantQueue(t)
 	q.Write(&state.Workflow{Workspace: q.workspace, Module: "m", Name: "flow", CeleryQueue: "mail"})
 	q.submit(nil, "aab") // these have no order, and must not block the queue
-	q.OK(&core.SetLimit{Workspace: q.workspace, Name: core.QueueLimitPrefix + "mail", Most: 1})
+	q.OK(&settings.SetLimit{Workspace: q.workspace, Name: query.QueueLimitPrefix + "mail", Most: 1})
 	q.submit(nil, "xxxy")
 	var order []string
 	for range 7 {

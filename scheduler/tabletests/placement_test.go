@@ -10,7 +10,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/google/go-cmp/cmp"
 )
@@ -96,7 +98,7 @@ func TestRootCapDoesNotApplyToDescendants(t *testing.T) {
 	r := rig.New(t)
 	root := r.StartRoot()
 	w := r.Execution(root).Workspace
-	r.Occupy("S1", 0, core.RootsPerSlot*8)
+	r.Occupy("S1", 0, query.RootsPerSlot*8)
 	cappedRoot := r.OK(rig.SubmitRun(w, r.Now)).ExecutionID
 	if e := r.Execution(cappedRoot); e.Session != "" {
 		t.Error("a root was placed above the cap")
@@ -106,12 +108,12 @@ func TestRootCapDoesNotApplyToDescendants(t *testing.T) {
 		t.Error(diff)
 	}
 	r.Now++
-	r.Occupy("S1", 0, core.RootsPerSlot*8-1)
+	r.Occupy("S1", 0, query.RootsPerSlot*8-1)
 	second := r.OK(rig.SubmitRun(w, r.Now)).ExecutionID
 	if diff := cmp.Diff([]string{"S1 " + cappedRoot}, r.Assigned()); diff != "" {
 		t.Error(diff)
 	}
-	r.Occupy("S1", 0, core.RootsPerSlot*8)
+	r.Occupy("S1", 0, query.RootsPerSlot*8)
 	r.Session("S2", 1) // another agent is not bound by the cap of the first
 	r.Step()
 	if e := r.Execution(second); e.Session != "S2" {
@@ -174,18 +176,18 @@ func TestOnlyReadySessionsServingTargetAreEligible(t *testing.T) {
 		"ready":                                  {func(*rig.Rig) {}, true},
 		"row without a stream":                   {func(r *rig.Rig) { delete(r.Soft.Sessions, "S1") }, false},
 		"stream without a row":                   {func(r *rig.Rig) { r.Soft.Sessions["S9"] = r.Soft.Sessions["S1"]; delete(r.Soft.Sessions, "S1") }, false},
-		"lost":                                   {func(r *rig.Rig) { r.Step(&core.LoseSession{Session: "S1"}) }, false},
-		"draining":                               {func(r *rig.Rig) { r.Step(&core.UpdateSession{Session: "S1", Draining: true}) }, false},
+		"lost":                                   {func(r *rig.Rig) { r.Step(&sessions.LoseSession{Session: "S1"}) }, false},
+		"draining":                               {func(r *rig.Rig) { r.Step(&sessions.UpdateSession{Session: "S1", Draining: true}) }, false},
 		"no free slot":                           {func(r *rig.Rig) { r.Occupy("S1", 2, 0) }, false},
 		"oversubscribed":                         {func(r *rig.Rig) { r.Occupy("S1", 3, 0) }, false},
 		"one free slot":                          {func(r *rig.Rig) { r.Occupy("S1", 1, 0) }, true},
-		"serves nothing":                         {func(r *rig.Rig) { r.Soft.Sessions["S1"] = core.SoftSession{} }, false},
+		"serves nothing":                         {func(r *rig.Rig) { r.Soft.Sessions["S1"] = query.SoftSession{} }, false},
 		"serves the target in another workspace": {func(r *rig.Rig) { r.MarkReady("S1", "Wother") }, false},
 		"serves the target as another type":      {func(r *rig.Rig) { serveOnly(r, state.Class{Module: "m", Target: "flow", Type: state.TypeTask}) }, false},
 		"serves another target":                  {func(r *rig.Rig) { serveOnly(r, state.Class{Module: "m", Target: "x", Type: state.TypeWorkflow}) }, false},
 		"serves the target in another module":    {func(r *rig.Rig) { serveOnly(r, state.Class{Module: "x", Target: "flow", Type: state.TypeWorkflow}) }, false},
 		"serves only the target":                 {func(r *rig.Rig) { serveOnly(r, state.Class{Module: "m", Target: "flow", Type: state.TypeWorkflow}) }, true},
-		"two streams, one of them lost":          {func(r *rig.Rig) { r.Session("S2", 1); r.Step(&core.LoseSession{Session: "S1"}) }, true},
+		"two streams, one of them lost":          {func(r *rig.Rig) { r.Session("S2", 1); r.Step(&sessions.LoseSession{Session: "S1"}) }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -206,7 +208,7 @@ func TestOnlyReadySessionsServingTargetAreEligible(t *testing.T) {
 
 func serveOnly(r *rig.Rig, c state.Class) {
 	c.Workspace = r.Store.View().WorkspaceByName("p", "w").ID
-	r.Soft.Sessions["S1"] = core.SoftSession{Serves: map[state.Class]bool{c: true}}
+	r.Soft.Sessions["S1"] = query.SoftSession{Serves: map[state.Class]bool{c: true}}
 }
 
 // Rules 2.2: the cost is proportional to the number of executions placed, not to the backlog. A
@@ -216,7 +218,7 @@ func TestPlacementDoesNotReadTheBacklog(t *testing.T) { // not parallel: it coun
 		r := rig.New(t)
 		root := r.StartRoot()
 		ready := r.Soft
-		r.Soft = core.Soft{}
+		r.Soft = query.Soft{}
 		for n := 0; n < backlog; n += 100 {
 			var batch []core.Request
 			for i := range 100 {
@@ -247,7 +249,7 @@ func TestLargePlacementIsSpreadOverBatches(t *testing.T) {
 	r := rig.New(t)
 	root := r.StartRoot()
 	ready := r.Soft
-	r.Soft = core.Soft{}
+	r.Soft = query.Soft{}
 	r.CreateDescendants(root, 1_200, false)
 	r.Soft = ready
 	r.Occupy("S1", -100_000, 1)
@@ -297,7 +299,7 @@ func TestPriorities(t *testing.T) {
 			}
 			r.Now = rig.Start + 20*minute
 			r.Session("S1", 1)
-			r.Soft.Sessions["S1"] = core.SoftSession{Serves: map[state.Class]bool{
+			r.Soft.Sessions["S1"] = query.SoftSession{Serves: map[state.Class]bool{
 				{Workspace: w, Module: "m", Target: "flow", Type: state.TypeWorkflow}:  true,
 				{Workspace: w, Module: "m", Target: "other", Type: state.TypeWorkflow}: true,
 			}}

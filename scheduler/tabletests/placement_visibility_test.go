@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // The trigger's workflow may use File.origin, but does not have to.
@@ -16,8 +16,8 @@ func TestCopyPrefersNodesWithAccessToOriginal(t *testing.T) {
 	r := rig.NewTriggerRig(t, source)
 	r.MarkReady("S1", r.W)
 	r.MarkReady("S2", r.W)
-	visibility := map[string]core.Visibility{"S1": core.DirectoryMissing, "S2": core.DirectoryVisible}
-	r.Soft.Visibility = func(_ *state.Trigger, session string) core.Visibility { return visibility[session] }
+	visibility := map[string]query.Visibility{"S1": query.DirectoryMissing, "S2": query.DirectoryVisible}
+	r.Soft.Visibility = func(_ *state.Trigger, session string) query.Visibility { return visibility[session] }
 	r.OK(r.PollRequest("L1", 0, true, "a", "b"))
 	delete(r.Soft.Sessions, "S2")
 	r.OK(r.PollRequest("L2", 0, true, "c"))
@@ -33,8 +33,8 @@ func TestRunsAvoidNodesWithoutFileAccess(t *testing.T) {
 	r := rig.NewTriggerRig(t, rig.DropSource)
 	r.MarkReady("S1", r.W)
 	r.MarkReady("S2", r.W)
-	visibility := map[string]core.Visibility{"S1": core.DirectoryMissing}
-	r.Soft.Visibility = func(_ *state.Trigger, session string) core.Visibility { return visibility[session] }
+	visibility := map[string]query.Visibility{"S1": query.DirectoryMissing}
+	r.Soft.Visibility = func(_ *state.Trigger, session string) query.Visibility { return visibility[session] }
 	wantPlacedOn := func(execution, session string) {
 		t.Helper()
 		if got := r.Execution(execution).Session; got != session {
@@ -44,7 +44,7 @@ func TestRunsAvoidNodesWithoutFileAccess(t *testing.T) {
 	r.OK(r.PollRequest("L1", 0, true, "a", "b", "c", "d"))
 	root := r.Trigger().History[0].Run + ":1:1"
 	wantPlacedOn(root, "")
-	visibility["S2"] = core.DirectoryVisible
+	visibility["S2"] = query.DirectoryVisible
 	r.Drain()
 	for i, p := range r.Trigger().History {
 		wantPlacedOn(p.Run+":1:1", "S2")

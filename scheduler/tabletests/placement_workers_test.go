@@ -5,8 +5,10 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 const workerLife = 100_000
@@ -15,7 +17,7 @@ const workerLife = 100_000
 func openLimited(r *rig.Rig, id, provides string) {
 	r.Helper()
 	r.OpenTagged(id, provides, "")
-	r.OK(&core.UpdateSession{Session: id, Targets: r.Store.View().Session(id).Targets, TimeLeft: workerLife})
+	r.OK(&sessions.UpdateSession{Session: id, Targets: r.Store.View().Session(id).Targets, TimeLeft: workerLife})
 }
 
 func TestTimeLimit(t *testing.T) {
@@ -104,7 +106,7 @@ func TestDrainBesideTimeLimit(t *testing.T) {
 		root := startDrainingCaller(r, false, true)
 		openLimited(r, "W", "")
 		r.Now += elapsed
-		r.OK(&core.PutSetting{Name: state.SettingLease, Value: core.LongLease}) // advances log time
+		r.OK(&settings.PutSetting{Name: state.SettingLease, Value: query.LongLease}) // advances log time
 		if got := r.PlacementOf(r.OK(rig.Call("S1", root, 1)).ExecutionID); got != want {
 			t.Errorf("after %d ms: %q, want %q", elapsed, got, want)
 		}
@@ -122,12 +124,12 @@ func TestDeadlineOnlyMovesCloser(t *testing.T) {
 	openLimited(r, "W", "")
 	root := r.OK(rig.SubmitRun(r.Workspace(), r.Now)).ExecutionID
 	r.Now += 10_000
-	r.OK(&core.UpdateSession{Session: "W", TimeLeft: workerLife}) // a delayed duplicate
+	r.OK(&sessions.UpdateSession{Session: "W", TimeLeft: workerLife}) // a delayed duplicate
 	if got := r.Store.View().Session("W").Deadline; got != rig.Start+workerLife {
 		t.Errorf("the deadline has moved by %d ms", got-rig.Start-workerLife)
 	}
 	left := int64(workerLife - 10_000)
-	if lease := r.OK(&core.ExtendLease{Session: "W", Execution: root}).Lease; lease/10*7 < left || lease > 2*left {
+	if lease := r.OK(&sessions.ExtendLease{Session: "W", Execution: root}).Lease; lease/10*7 < left || lease > 2*left {
 		t.Errorf("the lease is %d ms, with %d ms left", lease, left)
 	}
 }
@@ -137,7 +139,7 @@ func TestWhyNamesUnfitWorkers(t *testing.T) {
 	r := rig.New(t)
 	for _, id := range []string{"W1", "W2"} {
 		r.OpenTagged(id, "", "")
-		r.OK(&core.UpdateSession{Session: id, Targets: []state.DeclaredTarget{state.SentCodeOffer("3.10")},
+		r.OK(&sessions.UpdateSession{Session: id, Targets: []state.DeclaredTarget{state.SentCodeOffer("3.10")},
 			Report: &state.CodeReport{Errors: map[string]string{"shop@1": "cannot serve it: no packages for Python 3.10"}}})
 	}
 	for code, want := range map[string]string{
@@ -145,7 +147,7 @@ func TestWhyNamesUnfitWorkers(t *testing.T) {
 		"shop@2":                         "",
 		state.SentCodeOffer("3.12").Code: ". Worker W1 has Python 3.10, but the code needs 3.12 (one of 2 such workers)",
 	} {
-		if got := core.UnfitWorkersSuffix(r.Store.View(), state.Class{Workspace: r.Workspace(), Module: "m", Target: "flow", Code: code}); got != want {
+		if got := query.UnfitWorkersSuffix(r.Store.View(), state.Class{Workspace: r.Workspace(), Module: "m", Target: "flow", Code: code}); got != want {
 			t.Errorf("%s: %q, want %q", code, got, want)
 		}
 	}

@@ -15,6 +15,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
@@ -43,7 +47,7 @@ func newPoolRig(t *testing.T, target state.DeclaredTarget, change func(*state.Po
 	r.OK(rig.Deployment(r.w, "v1", 0))
 	target.Module, target.Name, target.Type, target.Code = "m", "flow", state.TypeWorkflow, r.Store.View().Deployment(r.w, "shop").Current().Code
 	r.target = target
-	r.OK(&core.OpenSession{Session: "N", Project: "p", Workspace: "w", Node: "N", NodeName: "N", Slots: 1, Targets: []state.DeclaredTarget{target}, Schema: state.Supported.MaxSchema()})
+	r.OK(&sessions.OpenSession{Session: "N", Project: "p", Workspace: "w", Node: "N", NodeName: "N", Slots: 1, Targets: []state.DeclaredTarget{target}, Schema: state.Supported.MaxSchema()})
 	r.sync(pools.SyncPool{})
 	return r
 }
@@ -104,7 +108,7 @@ func (r *poolRig) pass(ms int64) {
 }
 
 func (r *poolRig) openRequest(n int, session string) core.Request {
-	return &scheduler.Authenticated{By: core.TokenPrincipal(r.Store.View().Token(r.launch(n).Token)), Request: &core.OpenSession{Session: session, Project: "p", Workspace: "w", Node: core.WorkerPrefix + session,
+	return &scheduler.Authenticated{By: core.TokenPrincipal(r.Store.View().Token(r.launch(n).Token)), Request: &sessions.OpenSession{Session: session, Project: "p", Workspace: "w", Node: core.WorkerPrefix + session,
 		NodeName: r.launch(n).WorkerName(), Slots: 4, Provides: rig.TagSet("gpu:a100"), Targets: []state.DeclaredTarget{r.target}, Schema: state.Supported.MaxSchema()}}
 }
 
@@ -113,8 +117,8 @@ func (r *poolRig) connect(n int, serves bool) (session string) {
 	r.Helper()
 	session = "W" + strconv.Itoa(n)
 	r.OK(r.openRequest(n, session))
-	if r.OK(&core.UpdateSession{Session: session, Targets: []state.DeclaredTarget{r.target}, TimeLeft: 59 * rig.Minute}); serves {
-		r.Soft.Sessions[session] = core.SoftSession{Serves: map[state.Class]bool{r.target.Class(r.w): true}}
+	if r.OK(&sessions.UpdateSession{Session: session, Targets: []state.DeclaredTarget{r.target}, TimeLeft: 59 * rig.Minute}); serves {
+		r.Soft.Sessions[session] = query.SoftSession{Serves: map[state.Class]bool{r.target.Class(r.w): true}}
 		r.Step()
 		delete(r.Soft.Sessions, session)
 	}
@@ -122,7 +126,7 @@ func (r *poolRig) connect(n int, serves bool) (session string) {
 }
 
 func (r *poolRig) disconnect(session string) {
-	r.Step(&core.UpdateSession{Session: session, Draining: true}, &core.LoseSession{Session: session, Reason: "it was idle"})
+	r.Step(&sessions.UpdateSession{Session: session, Draining: true}, &sessions.LoseSession{Session: session, Reason: "it was idle"})
 }
 
 func (r *poolRig) wantWhy(execution string, parts ...string) {
@@ -162,7 +166,7 @@ func TestPoolDemand(t *testing.T) {
 		"the daily cap":       {spec: func(s *state.PoolSpec) { s.MaxPerDay = 2*rig.Hour + 59*rig.Minute }, want: 2},
 		"a concurrency limit": {target: limit(5, nil), want: 2, why: "waiting for a worker"},
 		"a rate limit":        {target: limit(0, &state.Rate{Count: 4, Period: rig.Hour}), want: 1},
-		"a limit of 0":        {target: limit(5, nil), before: func(r *poolRig) { r.OK(&core.SetLimit{Workspace: r.w, Name: "db"}) }, why: "the limit 'db' was set to 0"},
+		"a limit of 0":        {target: limit(5, nil), before: func(r *poolRig) { r.OK(&settings.SetLimit{Workspace: r.w, Name: "db"}) }, why: "the limit 'db' was set to 0"},
 		"a paused workspace":  {before: func(r *poolRig) { r.OK(&workspaces.PauseWorkspace{Workspace: r.w}) }, why: "the workspace is paused"},
 		"a paused mesh":       {before: func(r *poolRig) { r.Write(&state.Setting{Name: state.SettingPaused, Value: 1}) }, why: "is paused until 'coflux resume'"},
 		"a disabled pool":     {before: func(r *poolRig) { r.OK(&pools.EnablePool{Workspace: r.w, Name: "gpu"}) }, why: "disabled until 'coflux pools enable gpu'"},
@@ -295,7 +299,7 @@ func TestLaunchOutcomes(t *testing.T) {
 			}
 		}, "pending: "},
 		"its work is cancelled": {func(r *poolRig) {
-			r.OK(&core.Cancel{Workspace: r.w, Execution: r.launch(1).Cause})
+			r.OK(&runs.Cancel{Workspace: r.w, Execution: r.launch(1).Cause})
 			r.pass(0)
 			if r.pass(rig.Minute); !slices.Equal(r.list("1 pending"), []string{"j1"}) {
 				r.Error("the job is not stopped")
@@ -324,7 +328,7 @@ func TestOnlyAnExitedJobEndsItsLeases(t *testing.T) {
 		r := newPoolRig(t, state.DeclaredTarget{}, nil)
 		id := r.submit(1, onGPU)
 		r.launchAll("gpu")
-		r.OK(&core.RecordContact{Session: r.connect(1, true), Silent: core.ShortLease})
+		r.OK(&sessions.RecordContact{Session: r.connect(1, true), Silent: query.ShortLease})
 		r.list("1 " + string(jobState))
 		if got := r.Result(id); (got == "abandoned") != (jobState == pools.JobExited) || r.launch(1).Outcome == "" {
 			t.Errorf("%s: the execution's result is %s, and the launch's outcome %q", jobState, got, r.launch(1).Outcome)
@@ -408,7 +412,7 @@ func TestOnlyWorkThatNoPoolCanRunIsStuck(t *testing.T) {
 func TestBlockedCallsHideNoOthers(t *testing.T) {
 	t.Parallel()
 	r := newPoolRig(t, state.DeclaredTarget{Limits: []state.DeclaredLimit{{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{}}}}}, nil)
-	r.OK(&core.SetLimit{Workspace: r.w, Name: "customer:1"})
+	r.OK(&settings.SetLimit{Workspace: r.w, Name: "customer:1"})
 	submit := func(customer string) {
 		q := rig.SubmitRun(r.w, r.Now)
 		q.Options, q.Given, q.Arguments = onGPU, []string{"Requires"}, []state.Value{{Data: []byte(customer)}}

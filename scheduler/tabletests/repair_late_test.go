@@ -8,7 +8,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 func stoppingClaim(r *rig.Rig, call string) *once.ClaimOnce {
@@ -19,7 +21,7 @@ func stoppingClaim(r *rig.Rig, call string) *once.ClaimOnce {
 
 func abandon(r *rig.Rig, call string) {
 	r.Now++
-	r.OK(&core.EndLease{Session: "S1", Execution: call, Reason: "silent"})
+	r.OK(&sessions.EndLease{Session: "S1", Execution: call, Reason: "silent"})
 }
 
 // abandonClaim returns a run that is not durable, whose call has been abandoned after it has claimed a key.
@@ -155,7 +157,7 @@ func TestLateResultNeedsItsNode(t *testing.T) {
 	r.Session("S2", 1)
 	r.Refused(core.CodeFenced, rig.ReportValue("S2", call, "7"))
 	wantKey(r, state.OnceUnknown)
-	r.OK(&core.OpenSession{Session: "S3", Project: "p", Workspace: "w", Node: "node-S1", Boot: "1"})
+	r.OK(&sessions.OpenSession{Session: "S3", Project: "p", Workspace: "w", Node: "node-S1", Boot: "1"})
 	r.OK(rig.ReportValue("S3", call, "7"))
 	wantKey(r, state.OnceSucceeded)
 }
@@ -226,7 +228,7 @@ func TestLateResultKeepsDeliveredFailure(t *testing.T) {
 			abandon(r, call)
 			r.FailAll(root)
 			deliverTwice(r, call)
-			if got := core.Outcome(r.Store.View(), r.Execution(call).ID()); got.Type != state.ResultAbandoned {
+			if got := query.Outcome(r.Store.View(), r.Execution(call).ID()); got.Type != state.ResultAbandoned {
 				t.Errorf("the outcome of the handle has changed to %+v", got)
 			}
 			r.WantValue(rig.Next(call, 1), "7")

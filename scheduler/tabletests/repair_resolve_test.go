@@ -9,6 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
@@ -47,7 +49,7 @@ func payOtherwise(r *rig.Rig, caller, call string) {
 		r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: caller, Observed: observed})
 	}
 	other := rig.RecordedCall(caller, 3, "2")
-	other.Memo = &calls.Memo{Params: core.Params{All: true}}
+	other.Memo = &calls.Memo{Params: query.Params{All: true}}
 	r.OK(rig.ReportValue("S1", r.OK(other).ExecutionID, "1"))
 	r.FailAll(caller)
 }
@@ -96,7 +98,7 @@ func TestResolutionChecksEveryCaller(t *testing.T) {
 			root := r.StartRoot()
 			earlier := lostWire(r, root)
 			other := rig.Call("S1", root, 2)
-			other.Memo = &calls.Memo{Params: core.Params{All: true}}
+			other.Memo = &calls.Memo{Params: query.Params{All: true}}
 			r.OK(rig.ReportValue("S1", r.OK(other).ExecutionID, "1"))
 			r.Now++
 			call := wireCall(r, root, 3, "3")
@@ -154,7 +156,7 @@ func TestResolvedCallIsMadeOnce(t *testing.T) {
 				if got := r.Outcome(again); got != c.want {
 					t.Fatalf("the outcome of the rerun's call is %s, want %s", got, c.want)
 				}
-				if c.want == "error" && core.CallerStop(r.Store.View(), r.Execution(again)) == "" {
+				if c.want == "error" && query.CallerStop(r.Store.View(), r.Execution(again)) == "" {
 					t.Error("the workflow can catch the error")
 				}
 				if c.want != "error" && r.Outcome(wireCall(r, rig.Next(root, 1), 2, "3")) != "none" {
@@ -210,7 +212,7 @@ func TestReportedEffectIsNotRepeated(t *testing.T) {
 					t.Run(fmt.Sprint(how, "/", kind, "/", depth, "/", argument), func(t *testing.T) {
 						r := rig.New(t)
 						roots := []string{start(r)}
-						r.OK(core.RaiseSchemaNow())
+						r.OK(membership.RaiseSchemaNow())
 						for i := range depth {
 							roots = append(roots, r.Execution(flowCall(r, roots[i], "1")).Result.Link)
 						}
@@ -239,7 +241,7 @@ func checkRepetition(r *rig.Rig, rerun string, depth int, argument string) {
 	} else {
 		again = r.Execution(flowCall(r, rerun, argument))
 	}
-	isStopped := again.Result != nil && core.CallerStop(r.Store.View(), again) != ""
+	isStopped := again.Result != nil && query.CallerStop(r.Store.View(), again) != ""
 	if isEqual := argument == "1"; isEqual != (again.Step == 2) || isEqual == isStopped {
 		r.Errorf("the call has become %s, with the result %+v", again.ID(), again.Result)
 	}

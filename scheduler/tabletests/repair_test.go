@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
@@ -22,9 +23,9 @@ func TestDurableRunResumesWithProvidedResult(t *testing.T) {
 	r.FailAll(bad, middle, root)
 	q := r.Repair(bad, "30")
 	q.Note = "by phone"
-	token := r.OK(&auth.CreateToken{Hash: strings.Repeat("a", 64), Role: core.RoleSubmit, Workspaces: []string{core.AllWorkspaces}}).TokenID
+	token := r.OK(&auth.CreateToken{Hash: strings.Repeat("a", 64), Role: core.RoleSubmit, Workspaces: []string{query.AllWorkspaces}}).TokenID
 	r.Refused(core.CodeForbidden, &scheduler.Authenticated{By: core.Principal{Token: token}, Request: q})
-	token = r.OK(&auth.CreateToken{Hash: strings.Repeat("b", 64), Role: core.RoleOperate, Workspaces: []string{core.AllWorkspaces}}).TokenID
+	token = r.OK(&auth.CreateToken{Hash: strings.Repeat("b", 64), Role: core.RoleOperate, Workspaces: []string{query.AllWorkspaces}}).TokenID
 	resp := r.OK(&scheduler.Authenticated{By: core.Principal{Token: token}, Request: q})
 	if e := r.Execution(resp.ExecutionID); resp.RunID != e.Run || e.CreatedBy != token || !e.Repair.ResultProvided || e.Repair.Note != "by phone" || e.Session != "" {
 		t.Errorf("%+v: %+v", resp, e)

@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
@@ -87,21 +88,21 @@ func TestBackfillFollowsRerun(t *testing.T) {
 	t.Parallel()
 	r, w := rig.NewScheduleRig(t, rig.BackfillPlan(func(p *state.Plan) { p.Each.Values = p.Each.Values[:2] }))
 	row := func() *state.Schedule { return r.Store.View().Schedule(w, "s") }
-	runs := row().ValueRuns
-	for _, run := range runs {
+	ids := row().ValueRuns
+	for _, run := range ids {
 		r.OK(rig.Failure(run+":1:1", "no"))
 	}
 	r.Drain()
-	r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: w, Step: runs[1] + ":1"})
+	r.OK(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: w, Step: ids[1] + ":1"})
 	r.Drain()
 	if s := row(); fmt.Sprint(s.Failed, s.RunIndexes) != "[0] [1]" {
 		t.Fatalf("during the rerun: %+v", s)
 	}
-	r.OK(rig.ReportValue("S1", runs[1]+":1:2", "1"))
+	r.OK(rig.ReportValue("S1", ids[1]+":1:2", "1"))
 	r.Drain()
 	r.OK(&schedules.RunSchedule{Workspace: w, Name: "s"})
 	r.Drain()
-	if got, s := runCountsByValue(r, w), row(); got != "[2 1 0 0 0]" || s.ValueRuns[0] == runs[0] || s.ValueRuns[1] != runs[1] {
+	if got, s := runCountsByValue(r, w), row(); got != "[2 1 0 0 0]" || s.ValueRuns[0] == ids[0] || s.ValueRuns[1] != ids[1] {
 		t.Errorf("runs by value: %s, %+v", got, s)
 	}
 }
@@ -130,7 +131,7 @@ func TestBackfillFollowsAnotherBackfill(t *testing.T) {
 	if s := row("s"); fmt.Sprint(s.Failed) != "[0]" || s.ValueRuns[0] != run {
 		t.Fatalf("after the second failure: %+v", s)
 	}
-	finish(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: w, Step: run + ":1"})
+	finish(&runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: w, Step: run + ":1"})
 	finish(rig.ReportValue("S1", run+":1:2", "1"))
 	for _, name := range []string{"s", "second"} {
 		if s := row(name); len(s.Failed)+len(s.Runs)+len(s.Waiting) > 0 {

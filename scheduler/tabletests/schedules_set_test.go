@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
@@ -82,7 +83,7 @@ func TestSetScheduleFollowsParameterNames(t *testing.T) {
 		plan := state.Plan{Module: "m", Target: "flow", Cron: "*/10 * * * *"}
 		r, w := rig.NewScheduleRig(t, plan)
 		registerParameters(r, w, "payer fee? payee")
-		plan.Arguments = []state.Value{{Data: []byte("1")}, core.DefaultArgument, {Data: []byte("2")}}
+		plan.Arguments = []state.Value{{Data: []byte("1")}, query.DefaultArgument, {Data: []byte("2")}}
 		r.OK(&schedules.SetSchedule{Workspace: w, Name: "s", Plan: plan})
 		r.Now += 10 * rig.Minute
 		registerParameters(r, w, signature) // the timer fires in the same batch

@@ -9,7 +9,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -83,10 +85,10 @@ func TestScheduledRunAfterPowerOutage(t *testing.T) {
 	r.AdvanceTo("12:10:00")
 	r.OK(rig.ReportValue("S1", r.LatestRoot(w), "1"))
 	silence := int64(0)
-	r.Soft.Sessions, r.Soft.LastMessageAge = map[string]core.SoftSession{}, func(string) int64 { return silence }
+	r.Soft.Sessions, r.Soft.LastMessageAge = map[string]query.SoftSession{}, func(string) int64 { return silence }
 	r.AdvanceTo("12:20:30")
 	r.WantOutcomes(w, "12:10 run, 12:20 waits")
-	silence = core.ShortLease
+	silence = query.ShortLease
 	r.AdvanceTo("12:20:40")
 	r.WantOutcomes(w, "12:10 run, 12:20 run")
 }
@@ -152,10 +154,10 @@ func TestPauseSchedule(t *testing.T) {
 func TestNoScheduledRunsInAPausedMesh(t *testing.T) {
 	t.Parallel()
 	r, w := rig.NewScheduleRig(t, state.Plan{Cron: "0 * * * *", CatchUp: rig.Hour})
-	r.OK(&core.PutSetting{Name: state.SettingPaused, Value: 1})
+	r.OK(&settings.PutSetting{Name: state.SettingPaused, Value: 1})
 	r.AdvanceTo("13:00:00")
 	r.WantOutcomes(w, "")
-	r.OK(&core.PutSetting{Name: state.SettingPaused, Value: 0})
+	r.OK(&settings.PutSetting{Name: state.SettingPaused, Value: 0})
 	r.Drain()
 	r.WantOutcomes(w, "13:00 run")
 }

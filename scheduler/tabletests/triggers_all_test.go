@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
@@ -42,7 +43,7 @@ func TestTriggerWaitsForAllWorkflows(t *testing.T) {
 	declare("m/a", "m/b")
 	succeed("a")
 	latest := succeed("a")
-	r.OK(&core.Cancel{Workspace: r.W, Execution: submit("b").ExecutionID})
+	r.OK(&runs.Cancel{Workspace: r.W, Execution: submit("b").ExecutionID})
 	expect("after one workflow", 0, "m/b")
 	last := succeed("b")
 	expect("after both", 1, "m/a", "m/b")

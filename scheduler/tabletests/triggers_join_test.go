@@ -15,8 +15,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
@@ -148,7 +151,7 @@ func (r *joinRig) started(name string, want ...string) {
 			continue
 		}
 		r.seen[run.ID] = true
-		text := describeJoinKey(core.PeriodKeyOf(v, run))
+		text := describeJoinKey(query.PeriodKeyOf(v, run))
 		if run.ScheduledAt != 0 {
 			text += time.UnixMilli(run.ScheduledAt).UTC().Format(" at 2 15:04")
 		}
@@ -424,12 +427,12 @@ func TestUnmatchedSuccessAlertsOnce(t *testing.T) {
 		r.WantNotifications(r.Notifications(0), want...)
 	}
 	r.finish(r.due("a", "1 01:00"))
-	r.OK(&core.Cancel{Workspace: r.w, Execution: r.due("b", "1 03:00") + ":1:1"})
+	r.OK(&runs.Cancel{Workspace: r.w, Execution: r.due("b", "1 03:00") + ":1:1"})
 	expect("1 03:30")
 	expect("1 04:01", "1 trigger m/down trigger m/down: 2026-01-01 waits for m/b")
 	retry := r.submit("b")
 	expect("1 04:10")
-	r.OK(&core.Cancel{Workspace: r.w, Execution: retry + ":1:1"})
+	r.OK(&runs.Cancel{Workspace: r.w, Execution: retry + ":1:1"})
 	expect("1 04:20")
 	r.finish(r.due("a", "2 01:00"))
 	r.finish(r.due("b", "2 03:00"))
@@ -440,7 +443,7 @@ func TestUnmatchedSuccessAlertsOnce(t *testing.T) {
 
 func (r *joinRig) cancel(run string) {
 	r.Helper()
-	r.OK(&core.Cancel{Workspace: r.w, Execution: run + ":1:1"})
+	r.OK(&runs.Cancel{Workspace: r.w, Execution: run + ":1:1"})
 }
 
 func TestConsecutiveUnmatchedPeriodsAlertOnce(t *testing.T) {
@@ -504,12 +507,12 @@ func TestFailurePassesScheduledTime(t *testing.T) {
 	down := joinAfter("down(failure)", state.Source{Failed: true}, "a")
 	r := newJoinRig(t, joinFlow("a()", "0 1 * * *", "Europe/Berlin"), down)
 	targets := []state.DeclaredTarget{{Module: "m", Name: "a", Type: state.TypeWorkflow}}
-	r.OK(&core.OpenSession{
+	r.OK(&sessions.OpenSession{
 		Session: "S1", Project: "p", Workspace: "w", Node: "n", NodeName: "n", Boot: "1", Slots: 1,
 		Schema: state.Supported.MaxSchema(), Targets: targets,
 	})
 	class := targets[0].Class(r.w)
-	r.Soft.Sessions["S1"] = core.SoftSession{Serves: map[state.Class]bool{class: true}}
+	r.Soft.Sessions["S1"] = query.SoftSession{Serves: map[state.Class]bool{class: true}}
 	failed := r.due("a", "2 00:00")
 	due := r.Now
 	r.AdvanceTo("2 05:00:00")

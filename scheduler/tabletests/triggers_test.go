@@ -9,11 +9,14 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/quotas"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
@@ -80,7 +83,7 @@ func TestManyTriggerEventsStartInOrderAndCanBeStopped(t *testing.T) {
 	if started := r.Trigger().Started; started != triggers.TriggerEventBurst {
 		t.Errorf("%d runs were created although none is running yet", started)
 	}
-	r.OK(&core.Cancel{Workspace: r.W, Execution: r.Trigger().History[0].Run + ":1:1"})
+	r.OK(&runs.Cancel{Workspace: r.W, Execution: r.Trigger().History[0].Run + ":1:1"})
 	r.OK(&triggers.PauseTrigger{Workspace: r.W, Name: "m/flow"})
 	before := r.Trigger()
 	r.Drain()
@@ -151,14 +154,14 @@ func TestFinishedTriggerStartsDownstreamRuns(t *testing.T) {
 		return r.OK(q).ExecutionID
 	}
 	fail := func(id string) {
-		r.OK(&core.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Message: "no"}}})
+		r.OK(&executions.ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Message: "no"}}})
 	}
 
 	root := submit(state.Options{})
 	r.OK(rig.ReportValue("S1", r.OK(rig.Call("S1", root, 1)).ExecutionID, `"of a task"`))
 	r.OK(rig.ReportValue("S1", root, `"1"`))
 	r.OK(rig.ReportValue("S1", root, `"1"`))
-	r.OK(&core.Cancel{Workspace: r.W, Execution: submit(state.Options{})})
+	r.OK(&runs.Cancel{Workspace: r.W, Execution: submit(state.Options{})})
 
 	cached := state.Options{Cache: &state.Cache{All: true}}
 	root = submit(cached)
@@ -316,7 +319,7 @@ func TestTriggerRunsStartInEventOrder(t *testing.T) {
 	r.OK(r.PollRequest("L1", 0, true, items...))
 	r.Drain()
 	r.MarkReady("S1", r.W)
-	r.Soft.Sessions["S1"] = core.SoftSession{Serves: r.Soft.Sessions["S1"].Serves, Running: 7} // one free slot
+	r.Soft.Sessions["S1"] = query.SoftSession{Serves: r.Soft.Sessions["S1"].Serves, Running: 7} // one free slot
 	for _, want := range items {
 		r.Step()
 		if e := r.Execution(r.Last.Events[0].Execution.String()); r.Store.View().Run(e.Run).Labels["file"] != want {

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
@@ -20,7 +20,7 @@ func TestStuck(t *testing.T) {
 		"a backlog":      {func(f *rig.SimNode, root string) { f.SubmitCalls(root, "lock", 10) }, ""},
 		"unknown target": {func(f *rig.SimNode, root string) { f.SubmitCalls(root, "typo", 10) }, "no node serves the task m/typo"},
 		"limit of 0": {func(f *rig.SimNode, root string) {
-			f.Commit(&core.SetLimit{Workspace: f.W, Name: "db"})
+			f.Commit(&settings.SetLimit{Workspace: f.W, Name: "db"})
 			f.SubmitCalls(root, "db", 10)
 		}, "the limit 'db' was set to 0"},
 		"deadlock": {func(f *rig.SimNode, root string) {

@@ -6,8 +6,11 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
@@ -26,7 +29,7 @@ func TestWhy(t *testing.T) {
 		want   []string
 	}{
 		"a running call": {want: []string{"running R:2 is running on S1"}},
-		"an unreachable node": {after: func(r *rig.Rig, _, _ string) { r.OK(&core.RecordContact{Session: "S1", Silent: 1}) },
+		"an unreachable node": {after: func(r *rig.Rig, _, _ string) { r.OK(&sessions.RecordContact{Session: "S1", Silent: 1}) },
 			want: []string{"running R:2 is on S1, which is out of contact", "coflux nodes lost S1"}},
 		"a full limit": {limits: []state.DeclaredLimit{db}, setup: func(r *rig.Rig, root string) { r.CallWithInts(root, 50, 1) },
 			want: []string{"queued R:3 is queued: the concurrency limit 'db' has been reached: executions that need it can run at most 1 at a time", "coflux concurrency set", "held by R:2:1"}},
@@ -35,7 +38,7 @@ func TestWhy(t *testing.T) {
 		"a rate limit with other waiters": {limits: []state.DeclaredLimit{rig.RateLimit("api", 2, 60_000)}, setup: func(r *rig.Rig, root string) { r.CallWithInts(root, 50, 1, 2, 3, 4) },
 			want: []string{"The next one starts at 2023-11-14 22:14:20 UTC, and the last of the 3 waiting executions at about 2023-11-14 22:15:20 UTC"}},
 		"a limit of zero": {limits: []state.DeclaredLimit{db}, setup: func(r *rig.Rig, root string) {
-			r.OK(&core.SetLimit{Workspace: r.Execution(root).Workspace, Name: "db"})
+			r.OK(&settings.SetLimit{Workspace: r.Execution(root).Workspace, Name: "db"})
 		}, want: []string{"queued R:2 is queued: the limit 'db' was set to 0"}},
 		"a tag that no node has": {call: func(c *calls.SubmitStep) { c.Requires = state.Tags{"gpu": {"a"}} },
 			want: []string{"queued R:2 is queued: no node that serves the task m/task provides gpu:a"}},
@@ -45,12 +48,12 @@ func TestWhy(t *testing.T) {
 			r.OK(&workspaces.PauseWorkspace{Workspace: r.Execution(root).Workspace})
 		},
 			want: []string{"queued R:2 is queued: the workspace is paused until 'coflux workspaces resume'"}},
-		"a paused mesh": {setup: func(r *rig.Rig, _ string) { r.OK(&core.PutSetting{Name: state.SettingPaused, Value: 1}) },
+		"a paused mesh": {setup: func(r *rig.Rig, _ string) { r.OK(&settings.PutSetting{Name: state.SettingPaused, Value: 1}) },
 			want: []string{"queued R:2 is queued: the mesh was recovered or restored and is paused"}},
 		"a delay": {call: func(c *calls.SubmitStep) { c.Delay = 90_000 }, want: []string{"time R:2 starts in 1m30s, at 2023-11-14 22:14:50 UTC"}},
 		"the backoff before the next attempt": {call: func(c *calls.SubmitStep) { c.Retries = &state.Retries{BackoffMin: 60_000, BackoffMax: 60_000} },
 			after: func(r *rig.Rig, _, child string) {
-				r.OK(&core.ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
+				r.OK(&executions.ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 			}, want: []string{"time R:2 starts in 1m0s", "because attempt 1 failed"}},
 		"all slots are taken": {setup: func(r *rig.Rig, _ string) { r.Occupy("S1", 9, 1) }, want: []string{"slot R:2 is queued: it will start when a slot is free on S1"}},
 		"other calls are ahead in the queue": {setup: func(r *rig.Rig, root string) {
@@ -62,10 +65,10 @@ func TestWhy(t *testing.T) {
 			r.OK(&calls.AddDependency{Session: "S1", Execution: child, On: []string{id}})
 		}, want: []string{"question R:2 is waiting for an answer: respond with 'coflux inputs respond R/i1 ANSWER'"}},
 		"an earlier attempt that may be alive": {call: func(c *calls.SubmitStep) { c.Retries = &state.Retries{} }, after: func(r *rig.Rig, _, child string) {
-			r.OK(&core.RecordContact{Session: "S1", Silent: 1})
-			r.Soft.Sessions = map[string]core.SoftSession{}
+			r.OK(&sessions.RecordContact{Session: "S1", Silent: 1})
+			r.Soft.Sessions = map[string]query.SoftSession{}
 			r.Soft.LastMessageAge = func(string) int64 { return 1 }
-			r.OK(&core.ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
+			r.OK(&executions.ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 		}, want: []string{"queued R:2 is queued: attempt 1 may still be running on S1", "coflux nodes lost S1"}},
 		"a stream blocked by its own writer": {after: func(r *rig.Rig, root, child string) {
 			id := r.OpenStreams("S1", child, 0)[0]

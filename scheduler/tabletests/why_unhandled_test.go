@@ -11,7 +11,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -49,7 +51,7 @@ func TestGeneratedUnhandledFailures(t *testing.T) {
 			for number := int64(1); len(running) > 0; number++ {
 				i := rng.IntN(len(running))
 				h := running[i]
-				current := core.Last(r.Store.View(), r.Execution(h).ID()).ID().String()
+				current := query.Last(r.Store.View(), r.Execution(h).ID()).ID().String()
 				switch action := rng.IntN(8); {
 				case number < 4 || action < 2 && len(handles) < 20:
 					c, limit := rig.Call("S1", current, number), rng.IntN(2)
@@ -66,7 +68,7 @@ func TestGeneratedUnhandledFailures(t *testing.T) {
 						r.OK(&calls.AddDependency{Session: "S1", Execution: current, Requested: []string{other}})
 					}
 				case action == 3 && hasCalls[h]:
-					r.OK(&core.Suspend{Session: "S1", Execution: current})
+					r.OK(&executions.Suspend{Session: "S1", Execution: current})
 				case action < 7 && h != root:
 					kind := state.ResultError // a timeout would cancel its calls
 					if !hasCalls[h] {
@@ -114,7 +116,7 @@ func TestUnhandledFailureOfAReusedCall(t *testing.T) {
 	root := r.StartDurableRun(func(q *core.SubmitRun) { q.Retries = &state.Retries{} })
 	child := r.DurableCall(root, 1, "1", 0)
 	r.OK(rig.Failure(root, "no"))
-	retry := core.Last(r.Store.View(), r.Execution(root).ID()).ID().String()
+	retry := query.Last(r.Store.View(), r.Execution(root).ID()).ID().String()
 	r.DurableCall(retry, 1, "1", 0)
 	r.OK(rig.ReportValue("S1", retry, "1"))
 	r.OK(rig.Failure(child, "no"))

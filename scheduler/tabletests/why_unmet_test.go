@@ -6,8 +6,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -62,7 +62,7 @@ func TestScheduleResumesAfterLocalFilesAreFixed(t *testing.T) {
 	r, w := rig.NewScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	r.Soft.Holds = func(_, id string) bool { return r.Result(id) == "none" }
 	setFiles := func(digest string) {
-		r.OK(&core.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Files: digest}, {Module: "m", Name: "task", Type: state.TypeTask, Files: digest}}})
+		r.OK(&sessions.UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Files: digest}, {Module: "m", Name: "task", Type: state.TypeTask, Files: digest}}})
 	}
 	setFiles("old")
 	r.AdvanceTo("12:10:00")
@@ -93,7 +93,7 @@ func TestUnmetRequirements(t *testing.T) {
 			t.Parallel()
 			r := rig.New(t)
 			w := r.Workspace()
-			r.OK(&core.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "n", NodeName: "S1", Boot: "1", Slots: 1, Resources: rig.Amounts(t, c.resources), Provides: rig.TagSet("disk:ssd"),
+			r.OK(&sessions.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "n", NodeName: "S1", Boot: "1", Slots: 1, Resources: rig.Amounts(t, c.resources), Provides: rig.TagSet("disk:ssd"),
 				Targets: []state.DeclaredTarget{{Module: "m", Name: "task", Type: state.TypeTask, Resources: c.needs, Requires: rig.TagSet(c.requires)}}})
 			if got := strings.Join(why.UnmetRequirements(r.Store.View(), w, ""), "\n"); got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)

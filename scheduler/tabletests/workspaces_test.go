@@ -9,6 +9,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/google/go-cmp/cmp"
 )
@@ -44,7 +47,7 @@ func TestWorkspaceNamesAndBases(t *testing.T) {
 	r.OK(&workspaces.ArchiveWorkspace{Workspace: a})
 	r.RefusedWithDetail("baseId", "invalid", &workspaces.UpdateWorkspace{Workspace: b, Rebase: true, Base: a})
 	for _, request := range []core.Request{&workspaces.UpdateWorkspace{Workspace: a, Name: "x"}, &workspaces.PauseWorkspace{Workspace: a}, &workspaces.ResumeWorkspace{Workspace: a},
-		&workspaces.ArchiveWorkspace{Workspace: a}, rig.SubmitRun(a, r.Now), &core.Cancel{Workspace: a, Execution: "R:1:1"}} {
+		&workspaces.ArchiveWorkspace{Workspace: a}, rig.SubmitRun(a, r.Now), &runs.Cancel{Workspace: a, Execution: "R:1:1"}} {
 		r.Refused(core.CodeNotFound, request)
 	}
 	if recreated := r.NewWorkspace("p", "a", ""); recreated == a {
@@ -105,7 +108,7 @@ func TestWorkspaceArchive(t *testing.T) {
 	r := rig.New(t)
 	root := r.StartRoot()
 	w := r.Execution(root).Workspace
-	r.Soft.Sessions["S1"] = core.SoftSession{} // no longer serves anything
+	r.Soft.Sessions["S1"] = query.SoftSession{} // no longer serves anything
 	child := r.OK(rig.Call("S1", root, 1)).ExecutionID
 	r.OK(&workspaces.ArchiveWorkspace{Workspace: w})
 	r.Refused(core.CodeFenced, rig.Call("S1", root, 2))
@@ -124,7 +127,7 @@ func TestWorkspaceArchive(t *testing.T) {
 	}
 	// The node that served the workspace does not recreate it, but serves a new one with the same
 	// name.
-	open := &core.OpenSession{Session: "S2", Project: "p", Workspace: "w", WorkspaceID: w, Node: "node-S1", NodeName: "S1", Boot: "1", Slots: 1}
+	open := &sessions.OpenSession{Session: "S2", Project: "p", Workspace: "w", WorkspaceID: w, Node: "node-S1", NodeName: "S1", Boot: "1", Slots: 1}
 	r.Refused(core.CodeNotFound, open)
 	if a := r.OK(&workspaces.CreateWorkspace{Project: "p", Name: "w", Ensure: true, Seed: true}); a.WorkspaceID != "" {
 		t.Error("a node's ensure request recreated the archived workspace")
@@ -182,11 +185,11 @@ func TestRerunInDerivedWorkspace(t *testing.T) {
 	child := r.OK(rig.Call("S1", root, 1)).ExecutionID
 	derived, other := r.NewWorkspace("p", "derived", w), r.NewWorkspace("p", "other", "")
 	stepID := func(id string) string { e, _ := state.ParseExecutionID(id); return e.StepID().String() }
-	rerunIn := func(workspace, execution string) *core.RerunStep {
-		return &core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: workspace, Step: stepID(execution)}
+	rerunIn := func(workspace, execution string) *runs.RerunStep {
+		return &runs.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: workspace, Step: stepID(execution)}
 	}
 	r.Refused(core.CodeNotFound, rerunIn(other, child))
-	r.OK(&core.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
+	r.OK(&sessions.OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
 	r.MarkReady("S2", derived)
 	second := r.OK(rerunIn(derived, child)).ExecutionID
 	if e := r.Execution(second); e.Session != "S2" || e.Workspace != derived || r.Result(child) != "none" {
@@ -197,7 +200,7 @@ func TestRerunInDerivedWorkspace(t *testing.T) {
 		t.Errorf("%+v", e)
 	}
 	r.Refused(core.CodeNotFound, rerunIn(w, grandchild))                                      // its caller is in the derived workspace
-	replies := r.Step(&core.Cancel{Workspace: w, Execution: root}, rig.Call("S2", second, 2)) // decided while the cancellation is swept
+	replies := r.Step(&runs.Cancel{Workspace: w, Execution: root}, rig.Call("S2", second, 2)) // decided while the cancellation is swept
 	if replies[0].Err != nil || replies[1].Err != nil {
 		t.Errorf("cancel: %v; concurrent call in the derived workspace: %v", replies[0].Err, replies[1].Err)
 	}
@@ -207,7 +210,7 @@ func TestRerunInDerivedWorkspace(t *testing.T) {
 			t.Errorf("%s is %s, want %s: a cancellation stays within its workspace", id, got, want)
 		}
 	}
-	r.OK(&core.Cancel{Workspace: derived, Execution: second})
+	r.OK(&runs.Cancel{Workspace: derived, Execution: second})
 	r.Drain()
 	if got := r.Result(grandchild); got != "cancelled" {
 		t.Errorf("the grandchild's result is %s, want cancelled", got)
@@ -220,7 +223,7 @@ func TestProjectsAreIsolated(t *testing.T) {
 	root := r.StartRoot()
 	foreign := r.NewWorkspace("q", "w", "")
 	foreignRoot := r.OK(rig.SubmitRun(foreign, r.Now)).ExecutionID
-	r.OK(&core.CancelHandles{Session: "S1", Execution: root, Handles: []string{foreignRoot}})
+	r.OK(&runs.CancelHandles{Session: "S1", Execution: root, Handles: []string{foreignRoot}})
 	r.OK(&calls.AddDependency{Session: "S1", Execution: root, On: []string{foreignRoot}})
 	if r.Result(foreignRoot) != "none" || r.Store.View().HasDependency(root, foreignRoot) {
 		t.Error("an execution accessed an execution of another project")

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file creates the events of finished() triggers (DESIGN.md).
@@ -17,15 +18,15 @@ import (
 // that ends with the execution: the execution's own run, and the runs that were waiting for its
 // cached result.
 func FireCompletionTriggers(d *core.Decision, last *state.Execution) {
-	if last.Step != 1 || last.Result.Retry > 0 || !d.HasCompletionTriggers() || core.HasContinued(&d.View, last.Run) {
+	if last.Step != 1 || last.Result.Retry > 0 || !d.HasCompletionTriggers() || query.HasContinued(&d.View, last.Run) {
 		return
 	}
-	result := core.Outcome(&d.View, last.ID())
+	result := query.Outcome(&d.View, last.ID())
 	if result == nil || (result.Type != state.ResultValue && !result.Type.Failed()) {
 		return
 	}
-	for _, e := range slices.Collect(core.Chain(&d.View, last.ID())) {
-		if e.Step != 1 || (e.ID() != last.ID() && e.Result.Type != state.ResultCached) || core.IsCalledHit(&d.View, e) {
+	for _, e := range slices.Collect(query.Chain(&d.View, last.ID())) {
+		if e.Step != 1 || (e.ID() != last.ID() && e.Result.Type != state.ResultCached) || query.IsCalledHit(&d.View, e) {
 			continue
 		}
 		for _, old := range slices.Collect(d.CompletionTriggers(e.Workspace)) {
@@ -56,7 +57,7 @@ func addEvent(d *core.Decision, t *state.Trigger, event *state.TriggerEvent) {
 
 func failureEvent(v *state.View, e *state.Execution, result *state.Result) *state.TriggerEvent {
 	event := &state.TriggerEvent{Description: e.Run}
-	items := []string{"run", e.Run, "workflow", e.Module + "/" + e.Target, "error", core.FailureReason(result)}
+	items := []string{"run", e.Run, "workflow", e.Module + "/" + e.Target, "error", query.FailureReason(result)}
 	event.Argument.Data, _ = json.Marshal(map[string]any{"type": "dict", "items": items}) // strings can be encoded
 	if run := v.Run(e.Run); run.ScheduledAt != 0 {
 		event.Upstream = &state.UpstreamContext{ScheduledAt: run.ScheduledAt, Zone: run.Zone}
@@ -84,7 +85,7 @@ func followSuccess(d *core.Decision, t *state.Trigger, e *state.Execution) {
 	p, isComplete := j.add(d, run)
 	caller := downstreamCaller(&d.View, t, e.Run)
 	switch {
-	case caller != nil && caller.Period != nil && core.PeriodKeyOf(&d.View, caller) == p.PeriodKey:
+	case caller != nil && caller.Period != nil && query.PeriodKeyOf(&d.View, caller) == p.PeriodKey:
 		updated := *caller
 		updated.Period = new(*caller.Period)
 		updated.Period.Upstream = p.UpstreamUses()
@@ -100,7 +101,7 @@ func downstreamCaller(v *state.View, t *state.Trigger, id string) *state.Run {
 	for run := v.Run(id); run != nil && run.Parent != ""; {
 		run = v.Run(state.ExtractRunID(run.Parent))
 		if run != nil && run.Module == t.Module && run.Target == t.Target {
-			return core.FirstRun(v, run)
+			return query.FirstRun(v, run)
 		}
 	}
 	return nil
@@ -214,7 +215,7 @@ func (j *join) eventFor(d *core.Decision, p *state.Period, latest *state.Upstrea
 		if err := d.RequireUnpacked(t.Workspace, latest.Run); err != nil {
 			return nil, err
 		}
-		e := core.Last(&d.View, state.ExecutionID{Run: latest.Run, Step: 1, Attempt: latest.Attempt})
+		e := query.Last(&d.View, state.ExecutionID{Run: latest.Run, Step: 1, Attempt: latest.Attempt})
 		if e == nil || e.Result == nil || e.Result.Type != state.ResultValue {
 			return nil, deletedUpstream(latest)
 		}
@@ -271,10 +272,10 @@ type upstreamRun struct {
 
 // describeRun describes the run whose workflow has succeeded with an execution.
 func describeRun(v *state.View, e *state.Execution) *upstreamRun {
-	first := core.FirstRun(v, v.Run(e.Run))
+	first := query.FirstRun(v, v.Run(e.Run))
 	run := &upstreamRun{
 		workflow:   e.Module + "/" + e.Target,
-		key:        core.PeriodKeyOf(v, first),
+		key:        query.PeriodKeyOf(v, first),
 		arguments:  argumentsOf(v, e.Workspace, first),
 		createdAt:  first.CreatedAt,
 		hasChanged: true,
@@ -292,7 +293,7 @@ func describeRun(v *state.View, e *state.Execution) *upstreamRun {
 	}
 	record := v.Period(e.Workspace, run.Period)
 	if record == nil || record.Run != first.ID || first.Period == nil {
-		run.Content = core.LineageOf(v, e).Content
+		run.Content = query.LineageOf(v, e).Content
 		return run
 	}
 	run.Content = record.Content

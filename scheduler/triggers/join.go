@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // withoutTime is the UpstreamSuccess.JoinedUntil after rounds whose runs had no scheduled time.
@@ -130,11 +131,11 @@ func (j *join) addRecordedSuccesses(p *state.Period, run *upstreamRun) {
 func (j *join) recordOf(workflow string, key state.PeriodKey, arguments map[string]json.RawMessage) *state.Period {
 	arguments = maps.Clone(arguments)
 	for name, fallback := range defaultsOf(j.view, j.trigger.Workspace, workflow) {
-		if bytes.Equal(arguments[name], core.KeyArgument(&fallback)) {
+		if bytes.Equal(arguments[name], query.KeyArgument(&fallback)) {
 			delete(arguments, name)
 		}
 	}
-	key.Arguments = core.EncodeKeyArguments(arguments)
+	key.Arguments = query.EncodeKeyArguments(arguments)
 	return j.view.Period(j.trigger.Workspace, state.PeriodRef{Target: targetHash(workflow), ID: key.ID()})
 }
 

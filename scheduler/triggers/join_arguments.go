@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
@@ -63,12 +64,12 @@ func periodNames(v *state.View, workspace, workflow string, path []string) (name
 
 func parametersOf(v *state.View, workspace, workflow string) []state.Parameter {
 	module, target := periods.SplitName(workflow)
-	return core.RegisteredSignature(v, workspace, module, target).Parameters()
+	return query.RegisteredSignature(v, workspace, module, target).Parameters()
 }
 
 func defaultsOf(v *state.View, workspace, workflow string) map[string]state.Value {
 	module, target := periods.SplitName(workflow)
-	return core.ParameterDefaults(v, workspace, module, target)
+	return query.ParameterDefaults(v, workspace, module, target)
 }
 
 // argumentsOf returns the arguments of a run by name, with the values that its trigger has passed on.
@@ -91,8 +92,8 @@ func argumentsOf(v *state.View, workspace string, run *state.Run) map[string]sta
 
 func stepArguments(v *state.View, workspace string, s *state.Step) map[string]state.Value {
 	arguments := map[string]state.Value{}
-	for i, name := range core.ArgumentNames(v, workspace, s) {
-		if core.IsGiven(s.Arguments, i) {
+	for i, name := range query.ArgumentNames(v, workspace, s) {
+		if query.IsGiven(s.Arguments, i) {
 			arguments[name] = s.Arguments[i]
 		}
 	}
@@ -106,7 +107,7 @@ func (j *join) passedArguments(
 	workflows []string,
 ) (map[string]json.RawMessage, map[string]state.Value) {
 	workspace := j.trigger.Workspace
-	own := core.DecodeKeyArguments(run.key.Arguments)
+	own := query.DecodeKeyArguments(run.key.Arguments)
 	ownDefaults := defaultsOf(j.view, workspace, run.workflow)
 	arguments := map[string]json.RawMessage{}
 	if !j.trigger.Source.All {
@@ -124,7 +125,7 @@ func (j *join) passedArguments(
 			arguments[name] = own[name]
 		case !hasValue || isNone(value):
 		case isRequired: // the default must match what another workflow is given
-			arguments[name] = core.KeyArgument(value.ForDisplay())
+			arguments[name] = query.KeyArgument(value.ForDisplay())
 		case !isCommon:
 			continue
 		}
@@ -148,7 +149,7 @@ func (j *join) compareDefaults(name string, own state.Value, workflows []string)
 	return isRequired, isCommon
 }
 
-func isNone(value state.Value) bool { return string(core.KeyArgument(&value)) == "null" }
+func isNone(value state.Value) bool { return string(query.KeyArgument(&value)) == "null" }
 
 // downstreamArguments returns the arguments of a downstream period's key. Those that the workflow
 // receives are as in the key of a run that a user submits with them.
@@ -161,12 +162,12 @@ func (j *join) downstreamArguments(upstream map[string]json.RawMessage, values m
 		if !isPassed || isNone(value) {
 			continue
 		}
-		arguments[name] = core.KeyArgument(value.ForDisplay())
-		if fallback, ok := defaults[name]; ok && bytes.Equal(arguments[name], core.KeyArgument(&fallback)) {
+		arguments[name] = query.KeyArgument(value.ForDisplay())
+		if fallback, ok := defaults[name]; ok && bytes.Equal(arguments[name], query.KeyArgument(&fallback)) {
 			delete(arguments, name)
 		}
 	}
-	return core.EncodeKeyArguments(arguments)
+	return query.EncodeKeyArguments(arguments)
 }
 
 // receivingParameters returns the parameters of a trigger's workflow that get an upstream argument of
@@ -197,7 +198,7 @@ func sharesFirstParameter(v *state.View, t *state.Trigger) bool {
 // arguments. They are then the same at each time, so they do not identify the work.
 func (j *join) areAllScheduledWith(arguments map[string]json.RawMessage) bool {
 	t := j.trigger
-	wanted := core.EncodeKeyArguments(arguments)
+	wanted := query.EncodeKeyArguments(arguments)
 	for _, workflow := range t.Source.What {
 		literals := j.requiredLiterals(workflow, arguments)
 		passesThem := func(s *state.Schedule) bool {
@@ -206,7 +207,7 @@ func (j *join) areAllScheduledWith(arguments map[string]json.RawMessage) bool {
 			}
 			run := &upstreamRun{workflow: workflow, key: schedules.PeriodKey(j.view, s, 0)}
 			scheduled, _ := j.passedArguments(run, t.Source.What)
-			return core.EncodeKeyArguments(scheduled) == wanted
+			return query.EncodeKeyArguments(scheduled) == wanted
 		}
 		if !slices.ContainsFunc(directSchedules(j.view, t.Workspace, workflow), passesThem) {
 			return false
@@ -222,7 +223,7 @@ func (j *join) requiredLiterals(workflow string, arguments map[string]json.RawMe
 	defaults := defaultsOf(j.view, j.trigger.Workspace, workflow)
 	for name, text := range arguments {
 		isLiteral := !bytes.ContainsAny(text, `{[\*`) // not a container, a hash, an escape or a masked secret
-		if isLiteral && !bytes.Equal(text, core.KeyArgument(new(defaults[name]))) {
+		if isLiteral && !bytes.Equal(text, query.KeyArgument(new(defaults[name]))) {
 			literals = append(literals, text)
 		}
 	}
@@ -272,7 +273,7 @@ func (j *join) passedValues(d *core.Decision, s *state.UpstreamSuccess) (values 
 		if run == nil {
 			return nil, deletedUpstream(s)
 		}
-		value, ok := argumentsOf(j.view, workspace, core.FirstRun(j.view, run))[name]
+		value, ok := argumentsOf(j.view, workspace, query.FirstRun(j.view, run))[name]
 		if value.Expired() {
 			return nil, deletedUpstream(s)
 		}
@@ -293,14 +294,14 @@ func bindValues(v *state.View, t *state.Trigger, arguments []state.Value, values
 			continue
 		}
 		for len(arguments) <= i {
-			arguments = append(arguments, core.DefaultArgument)
+			arguments = append(arguments, query.DefaultArgument)
 		}
 		arguments[i] = named.Value
 		if isNone(named.Value) && parameters[i].HasDefault {
-			arguments[i] = core.DefaultArgument
+			arguments[i] = query.DefaultArgument
 		}
 	}
-	for len(arguments) > 0 && !core.IsGiven(arguments, len(arguments)-1) {
+	for len(arguments) > 0 && !query.IsGiven(arguments, len(arguments)-1) {
 		arguments = arguments[:len(arguments)-1]
 	}
 	return arguments

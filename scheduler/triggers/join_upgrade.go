@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file is about triggers that begin to join by period, as after an upgrade from version 0.6.0.
@@ -117,7 +118,7 @@ func (j *join) adoptSuccesses(d *core.Decision) {
 // findRun describes an earlier success, or returns nil if the run is archived or deleted.
 func findRun(v *state.View, workspace, id string) *upstreamRun {
 	for e := range v.Attempts(state.StepID{Run: id, Number: 1}) {
-		result := core.Outcome(v, e.ID())
+		result := query.Outcome(v, e.ID())
 		if e.Workspace == workspace && result != nil && result.Type == state.ResultValue {
 			return describeRun(v, e)
 		}

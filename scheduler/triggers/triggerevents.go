@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // The results of a trigger's polls become trigger events, and each event becomes one run
@@ -44,7 +46,7 @@ type NoteFound struct {
 	From  int
 	Found []Found
 	// Assets are created first. The values in this request and later ones may refer to them.
-	Assets []core.PersistAsset
+	Assets []assets.PersistAsset
 	// Last commits the poll. Memory (the trigger state) then holds the parts of the state that have
 	// changed, and Dropped names the parts that were removed.
 	Last    bool
@@ -78,7 +80,7 @@ func (r *NoteFound) Decide(d *core.Decision) (core.Response, error) {
 	t.HasOrphans = t.HasOrphans || t.Staging != "" && t.Staging != r.Look
 	t.Staging, t.Staged = r.Look, r.From+len(r.Found)
 	for i := range r.Assets {
-		a, err := d.PutAsset(t.Workspace, &r.Assets[i])
+		a, err := assets.PutAsset(d, t.Workspace, &r.Assets[i])
 		if err != nil {
 			return core.Response{}, err
 		}
@@ -89,7 +91,7 @@ func (r *NoteFound) Decide(d *core.Decision) (core.Response, error) {
 		if err != nil {
 			return core.Response{}, err
 		}
-		d.Put(&state.TriggerEvent{Workspace: t.Workspace, Trigger: r.Name, Number: t.Started + int64(r.From+i), Argument: argument, Description: core.TruncateLine(f.What)})
+		d.Put(&state.TriggerEvent{Workspace: t.Workspace, Trigger: r.Name, Number: t.Started + int64(r.From+i), Argument: argument, Description: query.TruncateLine(f.What)})
 	}
 	if r.Last {
 		if err := r.updateState(d, &t); err != nil {
@@ -204,7 +206,7 @@ func submissionFor(d *core.Decision, t *state.Trigger, event *state.TriggerEvent
 		r.Arguments = []state.Value{event.Argument}
 	}
 	if id, ok := state.ParseExecutionID(event.ResultOf); ok && !t.Source.Bare {
-		result := core.Outcome(&d.View, id)
+		result := query.Outcome(&d.View, id)
 		if result == nil || result.Value == nil {
 			return nil, core.Refuse(
 				core.CodeNotFound,
@@ -227,12 +229,12 @@ func submissionFor(d *core.Decision, t *state.Trigger, event *state.TriggerEvent
 	if t.Source.Node != "" && !t.Source.Copy && !t.Source.Bare { // its paths are only valid on that node
 		r.Requires = state.Tags{}
 		maps.Copy(r.Requires, d.Options(t.Workspace, t.Module, t.Target, state.Options{}, nil).Requires)
-		r.Requires["node"] = []string{core.NodeTag(t.Source.Node)}
+		r.Requires["node"] = []string{query.NodeTag(t.Source.Node)}
 	}
 	if event.Upstream != nil {
 		r.At = min(event.Upstream.ScheduledAt, d.Now) // a later time would delay the run
 		if sharesFirstParameter(&d.View, t) {
-			r.Arguments[0] = core.DefaultArgument
+			r.Arguments[0] = query.DefaultArgument
 		}
 		r.Arguments = bindValues(&d.View, t, r.Arguments, event.Upstream.Values)
 	}

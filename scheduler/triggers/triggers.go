@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // CheckTriggerCycles refuses modules with workflows that would start each other forever.
@@ -143,7 +144,7 @@ type NotePollError struct {
 func (r *NotePollError) Decide(d *core.Decision) (core.Response, error) {
 	return updateTrigger(d, "", r.Workspace, r.Name, func(t *state.Trigger) error {
 		if t.Active() {
-			t.LastError = core.TruncateLine(r.Trouble)
+			t.LastError = query.TruncateLine(r.Trouble)
 		}
 		return nil
 	})
@@ -173,14 +174,14 @@ func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session,
 	case len(eligible) > 0:
 		return eligible, "", false
 	case len(draining) > 0:
-		return nil, "the only nodes that can poll " + core.DrainingReason(draining), true
+		return nil, "the only nodes that can poll " + query.DrainingReason(draining), true
 	}
-	for _, s := range core.StandbyWorkers(v, class) {
+	for _, s := range query.StandbyWorkers(v, class) {
 		if s.State == state.SessionOpen && HasTagsToPoll(s, t) {
 			return nil, "worker " + s.NodeName + " is installing the code", true
 		}
 	}
-	if reason = core.NoSessionReason(v, class); reason == "" {
+	if reason = query.NoSessionReason(v, class); reason == "" {
 		reason = "the nodes that could poll do not have the latest code for module " + t.Module
 	}
 	return nil, reason, false
@@ -189,6 +190,6 @@ func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session,
 // HasTagsToPoll reports whether the tags of a session allow it to poll a trigger.
 func HasTagsToPoll(s *state.Session, t *state.Trigger) bool {
 	required := state.ParseRequires(state.Tags(t.Source.Requires).Canonical())
-	lacks := func(r state.Requirement) bool { return !core.Provides(s, r) }
-	return !slices.ContainsFunc(required, lacks) && (t.Source.Node != "" || core.Accepts(s, required))
+	lacks := func(r state.Requirement) bool { return !query.Provides(s, r) }
+	return !slices.ContainsFunc(required, lacks) && (t.Source.Node != "" || query.Accepts(s, required))
 }

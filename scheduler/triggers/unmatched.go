@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -98,7 +99,7 @@ func AwaitedDismissed(v *state.View, p *state.Period) (workflows []string) {
 		return nil
 	}
 	j := newJoin(v, t)
-	arguments := core.DecodeKeyArguments(p.Arguments)
+	arguments := query.DecodeKeyArguments(p.Arguments)
 	for _, workflow := range Awaited(v, p) {
 		record := j.recordOf(workflow, p.PeriodKey, arguments)
 		if record == nil && p.Unit != "" {

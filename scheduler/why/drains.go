@@ -2,7 +2,7 @@ package why
 
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Busy returns the executions that would delay stopping the nodes and workers with the given name.
@@ -14,11 +14,11 @@ func (ex *Explainer) Busy(name string) (busy []*state.Execution) {
 			continue
 		}
 		for e := range ex.view.Leased(s.ID) {
-			if e.Result != nil && !core.WritesStreams(ex.view, e) {
+			if e.Result != nil && !query.WritesStreams(ex.view, e) {
 				continue
 			}
-			if ex.view.Step(e.ID().StepID()).Durable && !core.HasOpenedStream(ex.view, e) {
-				if awaited, pendingInputs := core.PendingWaits(ex.view, e); len(awaited)+len(pendingInputs) > 0 {
+			if ex.view.Step(e.ID().StepID()).Durable && !query.HasOpenedStream(ex.view, e) {
+				if awaited, pendingInputs := query.PendingWaits(ex.view, e); len(awaited)+len(pendingInputs) > 0 {
 					continue
 				}
 			}

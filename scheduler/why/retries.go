@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file finds the calls that are being retried, and decides when that is an outage.
@@ -24,7 +24,7 @@ type Retry struct {
 	Run *state.Run
 	// Next is the attempt that follows Failed. Origin has raised the error, and is Failed or a call of it.
 	Next, Failed, Origin *state.Execution
-	Key                  core.ErrorKey
+	Key                  query.ErrorKey
 }
 
 // Retries iterates over the retries of a workspace, or of one of its runs. An attempt in progress
@@ -41,8 +41,8 @@ func Retries(v *state.View, now int64, workspace string, run ...string) iter.Seq
 
 // RetryOf returns the retry whose next attempt is e, if there is one.
 func RetryOf(v *state.View, e *state.Execution, now int64) (Retry, bool) {
-	failed := core.FailureInBatch(e)
-	if previous := core.PredecessorOf(v, e); previous != nil && previous.Failures < e.Failures {
+	failed := query.FailureInBatch(e)
+	if previous := query.PredecessorOf(v, e); previous != nil && previous.Failures < e.Failures {
 		failed = previous
 	}
 	run := v.Run(e.Run)
@@ -52,8 +52,8 @@ func RetryOf(v *state.View, e *state.Execution, now int64) (Retry, bool) {
 	if e.Session != "" && now-e.AssignedAt > failed.CompletedAt-failed.AssignedAt+RetryPatience {
 		return Retry{}, false
 	}
-	origin := core.OriginOfAttempt(v, failed)
-	return Retry{Run: run, Next: e, Failed: failed, Origin: origin, Key: core.NewErrorKey(failed.Result, origin)}, true
+	origin := query.OriginOfAttempt(v, failed)
+	return Retry{Run: run, Next: e, Failed: failed, Origin: origin, Key: query.NewErrorKey(failed.Result, origin)}, true
 }
 
 // GroupID returns the ID of the group of its error.
@@ -99,7 +99,7 @@ func (g *RetryGroup) KeepsFailing(now, patience int64) bool {
 func GroupRetries(v *state.View, retries iter.Seq[Retry]) []*RetryGroup {
 	type key struct {
 		module, workflow string
-		core.ErrorKey
+		query.ErrorKey
 	}
 	groups := map[key]*RetryGroup{}
 	for r := range retries {

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file finds the calls that have failed although nothing has received their errors. See
@@ -31,7 +31,7 @@ func (u UnhandledFailures) Reason() string {
 	if link := u.Failed.Result.Link; link != "" {
 		return "run " + state.ExtractRunID(link) + " failed"
 	}
-	return core.FailureReason(u.Failed.Result)
+	return query.FailureReason(u.Failed.Result)
 }
 
 // FailureFinder finds unhandled failures. It caches what the failures of a run have in common.
@@ -45,7 +45,7 @@ type FailureFinder struct {
 
 // runFailures is what applies to all failures of a run.
 type runFailures struct {
-	core.Replacements
+	query.Replacements
 	// coveredUntil is when the run stopped being a failed run, which is reported as such. It is 0 if it
 	// has never failed, and unfinished until a rerun has ended otherwise.
 	coveredUntil int64
@@ -104,7 +104,7 @@ func (f *FailureFinder) failedAttempt(run *state.Run, call *state.Execution) *st
 	if call.Step == 1 || call.Workspace != run.Workspace {
 		return nil
 	}
-	root := core.SpawnedRoot(f.view, call)
+	root := query.SpawnedRoot(f.view, call)
 	if root == nil {
 		return call
 	}
@@ -113,7 +113,7 @@ func (f *FailureFinder) failedAttempt(run *state.Run, call *state.Execution) *st
 			root = e
 		}
 	}
-	failed := core.Last(f.view, root.ID())
+	failed := query.Last(f.view, root.ID())
 	if failed == nil {
 		return call
 	}
@@ -128,7 +128,7 @@ func (f *FailureFinder) failuresOf(run *state.Run) runFailures {
 	if known {
 		return r
 	}
-	r.Replacements = core.NewReplacements(f.view, run.ID, run.Workspace)
+	r.Replacements = query.NewReplacements(f.view, run.ID, run.Workspace)
 	for e := range f.view.Attempts(state.StepID{Run: run.ID, Number: 1}) {
 		switch {
 		case run.Parent != "" || e.Workspace != run.Workspace || e.Result == nil || f.finalAttempt(e) != e:
@@ -154,7 +154,7 @@ func (f *FailureFinder) IsCurrent(e *state.Execution) bool {
 	f.current[e] = false // memoized calls can form a cycle
 	current = e.Result == nil || e.Result.Type == state.ResultRecurred || !f.wasRerun(e)
 	if current && e.Step > 1 {
-		current = slices.ContainsFunc(core.CallersOf(f.view, e.ID().StepID()), func(caller *state.Execution) bool { return f.IsCurrent(f.finalAttempt(caller)) })
+		current = slices.ContainsFunc(query.CallersOf(f.view, e.ID().StepID()), func(caller *state.Execution) bool { return f.IsCurrent(f.finalAttempt(caller)) })
 	}
 	f.current[e] = current
 	return current

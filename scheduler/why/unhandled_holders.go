@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file finds out until when a step may still use the handle of a call.
@@ -49,10 +49,10 @@ func (s *holderSearch) follow(uses handleUses) {
 }
 
 func (s *holderSearch) addHandle(e *state.Execution) {
-	for shared := range core.Chain(s.view, e.ID()) {
+	for shared := range query.Chain(s.view, e.ID()) {
 		if id := shared.ID().StepID(); !s.handles[id] {
 			s.handles[id] = true
-			for _, caller := range core.CallersOf(s.view, id) {
+			for _, caller := range query.CallersOf(s.view, id) {
 				s.addHolder(caller)
 			}
 		}
@@ -68,7 +68,7 @@ func (s *holderSearch) addHolder(e *state.Execution) {
 		return
 	}
 	s.at = max(s.at, e.CompletedAt)
-	if root := core.SpawnedRoot(s.view, e); root != nil && !slices.Contains(s.runs, root.Run) {
+	if root := query.SpawnedRoot(s.view, e); root != nil && !slices.Contains(s.runs, root.Run) {
 		s.runs = append(s.runs, root.Run)
 	}
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Explainer explains what executions are waiting for and what would unblock them. It is valid for a
@@ -70,15 +70,15 @@ type Cause struct {
 const maxCauses = 20
 
 // MayHaveMoreAhead reports whether Ahead is only a lower bound.
-func (c Cause) MayHaveMoreAhead() bool { return c.Ahead >= core.MaxSearch }
+func (c Cause) MayHaveMoreAhead() bool { return c.Ahead >= query.MaxSearch }
 
 // Causes returns the root causes of an execution's wait. It follows calls, arguments, retries and
 // called runs. It returns nothing for finished work.
 func (ex *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 	seen, indexByReason := map[state.ExecutionID]bool{}, map[string]int{}
 	queue := []string{id.String()}
-	for len(queue) > 0 && len(causes) < maxCauses && len(seen) < 2*core.MaxSearch {
-		if len(seen) >= core.MaxSearch {
+	for len(queue) > 0 && len(causes) < maxCauses && len(seen) < 2*query.MaxSearch {
+		if len(seen) >= query.MaxSearch {
 			if len(causes) > 0 {
 				break
 			}
@@ -87,7 +87,7 @@ func (ex *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 		}
 		id, _ := state.ParseExecutionID(queue[0])
 		queue = queue[1:]
-		e := core.Last(ex.view, id)
+		e := query.Last(ex.view, id)
 		if e == nil || seen[e.ID()] {
 			continue
 		}
@@ -96,10 +96,10 @@ func (ex *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 			causes = append(causes, ex.streamingCauses(e)...)
 			continue
 		}
-		awaitedIDs, questions := core.PendingWaits(ex.view, e)
+		awaitedIDs, questions := query.PendingWaits(ex.view, e)
 		found := ex.lockCauses(e)
 		for _, q := range questions {
-			if in := core.VisibleInput(ex.view, e.Workspace, q); in.Event != nil {
+			if in := query.VisibleInput(ex.view, e.Workspace, q); in.Event != nil {
 				found = append(found, Cause{Kind: CauseEvent, Execution: e, Reason: calls.EventReason(in.Event)})
 				continue
 			}
@@ -118,7 +118,7 @@ func (ex *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 			causes = append(causes, c)
 		}
 		queue = append(queue, awaitedIDs...)
-		for _, s := range core.AwaitedStreams(ex.view, e) {
+		for _, s := range query.AwaitedStreams(ex.view, e) {
 			queue = append(queue, s.Writer().String())
 		}
 	}
@@ -130,7 +130,7 @@ func (ex *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 
 // Cause returns what blocks an execution that waits for no other execution.
 func (ex *Explainer) Cause(e *state.Execution, now int64) Cause {
-	c, streams := Cause{Kind: CauseQueued, Execution: e}, core.AwaitedStreams(ex.view, e)
+	c, streams := Cause{Kind: CauseQueued, Execution: e}, query.AwaitedStreams(ex.view, e)
 	switch held := once.HeldReason(ex.view, e); {
 	case held != "":
 		c.Kind, c.Reason = CauseHeld, held
@@ -157,7 +157,7 @@ func (ex *Explainer) Cause(e *state.Execution, now int64) Cause {
 	case !e.Due:
 		c.Kind = CauseTime
 		delay := time.Duration(e.ExecuteAfter-now) * time.Millisecond
-		c.Reason = fmt.Sprintf("starts in %s, at %s", max(delay, 0).Round(time.Second), core.FormatUTCTime(e.ExecuteAfter))
+		c.Reason = fmt.Sprintf("starts in %s, at %s", max(delay, 0).Round(time.Second), query.FormatUTCTime(e.ExecuteAfter))
 		if e.Failures > 0 {
 			c.Reason += fmt.Sprintf(", because attempt %d failed", e.Attempt-1)
 		}
@@ -187,7 +187,7 @@ func (ex *Explainer) Cause(e *state.Execution, now int64) Cause {
 		}
 		c.Reason, c.Order = "is queued: "+reason, ex.Order(e)
 		if e.CanExpire() {
-			c.Reason += ". It expires unless it starts by " + core.FormatUTCTime(e.ExpiresAt())
+			c.Reason += ". It expires unless it starts by " + query.FormatUTCTime(e.ExpiresAt())
 		}
 		if isHolder != nil {
 			c.Holders, c.Deadlocked = ex.FindHolders(e, name, isHolder)
@@ -205,9 +205,9 @@ func (ex *Explainer) nodeName(e *state.Execution) string {
 
 // lockCauses returns the locks that an execution waits for, and the workflows that hold them.
 func (ex *Explainer) lockCauses(e *state.Execution) (causes []Cause) {
-	for _, lock := range core.AwaitedLocks(ex.view, e) {
+	for _, lock := range query.AwaitedLocks(ex.view, e) {
 		causes = append(causes, Cause{Kind: CauseState, Execution: e, Holders: []string{lock.Holder.String()},
-			Reason: fmt.Sprintf("is waiting for state %s, which is locked until %s ends", lock.Name, core.DescribeRun(ex.view, lock.Holder.Run))})
+			Reason: fmt.Sprintf("is waiting for state %s, which is locked until %s ends", lock.Name, query.DescribeRun(ex.view, lock.Holder.Run))})
 	}
 	return causes
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -76,13 +76,13 @@ func (ex *Explainer) queuedClasses() iter.Seq[state.Class] {
 
 func (ex *Explainer) stuckCause(c state.Class, now int64) (cause Cause, stuck bool) {
 	for e := range ex.view.Owners(c) {
-		if now-core.WaitingSince(e) < fullAfter {
+		if now-query.WaitingSince(e) < fullAfter {
 			continue
 		}
 		if l := ex.RootLimit(e); l != nil && l.FullSince > 0 && now-l.FullSince >= fullAfter && ex.Queued(e) == "" {
 			return ex.Cause(e, now), true
 		}
-		if now-core.WaitingSince(e) < StuckAfter {
+		if now-query.WaitingSince(e) < StuckAfter {
 			continue
 		}
 		cause = ex.Cause(e, now)

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // UnmetRequirements returns one message for each target of the given code that has a requirement
@@ -33,13 +33,13 @@ func UnmetRequirements(v *state.View, workspace, code string) (reasons []string)
 // UnmetReason describes the requirement of a class that no node meets. It returns "" if a node
 // meets it, or if no node serves the class at all.
 func UnmetReason(v *state.View, c state.Class) string {
-	serving := core.StandbyWorkers(v, c)
+	serving := query.StandbyWorkers(v, c)
 	for s := range v.SessionsByWorkspace(c.Workspace) {
 		if s.OpenOrDrained() && s.Serves(c) {
 			serving = append(serving, s)
 		}
 	}
-	return core.UnmetRequirement(v, serving, c, core.DescribeTarget(c))
+	return query.UnmetRequirement(v, serving, c, query.DescribeTarget(c))
 }
 
 // Unschedulable determines whether the executions, and everything they wait for, are blocked only
@@ -49,20 +49,20 @@ func (ex *Explainer) Unschedulable(ids ...string) (blocked *state.Execution, rea
 	seen, queue := map[state.ExecutionID]bool{}, slices.Clone(ids)
 	for len(queue) > 0 {
 		id, _ := state.ParseExecutionID(queue[0])
-		e := core.Last(ex.view, id)
+		e := query.Last(ex.view, id)
 		queue = queue[1:]
 		if e == nil || e.Result != nil || seen[e.ID()] {
 			continue
 		}
 		seen[e.ID()] = true
-		awaitedIDs, questions := core.PendingWaits(ex.view, e)
-		if queue = append(queue, awaitedIDs...); len(awaitedIDs) > 0 && len(questions) == 0 && len(seen) < core.MaxSearch {
+		awaitedIDs, questions := query.PendingWaits(ex.view, e)
+		if queue = append(queue, awaitedIDs...); len(awaitedIDs) > 0 && len(questions) == 0 && len(seen) < query.MaxSearch {
 			continue
 		}
-		if len(questions) > 0 || e.Session != "" || !e.Due || len(seen) == core.MaxSearch {
+		if len(questions) > 0 || e.Session != "" || !e.Due || len(seen) == query.MaxSearch {
 			return nil, ""
 		}
-		if cause := ex.UnschedulableClass(e.Class()); cause == "" || ex.pools.IsAvailable(e) || len(core.InstallingWorkers(ex.view, e.Class())) > 0 {
+		if cause := ex.UnschedulableClass(e.Class()); cause == "" || ex.pools.IsAvailable(e) || len(query.InstallingWorkers(ex.view, e.Class())) > 0 {
 			return nil, ""
 		} else if blocked == nil {
 			blocked, reason = e, ex.pools.WithPools(e, cause)

@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // CreateWorkspace creates a workspace in a project.
@@ -60,7 +61,7 @@ type UpdateWorkspace struct {
 func (r *UpdateWorkspace) Decide(d *core.Decision) (core.Response, error) {
 	return d.ChangeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
 		if r.Name != "" {
-			if !core.ValidWorkspace(r.Name) {
+			if !query.ValidWorkspace(r.Name) {
 				return core.InvalidNameError()
 			}
 			if other := d.WorkspaceByName(w.Project, r.Name); other != nil && other.ID != w.ID {

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy/resolve"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/environment"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // listMachines returns the nodes, workers and pools that run the deployments of a workspace.
@@ -23,7 +23,7 @@ func listMachines(ctx context.Context, c *client.Client, workspaceID, workspace 
 	machines := servingNodes(nodes.Value.Nodes, workspace)
 	if len(machines) == 0 {
 		return nil, clierr.WithHint(fmt.Errorf("no node with Python serves workspace %s, so nothing can run the code", workspace),
-			core.ServeAdvice(workspace))
+			query.ServeAdvice(workspace))
 	}
 	add := func(name, python, platform string) {
 		usual := machines[0].Pythons[0] // for a pool that declares neither, and has had no worker

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // FuzzLoad loads arbitrary pool files. An error must name the file. Otherwise, the flags in a
@@ -49,11 +49,11 @@ func FuzzLoad(f *testing.F) {
 			}
 		}
 		for name, want := range map[string]state.Tags{"--provides": spec.Provides, "--accepts": spec.Accepts} {
-			if got, err := core.ParseTags(flags[name]); err != nil || got.Canonical() != want.Canonical() {
+			if got, err := query.ParseTags(flags[name]); err != nil || got.Canonical() != want.Canonical() {
 				t.Errorf("%s is %q, want %q: %v", name, flags[name], want, err)
 			}
 		}
-		if got, err := core.ParseResources(flags["--resource"]); err != nil || !maps.Equal(got, spec.Resources) {
+		if got, err := query.ParseResources(flags["--resource"]); err != nil || !maps.Equal(got, spec.Resources) {
 			t.Errorf("--resource is %q, want %v: %v", flags["--resource"], spec.Resources, err)
 		}
 	})

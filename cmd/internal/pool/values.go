@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // This file converts TOML values. Each error continues a sentence that starts with the key.
@@ -87,7 +87,7 @@ func parseResources(value any, out *state.Amounts) (err error) {
 		}
 		items = append(items, fmt.Sprintf("%s=%v", name, amount))
 	}
-	if *out, err = core.ParseResources(items); err != nil {
+	if *out, err = query.ParseResources(items); err != nil {
 		return fmt.Errorf("has an %w", err)
 	}
 	return nil
@@ -114,7 +114,7 @@ func parseTags(value any, out *state.Tags) (err error) {
 			return errors.New(`must be a list of tags, such as ["gpu:a100", "cluster"]`)
 		}
 	}
-	if *out, err = core.ParseTags(items); err != nil {
+	if *out, err = query.ParseTags(items); err != nil {
 		return fmt.Errorf("is invalid: %w", err)
 	}
 	return nil

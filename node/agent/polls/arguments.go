@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/filescan"
 	"github.com/coflux-mesh/coflux/node/storage/s3"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -152,7 +152,7 @@ func (tp *triggerPoll) addAsset(list asset.List) (state.Reference, error) {
 	if err != nil {
 		return state.Reference{}, err
 	}
-	id, _ := core.AssetID(r.BlobKey)
+	id, _ := assets.AssetID(r.BlobKey)
 	tp.mu.Lock()
 	defer tp.mu.Unlock()
 	tp.assets[id] = *r

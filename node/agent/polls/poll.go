@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
@@ -41,7 +42,7 @@ type triggerPoll struct {
 
 	mu         sync.Mutex // guards the fields below
 	findings   []triggers.Found
-	assets     map[string]core.PersistAsset // by ID
+	assets     map[string]assets.PersistAsset // by ID
 	newState   []state.TriggerStatePart
 	dropped    []string
 	files      int // the number that match
@@ -56,7 +57,7 @@ func (p *Poller) Poll(ctx context.Context, request *wire.Poll, leader Leader) wi
 		ctx:        ctx,
 		request:    request,
 		scope:      values.Scope{Store: p.Store, Vault: p.Vault},
-		assets:     map[string]core.PersistAsset{},
+		assets:     map[string]assets.PersistAsset{},
 		pollResult: wire.PollResult{ID: request.ID},
 	}
 	var err error

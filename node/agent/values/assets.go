@@ -15,7 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 )
 
 // AssetList returns an asset's file list. All the files are stored, and are retained until a row
@@ -69,12 +69,12 @@ func FileMetadata(name string) map[string]any {
 }
 
 // StoreAssetList stores an asset's file list and returns the request that creates its row.
-func (v Store) StoreAssetList(ctx context.Context, list asset.List) (*core.PersistAsset, error) {
+func (v Store) StoreAssetList(ctx context.Context, list asset.List) (*assets.PersistAsset, error) {
 	data, err := asset.Encode(list)
 	if err != nil {
 		return nil, err
 	}
-	r := &core.PersistAsset{Count: len(list.Entries), Size: list.Size()}
+	r := &assets.PersistAsset{Count: len(list.Entries), Size: list.Size()}
 	if list.Name != nil {
 		r.Name = *list.Name
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 func Issuers(s *base.Service, w http.ResponseWriter, r *http.Request) ([]apitype.Issuer, error) {
@@ -36,7 +37,7 @@ func AddIssuer(s *base.Service, w http.ResponseWriter, r *http.Request, req *api
 	q := &auth.AddIssuer{URL: req.URL, ClientID: req.ClientID, Audiences: req.Audiences}
 	for _, g := range req.Grants {
 		if len(g.Workspaces) == 0 {
-			g.Workspaces = []string{core.AllWorkspaces}
+			g.Workspaces = []string{query.AllWorkspaces}
 		}
 		q.Grants = append(q.Grants, state.Grant(g))
 	}

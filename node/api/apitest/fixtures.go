@@ -22,6 +22,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/connections"
@@ -30,9 +31,14 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
+	"github.com/coflux-mesh/coflux/scheduler/streams"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/oklog/ulid/v2"
 )
@@ -52,14 +58,14 @@ func (m *MemoryNode) Populate(workspace, word string) FieldValues {
 	tags := state.Tags{"customer": {word}}
 	targets := []state.DeclaredTarget{WorkflowTarget(module, word+"_flow"), TaskTarget(module, word+"_task")}
 	openSession := func(id, node string) {
-		m.Must(&core.OpenSession{Session: id, Project: "default", Workspace: workspace, Node: node, NodeName: node, Boot: "1", Slots: 9, Targets: targets, Provides: tags, Schema: state.Supported.MaxSchema()})
+		m.Must(&sessions.OpenSession{Session: id, Project: "default", Workspace: workspace, Node: node, NodeName: node, Boot: "1", Slots: 9, Targets: targets, Provides: tags, Schema: state.Supported.MaxSchema()})
 		m.Must(&membership.RecordMember{ID: node, Name: node, Schema: state.Supported.MaxSchema()})
 		serves := map[state.Class]bool{}
 		for _, t := range targets {
 			serves[state.Class{Workspace: w, Module: t.Module, Target: t.Name, Type: t.Type}] = true
 		}
 		m.Mu.Lock()
-		m.Soft.Sessions[id] = core.SoftSession{Serves: serves}
+		m.Soft.Sessions[id] = query.SoftSession{Serves: serves}
 		m.Mu.Unlock()
 	}
 	openSession(session, "n-"+workspace)
@@ -89,21 +95,21 @@ func (m *MemoryNode) Populate(workspace, word string) FieldValues {
 	m.Must(&calls.AwaitEvent{EventCall: calls.EventCall{Session: session, Execution: execution, Number: 5, Key: word + " awaited"}})
 	unknown := m.Must(&calls.SubmitStep{Session: session, Parent: execution, Number: 6, Module: module, Target: word + "_task", Type: state.TypeTask, Once: true}).ExecutionID
 	m.Finish(session, unknown, state.Result{Type: state.ResultTimeout})
-	stream := m.Must(&core.OpenStream{Session: session, Execution: execution}).Stream
-	m.Must(&core.WriteStream{Session: session, Execution: execution, Items: []state.Value{stringValue("item")}})
+	stream := m.Must(&streams.OpenStream{Session: session, Execution: execution}).Stream
+	m.Must(&streams.WriteStream{Session: session, Execution: execution, Items: []state.Value{stringValue("item")}})
 
 	connection := m.Must(&connections.OpenConnection{RequestID: RequestIDAt(m.Now()), Workspace: w, Name: word + ".ipynb", Python: "3.12"}).RunID
 	calls := m.Must(&connections.SubmitCalls{Workspace: w, Run: connection, Calls: []calls.SubmitStep{SentTask(1, word+"_done"), SentTask(2, word+"_queued")}}).Executions.IDs
 	m.Must(&repair.RepairStep{RequestID: RequestIDAt(m.Now()), Workspace: w, Step: connection + ":2", Result: new(stringValue("result"))})
 
 	openSession(worker, core.WorkerPrefix+workspace) // opened late, so that the worker is not assigned the runs above
-	m.Must(&core.SetLimit{Workspace: w, Name: name, Most: 1})
+	m.Must(&settings.SetLimit{Workspace: w, Name: name, Most: 1})
 	m.Must(&schedules.SetCalendar{Name: "bank", Country: new("DE")})
 	for _, scope := range []string{w, ""} {
 		m.Must(&alerts.PutAlert{Workspace: scope, Name: name, On: []string{alerts.AlertFailed}, To: m.Secrets.Seal(scope, automation.AlertSecret(name), "https://localhost/"+word)})
 	}
 	m.Must(&auth.SetSecret{Workspace: w, Name: name, Sealed: m.Secrets.Seal(w, name, word)})
-	m.Must(&core.SetVariable{Workspace: w, Name: name, Value: stringValue("state")})
+	m.Must(&variables.SetVariable{Workspace: w, Name: name, Value: stringValue("state")})
 	hook := m.Must(&triggers.AddWebhook{Workspace: w, Name: name, Sealed: m.Secrets.Seal(w, automation.WebhookSecretName(name), GenericValues["secret"].(string)),
 		Terms: state.WebhookConfig{Module: module, Target: word + "_flow", PerMinute: 1000, MaxSize: 1000, Signature: "X-Signature"}}).Webhook
 	m.Must(&schedules.PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: module, Target: word + "_flow", Cron: "@daily"}})
@@ -159,7 +165,7 @@ func (m *MemoryNode) asset(session, execution, name string) string {
 	if err := m.Blobs.PutKey(m.T.Context(), key, bytes.NewReader(list)); err != nil {
 		m.T.Fatal(err)
 	}
-	return m.Must(&core.PersistAsset{Session: session, Execution: execution, Name: name, Count: 2, Size: 9, BlobKey: key}).Asset.ID
+	return m.Must(&assets.PersistAsset{Session: session, Execution: execution, Name: name, Count: 2, Size: 9, BlobKey: key}).Asset.ID
 }
 
 // GenericValues holds the values of fields that do not refer to an object in a workspace.
@@ -327,6 +333,6 @@ func NewPopulatedNode(t testing.TB, word string) (*MemoryNode, *api.Server, Fiel
 	s, _ := m.Server(nil)
 	s.Prometheus = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Content-Type", "text/plain") })
 	s.CACertificate = func(trust.Fingerprint) []byte { return nil }
-	m.Must(&auth.AddIssuer{URL: GenericValues["url"].(string), ClientID: "mesh", Grants: []state.Grant{{Role: core.RoleRead, Workspaces: []string{core.AllWorkspaces}}}, Keys: []byte(issuerKey)})
+	m.Must(&auth.AddIssuer{URL: GenericValues["url"].(string), ClientID: "mesh", Grants: []state.Grant{{Role: core.RoleRead, Workspaces: []string{query.AllWorkspaces}}}, Keys: []byte(issuerKey)})
 	return m, s, m.Populate("default", word)
 }

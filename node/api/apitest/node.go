@@ -29,6 +29,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/hashicorp/go-hclog"
 )
@@ -49,7 +51,7 @@ type MemoryNode struct {
 
 	Mu             sync.Mutex // guards the rest
 	random         *rand.Rand
-	Soft           core.Soft
+	Soft           query.Soft
 	RequestedItems []string // stream items
 	NoQuorum       bool
 	Behind         bool
@@ -64,7 +66,7 @@ func NewMemoryNode(t testing.TB) *MemoryNode {
 	return &MemoryNode{T: t, Store: state.New(), Now: func() int64 { return time.Now().UnixMilli() },
 		Archive: &fakeArchive{Reader: archive.NewReader(nil, "")}, Nodes: &fakeNodes{t: t}, Modules: &fakeModules{}, Logs: &fakeEntries{PageSize: 2}, Metrics: &fakeEntries{PageSize: 100},
 		Blobs: &fakeBlobs{Content: map[string][]byte{}}, Secrets: secrets,
-		random: rand.New(rand.NewPCG(1, 2)), Soft: core.Soft{Sessions: map[string]core.SoftSession{}}}
+		random: rand.New(rand.NewPCG(1, 2)), Soft: query.Soft{Sessions: map[string]query.SoftSession{}}}
 }
 
 // Serve returns the API of the node.
@@ -191,7 +193,7 @@ func (m *MemoryNode) Register(workspace, module string, flows map[string]apitype
 
 // OpenSession opens a session in which the node can be assigned the given targets.
 func (m *MemoryNode) OpenSession(id, node, name string, targets ...state.DeclaredTarget) {
-	r := &core.OpenSession{Session: id, Project: "default", Workspace: "default", Node: node, NodeName: name, Boot: "1", Slots: 4, Targets: targets, Schema: m.Store.View().Schema()}
+	r := &sessions.OpenSession{Session: id, Project: "default", Workspace: "default", Node: node, NodeName: name, Boot: "1", Slots: 4, Targets: targets, Schema: m.Store.View().Schema()}
 	w := m.Must(r).WorkspaceID
 	m.Must(&membership.RecordMember{ID: node, Name: name})
 	serves := map[state.Class]bool{}
@@ -200,7 +202,7 @@ func (m *MemoryNode) OpenSession(id, node, name string, targets ...state.Declare
 	}
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	m.Soft.Sessions[id] = core.SoftSession{Serves: serves}
+	m.Soft.Sessions[id] = query.SoftSession{Serves: serves}
 }
 
 // DoRequest sends a request to the handler and returns the response.

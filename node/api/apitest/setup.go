@@ -22,6 +22,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/google/go-cmp/cmp"
 	"github.com/klauspost/compress/zstd"
 	"github.com/oklog/ulid/v2"
@@ -113,7 +116,7 @@ func (m *MemoryNode) Submit(workspace, module, target string, arguments ...state
 }
 
 func (m *MemoryNode) Finish(session, execution string, r state.Result) {
-	m.Must(&core.ReportResult{Session: session, Execution: execution, Result: r})
+	m.Must(&executions.ReportResult{Session: session, Execution: execution, Result: r})
 }
 
 // Example returns a node with one object of each kind, and the ID of its run.
@@ -136,7 +139,7 @@ func Example(t testing.TB) (*MemoryNode, *api.Server, string, string) {
 	retryable := true
 	m.Finish("sess1", pay, state.Result{Type: state.ResultError, Error: &state.Error{Type: "shop.Declined", Message: "no <money>",
 		Retryable: &retryable, Frames: []state.Frame{{File: "flows.py", Line: 12, Name: "pay", Code: "raise Declined()"}, {File: "x.py", Line: 1}}}})
-	m.Must(&core.Cancel{Workspace: w, Execution: cancelledID})
+	m.Must(&runs.Cancel{Workspace: w, Execution: cancelledID})
 	m.Finish("sess1", ask, state.Result{Type: state.ResultTimeout})
 	m.Finish("sess1", a.ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{
 		Data: []byte(`[{"type":"ref","index":0}]`), References: []state.Reference{{Kind: "execution", ID: pay},
@@ -197,7 +200,7 @@ func NodeWithRuns(t testing.TB) (m *MemoryNode, s *api.Server, workspace string,
 	}
 	m.Finish("s1", start("done", "sales", "forecast", state.Value{Data: []byte(`{"type":"dict","items":["days",30]}`)}), state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
 	m.Finish("s1", start("broken", "sales", "forecast"), state.Result{Type: state.ResultError, Error: &state.Error{Type: "shop.OutOfStock", Message: "no tea\nat all"}})
-	m.Must(&core.Cancel{Workspace: workspace, Execution: start("cancelled", "shop", "forecast")})
+	m.Must(&runs.Cancel{Workspace: workspace, Execution: start("cancelled", "shop", "forecast")})
 	waiting := start("waiting", "shop", "ship")
 	question := m.Must(&calls.SubmitInput{Session: "s1", Execution: waiting, Number: 1, Template: "Ship it?\nNow?"}).InputID
 	m.Must(&calls.AddDependency{Session: "s1", Execution: waiting, On: []string{question}})
@@ -249,7 +252,7 @@ func (m *MemoryNode) RunVersion(w string, version int, files map[string]string) 
 	session, target := fmt.Sprint("S", version), state.DeclaredTarget{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: m.Store.View().CodeForModule(w, "m")}
 	m.OpenSession(session, session, session, target)
 	m.Mu.Lock()
-	m.Soft.Sessions[session] = core.SoftSession{Serves: map[state.Class]bool{target.Class(w): true}}
+	m.Soft.Sessions[session] = query.SoftSession{Serves: map[state.Class]bool{target.Class(w): true}}
 	m.Mu.Unlock()
 	root := m.Submit(w, "m", "flow")
 	m.Finish(session, root.ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})

@@ -8,13 +8,14 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
 	// MaxBody limits the size of JSON bodies.
 	MaxBody = 1 << 20
 	// MaxStateBody replaces MaxBody for the trait StateBody. It leaves room for indentation.
-	MaxStateBody = 2 * core.MaxVariableBytes
+	MaxStateBody = 2 * query.MaxVariableBytes
 	// maxDiscarded is how much of an oversized body is read beyond its limit.
 	maxDiscarded = 256 << 20
 )
@@ -54,7 +55,7 @@ func BodyTooLarge(limit int64) *apitype.Error {
 		Hint:    "send a larger argument or event with the Python client, or use a File parameter"}
 	switch limit {
 	case MaxStateBody:
-		e.Message += fmt.Sprintf(", and the value of a state can be at most %d MiB", core.MaxVariableBytes>>20)
+		e.Message += fmt.Sprintf(", and the value of a state can be at most %d MiB", query.MaxVariableBytes>>20)
 		e.Hint = "store the data elsewhere, and its location in the state"
 	case apitype.MaxBlobSize:
 		e.Message = fmt.Sprintf("the upload is larger than the maximum of %d GiB", limit>>30)

@@ -21,6 +21,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 )
 
 // Statuses maps error codes to HTTP statuses. Any other code maps to 500.
@@ -62,7 +63,7 @@ var Statuses = map[string]int{
 	core.CodeForbidden:           http.StatusForbidden,
 	core.CodeInputMismatch:       http.StatusConflict,
 	core.CodeAlreadyResponded:    http.StatusConflict,
-	core.CodeLocked:              http.StatusConflict,
+	variables.CodeLocked:         http.StatusConflict,
 	core.CodeInContact:           http.StatusConflict,
 	triggers.CodePaused:          http.StatusConflict,
 	core.CodeRateLimited:         http.StatusTooManyRequests,

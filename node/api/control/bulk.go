@@ -19,7 +19,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	schedruns "github.com/coflux-mesh/coflux/scheduler/runs"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -109,7 +111,7 @@ func ChangeRuns(s *base.Service, w http.ResponseWriter, r *http.Request, b *fiel
 func describeOldResults(ctx context.Context, s *base.Service, runs *runs.IndexedRuns, ids []string) string {
 	ctx, cancel := context.WithTimeout(ctx, BulkBatchTime)
 	defer cancel()
-	old := core.OldResults{}
+	old := query.OldResults{}
 	for _, id := range ids {
 		v, err := s.Archive.WithRelated(ctx, runs.View, id)
 		if err != nil || v.Run(id) == nil {
@@ -132,7 +134,7 @@ func bulkRequest(runs *runs.IndexedRuns, req *apitype.ChangeRunsRequest, asOf in
 		return &backlog.MoveQueuedRun{Workspace: req.WorkspaceID, Run: run}
 	}
 	root, _ := repair.LatestRoot(runs.View, runs.View.Run(run))
-	return &core.Cancel{Workspace: req.WorkspaceID, Execution: root.ID().String(), OnlyQueued: req.Filter.Status == "queued" || req.Filter.Status == "backlog"}
+	return &schedruns.Cancel{Workspace: req.WorkspaceID, Execution: root.ID().String(), OnlyQueued: req.Filter.Status == "queued" || req.Filter.Status == "backlog"}
 }
 
 // reloadWorkflows waits until the node has imported the saved code of the runs. It refuses to retry

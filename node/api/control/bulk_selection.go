@@ -13,7 +13,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	schedruns "github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // bulkActions has the kinds of runs to which each action applies.
@@ -102,7 +104,7 @@ func parseBulkSelection(b *fields.Object, req *apitype.ChangeRunsRequest) (*bulk
 // selectDifference validates the decisions of a retry, and restricts its filter to their difference.
 func selectDifference(req *apitype.ChangeRunsRequest) error {
 	difference, failure := cmp.Or(req.Accept, req.Reuse), req.Filter.Failure
-	switch _, err := core.ParseMoves(req.Moved); {
+	switch _, err := schedruns.ParseMoves(req.Moved); {
 	case err != nil:
 		return err
 	case req.Action != "retry" && (difference != "" || len(req.Moved) > 0):
@@ -111,7 +113,7 @@ func selectDifference(req *apitype.ChangeRunsRequest) error {
 		return nil
 	case req.Accept != "" && req.Reuse != "":
 		return base.Invalid("reuse", "invalid", "a retry takes one decision: accept a difference, or reuse the earlier result")
-	case !core.IsSharedDifferenceID(difference):
+	case !query.IsSharedDifferenceID(difference):
 		return &apitype.Error{Code: core.CodeBadRequest, Message: fields.Quote(difference) + " is not the ID of a difference in several runs",
 			Hint: "copy the 'coflux failures retry' command from the error with which a run has stopped"}
 	case failure == "" || failure == apitype.OpenFailures:
@@ -138,7 +140,7 @@ func (s *bulkSelection) matchesFilter(runs *runs.IndexedRuns, run runindex.Run) 
 	}
 	if run.Pack() != nil { // the index has only its latest failure, and no error for a child workflow
 		reason := runs.Summary(run).UnhandledError
-		return strings.Contains(reason, core.BadArgumentsText) || strings.HasPrefix(reason, "run ")
+		return strings.Contains(reason, query.BadArgumentsText) || strings.HasPrefix(reason, "run ")
 	}
 	decision := *s.decision
 	decision.Run = run.ID()

@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // CheckRun responds with how the current code compares with what a run has recorded.
@@ -31,7 +32,7 @@ func CheckRun(s *base.Service, w http.ResponseWriter, r *http.Request, req *apit
 	defer done()
 	q := scheduler.RunCheck{By: base.PrincipalFromContext(r.Context()), Workspace: req.WorkspaceID, Run: req.RunID, OnlyChanged: req.OnlyChanged}
 	if req.Rerun {
-		q.Rerun = &core.RerunStep{KeepFailures: req.KeepFailures}
+		q.Rerun = &runs.RerunStep{KeepFailures: req.KeepFailures}
 	}
 	result, err := s.CheckRun(ctx, q)
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(base.ReplyTimeout)) // some test writers do not support deadlines

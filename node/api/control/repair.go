@@ -16,6 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
@@ -154,7 +155,7 @@ func (c *valueCollector) addCall(id state.StepID) {
 	if s == nil || e == nil || !c.run.ShowsExecution(e) {
 		return
 	}
-	result := core.Outcome(c.v, e.ID())
+	result := query.Outcome(c.v, e.ID())
 	if result == nil || result.Value == nil || s.Items == 0 && !c.hasRoom() {
 		return
 	}
@@ -221,7 +222,7 @@ func (c *valueCollector) value(value *state.Value) apitype.ExactValue {
 		if e := c.v.Execution(id); e == nil || !c.run.ShowsExecution(e) {
 			continue
 		}
-		if result := core.Outcome(c.v, id); result != nil && result.Value != nil && c.hasRoom() {
+		if result := query.Outcome(c.v, id); result != nil && result.Value != nil && c.hasRoom() {
 			c.doc.Results[ref.ID] = apitype.ExactValue{} // values may refer to each other
 			c.doc.Results[ref.ID] = c.value(result.Value)
 		}

@@ -11,11 +11,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	schedruns "github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // RerunStep creates a new attempt of a step.
 func RerunStep(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.RerunStepRequest) (*apitype.Rerun, error) {
-	q := &core.RerunStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.StepID,
+	q := &schedruns.RerunStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.StepID,
 		SameVersion: req.SameVersion, KeepFailures: req.KeepFailures, AcceptChanges: req.AcceptChanges, Reuse: req.Reuse, Accept: req.Accept, Moved: req.Moved}
 	q.RepeatSteps = req.RepeatSteps
 	return DecideAttempt(s, w, r, q.Workspace, q.Step, q, &q.RequestID)
@@ -40,7 +42,7 @@ func explainRemovedRun(ctx context.Context, s *base.Service, err error, workspac
 	if base.AsError(err).Code != core.CodeNotFound {
 		return err
 	}
-	if local, readErr := s.State.Read(ctx, true); readErr == nil && core.IsDeleted(local.View, run) {
+	if local, readErr := s.State.Read(ctx, true); readErr == nil && query.IsDeleted(local.View, run) {
 		return runs.RunNotFound(local.View, workspace, run)
 	}
 	return err

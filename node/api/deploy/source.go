@@ -17,6 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // StepSource returns a Python file at the version that an attempt ran.
@@ -103,7 +104,7 @@ func codeVersion(v *state.View, e *state.Execution) (apitype.CodeVersion, *state
 		return apitype.CodeVersion{Status: apitype.CodeNotDeployed}, nil
 	}
 	name, _, _ := strings.Cut(e.Code, "@")
-	_, version := core.ExecutedVersion(v, e)
+	_, version := query.ExecutedVersion(v, e)
 	if version == nil {
 		return apitype.CodeVersion{Status: apitype.CodeRemoved, Deployment: name}, nil
 	}

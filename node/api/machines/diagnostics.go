@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/health"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Diagnostics serves the diagnostics of the nodes and the list of stuck runs. Only the stuck runs
@@ -64,7 +64,7 @@ func diagnose(s *base.Service, w http.ResponseWriter, r *http.Request, nodes []a
 	doc.OnceGaps = stateapi.VisibleOnceGaps(snap.View, visible, health.OnceGapRuns)
 	for session := range snap.View.Sessions() {
 		if workspace, ok := visible[session.Workspace]; ok && session.WaitsForDisk() {
-			doc.FullWorkers = append(doc.FullWorkers, apitype.FullWorker{Workspace: workspace.Name, Name: session.NodeName, Text: core.DescribeFullDisk(session)})
+			doc.FullWorkers = append(doc.FullWorkers, apitype.FullWorker{Workspace: workspace.Name, Name: session.NodeName, Text: query.DescribeFullDisk(session)})
 		}
 	}
 	doc.Suspects = firstProblems(doc, "suspects", "", suspectCalls(snap.View, visible, time.Now()))

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/runs"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Nodes serves this node's local view, without a quorum. Every caller sees the machines, but a
@@ -28,7 +28,7 @@ func Nodes(s *base.Service, w http.ResponseWriter, r *http.Request) (*apitype.No
 		n := &doc.Nodes[i]
 		n.Modules = apitype.OrEmpty(n.Modules)
 		n.SecondaryWorkspaces = slices.DeleteFunc(slices.Clone(n.SecondaryWorkspaces), func(pattern string) bool {
-			isCovered := func(own string) bool { return core.CoversPattern(pattern, own) }
+			isCovered := func(own string) bool { return query.CoversPattern(pattern, own) }
 			overlaps := access.Principal.CanAccess(n.Project, pattern) ||
 				slices.ContainsFunc(access.Principal.Workspaces, isCovered)
 			return n.Project != access.Project || !overlaps

@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // Resume ends the pause in which a recovered or restored mesh starts. It is idempotent.
@@ -24,6 +25,6 @@ func Resume(s *base.Service, w http.ResponseWriter, r *http.Request, req *apityp
 			return err
 		}
 	}
-	_, err := s.DecideAsCaller(w, r, &core.PutSetting{Name: state.SettingPaused, Value: 0})
+	_, err := s.DecideAsCaller(w, r, &settings.PutSetting{Name: state.SettingPaused, Value: 0})
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // Worker attaches an agent-only process and relays its frames to the leader. Accept refuses
@@ -60,7 +61,7 @@ func WorkerDied(s *base.Service, w http.ResponseWriter, r *http.Request, b *fiel
 		if err != nil {
 			return err
 		}
-		if _, err := s.DecideAsCaller(w, r, &core.LoseSession{Session: id, Reason: "worker " + row.NodeName + " died"}); err != nil {
+		if _, err := s.DecideAsCaller(w, r, &sessions.LoseSession{Session: id, Reason: "worker " + row.NodeName + " died"}); err != nil {
 			return err
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/node/telemetry/costs"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // defaultCostsPeriod is how far back costs are summed unless the client specifies a start.
@@ -104,6 +104,6 @@ func withCosts(v *state.View, run *state.Run) *archive.Run {
 
 // ForgetMemory discards the memory estimate of a task or workflow.
 func ForgetMemory(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.ForgetMemoryRequest) error {
-	q := &core.ResetMemoryEstimate{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: req.Module, Target: req.Target}
+	q := &settings.ResetMemoryEstimate{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: req.Module, Target: req.Target}
 	return s.ChangeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 type flowPeriod struct {
@@ -57,7 +57,7 @@ func hasBlockedRuns(v *state.View, filter *runs.RunFilter) bool {
 	for c := range v.Classes() {
 		kind := runindex.Kind{Series: runindex.Series{Module: c.Module, Target: c.Target}}
 		matches := c.Workspace == filter.Workspace && c.Type == state.TypeWorkflow && filter.MatchesWorkflow(&kind)
-		if matches && core.NoSessionReason(v, c) != "" {
+		if matches && query.NoSessionReason(v, c) != "" {
 			return true
 		}
 	}

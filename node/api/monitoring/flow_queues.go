@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // maxFlowQueues is the number of queues in a Flow.
@@ -50,8 +50,8 @@ func addQueues(doc *apitype.Flow, runs *runindex.Snapshot, filter runs.RunFilter
 	if doc.Queues, doc.QueueCount = queues[:min(len(queues), maxFlowQueues)], len(queues); len(queues) == 0 {
 		return
 	}
-	limits := core.NewDeclaredLimits(runs.View)
+	limits := query.NewDeclaredLimits(runs.View)
 	for i, q := range doc.Queues {
-		doc.Queues[i].Limit = state.LimitOrNil(limits.Bound(runs.Workspace, core.QueueLimitPrefix+q.Name).MaxConcurrency)
+		doc.Queues[i].Limit = state.LimitOrNil(limits.Bound(runs.Workspace, query.QueueLimitPrefix+q.Name).MaxConcurrency)
 	}
 }

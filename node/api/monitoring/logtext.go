@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/values"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/text/escape"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // levelNames holds the names of levels 0 to 5.
@@ -100,7 +100,7 @@ func writeFailure(ctx context.Context, s *base.Service, lw *logWriter, run strin
 	}
 	var result *state.Result
 	for e := range v.Attempts(state.StepID{Run: run, Number: 1}) {
-		result = core.Outcome(v, e.ID())
+		result = query.Outcome(v, e.ID())
 	}
 	switch {
 	case result == nil || result.Type == state.ResultValue:

@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
@@ -168,7 +168,7 @@ func (a *activeRuns) add(run *state.Run, status string, root, last *state.Execut
 func (a *activeRuns) blocker(e *state.Execution) (reason string, isBlocked bool) {
 	for _, c := range a.explainer.Causes(e.ID(), a.view.Time()) {
 		if c.Execution.Session == "" || c.Kind != why.CauseRunning {
-			isBlocked = c.Execution.Queued() && core.NoSessionReason(a.view, c.Execution.Class()) != ""
+			isBlocked = c.Execution.Queued() && query.NoSessionReason(a.view, c.Execution.Class()) != ""
 			return c.Execution.Target + " " + c.Reason, isBlocked
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // NewRunSummary returns the list entry for a live or archived run.
@@ -18,7 +19,7 @@ func NewRunSummary(run archive.Run) apitype.RunSummary {
 // RunNotFound returns the error for a run that is not visible from a workspace.
 func RunNotFound(v *state.View, workspace, id string) error {
 	const hint = "finished runs are kept only as long as the retention settings allow, or until they are deleted"
-	if p := core.VisiblePack(v, workspace, id); p != nil && p.HasRemoved(id) {
+	if p := query.VisiblePack(v, workspace, id); p != nil && p.HasRemoved(id) {
 		return &apitype.Error{Code: core.CodeNotFound, Message: "the record of run " + id + " was removed", Hint: hint}
 	}
 	if v.IsForgotten(id) {

@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // MaxAwaited is the maximum number of runs that one request can wait for.
@@ -62,7 +63,7 @@ func addPendingRuns(v *state.View, workspace string, ids []string, runs map[stri
 			continue
 		}
 		if root := run.Latest(v, 1); root != nil {
-			last := core.Last(v, root.ID())
+			last := query.Last(v, root.ID())
 			runs[id] = apitype.AwaitedRun{Status: RunStatus(last), ExecutionID: root.ID().String(), Reasons: reasons.ForRun(id)}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // AwaitStream responds as soon as a target has a stream at or after a position in a run, or the run
@@ -24,10 +25,10 @@ func AwaitStream(s *base.Service, w http.ResponseWriter, r *http.Request, params
 		if run.seekStream(v, params.Target, next) {
 			return next.StreamID != "", nil
 		}
-		if core.HasContinued(v, run.ID) {
+		if query.HasContinued(v, run.ID) {
 			return false, core.Refuse(core.CodeBadRequest, "run %s has continued as run %s: follow the streams of that run", run.ID, run.Continuation.Next)
 		}
-		if result != nil && !core.WritesStreams(v, run.Latest(v, 1)) { // a generator makes calls after its result
+		if result != nil && !query.WritesStreams(v, run.Latest(v, 1)) { // a generator makes calls after its result
 			next.Outcome = new(NewAwaitedRun(v, result))
 		}
 		return next.Outcome != nil, nil
@@ -54,7 +55,7 @@ func (r VisibleRun) seekStream(v *state.View, target string, next *apitype.Await
 			next.StreamID = ids[next.Position]
 			return true
 		}
-		if last := core.Last(v, r.Latest(v, e.Step).ID()); last != nil && last.Result == nil {
+		if last := query.Last(v, r.Latest(v, e.Step).ID()); last != nil && last.Result == nil {
 			return true
 		}
 	}
@@ -77,8 +78,8 @@ func (r VisibleRun) streamsOfStep(v *state.View, step state.StepID) (ids []strin
 		if e.Result == nil || e.Result.Link == "" {
 			continue
 		}
-		if result := core.Outcome(v, e.ID()); result != nil && result.Value != nil {
-			ids = append(ids, core.StreamsIn([]state.Value{*result.Value})...)
+		if result := query.Outcome(v, e.ID()); result != nil && result.Value != nil {
+			ids = append(ids, query.StreamsIn([]state.Value{*result.Value})...)
 		}
 	}
 	return ids

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -28,7 +28,7 @@ func blockedLoops(ctx context.Context, s *base.Service, v *state.View, causes []
 	seen := map[string]bool{} // runs and executions
 	for _, c := range causes {
 		run := c.Execution.Run
-		if c.Kind != why.CauseRunning || seen[run] || core.SharedTargetsOf(v.Session(c.Execution.Session)) == nil {
+		if c.Kind != why.CauseRunning || seen[run] || query.SharedTargetsOf(v.Session(c.Execution.Session)) == nil {
 			continue
 		}
 		seen[run] = true

@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -42,7 +43,7 @@ func Why(s *base.Service, w http.ResponseWriter, r *http.Request, params *apityp
 	}
 	explainer := why.NewExplainer(v)
 	causes := explainer.Causes(e.ID(), v.Time())
-	if doc.Over = core.Outcome(v, e.ID()) != nil; doc.Over {
+	if doc.Over = query.Outcome(v, e.ID()) != nil; doc.Over {
 		doc.Causes = []apitype.Cause{}
 		if step == 1 {
 			causes = explainer.RunStreamingCauses(run)
@@ -143,7 +144,7 @@ func servingNote(s *base.Service, v *state.View, e *state.Execution) string {
 	hosts := s.Modules.CodeHosts(w, e.Code)
 	switch {
 	case len(hosts) == 0:
-		return " No node serves workspace " + w.Name + ": " + core.ServeAdvice(w.Name) + "."
+		return " No node serves workspace " + w.Name + ": " + query.ServeAdvice(w.Name) + "."
 	case hosts[0].OnDemand:
 		return " The workspace was idle, and its nodes are starting it."
 	}

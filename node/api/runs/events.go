@@ -17,6 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // maxEvents is the maximum number of events, and of waits, in one list.
@@ -142,7 +143,7 @@ func ListEvents(s *base.Service, w http.ResponseWriter, r *http.Request, params 
 		}
 	}
 	for in := range waits {
-		if core.EventReceiver(v, in) == nil {
+		if query.EventReceiver(v, in) == nil {
 			continue
 		}
 		if doc.WaitCount++; doc.WaitCount <= maxEvents {

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
@@ -28,13 +28,13 @@ func StepObservations(s *base.Service, w http.ResponseWriter, r *http.Request) (
 	doc.FailureReplaced = h.DiscardedFailure != "" && calls.DiscardsHandledFailure(v, latest)
 	doc.RepeatedCall = calls.RepetitionWarning(v, latest, h.Strict)
 	if doc.RepeatedCall == "" && !h.Strict { // a strict run refuses the rerun
-		doc.RepeatedCall = core.ReplacementWarning(v, latest.Workspace, latest.ID().StepID())
+		doc.RepeatedCall = query.ReplacementWarning(v, latest.Workspace, latest.ID().StepID())
 	}
 	if doc.RepeatedCall == "" {
 		doc.RepeatedCall = calls.RestartWarning(v, latest)
 	}
 	doc.UnknownOutcome = number == 1 && repair.HasUnknownOutcome(v, latest.Workspace, run.ID)
-	old := core.OldResults{}
+	old := query.OldResults{}
 	old.Add(v, latest)
 	doc.OldResults = old.String()
 	for _, o := range h.Observations {

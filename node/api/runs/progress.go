@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -69,7 +69,7 @@ func workingRun(v *state.View, workspace, id string) VisibleRun {
 	if root == nil {
 		return run
 	}
-	last := core.Last(v, root.ID())
+	last := query.Last(v, root.ID())
 	if last == nil || last.Step != 1 {
 		return run
 	}

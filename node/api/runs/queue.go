@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 func Queue(s *base.Service, w http.ResponseWriter, r *http.Request, params *apitype.QueueQuery) (map[string]apitype.Queued, error) {
@@ -64,7 +64,7 @@ func newQueueDoc(v *state.View, workspace string, executions iter.Seq[*state.Exe
 			required[r.Name] = r.Values
 		}
 		entry.Requires = RequiredTags(v, required)
-		for _, awaited := range core.WaitsFor(v, e) {
+		for _, awaited := range query.WaitsFor(v, e) {
 			if awaited.Kind == state.KindExecution {
 				entry.Dependencies = append(entry.Dependencies, awaited.ID)
 			} else if isUnanswered(v, e, awaited.ID) {
@@ -74,7 +74,7 @@ func newQueueDoc(v *state.View, workspace string, executions iter.Seq[*state.Exe
 		for d := range v.Dependencies(id) {
 			if awaited, ok := state.ParseExecutionID(d.On); !ok && isUnanswered(v, e, d.On) {
 				entry.Inputs = append(entry.Inputs, d.On)
-			} else if ok && core.Outcome(v, awaited) == nil {
+			} else if ok && query.Outcome(v, awaited) == nil {
 				entry.Dependencies = append(entry.Dependencies, d.On)
 			}
 		}
@@ -90,6 +90,6 @@ func newQueueDoc(v *state.View, workspace string, executions iter.Seq[*state.Exe
 
 // isUnanswered reports whether id identifies a question that has no response.
 func isUnanswered(v *state.View, e *state.Execution, id string) bool {
-	in := core.VisibleInput(v, e.Workspace, id)
+	in := query.VisibleInput(v, e.Workspace, id)
 	return in != nil && in.Event == nil && in.Response == nil
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -34,7 +34,7 @@ func (r reasons) forExecution(e *state.Execution) string {
 	case e.Result == nil || e.Result.Link == "":
 		return ""
 	}
-	linked := core.Last(r.view, e.ID())
+	linked := query.Last(r.view, e.ID())
 	switch {
 	case linked == nil || linked.Result != nil:
 		return ""
@@ -76,7 +76,7 @@ func awaitedInputs(v *state.View, run string) (ids []string) {
 			if e.Result == nil || e.Result.Link == "" {
 				continue
 			}
-			if linked := core.Last(v, e.ID()); linked != nil && linked.Result == nil && !seen[linked.Run] {
+			if linked := query.Last(v, e.ID()); linked != nil && linked.Result == nil && !seen[linked.Run] {
 				seen[linked.Run] = true
 				runs = append(runs, linked.Run)
 			}

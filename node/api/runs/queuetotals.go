@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 func QueueTotals(s *base.Service, w http.ResponseWriter, r *http.Request, q *apitype.QueueTotalsQuery) (*apitype.QueueTotals, error) {
@@ -26,8 +26,8 @@ func NewQueueTotals(v *state.View, workspace string) *apitype.QueueTotals {
 		if e.Step != 1 {
 			continue
 		}
-		if run := v.Run(e.Run); run != nil && run.Labels[core.QueueLabel] != "" {
-			queue := run.Labels[core.QueueLabel]
+		if run := v.Run(e.Run); run != nil && run.Labels[query.QueueLabel] != "" {
+			queue := run.Labels[query.QueueLabel]
 			doc.Queues[queue] = countUnfinished(doc.Queues[queue], e)
 		}
 	}

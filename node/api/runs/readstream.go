@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/values"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // ReadStream responds as soon as there are items at or after an index, or the stream has ended. The
@@ -40,7 +40,7 @@ func ReadStream(s *base.Service, w http.ResponseWriter, r *http.Request, params 
 		if err := appendItems(ctx, s, &page, v, id); err != nil {
 			return false, err
 		}
-		if ending := core.StreamEnding(v, stream); ending != nil && len(page.Items) == 0 {
+		if ending := query.StreamEnding(v, stream); ending != nil && len(page.Items) == 0 {
 			page.Ended = newStreamEnd(ending)
 		}
 		return len(page.Items) > 0 || page.Ended != nil, nil

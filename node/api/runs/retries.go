@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -149,9 +149,9 @@ const (
 )
 
 // DescribeGroup returns what does not depend on the runs of a group.
-func (x *IndexedRuns) DescribeGroup(module, target string, key core.ErrorKey) apitype.FailureGroup {
+func (x *IndexedRuns) DescribeGroup(module, target string, key query.ErrorKey) apitype.FailureGroup {
 	g := apitype.FailureGroup{ID: key.GroupID(module, target), Module: module, Target: target, ErrorType: key.Type, Task: key.Task}
-	if core.IsRollbackID(x.View, x.Workspace, key.Difference) { // the code that has stopped is not at fault
+	if query.IsRollbackID(x.View, x.Workspace, key.Difference) { // the code that has stopped is not at fault
 		g.StoppedByRollback = key.Difference
 		return g
 	}
@@ -175,7 +175,7 @@ func (x *IndexedRuns) DescribeGroup(module, target string, key core.ErrorKey) ap
 
 // RollbackTarget returns the newest version before an error began or returned, or 0 if a rollback is
 // unlikely to help.
-func RollbackTarget(v *state.View, d *state.Deployment, failed core.GroupVersions, now int64) int {
+func RollbackTarget(v *state.View, d *state.Deployment, failed query.GroupVersions, now int64) int {
 	if failed.RolledBackIn(v, d) != 0 {
 		return 0
 	}

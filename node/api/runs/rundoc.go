@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
@@ -76,7 +76,7 @@ func (r VisibleRun) Status(v *state.View) string {
 	if root == nil {
 		return StatusQueued
 	}
-	last := core.Last(v, root.ID())
+	last := query.Last(v, root.ID())
 	if last == nil || last.Result != nil {
 		return RunStatus(last)
 	}
@@ -206,7 +206,7 @@ func newExecutionDoc(v *state.View, e *state.Execution) *apitype.ExecutionDoc {
 		CleanupDeadline: cleanupDeadline(e), CachedFrom: newCacheOrigin(v, e), Inline: e.InlineIn != 0,
 		Released: e.IsReleased(),
 	}
-	if deployment, version := core.ExecutedVersion(v, e); version != nil {
+	if deployment, version := query.ExecutedVersion(v, e); version != nil {
 		doc.Deployment = &apitype.Deployed{Name: deployment.Name, Version: version.Number, By: version.By, At: version.At, Git: (*apitype.GitCommit)(version.Git)}
 	} else if e.Code == "" && e.Node != "" {
 		doc.Files = e.Files[:min(len(e.Files), 10)]

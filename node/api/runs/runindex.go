@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -83,7 +84,7 @@ var failureGroupID = regexp.MustCompile(`^F[0-9a-f]{10}$`)
 
 // SetFailure restricts the filter to open failures, or to one group of them.
 func (f *RunFilter) SetFailure(failure string) error {
-	if f.failure = failure; failure != "" && failure != apitype.OpenFailures && failure != apitype.UnhandledFailures && !failureGroupID.MatchString(failure) && !core.IsSharedDifferenceID(failure) {
+	if f.failure = failure; failure != "" && failure != apitype.OpenFailures && failure != apitype.UnhandledFailures && !failureGroupID.MatchString(failure) && !query.IsSharedDifferenceID(failure) {
 		return base.Invalid("failure", "invalid", fields.Quote(failure)+" is not the ID of a group of failures: 'coflux failures' lists them")
 	}
 	return nil
@@ -185,7 +186,7 @@ func (x *IndexedRuns) page(f *RunFilter, limit int, count bool) apitype.RunPage 
 			newest.Add(run)
 		}
 	}
-	page, streaming := apitype.RunPage{Runs: []apitype.RunSummary{}}, core.StreamingRuns(x.View)
+	page, streaming := apitype.RunPage{Runs: []apitype.RunSummary{}}, query.StreamingRuns(x.View)
 	if count && x.Err == nil {
 		page.Total = &total
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -210,7 +210,7 @@ func liveSummaries(ctx context.Context, s *base.Service, v *state.View, filter R
 	if len(filter.Statuses)+len(filter.Search) > 0 {
 		return IndexRuns(ctx, s, v, runindex.Query{Workspace: filter.Workspace, Unarchived: true}).page(&filter, limit, false).Runs
 	}
-	list, waiting, streaming := []apitype.RunSummary{}, NewWaitingRuns(v, filter.Workspace), core.StreamingRuns(v)
+	list, waiting, streaming := []apitype.RunSummary{}, NewWaitingRuns(v, filter.Workspace), query.StreamingRuns(v)
 	for run := range filter.Live(v) {
 		summary := waiting.Summary(v, run)
 		summary.Writes = streaming[run.ID]
@@ -298,7 +298,7 @@ func NewWaitingRuns(v *state.View, workspace string) WaitingRuns {
 // and last is the execution that root ultimately led to. Both are nil if there is no attempt.
 func (w WaitingRuns) Status(v *state.View, run *state.Run) (status string, root, last *state.Execution) {
 	if root = (VisibleRun{run, run.Workspace}).Latest(v, 1); root != nil {
-		last = core.Last(v, root.ID())
+		last = query.Last(v, root.ID())
 	}
 	return w.statusOf(run.ID, last), root, last
 }

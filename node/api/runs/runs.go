@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/values"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // RunStatus returns the status of a run, given the latest attempt of its root step.
@@ -113,7 +113,7 @@ func Outcome(ctx context.Context, s *base.Service, v *state.View, workspace, id 
 		return v, nil, RunNotFound(v, workspace, id)
 	}
 	if root := run.Latest(v, 1); root != nil {
-		return v, core.Outcome(v, root.ID()), nil
+		return v, query.Outcome(v, root.ID()), nil
 	}
 	return v, nil, nil
 }
@@ -122,7 +122,7 @@ func Outcome(ctx context.Context, s *base.Service, v *state.View, workspace, id 
 // generator has raised an exception, that is its stream, so that a late client still gets the items.
 func readableResult(v *state.View, workspace, id string, outcome *state.Result) *state.Result {
 	if run, ok := FindVisibleRun(v, workspace, id); ok && outcome.Type == state.ResultError {
-		if e := core.RaisedGenerator(v, run.Latest(v, 1)); e != nil {
+		if e := query.RaisedGenerator(v, run.Latest(v, 1)); e != nil {
 			return e.Result
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
@@ -191,7 +191,7 @@ func newShortStep(v *state.View, run VisibleRun, s *state.Step, queueReasons rea
 	if last != nil {
 		doc.Sent, doc.Client = s.Sent != nil, last.Session == state.ClientSession
 		for in := range v.EventWaitsByStep(s.ID(), last.Workspace) {
-			if core.EventReceiver(v, in) != nil {
+			if query.EventReceiver(v, in) != nil {
 				doc.WaitsFor = append(doc.WaitsFor, in.Event.Key)
 			}
 		}
@@ -199,7 +199,7 @@ func newShortStep(v *state.View, run VisibleRun, s *state.Step, queueReasons rea
 	if s.Number == 1 && last != nil {
 		doc.RunStatus = run.Status(v)
 		doc.RerunAt, doc.RerunBy = archive.RerunAt(v, last), archive.RerunBy(v, last)
-		doc.WaitedMs = archive.IdleTime(v, run.Run, max(run.CreatedAt, doc.RerunAt), core.Last(v, last.ID()))
+		doc.WaitedMs = archive.IdleTime(v, run.Run, max(run.CreatedAt, doc.RerunAt), query.Last(v, last.ID()))
 	}
 	return doc
 }
@@ -237,8 +237,8 @@ func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) ap
 	}
 	result := e.Result
 	if result != nil && result.Link != "" {
-		result = core.Outcome(v, e.ID()) // nil while the linked execution is still running
-		last := core.Last(v, e.ID())
+		result = query.Outcome(v, e.ID()) // nil while the linked execution is still running
+		last := query.Last(v, e.ID())
 		if doc.CleanupDeadline = cleanupDeadline(last); last != nil && last.CompletedAt > e.CompletedAt {
 			doc.ResultAt = last.CompletedAt
 		}

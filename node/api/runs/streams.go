@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/api/values"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 func newStreamSummary(v *state.View, s *state.Stream) apitype.StreamFacts {
@@ -44,7 +44,7 @@ func ShowStream(s *base.Service, w http.ResponseWriter, r *http.Request, params 
 		return nil, base.NotFound("stream", name)
 	}
 	doc := apitype.Stream{StreamFacts: newStreamSummary(v, stream), Writer: values.NewExecRef(v, stream.Writer().String(), "", ""), Items: []*apitype.ValueDoc{}}
-	if ending := core.StreamEnding(v, stream); ending != nil && ending.Error != nil {
+	if ending := query.StreamEnding(v, stream); ending != nil && ending.Error != nil {
 		e := values.NewErrorDoc(ending.Error)
 		doc.Error = &e
 	}
@@ -70,7 +70,7 @@ func ShowStream(s *base.Service, w http.ResponseWriter, r *http.Request, params 
 // except those internal to the Python package.
 func newCheckpointDocs(v *state.View, e *state.Execution) map[string]*apitype.ValueDoc {
 	docs := map[string]*apitype.ValueDoc{}
-	for _, c := range core.Checkpoints(v, e) {
+	for _, c := range query.Checkpoints(v, e) {
 		if !strings.HasPrefix(c.Name, "_") {
 			docs[c.Name] = values.NewValueDoc(v, c.Value)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/secret/mask"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // UnmaskResult returns a result as a calling task would receive it.
@@ -36,9 +37,9 @@ func UnmaskResult(s *base.Service, w http.ResponseWriter, r *http.Request, req *
 	if e.Workspace != req.WorkspaceID { // the caller may be allowed only to read it
 		return nil, &apitype.Error{Code: core.CodeForbidden, Message: "the result of " + req.ExecutionID + " belongs to another workspace", Hint: "select that workspace to unmask it"}
 	}
-	outcome := core.Outcome(v, e.ID())
+	outcome := query.Outcome(v, e.ID())
 	if outcome == nil {
-		return &apitype.AwaitedRun{Status: RunStatus(core.Last(v, e.ID()))}, nil
+		return &apitype.AwaitedRun{Status: RunStatus(query.Last(v, e.ID()))}, nil
 	}
 	result := *outcome
 	if result.Value, err = unmaskValue(r.Context(), s, result.Value); err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // runStreamFormat defines how a stream encodes the steps of a run.
@@ -203,7 +203,7 @@ func (w *runWatch) Scan(v *state.View) ([]*state.Step, *state.Watch) {
 // checkLinked marks the step of a linked execution as dirty once the execution's outcome becomes
 // available.
 func (w *runWatch) checkLinked(watchedView *state.View, id state.ExecutionID, dirty map[state.StepID]bool) {
-	if core.Outcome(watchedView, id) == nil {
+	if query.Outcome(watchedView, id) == nil {
 		w.unresolved[id] = true
 	} else if w.unresolved[id] {
 		delete(w.unresolved, id)

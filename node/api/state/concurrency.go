@@ -13,6 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 func Concurrency(s *base.Service, w http.ResponseWriter, r *http.Request) (map[string]*apitype.Limit, error) {
@@ -41,25 +43,25 @@ func NewLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 		for _, l := range declared {
 			if c.Workspace == workspace {
 				d := entryFor(l.Name)
-				entry := apitype.DeclaredLimit{Module: c.Module, Target: c.Target, Limit: LimitOrNil(core.DeclaredConcurrency(l)), Rate: apitype.OrNil(core.FormatRate(l.Rate))}
+				entry := apitype.DeclaredLimit{Module: c.Module, Target: c.Target, Limit: LimitOrNil(query.DeclaredConcurrency(l)), Rate: apitype.OrNil(core.FormatRate(l.Rate))}
 				if !slices.ContainsFunc(d.Declared, func(other apitype.DeclaredLimit) bool { return reflect.DeepEqual(entry, other) }) { // another version may declare the same limit
 					d.Declared = append(d.Declared, entry)
 				}
 			}
 		}
 	}
-	for _, l := range core.QueueLimits(v, workspace) {
-		entryFor(l.Name).Declared = []apitype.DeclaredLimit{{Module: core.CeleryModule, Target: "queue_concurrency", Limit: &l.Max}}
+	for _, l := range query.QueueLimits(v, workspace) {
+		entryFor(l.Name).Declared = []apitype.DeclaredLimit{{Module: query.CeleryModule, Target: "queue_concurrency", Limit: &l.Max}}
 	}
 	for l, deployment := range v.ProjectLimits(workspace) {
 		entryFor(l.Name).Project = &apitype.DeploymentLimit{
 			Deployment: deployment,
-			Limit:      LimitOrNil(core.ConfiguredConcurrency(l)),
+			Limit:      LimitOrNil(query.ConfiguredConcurrency(l)),
 			Rate:       apitype.OrNil(core.FormatRate(l.Rate)),
 		}
 	}
 	for l := range v.Limits(workspace) {
-		entryFor(l.Name).Set = &apitype.SetLimit{Limit: LimitOrNil(core.ConfiguredConcurrency(l)), Rate: apitype.OrNil(core.FormatRate(l.Rate)), SetAt: l.SetAt, SetBy: apitype.OrNil(l.SetBy)}
+		entryFor(l.Name).Set = &apitype.SetLimit{Limit: LimitOrNil(query.ConfiguredConcurrency(l)), Rate: apitype.OrNil(core.FormatRate(l.Rate)), SetAt: l.SetAt, SetBy: apitype.OrNil(l.SetBy)}
 	}
 	for h := range v.Holds() {
 		id, _ := state.ParseExecutionID(h.Execution)
@@ -144,14 +146,14 @@ func ClearConcurrency(s *base.Service, w http.ResponseWriter, r *http.Request, b
 }
 
 func changeLimit(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.SetConcurrencyRequest, clearing bool) (err error) {
-	q := &core.SetLimit{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Most: base.ValueOr(req.Limit, 0),
+	q := &settings.SetLimit{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Most: base.ValueOr(req.Limit, 0),
 		Clear: clearing, By: base.PrincipalFromContext(r.Context()).Label()}
 	if req.Rate != nil {
 		if q.Rate, err = core.ParseRate(*req.Rate); err != nil {
 			return err
 		}
 	}
-	if err := q.Check(); err != nil {
+	if err := core.CheckLimit(q.Name, q.Most, q.Rate); err != nil {
 		return err
 	}
 	return s.ChangeWorkspace(w, r, q.Workspace, q, &q.RequestID)

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // scopedLimits are the settings that a workspace can have.
@@ -99,7 +99,7 @@ func SetHistory(s *base.Service, w http.ResponseWriter, r *http.Request, b *fiel
 }
 
 // historySettings returns the valid settings of a request. Those that the mesh may refuse come first.
-func historySettings(s *base.Service, r *http.Request, b *fields.Object, req *apitype.SetHistoryRequest) ([]*core.PutSetting, error) {
+func historySettings(s *base.Service, r *http.Request, b *fields.Object, req *apitype.SetHistoryRequest) ([]*settings.PutSetting, error) {
 	workspace, workflow := req.WorkspaceID, req.Workflow
 	for _, field := range []string{"workspaceId", "workflow"} {
 		if string(b.Raw(field)) == "false" { // as for required strings
@@ -109,7 +109,7 @@ func historySettings(s *base.Service, r *http.Request, b *fields.Object, req *ap
 	if b.Has("workflow") && workspace == "" {
 		b.Missing("workspaceId")
 	}
-	settings := []struct {
+	options := []struct {
 		field, setting string
 		value          *int64
 	}{
@@ -121,12 +121,12 @@ func historySettings(s *base.Service, r *http.Request, b *fields.Object, req *ap
 		{"keepBytes", state.SettingKeepBytes, req.KeepBytes},
 	}
 	base.RequestAuditRecord(r).AddSubject("workflow", workflow)
-	var puts []*core.PutSetting
-	for _, f := range settings {
+	var puts []*settings.PutSetting
+	for _, f := range options {
 		if !b.Has(f.field) {
 			continue
 		}
-		put := &core.PutSetting{Name: f.setting, Value: base.ValueOr(f.value, 0)}
+		put := &settings.PutSetting{Name: f.setting, Value: base.ValueOr(f.value, 0)}
 		switch {
 		case f.setting == state.SettingKeepBytes && workflow != "":
 			b.Reject(f.field, "not_scoped", f.field+" applies to a whole workspace, not to a single workflow")
@@ -162,13 +162,13 @@ func historySettings(s *base.Service, r *http.Request, b *fields.Object, req *ap
 }
 
 // removals returns the requests that remove the limits of a scope, other than those that puts set.
-func removals(req *apitype.SetHistoryRequest, puts []*core.PutSetting) (all []*core.PutSetting) {
+func removals(req *apitype.SetHistoryRequest, puts []*settings.PutSetting) (all []*settings.PutSetting) {
 	for _, name := range scopedLimits {
 		if req.WorkspaceID != "" {
 			name = state.ScopedName(name, req.WorkspaceID, req.Workflow)
 		}
-		if !slices.ContainsFunc(puts, func(put *core.PutSetting) bool { return put.Name == name }) {
-			all = append(all, &core.PutSetting{Name: name, Remove: true})
+		if !slices.ContainsFunc(puts, func(put *settings.PutSetting) bool { return put.Name == name }) {
+			all = append(all, &settings.PutSetting{Name: name, Remove: true})
 		}
 	}
 	return all

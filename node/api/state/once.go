@@ -12,8 +12,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 var onceStatuses = []state.OnceStatus{state.OnceRunning, state.OnceSucceeded, state.OnceFailed, state.OnceUnknown,
@@ -78,7 +79,7 @@ func OnceKey(s *base.Service, w http.ResponseWriter, r *http.Request, q *apitype
 
 func newOnceKeyDoc(v *state.View, k *state.OnceKey) apitype.OnceKey {
 	doc := apitype.OnceKey{Key: k.Key, Status: string(k.Status), Target: k.Target, ChangedAt: k.UsedAt,
-		WindowEndsAt: k.WindowEnd(), Generation: k.Generation(), IdempotencyKey: core.OnceIdempotencyKey(k)}
+		WindowEndsAt: k.WindowEnd(), Generation: k.Generation(), IdempotencyKey: query.OnceIdempotencyKey(k)}
 	if k.Execution != "" {
 		doc.StepID = k.Owner().StepID().String()
 	}
@@ -187,7 +188,7 @@ func SetOnceLifetime(s *base.Service, w http.ResponseWriter, r *http.Request, re
 	}
 	base.RequestAuditRecord(r).AddSubject("lifetimeMs", strconv.FormatInt(req.LifetimeMS, 10))
 	name := state.ScopedName(state.SettingOnceLifetime, req.WorkspaceID, "")
-	if _, err := s.DecideAsCaller(w, r, &core.PutSetting{Name: name, Value: req.LifetimeMS}); err != nil {
+	if _, err := s.DecideAsCaller(w, r, &settings.PutSetting{Name: name, Value: req.LifetimeMS}); err != nil {
 		return err
 	}
 	return s.WaitApplied(r.Context(), w)

@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 )
 
 // Variables serves the variables of a workspace that have a value or a lock, by name.
@@ -50,7 +51,7 @@ func Variable(s *base.Service, w http.ResponseWriter, r *http.Request) (*apitype
 	if err != nil {
 		return nil, err
 	}
-	if err := core.CheckVariableName(name); err != nil {
+	if err := variables.CheckVariableName(name); err != nil {
 		return nil, err
 	}
 	v := snap.View
@@ -145,7 +146,7 @@ func SetVariable(s *base.Service, w http.ResponseWriter, r *http.Request, b *fie
 	if err != nil {
 		return err
 	}
-	q := &core.SetVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Value: value}
+	q := &variables.SetVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Value: value}
 	return s.ChangeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
@@ -157,12 +158,12 @@ func restoreVariable(s *base.Service, w http.ResponseWriter, r *http.Request, re
 	if err != nil {
 		return err
 	}
-	if err := core.CheckVariableName(req.Name); err != nil {
+	if err := variables.CheckVariableName(req.Name); err != nil {
 		return err
 	}
 	for x := range snap.View.VariableHistory(req.WorkspaceID, req.Name) {
 		if x.Version == req.Version && x.Value != nil {
-			q := &core.SetVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Value: *x.Value}
+			q := &variables.SetVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Value: *x.Value}
 			return s.ChangeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 		}
 	}
@@ -171,6 +172,6 @@ func restoreVariable(s *base.Service, w http.ResponseWriter, r *http.Request, re
 }
 
 func DeleteVariable(s *base.Service, w http.ResponseWriter, r *http.Request, req *apitype.DeleteStateRequest) error {
-	q := &core.DeleteVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	q := &variables.DeleteVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 	return s.ChangeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }

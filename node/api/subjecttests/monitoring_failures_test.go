@@ -21,7 +21,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	schedruns "github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -115,7 +117,7 @@ func TestFailureGroups(t *testing.T) {
 		if n, _ := q.change(apitype.ChangeRunsRequest{Action: "dismiss", Filter: apitype.RunSelection{Failure: group.ID}}); n != 3 || q.failures().Total != 5 {
 			t.Errorf("dismissed %d, leaving %+v", n, q.failures())
 		}
-		again := q.Must(&core.RerunStep{RequestID: apitest.RequestIDAt(q.Now()), Workspace: q.w, Step: group.Run.RunID + ":1"})
+		again := q.Must(&schedruns.RerunStep{RequestID: apitest.RequestIDAt(q.Now()), Workspace: q.w, Step: group.Run.RunID + ":1"})
 		q.Finish("s1", again.ExecutionID, raised("OSError", "a[k]", 1))
 		if g := q.failures().Groups[0]; g.ID != group.ID || g.Count != 1 || g.Run.Dismissed {
 			t.Errorf("a dismissed run that fails again: %+v", g)
@@ -184,7 +186,7 @@ func TestRetrySkipsRunsThatMayRepeatEffects(t *testing.T) {
 				if c.claims {
 					q.Must(&once.ClaimOnce{Session: "s1", Execution: id.String(), Key: "k"})
 				}
-				q.Finish("s1", core.Last(q.Store.View(), id).ID().String(), c.call)
+				q.Finish("s1", query.Last(q.Store.View(), id).ID().String(), c.call)
 				q.Finish("s1", root, c.root)
 				if c.changed {
 					q.deploy()

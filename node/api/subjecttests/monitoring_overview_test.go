@@ -17,8 +17,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/telemetry/health"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	schedruns "github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/google/go-cmp/cmp"
@@ -111,7 +113,7 @@ func TestOverviewRecovery(t *testing.T) {
 	job := func(r archive.Run, arguments uint64) archive.Run { // the others are from older versions
 		r.Job = archive.Job{ArgumentsHash: arguments, Tries: []archive.Try{{DueAt: r.CreatedAt}}}
 		if r.Outcome == failed.String() {
-			r.Failure = &archive.Failure{ErrorKey: core.ErrorKey{Type: "OSError"}}
+			r.Failure = &archive.Failure{ErrorKey: query.ErrorKey{Type: "OSError"}}
 		}
 		return r
 	}
@@ -194,7 +196,7 @@ func TestOverviewSlowRunsAndLimits(t *testing.T) {
 	m.Submit(w, "m", "long")
 	first := m.Submit(w, "m", "quick") // only its rerun is slow
 	m.Finish("s1", first.ExecutionID, state.Result{Type: state.ResultError, Error: &state.Error{Type: "OSError"}})
-	m.Must(&core.RerunStep{RequestID: apitest.RequestIDAt(m.Now()), Workspace: w, Step: first.RunID + ":1"})
+	m.Must(&schedruns.RerunStep{RequestID: apitest.RequestIDAt(m.Now()), Workspace: w, Step: first.RunID + ":1"})
 	for i := range 10 {
 		run := archive.Run{Module: "m", Target: "quick", CreatedAt: start - runs.Hour, CompletedAt: start - runs.Hour + 1000, Outcome: state.ResultValue.String()}
 		if i%2 == 0 {
@@ -299,10 +301,10 @@ func TestOverviewHidesRunOfBaseWorkspace(t *testing.T) {
 	s, w := m.Server(nil)
 	run := m.Submit(w, "shop", "payroll", state.Value{Data: []byte(`"salaries"`)}).RunID
 	dev := m.Must(&workspaces.CreateWorkspace{Project: "default", Name: "dev", Base: w}).WorkspaceID
-	m.Must(&core.OpenSession{Session: "s1", Project: "default", Workspace: "dev", Node: "n1", NodeName: "alpha", Boot: "1", Slots: 1,
+	m.Must(&sessions.OpenSession{Session: "s1", Project: "default", Workspace: "dev", Node: "n1", NodeName: "alpha", Boot: "1", Slots: 1,
 		Targets: []state.DeclaredTarget{apitest.WorkflowTarget("shop", "payroll")}, Schema: m.Store.View().Schema()})
-	m.Soft.Sessions["s1"] = core.SoftSession{Serves: map[state.Class]bool{{Workspace: dev, Module: "shop", Target: "payroll", Type: state.TypeWorkflow}: true}}
-	execution := m.Must(&core.RerunStep{RequestID: apitest.RequestIDAt(m.Now()), Workspace: dev, Step: run + ":1"}).ExecutionID
+	m.Soft.Sessions["s1"] = query.SoftSession{Serves: map[state.Class]bool{{Workspace: dev, Module: "shop", Target: "payroll", Type: state.TypeWorkflow}: true}}
+	execution := m.Must(&schedruns.RerunStep{RequestID: apitest.RequestIDAt(m.Now()), Workspace: dev, Step: run + ":1"}).ExecutionID
 	input := m.Must(&calls.SubmitInput{Session: "s1", Execution: execution, Number: 1, Template: "Pay?"}).InputID
 	m.Must(&calls.AddDependency{Session: "s1", Execution: execution, On: []string{input}})
 	if q := apitest.GetOverview(t, s, dev).Questions; len(q) != 1 || !cmp.Equal(q[0].Run, apitype.RunSummary{RunID: run}) {
@@ -368,8 +370,8 @@ func TestOverviewKeepsFailureAfterCancelledRetry(t *testing.T) {
 		first := m.Submit(w, "m", "flow")
 		m.Finish("s1", first.ExecutionID, result)
 		for range 2 {
-			retry := m.Must(&core.RerunStep{RequestID: apitest.RequestIDAt(m.Now()), Workspace: w, Step: first.RunID + ":1"}).ExecutionID
-			m.Must(&core.Cancel{Workspace: w, Execution: retry})
+			retry := m.Must(&schedruns.RerunStep{RequestID: apitest.RequestIDAt(m.Now()), Workspace: w, Step: first.RunID + ":1"}).ExecutionID
+			m.Must(&schedruns.Cancel{Workspace: w, Execution: retry})
 			v := m.Store.View()
 			root := v.LatestAttempt(state.StepID{Run: first.RunID, Number: 1})
 			archived := archive.NewRunPreview(v, first.RunID, root, root)

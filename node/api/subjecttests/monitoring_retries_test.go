@@ -12,6 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	schedruns "github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 var hourlyRetry = &state.Retries{Limit: new(1), BackoffMin: runs.Hour, BackoffMax: runs.Hour}
@@ -123,7 +125,7 @@ func TestSuccessWithAnotherKeyHidesNothing(t *testing.T) {
 		}
 		time.Sleep(core.IdempotencyWindow * time.Millisecond)
 		again := job("january", returned)
-		q.Must(&core.RerunStep{RequestID: apitest.RequestIDAt(q.Now()), Workspace: q.w, Step: again + ":1"})
+		q.Must(&schedruns.RerunStep{RequestID: apitest.RequestIDAt(q.Now()), Workspace: q.w, Step: again + ":1"})
 		if q.failures().Total != 0 {
 			t.Error("a success with the same key has not resolved the failure, or its rerun has reopened it")
 		}
@@ -153,7 +155,7 @@ func TestRollbackTarget(t *testing.T) {
 			d.Versions = append(d.Versions, state.DeployedVersion{Number: i + 1, Code: string(code), From: numbers[code]})
 			numbers[code] = i + 1
 		}
-		if got := runs.RollbackTarget(state.New().View(), d, core.GroupVersions{First: tt.first, Returned: tt.returned}, tt.age); got != tt.want {
+		if got := runs.RollbackTarget(state.New().View(), d, query.GroupVersions{First: tt.first, Returned: tt.returned}, tt.age); got != tt.want {
 			t.Errorf("%s: got %d, want %d", name, got, tt.want)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/streams"
 )
 
 func TestAwaitStream(t *testing.T) {
@@ -37,11 +37,11 @@ func TestAwaitStream(t *testing.T) {
 			return m.Must(&calls.SubmitStep{Session: "s1", Parent: run.ExecutionID, Number: n, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
 		}
 		first, second := call(1), call(2)
-		m.Must(&core.OpenStream{Session: "s1", Execution: second})
+		m.Must(&streams.OpenStream{Session: "s1", Execution: second})
 		expect(await(1, 0), apitype.AwaitedStream{Step: 2}) // the first call may still open a stream
 		go func() {
 			synctest.Wait()
-			m.Must(&core.OpenStream{Session: "s1", Execution: first})
+			m.Must(&streams.OpenStream{Session: "s1", Execution: first})
 		}()
 		expect(await(1, 0), apitype.AwaitedStream{StreamID: run.RunID + ":2_0", Step: 2})
 		for _, e := range []string{first, second} {

@@ -11,6 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -42,9 +44,9 @@ func TestWhyOverHTTP(t *testing.T) {
 	check("quorum", "is queued")
 	m.NoQuorum = false
 	apitest.CheckRefusal(t, apitest.DoRequest(s, "GET", path+"&step=7", ""), 404, "not_found", nil)
-	m.Must(&core.Cancel{Workspace: w, Execution: run + ":1:1"})
+	m.Must(&runs.Cancel{Workspace: w, Execution: run + ":1:1"})
 	m.OpenSession("S1", "n1", "alpha", apitest.WorkflowTarget("shop.flows", "t"))
-	m.Soft.Sessions["S1"] = core.SoftSession{Serves: m.Soft.Sessions["S1"].Serves, Running: 4}
+	m.Soft.Sessions["S1"] = query.SoftSession{Serves: m.Soft.Sessions["S1"].Serves, Running: 4}
 	for _, priority := range []int{3, 2, 1} {
 		run = m.Must(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "shop.flows", Target: "t", Options: state.Options{Priority: &priority}}).RunID
 	}

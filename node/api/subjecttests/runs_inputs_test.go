@@ -13,8 +13,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/runs"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	schedruns "github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -40,7 +42,7 @@ func TestInputDocuments(t *testing.T) {
 		m.Must(&calls.RespondInput{RequestID: ulidAt(m.Now()), Input: run + "/i" + strconv.Itoa(i+1), Value: state.Value{Data: []byte(value)}})
 	}
 	m.Must(&calls.DismissInput{RequestID: ulidAt(m.Now()), Input: run + "/i3"})
-	m.Must(&core.CancelHandles{Session: "sess1", Execution: run + ":1:1", Handles: []string{run + "/i4"}})
+	m.Must(&schedruns.CancelHandles{Session: "sess1", Execution: run + ":1:1", Handles: []string{run + "/i4"}})
 	get("input_value", "i1")
 	get("input_false", "i2")
 	get("input_dismissed", "i3")
@@ -133,7 +135,7 @@ func TestQuestionsShowFiles(t *testing.T) {
 	m, s, _, run := apitest.NodeWithInputs(t)
 	var want []string
 	for i := range 7 {
-		a := m.Must(&core.PersistAsset{Session: "sess1", Execution: run + ":1:1", Name: "plot", Count: 2, Size: int64(i), BlobKey: blob.KeyOf([]byte{byte(i)})})
+		a := m.Must(&assets.PersistAsset{Session: "sess1", Execution: run + ":1:1", Name: "plot", Count: 2, Size: int64(i), BlobKey: blob.KeyOf([]byte{byte(i)})})
 		want = append(want, a.Asset.ID)
 	}
 	files := func() (ids []string) {

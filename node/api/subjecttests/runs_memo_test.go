@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	schedruns "github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 )
@@ -29,7 +30,7 @@ func TestMemoInTheRunDocument(t *testing.T) {
 			Type: state.TypeTask, Arguments: []state.Value{{Data: []byte(argument)}}, Memo: memo, CallOptions: calls.CallOptions{Group: group}})
 	}
 	first := call("1", nil, nil)
-	rerun := m.Must(&core.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: first.StepID})
+	rerun := m.Must(&schedruns.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: first.StepID})
 	watch := runs.NewRunWatch(runs.VisibleRun{Run: m.Store.View().Run(got.RunID)})
 	watch.Scan(m.Store.View())
 	for range 3 { // three memo hits on the rerun

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/oklog/ulid/v2"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/api/apitest"
@@ -15,6 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/oklog/ulid/v2"
 )
 
 // newProgressFixture gives each decision its own millisecond, as a rerun is later than the calls
@@ -81,10 +81,10 @@ func TestProgress(t *testing.T) {
 	expect("", `7/null "Publish?" true 0`)
 	expect("&questions=5", `7/null "Publish?" true 3`)
 
-	m.Must(&core.Cancel{Workspace: w, Execution: workflow})
+	m.Must(&runs.Cancel{Workspace: w, Execution: workflow})
 	expect("", `7/null "Saving" false 0`)
 	m.Metrics.List = slices.DeleteFunc(m.Metrics.List, func(e journal.Entry) bool { return e.ExecutionID == task }) // it has no row
-	m.Must(&core.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: run.RunID + ":1"})
+	m.Must(&runs.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: run.RunID + ":1"})
 	expect("", `0/null "" false 0`)
 
 	apitest.CheckRefusal(t, apitest.DoRequest(s, "GET", path+"Rnone", ""), 404, "not_found", nil)
@@ -107,9 +107,9 @@ func TestRerunDropsTheProgressOfAnUnfinishedCall(t *testing.T) {
 		}
 		return p.Count
 	}
-	m.Must(&core.Cancel{Workspace: w, Execution: run.ExecutionID})
+	m.Must(&runs.Cancel{Workspace: w, Execution: run.ExecutionID})
 	before := count()
-	m.Must(&core.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: run.RunID + ":1"})
+	m.Must(&runs.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: run.RunID + ":1"})
 	if after := count(); before != 6 || after != 0 {
 		t.Errorf("the count is %v before the rerun and %v after it, want 6 and 0", before, after)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/streams"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -18,9 +18,9 @@ func TestReadStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w := apitest.NewWatchFixture(t)
 		a := m.Submit(w, "m", "flow")
-		id := m.Must(&core.OpenStream{Session: "s1", Execution: a.ExecutionID}).Stream
+		id := m.Must(&streams.OpenStream{Session: "s1", Execution: a.ExecutionID}).Stream
 		write := func(first int64, ending *state.StreamEnd, items ...string) {
-			r := &core.WriteStream{Session: "s1", Execution: a.ExecutionID, First: first, Ending: ending}
+			r := &streams.WriteStream{Session: "s1", Execution: a.ExecutionID, First: first, Ending: ending}
 			for _, item := range items {
 				r.Items = append(r.Items, state.Value{Data: []byte(item), Pickle: "gA=="})
 			}

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	schedruns "github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 )
@@ -80,7 +80,7 @@ func TestRerunAt(t *testing.T) {
 	m, s, w, names := apitest.NodeWithRuns(t)
 	for id, name := range names {
 		if name == "broken" {
-			m.Must(&core.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: id + ":1"})
+			m.Must(&schedruns.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: id + ":1"})
 		}
 	}
 	var page apitype.RunPage

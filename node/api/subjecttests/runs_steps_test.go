@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/google/go-cmp/cmp"
@@ -104,7 +105,7 @@ func TestStepSummariesIncludeDependenciesAssetsAndPriority(t *testing.T) {
 	first := call(1)
 	second := call(2, first)
 	call(3, first, second, first)
-	asset := m.Must(&core.PersistAsset{Session: "s1", Execution: first, Name: "plot", Count: 2, Size: 9, BlobKey: blob.KeyOf([]byte("list"))}).Asset.ID
+	asset := m.Must(&assets.PersistAsset{Session: "s1", Execution: first, Name: "plot", Count: 2, Size: 9, BlobKey: blob.KeyOf([]byte("list"))}).Asset.ID
 
 	var doc apitype.Steps
 	if err := json.Unmarshal(apitest.DoRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+a.RunID+"/steps", "").Body.Bytes(), &doc); err != nil {

@@ -14,7 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/runs"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/streams"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -23,11 +24,11 @@ func TestShowStream(t *testing.T) {
 	t.Parallel()
 	m, s, w := apitest.NewWatchFixture(t)
 	a := m.Submit(w, "m", "flow")
-	id := m.Must(&core.OpenStream{Session: "s1", Execution: a.ExecutionID}).Stream
+	id := m.Must(&streams.OpenStream{Session: "s1", Execution: a.ExecutionID}).Stream
 	write := func(items int, ending *state.StreamEnd) {
 		v := m.Store.View()
 		parsed, _ := state.ParseStreamID(id)
-		r := &core.WriteStream{Session: "s1", Execution: a.ExecutionID, First: v.StreamLength(parsed), Ending: ending}
+		r := &streams.WriteStream{Session: "s1", Execution: a.ExecutionID, First: v.StreamLength(parsed), Ending: ending}
 		for n := range items {
 			r.Items = append(r.Items, state.Value{Data: fmt.Append(nil, r.First+int64(n))})
 		}
@@ -95,16 +96,16 @@ func TestStepsShowStreams(t *testing.T) {
 			}
 		}
 		expect()
-		m.Must(&core.OpenStream{Session: "s1", Execution: a.ExecutionID})
+		m.Must(&streams.OpenStream{Session: "s1", Execution: a.ExecutionID})
 		expect("open")
-		m.Must(&core.OpenStream{Session: "s1", Execution: a.ExecutionID, Position: 1})
+		m.Must(&streams.OpenStream{Session: "s1", Execution: a.ExecutionID, Position: 1})
 		expect("open", "open")
-		m.Must(&calls.SaveCheckpoints{Session: "s1", Execution: a.ExecutionID, Writes: []core.CheckpointWrite{
+		m.Must(&calls.SaveCheckpoints{Session: "s1", Execution: a.ExecutionID, Writes: []query.CheckpointWrite{
 			{Name: "page", Value: &state.Value{Data: []byte("7")}}, {Name: "_cursor", Value: &state.Value{Data: []byte("1")}}}})
 		m.Finish("s1", a.ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
 		expect("open", "open")
 		time.Sleep(time.Second)
-		m.Must(&core.WriteStream{Session: "s1", Execution: a.ExecutionID, Items: []state.Value{{Data: []byte("5")}}, Ending: &state.StreamEnd{Reason: "complete"}})
+		m.Must(&streams.WriteStream{Session: "s1", Execution: a.ExecutionID, Items: []state.Value{{Data: []byte("5")}}, Ending: &state.StreamEnd{Reason: "complete"}})
 		expect("complete", "open")
 
 		var doc apitype.StepDoc

@@ -7,7 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // TestSuspension checks that a suspended execution gets a successor attempt, that the queue shows
@@ -19,7 +20,7 @@ func TestSuspension(t *testing.T) {
 	m.OpenSession("s1", "n1", "alpha", apitest.WorkflowTarget("m", "t"))
 	got := apitest.Submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})
 	child := m.Must(&calls.SubmitStep{Session: "s1", Parent: got.ExecutionID, Number: 1, Module: "m", Target: "other", Type: state.TypeTask}).ExecutionID
-	m.Must(&core.Suspend{Session: "s1", Execution: got.ExecutionID, Handles: []state.Reference{{Kind: state.KindExecution, ID: child}}})
+	m.Must(&executions.Suspend{Session: "s1", Execution: got.ExecutionID, Handles: []state.Reference{{Kind: state.KindExecution, ID: child}}})
 	doc := apitest.DoRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+got.RunID, "").Body.String()
 	if !strings.Contains(doc, `"result":{"type":"suspended","createdBy":null,"successor":2}`) {
 		t.Error(doc)
@@ -32,7 +33,7 @@ func TestSuspension(t *testing.T) {
 	if doc := apitest.DoRequest(s, "GET", await, "").Body.String(); !strings.Contains(doc, `"done":false`) {
 		t.Error(doc)
 	}
-	m.Must(&core.Cancel{Workspace: w, Execution: child})
+	m.Must(&runs.Cancel{Workspace: w, Execution: child})
 	queue = apitest.DoRequest(s, "GET", "/topics/workspaces/"+w+"/queue", "").Body.String()
 	if !strings.Contains(queue, `"dependencies":[]`) {
 		t.Error(queue)

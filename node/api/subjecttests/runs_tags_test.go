@@ -8,7 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/node/api/runs"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -17,7 +18,7 @@ func TestTags(t *testing.T) {
 	t.Parallel()
 	m := apitest.NewMemoryNode(t)
 	s, w := m.Server(nil)
-	m.Must(&core.OpenSession{Session: "s1", Project: "default", Workspace: "default", Node: "n1", NodeName: "alpha", Boot: "1",
+	m.Must(&sessions.OpenSession{Session: "s1", Project: "default", Workspace: "default", Node: "n1", NodeName: "alpha", Boot: "1",
 		Slots: 4, Targets: []state.DeclaredTarget{apitest.WorkflowTarget("m", "t")}, Provides: state.Tags{"region": {"eu"}}, Accepts: state.Tags{"disk": {"ssd"}}})
 	got := apitest.Submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{},
 		"requires": map[string]any{"gpu": true, "cpu": false, "region": "eu", "disk": []string{"ssd", "nvme"}, "off": []string{}}})
@@ -45,12 +46,12 @@ func TestTags(t *testing.T) {
 	if entry.Reason == nil || *entry.Reason != "no node that serves the workflow m/t provides cpu:false; available: region:eu" {
 		t.Errorf("unexpected reason %v", entry.Reason)
 	}
-	var sessions map[string]apitype.Session
-	read("/sessions", &sessions)
-	if s := sessions["s1"]; cmp.Diff(map[string][]string{"node": {"alpha"}, "region": {"eu"}}, s.Provides) != "" || cmp.Diff(map[string][]string{"disk": {"ssd"}}, s.Accepts) != "" {
+	var listed map[string]apitype.Session
+	read("/sessions", &listed)
+	if s := listed["s1"]; cmp.Diff(map[string][]string{"node": {"alpha"}, "region": {"eu"}}, s.Provides) != "" || cmp.Diff(map[string][]string{"disk": {"ssd"}}, s.Accepts) != "" {
 		t.Errorf("%+v", s)
 	}
-	m.Must(&core.UpdateSession{Session: "s1", Targets: []state.DeclaredTarget{apitest.WorkflowTarget("m", "t")}})
+	m.Must(&sessions.UpdateSession{Session: "s1", Targets: []state.DeclaredTarget{apitest.WorkflowTarget("m", "t")}})
 	if s := m.Store.View().Session("s1"); cmp.Diff(state.Tags{"node": {"alpha"}, "region": {"eu"}}, s.Provides) != "" {
 		t.Error("an update removed the tags")
 	}
@@ -60,12 +61,12 @@ func TestTags(t *testing.T) {
 func TestSameNodeTagShowsNodeName(t *testing.T) {
 	t.Parallel()
 	m := apitest.NewMemoryNode(t)
-	m.Must(&core.OpenSession{Session: "s1", Project: "default", Workspace: "default", Node: "01ABC", NodeName: "alpha one", Boot: "1", Slots: 4})
+	m.Must(&sessions.OpenSession{Session: "s1", Project: "default", Workspace: "default", Node: "01ABC", NodeName: "alpha one", Boot: "1", Slots: 4})
 	view := m.Store.View()
 	for _, c := range []struct{ required, want state.Tags }{
 		{nil, state.Tags{}},
 		{state.Tags{"gpu": {"a"}}, state.Tags{"gpu": {"a"}}},
-		{state.Tags{"gpu": {"a"}, core.SameNode: {"01ABC"}}, state.Tags{"gpu": {"a"}, "node": {"alpha-one"}}},
+		{state.Tags{"gpu": {"a"}, query.SameNode: {"01ABC"}}, state.Tags{"gpu": {"a"}, "node": {"alpha-one"}}},
 	} {
 		if diff := cmp.Diff(map[string][]string(c.want), runs.RequiredTags(view, c.required)); diff != "" {
 			t.Error(diff)

@@ -15,7 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -185,7 +185,7 @@ func TestAwaitRun(t *testing.T) {
 			t.Errorf("zero timeout: %+v after %s", doc, time.Since(start))
 		}
 		time.AfterFunc(1700*time.Millisecond, func() {
-			m.Must(&core.Cancel{Workspace: w, Execution: a.ExecutionID})
+			m.Must(&runs.Cancel{Workspace: w, Execution: a.ExecutionID})
 		})
 		start = time.Now()
 		if doc := await(""); !doc.Done || doc.Result.Type != "cancelled" || time.Since(start) != 1700*time.Millisecond {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 func TestSubmitAndAwait(t *testing.T) {
@@ -37,7 +37,7 @@ func TestSubmitAndAwait(t *testing.T) {
 				t.Fatalf("the ID has not been sent before the wait: %+v, %v", submitted, err)
 			}
 			if finishes {
-				m.Must(&core.Cancel{Workspace: w, Execution: submitted.ExecutionID})
+				m.Must(&runs.Cancel{Workspace: w, Execution: submitted.ExecutionID})
 			}
 			<-done
 			var outcome apitype.SubmittedOutcome

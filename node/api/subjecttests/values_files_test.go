@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/node/api/values"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 func TestUploadedFileAsArgument(t *testing.T) {
@@ -24,7 +24,7 @@ func TestUploadedFileAsArgument(t *testing.T) {
 		apitest.CheckRefusal(t, apitest.DoRequest(s, "PUT", path+url.QueryEscape(name), "x"), 400, "bad_request", map[string]any{"name": "invalid"})
 	}
 	file := apitest.DecodeReply[apitype.File](t, apitest.DoRequest(s, "PUT", path+url.QueryEscape("Umsätze 2026.csv"), "a;b"))
-	m.Must(&core.DeleteAssets{Assets: []string{file.Asset}, Before: m.Now() + auth.UploadWindow/2})
+	m.Must(&assets.DeleteAssets{Assets: []string{file.Asset}, Before: m.Now() + auth.UploadWindow/2})
 	if a := m.Store.View().Asset(file.Asset); a == nil || a.Entry.Path != "Umsätze 2026.csv" || a.Size != 3 {
 		t.Fatalf("uploaded asset = %+v", a)
 	}

@@ -16,6 +16,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -138,14 +140,14 @@ func TestAwaitCallsListsNestedRuns(t *testing.T) {
 	t.Parallel()
 	m := apitest.NewMemoryNode(t)
 	_, w := m.Server(nil)
-	m.Must(&core.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", NodeName: "n", Boot: "1", Slots: 9,
+	m.Must(&sessions.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", NodeName: "n", Boot: "1", Slots: 9,
 		Schema: state.Supported.MaxSchema(), Targets: []state.DeclaredTarget{state.SentCodeOffer("3.12")}})
-	m.Soft.Sessions["S"] = core.SoftSession{}
+	m.Soft.Sessions["S"] = query.SoftSession{}
 	run := m.Must(&connections.OpenConnection{RequestID: apitest.RequestIDAt(m.Now()), Workspace: w, Name: "notebook", Python: "3.12"}).RunID
 	workflow := apitest.SentTask(3, "flow")
 	workflow.Type = state.TypeWorkflow
 	ids := m.Must(&connections.SubmitCalls{Workspace: w, Run: run, Calls: []calls.SubmitStep{apitest.SentTask(1, "leaf"), apitest.SentTask(2, "caller"), workflow}}).Executions.IDs
-	rootOf := func(call string) string { return core.Visible(m.Store.View(), w, call).Result.Link }
+	rootOf := func(call string) string { return query.Visible(m.Store.View(), w, call).Result.Link }
 	callWorkflow := func(parent string) (root string) {
 		call := workflow
 		call.Session, call.Parent = "S", parent
@@ -186,7 +188,7 @@ func TestSentCodeOfferIsNotListed(t *testing.T) {
 	t.Parallel()
 	m := apitest.NewMemoryNode(t)
 	_, w := m.Server(nil)
-	m.Must(&core.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", NodeName: "n", Boot: "1", Slots: 1,
+	m.Must(&sessions.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", NodeName: "n", Boot: "1", Slots: 1,
 		Targets: []state.DeclaredTarget{state.SentCodeOffer("3.12")}})
 	if targets := machines.NewSessionsDoc(m.Store.View(), w, nil)["S"].Targets; len(targets) > 0 {
 		t.Errorf("targets = %v", targets)

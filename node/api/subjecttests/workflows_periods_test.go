@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/api/apitest"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 )
 
 // newPipelineServer returns a node on which nightly has called daily for the previous day, for five years
@@ -22,7 +22,7 @@ import (
 func newPipelineServer(t *testing.T) (*api.Server, string) {
 	m := apitest.NewMemoryNode(t)
 	s, w := m.Server(nil)
-	m.Must(core.RaiseSchemaNow())
+	m.Must(membership.RaiseSchemaNow())
 	m.Register(w, "shop", map[string]apitype.Definition{"nightly": {}, "daily": {}, "weekly": {}, "idle": {}})
 	due := func(day int) time.Time { return time.Date(2026, 1, day, 2, 0, 0, 0, time.UTC) }
 	success := func(target string, key state.PeriodKey, at time.Time) *state.Period {

@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 )
@@ -25,7 +26,7 @@ func TestSearch(t *testing.T) {
 	m.Must(&deployments.RegisterManifests{Workspace: w, Modules: []core.ModuleManifest{
 		{Module: "shop.orders", Workflows: []core.WorkflowDefinition{flow("daily_report"), flow("orderAll")}},
 		{Module: "shop.mail", Workflows: []core.WorkflowDefinition{flow("report")}}}})
-	m.Must(&core.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", NodeName: "n", Boot: "1", Slots: 1,
+	m.Must(&sessions.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", NodeName: "n", Boot: "1", Slots: 1,
 		Targets: []state.DeclaredTarget{{Module: "shop.mail", Name: "send_report", Type: state.TypeTask}}})
 	m.Must(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "shop.mail", Target: "report"})
 	for query, want := range map[string][]string{

@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 )
@@ -127,7 +127,7 @@ func TestSubmitDeferred(t *testing.T) {
 	if got := result(); got != ref+`null}` {
 		t.Error(got)
 	}
-	m.Must(&core.Cancel{Workspace: w, Execution: second.ExecutionID})
+	m.Must(&runs.Cancel{Workspace: w, Execution: second.ExecutionID})
 	if got := result(); !strings.HasPrefix(got, ref+`{"type":"cancelled"`) {
 		t.Error(got)
 	}
@@ -196,7 +196,7 @@ func TestRerun(t *testing.T) {
 	m := apitest.NewMemoryNode(t)
 	s, w := m.Server(nil)
 	got := apitest.Submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})
-	m.Must(&core.Cancel{Workspace: w, Execution: got.ExecutionID})
+	m.Must(&runs.Cancel{Workspace: w, Execution: got.ExecutionID})
 	body := `{"workspaceId":"` + w + `","stepId":"` + got.StepID + `"}`
 	apitest.CheckRefusal(t, apitest.DoRequest(s, "POST", "/api/rerun_step", body, "X-Project", "acme"), 404, "not_found", nil)
 	apitest.CheckRefusal(t, apitest.DoRequest(s, "POST", "/api/rerun_step", `{}`), 400, "bad_request", apitest.Details{"workspaceId": "required", "stepId": "required"})

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
@@ -119,7 +120,7 @@ func NewResultDoc(v *state.View, r *state.Result) any {
 	case state.ResultDeferred, state.ResultCached, state.ResultSpawned:
 		out := apitype.LinkedResult{Type: name, Execution: NewExecRef(v, r.Link, "", "")}
 		if id, ok := state.ParseExecutionID(r.Link); ok {
-			out.Result = NewResultDoc(v, core.Outcome(v, id))
+			out.Result = NewResultDoc(v, query.Outcome(v, id))
 		}
 		return out
 	case state.ResultCancelled:

@@ -11,7 +11,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/value/celeryreport"
 	"github.com/coflux-mesh/coflux/scheduler/celery"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // RevokeTasks revokes Celery tasks.
@@ -22,7 +21,7 @@ func RevokeTasks(s *base.Service, w http.ResponseWriter, r *http.Request, req *a
 		return nil, err
 	}
 	base.RequestAuditRecord(r).AddSubject("tasks", strings.Join(req.TaskIDs, " "))
-	if _, err := s.DecideAsCaller(w, r, &core.RevokeTasks{Workspace: req.WorkspaceID, IDs: req.TaskIDs, Terminate: req.Terminate}); err != nil {
+	if _, err := s.DecideAsCaller(w, r, &celery.RevokeTasks{Workspace: req.WorkspaceID, IDs: req.TaskIDs, Terminate: req.Terminate}); err != nil {
 		return nil, err
 	}
 	return &struct{}{}, nil

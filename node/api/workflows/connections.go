@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // maxAwaitedCalls is the maximum number of calls that one request can wait for.
@@ -146,7 +147,7 @@ func AwaitCalls(s *base.Service, w http.ResponseWriter, r *http.Request, b *fiel
 func NewAwaitedCallsDoc(v *state.View, workspace string, executions []string) *apitype.AwaitedCalls {
 	doc := &apitype.AwaitedCalls{Calls: map[string]apitype.AwaitedRun{}, Started: []string{}, Runs: map[string]string{}, NestedRuns: map[string][]string{}, NestedRunTotals: map[string]int{}}
 	for _, name := range executions {
-		e := core.Visible(v, workspace, name)
+		e := query.Visible(v, workspace, name)
 		if e == nil {
 			doc.Calls[name] = apitype.AwaitedRun{Status: "missing", Reasons: []string{"execution " + name + " does not exist in this workspace"}}
 			continue
@@ -154,7 +155,7 @@ func NewAwaitedCallsDoc(v *state.View, workspace string, executions []string) *a
 		if e.Result != nil && e.Result.Type == state.ResultSpawned {
 			doc.Runs[name] = state.ExtractRunID(e.Result.Link)
 		}
-		if result := core.Outcome(v, e.ID()); result != nil {
+		if result := query.Outcome(v, e.ID()); result != nil {
 			doc.Calls[name] = runs.NewAwaitedRun(v, result)
 			step := e.ID().StepID()
 			if run := doc.Runs[name]; run != "" {

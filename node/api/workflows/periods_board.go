@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
@@ -209,7 +210,7 @@ func (l *boardLoader) isOneOff(workflow string) bool {
 	for indexed := range l.newestRuns(module, target) {
 		v, _ := l.archive.WithRun(l.ctx, l.index.View, indexed.ID()) // without the run if it cannot be read
 		if run := v.Run(indexed.ID()); run != nil {
-			if periods.PlaceOf(&state.Period{PeriodKey: core.PeriodKeyOf(v, run)}).Day != "" {
+			if periods.PlaceOf(&state.Period{PeriodKey: query.PeriodKeyOf(v, run)}).Day != "" {
 				return false
 			}
 		}

@@ -6,8 +6,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
@@ -35,12 +35,12 @@ func newPeriodDoc(v *state.View, workflow string, p *listedPeriod) apitype.Perio
 		RunningRunID: p.RunningRun,
 		Skipped:      p.Skipped,
 	}
-	for name, value := range core.DecodeKeyArguments(p.Arguments) {
+	for name, value := range query.DecodeKeyArguments(p.Arguments) {
 		doc.Arguments[name] = value
 	}
 	if p.Run != "" {
 		doc.EndedAt = p.EndedAt
-		doc.RunDeleted = core.IsDeleted(v, p.Run) || (v.Run(p.Run) == nil && v.PackByRun(p.Run) == nil)
+		doc.RunDeleted = query.IsDeleted(v, p.Run) || (v.Run(p.Run) == nil && v.PackByRun(p.Run) == nil)
 	}
 	for _, cause := range p.Causes[:min(len(p.Causes), maxPeriodCauses)] {
 		doc.Causes = append(doc.Causes, newCauseDoc(cause, p.Zone))

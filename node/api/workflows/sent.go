@@ -17,6 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // pythonRelease matches a Python release without its patch number.
@@ -68,7 +69,7 @@ func findRuntime(s *base.Service, w http.ResponseWriter, r *http.Request, worksp
 // runtimeHosts returns the nodes that have a runtime, or an error that explains why no node has it.
 func runtimeHosts(s *base.Service, v *state.View, workspace *state.Workspace, runtime state.Runtime) (*apitype.RuntimeHosts, error) {
 	doc := &apitype.RuntimeHosts{Skipped: map[string]string{}}
-	hint := core.ServeAdvice(workspace.Name) + ", or use another workspace"
+	hint := query.ServeAdvice(workspace.Name) + ", or use another workspace"
 	hosts := s.Modules.CodeHosts(workspace, runtime.Code)
 	hosts = slices.DeleteFunc(hosts, func(host apitype.DeploymentHost) bool { return host.IsSuspect })
 	for worker := range DeployedWorkers(v, workspace.ID) {

@@ -14,6 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // Submission is the body of submit_workflow, with arguments in the executor format. If Named is
@@ -140,7 +142,7 @@ func ParseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*Sub
 		return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "signature cannot be combined with namedArguments", Hint: "pass all arguments by name instead",
 			Details: map[string]string{"signature": "invalid"}}
 	}
-	sub.Options, sub.Given = definition.ParseOptions(b, req), core.ExplicitOptions(b.Names())
+	sub.Options, sub.Given = definition.ParseOptions(b, req), query.ExplicitOptions(b.Names())
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
@@ -166,7 +168,7 @@ func CancelExecution(s *base.Service, w http.ResponseWriter, r *http.Request, re
 	if err := s.CheckWorkspace(ctx, r, workspace); err != nil {
 		return nil, err
 	}
-	if _, err := s.DecideAsCaller(w, r, &core.Cancel{Workspace: workspace, Execution: execution, Force: req.Force, OnlyQueued: req.OnlyQueued}); err != nil {
+	if _, err := s.DecideAsCaller(w, r, &runs.Cancel{Workspace: workspace, Execution: execution, Force: req.Force, OnlyQueued: req.OnlyQueued}); err != nil {
 		return nil, err
 	}
 	return &struct{}{}, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -147,7 +148,7 @@ func prepareItem(s *base.Service, r *http.Request, workspace string, body json.R
 // decideItems sends prepared submissions to the leader until each has its outcome.
 func decideItems(s *base.Service, w http.ResponseWriter, r *http.Request, items []*bulkItem) error {
 	for len(items) > 0 {
-		req := &core.SubmitRuns{}
+		req := &runs.SubmitRuns{}
 		for _, item := range items {
 			req.Runs = append(req.Runs, new(item.SubmitRun))
 		}

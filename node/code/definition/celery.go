@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // setCeleryQueues validates the queues in a definition, and copies them to its registration.
@@ -20,10 +21,10 @@ func setCeleryQueues(w *core.WorkflowDefinition, d apitype.Definition) error {
 		if *limit < 1 {
 			return fmt.Errorf("the limit of the queue %q must be at least 1, not %d", queue, *limit)
 		}
-		w.QueueLimits = append(w.QueueLimits, state.DeclaredLimit{Name: core.QueueLimitPrefix + queue, Max: *limit})
+		w.QueueLimits = append(w.QueueLimits, state.DeclaredLimit{Name: query.QueueLimitPrefix + queue, Max: *limit})
 	}
 	if w.CeleryQueue = d.CeleryQueue; w.CeleryQueue == "" {
 		return nil
 	}
-	return core.CheckLabels(state.Labels{core.QueueLabel: w.CeleryQueue})
+	return core.CheckLabels(state.Labels{query.QueueLabel: w.CeleryQueue})
 }

@@ -10,13 +10,13 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tidwall/gjson"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/value/schema"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/tidwall/gjson"
 )
 
 // Limits of a definition.
@@ -87,7 +87,7 @@ func readDefinition(raw json.RawMessage) (d apitype.Definition, err error) {
 	if d.Instruction != nil {
 		d.Instruction = apitype.OrNil(*d.Instruction)
 	}
-	return d, errors.Join(checkDefinition(d), core.CheckTags(d.Requires))
+	return d, errors.Join(checkDefinition(d), query.CheckTags(d.Requires))
 }
 
 // checkDefinition validates a definition and returns the first error.

@@ -4,7 +4,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // parseTags converts and validates the "requires" field.
@@ -24,7 +24,7 @@ func checkTags(b *fields.Object, field string, tags state.Tags) state.Tags {
 	if len(tags) == 0 {
 		return nil
 	}
-	if err := core.CheckTags(tags); err != nil {
+	if err := query.CheckTags(tags); err != nil {
 		b.Reject(field, "invalid", field+": "+err.Error())
 	}
 	return tags

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/filescan"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
@@ -50,7 +50,7 @@ func ParseSource(raw json.RawMessage) (*state.Source, error) {
 		return nil, fmt.Errorf("invalid expect= in the trigger: %w", err)
 	}
 	if s.Node != "" {
-		s.Requires = map[string][]string{"node": {core.NodeTag(s.Node)}}
+		s.Requires = map[string][]string{"node": {query.NodeTag(s.Node)}}
 	}
-	return &s, core.CheckTags(s.Requires)
+	return &s, query.CheckTags(s.Requires)
 }

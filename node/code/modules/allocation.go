@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // DefaultSlots returns the default Concurrency for a number of CPUs.
@@ -17,7 +17,7 @@ func DefaultSlots(cpus int) int { return min(cpus+4, 32) }
 // Fit lowers the default slots, CPUs and memory to an allocation if FitAllocation is set. Otherwise
 // it returns a warning if they exceed the allocation. It never changes what the user has set.
 func (c *Settings) Fit(a confine.Allocation, hasConcurrency bool) (warning string) {
-	given, _ := core.ParseResources(c.Resources) // Validate reports errors
+	given, _ := query.ParseResources(c.Resources) // Validate reports errors
 	fitted := *c
 	var excess []string
 	if a.CPUs > 0 && !hasConcurrency && DefaultSlots(a.CPUs) < c.Concurrency {

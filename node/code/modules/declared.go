@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // DeclaredTargets returns the targets in the form that a session declares. Each target appears
@@ -56,7 +56,7 @@ func declaredTarget(t pyexec.Target, files string) state.DeclaredTarget {
 // packagesDigest returns a hash of the names and versions of the packages in an environment.Spec, or ""
 // if it has none. It is the same for all platforms.
 func packagesDigest(spec []byte) string {
-	packages := core.PackageVersions(spec)
+	packages := query.PackageVersions(spec)
 	if len(packages) == 0 {
 		return ""
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // manifest describes what a node can run. It is spread by gossip and is for display only: work is
@@ -54,7 +54,7 @@ func (m manifest) forWorkspace(w *state.Workspace) (manifest, bool) {
 	own.Pythons = m.Pythons
 	own.Slots = secondarySlots(m.Slots)
 	own.onDemand = true
-	return own, core.MatchesAnyPattern(m.Patterns, w.Name)
+	return own, query.MatchesAnyPattern(m.Patterns, w.Name)
 }
 
 // manifestModule is one module. If Error is set, it serves the Targets of its last good code, if

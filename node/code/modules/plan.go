@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // clientImport is what a client has found in code that it does not send.
@@ -125,7 +126,7 @@ func compareFunctions(kind state.TargetType, before, now map[string]pyexec.Targe
 	changes := apitype.FunctionChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
 	for _, name := range slices.Sorted(maps.Keys(now)) {
 		switch t := now[name]; {
-		case t.Type != string(kind) || t.Module == core.CeleryModule: // which has the built-in tasks of Celery
+		case t.Type != string(kind) || t.Module == query.CeleryModule: // which has the built-in tasks of Celery
 		case before[name].Type != t.Type:
 			changes.Added = append(changes.Added, name)
 		case describeFunction(t) != describeFunction(before[name]):

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // projectCode is what the stubs of a plan need to know about a deployment, or about a module of a node.
@@ -85,7 +85,7 @@ func planOwnStubs(plan *apitype.CodePlan, others map[string]projectCode, before,
 func planUnknownModules(plan *apitype.CodePlan, v *state.View, workspace string, before, now projectCode) {
 	for _, stub := range now.stubs {
 		isServed := v.DeploymentByModule(workspace, stub.Module) != nil ||
-			core.ServingNode(v, workspace, stub.Module) != ""
+			query.ServingNode(v, workspace, stub.Module) != ""
 		isOwn := slices.ContainsFunc(now.targets, func(t pyexec.Target) bool { return t.Module == stub.Module })
 		warning := fmt.Sprintf("nothing serves the module of the stub for %s, so its calls would wait", stubName(stub))
 		if !isServed && !isOwn && !slices.Contains(before.stubs, stub) && !slices.Contains(plan.Warnings, warning) {

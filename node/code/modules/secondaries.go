@@ -17,6 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // secondaryDir is the part of a node's data directory that has a directory for each secondary workspace, and
@@ -100,7 +101,7 @@ func (s *Secondaries) serves(w *state.Workspace) bool {
 	if s == nil || w == nil || !w.Live() || w.Project != s.Primary.Project || w.Name == s.Primary.Workspace {
 		return false
 	}
-	return core.MatchesAnyPattern(s.Patterns, w.Name) && w.ID != s.Primary.Agent.Workspace()
+	return query.MatchesAnyPattern(s.Patterns, w.Name) && w.ID != s.Primary.Agent.Workspace()
 }
 
 // Run starts the workspaces that are in demand, and removes the files of those that are no longer served.

@@ -12,7 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // Settings configures which Python code runs and how.
@@ -117,10 +118,10 @@ func (c Settings) Validate() error {
 	if _, _, err := agent.Resources(c.Resources); err != nil {
 		return err
 	}
-	if _, err := core.ParseTags(c.Provides); err != nil {
+	if _, err := query.ParseTags(c.Provides); err != nil {
 		return fmt.Errorf("--provides: %w", err)
 	}
-	if _, err := core.ParseTags(c.Accepts); err != nil {
+	if _, err := query.ParseTags(c.Accepts); err != nil {
 		return fmt.Errorf("--accepts: %w", err)
 	}
 	if _, err := confine.ParseLimits(c.Limits); err != nil {
@@ -149,7 +150,7 @@ func (c Settings) Validate() error {
 		return fmt.Errorf("--kill-grace %s is out of range: use 0 to kill immediately, or a duration up to %s, for example 5s", c.KillGrace, maxKillGrace)
 	case c.Linger < 5*time.Second || c.Linger > 24*time.Hour:
 		return fmt.Errorf("--linger %s is out of range: use a duration from 5s to 24h", c.Linger)
-	case !core.ValidWorkspace(c.Workspace):
+	case !query.ValidWorkspace(c.Workspace):
 		return fmt.Errorf("--workspace %q is not a valid workspace name: use letters, digits, _ and - in slash-separated segments", c.Workspace)
 	case strings.TrimSpace(c.Project) == "":
 		return errors.New("--project must not be empty")
@@ -192,13 +193,13 @@ func (c Settings) names() (names []string, environments map[string]string) {
 
 // Session returns the request that describes an agent with these settings to the leader, and the
 // machine's GPUs.
-func (c Settings) Session(node, boot string) (open core.OpenSession, gpus []string, err error) {
-	open = core.OpenSession{Project: c.Project, Workspace: c.Workspace, Node: node, NodeName: c.Name, Boot: boot, Slots: c.Concurrency}
+func (c Settings) Session(node, boot string) (open sessions.OpenSession, gpus []string, err error) {
+	open = sessions.OpenSession{Project: c.Project, Workspace: c.Workspace, Node: node, NodeName: c.Name, Boot: boot, Slots: c.Concurrency}
 	open.NodeSlots = c.nodeSlots
-	if open.Provides, err = core.ParseTags(c.Provides); err != nil {
+	if open.Provides, err = query.ParseTags(c.Provides); err != nil {
 		return open, nil, fmt.Errorf("--provides: %w", err)
 	}
-	if open.Accepts, err = core.ParseTags(c.Accepts); err != nil {
+	if open.Accepts, err = query.ParseTags(c.Accepts); err != nil {
 		return open, nil, fmt.Errorf("--accepts: %w", err)
 	}
 	open.Resources, gpus, err = agent.Resources(c.Resources)

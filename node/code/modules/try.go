@@ -17,6 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // TryCode implements base.Modules.
@@ -107,7 +108,7 @@ func (mods *Modules) checkCanServe(workspace *state.Workspace, spec json.RawMess
 		return nil // the import will report why the environment cannot be built
 	}
 	return &apitype.Error{Code: apitype.CodeImportFailed, Message: "no node is running code for workspace " + workspace.Name + " right now, so the code cannot be tested",
-		Hint: core.ServeAdvice(workspace.Name) + ", or deploy to another workspace"}
+		Hint: query.ServeAdvice(workspace.Name) + ", or deploy to another workspace"}
 }
 
 // servingNodes returns the live nodes with Python that serve a workspace.

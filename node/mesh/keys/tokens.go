@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // adminKey is the purpose label of the key that signs the tokens returned by AdminToken.
@@ -52,5 +53,5 @@ func FirstToken(secret transport.Secret) (trust.Token, error) {
 
 // FirstTokenRequest returns the request that registers the first token for use by clients.
 func FirstTokenRequest(t trust.Token) core.Request {
-	return &auth.CreateToken{Name: "first", Hash: t.Hash(), Role: core.RoleAdmin, Workspaces: []string{core.AllWorkspaces}}
+	return &auth.CreateToken{Name: "first", Hash: t.Hash(), Role: core.RoleAdmin, Workspaces: []string{query.AllWorkspaces}}
 }

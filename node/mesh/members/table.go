@@ -123,8 +123,8 @@ func (t *Table) Reconcile(missingSince map[string]time.Time) {
 		return
 	}
 	requests := append(t.PendingUpdates(), offlineUpdates(t.Store.View(), t.Gossip.Alive(), missingSince, time.Now())...)
-	if core.SchemaDue(t.Store.View(), l.LogTime()) > 0 {
-		requests = append(requests, &core.RaiseSchema{})
+	if membership.SchemaDue(t.Store.View(), l.LogTime()) > 0 {
+		requests = append(requests, &membership.RaiseSchema{})
 	}
 	for _, r := range requests {
 		_ = l.Enqueue(r, false, func(core.Reply, error) {})

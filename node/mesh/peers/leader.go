@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -58,7 +58,7 @@ func LeaderRoutes(local *leader.Coordinator, router *Router, log hclog.Logger) R
 		// Forward to the leader a supervisor's report that no process of the session is alive
 		// (node/RULES.md 6).
 		"POST " + pathSessionDead: func(w http.ResponseWriter, r *http.Request) {
-			lose := &core.LoseSession{Session: r.FormValue("session"), Reason: "node " + r.FormValue("name") + " died"}
+			lose := &sessions.LoseSession{Session: r.FormValue("session"), Reason: "node " + r.FormValue("name") + " died"}
 			if _, err := router.Decide(r.Context(), lose); err != nil {
 				http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			}

@@ -11,6 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // beginSuccessor converts a lost mesh's state into its successor's initial state, before the
@@ -21,12 +23,12 @@ func beginSuccessor(tables *state.Store, reason string) error {
 	view := tables.View()
 	var requests []core.Request
 	for s := range view.Sessions() {
-		requests = append(requests, &core.LoseSession{Session: s.ID, Reason: reason})
+		requests = append(requests, &sessions.LoseSession{Session: s.ID, Reason: reason})
 	}
 	for m := range view.Members() {
 		requests = append(requests, &membership.RemoveMember{ID: m.ID})
 	}
-	requests = append(requests, &core.PutSetting{Name: state.SettingPaused, Value: 1})
+	requests = append(requests, &settings.PutSetting{Name: state.SettingPaused, Value: 1})
 	requests = append(requests, once.OpenOnceGaps(view)...)
 	now := view.Time() + 1 // so that the work that ends here counts as unfinished at the time of the state
 	random := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))

@@ -15,6 +15,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
@@ -29,7 +33,7 @@ type archiveFixture struct {
 	archiver  *Archiver
 	workspace string
 	random    *rand.Rand
-	soft      core.Soft
+	soft      query.Soft
 }
 
 func newArchiveFixture(t *testing.T) *archiveFixture {
@@ -82,14 +86,14 @@ func (k *archiveFixture) do(r core.Request) core.Response {
 
 // createFinishedRuns creates n finished runs of a workflow. They are cancelled, so that no Python
 // is needed.
-func (k *archiveFixture) createFinishedRuns(target string, n int) (runs []string) {
+func (k *archiveFixture) createFinishedRuns(target string, n int) (ids []string) {
 	k.Helper()
 	for range n {
 		a := k.do(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: target})
-		k.do(&core.Cancel{Workspace: k.workspace, Execution: a.ExecutionID})
-		runs = append(runs, a.RunID)
+		k.do(&runs.Cancel{Workspace: k.workspace, Execution: a.ExecutionID})
+		ids = append(ids, a.RunID)
 	}
-	return runs
+	return ids
 }
 
 // archive moves the runs into one archive file.
@@ -163,7 +167,7 @@ func TestSmallFilesAreMerged(t *testing.T) {
 	if err := k.archiver.merge(k.Context()); err != nil || k.countFiles() != 1 {
 		t.Fatalf("%d files: %v", k.countFiles(), err)
 	}
-	rerun := &core.RerunStep{RequestID: ulid.Make().String(), Workspace: k.workspace, Step: a[0] + ":1"}
+	rerun := &runs.RerunStep{RequestID: ulid.Make().String(), Workspace: k.workspace, Step: a[0] + ":1"}
 	if reply, err := k.decide(k.Context(), rerun); err != nil || reply.Err == nil || reply.Err.Code != core.CodePacked {
 		t.Fatalf("%+v %v", reply, err)
 	}
@@ -205,7 +209,7 @@ func TestRetentionKeepsNewestRuns(t *testing.T) {
 	k.archive(slices.Concat(a[2:], b[2:])...)
 	retain := func(name, workflow string, value int64) {
 		t.Helper()
-		k.do(&core.PutSetting{Name: state.ScopedName(name, k.workspace, workflow), Value: value})
+		k.do(&settings.PutSetting{Name: state.ScopedName(name, k.workspace, workflow), Value: value})
 		if err := k.archiver.applyRetention(k.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -223,7 +227,7 @@ func TestRetentionKeepsNewestRuns(t *testing.T) {
 	if got := k.listArchived(""); len(got) != 1 || len(k.listArchived("b")) != 1 || len(remaining) < 3 {
 		t.Errorf("want only the run of b kept, got %v", got)
 	}
-	reply, err := k.decide(k.Context(), &core.RerunStep{RequestID: ulid.Make().String(), Workspace: k.workspace, Step: a[0] + ":1"})
+	reply, err := k.decide(k.Context(), &runs.RerunStep{RequestID: ulid.Make().String(), Workspace: k.workspace, Step: a[0] + ":1"})
 	if err != nil || reply.Err == nil || reply.Err.Code != core.CodeNotFound {
 		t.Errorf("a removed run: %+v %v", reply, err)
 	}
@@ -238,8 +242,8 @@ func TestOwnLimitsTakePrecedence(t *testing.T) {
 			k.archive(k.createFinishedRuns("pay", 3)...)
 			k.archive(slices.Concat(k.createFinishedRuns("pay", 3), k.createFinishedRuns("other", 5))...)
 			name := state.ScopedName(own, k.workspace, "m/pay")
-			k.do(&core.PutSetting{Name: name, Value: value})
-			k.do(&core.PutSetting{Name: state.ScopedName(shared, k.workspace, ""), Value: 0})
+			k.do(&settings.PutSetting{Name: name, Value: value})
+			k.do(&settings.PutSetting{Name: state.ScopedName(shared, k.workspace, ""), Value: 0})
 			for _, want := range []int{6, 0} {
 				if err := k.archiver.applyRetention(k.Context()); err != nil {
 					t.Fatal(err)
@@ -247,7 +251,7 @@ func TestOwnLimitsTakePrecedence(t *testing.T) {
 				if got := k.listArchived(""); len(got) != want || len(k.listArchived("pay")) != want {
 					t.Errorf("own %s, shared %s: want %d runs of pay, got %v", own, shared, want, got)
 				}
-				k.do(&core.PutSetting{Name: name, Remove: true})
+				k.do(&settings.PutSetting{Name: name, Remove: true})
 			}
 		}
 	}
@@ -268,8 +272,8 @@ func TestNothingIsRestoredAfterTermEnds(t *testing.T) {
 // startExecution starts an execution in session S and returns its ID.
 func (k *archiveFixture) startExecution() string {
 	k.Helper()
-	k.do(&core.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 1})
-	k.soft.Sessions = map[string]core.SoftSession{"S": {Serves: map[state.Class]bool{{Workspace: k.workspace, Module: "m", Target: "t", Type: state.TypeWorkflow}: true}}}
+	k.do(&sessions.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 1})
+	k.soft.Sessions = map[string]query.SoftSession{"S": {Serves: map[state.Class]bool{{Workspace: k.workspace, Module: "m", Target: "t", Type: state.TypeWorkflow}: true}}}
 	return k.do(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: "t"}).ExecutionID
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/quotas"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 	"github.com/hashicorp/go-hclog"
@@ -305,7 +306,7 @@ func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run stri
 	}
 	inputBytes := 0
 	for e := range v.RunExecutions(run, 0) {
-		if e.CacheKey == "" || e.Result.Type != state.ResultValue || e.Result.Value == nil || core.HasTruncatedStream(v, e) {
+		if e.CacheKey == "" || e.Result.Type != state.ResultValue || e.Result.Value == nil || query.HasTruncatedStream(v, e) {
 			continue
 		}
 		if e.Inputs != nil {
@@ -327,7 +328,7 @@ func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run stri
 			value.Data, value.BlobKey, value.Size = nil, key, size
 		}
 		result := packs.PackedCacheEntry{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: value,
-			Sources: core.CacheSources(v, e.ID().StepID()), Code: e.Code, Inputs: e.Inputs}
+			Sources: query.CacheSources(v, e.ID().StepID()), Code: e.Code, Inputs: e.Inputs}
 		value.Holds = nil // which has a limit of its own
 		row, err := state.EncodeRow(&state.CachedValue{Value: value})
 		if err == nil && len(row.Row) <= maxCachedResultBytes {

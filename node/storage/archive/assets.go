@@ -8,7 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 )
 
 // deleteAssetsBatchSize is the maximum number of assets in one DeleteAssets request.
@@ -16,7 +16,7 @@ const deleteAssetsBatchSize = 500
 
 // DeleteAssets submits a request to delete assets whose file lists no row names. It spares those
 // that are nested in a value, which has only their IDs.
-func (p *Archiver) DeleteAssets(ctx context.Context, r *core.DeleteAssets) error {
+func (p *Archiver) DeleteAssets(ctx context.Context, r *assets.DeleteAssets) error {
 	v := p.State.View()
 	unused := slices.DeleteFunc(slices.Clone(r.Assets), func(id string) bool {
 		a := v.Asset(id)
@@ -45,7 +45,7 @@ func (p *Archiver) DeleteAssets(ctx context.Context, r *core.DeleteAssets) error
 		for _, id := range batch {
 			ids = append(ids, names[id]...)
 		}
-		err := p.removeUnlessNeeded(ctx, needed, ids, &core.DeleteAssets{Assets: batch, Before: r.Before})
+		err := p.removeUnlessNeeded(ctx, needed, ids, &assets.DeleteAssets{Assets: batch, Before: r.Before})
 		if err != nil && !errors.Is(err, errNeeded) { // the next round deletes the others
 			return err
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // span is a time interval in milliseconds.
@@ -51,7 +51,7 @@ func busySpans(v *state.View, run *state.Run, start, end int64) (out []span) {
 		if e.Resumption != nil { // a release does not change how a wait is counted
 			work.from = e.CreatedAt
 		}
-		if last := core.Last(v, e.ID()); e.Result != nil {
+		if last := query.Last(v, e.ID()); e.Result != nil {
 			if work.to = e.CompletedAt; e.Result.Link != "" && last != nil { // the call spawned a separate run
 				work = span{e.CreatedAt, cmp.Or(last.CompletedAt, end)}
 			}

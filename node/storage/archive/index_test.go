@@ -14,6 +14,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 )
@@ -26,7 +28,7 @@ func TestSearch(t *testing.T) {
 	nameByRun := map[string]string{}
 	for name, argument := range map[string]string{"ann": `{"type":"dict","items":["customer",4711]}`, "bob": `"Größe 4711x"`, "eve": `[12, "two  words"]`} {
 		run := k.do(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "shop", Target: name, Arguments: []state.Value{{Data: []byte(argument)}}})
-		k.do(&core.Cancel{Workspace: k.workspace, Execution: run.ExecutionID})
+		k.do(&runs.Cancel{Workspace: k.workspace, Execution: run.ExecutionID})
 		nameByRun[run.RunID] = name
 	}
 	searches := map[string]string{"4711": "ann bob", "customer 4711": "ann", `"customer": 4711`: "ann", "GRÖSSE": "", "größe": "bob", `"two words" shop/`: "eve", `"words two"`: "", "items": "", "by:ann": ""}
@@ -77,7 +79,7 @@ func TestSearch(t *testing.T) {
 	if entries, _ := os.ReadDir(k.archiver.Reader.indexDir); len(entries) != 1 {
 		t.Errorf("%d index files after a restart", len(entries))
 	}
-	k.do(&core.PutSetting{Name: state.ScopedName(state.SettingKeepRuns, k.workspace, ""), Value: 0})
+	k.do(&settings.PutSetting{Name: state.ScopedName(state.SettingKeepRuns, k.workspace, ""), Value: 0})
 	if err := k.archiver.applyRetention(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 )
 
 // LargeBytes is the size from which a value, an asset or a part of a stream can expire before its
@@ -294,7 +294,7 @@ const maxCachedContents, maxCachedBlobs = 4096, 128
 
 func (s *scanner) addAsset(key *string) {
 	s.addList(key, func() (c Contents, err error) {
-		id, _ := core.AssetID(*key)
+		id, _ := assets.AssetID(*key)
 		row := s.view.Asset(id)
 		if row == nil {
 			return c, nil

@@ -13,7 +13,7 @@ import (
 	"sort"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/streams"
 	"github.com/klauspost/compress/zstd"
 )
 
@@ -179,7 +179,7 @@ func (p *Archiver) mergeItems(ctx context.Context) error {
 // mergeChunks moves the items of several adjacent chunks, ending with last, into one blob.
 func (p *Archiver) mergeChunks(ctx context.Context, v *state.View, last *state.Chunk) error {
 	id, _ := state.ParseStreamID(last.Stream)
-	r := &core.MergeChunks{Stream: last.Stream, First: last.First, Next: last.Next()}
+	r := &streams.MergeChunks{Stream: last.Stream, First: last.First, Next: last.Next()}
 	refs := references{p.Reader.References, map[string]bool{}}
 	for n, c := 0, last; n < state.ChunksPerMerge; n, c = n+1, v.ChunkBefore(id, r.First) {
 		if err := refs.add(ctx, state.BlobKeys(c.Items), c.RefsKey); err != nil {

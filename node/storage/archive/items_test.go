@@ -10,7 +10,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/streams"
 )
 
 // Items are merged out of the tables until one row holds 64 × 64 of them, and all remain readable.
@@ -18,7 +20,7 @@ func TestLongStreamUsesFewRows(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
 	root := k.startExecution()
-	id, _ := state.ParseStreamID(k.do(&core.OpenStream{Session: "S", Execution: root}).Stream)
+	id, _ := state.ParseStreamID(k.do(&streams.OpenStream{Session: "S", Execution: root}).Stream)
 	const items = state.ChunksPerMerge*state.ChunksPerMerge + 2*state.ChunksPerMerge + 3
 	key := func(n int64) string { return fmt.Sprintf("%064x", n) } // the blob key of an item
 	for n := range int64(items) {
@@ -26,7 +28,7 @@ func TestLongStreamUsesFewRows(t *testing.T) {
 		if n%1000 == 0 {
 			item = state.Value{BlobKey: key(n), Size: 1}
 		}
-		k.do(&core.WriteStream{Session: "S", Execution: root, First: n, Items: []state.Value{item}})
+		k.do(&streams.WriteStream{Session: "S", Execution: root, First: n, Items: []state.Value{item}})
 		if n%500 == 0 { // merge while writing continues
 			k.merge()
 		}
@@ -55,7 +57,7 @@ func TestLongStreamUsesFewRows(t *testing.T) {
 	if got, err := k.archiver.Reader.Items(t.Context(), v, id, items); err != nil || len(got) != 0 {
 		t.Errorf("got %d items past the end of the stream, %v", len(got), err)
 	}
-	k.do(&core.ReportResult{Session: "S", Execution: root, Result: state.Result{Type: state.ResultCancelled}})
+	k.do(&executions.ReportResult{Session: "S", Execution: root, Result: state.Result{Type: state.ResultCancelled}})
 	k.archive(id.Run)
 	for p := range k.store.View().Packs() {
 		if all, err := k.archiver.Reader.References(t.Context(), p.RefsKey); err != nil || !slices.Contains(all, key(3000)) || !slices.Contains(all, chunks[0].BlobKey) {
@@ -69,9 +71,9 @@ func TestMergingSkipsUnmergeableStreams(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
 	write := func(root string, chunks int64) state.StreamID {
-		id, _ := state.ParseStreamID(k.do(&core.OpenStream{Session: "S", Execution: root}).Stream)
+		id, _ := state.ParseStreamID(k.do(&streams.OpenStream{Session: "S", Execution: root}).Stream)
 		for n := range chunks {
-			k.do(&core.WriteStream{Session: "S", Execution: root, First: n, Items: []state.Value{{Data: []byte("1")}}})
+			k.do(&streams.WriteStream{Session: "S", Execution: root, First: n, Items: []state.Value{{Data: []byte("1")}}})
 		}
 		return id
 	}
@@ -79,7 +81,7 @@ func TestMergingSkipsUnmergeableStreams(t *testing.T) {
 	// restored.
 	root := k.startExecution()
 	partial := write(root, state.ChunksPerMerge)
-	k.do(&core.ReportResult{Session: "S", Execution: root, Result: state.Result{Type: state.ResultCancelled}})
+	k.do(&executions.ReportResult{Session: "S", Execution: root, Result: state.Result{Type: state.ResultCancelled}})
 	rows, digest, err := state.EncodeRun(k.store.View(), partial.Run)
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +92,7 @@ func TestMergingSkipsUnmergeableStreams(t *testing.T) {
 	// The items of this stream are in lost blobs.
 	lost := write(k.startExecution(), 2*state.ChunksPerMerge)
 	for n := range int64(state.ChunksPerMerge) {
-		k.do(&core.MergeChunks{Stream: lost.String(), First: 2 * n, Next: 2*n + 2, BlobKey: fmt.Sprintf("%064x", 1)})
+		k.do(&streams.MergeChunks{Stream: lost.String(), First: 2 * n, Next: 2*n + 2, BlobKey: fmt.Sprintf("%064x", 1)})
 	}
 	intact := write(k.startExecution(), state.ChunksPerMerge)
 	if err := k.archiver.mergeItems(t.Context()); err == nil {
@@ -106,10 +108,10 @@ func TestMergingTerminates(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
 	root, next := k.startExecution(), int64(0)
-	k.do(&core.OpenStream{Session: "S", Execution: root})
+	k.do(&streams.OpenStream{Session: "S", Execution: root})
 	write := func() {
 		for range state.ChunksPerMerge {
-			k.do(&core.WriteStream{Session: "S", Execution: root, First: next, Items: []state.Value{{Data: []byte("1")}}})
+			k.do(&streams.WriteStream{Session: "S", Execution: root, First: next, Items: []state.Value{{Data: []byte("1")}}})
 			next++
 		}
 	}

@@ -5,9 +5,8 @@ import (
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Job holds what is needed to group the failures of runs and to chart their flow. Files of versions
@@ -45,7 +44,7 @@ type Try struct {
 
 // Failure describes why a run has failed, without anything that is specific to that run.
 type Failure struct {
-	core.ErrorKey
+	query.ErrorKey
 	// Deployment and Version are the code with which the run has first failed in this way.
 	Deployment string `json:"deployment,omitempty"`
 	Version    int    `json:"version,omitempty"`
@@ -62,7 +61,7 @@ func NewJob(v *state.View, run *state.Run, root, last *state.Execution) Job {
 		job.ArgumentsHash = HashArguments(step.Arguments)
 	}
 	if run.Period != nil {
-		if key := core.PeriodKeyOf(v, run); !key.IsZero() {
+		if key := query.PeriodKeyOf(v, run); !key.IsZero() {
 			job.Period = state.TargetHash(run.Module, run.Target) ^ key.ID()
 			job.HasChosenPeriod = run.Period.Key != nil
 		}
@@ -77,7 +76,7 @@ func NewJob(v *state.View, run *state.Run, root, last *state.Execution) Job {
 		job.Failure = newFailure(v, run, root, last)
 	} else if hasUnfinishedCleanup(v, last) {
 		// It has no version, because the first cancellation says little about when the cause began.
-		job.Failure = &Failure{ErrorKey: core.ErrorKey{Type: errorCleanupFailed}, Dismissed: run.DismissedAttempt == root.Attempt, Shared: last.Run != run.ID}
+		job.Failure = &Failure{ErrorKey: query.ErrorKey{Type: errorCleanupFailed}, Dismissed: run.DismissedAttempt == root.Attempt, Shared: last.Run != run.ID}
 	} else {
 		job.TasksDismissed = run.DismissedAttempt == root.Attempt
 	}
@@ -90,7 +89,7 @@ const errorCleanupFailed = "CleanupFailed"
 // hasUnfinishedCleanup reports whether a cancelled run counts as failed. A run that is not strict, or
 // that has the old defaults, only has a warning.
 func hasUnfinishedCleanup(v *state.View, last *state.Execution) bool {
-	return last.Result.Type == state.ResultCancelled && core.FactsOf(last).CleanupFailed && v.Run(last.Run).NoExemption
+	return last.Result.Type == state.ResultCancelled && query.FactsOf(last).CleanupFailed && v.Run(last.Run).NoExemption
 }
 
 // IsDismissed reports whether a user has dismissed the failure of the run, or those of its tasks.
@@ -129,7 +128,7 @@ func tries(v *state.View, run *state.Run) (all []Try) {
 		if retry = e.Result.Retry; retry != 0 {
 			continue
 		}
-		if last := core.Last(v, e.ID()); last != nil && last.Result != nil {
+		if last := query.Last(v, e.ID()); last != nil && last.Result != nil {
 			try.EndedAt, try.Result = max(last.CompletedAt, e.CompletedAt), last.Result.Type
 		}
 	}
@@ -147,7 +146,7 @@ func firstWithError(v *state.View, e *state.Execution) *state.Execution {
 		if errorType(earlier.Result) != errorType(e.Result) {
 			break
 		}
-		if _, version := core.ExecutedVersion(v, earlier); version != nil {
+		if _, version := query.ExecutedVersion(v, earlier); version != nil {
 			e = earlier
 		}
 	}
@@ -158,12 +157,12 @@ func newFailure(v *state.View, run *state.Run, root, last *state.Execution) *Fai
 	f := &Failure{Dismissed: run.DismissedAttempt == root.Attempt, Shared: last.Run != run.ID && last.Workspace == run.Workspace}
 	var origin *state.Execution
 	if last.Result.Error != nil {
-		origin = core.Origin(v, run.ID)
+		origin = query.Origin(v, run.ID)
 	}
-	if f.ErrorKey = core.NewErrorKey(last.Result, origin); f.Task != "" { // it may belong to another deployment
+	if f.ErrorKey = query.NewErrorKey(last.Result, origin); f.Task != "" { // it may belong to another deployment
 		last = origin
 	}
-	if deployment, version := core.ExecutedVersion(v, firstWithError(v, last)); version != nil {
+	if deployment, version := query.ExecutedVersion(v, firstWithError(v, last)); version != nil {
 		f.Deployment, f.Version = deployment.Name, version.Number
 	}
 	return f

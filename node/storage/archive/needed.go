@@ -10,6 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Needed is the set of runs and assets that must not be removed: the unfinished runs, and whatever
@@ -141,7 +142,7 @@ func (n *Needed) update(ctx context.Context, v *state.View) error {
 
 func isFinished(v *state.View, run string) bool {
 	for e := range v.RunExecutions(run, 0) {
-		if e.Result == nil || e.Lease > 0 || e.Result.Link != "" && core.Outcome(v, e.ID()) == nil {
+		if e.Result == nil || e.Lease > 0 || e.Result.Link != "" && query.Outcome(v, e.ID()) == nil {
 			return false
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -20,18 +21,18 @@ func (k *archiveFixture) decideIf(ctx context.Context, r core.Request, check fun
 func TestAgeLimitSparesNeededRuns(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
-	runs := k.createFinishedRuns("a", 3)
-	for _, run := range runs {
+	ids := k.createFinishedRuns("a", 3)
+	for _, run := range ids {
 		k.archive(run)
 	}
-	handle := state.Value{Data: []byte("null"), References: []state.Reference{{Kind: state.KindExecution, ID: runs[0] + ":1:1"}}}
+	handle := state.Value{Data: []byte("null"), References: []state.Reference{{Kind: state.KindExecution, ID: ids[0] + ":1:1"}}}
 	holder := k.do(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: "b", Arguments: []state.Value{handle}})
 	k.archiver.LogTime = func() int64 { return time.Now().UnixMilli() + 2*DefaultKeepAge }
-	for _, want := range [][]string{runs[:1], nil} {
+	for _, want := range [][]string{ids[:1], nil} {
 		if err := k.archiver.applyRetention(k.Context()); err != nil {
 			t.Fatal(err)
 		}
 		k.expect("the archived runs", want, k.listArchived(""))
-		_, _ = k.decide(k.Context(), &core.Cancel{Workspace: k.workspace, Execution: holder.ExecutionID})
+		_, _ = k.decide(k.Context(), &runs.Cancel{Workspace: k.workspace, Execution: holder.ExecutionID})
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -25,10 +25,10 @@ type RetriedAttempts struct {
 
 // FailuresIn returns the retried failures that an execution from state.View.Retried stands for.
 func FailuresIn(v *state.View, e *state.Execution) (failed []*state.Execution) {
-	if inBatch := core.FailureInBatch(e); inBatch != nil {
+	if inBatch := query.FailureInBatch(e); inBatch != nil {
 		failed = append(failed, inBatch)
 	}
-	if e.IsRetried() && !core.IsResumed(v, e) {
+	if e.IsRetried() && !query.IsResumed(v, e) {
 		failed = append(failed, e)
 	}
 	return failed
@@ -36,9 +36,9 @@ func FailuresIn(v *state.View, e *state.Execution) (failed []*state.Execution) {
 
 // AttemptFailure describes a failed attempt.
 func AttemptFailure(v *state.View, e *state.Execution) Failure {
-	origin := core.OriginOfAttempt(v, e)
-	f := Failure{ErrorKey: core.NewErrorKey(e.Result, origin)}
-	if deployment, version := core.ExecutedVersion(v, origin); version != nil {
+	origin := query.OriginOfAttempt(v, e)
+	f := Failure{ErrorKey: query.NewErrorKey(e.Result, origin)}
+	if deployment, version := query.ExecutedVersion(v, origin); version != nil {
 		f.Deployment, f.Version = deployment.Name, version.Number
 	}
 	return f

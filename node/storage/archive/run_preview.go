@@ -5,7 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -66,7 +66,7 @@ func NewRunPreview(v *state.View, run string, root, last *state.Execution) (p Ru
 	if e := last.Result.Error; e != nil {
 		p.Error = preview.FirstLine(e.Summary())
 		p.Error = strings.TrimSuffix(p.Error, ": ")
-		if origin := core.Origin(v, run); origin != nil && origin.Step > 1 {
+		if origin := query.Origin(v, run); origin != nil && origin.Step > 1 {
 			if step := v.Step(origin.ID().StepID()); step != nil {
 				p.Call = preview.Call(origin.Target, step.Arguments)
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -58,7 +59,7 @@ func SearchText(names, v *state.View, run string) string {
 			w.seen[e.Node] = true
 			w.addLine("node:" + nodeName(names, e.Node))
 		}
-		if deployment, version := core.ExecutedVersion(names, e); version != nil && version != lastVersion {
+		if deployment, version := query.ExecutedVersion(names, e); version != nil && version != lastVersion {
 			lastVersion = version
 			w.addLine(fmt.Sprintf("version:%d", version.Number))
 			w.addLine(fmt.Sprintf("version:%s@%d", deployment.Name, version.Number))

@@ -9,9 +9,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/periods"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // deleteAttempts is how often Delete tries runs that have only just finished, or that have moved to
@@ -32,7 +32,7 @@ func (m *Manager) Delete(ctx context.Context, req *apitype.DeleteRunsRequest) (d
 		}
 		return planned
 	}
-	remains := func(id string) bool { return !req.DryRun && !core.IsDeleted(m.State.View(), id) }
+	remains := func(id string) bool { return !req.DryRun && !query.IsDeleted(m.State.View(), id) }
 	for attempt := 1; ; attempt++ {
 		if err := m.exclusively(ctx, func() error { return m.apply(ctx, choose) }); err != nil {
 			return nil, err
@@ -78,7 +78,7 @@ func (m *Manager) eraseOnceKeys(ctx context.Context, req *apitype.DeleteRunsRequ
 	hasKeys := func(run string) bool {
 		v := m.State.View()
 		for k := range v.OnceKeysByRun(run) {
-			return k.Workspace == req.WorkspaceID && v.Run(run) == nil && (v.PackByRun(run) == nil || core.IsDeleted(v, run))
+			return k.Workspace == req.WorkspaceID && v.Run(run) == nil && (v.PackByRun(run) == nil || query.IsDeleted(v, run))
 		}
 		return false
 	}
@@ -111,7 +111,7 @@ func (s *survey) planDeletion(req *apitype.DeleteRunsRequest) (actions, *apitype
 			doc.Deleted, doc.Unknown = append(doc.Deleted, id), append(doc.Unknown, id)
 		case s.view.RunWorkspace(id) != req.WorkspaceID:
 			doc.Failed[id] = "it does not exist in this workspace"
-		case s.needed.Reason(id) != "" && !core.IsDeleted(s.view, id):
+		case s.needed.Reason(id) != "" && !query.IsDeleted(s.view, id):
 			doc.Failed[id] = s.needed.Reason(id)
 		case planned[id] == archive.Keep:
 			planned[id], doc.Deleted = archive.Delete, append(doc.Deleted, id)
@@ -130,7 +130,7 @@ func (s *survey) planDeletion(req *apitype.DeleteRunsRequest) (actions, *apitype
 	seen := map[string]bool{}
 	for queue := slices.Clone(doc.Deleted); len(queue) > 0; queue = queue[1:] {
 		for _, id := range calls[queue[0]] {
-			if !seen[id] && planned[id] == archive.Keep && s.view.RunWorkspace(id) == req.WorkspaceID && !core.IsDeleted(s.view, id) {
+			if !seen[id] && planned[id] == archive.Keep && s.view.RunWorkspace(id) == req.WorkspaceID && !query.IsDeleted(s.view, id) {
 				seen[id], queue, doc.Called = true, append(queue, id), append(doc.Called, id)
 			}
 		}

@@ -16,6 +16,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/hashicorp/go-hclog"
 	"github.com/oklog/ulid/v2"
@@ -30,7 +35,7 @@ type fixture struct {
 	store              *state.Store
 	now                int64
 	workspace, session string
-	soft               core.Soft
+	soft               query.Soft
 	random             *rand.Rand
 	calls              int64
 	local              *blob.Local
@@ -53,9 +58,9 @@ func newFixture(t *testing.T) *fixture {
 		LogUsage:     func(context.Context) journal.Usage { return journal.Usage{} },
 		ClaimedBytes: func() int64 { return 0 }, Collect: func() {}, CollectionDelay: func() string { return "" }})
 	f.workspace = f.do(&workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
-	f.do(&core.OpenSession{Session: f.session, Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 10})
+	f.do(&sessions.OpenSession{Session: f.session, Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 10})
 	served := state.Class{Workspace: f.workspace, Module: "m", Target: "t", Type: state.TypeWorkflow}
-	f.soft.Sessions = map[string]core.SoftSession{f.session: {Serves: map[state.Class]bool{served: true}}}
+	f.soft.Sessions = map[string]query.SoftSession{f.session: {Serves: map[state.Class]bool{served: true}}}
 	return f
 }
 
@@ -135,14 +140,14 @@ func (f *fixture) call(parent string) (run string) {
 	f.calls++
 	response := f.do(&calls.SubmitStep{Session: f.session, Parent: parent + ":1:1", Number: f.calls, Module: "m", Target: "t", Type: state.TypeWorkflow})
 	id, _ := state.ParseExecutionID(response.ExecutionID)
-	return core.Last(f.store.View(), id).Run
+	return query.Last(f.store.View(), id).Run
 }
 
 func (f *fixture) end(run string, result state.Result) string {
 	f.Helper()
 	id := f.store.View().LatestAttempt(state.StepID{Run: run, Number: 1}).ID().String()
-	f.do(&core.ReportResult{Session: f.session, Execution: id, Result: result})
-	f.do(&core.EndLease{Session: f.session, Execution: id})
+	f.do(&executions.ReportResult{Session: f.session, Execution: id, Result: result})
+	f.do(&sessions.EndLease{Session: f.session, Execution: id})
 	f.now += 2 * minute
 	return run
 }
@@ -158,13 +163,13 @@ func (f *fixture) finished(result state.Value) string {
 }
 
 func (f *fixture) rerun(run string) *core.Error {
-	return f.try(&core.RerunStep{RequestID: f.requestID(), Workspace: f.workspace, Step: run + ":1"}).Err
+	return f.try(&runs.RerunStep{RequestID: f.requestID(), Workspace: f.workspace, Step: run + ":1"}).Err
 }
 
 // limit changes a setting, and applies the limits.
 func (f *fixture) limit(name string, value int64) {
 	f.Helper()
-	f.do(&core.PutSetting{Name: name, Value: value})
+	f.do(&settings.PutSetting{Name: name, Value: value})
 	f.check(f.m.enforce(f.Context(), &lastRound{}))
 	f.check(f.m.compact(f.Context()))
 }

@@ -15,8 +15,12 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
+	"github.com/coflux-mesh/coflux/scheduler/streams"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 )
 
 func (f *fixture) put(content []byte) (key string, size int64) {
@@ -28,7 +32,7 @@ func (f *fixture) put(content []byte) (key string, size int64) {
 // assetOfRun returns an asset with the file named name, which a finished run has created.
 func (f *fixture) assetOfRun(name string) (asset, run string) {
 	run = f.start(state.Options{})
-	ref := f.do(&core.PersistAsset{Session: f.session, Execution: run + ":1:1", Count: 1, Size: mib, BlobKey: value("list " + name).BlobKey,
+	ref := f.do(&assets.PersistAsset{Session: f.session, Execution: run + ":1:1", Count: 1, Size: mib, BlobKey: value("list " + name).BlobKey,
 		Entry: &state.AssetEntry{Path: name, BlobKey: value(name).BlobKey, Size: mib}}).Asset
 	return ref.ID, f.finish(run, null)
 }
@@ -36,7 +40,7 @@ func (f *fixture) assetOfRun(name string) (asset, run string) {
 // collectAssets deletes the assets that no row names, as garbage collection does.
 func (f *fixture) collectAssets(ids ...string) {
 	f.now += 6 * minute
-	f.check(f.m.DeleteAssets(f.Context(), &core.DeleteAssets{Assets: ids, Before: core.AssetGCCutoff(f.now)}))
+	f.check(f.m.DeleteAssets(f.Context(), &assets.DeleteAssets{Assets: ids, Before: assets.AssetGCCutoff(f.now)}))
 }
 
 // entryPrefix precedes the blob key in a pickled AssetEntry.
@@ -79,13 +83,13 @@ var holders = map[string]func(*fixture, state.Value) (release func()){
 	},
 	"checkpoint": func(f *fixture, v state.Value) func() {
 		run := f.start(state.Options{})
-		f.do(&calls.SaveCheckpoints{Session: f.session, Execution: run + ":1:1", Writes: []core.CheckpointWrite{{Name: "c", Value: &v}}})
+		f.do(&calls.SaveCheckpoints{Session: f.session, Execution: run + ":1:1", Writes: []query.CheckpointWrite{{Name: "c", Value: &v}}})
 		return func() { f.delete(f.finish(run, null)) }
 	},
 	"stream item": func(f *fixture, v state.Value) func() {
 		run := f.start(state.Options{})
-		f.do(&core.OpenStream{Session: f.session, Execution: run + ":1:1"})
-		f.do(&core.WriteStream{Session: f.session, Execution: run + ":1:1", Items: []state.Value{v}, Ending: &state.StreamEnd{Reason: core.StreamComplete}})
+		f.do(&streams.OpenStream{Session: f.session, Execution: run + ":1:1"})
+		f.do(&streams.WriteStream{Session: f.session, Execution: run + ":1:1", Items: []state.Value{v}, Ending: &state.StreamEnd{Reason: query.StreamComplete}})
 		return func() { f.delete(f.finish(run, null)) }
 	},
 	"result of an archived run": func(f *fixture, v state.Value) func() {
@@ -104,8 +108,8 @@ var holders = map[string]func(*fixture, state.Value) (release func()){
 		return nil
 	},
 	"state": func(f *fixture, v state.Value) func() {
-		f.do(&core.SetVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "s", Value: v})
-		return func() { f.do(&core.DeleteVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "s"}) }
+		f.do(&variables.SetVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "s", Value: v})
+		return func() { f.do(&variables.DeleteVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "s"}) }
 	},
 }
 
@@ -220,7 +224,7 @@ func TestValueOnAnOfflineNodeStopsRemoval(t *testing.T) {
 	f.m.Reader.IsLost = func(context.Context, *state.View, string) bool { return false }
 	f.start(state.Options{}, value("a"))
 	f.finished(value("b"))
-	f.do(&core.PutSetting{Name: state.SettingKeepValues, Value: 1})
+	f.do(&settings.PutSetting{Name: state.SettingKeepValues, Value: 1})
 	if err := f.m.enforce(t.Context(), &lastRound{}); err == nil {
 		t.Error("the value was skipped")
 	}

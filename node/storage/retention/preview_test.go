@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 )
 
 // failureAndSuccesses returns an open failure, followed by four newer runs that have succeeded.
@@ -71,11 +71,11 @@ func TestPreviewOfOwnLimits(t *testing.T) {
 	f := newFixture(t)
 	f.failureAndSuccesses()
 	own := state.ScopedName(state.SettingKeepRuns, f.workspace, "m/t")
-	f.do(&core.PutSetting{Name: own, Value: 1000})
+	f.do(&settings.PutSetting{Name: own, Value: 1000})
 	if p := f.preview(state.SettingKeepRuns, 2); p.DeletedRuns != 0 {
 		t.Errorf("the wider limit deletes runs: %+v", p)
 	}
-	f.do(&core.PutSetting{Name: state.SettingKeepRuns, Value: 2})
+	f.do(&settings.PutSetting{Name: state.SettingKeepRuns, Value: 2})
 	if p := f.preview(own, archive.Unset); p.DeletedRuns != 3 || p.OverriddenRuns != 0 {
 		t.Errorf("without the workflow's limit: %+v", p)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -18,6 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/packs"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 )
 
 func TestExpiredKeysAgree(t *testing.T) {
@@ -70,7 +72,7 @@ func TestNeededRunsAndValuesStay(t *testing.T) {
 	child := f.finish(f.call(parent), value("c"))
 	f.finished(value("d"))
 	inEvent, streaming := f.finished(value("e")), f.finished(value("f"))
-	f.do(&core.SetVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "model", Value: value("d")})
+	f.do(&variables.SetVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "model", Value: value("d")})
 	f.do(&calls.SendEvent{RequestID: f.requestID(), Workspace: f.workspace, Key: "k", Value: handle(inEvent)})
 	f.start(state.Options{}, state.Value{Data: []byte(`[{"type":"stream","id":"` + streaming + `:1_0"}]`)})
 	f.finished(value("b"))
@@ -235,7 +237,7 @@ func TestUploadOutlivesItsRunUntilReleased(t *testing.T) {
 	}
 	for _, kept := range []string{"a", ""} {
 		f.now += 6 * minute
-		f.do(&core.DeleteAssets{Assets: []string{ref.ID}, Before: core.AssetGCCutoff(f.now)})
+		f.do(&assets.DeleteAssets{Assets: []string{ref.ID}, Before: assets.AssetGCCutoff(f.now)})
 		f.expectKept(kept)
 		f.check(f.m.ReleaseUploads(t.Context()))
 	}

@@ -5,7 +5,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 func TestDiskLimitKeepsUnknownOutcomes(t *testing.T) {
@@ -14,8 +16,8 @@ func TestDiskLimitKeepsUnknownOutcomes(t *testing.T) {
 	withUnknownStep := func() string {
 		run := f.start(state.Options{})
 		call := f.do(&calls.SubmitStep{Session: f.session, Parent: run + ":1:1", Number: 1, Module: "m", Target: "task", Type: state.TypeTask, Once: true}).ExecutionID
-		f.do(&core.ReportResult{Session: f.session, Execution: call, Result: state.Result{Type: state.ResultTimeout}})
-		f.do(&core.EndLease{Session: f.session, Execution: call})
+		f.do(&executions.ReportResult{Session: f.session, Execution: call, Result: state.Result{Type: state.ResultTimeout}})
+		f.do(&sessions.EndLease{Session: f.session, Execution: call})
 		return f.finish(run, value("a"))
 	}
 	archived, unarchived, other := withUnknownStep(), withUnknownStep(), f.finished(value("b"))
@@ -23,7 +25,7 @@ func TestDiskLimitKeepsUnknownOutcomes(t *testing.T) {
 	f.limit(state.SettingKeepDisk, 1)
 	f.expectKept("")
 	for run, want := range map[string]bool{archived: false, unarchived: false, other: true} {
-		if got := core.IsDeleted(f.store.View(), run); got != want {
+		if got := query.IsDeleted(f.store.View(), run); got != want {
 			t.Errorf("run %s was deleted: %t, want %t", run, got, want)
 		}
 	}

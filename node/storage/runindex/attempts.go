@@ -5,7 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Attempts are failed attempts in one run that were retried automatically.
@@ -27,7 +27,7 @@ type retriedRecord struct {
 func KindOfAttempts(run *state.Run) Kind {
 	k := Kind{Series: Series{run.Module, run.Target, run.Schedule}}
 	if run.Parent == "" {
-		k.Queue = run.Labels[core.QueueLabel]
+		k.Queue = run.Labels[query.QueueLabel]
 	}
 	return k
 }
@@ -75,15 +75,15 @@ func (s *Snapshot) retriedInTables(matches func(*Kind) bool, describe bool, yiel
 
 // GroupVersions returns the versions that have had the error of a group. The retained runs
 // cover the time before the mesh began to remember that.
-func (s *Snapshot) GroupVersions(group string) core.GroupVersions {
+func (s *Snapshot) GroupVersions(group string) query.GroupVersions {
 	if s.versions == nil {
-		s.versions = map[string]core.GroupVersions{}
+		s.versions = map[string]query.GroupVersions{}
 		for _, segment := range s.segments {
 			s.addVersions(segment.kinds)
 			s.addVersions(segment.retriedKinds)
 		}
 	}
-	versions, remembered := s.versions[group], core.RememberedVersions(s.View, s.Workspace, group)
+	versions, remembered := s.versions[group], query.RememberedVersions(s.View, s.Workspace, group)
 	versions.Add(remembered.Deployment, remembered.First)
 	versions.Add(remembered.Deployment, remembered.Last)
 	versions.Returned = remembered.Returned

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // IsBroken reports whether the code of a version is known to fail: an error has begun with it that the current
@@ -16,7 +16,7 @@ func (s *Snapshot) IsBroken(d *state.Deployment, version *state.DeployedVersion)
 	isBroken := false
 	next := d.Current()
 	for v := range s.View.Versions(d) {
-		if !isBroken && v.Code == version.Code && core.BeganEndedError(s.View, d, v.Number) {
+		if !isBroken && v.Code == version.Code && query.BeganEndedError(s.View, d, v.Number) {
 			isBroken = s.hasBrokenWorkflow(v, next.At)
 		}
 		next = v

@@ -16,7 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/internal/lrucache"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -90,7 +90,7 @@ type Snapshot struct {
 
 	segments   []*segment // roughly oldest first
 	successes  *successes // nil until it is needed, like the next fields
-	versions   map[string]core.GroupVersions
+	versions   map[string]query.GroupVersions
 	brokenCode map[string]bool
 }
 

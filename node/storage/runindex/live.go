@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 	"github.com/coflux-mesh/coflux/scheduler/why"
@@ -105,7 +105,7 @@ func isActive(v *state.View, run *state.Run, root, last *state.Execution) bool {
 	}
 	if run.Steps > 1 {
 		for e := range v.RunExecutions(run.ID, 2) {
-			if core.Outcome(v, e.ID()) == nil {
+			if query.Outcome(v, e.ID()) == nil {
 				return true
 			}
 		}

@@ -7,10 +7,9 @@ import (
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
@@ -195,7 +194,7 @@ func kindOf(run *archive.Run, phase Phase) Kind {
 	k.hasChosenPeriod = run.HasChosenPeriod
 	k.New = phase != Ended && len(run.Tries) == 1 && run.Tries[0].StartedAt == 0
 	if run.Parent == "" {
-		k.Queue = run.Labels[core.QueueLabel]
+		k.Queue = run.Labels[query.QueueLabel]
 	}
 	if run.Schedule != "" {
 		k.backfills = run.Labels[state.BackfillLabel]

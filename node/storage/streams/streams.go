@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Source reads stream items. LinearizableView returns a view that contains everything committed so
@@ -54,7 +54,7 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 		if err != nil && ctx.Err() == nil {
 			return nil, readErrorStatus(err), nil
 		}
-		if finalStatus := core.StreamEnding(view, s); finalStatus != nil {
+		if finalStatus := query.StreamEnding(view, s); finalStatus != nil {
 			return nil, finalStatus, nil
 		}
 		if err := view.Changed().Wait(ctx); err != nil {
@@ -66,7 +66,7 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 // readErrorStatus returns the final status that readers get if the items of a stream cannot be
 // read.
 func readErrorStatus(err error) *state.StreamEnd {
-	return &state.StreamEnd{Reason: core.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: err.Error()}}
+	return &state.StreamEnd{Reason: query.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: err.Error()}}
 }
 
 // Workspace returns the workspace of a session. It waits for the session, which may only just have

@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const (
@@ -62,7 +62,7 @@ func failedCall(v *state.View, e *alerts.AlertEvent) *state.Execution {
 	if id, ok := state.ParseExecutionID(e.Execution); ok {
 		return v.Execution(id)
 	}
-	return core.Origin(v, e.Run)
+	return query.Origin(v, e.Run)
 }
 
 // formatCall formats an execution's call and step, showing the arguments that are short strings,

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
 	"github.com/coflux-mesh/coflux/node/text/escape"
 	"github.com/coflux-mesh/coflux/node/text/truncate"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // The statuses of a check.
@@ -269,7 +269,7 @@ func (c checker) modules(r *CheckResult) {
 			}
 			nodes := w.Deployments[name].Nodes
 			if d := w.Deployments[name]; len(d.Modules) > 0 && len(nodes)+len(d.Workers)+len(w.Sessions) == 0 {
-				r.note(&Subject{Workspace: w.Name, Deployment: name}, core.ServeAdvice(w.Name),
+				r.note(&Subject{Workspace: w.Name, Deployment: name}, query.ServeAdvice(w.Name),
 					"no node serves workspace %s, which has deployment %s", w.Name, name)
 			}
 			for _, node := range slices.Sorted(maps.Keys(nodes)) {

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -26,7 +26,7 @@ func withStandaloneAgent(t *testing.T, test func(t *testing.T, a *agent.Agent, s
 		streams := make(chan wire.Conn)
 		n := &simNode{simDisk: &simDisk{name: "a"}, c: c, exited: make(chan struct{})}
 		a := agent.New(agent.Config{
-			Open:   core.OpenSession{Node: "a", Slots: 1},
+			Open:   sessions.OpenSession{Node: "a", Slots: 1},
 			Runner: &simRunner{node: n, processes: map[string]*simProcess{}, extensions: map[string]time.Duration{}}, Log: hclog.NewNullLogger(),
 			Lines: discardedLines{},
 			Clock: func() time.Duration { return time.Since(start) },
@@ -58,7 +58,7 @@ func TestAgentDeclaresTargetsChangedDuringHello(t *testing.T) {
 			t.Fatal("nothing was declared")
 		}
 		r, err := scheduler.DecodeRequest(f.Request.Body)
-		if u, ok := r.(*core.UpdateSession); err != nil || !ok || len(u.Targets) != 1 {
+		if u, ok := r.(*sessions.UpdateSession); err != nil || !ok || len(u.Targets) != 1 {
 			t.Errorf("%v %+v", err, r)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -93,12 +94,12 @@ func (c *simCluster) await(id state.ExecutionID, timeout time.Duration) *state.R
 	c.t.Helper()
 	var result *state.Result
 	c.eventually(fmt.Sprintf("execution %s has a result", id), timeout, func() bool {
-		hasResult := func(n *simNode) bool { return core.Outcome(n.store.View(), id) != nil }
+		hasResult := func(n *simNode) bool { return query.Outcome(n.store.View(), id) != nil }
 		if !slices.ContainsFunc(c.live(), hasResult) {
 			return false // finding the leader costs a round trip to a quorum, in each of thousands of polls
 		}
 		if l := c.leader(); l != nil {
-			result = core.Outcome(l.store.View(), id)
+			result = query.Outcome(l.store.View(), id)
 		}
 		return result != nil
 	})

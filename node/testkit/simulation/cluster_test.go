@@ -25,6 +25,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -196,7 +198,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 		Lines: discardedLines{}, ReceivedPath: n.receivedPath(),
 
 		Results: savedResults, BeforeFirstSession: func(ctx context.Context) { savedResults.Deliver(ctx, nil, n.report) },
-		Open:   core.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Supported.MaxSchema()},
+		Open:   sessions.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Supported.MaxSchema()},
 		Runner: n.runner, Log: log.Named("agent"), Clock: c.clock, Dial: n.dial,
 		Streams: streams.Source{Store: n.store, LinearizableView: n.linearizableView},
 	})
@@ -231,7 +233,7 @@ func simLogger(name string) hclog.Logger {
 func (c *simCluster) initialRequests() []core.Request {
 	out := []core.Request{&workspaces.CreateWorkspace{Project: "p", Name: "w", Ensure: true}}
 	if c.shortLease > 0 {
-		out = append(out, &core.PutSetting{Name: state.SettingShortLease, Value: c.shortLease, Seed: true})
+		out = append(out, &settings.PutSetting{Name: state.SettingShortLease, Value: c.shortLease, Seed: true})
 	}
 	return out
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // A node that has lost its majority stops promptly. It keeps results that no leader accepts on
@@ -123,7 +125,7 @@ func TestDrainIsInterrupted(t *testing.T) {
 		s.Close()
 		want := "node " + a.Open.NodeName + " was stopped and killed this attempt"
 		for len(requests) > 0 {
-			if r, ok := (<-requests).(*core.ReportResult); ok {
+			if r, ok := (<-requests).(*executions.ReportResult); ok {
 				if r.Result.Reason != want {
 					t.Errorf("the reported reason is %q, want %q", r.Result.Reason, want)
 				}
@@ -151,20 +153,20 @@ func TestDrainIsCancelled(t *testing.T) {
 		ctx, cancelRemoval := context.WithCancelCause(t.Context())
 		drained := make(chan struct{})
 		go func() { a.Drain(ctx, false); close(drained) }()
-		if u, ok := (<-requests).(*core.UpdateSession); !ok || !u.Draining {
+		if u, ok := (<-requests).(*sessions.UpdateSession); !ok || !u.Draining {
 			t.Errorf("the agent is not draining: %+v", u)
 		}
 		time.Sleep(3 * time.Second)
 		cancelRemoval(agent.ErrRemovalCancelled)
 		a.Resume()
-		if u, ok := (<-requests).(*core.UpdateSession); !ok || u.Draining {
+		if u, ok := (<-requests).(*sessions.UpdateSession); !ok || u.Draining {
 			t.Errorf("the agent is still draining: %+v", u)
 		}
 		r := <-requests
-		if _, isLease := r.(*core.ExtendLease); isLease {
+		if _, isLease := r.(*sessions.ExtendLease); isLease {
 			r = <-requests
 		}
-		if result, ok := r.(*core.ReportResult); !ok || result.Result.Value == nil {
+		if result, ok := r.(*executions.ReportResult); !ok || result.Result.Value == nil {
 			t.Errorf("the next request is %+v", r)
 		}
 		<-drained

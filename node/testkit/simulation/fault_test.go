@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -184,7 +185,7 @@ func TestSimCancelReachesReconnectedAgents(t *testing.T) {
 		c.simNet.change(func() { c.simNet.cuts[links[0]], c.simNet.cuts[links[1]] = true, true })
 		c.cutStreams(n)
 		w := l.store.View().WorkspaceByName("p", "w").ID
-		if _, err := l.coord.Decide(t.Context(), &core.Cancel{Workspace: w, Execution: root.String()}); err != nil {
+		if _, err := l.coord.Decide(t.Context(), &runs.Cancel{Workspace: w, Execution: root.String()}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Second)
@@ -220,7 +221,7 @@ func TestSimLeaderSurvivesTransientErrors(t *testing.T) {
 			go func() { c.trigger("flow", "1ms"); close(triggered) }()
 			time.Sleep(time.Second)
 			// A request that changes nothing must be confirmed too.
-			go func() { _, _ = n.coord.Decide(t.Context(), &core.LoseSession{Session: "none"}) }()
+			go func() { _, _ = n.coord.Decide(t.Context(), &sessions.LoseSession{Session: "none"}) }()
 			time.Sleep(time.Second)
 			n.sim.setFailing(fault, false)
 			select {
@@ -250,7 +251,7 @@ func TestSimAttemptsDoNotOverlap(t *testing.T) {
 		link := [2]string{l.name, c.effects.forExecution(id.String())[0].node}
 		c.simNet.change(func() { c.simNet.cuts[link] = true })
 		w := l.store.View().WorkspaceByName("p", "w").ID
-		rerun := &core.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: id.StepID().String()}
+		rerun := &runs.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: id.StepID().String()}
 		if reply, err := l.coord.Decide(t.Context(), rerun); err != nil || reply.Err != nil {
 			t.Fatal(err, reply.Err)
 		}

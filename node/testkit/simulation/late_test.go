@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -100,7 +101,7 @@ func (c *simCluster) waitCompleted(step state.StepID, want string) (attempt int)
 
 // stopOrder starts an order, and isolates its shipment until the run has stopped.
 func (c *simCluster) stopOrder() (n *simNode, root state.StepID) {
-	c.client().decide(&core.PutSetting{Name: state.SettingLease, Value: 15_000})
+	c.client().decide(&settings.PutSetting{Name: state.SettingLease, Value: 15_000})
 	n, root = c.startOrder("0s 2s", true)
 	c.waitKey(state.OnceRunning, 5*time.Second)
 	time.Sleep(100 * time.Millisecond)

@@ -8,12 +8,12 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // The lease timings that the tests use.
 const (
-	simAbandonAfter = core.ShortLease * time.Millisecond
+	simAbandonAfter = query.ShortLease * time.Millisecond
 	simFenceAfter   = simAbandonAfter / 10 * 7
 )
 

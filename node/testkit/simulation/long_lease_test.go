@@ -16,6 +16,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/hashicorp/raft"
 )
 
@@ -99,7 +101,7 @@ func TestSimLeasesOutliveSettingsAndLeaders(t *testing.T) {
 		c.waitLongLease(child.execution)
 		c.isolate(n, true)
 		l := c.waitLeader()
-		if reply, err := l.coord.Decide(t.Context(), &core.PutSetting{Name: state.SettingLease, Value: 3_000}); err != nil || reply.Err != nil {
+		if reply, err := l.coord.Decide(t.Context(), &settings.PutSetting{Name: state.SettingLease, Value: 3_000}); err != nil || reply.Err != nil {
 			t.Fatal(err, reply.Err)
 		}
 		time.Sleep(simAbandonAfter + time.Second)
@@ -119,7 +121,7 @@ func TestSimNodeIsDeclaredLost(t *testing.T) {
 		root, child := c.startCrossNodeRun("10m")
 		n := c.node(child.node)
 		c.waitLongLease(child.execution)
-		loseNode := &core.LoseNode{Node: n.name}
+		loseNode := &sessions.LoseNode{Node: n.name}
 		if reply, err := c.waitLeader().coord.Decide(t.Context(), loseNode); err != nil || reply.Err == nil {
 			t.Errorf("a responsive node was declared lost: %v %+v", err, reply)
 		}

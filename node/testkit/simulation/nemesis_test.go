@@ -19,6 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -95,9 +96,9 @@ func (n *nemesis) client() {
 		time.Sleep(delay)
 		switch action {
 		case 0:
-			n.submit(&core.Cancel{Workspace: workspace, Execution: id.String()})
+			n.submit(&runs.Cancel{Workspace: workspace, Execution: id.String()})
 		case 1:
-			n.submit(&core.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: fmt.Sprint(id.Run, ":", 1+len(arg)%3)})
+			n.submit(&runs.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: fmt.Sprint(id.Run, ":", 1+len(arg)%3)})
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 func (c *simCluster) isolateAll(isolated bool) {
@@ -83,7 +83,7 @@ func TestSimCancelledAttemptNeverResumes(t *testing.T) {
 		c.isolate(n, true)
 		c.eventually("the attempt is paused", simAbandonAfter, func() bool { return slices.Contains(n.runner.Paused(), child) })
 		l := c.waitLeader()
-		if reply, err := l.coord.Decide(t.Context(), &core.Cancel{Workspace: l.store.View().Execution(root).Workspace, Execution: root.String()}); err != nil || reply.Err != nil {
+		if reply, err := l.coord.Decide(t.Context(), &runs.Cancel{Workspace: l.store.View().Execution(root).Workspace, Execution: root.String()}); err != nil || reply.Err != nil {
 			t.Fatal(err, reply.Err)
 		}
 		c.isolate(n, false)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/oklog/ulid/v2"
 )
@@ -125,7 +126,7 @@ func TestSimPrefetchPauseAndCancel(t *testing.T) {
 		b := newBacklog(c)
 		ids := b.fill(300)
 		cancelled := slices.MaxFunc(b.withheld(), func(x, y state.ExecutionID) int { return slices.Index(ids, x) - slices.Index(ids, y) })
-		b.decide(&core.Cancel{Workspace: b.workspace, Execution: cancelled.String()})
+		b.decide(&runs.Cancel{Workspace: b.workspace, Execution: cancelled.String()})
 		c.eventually("prefetch", time.Second, func() bool { return len(b.withheld()) > 5 })
 		b.pause()
 		started := len(c.effects.list())

@@ -16,7 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // simStreams collects the messages that a process receives about its streams.
@@ -312,7 +312,7 @@ func TestSimStreamsFromLostNode(t *testing.T) {
 		var text string
 		_ = json.Unmarshal(first.Value.Data, &text)
 		count, reason, _ := strings.Cut(text, " ")
-		if n, _ := strconv.Atoi(count); n < 100 || reason != core.StreamAbandoned {
+		if n, _ := strconv.Atoi(count); n < 100 || reason != query.StreamAbandoned {
 			t.Errorf("a reader saw %q", text)
 		}
 		id, _ := state.ParseStreamID(stream)

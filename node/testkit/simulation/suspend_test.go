@@ -9,7 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // submitMemoized calls work with memoization, so that every attempt reuses the same call.
@@ -279,7 +279,7 @@ func TestSimCompletionsRaceSuspensions(t *testing.T) {
 		view := c.waitLeader().store.View()
 		for _, id := range ids {
 			for e := range view.RunExecutions(id.Run, 0) {
-				if len(core.WaitsFor(view, e)) > 0 || e.Wait != state.WaitNone {
+				if len(query.WaitsFor(view, e)) > 0 || e.Wait != state.WaitNone {
 					t.Errorf("%s is still waiting", e.ID())
 				}
 			}

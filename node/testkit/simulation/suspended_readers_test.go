@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // hasItem reports whether a stream has an item, or has ended.
@@ -72,7 +72,7 @@ var suspendingReaders = map[string]program{
 			}
 			switch {
 			case len(next) > 0:
-			case reason == core.StreamComplete:
+			case reason == query.StreamComplete:
 				return fmt.Sprint(count, " ", sum), nil
 			case reason != "":
 				return "", errors.New(reason)

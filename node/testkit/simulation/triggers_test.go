@@ -14,14 +14,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
+	"golang.org/x/sys/unix"
 )
 
 // TestSimTriggers adds rows and files while nodes die, leaders change, clocks jump, the directory
@@ -225,7 +225,7 @@ func (w *triggerFixture) checkRunCounts() {
 		}
 		target := strings.Replace(run.Target, "renamed", "file", 1)
 		runs[target+" "+filepath.Base(strings.TrimSpace(argument))]++
-		if target == "file" && core.Outcome(v, state.ExecutionID{Run: run.ID, Step: 1, Attempt: 1}).Type == state.ResultValue {
+		if target == "file" && query.Outcome(v, state.ExecutionID{Run: run.ID, Step: 1, Attempt: 1}).Type == state.ResultValue {
 			runs["after "+run.ID]--
 		}
 	}

@@ -10,8 +10,11 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 )
 
 const module, tasks = "shop", 200
@@ -24,7 +27,7 @@ func taskName(version, i int) string { return fmt.Sprintf("process_records_%05d"
 // connect opens the session of a node or worker.
 func (t *team) connect(workspace, node, token string, provides state.Tags) (session string) {
 	session = "S" + t.newID()
-	t.ok(t.as(token, &core.OpenSession{Session: session, Project: "default", Workspace: t.store.View().Workspace(workspace).Name, Node: node,
+	t.ok(t.as(token, &sessions.OpenSession{Session: session, Project: "default", Workspace: t.store.View().Workspace(workspace).Name, Node: node,
 		NodeName: state.NameFromID(node), Boot: session, Slots: 8, Provides: provides, Schema: state.Supported.MaxSchema()}))
 	t.declared[session] = nil
 	return session
@@ -33,7 +36,7 @@ func (t *team) connect(workspace, node, token string, provides state.Tags) (sess
 func (t *team) disconnect(session string) {
 	delete(t.declared, session)
 	delete(t.soft.Sessions, session)
-	t.ok(&core.LoseSession{Session: session, Reason: "it has stopped"})
+	t.ok(&sessions.LoseSession{Session: session, Reason: "it has stopped"})
 }
 
 // neededCode returns the code that an agent imports.
@@ -50,7 +53,7 @@ func (t *team) declare() {
 		if !slices.ContainsFunc(codes, func(c string) bool { return !slices.Contains(t.declared[session], c) }) {
 			continue
 		}
-		update, serves := &core.UpdateSession{Session: session}, map[state.Class]bool{}
+		update, serves := &sessions.UpdateSession{Session: session}, map[state.Class]bool{}
 		for _, code := range codes {
 			_, version := v.DeploymentByCode(workspace, code)
 			for _, name := range workflows {
@@ -67,7 +70,7 @@ func (t *team) declare() {
 		for _, target := range update.Targets {
 			serves[target.Class(workspace)] = true
 		}
-		t.declared[session], t.soft.Sessions[session] = codes, core.SoftSession{Serves: serves}
+		t.declared[session], t.soft.Sessions[session] = codes, query.SoftSession{Serves: serves}
 		t.ok(update)
 	}
 }
@@ -101,7 +104,7 @@ func (t *team) execute(e *state.Execution) {
 	id, session := e.ID().String(), e.Session
 	argument := state.Value{Data: []byte(strconv.Quote(e.Run))}
 	result := state.Result{Type: state.ResultValue, Value: &argument}
-	suspend := &core.Suspend{Session: session, Execution: id, Replays: true}
+	suspend := &executions.Suspend{Session: session, Execution: id, Replays: true}
 	await := func(kind, handle string) {
 		suspend.Handles = []state.Reference{{Kind: kind, ID: handle}}
 		t.ok(suspend)
@@ -138,8 +141,8 @@ func (t *team) execute(e *state.Execution) {
 		await(state.KindExecution, call(t.finished["order"], state.Options{Cache: &state.Cache{All: true}}))
 		return
 	case e.Target == "nightly":
-		t.ok(&core.ReadVariable{Session: session, Execution: id, Number: 1, Name: "cursor"},
-			&core.WriteVariable{Session: session, Execution: id, Number: 2, Name: "cursor", Value: argument})
+		t.ok(&variables.ReadVariable{Session: session, Execution: id, Number: 1, Name: "cursor"},
+			&variables.WriteVariable{Session: session, Execution: id, Number: 2, Name: "cursor", Value: argument})
 	case e.Target == "train":
 		key, size, err := t.blobs.Put(t.Context(), strings.NewReader(strconv.Quote(strings.Repeat("weights ", 20_000))))
 		if err != nil {
@@ -147,11 +150,11 @@ func (t *team) execute(e *state.Execution) {
 		}
 		result.Value = &state.Value{BlobKey: key, Size: size}
 	case e.Target == "celery_task":
-		t.ok(&calls.SaveCheckpoints{Session: session, Execution: id, Writes: []core.CheckpointWrite{{Name: "_celery/started", Value: &state.Value{Data: []byte("1")}}}})
+		t.ok(&calls.SaveCheckpoints{Session: session, Execution: id, Writes: []query.CheckpointWrite{{Name: "_celery/started", Value: &state.Value{Data: []byte("1")}}}})
 	}
 	name := strings.TrimRight(e.Target, "0123456789")
 	if t.finished[name]++; t.finished[name]%100 == 7*len(name)%100 { // not all on the same day
 		result = state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError", Message: "invalid record in " + e.Run}}
 	}
-	t.ok(&core.ReportResult{Session: session, Execution: id, Result: result})
+	t.ok(&executions.ReportResult{Session: session, Execution: id, Result: result})
 }

@@ -9,9 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-	"github.com/oklog/ulid/v2"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
@@ -20,6 +17,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/hashicorp/go-hclog"
+	"github.com/oklog/ulid/v2"
 )
 
 const (
@@ -39,7 +39,7 @@ type mesh struct {
 	mu       sync.Mutex // serializes the decisions of the background jobs
 	now      int64
 	entropy  *rand.ChaCha8
-	soft     core.Soft
+	soft     query.Soft
 	assigned []state.ExecutionID // not yet started
 	// requests counts the decided requests, and largestEntry is in bytes. A sample resets both.
 	requests, largestEntry int
@@ -51,7 +51,7 @@ func newMesh(t *testing.T, s scale) *mesh {
 		t.Fatal(err)
 	}
 	m := &mesh{T: t, store: state.New(), blobs: blobs, now: start, entropy: rand.NewChaCha8([32]byte{}),
-		soft: core.Soft{Sessions: map[string]core.SoftSession{}}}
+		soft: query.Soft{Sessions: map[string]query.SoftSession{}}}
 	ctx, boot := t.Context(), time.Now()
 	reader := archive.NewReader(blobs, t.TempDir())
 	index := runindex.New(reader)

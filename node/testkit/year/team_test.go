@@ -10,11 +10,16 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/celery"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -37,14 +42,14 @@ var secret = []byte("a sealed secret")
 
 func newTeam(m *mesh, s scale) *team {
 	t := &team{mesh: m, scale: s, declared: map[string][]string{}, finished: map[string]int{}}
-	t.workspace = t.ok(core.RaiseSchemaNow(), &workspaces.CreateWorkspace{Project: "default", Name: "default"}).WorkspaceID
+	t.workspace = t.ok(membership.RaiseSchemaNow(), &workspaces.CreateWorkspace{Project: "default", Name: "default"}).WorkspaceID
 	t.deploy(t.workspace)
 	for i := range t.nodes {
 		t.startNode(i)
 	}
 	t.webhook = t.ok(
-		&core.PutSetting{Name: state.SettingKeepDisk, Value: 1 << 40},
-		&core.PutSetting{Name: state.SettingKeepValues, Value: 30 * day},
+		&settings.PutSetting{Name: state.SettingKeepDisk, Value: 1 << 40},
+		&settings.PutSetting{Name: state.SettingKeepValues, Value: 30 * day},
 		&alerts.PutAlert{Name: "on-call", To: secret, After: hour, Remind: day, On: []string{alerts.AlertFailed, alerts.AlertTaskFailed,
 			alerts.AlertRecovered, alerts.AlertQuestion, alerts.AlertNode, alerts.AlertQuota, alerts.AlertPool}},
 		&triggers.AddWebhook{Workspace: t.workspace, Name: "orders", Sealed: secret, Terms: state.WebhookConfig{Module: module, Target: "hook", PerMinute: 6000, MaxSize: 1 << 20}},
@@ -120,7 +125,7 @@ func (t *team) as(token string, r core.Request) core.Request {
 }
 
 func (t *team) newToken(expiresAt int64) string {
-	return t.ok(&auth.CreateToken{Name: "ci", Hash: t.newHash(), Role: core.RoleAdmin, Workspaces: []string{core.AllWorkspaces}, ExpiresAt: expiresAt}).TokenID
+	return t.ok(&auth.CreateToken{Name: "ci", Hash: t.newHash(), Role: core.RoleAdmin, Workspaces: []string{query.AllWorkspaces}, ExpiresAt: expiresAt}).TokenID
 }
 
 // submitJobs starts runs in every way.
@@ -136,8 +141,8 @@ func (t *team) submitJobs() {
 		poll.Found = append(poll.Found, triggers.Found{Argument: one, What: t.newID()})
 	}
 	variable := "migration_" + t.newID()
-	t.ok(poll, &core.RevokeTasks{Workspace: t.workspace, IDs: []string{t.newID()}},
-		&core.SetVariable{Workspace: t.workspace, Name: variable, Value: one}, &core.DeleteVariable{Workspace: t.workspace, Name: variable})
+	t.ok(poll, &celery.RevokeTasks{Workspace: t.workspace, IDs: []string{t.newID()}},
+		&variables.SetVariable{Workspace: t.workspace, Name: variable, Value: one}, &variables.DeleteVariable{Workspace: t.workspace, Name: variable})
 	t.work()
 }
 
@@ -175,7 +180,7 @@ func (t *team) usePool() {
 		launch := t.store.View().Launch(pool, number)
 		session := t.connect(t.workspace, state.WorkerPrefix+t.newID()+"."+launch.WorkerName(), launch.Token, gpu)
 		t.work()
-		t.ok(&core.UpdateSession{Session: session, Draining: true})
+		t.ok(&sessions.UpdateSession{Session: session, Draining: true})
 		t.disconnect(session)
 		sync(pools.SyncPool{Listed: true, Jobs: []pools.PoolJob{{Name: pool.JobPrefix() + strconv.Itoa(number), ID: "1", State: pools.JobExited}}})
 	}
@@ -187,7 +192,7 @@ func (t *team) previewBranch() {
 	w := t.ok(&workspaces.CreateWorkspace{Project: "default", Name: "branch/" + t.newID(), Base: t.workspace}).WorkspaceID
 	t.deploy(w)
 	session := t.connect(w, state.WorkerPrefix+t.newID()+"."+worker, token, nil)
-	payment := t.ok(&core.PutSetting{Name: state.ScopedName(state.SettingKeepAge, w, ""), Value: 14 * day},
+	payment := t.ok(&settings.PutSetting{Name: state.ScopedName(state.SettingKeepAge, w, ""), Value: 14 * day},
 		&deployments.ChangeEnv{Workspace: w, Set: []state.EnvVar{{Name: "DEBUG", Value: "1"}}}, &auth.SetSecret{Workspace: w, Name: "KEY", Sealed: secret},
 		t.as(token, t.submission(w, "order")), t.submission(w, "nightly"), t.submission(w, "trial"), t.submission(w, "payment")).RunID
 	t.work()
@@ -206,7 +211,7 @@ func (t *team) startNode(i int) {
 // loseNode stops a node with running executions for two hours.
 func (t *team) loseNode(i int) {
 	t.ok(t.submission(t.workspace, "hook"), t.submission(t.workspace, "hook"), t.submission(t.workspace, "hook"),
-		&core.RecordContact{Session: t.nodes[i], Silent: minute})
+		&sessions.RecordContact{Session: t.nodes[i], Silent: minute})
 	t.disconnect(t.nodes[i])
 	t.ok(&membership.RecordMember{ID: fmt.Sprint("node", i), Away: true})
 	t.passUntil(t.now + 2*hour)

@@ -105,7 +105,7 @@ class LimitLostError(ExecutionError):
         super().__init__("LimitLostError", message)
 
 
-# By the error types in scheduler/core/durable.go and scheduler/core/limits_kept.go.
+# By the error types in scheduler/query/durable.go and scheduler/core/limits_kept.go.
 _ENGINE_ERRORS: dict[str, type[NondeterminismError] | type[LimitLostError]] = {
     "NondeterminismError": NondeterminismError,
     "LimitLostError": LimitLostError,

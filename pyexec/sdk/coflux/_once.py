@@ -94,7 +94,7 @@ class Claim:
             return f"failed, and its requests could not be checked because of {problem!r}", False
 
     def _unknown_outcome(self, context: Context, cause: BaseException, reason: str) -> Exception:
-        """Returns an EffectUnknown with advice, which core.describeKeyInDoubt replaces."""
+        """Returns an EffectUnknown with advice, which query.DescribeKeyInDoubt replaces."""
         step = context.execution_id.rpartition(":")[0]
         unknown = _errors.EffectUnknown(
             f"{self.target.name} {reason}.\nCheck whether it has had its effect, and report that"

@@ -38,7 +38,7 @@ def needs(*packages):
 
 
 def key(wire):
-    """Returns what scheduler/core/keys.go hashes, and the canonical key."""
+    """Returns what scheduler/query/keys.go hashes, and the canonical key."""
     references = [r for r in wire["references"] if not _wire.layout(r).get("extra")]
     if references and references[-1][1] == "exact":
         references.pop()

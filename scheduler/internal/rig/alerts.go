@@ -8,7 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/alerts"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 )
 
 // NewAlertRig returns a rig with one agent and an alert named "a".
@@ -22,8 +22,8 @@ func NewAlertRig(t *testing.T, rule alerts.PutAlert) (*Rig, string) {
 	return r, w
 }
 
-func Failure(execution, message string) *core.ReportResult {
-	return &core.ReportResult{Session: "S1", Execution: execution,
+func Failure(execution, message string) *executions.ReportResult {
+	return &executions.ReportResult{Session: "S1", Execution: execution,
 		Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "builtins.ValueError", Message: message}}}
 }
 

@@ -7,6 +7,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
+	"github.com/coflux-mesh/coflux/scheduler/streams"
 )
 
 // CachedCall makes a call that may be served from the cache.
@@ -22,8 +26,8 @@ func (r *Rig) CachedCall(parent string, number int64, c state.Cache, arguments .
 
 func Age(ms int64) *int64 { return &ms }
 
-func (r *Rig) Cancel(id string) *core.Cancel {
-	return &core.Cancel{Workspace: r.Execution(id).Workspace, Execution: id}
+func (r *Rig) Cancel(id string) *runs.Cancel {
+	return &runs.Cancel{Workspace: r.Execution(id).Workspace, Execution: id}
 }
 
 // CreateDescendants creates descendants of the root, as one deep chain or as siblings, while no
@@ -106,12 +110,12 @@ func LimitedRetries(n int, backoff ...int64) *state.Retries {
 	return r
 }
 
-func Failed(session, execution string, kind state.ResultType) *core.ReportResult {
+func Failed(session, execution string, kind state.ResultType) *executions.ReportResult {
 	result := state.Result{Type: kind}
 	if kind == state.ResultError {
 		result.Error = &state.Error{Type: "ValueError", Message: execution}
 	}
-	return &core.ReportResult{Session: session, Execution: execution, Result: result}
+	return &executions.ReportResult{Session: session, Execution: execution, Result: result}
 }
 
 // Next returns id with its attempt number increased by the given amount.
@@ -123,7 +127,7 @@ func Next(id string, delta int) string {
 
 func (r *Rig) Outcome(id string) string {
 	e, _ := state.ParseExecutionID(id)
-	if o := core.Outcome(r.Store.View(), e); o != nil {
+	if o := query.Outcome(r.Store.View(), e); o != nil {
 		return o.Type.String()
 	}
 	return "none"
@@ -141,8 +145,8 @@ func (r *Rig) SpawnedRoot(id string) string {
 
 // WriteItems returns a request that appends the items first, first+1, ... to a stream. Each item's
 // value is its number.
-func WriteItems(session, execution string, index int, first, items int64, reason string) *core.WriteStream {
-	r := &core.WriteStream{Session: session, Execution: execution, Index: index, First: first}
+func WriteItems(session, execution string, index int, first, items int64, reason string) *streams.WriteStream {
+	r := &streams.WriteStream{Session: session, Execution: execution, Index: index, First: first}
 	for n := range items {
 		r.Items = append(r.Items, state.Value{Data: fmt.Append(nil, first+n)})
 	}
@@ -156,13 +160,13 @@ func WriteItems(session, execution string, index int, first, items int64, reason
 func (r *Rig) OpenStreams(session, execution string, positions ...int) (ids []string) {
 	r.Helper()
 	for _, p := range positions {
-		ids = append(ids, r.OK(&core.OpenStream{Session: session, Execution: execution, Position: p}).Stream)
+		ids = append(ids, r.OK(&streams.OpenStream{Session: session, Execution: execution, Position: p}).Stream)
 	}
 	return ids
 }
 
-func Suspend(session, execution string, handles ...string) *core.Suspend {
-	s := &core.Suspend{Session: session, Execution: execution}
+func Suspend(session, execution string, handles ...string) *executions.Suspend {
+	s := &executions.Suspend{Session: session, Execution: execution}
 	for _, h := range handles {
 		s.Handles = append(s.Handles, state.Reference{Kind: state.KindExecution, ID: h})
 	}

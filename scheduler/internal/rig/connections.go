@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 const TestPython = "3.12"
@@ -57,9 +58,9 @@ func (c *Connection) Close() *connections.CloseConnection {
 }
 
 // OpenRuntime opens a session that runs sent code and also serves the rig's targets.
-func (r *Rig) OpenRuntime(session string, slots int, changes ...func(*core.OpenSession)) {
+func (r *Rig) OpenRuntime(session string, slots int, changes ...func(*sessions.OpenSession)) {
 	r.Helper()
-	q := &core.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: slots,
+	q := &sessions.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: slots,
 		Schema: state.Supported.MaxSchema(), Targets: []state.DeclaredTarget{state.SentCodeOffer(TestPython)}}
 	for _, change := range changes {
 		change(q)
@@ -123,8 +124,8 @@ func WithPackages(bundle string) func(*calls.SubmitStep) {
 }
 
 // WithBundles makes a session declare versions of the deployment "shop".
-func WithBundles(bundles ...string) func(*core.OpenSession) {
-	return func(q *core.OpenSession) {
+func WithBundles(bundles ...string) func(*sessions.OpenSession) {
+	return func(q *sessions.OpenSession) {
 		for _, b := range bundles {
 			q.Targets = append(q.Targets, state.DeclaredTarget{Module: "m", Name: "task", Type: state.TypeTask, Code: ShopCode(b)})
 		}

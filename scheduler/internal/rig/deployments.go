@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // Deployment returns a request that deploys a version of "shop" with module m. Its bundle is named
@@ -24,7 +25,7 @@ func (r *Rig) ServeBundles(session, workspace string, bundles ...string) {
 		servedClasses[state.Class{Workspace: workspace, Module: "m", Target: "send", Type: state.TypeWorkflow, Code: code}] = true
 		servedClasses[state.Class{Workspace: workspace, Module: "m", Target: "task", Type: state.TypeTask, Code: code}] = true
 	}
-	r.Soft.Sessions[session] = core.SoftSession{Serves: servedClasses}
+	r.Soft.Sessions[session] = query.SoftSession{Serves: servedClasses}
 }
 
 // Bundle returns the bundle that holds the code of an execution.

@@ -4,8 +4,11 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/once"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // StartDurableRun starts a durable run on session S1 and returns its root.
@@ -30,7 +33,7 @@ func (r *Rig) DurableCall(parent string, number int64, argument string, priorEqu
 	return r.OK(c).ExecutionID
 }
 
-func ProcessDied(session, execution string) *core.ReportResult {
+func ProcessDied(session, execution string) *executions.ReportResult {
 	q := Failed(session, execution, state.ResultError)
 	q.Result.Error = &state.Error{Type: "internal", Message: "EOF: the process ended without a result (signal 9)", Crashed: true}
 	return q
@@ -47,7 +50,7 @@ func (r *Rig) RerunAfterFailure(root string) string {
 	r.Helper()
 	r.FailAll(root)
 	q := r.Repair(root, "")
-	return r.OK(&core.RerunStep{RequestID: q.RequestID, Workspace: q.Workspace, Step: q.Step}).ExecutionID
+	return r.OK(&runs.RerunStep{RequestID: q.RequestID, Workspace: q.Workspace, Step: q.Step}).ExecutionID
 }
 
 func (r *Rig) Claim(execution string) *once.ClaimOnce {
@@ -75,11 +78,11 @@ func (r *Rig) FailAll(executions ...string) {
 
 func (r *Rig) WantValue(execution, want string) {
 	r.Helper()
-	if got := core.Outcome(r.Store.View(), r.Execution(execution).ID()); got == nil || got.Value == nil || string(got.Value.Data) != want {
+	if got := query.Outcome(r.Store.View(), r.Execution(execution).ID()); got == nil || got.Value == nil || string(got.Value.Data) != want {
 		r.Errorf("outcome of %s = %+v, want %s", execution, got, want)
 	}
 }
 
-func (r *Rig) Rerun(step string) *core.RerunStep {
-	return &core.RerunStep{RequestID: ULIDAt(r.Now), Workspace: r.Workspace(), Step: step}
+func (r *Rig) Rerun(step string) *runs.RerunStep {
+	return &runs.RerunStep{RequestID: ULIDAt(r.Now), Workspace: r.Workspace(), Step: step}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -47,7 +48,7 @@ func NewSimNode(t *testing.T) *SimNode {
 	f := &SimNode{Rig: New(t), EndTimes: map[string]int64{}}
 	// The durations differ, so that tasks rarely end together.
 	f.Duration = func(*state.Execution) int64 { return 10_000 + f.IDs.Int64N(10_000) }
-	f.W = f.OK(&core.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: simNodeSlots,
+	f.W = f.OK(&sessions.OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: simNodeSlots,
 		Resources: state.Amounts{state.ResourceGPU: 2 * state.AmountUnit}, Targets: SimNodeTasks}).WorkspaceID
 	f.MarkReady("S1", f.W)
 	for _, task := range SimNodeTasks {

@@ -2,7 +2,7 @@ package rig
 
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/coflux-mesh/coflux/scheduler/packs"
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
@@ -43,4 +43,4 @@ func (r *Rig) PackOf(run string) string {
 }
 
 // EncodedRows is a cmp option for comparing encoded rows.
-var EncodedRows = cmpopts.IgnoreUnexported(state.Effect{}, state.Period{}, core.RaiseSchema{})
+var EncodedRows = cmpopts.IgnoreUnexported(state.Effect{}, state.Period{}, membership.RaiseSchema{})

@@ -7,6 +7,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
@@ -75,7 +77,7 @@ func (r *Rig) StartWithLimits(slots int, limits ...state.DeclaredLimit) (root st
 
 func (r *Rig) OpenWithLimits(session string, slots int, limits ...state.DeclaredLimit) {
 	r.Helper()
-	r.OK(&core.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: slots,
+	r.OK(&sessions.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: slots,
 		Targets: []state.DeclaredTarget{{Module: "m", Name: "task", Type: state.TypeTask, Limits: limits}}})
 }
 
@@ -129,7 +131,7 @@ func RateLimit(name string, count int, period int64) state.DeclaredLimit {
 func (r *Rig) OpenWithResources(session string, resources, needs state.Amounts) {
 	r.Helper()
 	w := r.Workspace()
-	r.OK(&core.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: 99, Resources: resources,
+	r.OK(&sessions.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: 99, Resources: resources,
 		Targets: []state.DeclaredTarget{{Module: "m", Name: "task", Type: state.TypeTask, Resources: needs}}})
 	r.MarkReady(session, w)
 	r.Soft.Holds = func(string, string) bool { return true }
@@ -137,22 +139,22 @@ func (r *Rig) OpenWithResources(session string, resources, needs state.Amounts) 
 
 func Amounts(t *testing.T, items ...string) state.Amounts {
 	t.Helper()
-	a, err := core.ParseResources(items)
+	a, err := query.ParseResources(items)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return a
 }
 
-func OpenRequest(session, node, boot string) *core.OpenSession {
-	return &core.OpenSession{Session: session, Project: "p", Workspace: "w", Node: node, NodeName: node, Boot: boot, Slots: 2,
+func OpenRequest(session, node, boot string) *sessions.OpenSession {
+	return &sessions.OpenSession{Session: session, Project: "p", Workspace: "w", Node: node, NodeName: node, Boot: boot, Slots: 2,
 		Targets: []state.DeclaredTarget{{Module: "m", Name: "task", Type: state.TypeTask}}}
 }
 
 // OpenTagged opens a session with tags, written in the user-facing syntax, and marks it ready.
 func (r *Rig) OpenTagged(id, provides, accepts string) {
 	r.Helper()
-	resp := r.OK(&core.OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: 8, Schema: state.Supported.MaxSchema(),
+	resp := r.OK(&sessions.OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: 8, Schema: state.Supported.MaxSchema(),
 		Targets:  []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}, {Module: "m", Name: "task", Type: state.TypeTask}},
 		Provides: TagSet(provides), Accepts: TagSet(accepts)})
 	r.MarkReady(id, resp.WorkspaceID)
@@ -170,7 +172,7 @@ func TagSet(text string) state.Tags {
 
 func (r *Rig) MarkDraining(id string) {
 	r.Helper()
-	r.OK(&core.UpdateSession{Session: id, Targets: r.Store.View().Session(id).Targets, Draining: true})
+	r.OK(&sessions.UpdateSession{Session: id, Targets: r.Store.View().Session(id).Targets, Draining: true})
 }
 
 // CheckWaitReason checks that the explanation of why an execution waits contains the given strings.
@@ -207,7 +209,7 @@ func NewUnmetRig(t *testing.T, overlap string) (r *Rig, workspace string, serve 
 		code := state.CodeID("shop", bundle, []string{"m"}, nil)
 		targets := append(r.Store.View().Session("S1").Targets, state.DeclaredTarget{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: code, Resources: flow},
 			state.DeclaredTarget{Module: "m", Name: "task", Type: state.TypeTask, Code: code, Resources: task})
-		r.OK(&core.UpdateSession{Session: "S1", Targets: targets})
+		r.OK(&sessions.UpdateSession{Session: "S1", Targets: targets})
 		r.ServeBundles("S1", w, "a", "b")
 		r.Drain()
 	}

@@ -10,6 +10,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/oklog/ulid/v2"
 )
@@ -21,7 +24,7 @@ type Rig struct {
 	Store             *state.Store
 	IDs               *mrand.Rand
 	Now               int64
-	Soft              core.Soft
+	Soft              query.Soft
 	// Last is the output of the latest step, and EntrySize is the size of its log entry in bytes.
 	Last      core.Output
 	EntrySize int
@@ -31,7 +34,7 @@ type Rig struct {
 const Start = 1_700_000_000_000
 
 func New(t *testing.T) *Rig {
-	return &Rig{T: t, Store: state.New(), IDs: mrand.New(mrand.NewPCG(1, 1)), Now: Start, Soft: core.Soft{Sessions: map[string]core.SoftSession{}}}
+	return &Rig{T: t, Store: state.New(), IDs: mrand.New(mrand.NewPCG(1, 1)), Now: Start, Soft: query.Soft{Sessions: map[string]query.SoftSession{}}}
 }
 
 // Step decides and commits one batch, and returns the replies.
@@ -92,7 +95,7 @@ func SubmitRun(workspace string, now int64) *core.SubmitRun {
 // of free slots.
 func (r *Rig) Session(id string, slots int) {
 	r.Helper()
-	resp := r.OK(&core.OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: slots})
+	resp := r.OK(&sessions.OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: slots})
 	r.MarkReady(id, resp.WorkspaceID)
 }
 
@@ -101,7 +104,7 @@ func (r *Rig) MarkReady(id, workspace string) {
 		{Workspace: workspace, Module: "m", Target: "flow", Type: state.TypeWorkflow}: true,
 		{Workspace: workspace, Module: "m", Target: "task", Type: state.TypeTask}:     true,
 	}
-	r.Soft.Sessions[id] = core.SoftSession{Serves: serves}
+	r.Soft.Sessions[id] = query.SoftSession{Serves: serves}
 }
 
 // StartRoot opens session S1, starts a run on it, and returns the root execution.
@@ -121,8 +124,8 @@ func Call(session, parent string, number int64) *calls.SubmitStep {
 	return &calls.SubmitStep{Session: session, Parent: parent, Number: number, Module: "m", Target: "task", Type: state.TypeTask}
 }
 
-func ReportValue(session, execution, json string) *core.ReportResult {
-	return &core.ReportResult{Session: session, Execution: execution,
+func ReportValue(session, execution, json string) *executions.ReportResult {
+	return &executions.ReportResult{Session: session, Execution: execution,
 		Result: state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte(json)}}}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
@@ -24,7 +25,7 @@ func NewTriggerRig(t *testing.T, source state.Source) *TriggerRig {
 	r := &TriggerRig{Rig: New(t)}
 	r.W = r.Workspace()
 	for _, id := range []string{"S1", "S2"} {
-		r.OK(&core.OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: 8, Schema: 2, Provides: state.Tags{"node": {id}},
+		r.OK(&sessions.OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: 8, Schema: 2, Provides: state.Tags{"node": {id}},
 			Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Trigger: source.Digest()}}})
 	}
 	r.OK(r.Registration("m", "flow", &source))

@@ -27,6 +27,9 @@ var schemaFiles = []string{
 	"scheduler/requests.go",
 	"scheduler/core/downgrade.go",
 	"scheduler/core/schema.go",
+	"scheduler/membership/schema.go",
+	"scheduler/sessions/versions.go",
+	"scheduler/unknown.go",
 }
 
 func TestVersionChecksUseGates(t *testing.T) {

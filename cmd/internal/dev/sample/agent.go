@@ -11,6 +11,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 // agent simulates the agent of one node.
@@ -23,11 +26,11 @@ type agent struct {
 }
 
 // softState returns the leader's soft state for the agents that are responding.
-func (m *mesh) softState() core.Soft {
-	m.soft.Sessions = map[string]core.SoftSession{}
+func (m *mesh) softState() query.Soft {
+	m.soft.Sessions = map[string]query.SoftSession{}
 	for id, a := range m.agents {
 		if !a.unreachable {
-			m.soft.Sessions[id] = core.SoftSession{Running: a.running, Serves: a.serves}
+			m.soft.Sessions[id] = query.SoftSession{Running: a.running, Serves: a.serves}
 		}
 	}
 	m.soft.LastMessageAge = func(session string) int64 {
@@ -69,7 +72,7 @@ func (m *mesh) handleEvent(e core.Event) {
 			return
 		}
 		first := state.ExecutionID{Run: step.Run, Step: step.Number, Attempt: 1}
-		if exec, result := m.executions[step.Parent], core.Outcome(m.store.View(), first); exec != nil && result != nil {
+		if exec, result := m.executions[step.Parent], query.Outcome(m.store.View(), first); exec != nil && result != nil {
 			if exec.pending--; result.Error != nil {
 				exec.failure = result.Error
 			}
@@ -142,7 +145,7 @@ func (m *mesh) extendLease(exec *execution) error {
 	if m.store.View().Step(exec.id.StepID()).Lease == 0 {
 		return nil
 	}
-	_, err := m.decide(&core.ExtendLease{Session: exec.agent.session, Execution: exec.id.String()})
+	_, err := m.decide(&sessions.ExtendLease{Session: exec.agent.session, Execution: exec.id.String()})
 	return err
 }
 
@@ -208,7 +211,7 @@ func (m *mesh) askQuestion(exec *execution) error {
 
 // suspend suspends an execution until an input has a response.
 func (m *mesh) suspend(exec *execution, input string) error {
-	_, err := m.decide(&core.Suspend{Session: exec.agent.session, Execution: exec.id.String(), Handles: []state.Reference{{Kind: state.KindInput, ID: input}}})
+	_, err := m.decide(&executions.Suspend{Session: exec.agent.session, Execution: exec.id.String(), Handles: []state.Reference{{Kind: state.KindInput, ID: input}}})
 	return err
 }
 
@@ -241,7 +244,7 @@ func (m *mesh) advance(exec *execution) error {
 			r.Retries = &state.Retries{Limit: &c.retry, BackoffMin: 5000, BackoffMax: 20_000}
 		}
 		if exec.flow.name == "train" {
-			r.Lease = core.MaxLease
+			r.Lease = query.MaxLease
 		}
 		requests = append(requests, r)
 	}
@@ -272,7 +275,7 @@ func (m *mesh) finish(exec *execution, failure *state.Error, value string) error
 	if failure != nil {
 		result = state.Result{Type: state.ResultError, Error: failure}
 	}
-	_, err := m.decide(&core.ReportResult{Session: exec.agent.session, Execution: exec.id.String(), Result: result, Used: m.usage(exec)})
+	_, err := m.decide(&executions.ReportResult{Session: exec.agent.session, Execution: exec.id.String(), Result: result, Used: m.usage(exec)})
 	return err
 }
 

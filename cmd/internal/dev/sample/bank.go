@@ -15,7 +15,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 )
 
 // bank is the module that is deployed instead of served by the nodes. A node that opens the sample
@@ -109,7 +111,7 @@ func (m *mesh) deployBank(user *core.Principal, version int) error {
 			targets = append(targets, t)
 			m.agents[s.ID].serves[t.Class(m.workspace)] = true
 		}
-		if _, err := m.request(nil, &core.UpdateSession{Session: s.ID, Targets: targets}); err != nil {
+		if _, err := m.request(nil, &sessions.UpdateSession{Session: s.ID, Targets: targets}); err != nil {
 			return err
 		}
 	}
@@ -163,7 +165,7 @@ func (m *mesh) recordStatement(exec *execution) error {
 		return err
 	}
 	exec.requests++
-	_, err := m.request(nil, &core.WriteVariable{Session: exec.agent.session, Execution: exec.id.String(), Number: exec.requests,
+	_, err := m.request(nil, &variables.WriteVariable{Session: exec.agent.session, Execution: exec.id.String(), Number: exec.requests,
 		Name: "last_statement", Value: state.Value{Data: []byte(quote(filepath.Base(path)))}})
 	return err
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 )
 
 // journalWriter writes entries to a journal in batches.
@@ -95,12 +96,12 @@ func (m *mesh) finishWorkflow(exec *execution) error {
 	if err != nil {
 		return err
 	}
-	persisted, err := m.request(nil, &core.PersistAsset{Session: exec.agent.session, Execution: exec.id.String(), Name: exec.flow.file, Count: 1, Size: size, BlobKey: listKey,
+	persisted, err := m.request(nil, &assets.PersistAsset{Session: exec.agent.session, Execution: exec.id.String(), Name: exec.flow.file, Count: 1, Size: size, BlobKey: listKey,
 		Entry: &state.AssetEntry{Path: exec.flow.file, BlobKey: key, Size: size, Metadata: []byte(`{"type":"text/csv"}`)}})
 	if err != nil {
 		return err
 	}
-	_, err = m.decide(&core.ReportResult{Session: exec.agent.session, Execution: exec.id.String(), Result: state.Result{Type: state.ResultValue,
+	_, err = m.decide(&executions.ReportResult{Session: exec.agent.session, Execution: exec.id.String(), Result: state.Result{Type: state.ResultValue,
 		Value: &state.Value{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{*persisted.Asset}}}})
 	return err
 }

@@ -11,9 +11,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-	"github.com/oklog/ulid/v2"
-
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/secret/vault"
@@ -21,6 +18,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/hashicorp/go-hclog"
+	"github.com/oklog/ulid/v2"
 )
 
 // mesh simulates the leader of a mesh in an event loop with a virtual clock. All times are in
@@ -35,7 +35,7 @@ type mesh struct {
 	wakeAt     int64 // from core.Output.RecheckAt
 	events     eventQueue
 	eventCount int // number of events scheduled so far
-	soft       core.Soft
+	soft       query.Soft
 	workspace  string
 	agents     map[string]*agent     // by session
 	executions map[string]*execution // by execution

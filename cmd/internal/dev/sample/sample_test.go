@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // The sample data matches its description.
@@ -31,7 +31,7 @@ func TestSampleMatchesDescription(t *testing.T) {
 		if run.Steps > 5000 {
 			large++
 		}
-		if result := core.Outcome(v, state.ExecutionID{Run: run.ID, Step: 1, Attempt: 1}); result != nil {
+		if result := query.Outcome(v, state.ExecutionID{Run: run.ID, Step: 1, Attempt: 1}); result != nil {
 			outcomes[result.Type]++
 		} else {
 			outcomes[state.ResultNone]++

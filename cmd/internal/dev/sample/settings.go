@@ -12,7 +12,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/settings"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 )
 
 // newVault writes a new mesh secret to a data directory, and returns the vault that a node derives
@@ -31,8 +33,8 @@ func (m *mesh) configure(user *core.Principal) error {
 	country := "DE"
 	requests := []core.Request{
 		&schedules.SetCalendar{Name: "office", Country: &country, Days: []state.CalendarDay{{Date: "12-24", Name: "Christmas Eve"}, {Date: "12-31", Name: "New Year's Eve"}}},
-		&core.SetLimit{Workspace: m.workspace, Name: "warehouse-db", Most: 4, By: user.Label()},
-		&core.SetVariable{Workspace: m.workspace, Name: "currency", Value: state.Value{Data: []byte(`"EUR"`)}},
+		&settings.SetLimit{Workspace: m.workspace, Name: "warehouse-db", Most: 4, By: user.Label()},
+		&variables.SetVariable{Workspace: m.workspace, Name: "currency", Value: state.Value{Data: []byte(`"EUR"`)}},
 	}
 	for _, name := range []string{"DATABASE_URL", "BANK_API_KEY"} {
 		requests = append(requests, &auth.SetSecret{Workspace: m.workspace, Name: name, Sealed: m.vault.Seal(m.workspace, name, "sample value"), By: user.Label()})

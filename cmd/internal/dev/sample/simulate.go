@@ -17,7 +17,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
@@ -53,7 +56,7 @@ func (m *mesh) simulate() error {
 	}{
 		{50 * time.Hour, "score_leads", nil, state.Options{}},
 		{26 * time.Hour, "crawl", []string{`"shop.example"`}, state.Options{}},
-		{outageDuration + 10*time.Minute, "train", []string{"40", "0.003"}, state.Options{Lease: core.MaxLease, Requires: state.Tags{"node": {"lisbon"}}}},
+		{outageDuration + 10*time.Minute, "train", []string{"40", "0.003"}, state.Options{Lease: query.MaxLease, Requires: state.Tags{"node": {"lisbon"}}}},
 		{4 * time.Hour, "embed", []string{`"reviews"`}, state.Options{Durable: true}},
 		{3 * time.Hour, "refund", []string{"94711", "129.9"}, state.Options{}},
 		{2 * time.Hour, "reorder", []string{`"lamp"`}, state.Options{}},
@@ -67,7 +70,7 @@ func (m *mesh) simulate() error {
 		f := findFlow("close_month")
 		resp, err := m.request(&users[2], &core.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f)})
 		m.at(m.now+5000, func() error {
-			_, err := m.request(&users[1], &core.Cancel{Workspace: m.workspace, Execution: resp.ExecutionID})
+			_, err := m.request(&users[1], &runs.Cancel{Workspace: m.workspace, Execution: resp.ExecutionID})
 			return err
 		})
 		return err
@@ -103,7 +106,7 @@ func (m *mesh) setUp() (users []core.Principal, err error) {
 	m.now += minute
 	for _, name := range []string{"ann", "joe", "eva", "ci"} {
 		hash := sha256.Sum256([]byte("sample " + name))
-		token, err := m.request(nil, &auth.CreateToken{Name: name, Hash: hex.EncodeToString(hash[:]), Role: core.RoleAdmin, Workspaces: []string{core.AllWorkspaces}})
+		token, err := m.request(nil, &auth.CreateToken{Name: name, Hash: hex.EncodeToString(hash[:]), Role: core.RoleAdmin, Workspaces: []string{query.AllWorkspaces}})
 		if err != nil {
 			return nil, err
 		}
@@ -113,7 +116,7 @@ func (m *mesh) setUp() (users []core.Principal, err error) {
 	for _, n := range nodes {
 		a := &agent{session: "S" + m.id(), node: n.name, serves: serves}
 		m.agents[a.session] = a
-		if _, err := m.request(nil, &core.OpenSession{Session: a.session, Project: "default", Workspace: "default", Node: n.id, NodeName: n.name, Boot: m.node.Boot,
+		if _, err := m.request(nil, &sessions.OpenSession{Session: a.session, Project: "default", Workspace: "default", Node: n.id, NodeName: n.name, Boot: m.node.Boot,
 			Slots: n.slots, Targets: targets, Resources: n.resources, Schema: maxSchema}); err != nil {
 			return nil, err
 		}
@@ -261,7 +264,7 @@ func (m *mesh) submit(user *core.Principal, f *flow, o state.Options, arguments 
 		return err
 	}
 	m.at(m.now+m.random.Int64N(30_000), func() error {
-		_, err := m.request(user, &core.Cancel{Workspace: m.workspace, Execution: resp.ExecutionID})
+		_, err := m.request(user, &runs.Cancel{Workspace: m.workspace, Execution: resp.ExecutionID})
 		return err
 	})
 	return nil
@@ -309,11 +312,11 @@ func (m *mesh) disconnectLisbon() error {
 			if exec == nil || exec.agent != a || m.store.View().Execution(exec.id).Lease > 0 {
 				continue
 			}
-			if _, err := m.decide(&core.EndLease{Session: a.session, Execution: id, Reason: "no contact with node lisbon for 10 s"}); err != nil {
+			if _, err := m.decide(&sessions.EndLease{Session: a.session, Execution: id, Reason: "no contact with node lisbon for 10 s"}); err != nil {
 				return err
 			}
 		}
-		if _, err := m.decide(&core.RecordContact{Session: a.session, Silent: 10_000}); err != nil {
+		if _, err := m.decide(&sessions.RecordContact{Session: a.session, Silent: 10_000}); err != nil {
 			return err
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 )
 
 // forEachAssetBlob calls visit for each blob of an asset that has a row.
@@ -32,7 +32,7 @@ func (r References) forEachAssetBlob(ctx context.Context, v *state.View, a *stat
 // time of the view itself does not advance while the mesh is idle.
 func (c *collector) readWithTime(ctx context.Context) (v *state.View, readAt int64, err error) {
 	readAt = c.logTime()
-	if err := c.deleteAssets(ctx, &core.DeleteAssets{}); err != nil { // waits for earlier decisions
+	if err := c.deleteAssets(ctx, &assets.DeleteAssets{}); err != nil { // waits for earlier decisions
 		return nil, 0, err
 	}
 	v, err = c.read(ctx)
@@ -45,7 +45,7 @@ func (c *collector) deleteUnusedAssets(ctx context.Context, readAt int64, unused
 	if len(unused) == 0 {
 		return
 	}
-	if err := c.deleteAssets(ctx, &core.DeleteAssets{Assets: unused, Before: core.AssetGCCutoff(readAt)}); err != nil {
+	if err := c.deleteAssets(ctx, &assets.DeleteAssets{Assets: unused, Before: assets.AssetGCCutoff(readAt)}); err != nil {
 		c.assetsErr = fmt.Errorf("cannot remove unreferenced assets yet: %w", err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 )
 
 // asset stores an asset's file list and files, and returns the asset's row.
@@ -87,10 +87,10 @@ func TestAssetDeletionHasGracePeriod(t *testing.T) {
 	t.Parallel()
 	h, c := newGCFixture(t)
 	h.putRows(h.asset("unused", "u1", "u2"))
-	var requests []*core.DeleteAssets
-	c.deleteAssets = func(_ context.Context, r *core.DeleteAssets) error { requests = append(requests, r); return nil }
+	var requests []*assets.DeleteAssets
+	c.deleteAssets = func(_ context.Context, r *assets.DeleteAssets) error { requests = append(requests, r); return nil }
 	h.age()
-	if _, err := c.round(t.Context()); err != nil || len(requests) != 1 || requests[0].Before != core.AssetGCCutoff(h.store.View().Meta().Time) {
+	if _, err := c.round(t.Context()); err != nil || len(requests) != 1 || requests[0].Before != assets.AssetGCCutoff(h.store.View().Meta().Time) {
 		t.Errorf("%+v %v", requests, err)
 	}
 }

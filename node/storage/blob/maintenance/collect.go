@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 )
 
 const (
@@ -43,7 +43,7 @@ type collector struct {
 	References
 	members      func() (live []string)
 	read         func(ctx context.Context) (*state.View, error)
-	deleteAssets func(ctx context.Context, r *core.DeleteAssets) error
+	deleteAssets func(ctx context.Context, r *assets.DeleteAssets) error
 	logTime      func() int64
 	peers        blobHolder
 	claims       claimHolder

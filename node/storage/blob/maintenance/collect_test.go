@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 )
 
 // gcFixture is a mesh of blob directories that share one state. A node can be given a lagging
@@ -47,7 +47,7 @@ func newGCFixture(t *testing.T) (*gcFixture, *collector) {
 		},
 		members: func() []string { return []string{"a", "b"} },
 		read:    func(context.Context) (*state.View, error) { h.afterLeaseCheck(); return h.store.View(), nil },
-		deleteAssets: func(_ context.Context, r *core.DeleteAssets) error {
+		deleteAssets: func(_ context.Context, r *assets.DeleteAssets) error {
 			h.deletedAssets = append(h.deletedAssets, r.Assets...)
 			return nil
 		},

@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/assets"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -48,7 +48,7 @@ type Config struct {
 	// LogRefs returns the keys of the blobs that this node's log lines reference.
 	LogRefs func() ([]string, error)
 	// DeleteAssets removes the rows of unreferenced assets, except those that are nested in values.
-	DeleteAssets func(ctx context.Context, r *core.DeleteAssets) error
+	DeleteAssets func(ctx context.Context, r *assets.DeleteAssets) error
 	// LogTime returns the leader's log time, in milliseconds.
 	LogTime func() int64
 	// FlushReferences waits until the references that no claim covers are in the state or in a

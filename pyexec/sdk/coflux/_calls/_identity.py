@@ -1,4 +1,4 @@
-"""Hashes what the node needs for idempotency keys. See scheduler/core/idempotency.go."""
+"""Hashes what the node needs for idempotency keys. See scheduler/query/idempotency.go."""
 
 from __future__ import annotations
 

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 _STALL_TIMEOUT = 10.0
 # The number of loop iterations after which an event is delivered even if the loop is still busy.
 _MAX_SPINS = 100
-# How many handles a suspended execution can wait for (scheduler/core/suspend.go).
+# How many handles a suspended execution can wait for (scheduler/executions/suspend.go).
 _MAX_HANDLES = 1000
 
 _UNSUPPORTED = (

@@ -33,7 +33,7 @@ _QUESTION_FACTOR = 0.1
 _CPU_FACTOR = 10
 # A wait must last this many seconds for each call that earlier releases may have replayed.
 _SECONDS_PER_REPLAYED_CALL = 0.01
-# How many handles a suspended execution can wait for (scheduler/core/suspend.go).
+# How many handles a suspended execution can wait for (scheduler/executions/suspend.go).
 _MAX_HANDLES = 1000
 # Finding the earliest result takes a request per handle, so large selects do it only once.
 _SMALL_SELECT = 32

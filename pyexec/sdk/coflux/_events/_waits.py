@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 # How long a durable workflow keeps its process during a long wait, in milliseconds.
 _RELEASE_AFTER_MS = 1000
-# How many handles a suspended execution can wait for (scheduler/core/suspend.go).
+# How many handles a suspended execution can wait for (scheduler/executions/suspend.go).
 _MAX_HANDLES = 1000
 # Higher than the number of any input.
 _NO_INPUT = 2**31 - 1

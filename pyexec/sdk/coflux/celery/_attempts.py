@@ -28,7 +28,7 @@ from coflux.celery._options import Options, start_time
 
 # Checkpoints. A delivery has started if _STARTED has a later attempt than _NEXT.
 _NEXT = "_celery/next"  # [attempt, arguments of the next delivery or None, whether it is requeued]
-_STARTED = "_celery/started"  # an attempt; scheduler/core/celery.go reads it too
+_STARTED = "_celery/started"  # an attempt; scheduler/query/celery.go reads it too
 _STARTED_AT = "_celery/started-at"  # a Unix time
 _AWAITING = "_celery/awaiting"  # an attempt that waits for _STARTED although it need not
 _DELAYED = "_celery/delayed"  # the last attempt that has left its retry's delay to the scheduler

@@ -14,7 +14,7 @@ from coflux.celery import _inspection, _messages
 from coflux.celery._errors import refuse
 from coflux.celery._options import Options
 
-_MAX_REVOKED = 20  # core.MaxRevokedTasks
+_MAX_REVOKED = 20  # query.MaxRevokedTasks
 
 # Celery publishes a command on one connection, and then collects its replies on another.
 _replies: contextvars.ContextVar[tuple[Reply, ...]] = contextvars.ContextVar(

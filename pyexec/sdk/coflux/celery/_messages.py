@@ -27,7 +27,7 @@ from coflux._errors import CofluxError
 
 JSON = "application/json"
 DATA_ONLY = (JSON, "application/x-msgpack", "application/x-yaml")  # reading them runs no code
-ID_LABEL = "celery_id"  # as in scheduler/core/celery.go
+ID_LABEL = "celery_id"  # as in scheduler/query/celery.go
 
 # What most messages have in common. The envelope omits it.
 _USUAL_HEADERS = {

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/dev/e2e"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 const homeModule = `
@@ -195,7 +195,7 @@ func TestFullNode(t *testing.T) {
 	m.Write("shop.py", homeModule)
 	n := m.Add("--repo", "shop", "--concurrency", "1", "--resource", "memory=64M")
 	m.Ready()
-	for range core.RootsPerSlot + 1 {
+	for range query.RootsPerSlot + 1 {
 		e2e.SubmitNoWait(n, "shop/refund")
 	}
 	n.AwaitOutput(`(?s)alive, full .* is full: 16 waiting workflows`, "nodes")

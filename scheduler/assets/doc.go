@@ -1,0 +1,2 @@
+// Package assets decides the requests that store, use and delete assets.
+package assets
