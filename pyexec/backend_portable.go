@@ -2,19 +2,5 @@
 
 package pyexec
 
-import (
-	"os"
-	"strings"
-)
-
 // canFork reports whether the supervisor has fork servers.
 const canFork = false
-
-// tempRoot returns the directory in which a TempDir is created. The default TMPDIR of macOS is so
-// long that the sockets of multiprocessing would exceed the limit of 103 characters.
-func tempRoot() string {
-	if strings.HasPrefix(os.TempDir(), "/var/folders/") {
-		return "/tmp"
-	}
-	return os.TempDir()
-}

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // prepareBackend makes the modules in testdata keep their subprocesses in the process group, and
@@ -37,15 +38,6 @@ func TestForkIsRefused(t *testing.T) {
 	}
 }
 
-func TestTempRootIsShort(t *testing.T) {
-	for tmpdir, want := range map[string]string{"/var/folders/zz/zyxvpxvq6csfxvn_n0000000000000/T/": "/tmp", "/chosen": "/chosen"} {
-		t.Setenv("TMPDIR", tmpdir)
-		if got := tempRoot(); got != want {
-			t.Errorf("TMPDIR=%s: got %s, want %s", tmpdir, got, want)
-		}
-	}
-}
-
 // Limits on CPU time and files apply. A memory limit does not, and gets one warning.
 func TestPortableLimits(t *testing.T) {
 	t.Parallel()
@@ -66,7 +58,7 @@ func TestPortableLimits(t *testing.T) {
 		{"bounded", "terminated [[-1,-1],[7,8],[100,100]]", false},
 		{"burn_cpu", "it exceeded its CPU time limit (cpu) of 1 s", false},
 	} {
-		h := e.start(Job{Module: "limited", Target: c.target}).wait(t)
+		h := e.start(protocol.Job{Module: "limited", Target: c.target}).wait(t)
 		if !strings.Contains(h.summary(), c.want) {
 			t.Errorf("%s: got %s, want %s", c.target, h.summary(), c.want)
 		}

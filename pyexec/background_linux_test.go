@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // Background processes of a shell command keep running, as with cron, until the node exits. If the
@@ -22,7 +24,7 @@ func testBackground(t *testing.T, setMode func(*Config)) {
 		// One process keeps the command's output open, and the other leaves its process group.
 		const command = `sleep 600 & echo $! > $FILE.new; setsid -f sh -c 'echo $$ >> $FILE.new; mv $FILE.new $FILE; exec sleep 600' > /dev/null 2>&1; `
 		file := filepath.Join(t.TempDir(), "pids")
-		return e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command+suffix, map[string]string{"FILE": file})}), waitPids(t, file)
+		return e.start(protocol.Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command+suffix, map[string]string{"FILE": file})}), waitPids(t, file)
 	}
 	h, survivors := start("true")
 	cancelled, killed := start("wait")
@@ -54,7 +56,7 @@ func TestBackgroundWithoutMarker(t *testing.T) {
 	const command = `sh -c 'echo $$ > $FILE.new; mv $FILE.new $FILE; exec "$PYTHON" -c "import resource, time
 resource.setrlimit(10, (5, resource.getrlimit(10)[1]))
 time.sleep(600)"' &`
-	h := e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command, map[string]string{"FILE": file, "PYTHON": e.pool.Interpreter().Executable})})
+	h := e.start(protocol.Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command, map[string]string{"FILE": file, "PYTHON": e.pool.Interpreter().Executable})})
 	survivors := waitPids(t, file)
 	defer func() { _ = syscall.Kill(survivors[0], syscall.SIGKILL) }()
 	if h.wait(t); h.res == nil || h.res.Error != nil {
@@ -68,7 +70,7 @@ func TestBackgroundOutput(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })
 	for suffix, wantLate := range map[string]bool{"": false, "; wait": true} {
-		h := e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, "(sleep 5; echo late) & echo foreground"+suffix, map[string]string{})})
+		h := e.start(protocol.Job{Module: "coflux.shell", Target: "run", Arguments: values(t, "(sleep 5; echo late) & echo foreground"+suffix, map[string]string{})})
 		h.wait(t)
 		if logs := fmt.Sprint(h.logs); !strings.Contains(logs, "foreground") || strings.Contains(logs, "late") != wantLate {
 			t.Errorf("%q: %+v, logs %s", suffix, h.res, logs)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // With --kill-grace, a cancelled command receives SIGTERM and can clean up.
@@ -15,7 +17,7 @@ func TestCancelledCommandGetsSIGTERM(t *testing.T) {
 	e := newEngine(t, func(c *Config) { c.Modules, c.KillGrace = []string{"coflux.shell"}, 20*time.Second })
 	file := filepath.Join(t.TempDir(), "pids")
 	const command = `trap 'echo cleaned > $FILE; exit' TERM; echo $$ > $FILE.new; mv $FILE.new $FILE; while :; do sleep 0.05; done`
-	h := e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command, map[string]string{"FILE": file})})
+	h := e.start(protocol.Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command, map[string]string{"FILE": file})})
 	waitPids(t, file)
 	e.pool.Kill(h.id)
 	h.wait(t)
@@ -34,7 +36,7 @@ func TestConditionalCommand(t *testing.T) {
 		"[ -d / ] && [ -d '/no && such' ] && find . -exec true \\;": false, "[ -d /no/such ] && if true; then false; fi": false, "test -d /no/such": true,
 		"[ -d /no/such ] && true & false": true, `test "a && b" = c && ls 2>&1`: false,
 	} {
-		h := e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command)})
+		h := e.start(protocol.Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command)})
 		if h.wait(t); (h.res.Error != nil) != wantErr || strings.Contains(fmt.Sprint(h.logs), "nothing to do") == wantErr {
 			t.Errorf("%s: %+v, logs %s", command, h.res.Error, h.logs)
 		}
@@ -50,7 +52,7 @@ func TestCommandErrorMessage(t *testing.T) {
 		`echo first >&2; printf '10%%\rthe disk is full\n\n' >&2; echo done; exit 4`: "the disk is full (exit status 4)",
 		"exit 3": "Command 'exit 3' returned non-zero exit status 3.",
 	} {
-		h := e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command)})
+		h := e.start(protocol.Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command)})
 		if h.wait(t); h.res == nil || h.res.Error == nil || h.res.Error.Message != want {
 			t.Errorf("%s: %+v, want the error %q", command, h.res, want)
 		}

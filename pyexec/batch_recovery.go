@@ -3,6 +3,8 @@ package pyexec
 import (
 	"encoding/json"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // This file keeps the finished items of a batch whose process dies. See "Batches" in DESIGN.md.
@@ -33,7 +35,7 @@ func onBatchStarted(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
 		Journal string `json:"journal"`
 	}
-	err := parse(params, &p)
+	err := protocol.Parse(params, &p)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.batch.startedAt = time.Now()
@@ -45,7 +47,7 @@ func onBatchStarted(x *execution, _ int64, params json.RawMessage) error {
 
 // restartBatch prepares a batch for another process after its own has exited with the outcome r. It
 // reports false if the batch must end with r instead.
-func (x *execution) restartBatch(r Result) bool {
+func (x *execution) restartBatch(r protocol.Result) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	b := &x.batch
@@ -79,7 +81,7 @@ func (x *execution) restartBatch(r Result) bool {
 // result. The caller must hold x.mu.
 func (x *execution) releaseBatchFiles() {
 	if x.batch.journal != "" && x.batch.recovery == nil {
-		x.exec.removeValueFiles(Value{Path: x.batch.journal})
+		x.exec.removeValueFiles(protocol.Value{Path: x.batch.journal})
 	}
 	for _, release := range x.batch.releases {
 		x.host.ReleaseFiles(release)

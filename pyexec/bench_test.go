@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // executorModes lists the ways to create executors, fastest first.
@@ -26,7 +28,7 @@ func BenchmarkWarm(b *testing.B) {
 			for b.Loop() {
 				e.waitIdle(4)
 				start := time.Now()
-				h := e.start(Job{Target: "noop"})
+				h := e.start(protocol.Job{Target: "noop"})
 				<-h.resultReady
 				latencies = append(latencies, time.Since(start))
 				h.wait(b)
@@ -50,7 +52,7 @@ func BenchmarkHello(b *testing.B) {
 	e.waitIdle(4)
 	for b.Loop() {
 		start := time.Now()
-		h := e.start(Job{Target: "hello", Arguments: values(b, "Joe")})
+		h := e.start(protocol.Job{Target: "hello", Arguments: values(b, "Joe")})
 		<-h.resultReady
 		latencies = append(latencies, time.Since(start))
 	}
@@ -75,7 +77,7 @@ func BenchmarkSaturated(b *testing.B) {
 			b.ResetTimer()
 			b.RunParallel(func(pb *testing.PB) {
 				for pb.Next() {
-					e.start(Job{Target: "noop"}).wait(b)
+					e.start(protocol.Job{Target: "noop"}).wait(b)
 				}
 			})
 			b.StopTimer()
@@ -204,13 +206,13 @@ func BenchmarkPandas(b *testing.B) {
 			for b.Loop() {
 				e.waitIdle(4)
 				start := time.Now()
-				h := e.start(Job{Module: "frames", Target: "total"})
+				h := e.start(protocol.Job{Module: "frames", Target: "total"})
 				<-h.resultReady
 				latencies = append(latencies, time.Since(start))
 				if string(h.wait(b).value) != "3" {
 					b.Fatal(h.summary())
 				}
-				kb, err := strconv.Atoi(string(e.start(Job{Module: "frames", Target: "private_kb"}).wait(b).value))
+				kb, err := strconv.Atoi(string(e.start(protocol.Job{Module: "frames", Target: "private_kb"}).wait(b).value))
 				if err != nil {
 					b.Fatal(err)
 				}

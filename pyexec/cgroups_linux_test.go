@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -47,7 +48,7 @@ func combinedMemoryLimit(t *testing.T, setMode func(*Config)) {
 		{2, 20, `terminated ["allocated\n","allocated\n"]`},
 		{4, 60, "terminated internal EOF: the process ended without a result (killed by signal 9, killed: together with its subprocesses, it exceeded its memory limit of 128 MiB)"},
 	} {
-		h := e.start(Job{Module: "limited", Target: "allocate_in_children", Arguments: []Value{Inline([]byte(strconv.Itoa(c.processes))), Inline([]byte(strconv.Itoa(c.size)))}})
+		h := e.start(protocol.Job{Module: "limited", Target: "allocate_in_children", Arguments: []protocol.Value{protocol.Inline([]byte(strconv.Itoa(c.processes))), protocol.Inline([]byte(strconv.Itoa(c.size)))}})
 		if got := h.wait(t).summary(); got != c.want {
 			t.Errorf("%d processes of %d MiB each: %s\nwant %s", c.processes, c.size, got, c.want)
 		}
@@ -84,7 +85,7 @@ func TestNoCgroups(t *testing.T) {
 				cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: logged})
 			}, func(p *Pool) { p.openGroups = func() confine.Groups { return c.groups } })
 			for range 2 {
-				if h := e.start(Job{Module: "limited", Target: "child"}).wait(t); !strings.HasPrefix(h.summary(), "terminated \"") {
+				if h := e.start(protocol.Job{Module: "limited", Target: "child"}).wait(t); !strings.HasPrefix(h.summary(), "terminated \"") {
 					t.Error(h.summary())
 				}
 			}

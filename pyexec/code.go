@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // codeStore tracks which code each module's executions use. All its fields are guarded by the
@@ -23,7 +25,7 @@ type codeStore struct {
 	byModule   map[string]string   // module with targets -> configured module that provides its code
 	refCounts  map[string]int      // snapshot -> number of executions using it
 
-	samples map[*Target]*isolationSample // new code clears it
+	samples map[*protocol.Target]*isolationSample // new code clears it
 }
 
 // goodCode is a module as of its last successful import.
@@ -32,12 +34,12 @@ type goodCode struct {
 	digest   string // identifies the code; empty never matches
 	files    string // see Module.Files
 	sources  []importedFile
-	targets  []Target
-	covered  []Target // instead of targets, if another module's code serves all of them
+	targets  []protocol.Target
+	covered  []protocol.Target // instead of targets, if another module's code serves all of them
 }
 
 func newCodeStore(dir string) codeStore {
-	return codeStore{dir: dir, good: map[string]goodCode{}, byModule: map[string]string{}, refCounts: map[string]int{}, samples: map[*Target]*isolationSample{}}
+	return codeStore{dir: dir, good: map[string]goodCode{}, byModule: map[string]string{}, refCounts: map[string]int{}, samples: map[*protocol.Target]*isolationSample{}}
 }
 
 // acquire adds a reference to the module's snapshot and returns the snapshot, or "" to use the live
@@ -60,13 +62,13 @@ func (c *codeStore) release(snapshot string) string {
 }
 
 // find returns a target as its module defines it, or an empty target if it is unknown.
-func (c *codeStore) find(module, name string) *Target {
+func (c *codeStore) find(module, name string) *protocol.Target {
 	for i, t := range c.good[c.byModule[module]].targets {
 		if t.Module == module && t.Name == name {
 			return &c.good[c.byModule[module]].targets[i]
 		}
 	}
-	return &Target{}
+	return &protocol.Target{}
 }
 
 // serves reports whether new executions of the module use the snapshot.

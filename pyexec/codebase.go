@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -26,9 +28,9 @@ type codebase struct {
 	environments map[string]*python // for modules with their own environment
 	discoveryMu  sync.Mutex         // one discovery at a time
 	code         codeStore
-	envs         map[string]moduleEnv // by configured module
-	moduleStates map[string]Module    // the last reported state of each module
-	usedAt       time.Time            // when its last execution ended
+	envs         map[string]moduleEnv       // by configured module
+	moduleStates map[string]protocol.Module // the last reported state of each module
+	usedAt       time.Time                  // when its last execution ended
 }
 
 // Code is deployed code.
@@ -57,28 +59,28 @@ func (p *Pool) DeferPlainServers() {
 // Load imports deployed code alongside all other code and serves it, unless one of its modules
 // fails to import. When Load returns, fork servers have imported the modules too, so that the first
 // execution is as fast as later ones.
-func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
+func (p *Pool) Load(ctx context.Context, code Code) (protocol.Discovery, error) {
 	if p.py.thirdParty {
-		return Discovery{}, errors.New("a node started with --adapter cannot run deployed code")
+		return protocol.Discovery{}, errors.New("a node started with --adapter cannot run deployed code")
 	}
 	cfg := p.cfg
 	cfg.Path, cfg.Python, cfg.Logger = code.Path, cmp.Or(code.Python, p.py.argv[0]), hclog.NewNullLogger()
 	py, err := findPython(cfg, p.area)
 	if err != nil {
-		return Discovery{}, err
+		return protocol.Discovery{}, err
 	}
 	if err := py.setExecutor(cfg.Executor); err != nil {
-		return Discovery{}, err
+		return protocol.Discovery{}, err
 	}
 	py = py.forProject(p.log, code.Dir)
 	py.dir, py.env = code.Dir, append(py.env, "COFLUX_DEPLOYED="+code.Dir) // for hints
 	py.keepDeployedDefaults()
-	c := &codebase{name: code.Name, modules: code.Modules, py: py, code: newCodeStore(p.code.dir), moduleStates: map[string]Module{}}
+	c := &codebase{name: code.Name, modules: code.Modules, py: py, code: newCodeStore(p.code.dir), moduleStates: map[string]protocol.Module{}}
 	c.code.shared = py.project.Setup != ""
 	p.mu.Lock()
 	if p.deployed[c.name] != nil {
 		p.mu.Unlock()
-		return Discovery{}, fmt.Errorf("code %s is already being served", c.name)
+		return protocol.Discovery{}, fmt.Errorf("code %s is already being served", c.name)
 	}
 	p.deployed[c.name] = c
 	plain := newPlainServer(py)
@@ -90,12 +92,12 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 		p.startServer(plain)
 	}
 	p.mu.Unlock()
-	var last Discovery
-	start, unpacked := time.Now(), readStamps(code.Dir)
-	err = p.discover(ctx, c, c.modules, func(d Discovery, _ []string) { last = d })
+	var last protocol.Discovery
+	start, unpacked := time.Now(), workdir.ReadStamps(code.Dir)
+	err = p.discover(ctx, c, c.modules, func(d protocol.Discovery, _ []string) { last = d })
 	for _, m := range last.Modules {
 		if err == nil && m.Error != "" {
-			err = &ImportError{Module: m.Name, Reason: m.Error, Traceback: m.Traceback, Failed: last.failed()}
+			err = &ImportError{Module: m.Name, Reason: m.Error, Traceback: m.Traceback, Failed: last.Failed()}
 		}
 	}
 	if err != nil {
@@ -105,12 +107,12 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 	waitCtx, cancel := context.WithTimeout(ctx, 2*time.Since(start)+forkServerGracePeriod) // an import may hang the second time
 	defer cancel()
 	p.awaitServers(waitCtx, c)
-	for _, warning := range append(p.groupWarnings(c), importWritesWarning(unpacked, readStamps(code.Dir))) {
+	for _, warning := range append(p.groupWarnings(c), workdir.ImportWritesWarning(unpacked, workdir.ReadStamps(code.Dir))) {
 		if warning != "" && len(last.Modules) > 0 {
 			last.Modules[0].Warnings = append(slices.Clip(last.Modules[0].Warnings), warning)
 		}
 	}
-	if err := p.writes.watch(code.Dir); err != nil {
+	if err := p.writes.Watch(code.Dir); err != nil {
 		p.log.Warn("files that tasks write beside deployed code may not be reported", "error", err)
 	}
 	return last, nil
@@ -184,7 +186,7 @@ func (p *Pool) Unload(name string) bool {
 		return c == nil
 	}
 	delete(p.deployed, name)
-	p.writes.forget(c.py.dir)
+	p.writes.Forget(c.py.dir)
 	removable := []string{c.py.commands}
 	for _, code := range c.code.good {
 		removable = append(removable, code.snapshot)
@@ -211,7 +213,7 @@ func (p *Pool) Unload(name string) bool {
 var ErrUnloaded = errors.New("is no longer served on this node")
 
 // codebaseOf returns the codebase that contains a job's module. p.mu must be held.
-func (p *Pool) codebaseOf(job Job) (*codebase, error) {
+func (p *Pool) codebaseOf(job protocol.Job) (*codebase, error) {
 	if job.Code == "" {
 		return &p.codebase, nil
 	}

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // Deployed code is not served until it has been preloaded for its first executions, even if all
@@ -30,7 +32,7 @@ func TestDeployedCodeIsImportedBeforeItServes(t *testing.T) {
 		for _, module := range modules {
 			imports := func() int { b, _ := os.ReadFile(filepath.Join(dir, module+".py.imports")); return len(b) }
 			before := imports()
-			if h := e.start(Job{Code: name, Module: module, Target: "t"}).wait(t); string(h.value) != "7" {
+			if h := e.start(protocol.Job{Code: name, Module: module, Target: "t"}).wait(t); string(h.value) != "7" {
 				t.Error(h.summary())
 			}
 			if n := imports(); n != before {

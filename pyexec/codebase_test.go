@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // Versions of the same module run side by side, each with its own helpers and files.
@@ -46,10 +48,10 @@ def version(gate=None):
 		}
 	}
 	gate := filepath.Join(t.TempDir(), "gate")
-	slow := e.start(Job{Code: "one", Module: "shop", Target: "version", Arguments: values(t, gate)})
+	slow := e.start(protocol.Job{Code: "one", Module: "shop", Target: "version", Arguments: values(t, gate)})
 	check := func(code, want string) {
 		t.Helper()
-		if h := e.start(Job{Code: code, Module: "shop", Target: "version"}).wait(t); string(h.value) != `"`+want+`"` {
+		if h := e.start(protocol.Job{Code: code, Module: "shop", Target: "version"}).wait(t); string(h.value) != `"`+want+`"` {
 			t.Errorf("code %q returned %s (%s), want %s", code, h.value, h.summary(), want)
 		}
 	}
@@ -71,7 +73,7 @@ def version(gate=None):
 		t.Error("unused code was not unloaded")
 	}
 	check("two", "two, data two")
-	if err := e.pool.Run(Job{ExecutionID: "x", Code: "one", Module: "shop", Target: "version"}, nil); err == nil {
+	if err := e.pool.Run(protocol.Job{ExecutionID: "x", Code: "one", Module: "shop", Target: "version"}, nil); err == nil {
 		t.Error("a job was accepted for code that is not served")
 	}
 
@@ -121,7 +123,7 @@ def version():
 				t.Fatal(err)
 			}
 			want := `"` + discovery.Modules[0].Targets[0].Cache.Version + `"`
-			if h := e.start(Job{Code: name, Module: "m", Target: "version"}).wait(t); string(h.value) != want {
+			if h := e.start(protocol.Job{Code: name, Module: "m", Target: "version"}).wait(t); string(h.value) != want {
 				t.Errorf("%s: %s, discovered as %s (%s)", mode, h.value, want, h.summary())
 			}
 		}

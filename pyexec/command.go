@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/pipes"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -16,11 +17,11 @@ var ErrKilled = errors.New("the process was stopped")
 // RunCommand runs a program as the pool's user, with the priority and within the reserves of an
 // execution, and returns its output. argv[0] is an absolute path, and env is added to the environment.
 func (p *Pool) RunCommand(ctx context.Context, dir string, env []string, argv ...string) (output []byte, err error) {
-	out, err := newCapture(64 << 10)
+	out, err := pipes.NewCapture(64 << 10)
 	if err != nil {
 		return nil, err
 	}
-	defer out.close()
+	defer out.Close()
 	spec := supervisor.Spec{Argv: argv, Env: append(p.cfg.User.Environment(), env...), Dir: dir, Unlimited: true}
 	status, err := p.runProcess(ctx, spec, out, out)
 	switch {
@@ -33,11 +34,11 @@ func (p *Pool) RunCommand(ctx context.Context, dir string, env []string, argv ..
 	case status.Failed():
 		err = errors.New(status.String())
 	}
-	return out.bytes(), err
+	return out.Bytes(), err
 }
 
 // runProcess runs a process that is no executor until it exits or ctx is done.
-func (p *Pool) runProcess(ctx context.Context, spec supervisor.Spec, stdout, stderr *capture) (s supervisor.ExitStatus, err error) {
+func (p *Pool) runProcess(ctx context.Context, spec supervisor.Spec, stdout, stderr *pipes.Capture) (s supervisor.ExitStatus, err error) {
 	p.mu.Lock()
 	sup, state := p.supervisor, p.state
 	if state == stateRunning {
@@ -49,13 +50,13 @@ func (p *Pool) runProcess(ctx context.Context, spec supervisor.Spec, stdout, std
 		return s, ErrStopped
 	}
 	exited := make(chan supervisor.ExitStatus, 1)
-	spec.Files, spec.HasJob = []*os.File{p.null, stdout.w, stderr.w}, true
+	spec.Files, spec.HasJob = []*os.File{p.null, stdout.Writer, stderr.Writer}, true
 	proc, err := sup.Spawn(spec, func(s supervisor.ExitStatus) { exited <- s })
 	if err != nil {
 		return s, err
 	}
-	if stdout.start(); stderr != stdout {
-		stderr.start()
+	if stdout.Start(); stderr != stdout {
+		stderr.Start()
 	}
 	select {
 	case s = <-exited:

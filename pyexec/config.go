@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/pyexec/dircache"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -65,7 +66,7 @@ type Config struct {
 
 	// Check can reject targets that Python accepts. Their module is then treated as if it had
 	// failed to import. If Check is nil, all targets are accepted.
-	Check func(Target) error
+	Check func(protocol.Target) error
 
 	// DiscoverTimeout limits the import of one module. Zero means 10 minutes. A slow import blocks
 	// nothing else.

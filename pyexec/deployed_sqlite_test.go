@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/pyexec/project"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 const databaseModule = `
@@ -35,8 +36,8 @@ func TestDeployedDatabasesCannotChange(t *testing.T) {
 		if _, err := e.pool.Load(t.Context(), code); err != nil {
 			t.Fatal(err)
 		}
-		job := func(code string) Job {
-			return Job{Code: "v1", Module: "visits", Target: "run", Arguments: values(t, code)}
+		job := func(code string) protocol.Job {
+			return protocol.Job{Code: "v1", Module: "visits", Target: "run", Arguments: values(t, code)}
 		}
 		const insert = "'insert into visits values (2)'"
 		const fill = ".executescript('create table t (n); insert into t values (1)')"

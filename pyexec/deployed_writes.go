@@ -1,13 +1,6 @@
 package pyexec
 
-import "strings"
-
-func listFiles(names []string) string {
-	if len(names) > maxListed {
-		return strings.Join(names[:maxListed], ", ") + " and other files"
-	}
-	return strings.Join(names, ", ")
-}
+import "github.com/coflux-mesh/coflux/pyexec/workdir"
 
 // logDeployedWrites logs the files that were written beside the execution's deployed code while it
 // ran. x.mu must be held.
@@ -15,11 +8,11 @@ func (x *execution) logDeployedWrites() {
 	if x.exec == nil || x.killed.Load() || x.job.Code == "" {
 		return
 	}
-	names := x.pool.writes.writtenSince(x.codebase.py.dir, x.startedAt, x.job.Run)
+	names := x.pool.writes.WrittenSince(x.codebase.py.dir, x.startedAt, x.job.Run)
 	if len(names) == 0 {
 		return
 	}
-	text := "This step, or one that ran at the same time, wrote " + listFiles(names) + " beside the deployed code. The next deploy drops such files, and other nodes do not have them. " +
+	text := "This step, or one that ran at the same time, wrote " + workdir.ListFiles(names) + " beside the deployed code. The next deploy drops such files, and other nodes do not have them. " +
 		"Write to a directory outside of the project, or to the working directory and return coflux.asset(path)."
 	x.host.Log(logWarning, &text, nil)
 }

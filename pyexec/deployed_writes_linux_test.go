@@ -10,6 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 const writerModule = `
@@ -38,7 +39,7 @@ func checkWriteWarning(t *testing.T, e *engine, dir string) func(target, argumen
 	}
 	return func(target, argument, want string) {
 		t.Helper()
-		h := e.start(Job{Code: "v1", Module: "writer", Target: target, Arguments: values(t, argument)}).wait(t)
+		h := e.start(protocol.Job{Code: "v1", Module: "writer", Target: target, Arguments: values(t, argument)}).wait(t)
 		logs := strings.Join(h.logs, "\n")
 		if !strings.Contains(logs, want) || strings.Contains(logs, "outside of the project") != (want != "") {
 			t.Errorf("%s(%q): %s, logged %q, want %q", target, argument, h.summary(), logs, want)
@@ -56,8 +57,8 @@ func TestWritesBesideDeployedCodeAreReported(t *testing.T) {
 	check("append", filepath.Join(t.TempDir(), "elsewhere"), "")
 	check("shell", "cat data/seed.csv; touch temp; rm temp; mkdir -p __pycache__; touch __pycache__/a .lock", "")
 	check("shell", "mkdir -p target/run && cd target/run && touch a b c d", "wrote target/run/a, target/run/b, target/run/c and other files beside")
-	if !e.pool.Unload("v1") || len(e.pool.writes.dirs) > 0 {
-		t.Errorf("directories are still watched: %v", e.pool.writes.dirs)
+	if !e.pool.Unload("v1") || e.pool.writes.NumWatched() > 0 {
+		t.Errorf("%d directories are still watched", e.pool.writes.NumWatched())
 	}
 }
 

@@ -6,13 +6,14 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // HashTargets imports deployed code again in temporary processes, and returns its targets with their
 // CodeHash. Ordinary imports omit it, because hashing reads everything that a function refers to.
-func (p *Pool) HashTargets(ctx context.Context, code string) (targets []Target, err error) {
+func (p *Pool) HashTargets(ctx context.Context, code string) (targets []protocol.Target, err error) {
 	p.mu.Lock()
-	c, err := p.codebaseOf(Job{Code: code})
+	c, err := p.codebaseOf(protocol.Job{Code: code})
 	p.mu.Unlock()
 	if err != nil {
 		return nil, err
@@ -27,5 +28,5 @@ func (p *Pool) HashTargets(ctx context.Context, code string) (targets []Target, 
 		}
 		targets = append(targets, imported.manifest.Targets...)
 	}
-	return slices.DeleteFunc(targets, func(t Target) bool { return t.CodeHash == "" }), nil
+	return slices.DeleteFunc(targets, func(t protocol.Target) bool { return t.CodeHash == "" }), nil
 }

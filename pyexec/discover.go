@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/pipes"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -26,22 +28,22 @@ const StillServingSuffix = "; the last good code keeps serving"
 // Discover imports each module in a temporary process and starts serving those that succeed. A
 // module that fails is reported with its name and the reason, and its previous code, if any, is
 // still served.
-func (p *Pool) Discover(ctx context.Context) (Discovery, error) {
-	var last Discovery
-	err := p.DiscoverEach(ctx, func(d Discovery) { last = d })
+func (p *Pool) Discover(ctx context.Context) (protocol.Discovery, error) {
+	var last protocol.Discovery
+	err := p.DiscoverEach(ctx, func(d protocol.Discovery) { last = d })
 	return last, err
 }
 
 // DiscoverEach is like Discover, for callers that do not wait for slow modules. It calls
 // onDiscovery with the current discovery each time some modules have been imported, and returns
 // once all have been imported.
-func (p *Pool) DiscoverEach(ctx context.Context, onDiscovery func(Discovery)) error {
-	return p.discover(ctx, &p.codebase, p.modules, func(d Discovery, _ []string) { onDiscovery(d) })
+func (p *Pool) DiscoverEach(ctx context.Context, onDiscovery func(protocol.Discovery)) error {
+	return p.discover(ctx, &p.codebase, p.modules, func(d protocol.Discovery, _ []string) { onDiscovery(d) })
 }
 
 // discover calls report with the discovery when all modules are imported, and earlier if some are
 // slow. Each call also receives the files of the modules imported since the previous call.
-func (p *Pool) discover(ctx context.Context, c *codebase, modules []string, report func(Discovery, []string)) error {
+func (p *Pool) discover(ctx context.Context, c *codebase, modules []string, report func(protocol.Discovery, []string)) error {
 	c.discoveryMu.Lock()
 	defer c.discoveryMu.Unlock()
 	importing := slices.Clone(modules)
@@ -100,16 +102,16 @@ func (p *Pool) importThrottled(ctx context.Context, c *codebase, sem chan struct
 
 // adoptCode chooses, for each module in results, between the new code and the last good code. The
 // modules in importing are still being imported.
-func (p *Pool) adoptCode(c *codebase, results []discoveredModule, importing []string) (Discovery, []string) {
+func (p *Pool) adoptCode(c *codebase, results []discoveredModule, importing []string) (protocol.Discovery, []string) {
 	var files []string
 	var removable []string
 	updated := map[string]goodCode{}
 	p.mu.Lock()
-	d := Discovery{Importing: importing}
+	d := protocol.Discovery{Importing: importing}
 	for _, f := range results {
 		files = append(files, f.manifest.Files...)
 		last, served := c.code.good[f.name]
-		m := Module{Name: f.name, Targets: f.manifest.Targets, Error: f.reason, Traceback: f.trace, Refused: f.manifest.Refused, Warnings: f.manifest.Warnings, Undecorated: f.manifest.Undecorated, Files: f.filesDigest, Fresh: true, StartedAt: f.startedAt}
+		m := protocol.Module{Name: f.name, Targets: f.manifest.Targets, Error: f.reason, Traceback: f.trace, Refused: f.manifest.Refused, Warnings: f.manifest.Warnings, Undecorated: f.manifest.Undecorated, Files: f.filesDigest, Fresh: true, StartedAt: f.startedAt}
 		m.Stubs = f.manifest.Stubs
 		switch {
 		case served && f.digest != "" && f.digest == last.digest: // already being served
@@ -182,9 +184,9 @@ func (p *Pool) importWithEnv(
 	if !py.thirdParty {
 		p.mu.Lock()
 		p.seq++
-		f.snapshot = filepath.Join(c.code.dir, p.area.unguessableName(strconv.FormatUint(p.seq, 10)))
+		f.snapshot = filepath.Join(c.code.dir, p.area.UnguessableName(strconv.FormatUint(p.seq, 10)))
 		p.mu.Unlock()
-		if err := p.area.mkdir(f.snapshot); err != nil {
+		if err := p.area.Mkdir(f.snapshot); err != nil {
 			f.reason = fmt.Sprintf("cannot create a snapshot of its code: %v", err)
 			return f
 		}
@@ -229,21 +231,21 @@ func (p *Pool) importWithEnv(
 
 // runDiscover runs the process that imports a module, until it exits or times out.
 func (p *Pool) runDiscover(ctx context.Context, py *python, name string, env []string) (out []byte, errText string, s supervisor.ExitStatus, err error) {
-	stdout, err := newCapture(maxManifest)
+	stdout, err := pipes.NewCapture(maxManifest)
 	if err != nil {
 		return nil, "", s, err
 	}
-	defer stdout.close()
-	stderr, err := newCapture(64 << 10)
+	defer stdout.Close()
+	stderr, err := pipes.NewCapture(64 << 10)
 	if err != nil {
 		return nil, "", s, err
 	}
-	defer stderr.close()
+	defer stderr.Close()
 	ctx, cancel := context.WithTimeoutCause(ctx, p.cfg.DiscoverTimeout, fmt.Errorf("the import did not finish within %s", p.cfg.DiscoverTimeout))
 	defer cancel()
 	spec := supervisor.Spec{Argv: append(slices.Clone(py.argv), "discover", name), Env: env, Dir: py.dir}
 	if s, err = p.runProcess(ctx, spec, stdout, stderr); err != nil {
 		return nil, "", s, err
 	}
-	return stdout.bytes(), string(stderr.bytes()), s, nil
+	return stdout.Bytes(), string(stderr.Bytes()), s, nil
 }

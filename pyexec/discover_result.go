@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // maxManifest is the maximum size of the output of discover.
@@ -20,7 +22,7 @@ const maxManifest = 64 << 20
 
 // manifest is the output of discover. All fields except Targets are extensions added by our SDK.
 type manifest struct {
-	Targets []Target `json:"targets"`
+	Targets []protocol.Target `json:"targets"`
 	Errors  []struct {
 		Module    string `json:"module"`
 		Type      string `json:"type"`
@@ -28,11 +30,11 @@ type manifest struct {
 		Hint      string `json:"hint"` // a human-readable suggestion
 		Traceback string `json:"traceback"`
 	} `json:"errors"`
-	Stubs       []Stub   `json:"stubs"`
-	Files       []string `json:"files"`
-	Refused     []string `json:"refused"`
-	Warnings    []string `json:"warnings"`
-	Undecorated []string `json:"plain"`
+	Stubs       []protocol.Stub `json:"stubs"`
+	Files       []string        `json:"files"`
+	Refused     []string        `json:"refused"`
+	Warnings    []string        `json:"warnings"`
+	Undecorated []string        `json:"plain"`
 }
 
 // discoveredModule is the result of discovering one module.
@@ -96,7 +98,7 @@ func importOutput(errText string) string {
 }
 
 // validateTargets removes all targets of each module that has a target rejected by validate.
-func (f *discoveredModule) validateTargets(validate func(Target) error) {
+func (f *discoveredModule) validateTargets(validate func(protocol.Target) error) {
 	if validate == nil {
 		return
 	}
@@ -107,7 +109,7 @@ func (f *discoveredModule) validateTargets(validate func(Target) error) {
 			f.reason = cmp.Or(f.reason, fmt.Sprintf("%s/%s: %v", t.Module, t.Name, err))
 		}
 	}
-	f.manifest.Targets = slices.DeleteFunc(f.manifest.Targets, func(t Target) bool { return invalidModules[t.Module] })
+	f.manifest.Targets = slices.DeleteFunc(f.manifest.Targets, func(t protocol.Target) bool { return invalidModules[t.Module] })
 }
 
 // computeDigest returns a digest of a module's code and targets. It covers the sources in the
@@ -164,7 +166,7 @@ func (f *discoveredModule) computeFilesDigest() string {
 // lastUserLine returns the last location in the user's own code in a traceback. line is 0 if there
 // is none.
 func lastUserLine(traceback string) (file string, line int) {
-	for _, f := range slices.Backward(parseTraceback(traceback)) {
+	for _, f := range slices.Backward(protocol.ParseTraceback(traceback)) {
 		if f.Line > 0 && !strings.HasPrefix(f.File, "<") && !libraryFile.MatchString(f.File) {
 			return f.File, f.Line
 		}

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/fsnotify/fsnotify"
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
@@ -98,18 +99,18 @@ func TestDiscover(t *testing.T) {
 		t.Fatal(diff)
 	}
 	annotation, def := "int", `"x"`
-	w := Target{
+	w := protocol.Target{
 		Module: "good", Name: "w", Type: "workflow", Timeout: 1500, Instruction: "Doc.", Signature: "(a,b=,c=)",
-		Parameters: []Parameter{{Name: "a", Annotation: &annotation, Schema: json.RawMessage(`{"type": "integer"}`)}, {Name: "b", Default: &def}, {Name: "c", Optional: true}},
+		Parameters: []protocol.Parameter{{Name: "a", Annotation: &annotation, Schema: json.RawMessage(`{"type": "integer"}`)}, {Name: "b", Default: &def}, {Name: "c", Optional: true}},
 	}
 	w.SourceHash = "55336fdda59caf40"
-	if diff := cmp.Diff([]Target{w}, d.Modules[0].Targets); diff != "" {
+	if diff := cmp.Diff([]protocol.Target{w}, d.Modules[0].Targets); diff != "" {
 		t.Error(diff)
 	}
 	if tb := d.Modules[1].Traceback; !strings.Contains(tb, "missing.py") || strings.Contains(tb, "_discover.py") {
 		t.Errorf("traceback %q", tb)
 	}
-	if tb := parseTraceback(d.Modules[2].Traceback); len(tb) == 0 || tb[0].Code != "def f(:" || tb[0].Line != 1 {
+	if tb := protocol.ParseTraceback(d.Modules[2].Traceback); len(tb) == 0 || tb[0].Code != "def f(:" || tb[0].Line != 1 {
 		t.Errorf("frames of a syntax error: %+v", tb)
 	}
 }
@@ -133,7 +134,7 @@ type reloadingEngine struct {
 	*engine
 	t           *testing.T
 	dir         string
-	discoveries chan Discovery
+	discoveries chan protocol.Discovery
 }
 
 // watch watches the files until the test ends.
@@ -142,7 +143,7 @@ func (r *reloadingEngine) watch() {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		r.pool.Watch(ctx, func(d Discovery) { r.discoveries <- d })
+		r.pool.Watch(ctx, func(d protocol.Discovery) { r.discoveries <- d })
 	}()
 	r.t.Cleanup(func() {
 		cancel()
@@ -159,10 +160,10 @@ func newReloadingEngine(t *testing.T, modules []string, files map[string]string)
 // nil, it uses fsnotify's.
 func newReloadingEngineWithWatcher(t *testing.T, watcher func() (*fsnotify.Watcher, error), modules []string, files map[string]string) *reloadingEngine {
 	t.Helper()
-	r := &reloadingEngine{t: t, dir: source(t, files), discoveries: make(chan Discovery, 64)}
+	r := &reloadingEngine{t: t, dir: source(t, files), discoveries: make(chan protocol.Discovery, 64)}
 	r.engine = newEngine(t, func(c *Config) {
 		c.Path, c.Modules = []string{r.dir}, modules
-		c.Check = func(t Target) error {
+		c.Check = func(t protocol.Target) error {
 			if t.Name == "refused" {
 				return errors.New("not allowed")
 			}
@@ -176,14 +177,14 @@ func newReloadingEngineWithWatcher(t *testing.T, watcher func() (*fsnotify.Watch
 		t.Fatal(err)
 	}
 	r.watch()
-	r.waitForDiscovery("the first discovery", func(Discovery) bool { return true })
+	r.waitForDiscovery("the first discovery", func(protocol.Discovery) bool { return true })
 	return r
 }
 
 func (r *reloadingEngine) write(name, text string) { write(r.t, filepath.Join(r.dir, name), text) }
 
 // waitForDiscovery waits for a discovery that satisfies ok.
-func (r *reloadingEngine) waitForDiscovery(desc string, ok func(Discovery) bool) {
+func (r *reloadingEngine) waitForDiscovery(desc string, ok func(protocol.Discovery) bool) {
 	r.t.Helper()
 	timeout := time.After(20 * time.Second)
 	for {
@@ -200,7 +201,7 @@ func (r *reloadingEngine) waitForDiscovery(desc string, ok func(Discovery) bool)
 
 func (r *reloadingEngine) wantResult(module, target, want string) {
 	r.t.Helper()
-	if h := r.start(Job{Module: module, Target: target}).wait(r.t); string(h.value) != want {
+	if h := r.start(protocol.Job{Module: module, Target: target}).wait(r.t); string(h.value) != want {
 		r.t.Errorf("%s/%s: %s, want %s", module, target, h.summary(), want)
 	}
 }
@@ -211,7 +212,7 @@ func (r *reloadingEngine) waitHealthy() {
 	r.pool.mu.Lock()
 	before := r.pool.code.generation
 	r.pool.mu.Unlock()
-	r.waitForDiscovery("good code", func(d Discovery) bool {
+	r.waitForDiscovery("good code", func(d protocol.Discovery) bool {
 		for _, m := range d.Modules {
 			if m.Error != "" {
 				return false
@@ -229,7 +230,7 @@ func TestReload(t *testing.T) {
 	r.waitHealthy()
 	r.wantResult("m", "answer", "2")
 	r.write("helper.py", "N = \n")
-	r.waitForDiscovery("broken code", func(d Discovery) bool {
+	r.waitForDiscovery("broken code", func(d protocol.Discovery) bool {
 		m := d.Modules[0]
 		return strings.Contains(m.Error, "SyntaxError") && strings.Contains(m.Error, "last good code") && len(m.Targets) == 1
 	})
@@ -237,7 +238,7 @@ func TestReload(t *testing.T) {
 	if err := os.Remove(filepath.Join(r.dir, "m.py")); err != nil {
 		t.Fatal(err)
 	}
-	r.waitForDiscovery("missing code", func(d Discovery) bool { return strings.Contains(d.Modules[0].Error, "No module named 'm'") })
+	r.waitForDiscovery("missing code", func(d protocol.Discovery) bool { return strings.Contains(d.Modules[0].Error, "No module named 'm'") })
 	r.wantResult("m", "answer", "2")
 	r.write("helper.py", "N = 3\n")
 	r.write("m.py", answerModule)
@@ -295,7 +296,7 @@ if __name__ == "__main__":
 	if diff := cmp.Diff(want, got); diff != "" || d.Modules[0].Error != "" {
 		t.Error(diff, d.Modules[0].Error)
 	}
-	if h := e.start(Job{Module: "other", Target: "t"}).wait(t); h.summary() != "terminated 7" {
+	if h := e.start(protocol.Job{Module: "other", Target: "t"}).wait(t); h.summary() != "terminated 7" {
 		t.Error(h.summary())
 	}
 }
@@ -307,7 +308,7 @@ func TestModuleAssignment(t *testing.T) {
 	} {
 		code := goodCode{snapshot: "snapshot " + name}
 		for _, module := range imports {
-			code.targets = append(code.targets, Target{Module: module})
+			code.targets = append(code.targets, protocol.Target{Module: module})
 		}
 		c.good[name] = code
 	}
@@ -329,11 +330,11 @@ func TestCodeIsPinnedDuringExecution(t *testing.T) {
 		"slow.py":       "from coflux import task\nimport time, os\n\n@task()\ndef wait(flag):\n    while not os.path.exists(flag): time.sleep(0.005)\n    raise ValueError('old')\n",
 	})
 	flag := filepath.Join(t.TempDir(), "flag")
-	old := r.start(Job{Module: "slow", Target: "wait", Arguments: values(t, flag)})
+	old := r.start(protocol.Job{Module: "slow", Target: "wait", Arguments: values(t, flag)})
 	r.write("slow.py", "# no targets\n")
 	r.write("p/flow.py", "1/0\n")
 	r.write("p/later.py", "N = 'broken'\n")
-	r.waitForDiscovery("broken code", func(d Discovery) bool { return d.Modules[1].Error != "" && len(d.Modules[0].Targets) == 0 })
+	r.waitForDiscovery("broken code", func(d protocol.Discovery) bool { return d.Modules[1].Error != "" && len(d.Modules[0].Targets) == 0 })
 	r.wantResult("p.flow", "lazy", `"original"`)
 	write(t, flag, "")
 	old.wait(t)
@@ -386,9 +387,9 @@ func TestSlowImports(t *testing.T) {
 	e := newEngine(t, func(c *Config) {
 		c.Path, c.Modules, c.Logger = []string{dir}, modules, hclog.New(&hclog.LoggerOptions{Output: &log})
 	}, func(p *Pool) { p.slowImport = 300 * time.Millisecond })
-	r := &reloadingEngine{t: t, dir: dir, discoveries: make(chan Discovery, 64), engine: e}
+	r := &reloadingEngine{t: t, dir: dir, discoveries: make(chan protocol.Discovery, 64), engine: e}
 	r.watch()
-	r.waitForDiscovery("the good module", func(d Discovery) bool {
+	r.waitForDiscovery("the good module", func(d protocol.Discovery) bool {
 		return len(d.Modules) == 1 && d.Modules[0].Name == "good" && d.Modules[0].Fresh && slices.Equal(d.Importing, modules[:len(modules)-1])
 	})
 	r.wantResult("good", "answer", "1")
@@ -400,7 +401,7 @@ func TestSlowImports(t *testing.T) {
 	for _, name := range modules {
 		r.write(name+".py", constantModule("2"))
 	}
-	r.waitForDiscovery("the fixed modules", func(d Discovery) bool { return len(d.Importing) == 0 && len(d.Modules) == len(modules) })
+	r.waitForDiscovery("the fixed modules", func(d protocol.Discovery) bool { return len(d.Importing) == 0 && len(d.Modules) == len(modules) })
 	r.wantResult("hangs0", "answer", "2")
 }
 
@@ -426,7 +427,7 @@ func TestRefusedTarget(t *testing.T) {
 	t.Parallel()
 	r := newReloadingEngine(t, []string{"m"}, map[string]string{"m.py": answerModule, "helper.py": "N = 1\n"})
 	r.write("m.py", strings.Replace(answerModule, "@task()", "@task(name='refused')", 1))
-	r.waitForDiscovery("the refusal", func(d Discovery) bool {
+	r.waitForDiscovery("the refusal", func(d protocol.Discovery) bool {
 		m := d.Modules[0]
 		return strings.HasPrefix(m.Error, "m/refused: not allowed; the last good code") && len(m.Targets) == 1
 	})

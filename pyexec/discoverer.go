@@ -3,6 +3,8 @@ package pyexec
 import (
 	"context"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // discoverer runs discoveries for Watch, one at a time. Only Watch's goroutine uses it.
@@ -17,7 +19,7 @@ type discoverer struct {
 
 // discoveryReport holds the results of a discovery.
 type discoveryReport struct {
-	discovery Discovery
+	discovery protocol.Discovery
 	files     []string
 }
 
@@ -39,7 +41,7 @@ func (d *discoverer) start() {
 	d.done, d.cancel = done, cancel
 	go func() {
 		defer close(done)
-		d.pool.discover(ctx, &d.pool.codebase, d.pool.modules, func(discovery Discovery, files []string) { // fails only if ctx is done
+		d.pool.discover(ctx, &d.pool.codebase, d.pool.modules, func(discovery protocol.Discovery, files []string) { // fails only if ctx is done
 			select {
 			case d.reports <- discoveryReport{discovery, files}:
 			case <-ctx.Done():

@@ -7,11 +7,12 @@ import (
 
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 	"github.com/coflux-mesh/coflux/pyexec/project"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 )
 
 // findPythons finds the interpreter of each module. Modules share one if they have the same
 // environment and the same project settings.
-func findPythons(cfg Config, scratchArea area) (pythons []*python, byModule map[string]*python, err error) {
+func findPythons(cfg Config, scratchArea workdir.Area) (pythons []*python, byModule map[string]*python, err error) {
 	byEnv := map[string]*python{}
 	variants := map[string][]*python{} // by environment
 	byModule = map[string]*python{}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -52,7 +53,7 @@ func severalEnvironments(t *testing.T, setMode func(*Config)) {
 	}
 	check := func(module, want string) {
 		t.Helper()
-		h := e.start(Job{Module: module, Target: "prefix"}).wait(t)
+		h := e.start(protocol.Job{Module: module, Target: "prefix"}).wait(t)
 		got := strings.Trim(string(h.value), `"`)
 		if want != "" && got != want || want == "" && (got == one || got == two || got == "") {
 			t.Errorf("%s ran with %s (%s), want %q", module, got, h.summary(), want)
@@ -75,7 +76,7 @@ func severalEnvironments(t *testing.T, setMode func(*Config)) {
 		}
 	}
 	check("shared", one) // it is served because shop.flows imports it
-	if h := e.start(Job{Module: "shop.flows", Target: "other", Arguments: values(t, "stock")}).wait(t); string(h.value) != `"`+two+`"` {
+	if h := e.start(protocol.Job{Module: "shop.flows", Target: "other", Arguments: values(t, "stock")}).wait(t); string(h.value) != `"`+two+`"` {
 		t.Errorf("a call into another environment: %s", h.summary())
 	}
 	// The executors of each fork server use its interpreter, including the idle ones.

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -29,12 +30,12 @@ func (h *scriptHost) record(format string, args ...any) {
 	h.lines = append(h.lines, strings.TrimSpace(fmt.Sprintf(format, args...)))
 }
 
-func (h *scriptHost) Submit(r SubmitRequest, reply func(SubmitReply, error)) {
+func (h *scriptHost) Submit(r protocol.SubmitRequest, reply func(protocol.SubmitReply, error)) {
 	s := fmt.Sprintf("submit %d %s/%s %s", r.Number, r.Module, r.Target, r.Type)
 	var options struct {
 		GroupID *int `json:"group_id"`
-		Cache   *Cache
-		Delay   Millis
+		Cache   *protocol.Cache
+		Delay   protocol.Millis
 	}
 	if err := json.Unmarshal(r.Options, &options); err != nil {
 		s += " " + err.Error()
@@ -57,10 +58,10 @@ func (h *scriptHost) Submit(r SubmitRequest, reply func(SubmitReply, error)) {
 		args = append(args, string(a.Value))
 	}
 	h.record("%s %v", s, args)
-	respond := func() { reply(SubmitReply{ExecutionID: "C:1", Module: r.Module, Target: r.Target}, nil) }
+	respond := func() { reply(protocol.SubmitReply{ExecutionID: "C:1", Module: r.Module, Target: r.Target}, nil) }
 	switch r.Target {
 	case "refused":
-		reply(SubmitReply{}, fmt.Errorf("submit refused"))
+		reply(protocol.SubmitReply{}, fmt.Errorf("submit refused"))
 	case "deferred":
 		h.deferred = append(h.deferred, respond)
 	default:
@@ -68,7 +69,7 @@ func (h *scriptHost) Submit(r SubmitRequest, reply func(SubmitReply, error)) {
 	}
 }
 
-func (h *scriptHost) Select(r SelectRequest, reply func(*Outcome, error)) {
+func (h *scriptHost) Select(r protocol.SelectRequest, reply func(*protocol.Outcome, error)) {
 	s := fmt.Sprintf("select %d%s", r.Number, formatHandles(r.Handles))
 	if r.Timeout != nil {
 		s += fmt.Sprintf(" timeout=%s", r.Timeout.Duration())
@@ -82,17 +83,17 @@ func (h *scriptHost) Select(r SelectRequest, reply func(*Outcome, error)) {
 		return
 	}
 	if r.Handles[0].ID == "crashed" {
-		reply(&Outcome{Status: StatusError, Error: &Error{Type: TypeInternal, Message: "EOF", Crashed: true}}, nil)
+		reply(&protocol.Outcome{Status: protocol.StatusError, Error: &protocol.Error{Type: protocol.TypeInternal, Message: "EOF", Crashed: true}}, nil)
 		return
 	}
 	if r.Handles[0].ID != "never" {
-		v := Inline([]byte("42"))
-		reply(&Outcome{Status: StatusOK, Value: &v}, nil)
+		v := protocol.Inline([]byte("42"))
+		reply(&protocol.Outcome{Status: protocol.StatusOK, Value: &v}, nil)
 		reply(nil, fmt.Errorf("a second reply is dropped"))
 	}
 }
 
-func (h *scriptHost) Cancel(r CancelRequest, reply func(error)) {
+func (h *scriptHost) Cancel(r protocol.CancelRequest, reply func(error)) {
 	h.record("cancel %d%s", r.Number, formatHandles(r.Handles))
 	for _, f := range h.deferred {
 		f()
@@ -100,33 +101,39 @@ func (h *scriptHost) Cancel(r CancelRequest, reply func(error)) {
 	reply(nil)
 }
 
-func (h *scriptHost) State(_ StateRequest, reply func(StateReply, error)) { reply(StateReply{}, nil) }
-
-func (h *scriptHost) ClaimOnce(_ OnceRequest, reply func(OnceReply, error)) {
-	reply(OnceReply{IdempotencyKey: "key", Generation: 1}, nil)
+func (h *scriptHost) State(_ protocol.StateRequest, reply func(protocol.StateReply, error)) {
+	reply(protocol.StateReply{}, nil)
 }
 
-func (h *scriptHost) UndoOnce(_ UndoRequest, reply func(error)) { reply(nil) }
+func (h *scriptHost) ClaimOnce(_ protocol.OnceRequest, reply func(protocol.OnceReply, error)) {
+	reply(protocol.OnceReply{IdempotencyKey: "key", Generation: 1}, nil)
+}
+
+func (h *scriptHost) UndoOnce(_ protocol.UndoRequest, reply func(error)) { reply(nil) }
 
 func (h *scriptHost) ReadTime() {}
 
 func (h *scriptHost) KeepLimits(_ bool, reply func(error)) { reply(nil) }
 
-func (h *scriptHost) Cleanup(CleanupRequest, func(CleanupReply, error)) {}
-func (h *scriptHost) AwaitInterruption(func(Interruption))              {}
-func (h *scriptHost) StartCleanup()                                     {}
+func (h *scriptHost) Cleanup(protocol.CleanupRequest, func(protocol.CleanupReply, error)) {}
+func (h *scriptHost) AwaitInterruption(func(protocol.Interruption))                       {}
+func (h *scriptHost) StartCleanup()                                                       {}
 
-func (h *scriptHost) RevokeTasks(_ RevokeRequest, reply func(error)) { reply(nil) }
+func (h *scriptHost) RevokeTasks(_ protocol.RevokeRequest, reply func(error)) { reply(nil) }
 
-func (h *scriptHost) InspectCelery(_ InspectCeleryRequest, reply func(any, error)) { reply(nil, nil) }
+func (h *scriptHost) InspectCelery(_ protocol.InspectCeleryRequest, reply func(any, error)) {
+	reply(nil, nil)
+}
 
-func (h *scriptHost) PurgeCeleryQueue(_ PurgeRequest, reply func(any, error)) { reply(nil, nil) }
+func (h *scriptHost) PurgeCeleryQueue(_ protocol.PurgeRequest, reply func(any, error)) {
+	reply(nil, nil)
+}
 
-func (h *scriptHost) StartRun(_ StartRunRequest, reply func(string, error)) { reply("R", nil) }
-func (h *scriptHost) Workspace() string                                     { return "default" }
+func (h *scriptHost) StartRun(_ protocol.StartRunRequest, reply func(string, error)) { reply("R", nil) }
+func (h *scriptHost) Workspace() string                                              { return "default" }
 
-func (h *scriptHost) RejectCached(_ RejectRequest, reply func(RejectReply, error)) {
-	reply(RejectReply{}, nil)
+func (h *scriptHost) RejectCached(_ protocol.RejectRequest, reply func(protocol.RejectReply, error)) {
+	reply(protocol.RejectReply{}, nil)
 }
 
 func (h *scriptHost) Label(labels map[string]string, reply func(error)) {
@@ -134,34 +141,34 @@ func (h *scriptHost) Label(labels map[string]string, reply func(error)) {
 	reply(nil)
 }
 
-func (h *scriptHost) AwaitEvent(_ EventRequest, reply func(EventReply, error)) {
-	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the script has no events"})
+func (h *scriptHost) AwaitEvent(_ protocol.EventRequest, reply func(protocol.EventReply, error)) {
+	reply(protocol.EventReply{}, &protocol.RequestError{Code: "event_error", Message: "the script has no events"})
 }
 
-func (h *scriptHost) ConsumeEvent(_ EventRequest, reply func(EventReply, error)) {
-	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the script has no events"})
+func (h *scriptHost) ConsumeEvent(_ protocol.EventRequest, reply func(protocol.EventReply, error)) {
+	reply(protocol.EventReply{}, &protocol.RequestError{Code: "event_error", Message: "the script has no events"})
 }
 
-func (h *scriptHost) SendEvent(_ EventRequest, reply func(EventReply, error)) {
-	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the script has no events"})
+func (h *scriptHost) SendEvent(_ protocol.EventRequest, reply func(protocol.EventReply, error)) {
+	reply(protocol.EventReply{}, &protocol.RequestError{Code: "event_error", Message: "the script has no events"})
 }
 
-func (h *scriptHost) Input(r InputRequest, reply func(InputReply, error)) {
+func (h *scriptHost) Input(r protocol.InputRequest, reply func(protocol.InputReply, error)) {
 	h.record("input %d key=%s title=%s actions=%q schema=%s initial=%s requires=%v who=%s: %s", r.Number, r.Key, r.Title, r.Actions, r.Schema,
 		string(r.Initial), r.Requires, string(r.Placeholders["who"].Value), r.Template)
 	if r.Template == "refused" {
-		reply(InputReply{}, &RequestError{Code: "input_error", Message: "server error: invalid_schema: bad schema"})
+		reply(protocol.InputReply{}, &protocol.RequestError{Code: "input_error", Message: "server error: invalid_schema: bad schema"})
 		return
 	}
-	reply(InputReply{InputID: "R/i1"}, nil)
+	reply(protocol.InputReply{InputID: "R/i1"}, nil)
 }
 
-func (h *scriptHost) Suspend(r SuspendRequest, reply func(error)) {
+func (h *scriptHost) Suspend(r protocol.SuspendRequest, reply func(error)) {
 	h.record("suspend after=%d delay=%d", r.ExecuteAfter, r.Delay)
 	reply(fmt.Errorf("suspend refused"))
 }
 
-func (h *scriptHost) PersistAsset(r AssetRequest, reply func(AssetReply, error)) {
+func (h *scriptHost) PersistAsset(r protocol.AssetRequest, reply func(protocol.AssetReply, error)) {
 	name := "-"
 	if r.Name != nil {
 		name = *r.Name
@@ -169,15 +176,15 @@ func (h *scriptHost) PersistAsset(r AssetRequest, reply func(AssetReply, error))
 	entries, _ := json.Marshal(r.Entries)
 	h.record("persist %s %v %s", name, r.Files, entries)
 	if name == "refused" {
-		reply(AssetReply{}, fmt.Errorf("persist refused"))
+		reply(protocol.AssetReply{}, fmt.Errorf("persist refused"))
 		return
 	}
-	reply(AssetReply{AssetID: "A1", Reference: json.RawMessage(`["asset","A1",null,1,2]`)}, nil)
+	reply(protocol.AssetReply{AssetID: "A1", Reference: json.RawMessage(`["asset","A1",null,1,2]`)}, nil)
 }
 
-func (h *scriptHost) GetAsset(id string, reply func(AssetEntries, error)) {
+func (h *scriptHost) GetAsset(id string, reply func(protocol.AssetEntries, error)) {
 	h.record("asset %s", id)
-	reply(AssetEntries{Entries: json.RawMessage(`{"a/b":["k",2,{}]}`)}, nil)
+	reply(protocol.AssetEntries{Entries: json.RawMessage(`{"a/b":["k",2,{}]}`)}, nil)
 }
 
 func (h *scriptHost) UploadBlob(path string, reply func(string, error)) {
@@ -185,13 +192,13 @@ func (h *scriptHost) UploadBlob(path string, reply func(string, error)) {
 	reply("key of "+path, nil)
 }
 
-func (h *scriptHost) DownloadBlob(key, path string, part ByteRange, reply func(error)) {
+func (h *scriptHost) DownloadBlob(key, path string, part protocol.ByteRange, reply func(error)) {
 	text, _ := json.Marshal(part)
 	h.record("download %s %s %s", key, path, text)
 	reply(fmt.Errorf("blob not found: %s", key))
 }
 
-func formatHandles(hs []Handle) string {
+func formatHandles(hs []protocol.Handle) string {
 	s := ""
 	for _, x := range hs {
 		s += " " + x.Type + ":" + x.ID
@@ -199,7 +206,7 @@ func formatHandles(hs []Handle) string {
 	return s
 }
 
-func (h *scriptHost) SaveCheckpoints(update CheckpointUpdate, done func()) {
+func (h *scriptHost) SaveCheckpoints(update protocol.CheckpointUpdate, done func()) {
 	for name, v := range update.Set {
 		h.record("set %s %s", name, v.Value)
 	}
@@ -214,20 +221,20 @@ func (h *scriptHost) Flush(reply func(error)) {
 	reply(nil)
 }
 
-func (h *scriptHost) OpenStream(r StreamRequest, streams Streams, reply func(StreamReply, error)) {
+func (h *scriptHost) OpenStream(r protocol.StreamRequest, streams protocol.Streams, reply func(protocol.StreamReply, error)) {
 	h.record("open stream %d", r.Position)
 	if r.Buffer != nil {
 		streams.Demand(r.Position, *r.Buffer+1)
 	}
-	reply(StreamReply{ID: fmt.Sprintf("E:1_%d", r.Position), Index: r.Position, Head: -1}, nil)
+	reply(protocol.StreamReply{ID: fmt.Sprintf("E:1_%d", r.Position), Index: r.Position, Head: -1}, nil)
 }
 
-func (h *scriptHost) StreamItem(index int, item StreamItem, done func()) {
+func (h *scriptHost) StreamItem(index int, item protocol.StreamItem, done func()) {
 	h.record("item %d of %d: %s", item.Number, index, item.Value.Value)
 	done()
 }
 
-func (h *scriptHost) CloseStream(index int, failure *Error) {
+func (h *scriptHost) CloseStream(index int, failure *protocol.Error) {
 	if failure != nil {
 		h.record("stream %d failed: %s %s", index, failure.Type, failure.Message)
 		return
@@ -235,12 +242,12 @@ func (h *scriptHost) CloseStream(index int, failure *Error) {
 	h.record("stream %d is complete", index)
 }
 
-func (h *scriptHost) ReadStream(r ReadRequest, streams Streams) {
+func (h *scriptHost) ReadStream(r protocol.ReadRequest, streams protocol.Streams) {
 	h.record("read %s from %d, steps of %d, %d ahead", r.Stream, r.Stride.Start, r.Stride.Step, r.Prefetch)
-	if err := streams.Items(r.Subscription, []StreamItem{{3, Inline(json.RawMessage(`"x"`))}}); err != nil {
+	if err := streams.Items(r.Subscription, []protocol.StreamItem{{3, protocol.Inline(json.RawMessage(`"x"`))}}); err != nil {
 		h.record("%v", err)
 	}
-	streams.Closed(r.Subscription, "errored", &Error{Type: "E", Message: "m", Frames: []Frame{{File: "f", Line: 1, Name: "n"}}})
+	streams.Closed(r.Subscription, "errored", &protocol.Error{Type: "E", Message: "m", Frames: []protocol.Frame{{File: "f", Line: 1, Name: "n"}}})
 }
 
 func (h *scriptHost) AckStream(subscription, item int64) {
@@ -250,7 +257,7 @@ func (h *scriptHost) UnsubscribeStream(subscription int64) { h.record("unsubscri
 
 func (h *scriptHost) WarnOnce(text string) { h.record("warn %s", text) }
 
-func (h *scriptHost) DefineMetric(key string, d MetricDefinition) {
+func (h *scriptHost) DefineMetric(key string, d protocol.MetricDefinition) {
 	text, _ := json.Marshal(d)
 	h.record("define %s %s", key, text)
 }
@@ -265,7 +272,7 @@ func (h *scriptHost) Metric(key string, value float64, at *float64) {
 
 func (h *scriptHost) Group(id int, name string) { h.record("group %d %s", id, name) }
 
-func (h *scriptHost) Log(level int, template *string, vs map[string]Value) {
+func (h *scriptHost) Log(level int, template *string, vs map[string]protocol.Value) {
 	s := ""
 	for k, v := range vs {
 		s += fmt.Sprintf(" %s=%s", k, v.Value)
@@ -276,7 +283,7 @@ func (h *scriptHost) Log(level int, template *string, vs map[string]Value) {
 	h.record("log %d %s", level, s)
 }
 
-func (h *scriptHost) Result(r Result) {
+func (h *scriptHost) Result(r protocol.Result) {
 	if r.Release != nil {
 		defer r.Release()
 	}
@@ -298,7 +305,7 @@ func (h *scriptHost) Result(r Result) {
 	h.record("%s", s)
 }
 
-func (h *scriptHost) ReportUsage(Usage) {}
+func (h *scriptHost) ReportUsage(protocol.Usage) {}
 
 func (h *scriptHost) ReleaseFiles(release func()) { release() }
 
@@ -330,9 +337,9 @@ func TestExchange(t *testing.T) {
 				c.Adapter, c.Warm, c.Modules = []string{python, adapter, abs}, 0, []string{"m"}
 			})
 			h := &scriptHost{ended: make(chan struct{})}
-			job := Job{ExecutionID: "E:1:1", Module: "m", Target: "wf"}
+			job := protocol.Job{ExecutionID: "E:1:1", Module: "m", Target: "wf"}
 			if filepath.Base(script) == "checkpoints.txt" {
-				job.Checkpoints = map[string]Value{"page": Inline(json.RawMessage("3"))}
+				job.Checkpoints = map[string]protocol.Value{"page": protocol.Inline(json.RawMessage("3"))}
 			}
 			if err := e.pool.Run(job, h); err != nil {
 				t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -16,8 +17,8 @@ import (
 type execution struct {
 	keepsProcess bool // release-waiting does not apply
 
-	job  Job
-	host Caller
+	job  protocol.Job
+	host protocol.Caller
 	pool *Pool
 	exec *executor // set before the job is written
 
@@ -62,16 +63,16 @@ type execution struct {
 	startedAt   time.Time            // when it got its process
 
 	mu            sync.Mutex
-	done          bool            // the host has the result
-	ended         bool            // its process has exited
-	batchResult   *Result         // the result of a batch in which a call has timed out
-	files         map[string]bool // working directory files not to log; see leftover_files.go
-	createdAssets bool            // it has created assets from files
-	workDirClean  bool            // its working directory is unchanged
+	done          bool             // the host has the result
+	ended         bool             // its process has exited
+	batchResult   *protocol.Result // the result of a batch in which a call has timed out
+	files         map[string]bool  // working directory files not to log; see leftover_files.go
+	createdAssets bool             // it has created assets from files
+	workDirClean  bool             // its working directory is unchanged
 
 	// mu also guards these. earlierUsage is that of a batch's dead processes, and part of usage.
 	batch               batchState
-	usage, earlierUsage Usage
+	usage, earlierUsage protocol.Usage
 
 	streams openStreams
 
@@ -83,7 +84,7 @@ type execution struct {
 
 // call calls f with the host, unless the execution was killed. It is used for all calls except the
 // final ones.
-func (x *execution) call(f func(Caller)) {
+func (x *execution) call(f func(protocol.Caller)) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if !x.killed.Load() {
@@ -100,7 +101,7 @@ func (x *execution) sendLog(m logMessage) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if !x.killed.Load() || x.interrupted.Load() && !x.fenced.Load() && !x.ended || x.ended && x.logsAfterEnd.Load() {
-		if host, ok := x.host.(InlineCaller); ok && m.Call != 0 {
+		if host, ok := x.host.(protocol.InlineCaller); ok && m.Call != 0 {
 			host.LogInline(m.Call, m.Level, m.Template, m.Values)
 		} else {
 			x.host.Log(m.Level, m.Template, m.Values)
@@ -115,19 +116,24 @@ func (x *execution) sendLog(m logMessage) {
 // can upload, flush and report. The SDK terminates the process when their grace period
 // (Config.Linger) expires, because it has the names of the threads. If that fails, the pool kills
 // the process.
-func (x *execution) deliver(r Result) {
+func (x *execution) deliver(r protocol.Result, linger time.Duration, left leftovers) {
 	x.hasReturned.Store(!x.streams.anyOpen())
 	x.exec.drainOutput()
 	x.endLines()
 	x.reportResult(r)
-	if !x.streams.outlivesResult(r) && !x.exec.tryReuse(x, r.leftovers) {
-		x.exec.allowExit(x, r.linger)
+	if !x.streams.outlivesResult(r, linger) && !x.exec.tryReuse(x, left) {
+		x.exec.allowExit(x, linger)
 	}
+}
+
+// deliverError delivers a failure that user code did not raise.
+func (x *execution) deliverError(message string) {
+	x.deliver(protocol.Result{Error: internalError(message)}, 0, leftovers{})
 }
 
 // reportResult passes the result to the host, unless the host already has one or the execution was
 // killed or timed out.
-func (x *execution) reportResult(r Result) {
+func (x *execution) reportResult(r protocol.Result) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if !x.done && !x.killed.Load() && !x.timedOut.Load() {
@@ -177,7 +183,7 @@ func (x *execution) kill(fence bool) {
 
 // end is called once, when the process and its descendants have exited and all their output has
 // been handled.
-func (x *execution) end(r Result) {
+func (x *execution) end(r protocol.Result) {
 	x.endLines()
 	x.mu.Lock()
 	x.stopTimer()
@@ -210,7 +216,7 @@ func (x *execution) end(r Result) {
 }
 
 // outcome returns the result of an execution whose process exited without one.
-func (x *execution) outcome(s supervisor.ExitStatus) Result {
+func (x *execution) outcome(s supervisor.ExitStatus) protocol.Result {
 	if s.PauseFailure != "" {
 		x.output(logWarning, "the lease of this attempt expired, and it was killed because "+s.PauseFailure)
 	}
@@ -219,12 +225,16 @@ func (x *execution) outcome(s supervisor.ExitStatus) Result {
 		x.killed.Store(true)
 	}
 	if x.timedOut.Load() {
-		return Result{Timeout: true}
+		return protocol.Result{Timeout: true}
 	}
 	exitErr := internalError(fmt.Sprintf("EOF: the process ended without a result (%s)", s.Explain(x.limits)))
 	exitErr.Crashed, exitErr.Terminated = true, s.Signal == int(syscall.SIGTERM)
 	if s.Shortage != nil {
 		exitErr.Shortage = s.Shortage.Resource
 	}
-	return Result{Error: exitErr}
+	return protocol.Result{Error: exitErr}
+}
+
+func internalError(text string) *protocol.Error {
+	return &protocol.Error{Type: protocol.TypeInternal, Message: text}
 }

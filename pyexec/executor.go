@@ -3,7 +3,6 @@ package pyexec
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -17,8 +16,11 @@ import (
 	"unicode/utf8"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/pipes"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/stack"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 )
 
 const (
@@ -51,16 +53,16 @@ type process interface {
 type executor struct {
 	pool             *Pool
 	name             string // also names its directories
-	work             workDir
-	temp             workDir // for temporary files
-	valuesDir        string  // for value files; created by the SDK on demand, removed at the end
+	work             workdir.Dir
+	temp             workdir.Dir // for temporary files
+	valuesDir        string      // for value files; created by the SDK on demand, removed at the end
 	generation       int
 	serverGeneration int       // see generationOf; guarded by the pool's mu
 	idleSince        time.Time // when it last became reusable; guarded by the pool's mu
 	server           *forkServer
 	proc             process
-	proto            *tap
-	out, err         *tap
+	proto            *pipes.Tap
+	out, err         *pipes.Tap
 	replies          *replies
 	readyCh          chan error                       // receives one value, nil if the executor can take a job
 	tryReuse         func(*execution, leftovers) bool // the reuse method; avoids an initialization cycle with handlers
@@ -89,23 +91,23 @@ type executor struct {
 // before it is ready.
 func startExecutor(p *Pool, sp *supervisor.Client, seq uint64, fs *forkServer, serverID uint64) (*executor, error) {
 	name := fmt.Sprintf("x%d", seq)
-	work, err := p.dirs.take(name)
+	work, err := p.dirs.Take(name)
 	if err != nil {
 		return nil, err
 	}
-	temp, err := p.temps.take(name)
+	temp, err := p.temps.Take(name)
 	if err != nil {
-		p.dirs.put(work)
+		p.dirs.Put(work)
 		return nil, err
 	}
 	e := &executor{
-		pool: p, name: name, work: work, temp: temp, valuesDir: filepath.Join(p.area.dir, p.area.unguessableName(name+"-values")), generation: p.generation(), server: fs,
+		pool: p, name: name, work: work, temp: temp, valuesDir: filepath.Join(p.area.Dir, p.area.UnguessableName(name+"-values")), generation: p.generation(), server: fs,
 		readyCh: make(chan error, 1), exited: make(chan struct{}),
 	}
 	e.tryReuse = e.reuse
 	if err := e.launch(sp, serverID); err != nil {
-		p.dirs.put(work)
-		p.temps.put(temp)
+		p.dirs.Put(work)
+		p.temps.Put(temp)
 		return nil, err
 	}
 	return e, nil
@@ -113,36 +115,36 @@ func startExecutor(p *Pool, sp *supervisor.Client, seq uint64, fs *forkServer, s
 
 func (e *executor) launch(sp *supervisor.Client, serverID uint64) error {
 	thirdParty := e.server.py.thirdParty
-	ps, err := makePipes(thirdParty)
+	ps, err := pipes.New(thirdParty)
 	if err != nil {
 		return err
 	}
-	defer ps.closeChild()
-	if e.replies, err = newReplies(ps.cmdW, ps.inputGauge()); err != nil {
-		ps.closeAll()
+	defer ps.CloseChild()
+	if e.replies, err = newReplies(ps.CmdW, ps.InputGauge()); err != nil {
+		ps.CloseAll()
 		return err
 	}
-	if e.proto, err = newTap(ps.protoR, maxLine, false); err != nil {
-		ps.closeAll()
+	if e.proto, err = pipes.NewTap(ps.ProtoR, maxLine, false); err != nil {
+		ps.CloseAll()
 		return err
 	}
-	e.proto.onLine, e.proto.onLineTooLong = e.onLine, e.onLineTooLong
-	if e.err, err = newTap(ps.errR, maxOutputLine, true); err != nil {
-		ps.closeAll()
+	e.proto.OnLine, e.proto.OnLineTooLong = e.onLine, e.onLineTooLong
+	if e.err, err = pipes.NewTap(ps.ErrR, maxOutputLine, true); err != nil {
+		ps.CloseAll()
 		return err
 	}
-	e.err.onLine = func(line []byte) { e.onOutput(3, line) }
-	e.err.beforeRead = e.proto.drain // messages that were sent before this output come first
+	e.err.OnLine = func(line []byte) { e.onOutput(3, line) }
+	e.err.BeforeRead = e.proto.Drain // messages that were sent before this output come first
 	if !thirdParty {
-		if e.out, err = newTap(ps.outR, maxOutputLine, true); err != nil {
-			ps.closeAll()
+		if e.out, err = pipes.NewTap(ps.OutR, maxOutputLine, true); err != nil {
+			ps.CloseAll()
 			return err
 		}
-		e.out.onLine = func(line []byte) { e.onOutput(1, line) }
-		e.out.beforeRead = e.proto.drain
+		e.out.OnLine = func(line []byte) { e.onOutput(1, line) }
+		e.out.BeforeRead = e.proto.Drain
 	}
 	started := make(chan struct{})
-	proc, err := sp.Spawn(e.spec(serverID, ps.childFiles(thirdParty, e.pool.null)), func(s supervisor.ExitStatus) {
+	proc, err := sp.Spawn(e.spec(serverID, ps.ChildFiles(thirdParty, e.pool.null)), func(s supervisor.ExitStatus) {
 		go func() {
 			stack.Grow()
 			<-started
@@ -150,18 +152,18 @@ func (e *executor) launch(sp *supervisor.Client, serverID uint64) error {
 		}()
 	})
 	if err != nil {
-		ps.closeAll()
+		ps.CloseAll()
 		return err
 	}
 	e.proc = proc
 	e.timer = time.AfterFunc(readyTimeout, e.kill)
 	go func() {
 		stack.Grow()
-		e.proto.pump()
+		e.proto.Pump()
 	}()
-	go e.err.pump()
+	go e.err.Pump()
 	if e.out != nil {
-		go e.out.pump()
+		go e.out.Pump()
 	}
 	close(started)
 	return nil
@@ -183,11 +185,11 @@ func (e *executor) assign(x *execution) bool {
 		return true
 	}
 	for _, warning := range x.warnings {
-		x.call(func(h Caller) { h.WarnOnce(warning) })
+		x.call(func(h protocol.Caller) { h.WarnOnce(warning) })
 	}
 	line, err := e.executeLine(x)
 	if err != nil {
-		x.deliver(Result{Error: internalError(err.Error())})
+		x.deliverError(err.Error())
 		e.kill()
 		return true
 	}
@@ -279,7 +281,7 @@ func (e *executor) dispatch(x *execution, m message) {
 	}
 	f, ok := handlers[m.Method]
 	if !ok {
-		x.deliver(Result{Error: internalError("unknown message method: " + m.Method)})
+		x.deliverError("unknown message method: " + m.Method)
 		return
 	}
 	if f.request && m.ID == nil {
@@ -306,7 +308,7 @@ func (e *executor) handle(f messageHandler, x *execution, id int64, m message) e
 	defer func() {
 		if p := recover(); p != nil {
 			e.pool.log.Error("recovered from a panic (this is a bug); the node keeps running", "while_handling", m.Method+" of execution "+x.job.ExecutionID, "panic", p, "stack", string(debug.Stack()))
-			x.deliver(Result{Error: internalError(fmt.Sprintf("the node could not handle message %s (this is a bug): %v", m.Method, p))})
+			x.deliverError(fmt.Sprintf("the node could not handle message %s (this is a bug): %v", m.Method, p))
 			e.kill()
 		}
 	}()
@@ -318,7 +320,7 @@ func (e *executor) onLineTooLong() {
 	x := e.execution
 	e.mu.Unlock()
 	if x != nil {
-		x.deliver(Result{Error: internalError(fmt.Sprintf("a message is longer than %d MiB; pass such a value as a file", maxLine>>20))})
+		x.deliverError(fmt.Sprintf("a message is longer than %d MiB; pass such a value as a file", maxLine>>20))
 	}
 	e.kill()
 }
@@ -352,7 +354,7 @@ func (e *executor) onOutput(level int, line []byte) {
 	if marked {
 		defer e.onEmbeddedLog(message)
 	}
-	line = visibleLine(line)
+	line = pipes.VisibleLine(line)
 	if len(line) == 0 {
 		return
 	}
@@ -401,10 +403,10 @@ func (e *executor) outputOwner() (x *execution, prefix string) {
 }
 
 func (e *executor) drainOutput() {
-	for _, t := range []*tap{e.owner().out, e.owner().err} {
+	for _, t := range []*pipes.Tap{e.owner().out, e.owner().err} {
 		if t != nil {
-			t.drain()
-			t.flush()
+			t.Drain()
+			t.Flush()
 		}
 	}
 }
@@ -424,11 +426,11 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 		x.outcome(s) // ignore everything from here on
 	}
 	jobUnread := x != nil && e.history.calls > 1 && !s.Fenced && !x.timedOut.Load() && e.replies.jobUnread()
-	e.proto.finish()
+	e.proto.Finish()
 	if e.out != nil {
-		e.out.finish()
+		e.out.Finish()
 	}
-	e.err.finish()
+	e.err.Finish()
 	e.replies.close()
 	e.markDead()
 	e.mu.Lock()
@@ -445,7 +447,7 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 		x.mu.Lock()
 		x.stopTimer()
 		x.mu.Unlock()
-		e.pool.requeue(x, Result{})
+		e.pool.requeue(x, protocol.Result{})
 	} else if x != nil {
 		x.logLeftRunning(s.Leftovers)
 		x.logIfNotUnwound(s)
@@ -476,7 +478,7 @@ func (e *executor) removeFiles(release func()) {
 	e.removeShared()
 	e.mu.Lock()
 	e.cleanup = func() {
-		if _, err := statDir(e.valuesDir); !errors.Is(err, os.ErrNotExist) { // most executors have none
+		if workdir.MayExist(e.valuesDir) { // most executors have none
 			confine.RemoveTree(e.valuesDir)
 		}
 		release()
@@ -492,12 +494,12 @@ func (e *executor) removeFiles(release func()) {
 // using them, so they are removed instead.
 func (e *executor) releaseDirs(s supervisor.ExitStatus) {
 	if s.Fenced {
-		confine.RemoveTree(e.work.path)
-		confine.RemoveTree(e.temp.path)
+		confine.RemoveTree(e.work.Path)
+		confine.RemoveTree(e.temp.Path)
 		return
 	}
-	e.pool.dirs.put(e.work)
-	e.pool.temps.put(e.temp)
+	e.pool.dirs.Put(e.work)
+	e.pool.temps.Put(e.temp)
 }
 
 // spec returns the specification for starting the process. Third-party adapters get the temporary
@@ -507,7 +509,7 @@ func (e *executor) spec(serverID uint64, files []*os.File) supervisor.Spec {
 	py := e.server.py
 	s := supervisor.Spec{Argv: py.command("execute"), Env: e.pool.environment(py), Dir: py.dir, Files: files, ForkServerID: serverID, OnChildOOM: e.onChildOOM, OnPause: e.onPause}
 	if py.thirdParty {
-		s.Env = append(slices.Clone(s.Env), "TMPDIR="+e.temp.path)
+		s.Env = append(slices.Clone(s.Env), "TMPDIR="+e.temp.Path)
 	}
 	return s
 }

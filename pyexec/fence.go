@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -65,7 +66,7 @@ func (p *Pool) markAllLost() {
 func endLost(executions []*execution) {
 	for _, x := range executions {
 		x.kill(true)
-		x.end(Result{})
+		x.end(protocol.Result{})
 	}
 }
 

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 	"unicode/utf8"
+
+	"github.com/coflux-mesh/coflux/pyexec/pipes"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // maxHeapGrowth is how much the node's memory may grow while executions flood it, whatever they
@@ -24,7 +27,7 @@ type floodHost struct {
 	hold                             chan struct{} // Log blocks until it is closed; nil = never blocks
 }
 
-func (f *floodHost) Log(level int, template *string, _ map[string]Value) {
+func (f *floodHost) Log(level int, template *string, _ map[string]protocol.Value) {
 	if f.hold != nil {
 		<-f.hold
 	}
@@ -39,7 +42,7 @@ func (f *floodHost) Log(level int, template *string, _ map[string]Value) {
 
 func (e *engine) startFlood(target string, hold chan struct{}, args ...any) *floodHost {
 	f := &floodHost{hold: hold, testHost: &testHost{e: e, id: "flood-" + target, resultReady: make(chan struct{}), ended: make(chan struct{})}}
-	if err := e.pool.Run(Job{ExecutionID: f.id, Module: "flood", Target: target, Arguments: values(e.t, args...)}, f); err != nil {
+	if err := e.pool.Run(protocol.Job{ExecutionID: f.id, Module: "flood", Target: target, Arguments: values(e.t, args...)}, f); err != nil {
 		e.t.Fatal(err)
 	}
 	return f
@@ -143,7 +146,7 @@ func backpressure(t *testing.T, setMode func(*Config)) {
 	}
 	hold := make(chan struct{})
 	f := e.startFlood("write_and_count", hold, file)
-	const maxCount = 64<<10 + readSize + 4096
+	const maxCount = 64<<10 + pipes.ReadSize + 4096
 	// The writer is blocked once the count has not changed for a while.
 	last, since := uint64(0), time.Now()
 	for deadline := time.Now().Add(20 * time.Second); time.Since(since) < 300*time.Millisecond || last == 0; time.Sleep(time.Millisecond) {
@@ -159,7 +162,7 @@ func backpressure(t *testing.T, setMode func(*Config)) {
 		}
 	}
 	// Other executions are not blocked, and this one can be killed.
-	if h := e.start(Job{Module: "flood", Target: "echo", Arguments: values(t, 1)}).wait(t); h.summary() != "terminated 1" {
+	if h := e.start(protocol.Job{Module: "flood", Target: "echo", Arguments: values(t, 1)}).wait(t); h.summary() != "terminated 1" {
 		t.Errorf("another execution: %s", h.summary())
 	}
 	e.pool.Kill(f.id)
@@ -195,7 +198,7 @@ func unusualExits(t *testing.T, setMode func(*Config)) {
 	} {
 		t.Run(c.target, func(t *testing.T) {
 			t.Parallel()
-			h := e.start(Job{Module: "flood", Target: c.target, Arguments: values(t, c.args...)}).wait(t)
+			h := e.start(protocol.Job{Module: "flood", Target: c.target, Arguments: values(t, c.args...)}).wait(t)
 			if got := h.summary(); !strings.HasPrefix(got, c.want) {
 				t.Errorf("%v: ended as %.300s, want %s", c.args, got, c.want)
 			}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -248,7 +249,7 @@ func (p *Pool) addServer(c *codebase, name string, env ImportEnv) *forkServer {
 	}
 	fs := &forkServer{py: py, snapshot: code.snapshot, env: env, name: name, modules: modulesToImport(name, code.targets), state: serverCold}
 	fs.targetModules = slices.DeleteFunc(slices.Clone(fs.modules), func(module string) bool {
-		return !slices.ContainsFunc(code.targets, func(t Target) bool { return t.Module == module })
+		return !slices.ContainsFunc(code.targets, func(t protocol.Target) bool { return t.Module == module })
 	})
 	fs.groupModules = groupModules(code.targets)
 	p.forkServers[key] = fs
@@ -317,7 +318,7 @@ func (p *Pool) restartServer(fs *forkServer) {
 
 // modulesToImport returns the modules to import for the targets of a configured module. That module
 // comes first, as it does during discovery.
-func modulesToImport(name string, targets []Target) []string {
+func modulesToImport(name string, targets []protocol.Target) []string {
 	names := []string{name}
 	for _, t := range targets {
 		if !slices.Contains(names, t.Module) {

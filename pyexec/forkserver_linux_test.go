@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 func childPids(pid int) []int {
@@ -148,12 +149,12 @@ func TestForkServerDies(t *testing.T) {
 		c.Executor, c.Logger = "fork", hclog.New(&hclog.LoggerOptions{Output: logged})
 	})
 	file := filepath.Join(t.TempDir(), "flag")
-	survivor := e.start(Job{Target: "wait_for_file", Arguments: values(t, file)})
+	survivor := e.start(protocol.Job{Target: "wait_for_file", Arguments: values(t, file)})
 	e.waitIdle(2)
 	old := plainServerPID(t, e)
 	var inFlight []*testHost
 	for range 12 {
-		inFlight = append(inFlight, e.start(Job{Target: "echo", Arguments: values(t, 1)}))
+		inFlight = append(inFlight, e.start(protocol.Job{Target: "echo", Arguments: values(t, 1)}))
 	}
 	syscall.Kill(old, syscall.SIGKILL)
 	for _, h := range inFlight {
@@ -225,7 +226,7 @@ func TestForkServerHangs(t *testing.T) {
 	syscall.Kill(plainServerPID(t, e), syscall.SIGSTOP)
 	var all []*testHost
 	for range 5 {
-		all = append(all, e.start(Job{Target: "echo", Arguments: values(t, 1)}))
+		all = append(all, e.start(protocol.Job{Target: "echo", Arguments: values(t, 1)}))
 	}
 	for _, h := range all {
 		if h.wait(t).summary() != "terminated 1" {

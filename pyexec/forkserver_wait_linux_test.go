@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // A backlog shares the import of the fork server, also if more modules have one than stay imported.
@@ -45,7 +47,7 @@ def t():
 	e.pool.mu.Unlock()
 	var hosts [][2]*testHost
 	for _, name := range names {
-		hosts = append(hosts, [2]*testHost{e.start(Job{Module: name, Target: "t"}), e.start(Job{Module: name, Target: "t"})})
+		hosts = append(hosts, [2]*testHost{e.start(protocol.Job{Module: name, Target: "t"}), e.start(protocol.Job{Module: name, Target: "t"})})
 	}
 	if err := os.Remove(hold); err != nil {
 		t.Fatal(err)
@@ -71,7 +73,7 @@ handler = logging.FileHandler(log)
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = modePreloaded, []string{dir}, []string{"a", "b"} })
 	var hosts []*testHost
 	for range 3 {
-		hosts = append(hosts, e.start(Job{Module: "a", Target: "t"}), e.start(Job{Module: "b", Target: "t"}))
+		hosts = append(hosts, e.start(protocol.Job{Module: "a", Target: "t"}), e.start(protocol.Job{Module: "b", Target: "t"}))
 	}
 	for _, h := range hosts {
 		if string(h.wait(t).value) != "7" {

@@ -1,27 +1,28 @@
 package pyexec
 
 import (
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // holdingHost reads the files of a result only after the process has exited.
 type holdingHost struct {
 	scriptHost
-	result Result
+	result protocol.Result
 }
 
-func (h *holdingHost) Log(level int, template *string, vs map[string]Value) {
+func (h *holdingHost) Log(level int, template *string, vs map[string]protocol.Value) {
 	h.record("%s", *template)
 	for _, v := range vs {
 		h.record("%s", v.Path)
 	}
 }
 
-func (h *holdingHost) Result(r Result) { h.result = r }
+func (h *holdingHost) Result(r protocol.Result) { h.result = r }
 
 // Value files are removed after they have been read, and not before, wherever the adapter puts
 // them. Other files are kept.
@@ -38,7 +39,7 @@ func TestValueFileCleanup(t *testing.T) {
 	e := newEngine(t, func(c *Config) { c.Adapter, c.Warm, c.Modules = []string{python, adapter}, 0, []string{"m"} })
 	h := &holdingHost{scriptHost: scriptHost{ended: make(chan struct{})}}
 	unrelated := filepath.Join(t.TempDir(), "unrelated")
-	if err := e.pool.Run(Job{ExecutionID: "E:1:1", Module: "m", Target: "t", Arguments: values(t, unrelated)}, h); err != nil {
+	if err := e.pool.Run(protocol.Job{ExecutionID: "E:1:1", Module: "m", Target: "t", Arguments: values(t, unrelated)}, h); err != nil {
 		t.Fatal(err)
 	}
 	e.pool.mu.Lock()
@@ -50,7 +51,7 @@ func TestValueFileCleanup(t *testing.T) {
 	if h.result.Value == nil || h.result.Release == nil {
 		t.Fatalf("%+v %q", h.result, h.lines)
 	}
-	fragment, ok := ParseFragment(h.result.Value.References[0])
+	fragment, ok := protocol.ParseFragment(h.result.Value.References[0])
 	if !ok {
 		t.Fatalf("%s", h.result.Value.References)
 	}
@@ -78,45 +79,13 @@ func TestValueFileCleanup(t *testing.T) {
 func TestValueFileCleanupWhileAdapterRuns(t *testing.T) {
 	t.Parallel()
 	e := &executor{pool: &Pool{codebase: codebase{py: &python{thirdParty: true}}}}
-	e.temp.path = t.TempDir()
+	e.temp.Path = t.TempDir()
 	for name, kept := range map[string]bool{"coflux_value": false, "report.csv": true} {
-		path := filepath.Join(e.temp.path, name)
+		path := filepath.Join(e.temp.Path, name)
 		write(t, path, "1")
-		e.removeValueFiles(Value{Type: "file", Path: path})
+		e.removeValueFiles(protocol.Value{Type: "file", Path: path})
 		if _, err := os.Stat(path); (err == nil) != kept {
 			t.Errorf("%s: want kept = %t, got %v", name, kept, err)
-		}
-	}
-}
-
-func TestFragments(t *testing.T) {
-	t.Parallel()
-	for text, want := range map[string]string{
-		`["fragment","bytes","/f",3,{}]`:               `["fragment","bytes","/f",3,{}]`,
-		`["fragment","json","/f",3,{"model":"m.M"}]`:   `["fragment","json","/f",3,{"model":"m.M"}]`,
-		`["fragment","custom","/f",3,null]`:            `["fragment","custom","/f",3,{}]`,
-		`["fragment","bytes","/f"]`:                    `["fragment","bytes","/f",0,{}]`,
-		`["fragment","bytes","",3,{}]`:                 "",
-		`["fragment","bytes",null,3,{}]`:               "",
-		`["fragment","bytes"]`:                         "",
-		`["fragment"]`:                                 "",
-		`["execution","R:1:1","m","t"]`:                "",
-		`["fragment",5,"/f",3,{}]`:                     "",
-		`{"type":"fragment"}`:                          "",
-		`[]`:                                           "",
-		`5`:                                            "",
-		`["fragment","bytes","/f",3,{},"and more",[]]`: `["fragment","bytes","/f",3,{}]`,
-	} {
-		f, ok := ParseFragment(json.RawMessage(text))
-		if ok != (want != "") {
-			t.Errorf("%s: %+v %t", text, f, ok)
-			continue
-		}
-		if !ok {
-			continue
-		}
-		if got, err := f.Reference(); err != nil || string(got) != want {
-			t.Errorf("%s: %s %v", text, got, err)
 		}
 	}
 }
@@ -124,19 +93,19 @@ func TestFragments(t *testing.T) {
 // lateHost reads the items of a stream only after the process has exited.
 type lateHost struct {
 	scriptHost
-	items   []Value
+	items   []protocol.Value
 	release func()
 }
 
-func (h *lateHost) OpenStream(_ StreamRequest, _ Streams, reply func(StreamReply, error)) {
-	reply(StreamReply{ID: "E:1_0", Head: -1}, nil)
+func (h *lateHost) OpenStream(_ protocol.StreamRequest, _ protocol.Streams, reply func(protocol.StreamReply, error)) {
+	reply(protocol.StreamReply{ID: "E:1_0", Head: -1}, nil)
 }
-func (h *lateHost) StreamItem(_ int, item StreamItem, _ func()) {
+func (h *lateHost) StreamItem(_ int, item protocol.StreamItem, _ func()) {
 	h.items = append(h.items, item.Value)
 }
-func (h *lateHost) CloseStream(int, *Error)     {}
-func (h *lateHost) Result(r Result)             { r.Release() }
-func (h *lateHost) ReleaseFiles(release func()) { h.release = release }
+func (h *lateHost) CloseStream(int, *protocol.Error) {}
+func (h *lateHost) Result(r protocol.Result)         { r.Release() }
+func (h *lateHost) ReleaseFiles(release func())      { h.release = release }
 
 func TestFilesOutliveTheirProcessUntilReleased(t *testing.T) {
 	t.Parallel()
@@ -144,7 +113,7 @@ func TestFilesOutliveTheirProcessUntilReleased(t *testing.T) {
 	write(t, filepath.Join(dir, "late.py"), "import coflux\n@coflux.task(streams=coflux.Streams(buffer=None))\ndef items():\n    yield bytes(100_000)\n")
 	e := newEngine(t, func(c *Config) { c.Warm, c.Modules, c.Path = 0, []string{"late"}, []string{dir} })
 	h := &lateHost{scriptHost: scriptHost{ended: make(chan struct{})}}
-	if err := e.pool.Run(Job{ExecutionID: "E:1:1", Module: "late", Target: "items"}, h); err != nil {
+	if err := e.pool.Run(protocol.Job{ExecutionID: "E:1:1", Module: "late", Target: "items"}, h); err != nil {
 		t.Fatal(err)
 	}
 	e.pool.mu.Lock()
@@ -156,7 +125,7 @@ func TestFilesOutliveTheirProcessUntilReleased(t *testing.T) {
 	if len(h.items) != 1 {
 		t.Fatal(h.items, h.lines)
 	}
-	fragment, _ := ParseFragment(h.items[0].References[0])
+	fragment, _ := protocol.ParseFragment(h.items[0].References[0])
 	if _, err := os.Stat(fragment.Path); err != nil {
 		t.Error(err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/pyexec/call"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // message is any line from an executor.
@@ -81,9 +82,9 @@ var handlers = map[string]messageHandler{
 	"undo_once":        {request: true, code: "once_error", handle: onUndoOnce},
 	"state":            {request: true, code: "state_error", handle: onState},
 	"submit_input":     {request: true, code: "input_error", handle: onInput},
-	"await_event":      {request: true, code: "event_error", handle: onEvent(Caller.AwaitEvent)},
-	"consume_event":    {request: true, code: "event_error", handle: onEvent(Caller.ConsumeEvent)},
-	"send_event":       {request: true, code: "event_error", handle: onEvent(Caller.SendEvent)},
+	"await_event":      {request: true, code: "event_error", handle: onEvent(protocol.Caller.AwaitEvent)},
+	"consume_event":    {request: true, code: "event_error", handle: onEvent(protocol.Caller.ConsumeEvent)},
+	"send_event":       {request: true, code: "event_error", handle: onEvent(protocol.Caller.SendEvent)},
 	"suspend":          {request: true, code: "suspend_error", handle: onSuspend},
 	"release_policy":   {request: true, code: "suspend_error", handle: onReleasePolicy},
 	"persist_asset":    {request: true, code: "persist_error", handle: onPersistAsset},
@@ -110,14 +111,6 @@ var handlers = map[string]messageHandler{
 	"stream_unsubscribe": {handle: onStreamUnsubscribe},
 }
 
-// parse decodes params. Its error is a parse_error for every method.
-func parse(params json.RawMessage, dst any) error {
-	if err := json.Unmarshal(params, dst); err != nil {
-		return &RequestError{Code: "parse_error", Message: err.Error()}
-	}
-	return nil
-}
-
 // ending has the fields of a final message that become those of the Result.
 type ending struct {
 	Exited     bool `json:"exited"`
@@ -128,82 +121,80 @@ type ending struct {
 
 func onResult(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
-		Result      *Value `json:"result"`
-		Linger      Millis `json:"linger_ms"` // our extension: how long threads and exit handlers may run
-		FailedItems int    `json:"failed_items"`
+		Result      *protocol.Value `json:"result"`
+		Linger      protocol.Millis `json:"linger_ms"` // our extension: how long threads and exit handlers may run
+		FailedItems int             `json:"failed_items"`
 		ending
 		leftovers
 		reportedUsage
 	}
-	if err := parse(params, &p); err != nil {
-		x.deliver(Result{Error: internalError(fmt.Sprintf("the result could not be read: %v", err))})
+	if err := protocol.Parse(params, &p); err != nil {
+		x.deliverError(fmt.Sprintf("the result could not be read: %v", err))
 		return nil
 	}
 	x.measure(p.usage())
-	x.deliver(Result{Value: p.Result, FailedItems: p.FailedItems, Release: x.exec.hold(p.Result),
-		linger: p.Linger.Duration(), leftovers: p.leftovers, Exited: p.Exited, Terminated: p.Terminated,
-		Cache: p.Cache})
+	result := protocol.Result{
+		Value:       p.Result,
+		FailedItems: p.FailedItems,
+		Release:     x.exec.hold(p.Result),
+		Exited:      p.Exited,
+		Terminated:  p.Terminated,
+		Cache:       p.Cache,
+	}
+	x.deliver(result, p.Linger.Duration(), p.leftovers)
 	return nil
 }
 
 func onContinue(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
-		Arguments []Value `json:"arguments"`
-		Signature string  `json:"signature"`
-		Linger    Millis  `json:"linger_ms"`
+		Arguments []protocol.Value `json:"arguments"`
+		Signature string           `json:"signature"`
+		Linger    protocol.Millis  `json:"linger_ms"`
 		reportedUsage
 	}
-	if err := parse(params, &p); err != nil {
-		x.deliver(Result{Error: internalError(fmt.Sprintf("the arguments of continue_as_new() could not be read: %v", err))})
+	if err := protocol.Parse(params, &p); err != nil {
+		x.deliverError(fmt.Sprintf("the arguments of continue_as_new() could not be read: %v", err))
 		return nil
 	}
 	x.measure(p.usage())
-	x.deliver(Result{NextArguments: append([]Value{}, p.Arguments...), NextSignature: p.Signature, Release: x.exec.hold(nil, p.Arguments...), linger: p.Linger.Duration()})
+	result := protocol.Result{
+		NextArguments: append([]protocol.Value{}, p.Arguments...),
+		NextSignature: p.Signature,
+		Release:       x.exec.hold(nil, p.Arguments...),
+	}
+	x.deliver(result, p.Linger.Duration(), leftovers{})
 	return nil
 }
 
 func onError(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
-		Error  exceptionWire `json:"error"`
-		Linger Millis        `json:"linger_ms"`
+		Error  protocol.Exception `json:"error"`
+		Linger protocol.Millis    `json:"linger_ms"`
 		ending
 		leftovers
 		reportedUsage
 	}
-	if err := parse(params, &p); err != nil {
-		x.deliver(Result{Error: internalError(fmt.Sprintf("the error could not be read: %v", err))})
+	if err := protocol.Parse(params, &p); err != nil {
+		x.deliverError(fmt.Sprintf("the error could not be read: %v", err))
 		return nil
 	}
-	failure := p.Error.toError()
+	failure := p.Error.ToError()
 	explainMemoryError(failure, x.limits)
 	x.measure(p.usage())
-	x.deliver(Result{Error: failure, Settled: x.inGroup && !p.Exited, linger: p.Linger.Duration(),
-		leftovers: p.leftovers, Exited: p.Exited, Terminated: p.Terminated, Cache: p.Cache})
-	return nil
-}
-
-// exceptionWire is the wire form of a Python exception.
-type exceptionWire struct {
-	Type      string `json:"type"`
-	Message   string `json:"message"`
-	Traceback string `json:"traceback"`
-	Retryable *bool  `json:"retryable"`
-	Pickled   string `json:"exact"`
-	Kind      string `json:"kind"`
-
-	RetryAfter *RetryAfter `json:"retry_after"`
-}
-
-func (e *exceptionWire) toError() *Error {
-	if e == nil {
-		return nil
+	result := protocol.Result{
+		Error:      failure,
+		Settled:    x.inGroup && !p.Exited,
+		Exited:     p.Exited,
+		Terminated: p.Terminated,
+		Cache:      p.Cache,
 	}
-	return &Error{Type: e.Type, Message: e.Message, Frames: parseTraceback(e.Traceback), Retryable: e.Retryable, Pickled: e.Pickled, Kind: e.Kind, RetryAfter: e.RetryAfter}
+	x.deliver(result, p.Linger.Duration(), p.leftovers)
+	return nil
 }
 
 func onLog(x *execution, _ int64, params json.RawMessage) error {
 	var m logMessage
-	if err := parse(params, &m); err != nil {
+	if err := protocol.Parse(params, &m); err != nil {
 		return err
 	}
 	x.log(m)
@@ -215,20 +206,20 @@ func onGroup(x *execution, _ int64, params json.RawMessage) error {
 		ID   int     `json:"group_id"`
 		Name *string `json:"name"`
 	}
-	if err := parse(params, &p); err != nil {
+	if err := protocol.Parse(params, &p); err != nil {
 		return err
 	}
 	name := ""
 	if p.Name != nil {
 		name = *p.Name
 	}
-	x.call(func(h Caller) { h.Group(p.ID, name) })
+	x.call(func(h protocol.Caller) { h.Group(p.ID, name) })
 	return nil
 }
 
 func onSubmit(x *execution, id int64, params json.RawMessage) error {
-	req := SubmitRequest{Type: "task"}
-	if err := parse(params, &req); err != nil {
+	req := protocol.SubmitRequest{Type: "task"}
+	if err := protocol.Parse(params, &req); err != nil {
 		return err
 	}
 	req.Number, req.Options = id, params
@@ -241,8 +232,8 @@ func onSubmit(x *execution, id int64, params json.RawMessage) error {
 	if !mayBeHeld && !req.Started {
 		slot = x.exec.replies.ordered(id, "submit_error")
 	}
-	x.call(func(h Caller) {
-		h.Submit(req, func(r SubmitReply, err error) {
+	x.call(func(h protocol.Caller) {
+		h.Submit(req, func(r protocol.SubmitReply, err error) {
 			x.replyToCall(slot, r, err)
 			for _, v := range req.Arguments {
 				x.exec.removeValueFiles(v)
@@ -253,7 +244,7 @@ func onSubmit(x *execution, id int64, params json.RawMessage) error {
 }
 
 // replyToCall sends a SubmitReply, with its values in a form that the process can read.
-func (x *execution) replyToCall(s *slot, r SubmitReply, err error) {
+func (x *execution) replyToCall(s *slot, r protocol.SubmitReply, err error) {
 	wire := submitWire{SubmitReply: r}
 	if r.Outcome != nil && !x.exec.server.py.thirdParty {
 		wire.Outcome = new(wireOutcome(r.Outcome))
@@ -268,13 +259,13 @@ func (x *execution) replyToCall(s *slot, r SubmitReply, err error) {
 
 // submitWire is the wire form of a SubmitReply.
 type submitWire struct {
-	SubmitReply
+	protocol.SubmitReply
 	Outcome *outcomeWire `json:"outcome,omitempty"`
 }
 
 func onSelect(x *execution, id int64, params json.RawMessage) error {
-	var req SelectRequest
-	if err := parse(params, &req); err != nil {
+	var req protocol.SelectRequest
+	if err := protocol.Parse(params, &req); err != nil {
 		return err
 	}
 	if len(req.Handles) == 0 && (req.Timeout == nil || req.Suspend) {
@@ -282,9 +273,9 @@ func onSelect(x *execution, id int64, params json.RawMessage) error {
 	}
 	req.Number = id
 	slot := x.exec.replies.unordered(id, "select_error")
-	x.call(func(h Caller) {
-		h.Select(req, func(o *Outcome, err error) {
-			if errors.Is(err, ErrSuspended) && x.exec.server.py.thirdParty {
+	x.call(func(h protocol.Caller) {
+		h.Select(req, func(o *protocol.Outcome, err error) {
+			if errors.Is(err, protocol.ErrSuspended) && x.exec.server.py.thirdParty {
 				err = nil // it would raise the error
 			}
 			if o == nil || err != nil {
@@ -293,7 +284,7 @@ func onSelect(x *execution, id int64, params json.RawMessage) error {
 			}
 			wire := wireOutcome(o)
 			if isSDK := !x.exec.server.py.thirdParty; o.Error != nil && o.Error.Crashed && (isSDK || x.exec.usesNextProtocol()) {
-				if wire.Status = StatusCrashed; !isSDK {
+				if wire.Status = protocol.StatusCrashed; !isSDK {
 					wire.Error = nil
 				}
 			}
@@ -307,13 +298,13 @@ func onSelect(x *execution, id int64, params json.RawMessage) error {
 }
 
 func onCancel(x *execution, id int64, params json.RawMessage) error {
-	var req CancelRequest
-	if err := parse(params, &req); err != nil {
+	var req protocol.CancelRequest
+	if err := protocol.Parse(params, &req); err != nil {
 		return err
 	}
 	req.Number = id
 	slot := x.exec.replies.ordered(id, "cancel_error")
-	x.call(func(h Caller) {
+	x.call(func(h protocol.Caller) {
 		h.Cancel(req, func(err error) { slot.reply(struct{}{}, err) })
 	})
 	return nil
@@ -323,24 +314,24 @@ func onLabel(x *execution, id int64, params json.RawMessage) error {
 	var req struct {
 		Labels map[string]string `json:"labels"`
 	}
-	if err := parse(params, &req); err != nil {
+	if err := protocol.Parse(params, &req); err != nil {
 		return err
 	}
 	slot := x.exec.replies.ordered(id, "label_error")
-	x.call(func(h Caller) {
+	x.call(func(h protocol.Caller) {
 		h.Label(req.Labels, func(err error) { slot.reply(struct{}{}, err) })
 	})
 	return nil
 }
 
 func onRejectCached(x *execution, id int64, params json.RawMessage) error {
-	var req RejectRequest
-	if err := parse(params, &req); err != nil {
+	var req protocol.RejectRequest
+	if err := protocol.Parse(params, &req); err != nil {
 		return err
 	}
 	slot := x.exec.replies.unordered(id, "cache_error")
-	x.call(func(h Caller) {
-		h.RejectCached(req, func(r RejectReply, err error) { slot.reply(r, err) })
+	x.call(func(h protocol.Caller) {
+		h.RejectCached(req, func(r protocol.RejectReply, err error) { slot.reply(r, err) })
 	})
 	return nil
 }
@@ -349,54 +340,54 @@ func onKeepLimits(x *execution, id int64, params json.RawMessage) error {
 	var req struct {
 		Keep bool `json:"keep"`
 	}
-	if err := parse(params, &req); err != nil {
+	if err := protocol.Parse(params, &req); err != nil {
 		return err
 	}
 	slot := x.exec.replies.ordered(id, "keep_limits_error")
-	x.call(func(h Caller) {
+	x.call(func(h protocol.Caller) {
 		h.KeepLimits(req.Keep, func(err error) { slot.reply(struct{}{}, err) })
 	})
 	return nil
 }
 
 func onReadTime(x *execution, _ int64, _ json.RawMessage) error {
-	x.call(Caller.ReadTime)
+	x.call(protocol.Caller.ReadTime)
 	return nil
 }
 
 func onClaimOnce(x *execution, id int64, params json.RawMessage) error {
-	var req OnceRequest
-	if err := parse(params, &req); err != nil {
+	var req protocol.OnceRequest
+	if err := protocol.Parse(params, &req); err != nil {
 		return err
 	}
 	slot := x.exec.replies.ordered(id, "once_error")
-	x.call(func(h Caller) {
-		h.ClaimOnce(req, func(r OnceReply, err error) { slot.reply(r, err) })
+	x.call(func(h protocol.Caller) {
+		h.ClaimOnce(req, func(r protocol.OnceReply, err error) { slot.reply(r, err) })
 	})
 	return nil
 }
 
 func onUndoOnce(x *execution, id int64, params json.RawMessage) error {
-	var req UndoRequest
-	if err := parse(params, &req); err != nil {
+	var req protocol.UndoRequest
+	if err := protocol.Parse(params, &req); err != nil {
 		return err
 	}
 	slot := x.exec.replies.ordered(id, "once_error")
-	x.call(func(h Caller) {
+	x.call(func(h protocol.Caller) {
 		h.UndoOnce(req, func(err error) { slot.reply(struct{}{}, err) })
 	})
 	return nil
 }
 
 func onInput(x *execution, id int64, params json.RawMessage) error {
-	var req InputRequest
-	if err := parse(params, &req); err != nil {
+	var req protocol.InputRequest
+	if err := protocol.Parse(params, &req); err != nil {
 		return err
 	}
 	req.Number = id
 	slot := x.operationSlot(id, "input_error")
-	x.call(func(h Caller) {
-		h.Input(req, func(r InputReply, err error) {
+	x.call(func(h protocol.Caller) {
+		h.Input(req, func(r protocol.InputReply, err error) {
 			slot.reply(r, err)
 			for _, v := range req.Placeholders {
 				x.exec.removeValueFiles(v)
@@ -407,14 +398,14 @@ func onInput(x *execution, id int64, params json.RawMessage) error {
 }
 
 func onSuspend(x *execution, id int64, params json.RawMessage) error {
-	var req SuspendRequest
-	if err := parse(params, &req); err != nil {
+	var req protocol.SuspendRequest
+	if err := protocol.Parse(params, &req); err != nil {
 		return err
 	}
 	x.endLines() // messages sent after the reply are ignored
 	slot := x.exec.replies.ordered(id, "suspend_error")
 	x.suspension.Store(slot)
-	x.call(func(h Caller) {
+	x.call(func(h protocol.Caller) {
 		h.Suspend(req, func(err error) {
 			if err != nil {
 				x.suspension.CompareAndSwap(slot, nil)
@@ -426,11 +417,11 @@ func onSuspend(x *execution, id int64, params json.RawMessage) error {
 }
 
 func onCheckpoints(x *execution, _ int64, params json.RawMessage) error {
-	var update CheckpointUpdate
-	if err := parse(params, &update); err != nil {
+	var update protocol.CheckpointUpdate
+	if err := protocol.Parse(params, &update); err != nil {
 		return err
 	}
-	x.call(func(h Caller) {
+	x.call(func(h protocol.Caller) {
 		h.SaveCheckpoints(update, func() {
 			for _, v := range update.Set {
 				x.exec.removeValueFiles(v)
@@ -442,7 +433,7 @@ func onCheckpoints(x *execution, _ int64, params json.RawMessage) error {
 
 func onFlush(x *execution, id int64, _ json.RawMessage) error {
 	slot := x.exec.replies.unordered(id, "flush_error")
-	x.call(func(h Caller) {
+	x.call(func(h protocol.Caller) {
 		h.Flush(func(err error) { slot.reply(struct{}{}, err) })
 	})
 	return nil
@@ -450,11 +441,11 @@ func onFlush(x *execution, id int64, _ json.RawMessage) error {
 
 // outcomeWire is the wire form of an Outcome.
 type outcomeWire struct {
-	Winner int        `json:"winner"`
-	Status string     `json:"status"`
-	Value  *Value     `json:"value,omitempty"`
-	Error  *errorWire `json:"error,omitempty"`
-	At     int64      `json:"at,omitempty"`
+	Winner int             `json:"winner"`
+	Status string          `json:"status"`
+	Value  *protocol.Value `json:"value,omitempty"`
+	Error  *errorWire      `json:"error,omitempty"`
+	At     int64           `json:"at,omitempty"`
 }
 
 type errorWire struct {
@@ -466,22 +457,22 @@ type errorWire struct {
 	Retryable *bool  `json:"retryable,omitempty"`
 }
 
-func wireOutcome(o *Outcome) outcomeWire {
+func wireOutcome(o *protocol.Outcome) outcomeWire {
 	w := outcomeWire{Winner: o.Winner, Status: o.Status, Value: o.Value, At: o.At}
-	if o.Status == StatusOK && w.Value == nil {
-		v := Inline(nil)
+	if o.Status == protocol.StatusOK && w.Value == nil {
+		v := protocol.Inline(nil)
 		w.Value = &v
 	}
 	if o.Error != nil {
 		e := o.Error
-		w.Error = &errorWire{Type: e.Type, Message: e.Message, Traceback: formatTraceback(e.Frames), Pickled: e.Pickled, Location: e.Location, Retryable: e.Retryable}
+		w.Error = &errorWire{Type: e.Type, Message: e.Message, Traceback: protocol.FormatTraceback(e.Frames), Pickled: e.Pickled, Location: e.Location, Retryable: e.Retryable}
 	}
 	return w
 }
 
 // explainMemoryError adds the memory limit to the message of a MemoryError, including NumPy's.
 // Python's built-in MemoryError has no message at all.
-func explainMemoryError(e *Error, l confine.Limits) {
+func explainMemoryError(e *protocol.Error, l confine.Limits) {
 	if strings.HasSuffix(e.Type, "MemoryError") && l.Memory > 0 {
 		e.Message = fmt.Sprintf("%s: the limit is %d MiB", cmp.Or(e.Message, "out of memory"), l.Memory>>20)
 	}

@@ -6,32 +6,9 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
-
-// AssetRequest requests the creation of an asset. Files are to be stored, keyed by their paths in
-// the asset. Entries are already stored.
-type AssetRequest struct {
-	Files   map[string]string
-	Name    *string
-	Entries map[string]json.RawMessage // by path in the asset: [blob_key, size, metadata]
-}
-
-// ByteRange is a byte range of a blob. A nil Length means to the end.
-type ByteRange struct {
-	Offset int64  `json:"offset"`
-	Length *int64 `json:"length"`
-}
-
-// AssetReply identifies the created asset. Reference is its representation in values.
-type AssetReply struct {
-	AssetID   string          `json:"asset_id"`
-	Reference json.RawMessage `json:"reference"`
-}
-
-// AssetEntries are the files of an asset: a JSON object from path to [blob_key, size, metadata].
-type AssetEntries struct {
-	Entries json.RawMessage `json:"entries"`
-}
 
 // assetPaths maps paths in the asset to files. The first protocol version sends a list, whose files
 // are stored under their base names.
@@ -59,17 +36,17 @@ func onPersistAsset(x *execution, id int64, params json.RawMessage) error {
 		Metadata *struct{ Name *string }    `json:"metadata"`
 		Entries  map[string]json.RawMessage `json:"entries"`
 	}
-	if err := parse(params, &p); err != nil {
+	if err := protocol.Parse(params, &p); err != nil {
 		return err
 	}
 	x.recordFiles(true, slices.Collect(maps.Values(p.Paths))...)
-	req := AssetRequest{Files: p.Paths, Entries: p.Entries}
+	req := protocol.AssetRequest{Files: p.Paths, Entries: p.Entries}
 	if p.Metadata != nil {
 		req.Name = p.Metadata.Name
 	}
 	slot := x.exec.replies.ordered(id, "persist_error")
-	x.call(func(h Caller) {
-		h.PersistAsset(req, func(r AssetReply, err error) { slot.reply(r, err) })
+	x.call(func(h protocol.Caller) {
+		h.PersistAsset(req, func(r protocol.AssetReply, err error) { slot.reply(r, err) })
 	})
 	return nil
 }
@@ -78,12 +55,12 @@ func onGetAsset(x *execution, id int64, params json.RawMessage) error {
 	var p struct {
 		AssetID string `json:"asset_id"`
 	}
-	if err := parse(params, &p); err != nil {
+	if err := protocol.Parse(params, &p); err != nil {
 		return err
 	}
 	slot := x.exec.replies.ordered(id, "get_asset_error")
-	x.call(func(h Caller) {
-		h.GetAsset(p.AssetID, func(r AssetEntries, err error) { slot.reply(r, err) })
+	x.call(func(h protocol.Caller) {
+		h.GetAsset(p.AssetID, func(r protocol.AssetEntries, err error) { slot.reply(r, err) })
 	})
 	return nil
 }
@@ -92,12 +69,12 @@ func onUploadBlob(x *execution, id int64, params json.RawMessage) error {
 	var p struct {
 		SourcePath string `json:"source_path"`
 	}
-	if err := parse(params, &p); err != nil {
+	if err := protocol.Parse(params, &p); err != nil {
 		return err
 	}
 	x.recordFiles(true, p.SourcePath)
 	slot := x.exec.replies.unordered(id, "upload_error")
-	x.call(func(h Caller) {
+	x.call(func(h protocol.Caller) {
 		h.UploadBlob(p.SourcePath, func(key string, err error) {
 			slot.reply(map[string]string{"blob_key": key}, err)
 		})
@@ -109,17 +86,17 @@ func onDownloadBlob(x *execution, id int64, params json.RawMessage) error {
 	var p struct {
 		BlobKey    string `json:"blob_key"`
 		TargetPath string `json:"target_path"`
-		ByteRange
+		protocol.ByteRange
 	}
-	if err := parse(params, &p); err != nil {
+	if err := protocol.Parse(params, &p); err != nil {
 		return err
 	}
 	if p.Offset < 0 || p.Length != nil && *p.Length < 0 {
-		return &RequestError{Code: "download_error", Message: "the offset and length of a byte range must not be negative"}
+		return &protocol.RequestError{Code: "download_error", Message: "the offset and length of a byte range must not be negative"}
 	}
 	x.recordFiles(false, p.TargetPath)
 	slot := x.exec.replies.unordered(id, "download_error")
-	x.call(func(h Caller) {
+	x.call(func(h protocol.Caller) {
 		h.DownloadBlob(p.BlobKey, p.TargetPath, p.ByteRange, func(err error) { slot.reply(struct{}{}, err) })
 	})
 	return nil

@@ -1,37 +1,19 @@
 package pyexec
 
-import "encoding/json"
+import (
+	"encoding/json"
 
-// CleanupRequest declares the cleanup option of a workflow, before its function starts (cleanup).
-// If there has been an interruption, its notification precedes the reply.
-type CleanupRequest struct {
-	Timeout Millis `json:"timeout_ms"`
-	// Started is set in later requests, once the interruption has reached the function.
-	Started bool `json:"started"`
-	// Default is as in state.Interruption.
-	Default bool `json:"default"`
-}
-
-// CleanupReply is the reply to a CleanupRequest.
-type CleanupReply struct {
-	// Ready reports that the cancelled calls have stopped, so the clean-up can begin.
-	Ready bool `json:"ready"`
-}
-
-// Interruption notifies a workflow that it was cancelled or has timed out (await_interruption).
-type Interruption struct {
-	Reason string `json:"reason"`
-	At     int64  `json:"at"` // in log time, like Outcome.At
-}
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
+)
 
 func onCleanup(x *execution, id int64, params json.RawMessage) error {
-	var req CleanupRequest
-	if err := parse(params, &req); err != nil {
+	var req protocol.CleanupRequest
+	if err := protocol.Parse(params, &req); err != nil {
 		return err
 	}
 	slot := x.exec.replies.unordered(id, "cleanup_error")
-	x.call(func(h Caller) {
-		h.Cleanup(req, func(r CleanupReply, err error) {
+	x.call(func(h protocol.Caller) {
+		h.Cleanup(req, func(r protocol.CleanupReply, err error) {
 			if err == nil {
 				x.cleansUp.Store(true)
 			}
@@ -43,8 +25,8 @@ func onCleanup(x *execution, id int64, params json.RawMessage) error {
 
 func onAwaitInterruption(x *execution, id int64, _ json.RawMessage) error {
 	slot := x.exec.replies.unordered(id, "cleanup_error")
-	x.call(func(h Caller) {
-		h.AwaitInterruption(func(i Interruption) { slot.reply(i, nil) })
+	x.call(func(h protocol.Caller) {
+		h.AwaitInterruption(func(i protocol.Interruption) { slot.reply(i, nil) })
 	})
 	return nil
 }

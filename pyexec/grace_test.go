@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -16,7 +17,7 @@ func startWithGrace(t *testing.T, setMode func(*Config), grace time.Duration, be
 	t.Helper()
 	e := newEngine(t, func(c *Config) { setMode(c); c.Modules, c.KillGrace = []string{"flood"}, grace })
 	dir := t.TempDir()
-	h := e.start(Job{Module: "flood", Target: "record_sigterm", Arguments: values(t, dir, behavior), Timeout: timeout})
+	h := e.start(protocol.Job{Module: "flood", Target: "record_sigterm", Arguments: values(t, dir, behavior), Timeout: timeout})
 	return e, h, dir, waitPids(t, filepath.Join(dir, "pids"))
 }
 
@@ -107,7 +108,7 @@ func TestLeftRunning(t *testing.T) { forEachMode(t, leftRunning) }
 func leftRunning(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, func(c *Config) { setMode(c); c.Modules, c.KillGrace = []string{"flood"}, time.Hour })
 	dir := t.TempDir()
-	h := e.start(Job{Module: "flood", Target: "leave_processes_running", Arguments: values(t, dir)})
+	h := e.start(protocol.Job{Module: "flood", Target: "leave_processes_running", Arguments: values(t, dir)})
 	pids := waitPids(t, filepath.Join(dir, "pids"))
 	if h.wait(t); h.res == nil || h.res.Error != nil {
 		t.Fatalf("%+v, logs %q", h.res, h.logs)
@@ -180,7 +181,7 @@ func TestSubprocessesCanBeTerminated(t *testing.T) { forEachMode(t, subprocesses
 
 func subprocessesCanBeTerminated(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"flood"} })
-	if h := e.start(Job{Module: "flood", Target: "terminate"}).wait(t); h.summary() != "terminated [-1,-2,-15]" {
+	if h := e.start(protocol.Job{Module: "flood", Target: "terminate"}).wait(t); h.summary() != "terminated [-1,-2,-15]" {
 		t.Error(h.summary())
 	}
 }

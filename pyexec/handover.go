@@ -5,17 +5,9 @@ import (
 	"maps"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
-
-// HandoverHost is implemented by a Host that treats the end of its job as an interruption.
-type HandoverHost interface {
-	// NoteSIGTERM is called before the pool sends the process SIGTERM, possibly during another call.
-	NoteSIGTERM()
-	// CheckSIGTERM replies whether the job's SIGTERM has reached the process, in which a call has
-	// just returned or failed.
-	CheckSIGTERM(isFailure bool, reply func(bool))
-}
 
 // SIGTERMTimes returns when every process of the job has got SIGTERM, in CLOCK_BOOTTIME.
 func (p *Pool) SIGTERMTimes() []time.Duration {
@@ -47,7 +39,7 @@ func (p *Pool) HandOver(sendSignal bool, killAt time.Time) {
 			proc = e.host.proc
 		}
 		supervised, isSupervised := proc.(*supervisor.Process)
-		host, isHost := x.host.(HandoverHost)
+		host, isHost := x.host.(protocol.HandoverHost)
 		timesOutAt := x.timesOutAt.Load()
 		switch {
 		case !isSupervised || !isHost || x.killed.Load():
@@ -57,7 +49,7 @@ func (p *Pool) HandOver(sendSignal bool, killAt time.Time) {
 		case timesOutAt != nil && timesOutAt.Before(killAt) && e.host == nil: // calls that share a process share the signal
 		case x.isWorkflow: // an exception from its handler would start its compensation
 			if supervisor.HandlesSIGTERM(proc.PID()) {
-				go x.call(func(h Caller) {
+				go x.call(func(h protocol.Caller) {
 					h.WarnOnce("the worker is stopping, and workflow " + x.job.Target + " handles SIGTERM, but only tasks get that signal (checkpoint-grace). If it has something to save, move that work to a task")
 				})
 			}
@@ -76,12 +68,12 @@ func onCheckSIGTERM(x *execution, id int64, params json.RawMessage) error {
 	var req struct {
 		Failed bool `json:"failed"`
 	}
-	if err := parse(params, &req); err != nil {
+	if err := protocol.Parse(params, &req); err != nil {
 		return err
 	}
 	slot := x.exec.replies.unordered(id, "sigterm_error")
-	x.call(func(h Caller) {
-		if host, ok := h.(HandoverHost); ok {
+	x.call(func(h protocol.Caller) {
+		if host, ok := h.(protocol.HandoverHost); ok {
 			host.CheckSIGTERM(req.Failed, func(isInterrupted bool) { slot.reply(isInterrupted, nil) })
 		} else {
 			slot.reply(false, nil)

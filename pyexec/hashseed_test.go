@@ -3,6 +3,8 @@ package pyexec
 import (
 	"os"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // A node receives the seed when it joins, by which time its fork servers and idle executors exist.
@@ -13,7 +15,7 @@ func TestHashSeedReplacesRunningProcesses(t *testing.T) {
 	forEachMode(t, func(t *testing.T, setMode func(*Config)) {
 		e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"hashes"} })
 		runHash := func() string {
-			h := e.start(Job{Module: "hashes", Target: "string_hash"}).wait(t)
+			h := e.start(protocol.Job{Module: "hashes", Target: "string_hash"}).wait(t)
 			if h.res == nil || h.res.Value == nil {
 				t.Fatal(h.summary())
 			}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"golang.org/x/sys/unix"
 )
 
@@ -38,7 +39,7 @@ func expectNewValues(t *testing.T, mode func(*Config), files, modules map[string
 	for name := range modules {
 		var results []string
 		for _, secret := range []string{"one", "two"} {
-			h := e.start(Job{Module: "p." + name, Target: "t", Secrets: map[string]string{"DB_URL": secret}}).wait(t)
+			h := e.start(protocol.Job{Module: "p." + name, Target: "t", Secrets: map[string]string{"DB_URL": secret}}).wait(t)
 			if h.value == nil || len(h.logs) > 0 {
 				t.Errorf("%s: %s, logged %q", name, h.summary(), h.logs)
 			}
@@ -156,7 +157,7 @@ func TestImportValuesKeepOtherModulesPreloaded(t *testing.T) {
 		c.Modules = []string{"p"}
 	})
 	for name, c := range cases {
-		if h := e.start(Job{Module: "p." + name, Target: "t"}).wait(t); !strings.Contains(string(h.value), c.want) {
+		if h := e.start(protocol.Job{Module: "p." + name, Target: "t"}).wait(t); !strings.Contains(string(h.value), c.want) {
 			t.Errorf("%s: %s, want %s", name, h.summary(), c.want)
 		}
 	}
@@ -179,7 +180,7 @@ def t():
 			c.Path = []string{dir}
 			c.Modules = []string{"m"}
 		}).mustDiscover()
-		root := Job{VisibleID: "R:1:1", FromClient: true, Module: "m", Target: "t"}
+		root := protocol.Job{VisibleID: "R:1:1", FromClient: true, Module: "m", Target: "t"}
 		e.expect(root, "1")
 		otherRun, err := os.Open(dir + "/m.py.lock")
 		if err != nil {
@@ -189,7 +190,7 @@ def t():
 		if err := unix.Flock(int(otherRun.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 			t.Fatalf("the lock is held between runs: %v", err)
 		}
-		e.expect(Job{VisibleID: "R:2:1", Module: "m", Target: "t"}, "1")
+		e.expect(protocol.Job{VisibleID: "R:2:1", Module: "m", Target: "t"}, "1")
 		if h := e.start(root).wait(t); !strings.Contains(h.summary(), "BlockingIOError") {
 			t.Errorf("a second run got %s", h.summary())
 		}
@@ -209,7 +210,7 @@ func TestImportIsRepeatedAfterItsFileHasChanged(t *testing.T) {
 		if err := os.WriteFile(rates, []byte(rate), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if h := e.start(Job{Module: "a", Target: "t"}).wait(t); string(h.value) != `"`+rate+`"` {
+		if h := e.start(protocol.Job{Module: "a", Target: "t"}).wait(t); string(h.value) != `"`+rate+`"` {
 			t.Errorf("the file has %s: %s", rate, h.summary())
 		}
 	}
@@ -225,7 +226,7 @@ func TestImportGivesTasksItsDecimalContext(t *testing.T) {
 			c.Path = []string{dir}
 			c.Modules = []string{"a"}
 		})
-		if h := e.start(Job{Module: "a", Target: "t"}).wait(t); string(h.value) != "3" {
+		if h := e.start(protocol.Job{Module: "a", Target: "t"}).wait(t); string(h.value) != "3" {
 			t.Error(h.summary())
 		}
 	})

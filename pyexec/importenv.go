@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/pyexec/project"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // ImportEnv holds the environment variables with which a project's modules are imported.
@@ -162,7 +163,7 @@ func (p *Pool) useEnv(c *codebase, module string, env moduleEnv) {
 // began. code is as in Job.
 func (p *Pool) StaleModules(ctx context.Context, code string) (stale []string) {
 	p.mu.Lock()
-	c, err := p.codebaseOf(Job{Code: code})
+	c, err := p.codebaseOf(protocol.Job{Code: code})
 	if err != nil {
 		p.mu.Unlock()
 		return nil
@@ -180,9 +181,9 @@ func (p *Pool) StaleModules(ctx context.Context, code string) (stale []string) {
 // Reimport imports modules again with their current environment, and reports as DiscoverEach does.
 // It skips a module whose files have changed since it was imported, because only Watch may change
 // the code that is served.
-func (p *Pool) Reimport(ctx context.Context, code string, modules []string, onDiscovery func(Discovery)) error {
+func (p *Pool) Reimport(ctx context.Context, code string, modules []string, onDiscovery func(protocol.Discovery)) error {
 	p.mu.Lock()
-	c, err := p.codebaseOf(Job{Code: code})
+	c, err := p.codebaseOf(protocol.Job{Code: code})
 	p.mu.Unlock()
 	if err != nil {
 		return err
@@ -195,7 +196,7 @@ func (p *Pool) Reimport(ctx context.Context, code string, modules []string, onDi
 		p.useEnv(c, module, p.currentEnv(ctx, c, module))
 		return true
 	})
-	return p.discover(ctx, c, modules, func(d Discovery, _ []string) { onDiscovery(d) })
+	return p.discover(ctx, c, modules, func(d protocol.Discovery, _ []string) { onDiscovery(d) })
 }
 
 // protectSecrets redacts the secrets of a project in the result of an import. It rejects targets
@@ -204,7 +205,7 @@ func (p *Pool) protectSecrets(f *discoveredModule, env ImportEnv) {
 	if len(env.Secrets) == 0 {
 		return
 	}
-	f.validateTargets(func(t Target) error {
+	f.validateTargets(func(t protocol.Target) error {
 		encoded, err := json.Marshal(t)
 		for _, name := range slices.Sorted(maps.Keys(env.Secrets)) {
 			secret := ImportEnv{Secrets: map[string]string{name: env.Secrets[name]}}

@@ -6,16 +6,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
-
-// TimeoutHost is implemented by a Host that may suspend an execution on its own.
-type TimeoutHost interface {
-	// TimedOut is called when the grace period of a timeout begins, possibly during another call.
-	// The host must not suspend the execution from then on. It reports whether it has already
-	// begun to, in which case the function is not unwound.
-	TimedOut() (suspending bool)
-}
 
 // Interrupt is like Kill, but for a call that will not continue elsewhere: the function is unwound
 // during the grace period, and the host still receives its output.
@@ -51,12 +44,12 @@ func (x *execution) cancel() {
 // exited, after all its output.
 func (x *execution) expire() {
 	if x.cleansUp.Load() || x.job.Cleanup > 0 { // an inherited timeout may expire before the function starts
-		x.call(Caller.StartCleanup)
+		x.call(protocol.Caller.StartCleanup)
 		return
 	}
 	x.timedOut.Store(true)
 	x.exec.stop(x, func() {
-		host, ok := x.host.(TimeoutHost)
+		host, ok := x.host.(protocol.TimeoutHost)
 		// A handler may still make requests, for example to flush a checkpoint. A batch must stop.
 		hasHandler := x.job.Items == 0 && supervisor.HandlesSIGTERM(x.exec.proc.PID())
 		if !x.canUnwind() || hasHandler || ok && host.TimedOut() {
@@ -71,9 +64,9 @@ func (x *execution) expire() {
 // limit from its arguments.
 func onSetTimeout(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
-		Timeout Millis `json:"timeout_ms"`
+		Timeout protocol.Millis `json:"timeout_ms"`
 	}
-	if err := parse(params, &p); err != nil {
+	if err := protocol.Parse(params, &p); err != nil {
 		return err
 	}
 	x.mu.Lock()
@@ -128,7 +121,7 @@ func (x *execution) accepts(m message) bool {
 		return true
 	case "checkpoint_update": // the retry of a timeout must not replay what the clean-up observed
 		var update struct{ Observations []json.RawMessage }
-		return parse(m.Params, &update) == nil && len(update.Observations) == 0
+		return protocol.Parse(m.Params, &update) == nil && len(update.Observations) == 0
 	}
 	return false
 }
@@ -138,14 +131,14 @@ func (x *execution) accepts(m message) bool {
 func onItemTimeout(x *execution, _ int64, params json.RawMessage) error {
 	defer x.expire()
 	var p struct {
-		Result      *Value `json:"result"`
-		FailedItems int    `json:"failed_items"`
+		Result      *protocol.Value `json:"result"`
+		FailedItems int             `json:"failed_items"`
 	}
-	if err := parse(params, &p); err != nil {
+	if err := protocol.Parse(params, &p); err != nil {
 		return err
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.batchResult = &Result{Value: p.Result, FailedItems: p.FailedItems}
+	x.batchResult = &protocol.Result{Value: p.Result, FailedItems: p.FailedItems}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/call"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -41,7 +42,7 @@ func (h *testHost) expectEnd(t *testing.T, summary, pattern string) {
 	}
 }
 
-func (e *engine) startReady(t *testing.T, job Job) *testHost {
+func (e *engine) startReady(t *testing.T, job protocol.Job) *testHost {
 	t.Helper()
 	job.Module = "unwinding"
 	return e.start(job).awaitPrinted(t, "ready")
@@ -91,11 +92,11 @@ func interruptUnwinds(t *testing.T, setMode func(*Config)) {
 	} {
 		t.Run(target, func(t *testing.T) {
 			t.Parallel()
-			cancelled := e.startReady(t, Job{Target: target})
+			cancelled := e.startReady(t, protocol.Job{Target: target})
 			e.pool.Interrupt(cancelled.id)
 			e.pool.Kill(cancelled.id) // further requests change nothing
 			e.pool.Interrupt(cancelled.id)
-			timedOut := e.startReady(t, Job{Target: target})
+			timedOut := e.startReady(t, protocol.Job{Target: target})
 			e.timeOut(timedOut.id)
 			cancelled.expectEnd(t, "terminated", "ready,"+want)
 			timedOut.expectEnd(t, "terminated timeout", "ready,"+want)
@@ -110,9 +111,9 @@ func TestInterruptInSharedProcess(t *testing.T) { forEachMode(t, interruptInShar
 
 func interruptInSharedProcess(t *testing.T, setMode func(*Config)) {
 	e := newUnwindingEngine(t, func(c *Config) { setMode(c); c.MaxIdle = 2 }, time.Hour)
-	quick := Job{Module: "unwinding", Target: "item", Arguments: values(t, false)}
+	quick := protocol.Job{Module: "unwinding", Target: "item", Arguments: values(t, false)}
 	pid := e.start(quick).wait(t).summary()
-	h := e.startReady(t, Job{Target: "item"})
+	h := e.startReady(t, protocol.Job{Target: "item"})
 	e.pool.Interrupt(h.id)
 	h.expectEnd(t, "terminated", "ready,unlocked")
 	if e.start(quick).wait(t).summary() == pid {
@@ -120,13 +121,13 @@ func interruptInSharedProcess(t *testing.T, setMode func(*Config)) {
 	}
 
 	for target, want := range map[string]string{"item": "unlocked", "suppress": "unlocked", "own_handler": "stopped"} {
-		h = e.startReady(t, Job{Target: target, Details: call.Details{Items: 2}, Arguments: values(t, [][]any{{}, {}}, map[string]any{})})
+		h = e.startReady(t, protocol.Job{Target: target, Details: call.Details{Items: 2}, Arguments: values(t, [][]any{{}, {}}, map[string]any{})})
 		e.pool.Interrupt(h.id)
 		h.expectEnd(t, "terminated", "ready,"+want)
 	}
 
-	settings := Inline([]byte(`{"type":"dict","items":["timeout",2]}`))
-	h = e.startReady(t, Job{Target: "item", Details: call.Details{Items: 3}, Arguments: append(values(t, [][]any{{false}, {true}, {false}}), settings)})
+	settings := protocol.Inline([]byte(`{"type":"dict","items":["timeout",2]}`))
+	h = e.startReady(t, protocol.Job{Target: "item", Details: call.Details{Items: 3}, Arguments: append(values(t, [][]any{{false}, {true}, {false}}), settings)})
 	<-h.resultReady
 	if h.printed() != "unlocked,ready,unlocked" || !strings.Contains(string(h.value), "longer than its timeout") {
 		t.Errorf("the result %s came after the output %q", h.value, h.printed())
@@ -140,14 +141,14 @@ func interruptIsBounded(t *testing.T, setMode func(*Config)) {
 	t.Run("no grace period", func(t *testing.T) {
 		t.Parallel()
 		e := newUnwindingEngine(t, setMode, 0)
-		h := e.startReady(t, Job{Target: "endless_cleanup"})
+		h := e.startReady(t, protocol.Job{Target: "endless_cleanup"})
 		e.timeOut(h.id)
 		h.expectEnd(t, "terminated timeout", "ready,the process was killed.*")
 	})
 	t.Run("grace period", func(t *testing.T) {
 		t.Parallel()
 		e := newUnwindingEngine(t, setMode, 6*time.Second)
-		h, parent := e.startReady(t, Job{Target: "endless_cleanup"}), e.startReady(t, Job{Target: "outlasting_child"})
+		h, parent := e.startReady(t, protocol.Job{Target: "endless_cleanup"}), e.startReady(t, protocol.Job{Target: "outlasting_child"})
 		e.pool.Interrupt(h.id)
 		e.pool.Interrupt(parent.id)
 		h.expectEnd(t, "terminated", "ready,finally,the process was killed.*")
@@ -156,11 +157,11 @@ func interruptIsBounded(t *testing.T, setMode func(*Config)) {
 	t.Run("hand-off and lease", func(t *testing.T) {
 		t.Parallel()
 		e := newUnwindingEngine(t, setMode, time.Hour)
-		h := e.startReady(t, Job{Target: "endless_cleanup"})
+		h := e.startReady(t, protocol.Job{Target: "endless_cleanup"})
 		e.pool.Kill(h.id)
 		h.expectEnd(t, "terminated", "ready")
 
-		h = e.startReady(t, Job{Target: "endless_cleanup"})
+		h = e.startReady(t, protocol.Job{Target: "endless_cleanup"})
 		e.pool.Interrupt(h.id)
 		h.awaitPrinted(t, "finally")
 		e.pool.AliveUntil(supervisor.Boottime())
@@ -172,10 +173,10 @@ func TestRequestsFromOwnHandler(t *testing.T) { forEachMode(t, requestsFromOwnHa
 
 func requestsFromOwnHandler(t *testing.T, setMode func(*Config)) {
 	e := newUnwindingEngine(t, setMode, time.Hour)
-	cancelled := e.startReady(t, Job{Target: "call_in_own_handler"})
+	cancelled := e.startReady(t, protocol.Job{Target: "call_in_own_handler"})
 	e.pool.Interrupt(cancelled.id)
 	cancelled.expectEnd(t, "terminated", "ready,(a call was refused.*)?unlocked")
-	timedOut := e.startReady(t, Job{Target: "flush_in_own_handler"})
+	timedOut := e.startReady(t, protocol.Job{Target: "flush_in_own_handler"})
 	e.timeOut(timedOut.id)
 	timedOut.expectEnd(t, "terminated timeout", "ready,flushed")
 }
@@ -184,7 +185,7 @@ func TestRunSaysIfFunctionWasNotUnwound(t *testing.T) {
 	t.Parallel()
 	for grace, cause := range map[time.Duration]string{0: "allows no grace period", 50 * time.Millisecond: "after the grace period of 50ms"} {
 		e := newUnwindingEngine(t, func(*Config) {}, grace)
-		cancelled, timedOut := e.startReady(t, Job{Target: "native"}), e.startReady(t, Job{Target: "native"})
+		cancelled, timedOut := e.startReady(t, protocol.Job{Target: "native"}), e.startReady(t, protocol.Job{Target: "native"})
 		e.pool.Interrupt(cancelled.id)
 		e.timeOut(timedOut.id)
 		want := "ready,the process was killed, and its finally and with blocks may not have run, .*" + cause + ".*"
@@ -197,7 +198,7 @@ func TestRunSaysIfFunctionWasNotUnwound(t *testing.T) {
 func TestMissedInterruptionIsRepeated(t *testing.T) {
 	t.Parallel()
 	e := newUnwindingEngine(t, func(*Config) {}, time.Hour)
-	h := e.startReady(t, Job{Target: "misses_first_signal"})
+	h := e.startReady(t, protocol.Job{Target: "misses_first_signal"})
 	e.pool.Interrupt(h.id)
 	h.expectEnd(t, "terminated", "ready,unlocked")
 }
@@ -206,5 +207,5 @@ func TestOutputOfPythonSubprocessIsNotDelayed(t *testing.T) {
 	t.Setenv("PYTHONUNBUFFERED", "")
 	os.Unsetenv("PYTHONUNBUFFERED")
 	e := newUnwindingEngine(t, func(*Config) {}, time.Hour)
-	e.pool.Kill(e.startReady(t, Job{Target: "script"}).id)
+	e.pool.Kill(e.startReady(t, protocol.Job{Target: "script"}).id)
 }

@@ -5,6 +5,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // The isolation check (sdk/coflux/_isolation) costs about as much as a small call, so it covers only
@@ -50,7 +52,7 @@ func (s *isolationSample) take(run string, deployed bool, now time.Time) bool {
 }
 
 // sampleIsolation reports whether a job gets the isolation check. The pool's mu must be held.
-func (c *codeStore) sampleIsolation(job *Job, target *Target) bool {
+func (c *codeStore) sampleIsolation(job *protocol.Job, target *protocol.Target) bool {
 	if job.Sent != nil || job.Poll || target.Name == "" {
 		return false
 	}
@@ -64,9 +66,9 @@ func onIsolationWarning(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
 		Text string `json:"text"`
 	}
-	if err := parse(params, &p); err != nil {
+	if err := protocol.Parse(params, &p); err != nil {
 		return err
 	}
-	x.call(func(h Caller) { h.WarnOnce(p.Text) })
+	x.call(func(h protocol.Caller) { h.WarnOnce(p.Text) })
 	return nil
 }

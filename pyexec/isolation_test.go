@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 func TestRunWarnsAboutIsolation(t *testing.T) {
@@ -21,7 +23,7 @@ func TestRunWarnsAboutIsolation(t *testing.T) {
 			{"check", []any{-1}, []string{"caller_state.REJECTED, but rejected"}},
 			{"check", []any{1}, nil},
 		} {
-			logs := e.start(Job{Module: "caller_state", Target: c.target, Arguments: values(t, c.args...)}).wait(t).logs
+			logs := e.start(protocol.Job{Module: "caller_state", Target: c.target, Arguments: values(t, c.args...)}).wait(t).logs
 			if len(logs) != len(c.want) {
 				t.Fatalf("%s%v logged %q, want %q", c.target, c.args, logs, c.want)
 			}

@@ -5,9 +5,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
-func (e *engine) load(name, dir string, modules ...string) (Discovery, error) {
+func (e *engine) load(name, dir string, modules ...string) (protocol.Discovery, error) {
 	return e.pool.Load(e.t.Context(), Code{Name: name, Dir: dir, Path: []string{dir}, Modules: modules})
 }
 
@@ -34,10 +36,10 @@ def deep():
 		if err != nil || len(d.Modules[0].Targets) != 3 {
 			t.Fatalf("%+v, %v", d, err)
 		}
-		e.expect(Job{Code: "v1", Module: "a.run", Target: "name"}, `"a.common"`)
-		e.expect(Job{Code: "v1", Module: "b.run", Target: "name"}, `"b.common"`)
-		e.expect(Job{Code: "v1", Module: "a.run", Target: "deep"}, `["a.lazy",true,true,19]`)
-		e.expect(Job{Code: "v1", Module: "a.lazy", Target: "later"}, `1`)
+		e.expect(protocol.Job{Code: "v1", Module: "a.run", Target: "name"}, `"a.common"`)
+		e.expect(protocol.Job{Code: "v1", Module: "b.run", Target: "name"}, `"b.common"`)
+		e.expect(protocol.Job{Code: "v1", Module: "a.run", Target: "deep"}, `["a.lazy",true,true,19]`)
+		e.expect(protocol.Job{Code: "v1", Module: "a.lazy", Target: "later"}, `1`)
 		if _, err := e.load("v2", dir, "both"); err == nil || !strings.Contains(err.Error(), "means both a.common and b.common") {
 			t.Errorf("an ambiguous import: %v", err)
 		}
@@ -67,7 +69,7 @@ def overwrite():
 			t.Fatal(err)
 		}
 		for _, code := range []string{"", "", "v1", "v1"} {
-			e.expect(Job{Code: code, Module: "shop", Target: "overwrite"}, `"live"`)
+			e.expect(protocol.Job{Code: code, Module: "shop", Target: "overwrite"}, `"live"`)
 		}
 	})
 }

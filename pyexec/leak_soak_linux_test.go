@@ -14,7 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 )
 
 // The test runs 5,000 executions, eight at a time, while executors, fork servers and supervisors
@@ -31,19 +33,19 @@ func TestNothingLeaksUnderSustainedLoad(t *testing.T) {
 	startOne := func() *testHost {
 		switch r.IntN(20) {
 		case 0:
-			return e.start(Job{Target: "echo", Arguments: values(t, big)})
+			return e.start(protocol.Job{Target: "echo", Arguments: values(t, big)})
 		case 1:
-			return e.start(Job{Target: "os_exit", Arguments: values(t, 1)})
+			return e.start(protocol.Job{Target: "os_exit", Arguments: values(t, 1)})
 		case 2:
-			return e.start(Job{Target: "kill_self"})
+			return e.start(protocol.Job{Target: "kill_self"})
 		case 3:
-			return e.start(Job{Target: "modify_directory", Arguments: values(t, "nested")})
+			return e.start(protocol.Job{Target: "modify_directory", Arguments: values(t, "nested")})
 		case 4:
-			h := e.start(Job{Target: "sleep", Arguments: values(t, 1000)})
+			h := e.start(protocol.Job{Target: "sleep", Arguments: values(t, 1000)})
 			e.pool.Kill(h.id)
 			return h
 		}
-		return e.start(Job{Target: "noop"})
+		return e.start(protocol.Job{Target: "noop"})
 	}
 	round := func(n int) {
 		var inFlight []*testHost
@@ -134,7 +136,7 @@ type resourceCounts struct {
 func (c resourceCounts) exceeds(baseline resourceCounts) bool {
 	// The runtime of the supervisor may have opened an epoll descriptor late.
 	return c.Node > baseline.Node || c.Supervisor > baseline.Supervisor+2 || c.ForkServers > baseline.ForkServers || c.Children > baseline.Children ||
-		c.Marked > baseline.Marked || c.Dirs > maxSpareDirs || c.Files > 0
+		c.Marked > baseline.Marked || c.Dirs > workdir.MaxSpareDirs || c.Files > 0
 }
 
 // countResources waits until the pool is idle and counts its resources.

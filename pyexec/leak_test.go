@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // Executions leave no descriptors, files, zombies or processes behind. COFLUX_SLOW=1 runs 300
@@ -31,11 +33,11 @@ func nothingLeaks(t *testing.T, setMode func(*Config)) {
 		for i := range n {
 			switch i % 4 {
 			case 0:
-				hs = append(hs, e.start(Job{Target: "echo", Arguments: values(t, big)}))
+				hs = append(hs, e.start(protocol.Job{Target: "echo", Arguments: values(t, big)}))
 			case 1:
-				hs = append(hs, e.start(Job{Target: "os_exit", Arguments: values(t, 1)}))
+				hs = append(hs, e.start(protocol.Job{Target: "os_exit", Arguments: values(t, 1)}))
 			default:
-				hs = append(hs, e.start(Job{Target: "noop"}))
+				hs = append(hs, e.start(protocol.Job{Target: "noop"}))
 			}
 			if len(hs) == 8 {
 				for _, h := range hs {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -52,7 +53,7 @@ func leasesExpireIndividually(t *testing.T, setMode func(*Config)) {
 func (e *engine) hold(t *testing.T) (h *testHost, release func()) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "running")
-	h = e.start(Job{Target: "wait_until_removed", Arguments: values(t, file)})
+	h = e.start(protocol.Job{Target: "wait_until_removed", Arguments: values(t, file)})
 	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(time.Millisecond) {
 		if _, err := os.Stat(file); err == nil {
 			return h, func() { os.Remove(file) }

@@ -1,13 +1,9 @@
 package pyexec
 
 import (
-	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // Files that an execution writes to its working directory are deleted when it ends. Its log reports
@@ -74,18 +70,5 @@ func relativePathMissesAreReported(t *testing.T, setMode func(*Config)) {
 		if h.endState != "terminated" || (h.res.Error != nil) != (c.op == "raise") || (c.want == "") != (len(warnings) == 0) || !strings.Contains(strings.Join(warnings, ""), c.want) {
 			t.Errorf("%s %s: %q %s", c.op, c.path, warnings, h.summary())
 		}
-	}
-}
-
-func TestLeftoverFileScanIsBounded(t *testing.T) {
-	heavy.Skip(t)
-	t.Parallel()
-	dir := t.TempDir()
-	for i := range maxScanned + 1 {
-		write(t, filepath.Join(dir, strconv.Itoa(i)), "")
-	}
-	leftover := findLeftoverFiles(dir, map[string]bool{})
-	if !leftover.truncated || !strings.HasPrefix(leftover.String(), "more than ") {
-		t.Errorf("%s", leftover)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -70,12 +71,12 @@ func testLimits(t *testing.T, setMode func(*Config)) {
 			if applies, ok := cpuBoundTargets[c.target]; ok && os.Getenv("COFLUX_SLOW") == "" && !applies(uncapped) {
 				t.Skip("saturates a CPU for a second or two: set COFLUX_SLOW=1 to run in all modes")
 			}
-			if got := c.e.start(Job{Module: "limited", Target: c.target}).wait(t).summary(); !strings.HasPrefix(got, c.want) {
+			if got := c.e.start(protocol.Job{Module: "limited", Target: c.target}).wait(t).summary(); !strings.HasPrefix(got, c.want) {
 				t.Errorf("got %s\nwant %s", got, c.want)
 			}
 		})
 	}
-	if h := uncapped.start(Job{Module: "limited", Target: "unbounded"}).wait(t); !strings.Contains(string(h.value), "["+unlimited+","+unlimited+"]") {
+	if h := uncapped.start(protocol.Job{Module: "limited", Target: "unbounded"}).wait(t); !strings.Contains(string(h.value), "["+unlimited+","+unlimited+"]") {
 		t.Errorf("without limits: %s", h.summary())
 	}
 }
@@ -89,7 +90,7 @@ func TestExecutionsHaveLowerPriorityThanNode(t *testing.T) {
 func executionsHaveLowerPriority(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"limited"} })
 	var score, supervisorScore, nice, supervisorNice int
-	h := e.start(Job{Module: "limited", Target: "oom_scores_and_priorities"}).wait(t)
+	h := e.start(protocol.Job{Module: "limited", Target: "oom_scores_and_priorities"}).wait(t)
 	if _, err := fmt.Sscanf(string(h.value), "[%d,%d,%d,%d]", &score, &supervisorScore, &nice, &supervisorNice); err != nil {
 		t.Fatal(h.summary())
 	}
@@ -131,11 +132,11 @@ func newMemoryCgroup(t *testing.T, size int) func(pid int) {
 func TestOutOfMemory(t *testing.T) {
 	addProcess := newMemoryCgroup(t, 96<<20)
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"limited"} })
-	if h := e.start(Job{Module: "basic", Target: "kill_self"}).wait(t); strings.Contains(h.summary(), "memory") {
+	if h := e.start(protocol.Job{Module: "basic", Target: "kill_self"}).wait(t); strings.Contains(h.summary(), "memory") {
 		t.Errorf("a self-inflicted SIGKILL was reported as an OOM kill: %s", h.summary())
 	}
 	dir := t.TempDir()
-	h := e.start(Job{Module: "limited", Target: "allocate_forever", Arguments: values(t, dir)})
+	h := e.start(protocol.Job{Module: "limited", Target: "allocate_forever", Arguments: values(t, dir)})
 	addProcess(waitPids(t, filepath.Join(dir, "pids"))[0])
 	write(t, filepath.Join(dir, "gate"), "")
 	if got := h.wait(t).summary(); !strings.Contains(got, "(killed by signal 9, killed: the kernel OOM-killed a process at that time") {
@@ -150,7 +151,7 @@ func TestSubprocessOutOfMemory(t *testing.T) {
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"limited"} },
 		func(p *Pool) { p.openGroups = func() confine.Groups { return confine.Groups{Reason: "disabled"} } })
 	dir := t.TempDir()
-	h := e.start(Job{Module: "limited", Target: "child_is_oom_killed", Arguments: values(t, dir)})
+	h := e.start(protocol.Job{Module: "limited", Target: "child_is_oom_killed", Arguments: values(t, dir)})
 	warned := make(chan struct{})
 	h.mu.Lock()
 	h.onLog = func(line string) {

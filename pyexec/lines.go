@@ -4,13 +4,15 @@ import (
 	"bytes"
 	"encoding/json"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // logMessage is a log line as Python sends it, with two extensions that our SDK adds.
 type logMessage struct {
-	Level    int              `json:"level"`
-	Template *string          `json:"template"`
-	Values   map[string]Value `json:"values"`
+	Level    int                       `json:"level"`
+	Template *string                   `json:"template"`
+	Values   map[string]protocol.Value `json:"values"`
 	// Open marks part of a line that the process flushed before the line ended. It is true if more
 	// follows, and false for the last part.
 	Open *bool `json:"open"`

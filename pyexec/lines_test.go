@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -40,7 +41,7 @@ def fork():
     os.wait()
 `})
 	e := newEngine(t, func(c *Config) { setMode(c); c.Path, c.Modules = []string{dir}, []string{"m"} })
-	h := e.start(Job{Module: "m", Target: "pool"}).wait(t)
+	h := e.start(protocol.Job{Module: "m", Target: "pool"}).wait(t)
 	var want []string
 	for i := range 40 {
 		want = append(want, fmt.Sprintf("1 line %d ends here", i), fmt.Sprintf("2 info {i} i=%d", i), fmt.Sprintf(`5 bad %d logger="pool"`, i))
@@ -50,7 +51,7 @@ def fork():
 	if diff := cmp.Diff(want, h.logs); diff != "" {
 		t.Error(h.summary(), diff)
 	}
-	h = e.start(Job{Module: "m", Target: "fork"}).wait(t)
+	h = e.start(protocol.Job{Module: "m", Target: "fork"}).wait(t)
 	if diff := cmp.Diff([]string{"1 parent", "2 child"}, h.logs); diff != "" {
 		t.Error(h.summary(), diff)
 	}
@@ -78,7 +79,7 @@ def t():
     print("the end", end="", flush=True)
 `})
 	e := newEngine(t, func(c *Config) { c.Path, c.Modules = []string{dir}, []string{"m"} })
-	h := e.start(Job{Module: "m", Target: "t"}).wait(t)
+	h := e.start(protocol.Job{Module: "m", Target: "t"}).wait(t)
 	want := []string{"1 " + strings.Repeat(".", 20) + " done", "1 started", "2 other", "1  and ended", "1 long", "1 after the pause", "1 the end"}
 	if diff := cmp.Diff(want, h.logs); diff != "" {
 		t.Error(h.summary(), diff)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // Threads and exit handlers keep running after a value is returned. After an error, which may be
@@ -28,7 +30,7 @@ func workAfterResult(t *testing.T, setMode func(*Config)) {
 			t.Parallel()
 			e := newEngine(t, func(cfg *Config) { setMode(cfg); cfg.Linger = c.linger })
 			file := filepath.Join(t.TempDir(), "done")
-			h := e.start(Job{Target: "leave_thread_running", Arguments: values(t, file, c.seconds, c.outcome), Timeout: c.timeout})
+			h := e.start(protocol.Job{Target: "leave_thread_running", Arguments: values(t, file, c.seconds, c.outcome), Timeout: c.timeout})
 			<-h.resultReady
 			if done, _ := os.ReadFile(file); len(done) > 0 {
 				t.Error("the result was reported only after the background work had finished")

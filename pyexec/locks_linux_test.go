@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -47,7 +48,7 @@ func (e *engine) startHolding(t *testing.T, setup string) (h *testHost, stop fun
 	}
 	listenSilently(t, "unix", filepath.Join(dir, "socket"))
 	port := listenSilently(t, "tcp", "127.0.0.1:0").(*net.TCPAddr).Port
-	h = e.start(Job{Module: "locking", Target: "hold", Arguments: values(t, setup, dir, port), Pausable: true})
+	h = e.start(protocol.Job{Module: "locking", Target: "hold", Arguments: values(t, setup, dir, port), Pausable: true})
 	waitUntil(t, "the task is ready", func() bool {
 		_, err := os.Stat(filepath.Join(dir, "ready"))
 		return err == nil
@@ -105,14 +106,14 @@ func TestSharedProcessWithLongLockHolderIsRetired(t *testing.T) {
 	e := newSharingEngine(t, func(*Config) {})
 	path, release := barrier(t)
 	defer release()
-	long := e.share(Job{Pausable: true}, "hold_locked", path)
+	long := e.share(protocol.Job{Pausable: true}, "hold_locked", path)
 	pid := long.readyPID(t)
 	waitUntil(t, "the lock is reported", func() bool { return e.pool.MayHoldLocks(long.id) })
 	e.pool.mu.Lock()
 	e.pool.running[e.pool.executions[long.id]].host.history.firstCallAt = time.Now().Add(-LockLease)
 	e.pool.mu.Unlock()
 	e.pool.Extend(long.id, LockLease)
-	if e.share(Job{Pausable: true}, "hold", path).readyPID(t) == pid {
+	if e.share(protocol.Job{Pausable: true}, "hold", path).readyPID(t) == pid {
 		t.Error("a new call has joined the process")
 	}
 }

@@ -17,8 +17,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/pyexec/testpython"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 	"github.com/hashicorp/go-hclog"
 	"go.uber.org/goleak"
 )
@@ -77,7 +79,7 @@ var loadSharedSetup = sync.OnceValues(func() (sharedSetup, error) {
 	if err != nil {
 		return sharedSetup{}, err
 	}
-	return sharedSetup{found.Executable, sdk}, compileSDK(area{}, sdk, found)
+	return sharedSetup{found.Executable, sdk}, compileSDK(workdir.Area{}, sdk, found)
 })
 
 // scratch returns a scratch directory that already contains the embedded package, and the
@@ -147,8 +149,8 @@ type testHost struct {
 	mu          sync.Mutex
 	logs        []string
 	group       []string
-	res         *Result
-	usages      []Usage
+	res         *protocol.Result
+	usages      []protocol.Usage
 	value       json.RawMessage // the result's value, inline or from a file
 	refs        []string        // the result's references; fragments hold their content instead of a file path
 	endState    string          // terminated | lost
@@ -232,7 +234,7 @@ type testWriter struct{ t testing.TB }
 
 func (w testWriter) Write(b []byte) (int, error) { w.t.Logf("%s", b); return len(b), nil }
 
-func (e *engine) start(job Job) *testHost {
+func (e *engine) start(job protocol.Job) *testHost {
 	e.mu.Lock()
 	e.lastID++
 	if job.ExecutionID == "" {
@@ -245,7 +247,7 @@ func (e *engine) start(job Job) *testHost {
 	e.execs[h.id] = h
 	e.mu.Unlock()
 	if err := e.pool.Run(job, h); err != nil {
-		h.res = &Result{Error: internalError(err.Error())}
+		h.res = &protocol.Result{Error: internalError(err.Error())}
 		h.endState = "refused"
 		close(h.resultReady)
 		close(h.ended)
@@ -254,17 +256,17 @@ func (e *engine) start(job Job) *testHost {
 }
 
 func (e *engine) run(target string, args ...any) *testHost {
-	return e.start(Job{Target: target, Arguments: values(e.t, args...)}).wait(e.t)
+	return e.start(protocol.Job{Target: target, Arguments: values(e.t, args...)}).wait(e.t)
 }
 
-func values(t testing.TB, args ...any) []Value {
-	var vs []Value
+func values(t testing.TB, args ...any) []protocol.Value {
+	var vs []protocol.Value
 	for _, a := range args {
 		b, err := json.Marshal(a)
 		if err != nil {
 			t.Fatal(err)
 		}
-		vs = append(vs, Inline(b))
+		vs = append(vs, protocol.Inline(b))
 	}
 	return vs
 }
@@ -279,27 +281,27 @@ func (h *testHost) wait(t testing.TB) *testHost {
 	return h
 }
 
-func (h *testHost) Submit(req SubmitRequest, reply func(SubmitReply, error)) {
+func (h *testHost) Submit(req protocol.SubmitRequest, reply func(protocol.SubmitReply, error)) {
 	if req.Target == "refused" {
-		reply(SubmitReply{}, &RequestError{Code: "submit_error", Message: "submit refused"})
+		reply(protocol.SubmitReply{}, &protocol.RequestError{Code: "submit_error", Message: "submit refused"})
 		return
 	}
-	var options struct{ Timeout Millis }
+	var options struct{ Timeout protocol.Millis }
 	if err := json.Unmarshal(req.Options, &options); err != nil {
-		reply(SubmitReply{}, err)
+		reply(protocol.SubmitReply{}, err)
 		return
 	}
 	h.numChildren++
-	child := h.e.start(Job{Module: req.Module, Target: req.Target, Arguments: req.Arguments, Timeout: options.Timeout.Duration()})
-	reply(SubmitReply{ExecutionID: child.id, Module: req.Module, Target: req.Target}, nil)
+	child := h.e.start(protocol.Job{Module: req.Module, Target: req.Target, Arguments: req.Arguments, Timeout: options.Timeout.Duration()})
+	reply(protocol.SubmitReply{ExecutionID: child.id, Module: req.Module, Target: req.Target}, nil)
 }
 
-func (h *testHost) Select(req SelectRequest, reply func(*Outcome, error)) {
+func (h *testHost) Select(req protocol.SelectRequest, reply func(*protocol.Outcome, error)) {
 	h.e.mu.Lock()
 	child := h.e.execs[req.Handles[0].ID]
 	h.e.mu.Unlock()
 	if child == nil {
-		reply(nil, &RequestError{Code: "not_found", Message: "no such execution"})
+		reply(nil, &protocol.RequestError{Code: "not_found", Message: "no such execution"})
 		return
 	}
 	go func() {
@@ -312,16 +314,16 @@ func (h *testHost) Select(req SelectRequest, reply func(*Outcome, error)) {
 			}
 		}
 		<-child.resultReady
-		o := &Outcome{Status: StatusOK}
+		o := &protocol.Outcome{Status: protocol.StatusOK}
 		switch r := child.res; {
 		case r == nil:
-			o.Status = StatusCancelled
+			o.Status = protocol.StatusCancelled
 		case r.Timeout:
-			o.Status = StatusTimeout
+			o.Status = protocol.StatusTimeout
 		case r.Error != nil:
-			o.Status, o.Error = StatusError, r.Error
+			o.Status, o.Error = protocol.StatusError, r.Error
 		default:
-			v := Inline(child.value)
+			v := protocol.Inline(child.value)
 			if r.Value != nil {
 				v.References = r.Value.References
 			}
@@ -331,64 +333,66 @@ func (h *testHost) Select(req SelectRequest, reply func(*Outcome, error)) {
 	}()
 }
 
-func (h *testHost) Cancel(req CancelRequest, reply func(error)) {
+func (h *testHost) Cancel(req protocol.CancelRequest, reply func(error)) {
 	for _, x := range req.Handles {
 		h.e.pool.Kill(x.ID)
 	}
 	reply(nil)
 }
 
-func (h *testHost) AwaitEvent(_ EventRequest, reply func(EventReply, error)) {
-	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the test host has no events"})
+func (h *testHost) AwaitEvent(_ protocol.EventRequest, reply func(protocol.EventReply, error)) {
+	reply(protocol.EventReply{}, &protocol.RequestError{Code: "event_error", Message: "the test host has no events"})
 }
 
-func (h *testHost) ConsumeEvent(_ EventRequest, reply func(EventReply, error)) {
-	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the test host has no events"})
+func (h *testHost) ConsumeEvent(_ protocol.EventRequest, reply func(protocol.EventReply, error)) {
+	reply(protocol.EventReply{}, &protocol.RequestError{Code: "event_error", Message: "the test host has no events"})
 }
 
-func (h *testHost) SendEvent(_ EventRequest, reply func(EventReply, error)) {
-	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the test host has no events"})
+func (h *testHost) SendEvent(_ protocol.EventRequest, reply func(protocol.EventReply, error)) {
+	reply(protocol.EventReply{}, &protocol.RequestError{Code: "event_error", Message: "the test host has no events"})
 }
 
-func (h *testHost) Input(_ InputRequest, reply func(InputReply, error)) {
-	reply(InputReply{}, &RequestError{Code: "input_error", Message: "the test host does not support inputs"})
+func (h *testHost) Input(_ protocol.InputRequest, reply func(protocol.InputReply, error)) {
+	reply(protocol.InputReply{}, &protocol.RequestError{Code: "input_error", Message: "the test host does not support inputs"})
 }
 
 // Suspend kills the execution, as a Host must. The kill comes first, as it usually does on a node.
-func (h *testHost) Suspend(_ SuspendRequest, reply func(error)) {
+func (h *testHost) Suspend(_ protocol.SuspendRequest, reply func(error)) {
 	h.e.pool.Kill(h.id)
 	reply(nil)
 }
 
-func (h *testHost) State(_ StateRequest, reply func(StateReply, error)) { reply(StateReply{}, nil) }
-
-func (h *testHost) ClaimOnce(_ OnceRequest, reply func(OnceReply, error)) {
-	reply(OnceReply{IdempotencyKey: "key", Generation: 1}, nil)
+func (h *testHost) State(_ protocol.StateRequest, reply func(protocol.StateReply, error)) {
+	reply(protocol.StateReply{}, nil)
 }
 
-func (h *testHost) UndoOnce(_ UndoRequest, reply func(error)) { reply(nil) }
+func (h *testHost) ClaimOnce(_ protocol.OnceRequest, reply func(protocol.OnceReply, error)) {
+	reply(protocol.OnceReply{IdempotencyKey: "key", Generation: 1}, nil)
+}
+
+func (h *testHost) UndoOnce(_ protocol.UndoRequest, reply func(error)) { reply(nil) }
 
 func (h *testHost) ReadTime() {}
 
 func (h *testHost) KeepLimits(_ bool, reply func(error)) { reply(nil) }
 
-func (h *testHost) Cleanup(CleanupRequest, func(CleanupReply, error)) {}
-func (h *testHost) AwaitInterruption(func(Interruption))              {}
-func (h *testHost) StartCleanup()                                     {}
+func (h *testHost) Cleanup(protocol.CleanupRequest, func(protocol.CleanupReply, error)) {}
+func (h *testHost) AwaitInterruption(func(protocol.Interruption))                       {}
+func (h *testHost) StartCleanup()                                                       {}
 
-func (h *testHost) RejectCached(_ RejectRequest, reply func(RejectReply, error)) {
-	reply(RejectReply{}, nil)
+func (h *testHost) RejectCached(_ protocol.RejectRequest, reply func(protocol.RejectReply, error)) {
+	reply(protocol.RejectReply{}, nil)
 }
 
 func (h *testHost) Label(_ map[string]string, reply func(error)) { reply(nil) }
 
-func (h *testHost) SaveCheckpoints(_ CheckpointUpdate, done func()) { done() }
+func (h *testHost) SaveCheckpoints(_ protocol.CheckpointUpdate, done func()) { done() }
 
 func (h *testHost) Flush(reply func(error)) { reply(nil) }
 
 func (h *testHost) WarnOnce(text string) { h.Log(logWarning, &text, nil) }
 
-func (h *testHost) DefineMetric(string, MetricDefinition) {}
+func (h *testHost) DefineMetric(string, protocol.MetricDefinition) {}
 
 func (h *testHost) Metric(key string, value float64, _ *float64) {
 	h.mu.Lock()
@@ -400,7 +404,7 @@ func (h *testHost) Group(id int, name string) {
 	h.group = append(h.group, fmt.Sprintf("%d:%s", id, name))
 }
 
-func (h *testHost) Log(level int, template *string, vs map[string]Value) {
+func (h *testHost) Log(level int, template *string, vs map[string]protocol.Value) {
 	s := fmt.Sprintf("%d", level)
 	if template != nil {
 		s += " " + *template
@@ -417,7 +421,7 @@ func (h *testHost) Log(level int, template *string, vs map[string]Value) {
 	}
 }
 
-func (h *testHost) Result(r Result) {
+func (h *testHost) Result(r protocol.Result) {
 	if r.Release != nil {
 		defer r.Release()
 	}
@@ -463,7 +467,7 @@ func withContent(t testing.TB, ref json.RawMessage) string {
 	return string(text)
 }
 
-func (h *testHost) ReportUsage(u Usage) {
+func (h *testHost) ReportUsage(u protocol.Usage) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.usages = append(h.usages, u)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 )
@@ -50,7 +51,7 @@ def t():
 	before := imports()
 	values := map[string]bool{}
 	for range 6 {
-		h := e.start(Job{Module: "m", Target: "t"}).wait(t)
+		h := e.start(protocol.Job{Module: "m", Target: "t"}).wait(t)
 		text := string(h.value)
 		if !strings.HasPrefix(text, "[1,") || !strings.HasSuffix(text, `,"import",false]`) {
 			t.Error(h.summary())
@@ -156,7 +157,7 @@ func TestForkUnsafeModules(t *testing.T) {
 			for deadline := time.Now().Add(20 * time.Second); !e.serversSettled() && time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 			}
 			for _, module := range []string{"bad", "good"} {
-				if h := e.start(Job{Module: module, Target: "t"}).wait(t); h.summary() != "terminated 7" {
+				if h := e.start(protocol.Job{Module: module, Target: "t"}).wait(t); h.summary() != "terminated 7" {
 					t.Errorf("%s: %s", module, h.summary())
 				}
 			}
@@ -202,10 +203,10 @@ def bounded():
 `})
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = modePreloaded, []string{dir}, []string{"m"} })
 	for range 3 {
-		if h := e.start(Job{Module: "m", Target: "t"}).wait(t); h.summary() != "terminated 3" {
+		if h := e.start(protocol.Job{Module: "m", Target: "t"}).wait(t); h.summary() != "terminated 3" {
 			t.Error(h.summary())
 		}
-		if h := e.start(Job{Module: "m", Target: "bounded"}).wait(t); os.Getenv("OMP_NUM_THREADS") == "" && h.summary() != "terminated [2,2]" {
+		if h := e.start(protocol.Job{Module: "m", Target: "bounded"}).wait(t); os.Getenv("OMP_NUM_THREADS") == "" && h.summary() != "terminated [2,2]" {
 			t.Errorf("a task that needs 1.5 CPUs: %s", h.summary())
 		}
 	}
@@ -229,7 +230,7 @@ func TestFilesOpenedAtImport(t *testing.T) {
 	if content, err := os.ReadFile(file); string(content) != "yesterday" {
 		t.Errorf("the file contains %q, %v", content, err)
 	}
-	h := e.start(Job{Module: "m", Target: "t"}).wait(t)
+	h := e.start(protocol.Job{Module: "m", Target: "t"}).wait(t)
 	want := "4 each step imports module m separately, because its import opens " + file + " for writing, which truncates it each time; open it inside the function; see " + filepath.Join(dir, "m.py") + ", line 2"
 	if diff := cmp.Diff([]string{want}, h.logs); diff != "" || h.summary() != "terminated 7" {
 		t.Error(h.summary(), diff)
@@ -247,13 +248,13 @@ func TestModuleForkServerDies(t *testing.T) {
 	old := waitForkServers(t, 2, e.pids) // the plain server and the module's server; freshly forked children look the same
 	var inFlight []*testHost
 	for range 12 {
-		inFlight = append(inFlight, e.start(Job{Target: "echo", Arguments: values(t, 1)}))
+		inFlight = append(inFlight, e.start(protocol.Job{Target: "echo", Arguments: values(t, 1)}))
 	}
 	for _, pid := range old {
 		syscall.Kill(pid, syscall.SIGKILL)
 	}
 	for range 6 {
-		inFlight = append(inFlight, e.start(Job{Target: "echo", Arguments: values(t, 1)}))
+		inFlight = append(inFlight, e.start(protocol.Job{Target: "echo", Arguments: values(t, 1)}))
 	}
 	for _, h := range inFlight {
 		if h.wait(t).summary() != "terminated 1" {
@@ -300,7 +301,7 @@ func TestReloadReplacesForkServers(t *testing.T) {
 		t.Errorf("a: %d %d, b: %s %d %s %d", a1, a2, b, b1, newSnapshot, b2)
 	}
 	r.write("a.py", "def f(:\n")
-	r.waitForDiscovery("broken code", func(d Discovery) bool { return d.Modules[0].Error != "" })
+	r.waitForDiscovery("broken code", func(d protocol.Discovery) bool { return d.Modules[0].Error != "" })
 	r.wantResult("a", "answer", "2")
 	if _, a3 := server("a"); a3 != a2 {
 		t.Error("broken code replaced the fork server of the good code")
@@ -329,7 +330,7 @@ func TestManyModules(t *testing.T) {
 	}
 	for range 2 {
 		for _, m := range modules {
-			if h := e.start(Job{Module: m, Target: "t"}).wait(t); h.summary() != "terminated 7" {
+			if h := e.start(protocol.Job{Module: m, Target: "t"}).wait(t); h.summary() != "terminated 7" {
 				t.Errorf("%s: %s", m, h.summary())
 			}
 		}
@@ -372,7 +373,7 @@ def probe():
 		e := newEngine(t, func(c *Config) { c.Path, c.Modules, c.Executor = []string{dir}, modules, mode })
 		for _, module := range modules {
 			for range 2 {
-				h := e.start(Job{Module: module, Target: "probe"}).wait(t)
+				h := e.start(protocol.Job{Module: module, Target: "probe"}).wait(t)
 				var got []any
 				if err := json.Unmarshal(h.value, &got); err != nil {
 					t.Fatal(h.summary())

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/pyexec/call"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 const trivialTask = "\nfrom coflux import task\n\n@task()\ndef t():\n    return 7\n"
@@ -40,7 +41,7 @@ def t():
 `})
 	for _, mode := range executorModes {
 		e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = mode, []string{dir}, []string{"m"} })
-		if h := e.start(Job{Module: "m", Target: "t"}).wait(t); string(h.value) != "[true,[0,1,4],[true,false],5]" {
+		if h := e.start(protocol.Job{Module: "m", Target: "t"}).wait(t); string(h.value) != "[true,[0,1,4],[true,false],5]" {
 			t.Errorf("%s: %v %s", mode, h.summary(), h.logs)
 		}
 	}
@@ -76,11 +77,11 @@ def probe():
 			file := filepath.Join(dir, module+".py")
 			want := file + " " + file + suffix
 			for range 2 {
-				if h := e.start(Job{Module: module, Target: "probe"}).wait(t); !strings.Contains(string(h.value), want) {
+				if h := e.start(protocol.Job{Module: module, Target: "probe"}).wait(t); !strings.Contains(string(h.value), want) {
 					t.Errorf("%s: %s, want %s", mode, h.summary(), want)
 				}
 			}
-			h := e.start(Job{Module: module, Target: "probe", Details: call.Details{Items: 2}, Arguments: values(t, []any{[]any{}, []any{}}, map[string]any{})}).wait(t)
+			h := e.start(protocol.Job{Module: module, Target: "probe", Details: call.Details{Items: 2}, Arguments: values(t, []any{[]any{}, []any{}}, map[string]any{})}).wait(t)
 			if strings.Count(string(h.value), want) != 2 {
 				t.Errorf("%s, two calls: %s, want %s", mode, h.summary(), want)
 			}
@@ -100,7 +101,7 @@ func TestEnvironmentIsSetBeforeImport(t *testing.T) {
 			environment map[string]string
 			want        string
 		}{{map[string]string{"GPUS": "1"}, `["1","1"]`}, {nil, `[null,null]`}} {
-			if got := string(e.start(Job{Module: "m", Target: "seen", Environment: c.environment}).wait(t).value); strings.ReplaceAll(got, " ", "") != c.want {
+			if got := string(e.start(protocol.Job{Module: "m", Target: "seen", Environment: c.environment}).wait(t).value); strings.ReplaceAll(got, " ", "") != c.want {
 				t.Errorf("%s: %s, want %s", mode, got, c.want)
 			}
 		}

@@ -24,7 +24,7 @@ func TestMutationsCompile(t *testing.T) {
 }
 
 var mutationSuite = mutation.Suite{
-	Packages: []string{"./pyexec", "./pyexec/supervisor"},
+	Packages: []string{"./pyexec", "./pyexec/supervisor", "./pyexec/workdir"},
 	Env:      []string{"COFLUX_SLOW=1"}, // some bugs are only caught by the slow cases of a test
 	Bugs:     mutations,
 }
@@ -49,7 +49,7 @@ var mutations = []mutation.Bug{
 	{"a result's files are deleted when the process exits", "ValueFileCleanup", "pyexec/executor.go", "held := e.fileHolds\n", "held := 0\n"},
 	{"files of third-party adapters are not cleaned up", "ValueFileCleanup", "pyexec/fragment.go", "strings.HasPrefix(name, \"coflux_\")", "strings.HasPrefix(name, \"_\")"},
 	{"long lines are not limited", "FloodsAreBounded", "pyexec/executor.go", "maxOutputLine = 64 << 10 ", "maxOutputLine = 1 << 30 "},
-	{"output is buffered without backpressure", "Backpressure", "pyexec/executor.go", "e.out.onLine = func(line []byte) { e.onOutput(1, line) }", "e.out.onLine = func(line []byte) { line = bytes.Clone(line); go e.onOutput(1, line) }"},
+	{"output is buffered without backpressure", "Backpressure", "pyexec/executor.go", "e.out.OnLine = func(line []byte) { e.onOutput(1, line) }", "e.out.OnLine = func(line []byte) { line = bytes.Clone(line); go e.onOutput(1, line) }"},
 	{
 		"a forked child acts as the execution",
 		"UnusualExits",
@@ -105,7 +105,7 @@ var mutations = []mutation.Bug{
 	{"forked executors have no limits", "Limits", "pyexec/supervisor/forkserver_linux.go", "		s.Limits.Apply(pid)\n", ""},
 	{"changes without a file system event are missed", "WatchDetectsFileReplacement", "pyexec/watch.go", "			changed = s.scan()\n", ""},
 	{"environments share executors", "SeveralEnvironments", "pyexec/forkserver.go", "		if fs.py == py {\n", "		if fs.py != nil {\n"},
-	{"modified directories are reused", "WorkingDirectories", "pyexec/workdir.go", ", ctim: st.Ctim, mtim: st.Mtim", ""},
+	{"modified directories are reused", "WorkingDirectories", "pyexec/workdir/workdir.go", ", ctim: st.Ctim, mtim: st.Mtim", ""},
 	{"nothing is preloaded", "ImportedOnce", "pyexec/forkserver.go", "if fs.state == serverUp || len(fs.idle) > 0 || fs.isComingUp() {", "if false {"},
 	{"calls do not wait for a fork server", "CallsWaitForForkServer", "pyexec/forkserver.go", " || fs.isComingUp()", ""},
 	{"forked executors share file offsets", "ImportedOnce", "pyexec/sdk/coflux/_runtime/_fork_server.py", "        if self._kept_fds:\n", "        if False:\n"},

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/coflux-mesh/coflux/pyexec/project"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 func TestOldDefaults(t *testing.T) {
@@ -16,24 +17,24 @@ func TestOldDefaults(t *testing.T) {
 	const edition = "edition = 2027"
 	const current = `{"annotations":2}`
 	const previous = `{"annotations":1}`
-	strict := &History{Strict: true, NoExemption: true}
+	strict := &protocol.History{Strict: true, NoExemption: true}
 	for name, c := range map[string]struct {
 		settings, layout string
-		job              Job
+		job              protocol.Job
 		scope            string
 		keepsProcess     bool
 	}{
 		"new run":                      {},
 		"opt-out":                      {settings: "release-waiting = false", keepsProcess: true},
-		"old run":                      {job: Job{OldRun: true}, scope: "all", keepsProcess: true},
-		"old run that released":        {settings: "release-waiting = true", job: Job{OldRun: true}, scope: "all"},
-		"old run with the edition":     {settings: edition, job: Job{OldRun: true}, scope: "installed"},
-		"edition removed, not strict":  {job: Job{OldRun: true, HadEdition: true}, scope: "installed"},
-		"edition removed since":        {job: Job{OldRun: true, History: strict}, scope: "installed"},
-		"version without a layout":     {job: Job{Code: "a"}, scope: "all", keepsProcess: true},
-		"old version":                  {layout: previous, job: Job{Code: "a"}, scope: "all", keepsProcess: true},
-		"old version with the edition": {settings: edition, layout: previous, job: Job{Code: "a"}, scope: "installed"},
-		"old run on a new version":     {layout: current, job: Job{Code: "a", OldRun: true}},
+		"old run":                      {job: protocol.Job{OldRun: true}, scope: "all", keepsProcess: true},
+		"old run that released":        {settings: "release-waiting = true", job: protocol.Job{OldRun: true}, scope: "all"},
+		"old run with the edition":     {settings: edition, job: protocol.Job{OldRun: true}, scope: "installed"},
+		"edition removed, not strict":  {job: protocol.Job{OldRun: true, HadEdition: true}, scope: "installed"},
+		"edition removed since":        {job: protocol.Job{OldRun: true, History: strict}, scope: "installed"},
+		"version without a layout":     {job: protocol.Job{Code: "a"}, scope: "all", keepsProcess: true},
+		"old version":                  {layout: previous, job: protocol.Job{Code: "a"}, scope: "all", keepsProcess: true},
+		"old version with the edition": {settings: edition, layout: previous, job: protocol.Job{Code: "a"}, scope: "installed"},
+		"old run on a new version":     {layout: current, job: protocol.Job{Code: "a", OldRun: true}},
 	} {
 		dir := t.TempDir()
 		files := map[string]string{project.FileName: "[tool.coflux]\n" + c.settings, project.LayoutFile: c.layout}
@@ -82,6 +83,6 @@ def defaults(): return [order.strict, coflux.Prompt("Refund?")._reuse_answer]
 		if _, err := e.load("v"+annotations, dir, "shop"); err != nil {
 			t.Fatal(err)
 		}
-		e.expect(Job{Code: "v" + annotations, Module: "shop", Target: "defaults"}, want)
+		e.expect(protocol.Job{Code: "v" + annotations, Module: "shop", Target: "defaults"}, want)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -38,32 +39,32 @@ func everyOutcome(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, setMode)
 	eof := "terminated internal EOF: the process ended without a result "
 	for _, c := range []struct {
-		job  Job
+		job  protocol.Job
 		args []any
 		want string
 	}{
-		{Job{Target: "noop"}, nil, "terminated null"},
-		{Job{Target: "os_exit"}, []any{3}, eof + "(exit status 3)"},
-		{Job{Target: "sys_exit"}, []any{0}, "terminated null"},
-		{Job{Target: "sys_exit"}, []any{2}, "terminated builtins.SystemExit 2 basic.py:sys_exit"},
-		{Job{Target: "crash"}, nil, eof + "(killed by signal 11, segmentation fault)"},
-		{Job{Target: "kill_self"}, nil, eof + "(killed by signal 9, killed)"},
-		{Job{Target: "fail"}, []any{"no"}, "terminated builtins.ValueError no basic.py:fail"},
-		{Job{Target: "uncaught"}, nil, "terminated builtins.ValueError boom basic.py:uncaught basic.py:fail"},
-		{Job{Target: "chained"}, nil, "terminated builtins.RuntimeError outer basic.py:chained .: .: basic.py:chained"},
-		{Job{Target: "add"}, nil, "terminated builtins.TypeError add() missing 1 required positional argument: 'a'"},
-		{Job{Target: "absent"}, nil, "terminated builtins.ValueError Target not found: basic/absent"},
-		{Job{Module: "no_such", Target: "x"}, nil, "terminated builtins.ModuleNotFoundError No module named 'no_such'"},
-		{Job{Target: "sleep", Timeout: 50 * time.Millisecond}, []any{1000}, "terminated timeout"},
-		{Job{Target: "write_forever", Timeout: 100 * time.Millisecond}, nil, "terminated timeout"},
-		{Job{Target: "nan"}, nil, `terminated {"type":"ref","index":0}`},
-		{Job{Target: "suspend"}, nil, "terminated"},
-		{Job{Target: "conditional_retry"}, []any{"transient"}, "terminated builtins.OSError transient basic.py:conditional_retry retryable"},
-		{Job{Target: "conditional_retry"}, []any{"never"}, "terminated builtins.ValueError never basic.py:conditional_retry not retryable"},
-		{Job{Target: "call_missing"}, nil, "terminated builtins.ValueError Target not found: basic/call_missing"},
-		{Job{Target: "submit_refused"}, nil, "terminated builtins.RuntimeError submit_error: submit refused"},
-		{Job{Target: "threads"}, nil, "terminated [0,1,2,3]"},
-		{Job{Target: "poll"}, nil, `terminated ["not yet","ExecutionCancelled","execution was cancelled"]`},
+		{protocol.Job{Target: "noop"}, nil, "terminated null"},
+		{protocol.Job{Target: "os_exit"}, []any{3}, eof + "(exit status 3)"},
+		{protocol.Job{Target: "sys_exit"}, []any{0}, "terminated null"},
+		{protocol.Job{Target: "sys_exit"}, []any{2}, "terminated builtins.SystemExit 2 basic.py:sys_exit"},
+		{protocol.Job{Target: "crash"}, nil, eof + "(killed by signal 11, segmentation fault)"},
+		{protocol.Job{Target: "kill_self"}, nil, eof + "(killed by signal 9, killed)"},
+		{protocol.Job{Target: "fail"}, []any{"no"}, "terminated builtins.ValueError no basic.py:fail"},
+		{protocol.Job{Target: "uncaught"}, nil, "terminated builtins.ValueError boom basic.py:uncaught basic.py:fail"},
+		{protocol.Job{Target: "chained"}, nil, "terminated builtins.RuntimeError outer basic.py:chained .: .: basic.py:chained"},
+		{protocol.Job{Target: "add"}, nil, "terminated builtins.TypeError add() missing 1 required positional argument: 'a'"},
+		{protocol.Job{Target: "absent"}, nil, "terminated builtins.ValueError Target not found: basic/absent"},
+		{protocol.Job{Module: "no_such", Target: "x"}, nil, "terminated builtins.ModuleNotFoundError No module named 'no_such'"},
+		{protocol.Job{Target: "sleep", Timeout: 50 * time.Millisecond}, []any{1000}, "terminated timeout"},
+		{protocol.Job{Target: "write_forever", Timeout: 100 * time.Millisecond}, nil, "terminated timeout"},
+		{protocol.Job{Target: "nan"}, nil, `terminated {"type":"ref","index":0}`},
+		{protocol.Job{Target: "suspend"}, nil, "terminated"},
+		{protocol.Job{Target: "conditional_retry"}, []any{"transient"}, "terminated builtins.OSError transient basic.py:conditional_retry retryable"},
+		{protocol.Job{Target: "conditional_retry"}, []any{"never"}, "terminated builtins.ValueError never basic.py:conditional_retry not retryable"},
+		{protocol.Job{Target: "call_missing"}, nil, "terminated builtins.ValueError Target not found: basic/call_missing"},
+		{protocol.Job{Target: "submit_refused"}, nil, "terminated builtins.RuntimeError submit_error: submit refused"},
+		{protocol.Job{Target: "threads"}, nil, "terminated [0,1,2,3]"},
+		{protocol.Job{Target: "poll"}, nil, `terminated ["not yet","ExecutionCancelled","execution was cancelled"]`},
 	} {
 		c.job.Arguments = values(t, c.args...)
 		h := e.start(c.job).wait(t)
@@ -148,7 +149,7 @@ func TestKill(t *testing.T) { forEachMode(t, testKill) }
 func testKill(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, setMode)
 	file := filepath.Join(t.TempDir(), "pids")
-	h := e.start(Job{Target: "spawn_children", Arguments: values(t, file)})
+	h := e.start(protocol.Job{Target: "spawn_children", Arguments: values(t, file)})
 	pids := waitPids(t, file)
 	e.pool.Kill(h.id)
 	h.wait(t)
@@ -160,7 +161,7 @@ func testKill(t *testing.T, setMode func(*Config)) {
 			t.Errorf("process %d of %v is alive", pid, pids)
 		}
 	}
-	noisy := e.start(Job{Target: "print_forever"})
+	noisy := e.start(protocol.Job{Target: "print_forever"})
 	seen := make(chan struct{}, 1)
 	noisy.mu.Lock()
 	noisy.onLog = func(string) {

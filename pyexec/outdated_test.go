@@ -3,6 +3,8 @@ package pyexec
 import (
 	"path/filepath"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // Refresh serves code that was just saved, and Outdated reports the file that failed to import.
@@ -25,7 +27,7 @@ func TestRefresh(t *testing.T) {
 		if got, _ := r.pool.Outdated("m"); got != c.outdated {
 			t.Errorf("after the import: Outdated() = %q, want %q", got, c.outdated)
 		}
-		if h := r.start(Job{Module: "m", Target: "answer"}).wait(t); string(h.value) != c.result {
+		if h := r.start(protocol.Job{Module: "m", Target: "answer"}).wait(t); string(h.value) != c.result {
 			t.Errorf("%s: %s", c.text, h.summary())
 		}
 	}

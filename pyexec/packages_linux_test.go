@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // Only the module that cannot be forked is imported by each execution, and the warning reports the
@@ -23,12 +25,12 @@ func TestUnforkableModuleInPackage(t *testing.T) {
 	})
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = "fork", []string{dir}, []string{"shop"} }).mustDiscover()
 	waitUntil(t, "the modules are imported", e.serversSettled)
-	if h := e.start(Job{Module: "shop.etl", Target: "forked"}).wait(t); string(h.value) != "true" || len(h.logs) > 0 {
+	if h := e.start(protocol.Job{Module: "shop.etl", Target: "forked"}).wait(t); string(h.value) != "true" || len(h.logs) > 0 {
 		t.Errorf("shop.etl: %s %q", h.summary(), h.logs)
 	}
 	want := "4 each step imports module shop.agent separately, because its import opens a socket and keeps it open; see " +
 		filepath.Join(dir, "shop", "agent.py") + ", line 4, in the library dialer"
-	if h := e.start(Job{Module: "shop.agent", Target: "forked"}).wait(t); string(h.value) != "false" || strings.Join(h.logs, "\n") != want {
+	if h := e.start(protocol.Job{Module: "shop.agent", Target: "forked"}).wait(t); string(h.value) != "false" || strings.Join(h.logs, "\n") != want {
 		t.Errorf("shop.agent: %s %q", h.summary(), h.logs)
 	}
 }
@@ -48,7 +50,7 @@ def noop():
     pass
 `, broken)})
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = modePreloaded, []string{dir}, []string{"m"} })
-	e.start(Job{Module: "m", Target: "noop"}).wait(t)
+	e.start(protocol.Job{Module: "m", Target: "noop"}).wait(t)
 	mustRun(t, "touch", broken)
 	e.pool.mu.Lock()
 	py := e.pool.pythonOf("m")

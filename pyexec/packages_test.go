@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 const libraryUserModule = `
@@ -113,7 +115,7 @@ func TestUpgradedPackages(t *testing.T) {
 				c.Environments = map[string]string{"m": venv}
 			})
 			start := func(target, gate string) *testHost {
-				return e.start(Job{Module: "m", Target: target, Arguments: values(t, gate)})
+				return e.start(protocol.Job{Module: "m", Target: target, Arguments: values(t, gate)})
 			}
 			checkVersions := func(result string) {
 				t.Helper()
@@ -194,7 +196,7 @@ func TestGeneratorsCreatedAtImport(t *testing.T) {
 			e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = modePreloaded, []string{dir}, []string{"m"} })
 			seen := map[string]bool{}
 			for range 3 {
-				h := e.start(Job{Module: "m", Target: "t"}).wait(t)
+				h := e.start(protocol.Job{Module: "m", Target: "t"}).wait(t)
 				if h.res.Error != nil {
 					t.Fatal(h.summary())
 				}

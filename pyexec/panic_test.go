@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/pyexec/pipes"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/hashicorp/go-hclog"
 )
@@ -13,7 +15,7 @@ import (
 // buggyHost panics on an execution's request.
 type buggyHost struct{ *testHost }
 
-func (buggyHost) Submit(SubmitRequest, func(SubmitReply, error)) { panic("injected") }
+func (buggyHost) Submit(protocol.SubmitRequest, func(protocol.SubmitReply, error)) { panic("injected") }
 
 // A message that the node cannot handle fails one execution, and the next one runs.
 func TestPanicWhileHandlingMessage(t *testing.T) {
@@ -21,7 +23,7 @@ func TestPanicWhileHandlingMessage(t *testing.T) {
 	var logged bytes.Buffer
 	e := newEngine(t, func(c *Config) { c.Logger = hclog.New(&hclog.LoggerOptions{Output: &logged}) })
 	h := &testHost{e: e, id: "R9:1:1", resultReady: make(chan struct{}), ended: make(chan struct{})}
-	if err := e.pool.Run(Job{ExecutionID: h.id, Module: "basic", Target: "fan", Arguments: values(t, 1)}, buggyHost{h}); err != nil {
+	if err := e.pool.Run(protocol.Job{ExecutionID: h.id, Module: "basic", Target: "fan", Arguments: values(t, 1)}, buggyHost{h}); err != nil {
 		t.Fatal(err)
 	}
 	h.wait(t)
@@ -66,7 +68,7 @@ func FuzzMessages(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	tap, err := newTap(null, maxLine, false)
+	tap, err := pipes.NewTap(null, maxLine, false)
 	if err != nil {
 		f.Fatal(err)
 	}

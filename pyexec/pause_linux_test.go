@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -104,7 +105,7 @@ func TestExecutionThatCannotBePausedIsKilled(t *testing.T) {
 	t.Parallel()
 	e := newPausingEngine(t, func(*Config) {})
 	file := filepath.Join(t.TempDir(), "beats")
-	h := e.start(Job{Module: "pausing", Target: "beat_with_traced_child", Arguments: values(t, file), Pausable: true})
+	h := e.start(protocol.Job{Module: "pausing", Target: "beat_with_traced_child", Arguments: values(t, file), Pausable: true})
 	waitUntil(t, "the child is traced", func() bool { return beating{file: file}.beats() != "" })
 	e.pool.AliveUntil(supervisor.Boottime())
 	if got := h.wait(t).summary(); got != "lost" || !strings.Contains(h.printed(), "it could not be paused (ptrace") {
@@ -119,7 +120,7 @@ func TestPauseWhileSubprocessStarts(t *testing.T) {
 	if err := unix.Mkfifo(fifo, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b := beating{t: t, pool: e.pool, testHost: e.start(Job{Module: "pausing", Target: "spawn_slowly", Arguments: values(t, fifo), Pausable: true})}
+	b := beating{t: t, pool: e.pool, testHost: e.start(protocol.Job{Module: "pausing", Target: "spawn_slowly", Arguments: values(t, fifo), Pausable: true})}
 	waitUntil(t, "the child exists", func() bool { return b.pid(e.pool) != 0 && len(b.descendants()) == 2 })
 	e.pool.Expire([]string{b.id})
 	time.Sleep(fenceTimeout * 3 / 2) // past the timeouts, which must kill nothing more

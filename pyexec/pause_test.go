@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -30,7 +31,7 @@ func newPausingEngine(t *testing.T, configure func(*Config), options ...func(*Po
 
 func (e *engine) startBeating(t *testing.T, dir string) beating {
 	b := beating{t: t, pool: e.pool, file: filepath.Join(dir, "beats")}
-	b.testHost = e.start(Job{Module: "pausing", Target: "beat_everywhere", Arguments: values(t, b.file), Pausable: true})
+	b.testHost = e.start(protocol.Job{Module: "pausing", Target: "beat_everywhere", Arguments: values(t, b.file), Pausable: true})
 	b.awaitBeats(0)
 	e.pool.Extend(b.id, pausingExtension)
 	return b
@@ -152,7 +153,7 @@ func TestSharedProcessResumesOnlyWithAllCalls(t *testing.T) {
 	t.Parallel()
 	e := newSharingEngine(t, func(*Config) {})
 	path, release := barrier(t)
-	first, second := e.share(Job{Pausable: true}, "hold", path), e.share(Job{Pausable: true}, "hold", path)
+	first, second := e.share(protocol.Job{Pausable: true}, "hold", path), e.share(protocol.Job{Pausable: true}, "hold", path)
 	first.readyPID(t)
 	second.readyPID(t)
 	e.pool.Extend(first.id, pausingExtension)
@@ -162,7 +163,7 @@ func TestSharedProcessResumesOnlyWithAllCalls(t *testing.T) {
 	if e.pool.Resume([]string{first.id}, math.MaxInt64); len(e.pool.Paused()) != 2 {
 		t.Error("the process has resumed with a call that was not confirmed")
 	}
-	late := e.share(Job{Pausable: true}, "hold", path)
+	late := e.share(protocol.Job{Pausable: true}, "hold", path)
 	late.readyPID(t) // in another process
 	e.pool.Resume([]string{first.id, second.id}, math.MaxInt64)
 	release()

@@ -16,7 +16,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 )
 
 // ErrStopped is returned by Run before Start and after Stop.
@@ -49,12 +51,12 @@ type Pool struct {
 	hashSeed     atomic.Uint32 // see SetHashSeed; written with mu held
 
 	wg    sync.WaitGroup // tracks executors, including those that are starting
-	area  area
-	dirs  workDirs
-	temp  *TempDir // set by Start; temps creates directories in it
-	temps workDirs
+	area  workdir.Area
+	dirs  workdir.Pool
+	temp  *workdir.TempDir // set by Start; temps creates directories in it
+	temps workdir.Pool
 
-	writes writeWatcher // for the directories of deployed code
+	writes workdir.WriteWatcher // for the directories of deployed code
 
 	mu                 sync.Mutex
 	state              int
@@ -121,7 +123,7 @@ func New(cfg Config) (*Pool, error) {
 		cfg.Logger.Warn("--limit memory does not apply: only a node on Linux limits memory")
 		cfg.Limits = enforced
 	}
-	scratchArea, err := openArea(cfg.User, scratch)
+	scratchArea, err := workdir.OpenArea(cfg.User, scratch)
 	if err != nil {
 		return nil, err
 	}
@@ -134,14 +136,14 @@ func New(cfg Config) (*Pool, error) {
 			modules:      cfg.Modules,
 			py:           pythons[0],
 			environments: environments,
-			code:         newCodeStore(filepath.Join(scratchArea.dir, "code")),
-			moduleStates: map[string]Module{},
+			code:         newCodeStore(filepath.Join(scratchArea.Dir, "code")),
+			moduleStates: map[string]protocol.Module{},
 		},
 		cfg:               cfg,
 		log:               cfg.Logger,
 		area:              scratchArea,
-		dirs:              workDirs{root: scratchArea.dir, area: scratchArea},
-		temps:             workDirs{area: scratchArea},
+		dirs:              workdir.Pool{Root: scratchArea.Dir, Area: scratchArea},
+		temps:             workdir.Pool{Area: scratchArea},
 		forkServers:       map[serverKey]*forkServer{},
 		warmGroups:        map[reuseKey]*warmGroup{},
 		executions:        map[string]*execution{},
@@ -182,9 +184,9 @@ func (p *Pool) Start(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("cannot open %s: %w", os.DevNull, err)
 	}
-	temp, err := NewTempDir("run")
+	temp, err := workdir.NewTempDir("run")
 	if err == nil {
-		err = p.area.allowCreate(temp.Path)
+		err = p.area.AllowCreate(temp.Path)
 	}
 	if err != nil {
 		null.Close()
@@ -200,7 +202,7 @@ func (p *Pool) Start(ctx context.Context) error {
 	if err := supervisor.CheckMarkSupport(); err != nil {
 		p.log.Warn("subprocesses that leave their execution's process group may outlive it: cannot set the file lock limit that identifies them", "reason", err)
 	}
-	p.null, p.temp, p.temps.root = null, temp, temp.Path
+	p.null, p.temp, p.temps.Root = null, temp, temp.Path
 	if until := p.aliveUntil.Load(); until != 0 { // after Suspend
 		sup.AliveUntil(until)
 	}
@@ -231,7 +233,7 @@ func (p *Pool) startSupervisor() (*supervisor.Client, error) {
 // clean removes the files that executors from an earlier boot left in the scratch directory.
 func (p *Pool) clean() error {
 	var stale []string
-	for _, pattern := range []string{"x[0-9]*", "code", areaName + "/*"} {
+	for _, pattern := range []string{"x[0-9]*", "code", workdir.AreaName + "/*"} {
 		found, _ := filepath.Glob(filepath.Join(p.cfg.Scratch, pattern)) // the patterns are valid
 		stale = append(stale, found...)
 	}
@@ -268,14 +270,14 @@ func (p *Pool) useSupervisor(sup *supervisor.Client) {
 // everything with it. The supervisor sends no death report, because the node is alive and can
 // report its own state.
 func (p *Pool) Stop(ctx context.Context) error {
-	defer p.writes.close()
+	defer p.writes.Close()
 	return p.stop(ctx)
 }
 
 // Suspend is like Stop, but Start can be called again. It must not run concurrently with either.
 func (p *Pool) Suspend(ctx context.Context) error {
 	err := p.stop(ctx)
-	p.temps.drop()
+	p.temps.Drop()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.state = stateNew
@@ -309,7 +311,7 @@ func (p *Pool) stop(ctx context.Context) error {
 		err = fmt.Errorf("the executors did not exit in time and were killed along with their supervisor: %w", ctx.Err())
 	}
 	p.null.Close()
-	p.dirs.drop()
+	p.dirs.Drop()
 	p.temp.Remove()
 	return err
 }

@@ -2,7 +2,11 @@
 
 package pyexec
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
+)
 
 // A user module shadows a standard library module of the same name, as it does under python.
 func TestUserModuleShadowsStandardLibrary(t *testing.T) {
@@ -13,7 +17,7 @@ func TestUserModuleShadowsStandardLibrary(t *testing.T) {
 	})
 	for _, mode := range []string{modePreloaded, "spawn"} {
 		e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = mode, []string{dir}, []string{"m"} })
-		if h := e.start(Job{Module: "m", Target: "t", FromClient: true, Arguments: values(t, 4)}).wait(t); string(h.value) != "5" {
+		if h := e.start(protocol.Job{Module: "m", Target: "t", FromClient: true, Arguments: values(t, 4)}).wait(t); string(h.value) != "5" {
 			t.Errorf("%s: %s", mode, h.summary())
 		}
 	}
@@ -29,6 +33,6 @@ func TestImportIsNotRepeatedForItsTemporaryFile(t *testing.T) {
 		c.Path = []string{dir}
 		c.Modules = []string{"a"}
 	})
-	first := e.start(Job{Module: "a", Target: "t"}).wait(t)
-	e.expect(Job{Module: "a", Target: "t"}, string(first.value))
+	first := e.start(protocol.Job{Module: "a", Target: "t"}).wait(t)
+	e.expect(protocol.Job{Module: "a", Target: "t"}, string(first.value))
 }

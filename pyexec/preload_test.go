@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/call"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // taskKinds defines tasks and workflows of each kind. The names of the modules that their processes
@@ -102,17 +103,17 @@ func TestForkedProcessesImportNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	module, jobs := taskKinds, []Job{}
+	module, jobs := taskKinds, []protocol.Job{}
 	if exec.Command(b.python, "-c", "import pydantic").Run() == nil {
 		module += models
-		jobs = append(jobs, Job{Target: "order", FromClient: true, Arguments: values(t, map[string]any{"price": 1.5})})
+		jobs = append(jobs, protocol.Job{Target: "order", FromClient: true, Arguments: values(t, map[string]any{"price": 1.5})})
 	}
 	if err := os.WriteFile(filepath.Join(dir, "forms.py"), []byte(strings.ReplaceAll(module, "REPORT", report)), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = modePreloaded, []string{dir}, []string{"forms"} })
 	e.readDuration = time.Second
-	for _, job := range append(jobs, []Job{
+	for _, job := range append(jobs, []protocol.Job{
 		{Target: "plain", FromClient: true},
 		{Target: "arguments", FromClient: true, Arguments: values(t, 1, "b")},
 		{Target: "calls"},
@@ -121,7 +122,7 @@ func TestForkedProcessesImportNothing(t *testing.T) {
 		{Target: "fails"},
 		{Target: "prints"},
 		{Target: "reused", Arguments: values(t, 1)},
-		{Target: "resumes", Checkpoints: map[string]Value{"page": Inline([]byte("3"))}},
+		{Target: "resumes", Checkpoints: map[string]protocol.Value{"page": protocol.Inline([]byte("3"))}},
 		{Target: "secret", Secrets: map[string]string{"TOKEN": "x"}},
 		{Target: "limited"},
 		{Target: "stream"},

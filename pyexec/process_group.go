@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // The targets of a process group share long-lived processes, like those of Celery's prefork pool.
@@ -49,12 +51,12 @@ func (e *executor) logBetweenCalls(text string) {
 // process waits for its next job, which it can get once the host has killed the execution.
 func onEndAttempt(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
-		Delay *Millis `json:"delay"` // nil cancels
+		Delay *protocol.Millis `json:"delay"` // nil cancels
 		leftovers
 		reportedUsage
 	}
-	if err := parse(params, &p); err != nil {
-		x.deliver(Result{Error: internalError(fmt.Sprintf("the end of the attempt could not be read: %v", err))})
+	if err := protocol.Parse(params, &p); err != nil {
+		x.deliverError(fmt.Sprintf("the end of the attempt could not be read: %v", err))
 		return nil
 	}
 	x.measure(p.usage())
@@ -68,25 +70,25 @@ func onEndAttempt(x *execution, _ int64, params json.RawMessage) error {
 	}
 	onReply := func(err error) {
 		if err != nil {
-			go once.Do(func() { x.deliver(Result{Error: internalError(err.Error())}) })
+			go once.Do(func() { x.deliverError(err.Error()) })
 		}
 	}
-	x.call(func(h Caller) {
+	x.call(func(h protocol.Caller) {
 		x.logLeftoverFiles()
 		x.logDeployedWrites()
 		x.stopTimer()
 		x.detach.Store(new(func() { go once.Do(detach) }))
 		if p.Delay != nil {
-			h.Suspend(SuspendRequest{Delay: *p.Delay}, onReply)
+			h.Suspend(protocol.SuspendRequest{Delay: *p.Delay}, onReply)
 		} else {
-			h.Cancel(CancelRequest{Handles: []Handle{{Type: "execution", ID: x.job.ExecutionID}}}, onReply)
+			h.Cancel(protocol.CancelRequest{Handles: []protocol.Handle{{Type: "execution", ID: x.job.ExecutionID}}}, onReply)
 		}
 	})
 	return nil
 }
 
 // groupModules returns the modules that have targets of a process group.
-func groupModules(targets []Target) (modules []string) {
+func groupModules(targets []protocol.Target) (modules []string) {
 	for _, t := range targets {
 		if t.ProcessGroup != "" && !slices.Contains(modules, t.Module) {
 			modules = append(modules, t.Module)

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/coflux-mesh/coflux/pyexec/project"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // forProject returns a copy of py for the project that project.Find finds in dirs.
@@ -57,14 +58,14 @@ func (py *python) sameProject(other *python) bool {
 // that they need only one fork server. It is for deployed code with a setup, which typically imports
 // a whole application for each module.
 func (c *codeStore) shareCode() {
-	all := func(name string) []Target { return slices.Concat(c.good[name].targets, c.good[name].covered) }
+	all := func(name string) []protocol.Target { return slices.Concat(c.good[name].targets, c.good[name].covered) }
 	names := slices.Sorted(maps.Keys(c.good))
 	slices.SortStableFunc(names, func(a, b string) int { return len(all(b)) - len(all(a)) })
 	var served []map[[2]string]bool // the targets of each module that keeps its code
 	for _, name := range names {
 		code, targets := c.good[name], all(name)
 		hasAll := func(set map[[2]string]bool) bool {
-			return !slices.ContainsFunc(targets, func(t Target) bool { return !set[[2]string{t.Module, t.Name}] })
+			return !slices.ContainsFunc(targets, func(t protocol.Target) bool { return !set[[2]string{t.Module, t.Name}] })
 		}
 		if slices.ContainsFunc(served, hasAll) {
 			code.targets, code.covered = nil, targets

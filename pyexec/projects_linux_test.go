@@ -6,6 +6,8 @@ import (
 	"context"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // Modules that the setup imports share one fork server, and polls see the setup too.
@@ -31,9 +33,9 @@ def handle(event): pass
 		t.Fatal(err)
 	}
 	for _, name := range []string{"a", "b", "c"} {
-		e.expect(Job{Code: "v1", Module: name, Target: "where"}, `"`+name+`!"`)
+		e.expect(protocol.Job{Code: "v1", Module: name, Target: "where"}, `"`+name+`!"`)
 	}
-	if h := e.start(Job{Code: "v1", Module: "b", Target: "handle", Poll: true}).wait(t); !strings.Contains(strings.Join(h.logs, " "), "polled!") {
+	if h := e.start(protocol.Job{Code: "v1", Module: "b", Target: "handle", Poll: true}).wait(t); !strings.Contains(strings.Join(h.logs, " "), "polled!") {
 		t.Errorf("the poll returned %s, and logged %q", h.summary(), h.logs)
 	}
 	e.pool.mu.Lock()

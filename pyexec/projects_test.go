@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -49,7 +50,7 @@ func forEachExecutor(t *testing.T, test func(t *testing.T, mode string)) {
 	}
 }
 
-func (e *engine) expect(job Job, want string) *testHost {
+func (e *engine) expect(job protocol.Job, want string) *testHost {
 	e.t.Helper()
 	h := e.start(job).wait(e.t)
 	if string(h.value) != want {
@@ -73,11 +74,11 @@ func TestSetupRunsOnceBeforeImport(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, code := range []string{"", "v1"} {
-			e.expect(Job{Code: code, Module: "shop", Target: "count"}, "1")
-			e.expect(Job{Code: code, Module: "shop", Target: "count"}, "1")
-			e.expect(Job{Code: code, Module: "boot", Target: "created"}, "1")
+			e.expect(protocol.Job{Code: code, Module: "shop", Target: "count"}, "1")
+			e.expect(protocol.Job{Code: code, Module: "shop", Target: "count"}, "1")
+			e.expect(protocol.Job{Code: code, Module: "boot", Target: "created"}, "1")
 		}
-		e.expect(Job{Module: "other", Target: "has_boot"}, "false")
+		e.expect(protocol.Job{Module: "other", Target: "has_boot"}, "false")
 		if got := strings.Join(e.pool.pythonOf("shop").project.Secrets, " "); got != "A B" {
 			t.Errorf("the project's secrets are %q", got)
 		}
@@ -101,9 +102,9 @@ func TestSetupSeesTheVariablesOfItsExecution(t *testing.T) {
 		}
 		for _, code := range []string{"", "v1"} {
 			for _, db := range []string{"a", "b", "a"} {
-				e.expect(Job{Code: code, Module: "shop", Target: "db", Vars: map[string]string{"DB": db}}, `"`+db+`"`)
+				e.expect(protocol.Job{Code: code, Module: "shop", Target: "db", Vars: map[string]string{"DB": db}}, `"`+db+`"`)
 			}
-			e.expect(Job{Code: code, Module: "shop", Target: "db"}, `"fallback"`)
+			e.expect(protocol.Job{Code: code, Module: "shop", Target: "db"}, `"fallback"`)
 		}
 	})
 }
@@ -157,8 +158,8 @@ func TestEntryModuleIsAlwaysImported(t *testing.T) {
 		t.Fatal(err)
 	}
 	const first = "0.6394267984578837" // after seed(42)
-	e.expect(Job{Module: "seeded", Target: "draw"}, first)
-	if h := e.start(Job{Module: "unseeded", Target: "draw"}).wait(t); h.res.Error != nil || string(h.value) == first {
+	e.expect(protocol.Job{Module: "seeded", Target: "draw"}, first)
+	if h := e.start(protocol.Job{Module: "unseeded", Target: "draw"}).wait(t); h.res.Error != nil || string(h.value) == first {
 		t.Errorf("got %s", h.summary())
 	}
 	if errs := e.pool.ImportErrors(); len(errs) > 0 {

@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 	"github.com/coflux-mesh/coflux/pyexec/project"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 )
 
 // python describes how executors are started.
@@ -64,7 +65,7 @@ func activationEnv(p interpreter.Probe, path string) []string {
 // findPython determines what to run: the given adapter, or else an interpreter with the embedded
 // package. An installed coflux package may be from another release or project, so it is used only
 // as an adapter.
-func findPython(cfg Config, scratchArea area) (*python, error) {
+func findPython(cfg Config, scratchArea workdir.Area) (*python, error) {
 	path, err := SearchPath(cfg.Path)
 	if err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -82,7 +83,7 @@ func TestInstalledPackage(t *testing.T) {
 		write(t, filepath.Join(site, "coflux", "__init__.py"), "raise ImportError('another package')")
 		write(t, filepath.Join(site, "coflux", "_version.py"), c.version)
 		var log bytes.Buffer
-		py, err := findPython(Config{Python: b.python, Path: []string{site}, Scratch: dir, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})}, area{})
+		py, err := findPython(Config{Python: b.python, Path: []string{site}, Scratch: dir, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})}, workdir.Area{})
 		if err != nil || py.thirdParty || strings.Contains(log.String(), "is installed") != c.warned {
 			t.Errorf("%s: %+v %v %s", c.name, py, err, &log)
 			continue
@@ -106,7 +107,7 @@ func TestDamagedPackage(t *testing.T) {
 	scratch := t.TempDir()
 	find := func() *python {
 		t.Helper()
-		py, err := findPython(Config{Python: b.python, Scratch: scratch, Logger: hclog.NewNullLogger()}, area{})
+		py, err := findPython(Config{Python: b.python, Scratch: scratch, Logger: hclog.NewNullLogger()}, workdir.Area{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/stack"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/hashicorp/go-hclog"
 )
 
 // Run starts a job and returns immediately. All further events go to the host.
-func (p *Pool) Run(job Job, host Caller) error {
+func (p *Pool) Run(job protocol.Job, host protocol.Caller) error {
 	x := &execution{job: job, host: host, pool: p, lines: map[int]*partialLine{}, files: map[string]bool{}}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -48,7 +49,7 @@ func (p *Pool) Run(job Job, host Caller) error {
 	}
 	x.checksIsolation = cb.code.sampleIsolation(&job, target)
 	if job.Poll { // the workflow's options do not apply to a poll
-		target = &Target{Reuse: pollsPerProcess}
+		target = &protocol.Target{Reuse: pollsPerProcess}
 	} else if job.Sent != nil {
 		target = &job.Sent.Target
 	}
@@ -130,7 +131,7 @@ func (p *Pool) match() {
 			defer p.wg.Done()
 			stack.Grow()
 			if !e.assign(x) {
-				p.requeue(x, Result{})
+				p.requeue(x, protocol.Result{})
 			}
 		}()
 		return true
@@ -152,7 +153,7 @@ func (p *Pool) warnIfUnforkable(x *execution) {
 
 // requeue returns an execution to the queue after its executor died before reading the job, or
 // during a batch. If the pool has stopped, the execution ends with r.
-func (p *Pool) requeue(x *execution, r Result) {
+func (p *Pool) requeue(x *execution, r protocol.Result) {
 	p.mu.Lock()
 	delete(p.running, x)
 	ok := p.state == stateRunning && !x.killed.Load()
@@ -261,7 +262,7 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, serv
 	if failed != nil {
 		spawnErr := internalError(fmt.Sprintf("failed to spawn executor: %v", err))
 		spawnErr.Terminated = reportsSIGTERM(err.Error())
-		failed.end(Result{Error: spawnErr})
+		failed.end(protocol.Result{Error: spawnErr})
 	}
 }
 
@@ -380,7 +381,7 @@ func (p *Pool) Kill(executionID string) {
 	if wasQueued {
 		go func() {
 			defer p.wg.Done()
-			x.end(Result{})
+			x.end(protocol.Result{})
 		}()
 	}
 }

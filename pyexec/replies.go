@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/pipes"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"golang.org/x/sys/unix"
 )
 
@@ -83,7 +85,7 @@ func (s *slot) reply(result any, err error) {
 		w := replyWire{ID: s.id, Result: result}
 		if err != nil {
 			w.Result, w.Error = nil, &errorCode{Code: s.code, Message: err.Error()}
-			var re *RequestError
+			var re *protocol.RequestError
 			if errors.As(err, &re) {
 				w.Error.Code, w.Error.Message = re.Code, re.Message
 			}
@@ -223,7 +225,7 @@ func (r *replies) bytesRead() int {
 		return math.MaxInt
 	}
 	unread := 0
-	if gauge.Control(func(fd uintptr) { unread, err = unix.IoctlGetInt(int(fd), ioctlUnread) }) != nil || err != nil {
+	if gauge.Control(func(fd uintptr) { unread, err = unix.IoctlGetInt(int(fd), pipes.IoctlUnread) }) != nil || err != nil {
 		return math.MaxInt
 	}
 	return r.sent - unread

@@ -4,17 +4,19 @@ import (
 	"bytes"
 	"io"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/pyexec/pipes"
 )
 
 // Lines arrive whole and in order when the pipe is full, and what has not been read is counted.
 func TestRepliesInAFullPipe(t *testing.T) {
 	t.Parallel()
-	ps, err := makePipes(false)
+	ps, err := pipes.New(false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer ps.closeAll()
-	r, err := newReplies(ps.cmdW, ps.inputGauge())
+	defer ps.CloseAll()
+	r, err := newReplies(ps.CmdW, ps.InputGauge())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +30,7 @@ func TestRepliesInAFullPipe(t *testing.T) {
 		r.send(line)
 	}
 	got := make([]byte, len(want))
-	if _, err := io.ReadFull(ps.cmdR, got); err != nil || !bytes.Equal(got, want) {
+	if _, err := io.ReadFull(ps.CmdR, got); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the lines have changed (%v)", err)
 	}
 }

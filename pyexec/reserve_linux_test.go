@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // The executors are in a cgroup like that of a Kubernetes container: they get no cgroups of their
@@ -36,7 +37,7 @@ func TestMemoryReserveInCgroup(t *testing.T) {
 	set(filepath.Join("/sys/fs/cgroup", ownPath), "cgroup.procs", strconv.Itoa(os.Getpid()))
 
 	dir := t.TempDir()
-	bystander := e.start(Job{Module: "limited", Target: "hold_until_gate", Arguments: values(t, dir)})
+	bystander := e.start(protocol.Job{Module: "limited", Target: "hold_until_gate", Arguments: values(t, dir)})
 	waitPids(t, filepath.Join(dir, "pids"))
 	for name, targets := range map[string][]string{
 		"one task":           {"grow"},
@@ -45,7 +46,7 @@ func TestMemoryReserveInCgroup(t *testing.T) {
 	} {
 		var hosts []*testHost
 		for _, target := range targets {
-			hosts = append(hosts, e.start(Job{Module: "limited", Target: target}))
+			hosts = append(hosts, e.start(protocol.Job{Module: "limited", Target: target}))
 		}
 		for _, h := range hosts {
 			if got := h.wait(t).summary(); !strings.Contains(got, "out of memory: less than --memory-reserve") {

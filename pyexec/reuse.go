@@ -5,7 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 )
 
 const (
@@ -65,7 +67,7 @@ const batchesPerProcess, pollsPerProcess = 10_000, 100_000
 // reuseKeyOf determines whether an execution may share its process with others. The map batches of
 // one run share a process if they would otherwise have to import their module themselves. CPU time
 // limits apply to the lifetime of a process, so targets with such a limit get one process per call.
-func (p *Pool) reuseKeyOf(x *execution, t *Target) reuseKey {
+func (p *Pool) reuseKeyOf(x *execution, t *protocol.Target) reuseKey {
 	if x.job.Sent != nil {
 		return p.sentReuseKey(x)
 	}
@@ -218,13 +220,13 @@ func (e *executor) reuse(x *execution, report leftovers) bool {
 // release detaches the execution from the process and discards the files that the execution left in
 // its working directory.
 func (e *executor) release(x *execution) bool {
-	var fresh workDir
+	var fresh workdir.Dir
 	x.mu.Lock()
 	dirty, done := !x.workDirClean, x.done
 	x.mu.Unlock()
 	if dirty {
 		var err error
-		if fresh, err = e.pool.dirs.take(fmt.Sprintf("%s-%d", e.name, e.history.calls)); err != nil {
+		if fresh, err = e.pool.dirs.Take(fmt.Sprintf("%s-%d", e.name, e.history.calls)); err != nil {
 			return false
 		}
 	}
@@ -241,7 +243,7 @@ func (e *executor) release(x *execution) bool {
 	}
 	e.mu.Unlock()
 	if dirty {
-		e.pool.dirs.put(old)
+		e.pool.dirs.Put(old)
 	}
 	return ok
 }
@@ -306,7 +308,7 @@ func (p *Pool) trimReusable() {
 
 // limitSharing removes the share_process option of a target if this pool cannot share processes, so
 // that each of its calls is given a slot.
-func (p *Pool) limitSharing(t *Target, py *python) {
+func (p *Pool) limitSharing(t *protocol.Target, py *python) {
 	reason := ""
 	switch {
 	case t.SharedCalls == 0:

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/coflux-mesh/coflux/pyexec/call"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 var numberPattern = regexp.MustCompile(`\d+`)
@@ -31,7 +32,7 @@ func TestReusedProcessesLeaveNoOrphans(t *testing.T) {
 	t.Parallel()
 	e := newReuseEngine(t, func(c *Config) { c.Executor = modePreloaded })
 	file := filepath.Join(t.TempDir(), "pid")
-	first, _ := e.act(Job{}, "orphan", []any{file})
+	first, _ := e.act(protocol.Job{}, "orphan", []any{file})
 	text, _ := os.ReadFile(file)
 	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	if err != nil {
@@ -40,7 +41,7 @@ func TestReusedProcessesLeaveNoOrphans(t *testing.T) {
 	if err := unix.Kill(pid, 0); err != unix.ESRCH {
 		t.Errorf("the orphan is still alive: %v", err)
 	}
-	if second, _ := e.act(Job{}); second.PID != first.PID {
+	if second, _ := e.act(protocol.Job{}); second.PID != first.PID {
 		t.Error("the process was not reused")
 	}
 }
@@ -65,7 +66,7 @@ func TestBatchesShareAnImport(t *testing.T) {
 		for items, want := range map[int]int{0: 3, 1: want} {
 			seen := map[string]bool{}
 			for _, run := range []string{"R1", "R1", "R2"} {
-				job := Job{Module: module, Target: "pid", Details: call.Details{Items: items}, Run: run}
+				job := protocol.Job{Module: module, Target: "pid", Details: call.Details{Items: items}, Run: run}
 				if items > 0 {
 					job.Arguments = values(t, []any{[]any{}}, map[string]any{})
 				}
@@ -102,9 +103,9 @@ def item(action):
 		c.Modules = []string{"items"}
 		c.MaxIdle = 2
 	}).mustDiscover()
-	pattern := filepath.Join(e.pool.area.dir, "*", "*.items")
+	pattern := filepath.Join(e.pool.area.Dir, "*", "*.items")
 	for _, last := range []string{"return", "return", "exit"} {
-		job := Job{Module: "items", Target: "item", Details: call.Details{Items: 2}, Run: "R1"}
+		job := protocol.Job{Module: "items", Target: "item", Details: call.Details{Items: 2}, Run: "R1"}
 		settings := map[string]any{"type": "dict", "items": []any{"single", true, "seconds", 1000}}
 		job.Arguments = values(t, []any{"first", last}, settings)
 		if h := e.start(job).wait(t); !strings.Contains(string(h.value), "first") {

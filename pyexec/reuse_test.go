@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -33,7 +34,7 @@ func newReuseEngine(t *testing.T, setMode func(*Config)) *engine {
 	return newEngine(t, func(c *Config) { c.Modules, c.MaxIdle = []string{"reuse"}, 4; setMode(c) })
 }
 
-func (e *engine) act(job Job, args ...any) (processState, *testHost) {
+func (e *engine) act(job protocol.Job, args ...any) (processState, *testHost) {
 	e.t.Helper()
 	job.Module, job.Target, job.Arguments = "reuse", "act", values(e.t, args...)
 	h := e.start(job).wait(e.t)
@@ -78,14 +79,14 @@ func reusedProcesses(t *testing.T, setMode func(*Config)) {
 		t.Run(action, func(t *testing.T) {
 			t.Parallel()
 			e := newReuseEngine(t, setMode).mustDiscover()
-			first, _ := e.act(Job{})
-			second, h := e.act(Job{}, action)
+			first, _ := e.act(protocol.Job{})
+			second, h := e.act(protocol.Job{}, action)
 			if second.PID != first.PID && h.res.Error == nil && action != "exit" || !strings.HasPrefix(h.logs[0], "1 call 2") {
 				t.Fatalf("first call: %+v, second call: %+v, %q", first, second, h.logs)
 			}
-			third, _ := e.act(Job{})
+			third, _ := e.act(protocol.Job{})
 			if action == "call" {
-				third, _ = e.act(Job{}) // the other process was the most recently used
+				third, _ = e.act(protocol.Job{}) // the other process was the most recently used
 			}
 			if (third.PID == first.PID) != c.reused || len(third.Files) > 0 || third.Variable != nil || third.Timer != 0 || !third.Handler || third.Note != "none" || third.Number == 0.13436424411240122 {
 				t.Errorf("after %q: %+v", action, third)
@@ -101,7 +102,7 @@ func reusedProcesses(t *testing.T, setMode func(*Config)) {
 func TestLateMessagesForReusedProcesses(t *testing.T) {
 	t.Parallel()
 	e := newReuseEngine(t, func(c *Config) { c.Executor = modePreloaded })
-	first := e.start(Job{Module: "reuse", Target: "act", Arguments: values(t, "wait", []any{0.3})})
+	first := e.start(protocol.Job{Module: "reuse", Target: "act", Arguments: values(t, "wait", []any{0.3})})
 	for first.pid(e.pool) == 0 {
 		time.Sleep(time.Millisecond)
 	}
@@ -110,7 +111,7 @@ func TestLateMessagesForReusedProcesses(t *testing.T) {
 	e.pool.mu.Unlock()
 	e.pool.Extend(first.id, time.Hour)
 	first.wait(t)
-	second := e.start(Job{Module: "reuse", Target: "act", Arguments: values(t, "wait", []any{600})})
+	second := e.start(protocol.Job{Module: "reuse", Target: "act", Arguments: values(t, "wait", []any{600})})
 	for second.pid(e.pool) == 0 || previous.exec.isRunning(previous) {
 		select {
 		case <-second.ended:
@@ -151,7 +152,7 @@ func (e *executor) isRunning(x *execution) bool {
 func TestReusedProcessDiesBetweenCalls(t *testing.T) {
 	t.Parallel()
 	e := newReuseEngine(t, func(c *Config) { c.Executor = modePreloaded })
-	first, h := e.act(Job{})
+	first, h := e.act(protocol.Job{})
 	if first.PID == 0 { // pid 0 would stop this process
 		t.Fatalf("%+v", h.res)
 	}
@@ -165,7 +166,7 @@ func TestReusedProcessDiesBetweenCalls(t *testing.T) {
 		}
 		stopped = strings.Contains(string(stat), ") T ")
 	}
-	h = e.start(Job{Module: "reuse", Target: "act"})
+	h = e.start(protocol.Job{Module: "reuse", Target: "act"})
 	for h.pid(e.pool) != first.PID {
 		time.Sleep(time.Millisecond)
 	}
@@ -183,16 +184,16 @@ func TestReusedProcessDiesBetweenCalls(t *testing.T) {
 func TestProcessSharingRules(t *testing.T) {
 	t.Parallel()
 	e := newReuseEngine(t, func(c *Config) { c.Executor = modePreloaded })
-	secret := func(value string) Job { return Job{Secrets: map[string]string{"SECRET": value}} }
+	secret := func(value string) protocol.Job { return protocol.Job{Secrets: map[string]string{"SECRET": value}} }
 	first, _ := e.act(secret("a"))
 	other, _ := e.act(secret("b"))
-	noSecret, _ := e.act(Job{})
+	noSecret, _ := e.act(protocol.Job{})
 	repeated, _ := e.act(secret("a"))
 	if first.PID == other.PID || noSecret.PID == first.PID || noSecret.PID == other.PID || noSecret.Secret != nil || repeated.PID != first.PID || *repeated.Secret != "a" {
 		t.Errorf("%+v %+v %+v %+v", first, other, noSecret, repeated)
 	}
 	pid := func(target string) string {
-		return string(e.start(Job{Module: "reuse", Target: target}).wait(t).value)
+		return string(e.start(protocol.Job{Module: "reuse", Target: target}).wait(t).value)
 	}
 	if a, b, c, d := pid("max_three_calls"), pid("max_three_calls"), pid("max_three_calls"), pid("max_three_calls"); a != b || b != c || c == d {
 		t.Errorf("three calls: %s %s %s %s", a, b, c, d)
@@ -221,7 +222,7 @@ func TestIdleProcessesExit(t *testing.T) {
 		c.Path, c.Modules, c.MaxIdle, c.Executor = []string{dir}, []string{"reusable"}, 2, modePreloaded
 	}, func(p *Pool) { p.idleTimeout = time.Second })
 	call := func(secret string) int {
-		n, _ := strconv.Atoi(string(e.start(Job{Module: "reusable", Target: "pid", Secrets: map[string]string{"S": secret}}).wait(t).value))
+		n, _ := strconv.Atoi(string(e.start(protocol.Job{Module: "reusable", Target: "pid", Secrets: map[string]string{"S": secret}}).wait(t).value))
 		return n
 	}
 	waitExited := func(pid int) {
@@ -255,7 +256,7 @@ func TestExcessIdleProcesses(t *testing.T) {
 			c.Path, c.Modules, c.MaxIdle, c.Executor = []string{dir}, []string{"m"}, 1, modePreloaded
 		}, func(p *Pool) { p.excessIdleTimeout = timeout })
 		call := func(secret string) int {
-			n, _ := strconv.Atoi(string(e.start(Job{Module: "m", Target: "pid", Secrets: map[string]string{"S": secret}}).wait(t).value))
+			n, _ := strconv.Atoi(string(e.start(protocol.Job{Module: "m", Target: "pid", Secrets: map[string]string{"S": secret}}).wait(t).value))
 			return n
 		}
 		oldest, older, newest := call("a"), call("b"), call("c")

@@ -3,6 +3,8 @@ package pyexec
 import (
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 const trackerModule = `
@@ -34,7 +36,7 @@ func TestResourceTrackerIsNoLeftover(t *testing.T) {
 		}).mustDiscover()
 		for i, want := range []string{"1", "2", "3", "1"} {
 			leavesProcess := i == 2
-			h := e.expect(Job{Module: "m", Target: "count", Arguments: values(t, leavesProcess)}, want)
+			h := e.expect(protocol.Job{Module: "m", Target: "count", Arguments: values(t, leavesProcess)}, want)
 			logs := strings.Join(h.logs, "\n")
 			if strings.Contains(logs, "left processes running") != leavesProcess || strings.Contains(logs, "tracker") {
 				t.Errorf("call %d logged %q", i+1, logs)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -60,7 +61,7 @@ func TestArgumentFromFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	ref := []json.RawMessage{[]byte(`["execution","R:7:1","m","t"]`)}
-	h := e.start(Job{Target: "echo", Arguments: []Value{{Type: "file", Format: "json", Path: file, References: ref}}}).wait(t)
+	h := e.start(protocol.Job{Target: "echo", Arguments: []protocol.Value{{Type: "file", Format: "json", Path: file, References: ref}}}).wait(t)
 	if h.res.Error != nil {
 		t.Fatalf("%+v", h.res.Error)
 	}
@@ -112,7 +113,7 @@ func TestVectors(t *testing.T) {
 	dir := t.TempDir()
 	// Use a single list, because otherwise each value would need its own process.
 	var values, references []string
-	arg := Value{Type: "inline", Format: "json"}
+	arg := protocol.Value{Type: "inline", Format: "json"}
 	for _, v := range vectors {
 		value := compact(t, v.Value)
 		for i, ref := range v.References {
@@ -125,7 +126,7 @@ func TestVectors(t *testing.T) {
 	}
 	want := "[" + strings.Join(values, ",") + "]"
 	arg.Value = json.RawMessage(want)
-	h := e.start(Job{Target: "echo", Arguments: []Value{arg}}).wait(t)
+	h := e.start(protocol.Job{Target: "echo", Arguments: []protocol.Value{arg}}).wait(t)
 	if h.res.Error != nil {
 		t.Fatalf("%+v", h.res.Error)
 	}

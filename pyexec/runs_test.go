@@ -1,15 +1,21 @@
 package pyexec
 
-import "testing"
+import (
+	"testing"
 
-func (h *testHost) RevokeTasks(_ RevokeRequest, reply func(error)) { reply(nil) }
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
+)
 
-func (h *testHost) InspectCelery(_ InspectCeleryRequest, reply func(any, error)) { reply(nil, nil) }
+func (h *testHost) RevokeTasks(_ protocol.RevokeRequest, reply func(error)) { reply(nil) }
 
-func (h *testHost) PurgeCeleryQueue(_ PurgeRequest, reply func(any, error)) { reply(nil, nil) }
+func (h *testHost) InspectCelery(_ protocol.InspectCeleryRequest, reply func(any, error)) {
+	reply(nil, nil)
+}
 
-func (h *testHost) StartRun(_ StartRunRequest, reply func(string, error)) { reply("R", nil) }
-func (h *testHost) Workspace() string                                     { return "default" }
+func (h *testHost) PurgeCeleryQueue(_ protocol.PurgeRequest, reply func(any, error)) { reply(nil, nil) }
+
+func (h *testHost) StartRun(_ protocol.StartRunRequest, reply func(string, error)) { reply("R", nil) }
+func (h *testHost) Workspace() string                                              { return "default" }
 
 // An execution gets the name of its workspace and the ID of the run that it starts.
 func TestStartRunReturnsTheRun(t *testing.T) {
@@ -23,5 +29,5 @@ def enqueue():
     return _jobs.current_workspace() + " " + _jobs.start(_jobs.Job("shop", "ship", [7]), "key")
 `})
 	e := newEngine(t, func(c *Config) { c.Path, c.Modules = []string{dir}, []string{"jobs"} })
-	e.expect(Job{Module: "jobs", Target: "enqueue"}, `"default R"`)
+	e.expect(protocol.Job{Module: "jobs", Target: "enqueue"}, `"default R"`)
 }

@@ -2,17 +2,6 @@ package pyexec
 
 import "fmt"
 
-// SentCode is the code of a job whose target was sent by a client instead of being defined in one
-// of the pool's modules (sdk/coflux/_runtime/_sent_code/_sent.py).
-type SentCode struct {
-	// Program holds the target and the client's local modules.
-	Program Value
-	// Target holds the options that the pool would otherwise find in the target's manifest.
-	Target Target
-	// ProcessGroup identifies the jobs that may share a process.
-	ProcessGroup string
-}
-
 // sentCallsPerProcess is the number of calls of sent code that may share a process.
 const sentCallsPerProcess = 10_000
 

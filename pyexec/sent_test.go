@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // The tests in sdk/tests/connect run sent code in real processes.
@@ -11,7 +12,7 @@ func TestSentJobsShareProcessesByGroup(t *testing.T) {
 	t.Parallel()
 	pool, baseCodebase := &Pool{cfg: Config{MaxIdle: 4}}, &codebase{}
 	keyOf := func(change func(*execution)) reuseKey {
-		x := &execution{codebase: baseCodebase, job: Job{Run: "R1", Module: "__main__", Target: "f", Sent: &SentCode{ProcessGroup: "a"}}}
+		x := &execution{codebase: baseCodebase, job: protocol.Job{Run: "R1", Module: "__main__", Target: "f", Sent: &protocol.SentCode{ProcessGroup: "a"}}}
 		change(x)
 		return pool.reuseKeyOf(x, &x.job.Sent.Target)
 	}

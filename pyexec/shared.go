@@ -12,8 +12,10 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/stack"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 )
 
 // sharedProcess is a process that runs the calls of a target with share_process concurrently
@@ -93,8 +95,8 @@ func (s *sharedProcess) start(x *execution) {
 	s.started++
 	s.retired = s.retired || s.exited || s.started == x.kind.maxCalls || time.Since(s.history.firstCallAt) > maxProcessAge
 	c := &sharedCall{process: s, number: s.started}
-	name := p.area.unguessableName(fmt.Sprintf("%s-%d-values", s.name, c.number))
-	e := &executor{server: s.server, work: s.work, temp: s.temp, valuesDir: filepath.Join(p.area.dir, name), host: s}
+	name := p.area.UnguessableName(fmt.Sprintf("%s-%d-values", s.name, c.number))
+	e := &executor{server: s.server, work: s.work, temp: s.temp, valuesDir: filepath.Join(p.area.Dir, name), host: s}
 	c.guest = newGuest(x, e, c.send)
 	e.proc, e.replies.jobSink = c, c.sendJob
 	e.tryReuse = func(*execution, leftovers) bool { return true } // its exit follows its result
@@ -275,7 +277,7 @@ func (s *sharedProcess) outputOwner() *execution {
 	if x == nil || !s.hasSecretValue.Load() {
 		return x
 	}
-	x.call(func(h Caller) {
+	x.call(func(h protocol.Caller) {
 		h.WarnOnce(sharedOutputPrefix + "the output of subprocesses and threads is not logged, because a call in this process has received a value with a secret")
 	})
 	return nil
@@ -283,15 +285,15 @@ func (s *sharedProcess) outputOwner() *execution {
 
 // warnIfFilesAreLeft replaces a process whose working directory has files. x.mu must be held.
 func (s *sharedProcess) warnIfFilesAreLeft(x *execution) {
-	if s.work.isCleanSince(s.history.firstCallAt) {
+	if s.work.IsCleanSince(s.history.firstCallAt) {
 		return
 	}
-	var leftover leftoverFiles
-	_ = confine.AsOwner(s.work.path, func() error {
-		leftover = findLeftoverFiles(s.work.path, map[string]bool{})
+	var leftover workdir.Leftovers
+	_ = confine.AsOwner(s.work.Path, func() error {
+		leftover = workdir.FindLeftovers(s.work.Path, map[string]bool{})
 		return nil
 	})
-	if leftover.count == 0 {
+	if leftover.Count == 0 {
 		return
 	}
 	s.pool.mu.Lock()

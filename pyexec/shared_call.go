@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -48,7 +49,7 @@ func (c *sharedCall) send(line []byte) {
 }
 
 // end ends the execution of a call that has been removed from its process.
-func (c *sharedCall) end(result Result) {
+func (c *sharedCall) end(result protocol.Result) {
 	c.close()
 	c.execution.end(result)
 	c.executor.removeFiles(func() {})
@@ -61,14 +62,14 @@ func (c *sharedCall) withdraw() {
 		return
 	}
 	if x.finished() || x.timedOut.Load() {
-		c.end(Result{Timeout: true})
+		c.end(protocol.Result{Timeout: true})
 		return
 	}
 	c.close()
 	x.mu.Lock()
 	x.stopTimer()
 	x.mu.Unlock()
-	x.pool.requeue(x, Result{})
+	x.pool.requeue(x, protocol.Result{})
 	c.executor.removeFiles(func() {})
 }
 

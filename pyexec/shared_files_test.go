@@ -7,12 +7,13 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 )
 
 func TestSharedFileOutlivesAResultThatPointsToIt(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	e := &executor{pool: &Pool{area: area{dir: dir}}}
+	e := &executor{pool: &Pool{area: workdir.Area{Dir: dir}}}
 	stored := filepath.Join(dir, "stored")
 	if err := os.WriteFile(stored, nil, 0o400); err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -20,7 +21,7 @@ func newSharingEngine(t *testing.T, setMode func(*Config)) *engine {
 	return newEngine(t, func(c *Config) { c.Modules, c.MaxIdle, c.KillGrace = []string{"sharing"}, 4, time.Second; setMode(c) }).mustDiscover()
 }
 
-func (e *engine) share(job Job, action string, args ...any) *testHost {
+func (e *engine) share(job protocol.Job, action string, args ...any) *testHost {
 	job.Module, job.Target, job.MayShare, job.Arguments = "sharing", "act", true, values(e.t, action, append([]any{}, args...))
 	return e.start(job)
 }
@@ -53,10 +54,10 @@ func callsShareProcesses(t *testing.T, setMode func(*Config)) {
 	path, release := barrier(t)
 	var hosts []*testHost
 	for range 9 {
-		hosts = append(hosts, e.share(Job{}, "hold", path))
+		hosts = append(hosts, e.share(protocol.Job{}, "hold", path))
 	}
-	secret := e.share(Job{Secrets: map[string]string{"KEY": "x"}}, "hold", path)
-	own := e.start(Job{Module: "sharing", Target: "act", Arguments: values(t, "hold", []any{path})})
+	secret := e.share(protocol.Job{Secrets: map[string]string{"KEY": "x"}}, "hold", path)
+	own := e.start(protocol.Job{Module: "sharing", Target: "act", Arguments: values(t, "hold", []any{path})})
 	calls := map[int]int{}
 	for _, h := range hosts {
 		calls[h.readyPID(t)]++
@@ -72,7 +73,7 @@ func callsShareProcesses(t *testing.T, setMode func(*Config)) {
 		h.expectHeld(t)
 	}
 	var pid int
-	if fmt.Sscan(string(e.share(Job{}, "pid").wait(t).value), &pid); calls[pid] == 0 {
+	if fmt.Sscan(string(e.share(protocol.Job{}, "pid").wait(t).value), &pid); calls[pid] == 0 {
 		t.Errorf("a later call got the new process %d", pid)
 	}
 }
@@ -84,7 +85,7 @@ func TestOutcomesOfSharedCalls(t *testing.T) {
 	for _, c := range []struct {
 		action       string
 		args         []any
-		job          Job
+		job          protocol.Job
 		summary, log string
 	}{
 		{action: "fail", summary: "builtins.ValueError no sharing.py:act sharing.py:fail$"},
@@ -97,14 +98,14 @@ func TestOutcomesOfSharedCalls(t *testing.T) {
 		{action: "collect_files", summary: "result.txt is in the working directory"},
 		{action: "read_state", summary: "State may have to wait"},
 		{action: "change_directory", summary: "null", log: "has changed the working directory"},
-		{action: "read_clock", job: Job{History: &History{}}, summary: `now\(\) cannot be replayed: act has share_process`},
-		{action: "call", job: Job{History: &History{}}, summary: `\[2,4,true\]`},
-		{action: "call", job: Job{History: &History{Strict: true}}, summary: "a strict run cannot replay its calls"},
-		{action: "pid", job: Job{History: &History{Strict: true}}, summary: `terminated \d+`},
-		{action: "block", job: Job{Timeout: 100 * time.Millisecond}, summary: "timeout", log: `sharing.py, line \d+ has blocked the event loop.*,unwound$`},
+		{action: "read_clock", job: protocol.Job{History: &protocol.History{}}, summary: `now\(\) cannot be replayed: act has share_process`},
+		{action: "call", job: protocol.Job{History: &protocol.History{}}, summary: `\[2,4,true\]`},
+		{action: "call", job: protocol.Job{History: &protocol.History{Strict: true}}, summary: "a strict run cannot replay its calls"},
+		{action: "pid", job: protocol.Job{History: &protocol.History{Strict: true}}, summary: `terminated \d+`},
+		{action: "block", job: protocol.Job{Timeout: 100 * time.Millisecond}, summary: "timeout", log: `sharing.py, line \d+ has blocked the event loop.*,unwound$`},
 	} {
 		path, release := barrier(t)
-		neighbor := e.share(Job{}, "hold", path)
+		neighbor := e.share(protocol.Job{}, "hold", path)
 		neighbor.readyPID(t)
 		h := e.share(c.job, c.action, c.args...).wait(t)
 		if !regexp.MustCompile(c.summary).MatchString(h.summary()) || !regexp.MustCompile(c.log).MatchString(h.printed()) {
@@ -113,19 +114,19 @@ func TestOutcomesOfSharedCalls(t *testing.T) {
 		release()
 		neighbor.expectHeld(t)
 	}
-	e.share(Job{}, "call_from_plain_thread").expectEnd(t, "terminated [true,true,true]", `\[shared process\] from a thread`)
-	e.share(Job{}, "run_program").expectEnd(t, "terminated null", `\[shared process\] from a program`)
-	e.share(Job{}, "leave_output_redirected").expectEnd(t, "terminated null", ".* has replaced sys.stdout .*")
-	canceller := e.share(Job{}, "cancel_new_tasks", 1)
+	e.share(protocol.Job{}, "call_from_plain_thread").expectEnd(t, "terminated [true,true,true]", `\[shared process\] from a thread`)
+	e.share(protocol.Job{}, "run_program").expectEnd(t, "terminated null", `\[shared process\] from a program`)
+	e.share(protocol.Job{}, "leave_output_redirected").expectEnd(t, "terminated null", ".* has replaced sys.stdout .*")
+	canceller := e.share(protocol.Job{}, "cancel_new_tasks", 1)
 	canceller.readyPID(t)
-	e.share(Job{}, "hold", "/missing").wait(t)
+	e.share(protocol.Job{}, "hold", "/missing").wait(t)
 	e.pool.Interrupt(canceller.id)
 	canceller.wait(t)
 	secret := values(t, "run_program", []any{})
 	secret[0].Secret = true
-	e.start(Job{Module: "sharing", Target: "act", MayShare: true, Arguments: secret}).expectEnd(t, "terminated null", ".* is not logged, .*")
-	first := e.share(Job{}, "write_file").wait(t)
-	if next := e.share(Job{}, "pid").wait(t); !strings.Contains(first.printed(), "overwrite each other's files") || next.summary() == first.summary() || next.printed() != "" {
+	e.start(protocol.Job{Module: "sharing", Target: "act", MayShare: true, Arguments: secret}).expectEnd(t, "terminated null", ".* is not logged, .*")
+	first := e.share(protocol.Job{}, "write_file").wait(t)
+	if next := e.share(protocol.Job{}, "pid").wait(t); !strings.Contains(first.printed(), "overwrite each other's files") || next.summary() == first.summary() || next.printed() != "" {
 		t.Errorf("a call left a file in %s with the output %q, and the next ran in %s", first.summary(), first.printed(), next.summary())
 	}
 }
@@ -134,15 +135,15 @@ func TestBackgroundTaskLogsToItsCall(t *testing.T) {
 	t.Parallel()
 	e := newSharingEngine(t, func(*Config) {})
 	path, release := barrier(t)
-	neighbor := e.share(Job{}, "hold", path)
+	neighbor := e.share(protocol.Job{}, "hold", path)
 	neighbor.readyPID(t)
-	h := e.share(Job{}, "start_background_task").wait(t)
-	e.share(Job{}, "finish_background_task").expectEnd(t, "terminated null", "")
+	h := e.share(protocol.Job{}, "start_background_task").wait(t)
+	e.share(protocol.Job{}, "finish_background_task").expectEnd(t, "terminated null", "")
 	e.pool.mu.Lock()
 	process := e.pool.shared[0]
 	e.pool.mu.Unlock()
 	waitUntil(t, "the release of the call", func() bool {
-		if text := e.share(Job{}, "collect_garbage").wait(t).printed(); strings.Contains(text, "late") {
+		if text := e.share(protocol.Job{}, "collect_garbage").wait(t).printed(); strings.Contains(text, "late") {
 			t.Errorf("another call has logged %q", text)
 		}
 		_, isKept := process.ended.Load(h.id)
@@ -150,10 +151,10 @@ func TestBackgroundTaskLogsToItsCall(t *testing.T) {
 	})
 	h.expectEnd(t, "terminated null", "late line,Task exception was never retrieved.*late error.*")
 
-	h = e.share(Job{}, "start_background_task").wait(t)
+	h = e.share(protocol.Job{}, "start_background_task").wait(t)
 	secret := values(t, "finish_background_task", []any{})
 	secret[0].Secret = true
-	e.start(Job{Module: "sharing", Target: "act", MayShare: true, Arguments: secret}).wait(t)
+	e.start(protocol.Job{Module: "sharing", Target: "act", MayShare: true, Arguments: secret}).wait(t)
 	h.expectEnd(t, "terminated null", "the output of .* with a secret")
 	release()
 	neighbor.expectHeld(t)
@@ -165,13 +166,13 @@ func TestSharedCallsThatWriteOneFile(t *testing.T) {
 	path, release := barrier(t)
 	var hosts []*testHost
 	for _, name := range []string{"same.txt", "same.txt", "other.txt"} {
-		hosts = append(hosts, e.share(Job{}, "write_temporary_files", name, path).awaitPrinted(t, "ready"))
+		hosts = append(hosts, e.share(protocol.Job{}, "write_temporary_files", name, path).awaitPrinted(t, "ready"))
 	}
 	release()
 	for _, h := range hosts[:2] {
 		h.expectEnd(t, `terminated "imported"`, ".*have written the same file, same.txt, .*")
 	}
-	for _, h := range []*testHost{hosts[2], e.share(Job{}, "write_temporary_files", "same.txt", path)} {
+	for _, h := range []*testHost{hosts[2], e.share(protocol.Job{}, "write_temporary_files", "same.txt", path)} {
 		if text := h.wait(t).printed(); strings.Contains(text, "the same file") {
 			t.Errorf("a call without a conflict has logged %q", text)
 		}
@@ -182,18 +183,18 @@ func TestStoppingASharedCall(t *testing.T) {
 	t.Parallel()
 	e := newSharingEngine(t, func(*Config) {})
 	path, release := barrier(t)
-	neighbor := e.share(Job{}, "hold", path)
+	neighbor := e.share(protocol.Job{}, "hold", path)
 	pid := neighbor.readyPID(t)
 
-	h := e.share(Job{}, "hold", path)
+	h := e.share(protocol.Job{}, "hold", path)
 	h.readyPID(t)
 	e.pool.Interrupt(h.id)
 	h.expectEnd(t, "terminated", fmt.Sprintf("ready %d,step cancelled", pid))
-	e.share(Job{Timeout: 200 * time.Millisecond}, "hold", path).expectEnd(t, "terminated timeout", fmt.Sprintf("(ready %d,step cancelled)?", pid))
+	e.share(protocol.Job{Timeout: 200 * time.Millisecond}, "hold", path).expectEnd(t, "terminated timeout", fmt.Sprintf("(ready %d,step cancelled)?", pid))
 
-	h = e.share(Job{}, "ignore_cancellation")
+	h = e.share(protocol.Job{}, "ignore_cancellation")
 	threadPath, releaseThread := barrier(t)
-	threaded := e.share(Job{}, "work_in_thread", threadPath)
+	threaded := e.share(protocol.Job{}, "work_in_thread", threadPath)
 	for _, h := range []*testHost{h, threaded} {
 		h.readyPID(t)
 		e.pool.Interrupt(h.id)
@@ -202,7 +203,7 @@ func TestStoppingASharedCall(t *testing.T) {
 	threaded.awaitPrinted(t, "still running after its grace period")
 	releaseThread()
 	threaded.expectEnd(t, "terminated", ".*,thread ended")
-	if next := e.share(Job{}, "pid").wait(t); string(next.value) == fmt.Sprint(pid) {
+	if next := e.share(protocol.Job{}, "pid").wait(t); string(next.value) == fmt.Sprint(pid) {
 		t.Error("a process with an overdue call took a new one")
 	}
 	release()
@@ -217,9 +218,9 @@ func TestProcessWithABlockedLoopIsKilled(t *testing.T) {
 	e := newSharingEngine(t, func(*Config) {})
 	e.pool.stuckTimeout = 100 * time.Millisecond
 	path, _ := barrier(t)
-	neighbor := e.share(Job{}, "hold", path)
+	neighbor := e.share(protocol.Job{}, "hold", path)
 	neighbor.readyPID(t)
-	h := e.share(Job{}, "hold_interpreter_lock")
+	h := e.share(protocol.Job{}, "hold_interpreter_lock")
 	h.readyPID(t)
 	e.pool.Interrupt(h.id)
 	if h.wait(t); !strings.Contains(neighbor.wait(t).summary(), "blocked for 100ms after execution "+h.id) {
@@ -232,9 +233,9 @@ func TestImmediateCancellations(t *testing.T) {
 	t.Parallel()
 	e := newSharingEngine(t, func(c *Config) { c.KillGrace = time.Hour })
 	path, _ := barrier(t)
-	e.share(Job{}, "hold", path).readyPID(t)
+	e.share(protocol.Job{}, "hold", path).readyPID(t)
 	for range 200 {
-		h := e.share(Job{}, "hold", path)
+		h := e.share(protocol.Job{}, "hold", path)
 		runtime.Gosched()
 		e.pool.Interrupt(h.id)
 		h.wait(t)
@@ -245,16 +246,16 @@ func TestCrashOfASharedProcess(t *testing.T) {
 	t.Parallel()
 	e := newSharingEngine(t, func(*Config) {})
 	path, _ := barrier(t)
-	neighbor := e.share(Job{}, "hold", path)
+	neighbor := e.share(protocol.Job{}, "hold", path)
 	neighbor.readyPID(t)
-	for _, h := range []*testHost{e.share(Job{}, "crash"), neighbor} {
+	for _, h := range []*testHost{e.share(protocol.Job{}, "crash"), neighbor} {
 		if h.wait(t); !h.res.Error.Crashed || !strings.Contains(h.summary(), "(exit status 7). It was shared by 2 calls") {
 			t.Errorf("%s ended as %s", h.id, h.summary())
 		}
 	}
 	// A call that was sent to a dead process has not begun, so it is not lost.
 	var pid int
-	fmt.Sscan(string(e.share(Job{}, "pid").wait(t).value), &pid)
+	fmt.Sscan(string(e.share(protocol.Job{}, "pid").wait(t).value), &pid)
 	syscall.Kill(pid, syscall.SIGSTOP)
 	waitUntil(t, "the stop of every thread", func() bool {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
@@ -263,7 +264,7 @@ func TestCrashOfASharedProcess(t *testing.T) {
 			return !strings.Contains(string(stat), ") T ")
 		})
 	})
-	h := e.share(Job{}, "pid")
+	h := e.share(protocol.Job{}, "pid")
 	syscall.Kill(pid, syscall.SIGKILL)
 	if h.wait(t).res.Error != nil {
 		t.Errorf("after the death of an idle process: %s", h.summary())
@@ -275,7 +276,7 @@ func TestSharedProcessHasTheShortestLease(t *testing.T) {
 	for _, name := range []string{"supervisor", "node", "none"} {
 		e := newSharingEngine(t, func(*Config) {})
 		path, release := barrier(t)
-		long, other := e.share(Job{}, "hold", path), e.share(Job{}, "hold", path)
+		long, other := e.share(protocol.Job{}, "hold", path), e.share(protocol.Job{}, "hold", path)
 		pid := long.readyPID(t)
 		other.readyPID(t)
 		e.pool.Extend(long.id, time.Hour)
@@ -290,7 +291,7 @@ func TestSharedProcessHasTheShortestLease(t *testing.T) {
 		}
 		if name == "none" {
 			waitUntil(t, "the end of the short lease", e.pool.leaseExpired)
-			if h := e.share(Job{}, "pid").wait(t); h.summary() != "lost" {
+			if h := e.share(protocol.Job{}, "pid").wait(t); h.summary() != "lost" {
 				t.Errorf("a call without contact ended as %s", h.summary())
 			}
 			e.pool.mu.Lock()
@@ -320,7 +321,7 @@ func TestSharedCallsEndOnce(t *testing.T) {
 		} else if n < 4 {
 			action, args = "hold", []any{path}
 		}
-		hosts = append(hosts, e.share(Job{Timeout: time.Duration(random.IntN(2)*random.IntN(50)) * time.Millisecond}, action, args...))
+		hosts = append(hosts, e.share(protocol.Job{Timeout: time.Duration(random.IntN(2)*random.IntN(50)) * time.Millisecond}, action, args...))
 		switch victim := hosts[len(hosts)-1-random.IntN(min(len(hosts), 3))]; random.IntN(6) {
 		case 0:
 			e.pool.Interrupt(victim.id)

@@ -6,16 +6,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
 // exportTimeout is how long a process has to export its spans before it is terminated. It exceeds
 // the timeout in sdk/coflux/_runtime/_monitoring/_spans.py.
 const exportTimeout = 3 * time.Second
-
-// StrictCaller is a Caller that may kill an execution because it differs from its history. The span
-// of such an execution has an error.
-type StrictCaller interface{ HasDiverged() bool }
 
 // onSpanStarted records that the execution has an OpenTelemetry span, which SIGTERM would lose.
 func onSpanStarted(x *execution, _ int64, _ json.RawMessage) error {
@@ -47,7 +44,7 @@ func (e *executor) terminateAfterExport(x *execution) {
 		e.terminate()
 		return
 	}
-	caller, ok := x.host.(StrictCaller)
+	caller, ok := x.host.(protocol.StrictCaller)
 	proc.ExportSpans(ok && caller.HasDiverged())
 	time.AfterFunc(exportTimeout, *terminate)
 }

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // A process in its own session that is in the middle of an exec, so that its marker and its
@@ -26,7 +28,7 @@ func TestStraysKilledDuringExec(t *testing.T) {
 		wg.Go(func() {
 			for i := range 200 {
 				file := filepath.Join(dir, fmt.Sprint(w, "-", i))
-				e.start(Job{Target: "crash_with_orphan", Arguments: values(t, file)}).wait(t)
+				e.start(protocol.Job{Target: "crash_with_orphan", Arguments: values(t, file)}).wait(t)
 				text, err := os.ReadFile(file)
 				if err != nil {
 					t.Error(err)
@@ -60,7 +62,7 @@ func testSubprocessesDoNotOutliveExecution(t *testing.T, setMode func(*Config)) 
 			t.Parallel()
 			e := newEngine(t, setMode)
 			file := filepath.Join(t.TempDir(), "pids")
-			job := Job{Target: "start_detached", Arguments: values(t, file, cause)}
+			job := protocol.Job{Target: "start_detached", Arguments: values(t, file, cause)}
 			if cause == "timeout" {
 				job.Timeout = 3 * time.Second
 			}

@@ -5,58 +5,9 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
-
-// StreamRequest opens a stream of values that the execution emits while it runs (stream_register).
-type StreamRequest struct {
-	Position int    `json:"position"`   // sequence number of the request within the execution
-	Buffer   *int64 `json:"buffer"`     // max items ahead of the slowest reader; nil for unlimited
-	Timeout  Millis `json:"timeout_ms"` // max time without a new item; 0 for unlimited
-}
-
-// StreamReply identifies the stream. The next item is numbered Head+1; Head is -1 for an empty
-// stream.
-type StreamReply struct {
-	ID    string `json:"id"`
-	Index int    `json:"index"`
-	Head  int64  `json:"head"`
-}
-
-// ReadRequest subscribes to the items of a stream (stream_subscribe).
-type ReadRequest struct {
-	Subscription int64  `json:"subscription_id"`
-	Stream       string `json:"stream_id"`
-	Prefetch     int64  `json:"prefetch"` // how many items may be sent before they are acknowledged
-	Stride       Stride `json:"stride"`
-}
-
-// Stride selects part of a stream: every Step-th item from Start up to, but excluding, Stop.
-type Stride struct {
-	Start int64  `json:"start"`
-	Stop  *int64 `json:"stop"` // nil means to the end
-	Step  int64  `json:"step"`
-}
-
-// StreamItem is an item with its number.
-type StreamItem struct {
-	Number int64
-	Value  Value
-}
-
-// MarshalJSON encodes the item as a pair.
-func (i StreamItem) MarshalJSON() ([]byte, error) { return json.Marshal([]any{i.Number, i.Value}) }
-
-// Streams is the interface through which a host sends stream messages to a process. After the
-// process has exited, its methods do nothing. They never call the host.
-type Streams interface {
-	// Demand allows the process to produce more items for a stream that it writes. Close makes it
-	// stop.
-	Demand(index int, items int64)
-	Close(index int, reason string)
-	// Items delivers the next items to a reader. Closed signals that no more follow.
-	Items(subscription int64, items []StreamItem) error
-	Closed(subscription int64, reason string, e *Error)
-}
 
 // streamWriter implements Streams by writing protocol lines to a process.
 type streamWriter struct{ execution *execution }
@@ -70,7 +21,7 @@ func (s streamWriter) Close(index int, reason string) {
 	s.execution.streams.markClosed(s.execution, index)
 }
 
-func (s streamWriter) Items(subscription int64, items []StreamItem) error {
+func (s streamWriter) Items(subscription int64, items []protocol.StreamItem) error {
 	for i := range items {
 		var err error
 		if items[i].Value, err = s.execution.exec.deliverValue(items[i].Value); err != nil {
@@ -81,13 +32,13 @@ func (s streamWriter) Items(subscription int64, items []StreamItem) error {
 	return nil
 }
 
-func (s streamWriter) Closed(subscription int64, reason string, e *Error) {
+func (s streamWriter) Closed(subscription int64, reason string, e *protocol.Error) {
 	var wire any
 	if e != nil {
 		wire = struct {
 			errorWire
-			Frames []Frame `json:"frames"`
-		}{errorWire{Type: e.Type, Message: e.Message, Traceback: formatTraceback(e.Frames), Pickled: e.Pickled, Location: e.Location}, e.Frames}
+			Frames []protocol.Frame `json:"frames"`
+		}{errorWire{Type: e.Type, Message: e.Message, Traceback: protocol.FormatTraceback(e.Frames), Pickled: e.Pickled, Location: e.Location}, e.Frames}
 	}
 	s.send("stream_closed", map[string]any{"subscription_id": subscription, "reason": reason, "error": wire})
 }
@@ -128,10 +79,11 @@ func (o *openStreams) anyOpen() bool {
 
 // outlivesResult reports whether the process keeps running after its result because it has streams
 // to write.
-func (o *openStreams) outlivesResult(r Result) bool {
+func (o *openStreams) outlivesResult(r protocol.Result, linger time.Duration) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.draining, o.linger = r.Error == nil && len(o.open) > 0, r.linger
+	o.draining = r.Error == nil && len(o.open) > 0
+	o.linger = linger
 	return o.draining
 }
 
@@ -146,16 +98,16 @@ func (o *openStreams) markClosed(x *execution, index int) {
 }
 
 func onStreamOpen(x *execution, id int64, params json.RawMessage) error {
-	var req StreamRequest
-	if err := parse(params, &req); err != nil {
+	var req protocol.StreamRequest
+	if err := protocol.Parse(params, &req); err != nil {
 		return err
 	}
 	if req.Buffer != nil && *req.Buffer < 0 || req.Timeout < 0 {
-		return &RequestError{Code: "stream_error", Message: "a stream's buffer and timeout must not be negative"}
+		return &protocol.RequestError{Code: "stream_error", Message: "a stream's buffer and timeout must not be negative"}
 	}
 	slot := x.exec.replies.unordered(id, "stream_error")
-	x.call(func(h Caller) {
-		h.OpenStream(req, streamWriter{x}, func(r StreamReply, err error) {
+	x.call(func(h protocol.Caller) {
+		h.OpenStream(req, streamWriter{x}, func(r protocol.StreamReply, err error) {
 			if err == nil {
 				x.streams.markOpen(r.Index)
 			}
@@ -167,41 +119,41 @@ func onStreamOpen(x *execution, id int64, params json.RawMessage) error {
 
 func onStreamItem(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
-		Index    int   `json:"index"`
-		Sequence int64 `json:"sequence"`
-		Value    Value `json:"value"`
+		Index    int            `json:"index"`
+		Sequence int64          `json:"sequence"`
+		Value    protocol.Value `json:"value"`
 	}
-	if err := parse(params, &p); err != nil {
+	if err := protocol.Parse(params, &p); err != nil {
 		return err
 	}
-	x.call(func(h Caller) {
-		h.StreamItem(p.Index, StreamItem{p.Sequence, p.Value}, func() { x.exec.removeValueFiles(p.Value) })
+	x.call(func(h protocol.Caller) {
+		h.StreamItem(p.Index, protocol.StreamItem{p.Sequence, p.Value}, func() { x.exec.removeValueFiles(p.Value) })
 	})
 	return nil
 }
 
 func onStreamClose(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
-		Index int            `json:"index"`
-		Error *exceptionWire `json:"error"`
+		Index int                 `json:"index"`
+		Error *protocol.Exception `json:"error"`
 	}
-	if err := parse(params, &p); err != nil {
+	if err := protocol.Parse(params, &p); err != nil {
 		return err
 	}
-	x.call(func(h Caller) { h.CloseStream(p.Index, p.Error.toError()) })
+	x.call(func(h protocol.Caller) { h.CloseStream(p.Index, p.Error.ToError()) })
 	x.streams.markClosed(x, p.Index)
 	return nil
 }
 
 func onStreamRead(x *execution, _ int64, params json.RawMessage) error {
-	req := ReadRequest{Prefetch: 16, Stride: Stride{Step: 1}}
-	if err := parse(params, &req); err != nil {
+	req := protocol.ReadRequest{Prefetch: 16, Stride: protocol.Stride{Step: 1}}
+	if err := protocol.Parse(params, &req); err != nil {
 		return err
 	}
 	if req.Prefetch < 1 || req.Stride.Start < 0 || req.Stride.Step < 1 {
 		return fmt.Errorf("a stream slice must have a start of at least 0 and a step of at least 1, not %+v", req.Stride)
 	}
-	x.call(func(h Caller) { h.ReadStream(req, streamWriter{x}) })
+	x.call(func(h protocol.Caller) { h.ReadStream(req, streamWriter{x}) })
 	return nil
 }
 
@@ -210,10 +162,10 @@ func onStreamAck(x *execution, _ int64, params json.RawMessage) error {
 		Subscription int64 `json:"subscription_id"`
 		Sequence     int64 `json:"sequence"`
 	}
-	if err := parse(params, &p); err != nil {
+	if err := protocol.Parse(params, &p); err != nil {
 		return err
 	}
-	x.call(func(h Caller) { h.AckStream(p.Subscription, p.Sequence) })
+	x.call(func(h protocol.Caller) { h.AckStream(p.Subscription, p.Sequence) })
 	return nil
 }
 
@@ -221,9 +173,9 @@ func onStreamUnsubscribe(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
 		Subscription int64 `json:"subscription_id"`
 	}
-	if err := parse(params, &p); err != nil {
+	if err := protocol.Parse(params, &p); err != nil {
 		return err
 	}
-	x.call(func(h Caller) { h.UnsubscribeStream(p.Subscription) })
+	x.call(func(h protocol.Caller) { h.UnsubscribeStream(p.Subscription) })
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/hashicorp/go-hclog"
 )
@@ -58,7 +59,7 @@ func helperMain(args string) {
 		time.Sleep(time.Millisecond)
 	}
 	arg, _ := json.Marshal(filepath.Join(scratch, "pids"))
-	e.start(Job{Target: "spawn_children", Arguments: []Value{Inline(arg)}})
+	e.start(protocol.Job{Target: "spawn_children", Arguments: []protocol.Value{protocol.Inline(arg)}})
 	for {
 		if lease > 0 {
 			p.AliveUntil(supervisor.Boottime() + int64(lease)*int64(time.Millisecond))
@@ -206,7 +207,7 @@ func fenceAndRevive(t *testing.T, setMode func(*Config)) {
 			// not block anything.
 			e.pool.SetPeers([]supervisor.DeathReport{{Network: "tcp", Address: "127.0.0.1:1", Data: []byte("gone\n")}})
 			file := filepath.Join(t.TempDir(), "pids")
-			h := e.start(Job{Target: "spawn_children", Arguments: values(t, file)})
+			h := e.start(protocol.Job{Target: "spawn_children", Arguments: values(t, file)})
 			pids := waitPids(t, file)
 			fence(e.pool)
 			if h.wait(t).summary() != "lost" {
@@ -215,7 +216,7 @@ func fenceAndRevive(t *testing.T, setMode func(*Config)) {
 			if _, ok := waitAllExited(pids, 10*time.Second); !ok {
 				t.Error("the execution was reported lost, but its processes are still alive")
 			}
-			refused := Result{}
+			refused := protocol.Result{}
 			for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline) && refused.Error == nil; {
 				if o := e.run("sleep", 0.05); o.endState == "refused" {
 					refused = *o.res
@@ -241,7 +242,7 @@ func fenceAndRevive(t *testing.T, setMode func(*Config)) {
 func TestLeaseIsRenewed(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, nil)
-	h := e.start(Job{Target: "sleep", Arguments: values(t, 0.6)})
+	h := e.start(protocol.Job{Target: "sleep", Arguments: values(t, 0.6)})
 	e.pool.AliveUntil(supervisor.Boottime() + int64(300*time.Millisecond))
 	syscall.Kill(e.pool.supervisor.PID(), syscall.SIGSTOP)
 	e.pool.AliveUntil(supervisor.Boottime() + int64(time.Hour))
@@ -256,11 +257,11 @@ func TestStop(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, nil)
 	file := filepath.Join(t.TempDir(), "pids")
-	h := e.start(Job{Target: "spawn_children", Arguments: values(t, file)})
+	h := e.start(protocol.Job{Target: "spawn_children", Arguments: values(t, file)})
 	pids := waitPids(t, file)
 	var all []*testHost
 	for range 20 {
-		all = append(all, e.start(Job{Target: "noop"}))
+		all = append(all, e.start(protocol.Job{Target: "noop"}))
 	}
 	for range 2 {
 		if err := e.pool.Stop(context.Background()); err != nil {
@@ -280,7 +281,7 @@ func TestStop(t *testing.T) {
 			t.Errorf("process %d is alive", pid)
 		}
 	}
-	if err := e.pool.Run(Job{}, h); err != ErrStopped {
+	if err := e.pool.Run(protocol.Job{}, h); err != ErrStopped {
 		t.Error(err)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 func TestTakenModuleNames(t *testing.T) {
@@ -35,7 +37,7 @@ func TestTakenModuleNames(t *testing.T) {
 			t.Errorf("%s: %q", m.Name, m.Error)
 		}
 		if !isTaken[m.Name] {
-			e.expect(Job{Module: m.Name, Target: "t"}, "1")
+			e.expect(protocol.Job{Module: m.Name, Target: "t"}, "1")
 		}
 	}
 }

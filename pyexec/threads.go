@@ -7,7 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -46,14 +48,14 @@ func NewThreads(cfg ThreadsConfig) *Threads {
 }
 
 // Run sends a job to the Python process, which starts a thread for it.
-func (ts *Threads) Run(job Job, host Caller) error {
+func (ts *Threads) Run(job protocol.Job, host protocol.Caller) error {
 	dir, err := os.MkdirTemp(ts.cfg.Dir, "x")
 	if err != nil {
 		return err
 	}
 	x := &execution{job: job, host: host, pool: ts.pool, codebase: &ts.pool.codebase, lines: map[int]*partialLine{}, files: map[string]bool{}}
-	e := &executor{server: &forkServer{py: ts.pool.py}, work: workDir{path: filepath.Join(dir, "work")}, valuesDir: filepath.Join(dir, "values")}
-	if err := os.Mkdir(e.work.path, 0o700); err != nil {
+	e := &executor{server: &forkServer{py: ts.pool.py}, work: workdir.Dir{Path: filepath.Join(dir, "work")}, valuesDir: filepath.Join(dir, "values")}
+	if err := os.Mkdir(e.work.Path, 0o700); err != nil {
 		return err
 	}
 	t := newGuest(x, e, func(line []byte) { ts.cfg.Send(job.ExecutionID, line) })

@@ -18,6 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/dircache"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 	"github.com/coflux-mesh/coflux/pyexec/sdk"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 )
 
 // compileScript precompiles the package. Where PYTHONDONTWRITEBYTECODE is set, as in many
@@ -33,7 +34,7 @@ sys.exit(not compileall.compile_dir(sys.argv[1], quiet=2, force=True, invalidati
 func (p *Pool) Cache() *dircache.Cache { return p.cfg.Cache }
 
 // installSDK unpacks and compiles the package, and returns the directory for the search path.
-func installSDK(cfg Config, scratchArea area, p interpreter.Probe) (dir string, err error) {
+func installSDK(cfg Config, scratchArea workdir.Area, p interpreter.Probe) (dir string, err error) {
 	if cfg.SDKDir != "" {
 		sharedSDKMu.Lock()
 		defer sharedSDKMu.Unlock()
@@ -71,7 +72,7 @@ func restoreSDK(cfg Config, p interpreter.Probe) (missed *dircache.Tree, err err
 
 // compileSDK compiles the package once per interpreter version, and again if a compiled file has
 // changed.
-func compileSDK(scratchArea area, dir string, p interpreter.Probe) error {
+func compileSDK(scratchArea workdir.Area, dir string, p interpreter.Probe) error {
 	marker := filepath.Join(dir, "compiled-"+p.Release())
 	recorded, err := os.ReadFile(marker)
 	if err == nil {
@@ -93,14 +94,14 @@ func compileSDK(scratchArea area, dir string, p interpreter.Probe) error {
 // runCompile compiles the package and returns the suffix of the compiled files. If Python runs as
 // another user, it compiles into a separate directory, because that user may be able to modify the
 // interpreter but must not modify the package.
-func runCompile(scratchArea area, dir string, p interpreter.Probe) (suffix string, err error) {
+func runCompile(scratchArea workdir.Area, dir string, p interpreter.Probe) (suffix string, err error) {
 	source := filepath.Join(dir, "coflux")
-	cmd := scratchArea.user.Command(context.Background(), p.Executable, "-S", "-c", compileScript, source)
+	cmd := scratchArea.User.Command(context.Background(), p.Executable, "-S", "-c", compileScript, source)
 	cmd.Env = append(cmd.Env, "PYTHONPATH=") // it may contain a file like json.py
 	cacheDir := ""
-	if scratchArea.user != nil {
-		cacheDir = filepath.Join(scratchArea.dir, scratchArea.unguessableName("compiled"))
-		if err := scratchArea.mkdir(cacheDir); err != nil {
+	if scratchArea.User != nil {
+		cacheDir = filepath.Join(scratchArea.Dir, scratchArea.UnguessableName("compiled"))
+		if err := scratchArea.Mkdir(cacheDir); err != nil {
 			return "", err
 		}
 		defer confine.RemoveTree(cacheDir)
@@ -117,7 +118,7 @@ func runCompile(scratchArea area, dir string, p interpreter.Probe) (suffix strin
 		return suffix, nil
 	}
 	for _, pkg := range sdkPackages() {
-		if err := copyCompiled(scratchArea.user, filepath.Join(cacheDir, dir, pkg), filepath.Join(dir, pkg, "__pycache__"), suffix); err != nil {
+		if err := copyCompiled(scratchArea.User, filepath.Join(cacheDir, dir, pkg), filepath.Join(dir, pkg, "__pycache__"), suffix); err != nil {
 			return "", err
 		}
 	}

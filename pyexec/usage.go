@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -15,22 +16,6 @@ const (
 	// cgroup, which takes a few milliseconds to set up.
 	cgroupAfter = time.Second
 )
-
-// Usage is the resource usage of an execution and all its subprocesses. Sizes are in bytes.
-type Usage struct {
-	CPU           time.Duration
-	Read, Written int64
-	// Memory is the peak memory, or a lower bound unless Exact is set. It is 0 if the process had
-	// already reached that peak in an earlier execution.
-	Memory int64
-	Exact  bool
-	Limit  int64 // memory limit; 0 for none
-	// OOMKilled reports that the kernel OOM-killed one of its processes because the machine ran out
-	// of memory.
-	OOMKilled bool
-	// SlowImport names the module and line of an import that took most of its time, if any.
-	SlowImport string
-}
 
 // reportedUsage is the usage that a process of our SDK reports with its result, see
 // usage_meter in sdk/coflux/_base/_platform.py.
@@ -58,7 +43,7 @@ func (e *executor) confine(x *execution) {
 }
 
 // isQuick reports whether the latest execution of a target was too short for a cgroup.
-func (p *Pool) isQuick(job Job) bool {
+func (p *Pool) isQuick(job protocol.Job) bool {
 	quick, _ := p.quickTargets.Load([2]string{job.Module, job.Target})
 	return quick == true
 }
@@ -84,7 +69,7 @@ func (x *execution) recordUsage(measured supervisor.Usage) {
 	e.history.total = e.history.total.Merge(measured)
 	total, baseline, first := e.history.total, e.history.baseline, e.history.calls == 1
 	e.mu.Unlock()
-	u := Usage{CPU: time.Duration(total.CPU-baseline.CPU) * time.Microsecond, Read: total.Read - baseline.Read, Written: total.Written - baseline.Written,
+	u := protocol.Usage{CPU: time.Duration(total.CPU-baseline.CPU) * time.Microsecond, Read: total.Read - baseline.Read, Written: total.Written - baseline.Written,
 		Limit: x.limits.Memory, OOMKilled: total.OOMKilled && !baseline.OOMKilled}
 	if slow := x.slowImport.Load(); slow != nil {
 		u.SlowImport = *slow
@@ -98,21 +83,8 @@ func (x *execution) recordUsage(measured supervisor.Usage) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.usage = u.after(x.earlierUsage)
+	x.usage = u.After(x.earlierUsage)
 	x.host.ReportUsage(x.usage)
-}
-
-// after returns the usage of two processes that have run one after the other.
-func (u Usage) after(earlier Usage) Usage {
-	u.CPU += earlier.CPU
-	u.Read += earlier.Read
-	u.Written += earlier.Written
-	u.OOMKilled = u.OOMKilled || earlier.OOMKilled
-	if earlier.Memory > u.Memory {
-		u.Memory = earlier.Memory
-		u.Exact = earlier.Exact
-	}
-	return u
 }
 
 // recordExitUsage records the usage reported when the process has exited.

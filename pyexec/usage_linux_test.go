@@ -11,14 +11,15 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"golang.org/x/sys/unix"
 )
 
 // measureUsage runs a target of the "resource_usage" module and returns the usage that the Host had
 // received when the result arrived.
-func (e *engine) measureUsage(t *testing.T, target string, arguments ...any) Usage {
+func (e *engine) measureUsage(t *testing.T, target string, arguments ...any) protocol.Usage {
 	t.Helper()
-	h := e.start(Job{Module: "resource_usage", Target: target, Arguments: values(t, arguments...)})
+	h := e.start(protocol.Job{Module: "resource_usage", Target: target, Arguments: values(t, arguments...)})
 	<-h.resultReady
 	if target != "reused_process" {
 		e.pool.Kill(h.id)
@@ -85,7 +86,7 @@ func TestCgroupWeights(t *testing.T) {
 	if !slices.Contains(strings.Fields(string(controllers)), "cpu") {
 		t.Skip("the cgroup has no CPU controller")
 	}
-	if got := newUsageEngine(t, groups).start(Job{Module: "resource_usage", Target: "cpu_weight"}).wait(t).summary(); got != "terminated 200" {
+	if got := newUsageEngine(t, groups).start(protocol.Job{Module: "resource_usage", Target: "cpu_weight"}).wait(t).summary(); got != "terminated 200" {
 		t.Error(got)
 	}
 }

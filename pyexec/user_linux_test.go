@@ -17,6 +17,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 	"golang.org/x/sys/unix"
 )
 
@@ -119,10 +121,10 @@ func newOtherUserPool(t *testing.T, mode string) otherUserPool {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if leftovers, _ := filepath.Glob(filepath.Join(scratch, areaName, "[xl]*")); len(leftovers) > 0 {
+		if leftovers, _ := filepath.Glob(filepath.Join(scratch, workdir.AreaName, "[xl]*")); len(leftovers) > 0 {
 			t.Errorf("files left behind: %v", leftovers)
 		}
-		if err := confine.RemoveTree(filepath.Join(scratch, areaName, "code")); err != nil { // t.TempDir lacks the permission
+		if err := confine.RemoveTree(filepath.Join(scratch, workdir.AreaName, "code")); err != nil { // t.TempDir lacks the permission
 			t.Error(err)
 		}
 	})
@@ -137,7 +139,7 @@ func newOtherUserPool(t *testing.T, mode string) otherUserPool {
 }
 
 func (o otherUserPool) startHostile(t *testing.T, target string, args ...any) *testHost {
-	return o.start(Job{Module: "hostile", Target: target, Arguments: values(t, args...)})
+	return o.start(protocol.Job{Module: "hostile", Target: target, Arguments: values(t, args...)})
 }
 
 func checkOtherUser(t *testing.T, mode string) {
@@ -164,7 +166,7 @@ func checkOtherUser(t *testing.T, mode string) {
 	for _, cause := range []string{"return", "cancel", "supervisor killed"} {
 		t.Run(cause, func(t *testing.T) {
 			file := filepath.Join(o.dir, "pids of "+cause)
-			h := o.start(Job{Target: "start_detached", Arguments: values(t, file, cause)})
+			h := o.start(protocol.Job{Target: "start_detached", Arguments: values(t, file, cause)})
 			pids := waitPids(t, file)
 			switch cause {
 			case "cancel":
@@ -225,7 +227,7 @@ func checkOtherUserValues(t *testing.T, o otherUserPool) {
 	if err := os.WriteFile(file, text, 0o400); err != nil {
 		t.Fatal(err)
 	}
-	h := o.start(Job{Module: "hostile", Target: "echo", Arguments: []Value{{Type: "file", Format: "json", Path: file}}}).wait(t)
+	h := o.start(protocol.Job{Module: "hostile", Target: "echo", Arguments: []protocol.Value{{Type: "file", Format: "json", Path: file}}}).wait(t)
 	if h.res == nil || h.res.Value == nil || h.res.Value.Type != "file" || string(h.value) != string(text) {
 		t.Errorf("the value was not returned: %+v", h.res)
 	}
@@ -242,7 +244,7 @@ func checkExecutionIsolation(t *testing.T, o otherUserPool) {
 		t.Fatal(err)
 	}
 	scratch := o.pool.cfg.Scratch
-	paths := []string{o.data, secret, scratch, filepath.Join(scratch, "guard.log"), filepath.Join(scratch, areaName), o.pool.temp.Path}
+	paths := []string{o.data, secret, scratch, filepath.Join(scratch, "guard.log"), filepath.Join(scratch, workdir.AreaName), o.pool.temp.Path}
 	pids := append([]int{os.Getpid(), o.pool.supervisor.PID()}, victims...)
 	h := o.startHostile(t, "probe_access", paths, pids).wait(t)
 	var succeeded []string
@@ -253,7 +255,7 @@ func checkExecutionIsolation(t *testing.T, o otherUserPool) {
 	landlock := int(abi) // the version; negative = none
 	for _, action := range succeeded {
 		switch {
-		case strings.HasPrefix(action, "writes into "+filepath.Join(scratch, areaName)), strings.HasPrefix(action, "writes into "+o.pool.temp.Path): // its own file
+		case strings.HasPrefix(action, "writes into "+filepath.Join(scratch, workdir.AreaName)), strings.HasPrefix(action, "writes into "+o.pool.temp.Path): // its own file
 		case strings.HasPrefix(action, "signals") && landlock < 6 && !strings.HasSuffix(action, fmt.Sprint(" ", pids[0])) && !strings.HasSuffix(action, fmt.Sprint(" ", pids[1])):
 		case strings.HasPrefix(action, "sees") && landlock < 2:
 		default:

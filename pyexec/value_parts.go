@@ -10,10 +10,12 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/pyexec/parts"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 )
 
 // deliverValue returns a value in a form that the process can read.
-func (e *executor) deliverValue(v Value) (Value, error) {
+func (e *executor) deliverValue(v protocol.Value) (protocol.Value, error) {
 	if v.Secret && e.host != nil {
 		e.host.hasSecretValue.Store(true)
 	}
@@ -26,10 +28,10 @@ func (e *executor) deliverValue(v Value) (Value, error) {
 
 // joinParts replaces each fragment that has parts with a self-contained pickle. The extras remain:
 // other packages ignore them, and ours needs them for the exact types if it runs as an adapter.
-func (e *executor) joinParts(v Value) (Value, error) {
+func (e *executor) joinParts(v protocol.Value) (protocol.Value, error) {
 	fragments := make([]parts.Fragment, len(v.References))
 	for i, raw := range v.References {
-		f, _ := ParseFragment(raw)
+		f, _ := protocol.ParseFragment(raw)
 		fragments[i] = parts.Fragment{Format: f.Format, Source: f.Path, Metadata: f.Metadata}
 	}
 	v.References = slices.Clone(v.References)
@@ -37,7 +39,7 @@ func (e *executor) joinParts(v Value) (Value, error) {
 		if !parts.NeedsJoin(f.Metadata) {
 			continue
 		}
-		joined := Fragment{Format: f.Format, Metadata: withoutLayout(f.Metadata)}
+		joined := protocol.Fragment{Format: f.Format, Metadata: withoutLayout(f.Metadata)}
 		plan, err := parts.NewPlan(fragments, i)
 		if err == nil {
 			joined.Path, joined.Size, err = e.writeJoined(plan)
@@ -63,7 +65,7 @@ func withoutLayout(metadata []byte) []byte {
 
 // writeJoined writes a joined pickle to a file that is removed with the shared files.
 func (e *executor) writeJoined(plan parts.Plan) (path string, size int64, err error) {
-	path = filepath.Join(e.pool.area.dir, "lent-"+randomName())
+	path = filepath.Join(e.pool.area.Dir, "lent-"+workdir.RandomName())
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o400)
 	if err != nil {
 		return "", 0, err
@@ -71,7 +73,7 @@ func (e *executor) writeJoined(plan parts.Plan) (path string, size int64, err er
 	if err = plan.Write(file, parts.OpenFile); err == nil {
 		size, err = file.Seek(0, io.SeekCurrent)
 	}
-	if err == nil && e.pool.area.user != nil {
+	if err == nil && e.pool.area.User != nil {
 		err = file.Chmod(0o444)
 	}
 	err = errors.Join(err, file.Close())

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // A burst of calls waits for warm processes, but a sustained backlog starts more processes.
@@ -33,7 +35,7 @@ def rendezvous(barrier_dir, count):
 			for i := range c.calls {
 				// No call returns until the count is reached, so the setup time is not measured
 				// yet.
-				calls = append(calls, e.start(Job{Module: "m", Target: "rendezvous", Arguments: values(t, barrierDir, c.processes+1)}))
+				calls = append(calls, e.start(protocol.Job{Module: "m", Target: "rendezvous", Arguments: values(t, barrierDir, c.processes+1)}))
 				if i == 0 {
 					e.pool.mu.Lock()
 					for _, g := range e.pool.warmGroups {

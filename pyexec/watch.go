@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/fsnotify/fsnotify"
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
@@ -30,7 +31,7 @@ const (
 // new executions use the new code, while running ones finish on the code they started with. If the
 // new code is broken, the last good code is still served. Notifications only make it faster: all
 // directories are also scanned once a second.
-func (p *Pool) Watch(ctx context.Context, onDiscovery func(Discovery)) {
+func (p *Pool) Watch(ctx context.Context, onDiscovery func(protocol.Discovery)) {
 	s := &sources{log: p.log, watched: map[string]bool{}, scanned: map[string]string{}, links: map[string]string{}}
 	if w, err := p.newWatcher(); err != nil {
 		s.noWatcherReason = err.Error()

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/fsnotify/fsnotify"
 )
 
@@ -72,10 +73,10 @@ func TestWatchDetectsFileReplacement(t *testing.T) {
 			write(t, filepath.Join(r.dir, "p/sub/deep/late.py"), constantModule("7"))
 			r.waitUntilServed("p.sub.deep.late", "answer", "7")
 			check(os.RemoveAll(filepath.Join(r.dir, "p/sub")))
-			r.waitForDiscovery("no targets in p", func(d Discovery) bool { return d.Modules[1].Error == "" && len(d.Modules[1].Targets) == 0 })
+			r.waitForDiscovery("no targets in p", func(d protocol.Discovery) bool { return d.Modules[1].Error == "" && len(d.Modules[1].Targets) == 0 })
 			// The whole directory is replaced in one step.
 			check(os.Rename(r.dir, r.dir+".old"), os.Mkdir(r.dir, 0o755))
-			r.waitForDiscovery("the import error", func(d Discovery) bool { return strings.Contains(d.Modules[0].Error, "last good code") })
+			r.waitForDiscovery("the import error", func(d protocol.Discovery) bool { return strings.Contains(d.Modules[0].Error, "last good code") })
 			write(t, file, constantModule("8"))
 			write(t, filepath.Join(r.dir, "p/__init__.py"), "")
 			r.waitUntilServed("m", "answer", "8")
@@ -87,12 +88,12 @@ func TestWatchDetectsFileReplacement(t *testing.T) {
 func (r *reloadingEngine) waitUntilServed(module, target, want string) {
 	r.t.Helper()
 	got := ""
-	r.waitForDiscovery(module+"/"+target+" = "+want, func(d Discovery) bool {
-		served := slices.ContainsFunc(d.Modules, func(m Module) bool {
-			return m.Error == "" && slices.ContainsFunc(m.Targets, func(t Target) bool { return t.Module == module && t.Name == target })
+	r.waitForDiscovery(module+"/"+target+" = "+want, func(d protocol.Discovery) bool {
+		served := slices.ContainsFunc(d.Modules, func(m protocol.Module) bool {
+			return m.Error == "" && slices.ContainsFunc(m.Targets, func(t protocol.Target) bool { return t.Module == module && t.Name == target })
 		})
 		if served {
-			got = string(r.start(Job{Module: module, Target: target}).wait(r.t).value)
+			got = string(r.start(protocol.Job{Module: module, Target: target}).wait(r.t).value)
 		}
 		return served && got == want
 	})
@@ -170,10 +171,10 @@ def versions(file):
 	}
 	release("41")
 	e := newEngine(t, func(c *Config) { setMode(c); c.Path, c.Modules = []string{link}, []string{"flow"} })
-	r := &reloadingEngine{t: t, dir: dir, discoveries: make(chan Discovery, 64), engine: e}
+	r := &reloadingEngine{t: t, dir: dir, discoveries: make(chan protocol.Discovery, 64), engine: e}
 	r.watch()
-	r.waitForDiscovery("the first discovery", func(d Discovery) bool { return len(d.Importing) == 0 })
-	waiting := e.start(Job{Module: "flow", Target: "versions", Arguments: values(t, filepath.Join(dir, "go"))})
+	r.waitForDiscovery("the first discovery", func(d protocol.Discovery) bool { return len(d.Importing) == 0 })
+	waiting := e.start(protocol.Job{Module: "flow", Target: "versions", Arguments: values(t, filepath.Join(dir, "go"))})
 	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 		if _, err := os.Stat(filepath.Join(dir, "go.started")); err == nil {
 			break
@@ -183,13 +184,13 @@ def versions(file):
 		}
 	}
 	release("42")
-	r.waitForDiscovery("release 42", func(d Discovery) bool {
-		h := e.start(Job{Module: "flow", Target: "versions", Arguments: values(t, "")}).wait(t)
+	r.waitForDiscovery("release 42", func(d protocol.Discovery) bool {
+		h := e.start(protocol.Job{Module: "flow", Target: "versions", Arguments: values(t, "")}).wait(t)
 		return string(h.value) == `[42,42,42,42,"42"]`
 	})
 	write(t, filepath.Join(dir, "42", "late.py"), "N = 43\n") // the files of the new release are watched
-	r.waitForDiscovery("release 43", func(d Discovery) bool {
-		h := e.start(Job{Module: "flow", Target: "versions", Arguments: values(t, "")}).wait(t)
+	r.waitForDiscovery("release 43", func(d protocol.Discovery) bool {
+		h := e.start(protocol.Job{Module: "flow", Target: "versions", Arguments: values(t, "")}).wait(t)
 		return string(h.value) == `[42,43,42,42,"42"]`
 	})
 	write(t, filepath.Join(dir, "41", "late.py"), "N = 0\n")

@@ -84,65 +84,6 @@ func TestWorkingDirectoriesAfterCrash(t *testing.T) {
 	}
 }
 
-// A directory is not reused if something has written to it since it was released.
-func TestWorkingDirectoryIsRecheckedBeforeReuse(t *testing.T) {
-	t.Parallel()
-	w := workDirs{root: t.TempDir()}
-	a, err := w.take("x1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.put(a)
-	write(t, filepath.Join(a.path, "late"), "")
-	b, err := w.take("x2")
-	if err != nil || b.path == a.path {
-		t.Errorf("%v %v", b, err)
-	}
-	var dirs []workDir
-	for i := range maxSpareDirs + 3 {
-		d, err := w.take("y" + strings.Repeat("i", i))
-		if err != nil {
-			t.Fatal(err)
-		}
-		dirs = append(dirs, d)
-	}
-	for _, d := range dirs {
-		w.put(d)
-	}
-	if kept, _ := filepath.Glob(w.root + "/y*"); len(kept) != maxSpareDirs {
-		t.Errorf("%d spare directories were kept", len(kept))
-	}
-	w.drop()
-	if kept, _ := os.ReadDir(w.root); len(kept) != 1 { // x2 is in use
-		t.Errorf("remaining directories: %v", kept)
-	}
-}
-
-// A directory that has been reused is checked only by its timestamps, which must show a new file.
-func TestReusedWorkingDirectoryIsChecked(t *testing.T) {
-	t.Parallel()
-	w := workDirs{root: t.TempDir()}
-	take := func(name string) workDir {
-		d, err := w.take(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return d
-	}
-	first := take("x1")
-	time.Sleep(2 * kernelTick)
-	w.put(first)
-	reused := take("x2")
-	if reused.path != first.path {
-		t.Fatal("a clean directory was not reused")
-	}
-	write(t, filepath.Join(reused.path, "left"), "")
-	w.put(reused)
-	if _, err := os.Lstat(reused.path); err == nil {
-		t.Error("a modified directory was kept")
-	}
-}
-
 // waitRemoved waits until a file has been removed. The files of an execution are removed
 // asynchronously after it ends.
 func waitRemoved(path string) bool {

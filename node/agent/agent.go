@@ -21,8 +21,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/telemetry/trace"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/query"
@@ -32,7 +32,7 @@ import (
 
 // Runner runs executions. pyexec.Pool implements it.
 type Runner interface {
-	Run(job pyexec.Job, host pyexec.Caller) error
+	Run(job protocol.Job, host protocol.Caller) error
 	Kill(executionID string)
 	// Interrupt is like Kill, but lets the function clean up.
 	Interrupt(executionID string)

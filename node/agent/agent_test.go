@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/sessions"
 	"github.com/hashicorp/go-hclog"
@@ -25,7 +26,7 @@ func withFakeLeaders(t *testing.T, test func(t *testing.T, a *Agent, conns <-cha
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		conns := make(chan wire.Conn)
-		a := New(Config{Open: sessions.OpenSession{Node: "a", Slots: 1}, Runner: &slowRunner{callers: map[string]pyexec.Caller{}}, Log: hclog.NewNullLogger(),
+		a := New(Config{Open: sessions.OpenSession{Node: "a", Slots: 1}, Runner: &slowRunner{callers: map[string]protocol.Caller{}}, Log: hclog.NewNullLogger(),
 			Clock: func() time.Duration { return time.Since(start) },
 			Dial: func(ctx context.Context) (wire.Conn, error) {
 				agentConn, leaderConn := wire.Pipe()
@@ -152,7 +153,7 @@ type unloadedRunner struct {
 	loaded string
 }
 
-func (r *unloadedRunner) Run(job pyexec.Job, caller pyexec.Caller) error {
+func (r *unloadedRunner) Run(job protocol.Job, caller protocol.Caller) error {
 	if job.Code != r.loaded {
 		return pyexec.ErrUnloaded
 	}
@@ -161,12 +162,12 @@ func (r *unloadedRunner) Run(job pyexec.Job, caller pyexec.Caller) error {
 
 func TestAssignmentLoadsUnloadedCode(t *testing.T) {
 	t.Parallel()
-	runner := &unloadedRunner{slowRunner: slowRunner{callers: map[string]pyexec.Caller{}}}
+	runner := &unloadedRunner{slowRunner: slowRunner{callers: map[string]protocol.Caller{}}}
 	e := &execution{a: &Agent{Config: Config{Runner: runner, LoadCode: func(_ context.Context, code string) (func(), error) {
 		runner.loaded = code
 		return func() { runner.loaded = "" }, nil
 	}}}}
-	if err := e.a.runLoading(t.Context(), pyexec.Job{ExecutionID: "R:1:1", Code: "shop@1"}, e); err != nil || runner.callers["R:1:1"] == nil || runner.loaded != "" {
+	if err := e.a.runLoading(t.Context(), protocol.Job{ExecutionID: "R:1:1", Code: "shop@1"}, e); err != nil || runner.callers["R:1:1"] == nil || runner.loaded != "" {
 		t.Errorf("runJob returned %v, started %v, and holds the code %q", err, runner.callers, runner.loaded)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -238,7 +238,7 @@ type checkRunner struct {
 	parent *Agent
 }
 
-func (r checkRunner) Run(job pyexec.Job, host pyexec.Caller) error {
+func (r checkRunner) Run(job protocol.Job, host protocol.Caller) error {
 	job.ExecutionID, job.VisibleID = r.id, job.ExecutionID
 	return r.parent.runLoading(r.parent.Ctx, job, host)
 }

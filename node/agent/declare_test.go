@@ -8,7 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
@@ -69,7 +69,7 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		l := &leaderEnd{t: t, streams: make(chan wire.Conn)}
-		a := New(Config{Runner: &slowRunner{callers: map[string]pyexec.Caller{}}, Log: hclog.NewNullLogger(),
+		a := New(Config{Runner: &slowRunner{callers: map[string]protocol.Caller{}}, Log: hclog.NewNullLogger(),
 			Clock: func() time.Duration { return time.Second + time.Since(start) },
 			Dial: func(ctx context.Context) (wire.Conn, error) {
 				agentConn, leaderConn := wire.Pipe()

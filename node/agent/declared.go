@@ -5,16 +5,16 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // Declaration returns what the scheduler needs to know about a target before it places a call.
-func Declaration(t pyexec.Target) state.Declaration {
+func Declaration(t protocol.Target) state.Declaration {
 	return state.Declaration{Secrets: strings.Join(t.Secrets, " "), Limits: declaredLimits(t), Resources: resourceNeeds(t)}
 }
 
 // resourceNeeds returns the resources that a target's executions need.
-func resourceNeeds(t pyexec.Target) state.Amounts {
+func resourceNeeds(t protocol.Target) state.Amounts {
 	if len(t.Needs) == 0 {
 		return nil
 	}
@@ -26,7 +26,7 @@ func resourceNeeds(t pyexec.Target) state.Amounts {
 }
 
 // declaredLimits returns the limits that a target's executions count toward.
-func declaredLimits(t pyexec.Target) (limits []state.DeclaredLimit) {
+func declaredLimits(t protocol.Target) (limits []state.DeclaredLimit) {
 	for _, l := range t.Concurrency {
 		limit := state.DeclaredLimit{Name: l.Name, Max: l.Limit}
 		if l.Rate != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/stack"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/executions"
@@ -122,7 +123,7 @@ type execution struct {
 	lastNewStep    int64 // the number of the latest inline call that got a new step before it started
 }
 
-var _ pyexec.Caller = (*execution)(nil)
+var _ protocol.Caller = (*execution)(nil)
 
 // handleAssign accepts an assignment and ignores duplicates.
 func (a *Agent) handleAssign(w *wire.Assign) {
@@ -177,7 +178,7 @@ func (a *Agent) handleAssign(w *wire.Assign) {
 func (e *execution) do(f func()) {
 	e.effects.Do(func() {
 		if err := panics.Call(e.a.Log, "execution "+e.id, f); err != nil {
-			bug := &state.Error{Type: pyexec.TypeInternal, Message: panics.BugMessage + err.Error()}
+			bug := &state.Error{Type: protocol.TypeInternal, Message: panics.BugMessage + err.Error()}
 			e.report(state.Result{Type: state.ResultError, Error: bug})
 			e.a.Runner.Kill(e.id)
 		}
@@ -189,7 +190,7 @@ const levelWarning = 4
 
 // start passes the execution to the runner.
 func (e *execution) start() {
-	job := pyexec.Job{ExecutionID: e.id, Details: e.assign.Details, MayShare: e.assign.SharedCalls > 0, Run: e.run, Streams: json.RawMessage(e.assign.Streams), Code: e.assign.Code,
+	job := protocol.Job{ExecutionID: e.id, Details: e.assign.Details, MayShare: e.assign.SharedCalls > 0, Run: e.run, Streams: json.RawMessage(e.assign.Streams), Code: e.assign.Code,
 		Module: e.assign.Module, Target: e.assign.Target, FromClient: e.assign.Root || e.assign.Edited,
 		Timeout: e.timeout(), Pausable: e.assign.Pausable,
 		ZoneOffset: zoneOffset(e.assign.Zone, e.assign.ScheduledAt), Environment: e.a.gpuEnvironment(e.assign.GPUs), Cleanup: wire.Millis(e.assign.CleanupMS)}
@@ -247,7 +248,7 @@ func (e *execution) start() {
 }
 
 // loadArguments converts stored arguments to the form that the function receives.
-func (e *execution) loadArguments(stored []state.Value) (arguments []pyexec.Value, err error) {
+func (e *execution) loadArguments(stored []state.Value) (arguments []protocol.Value, err error) {
 	for i := range stored {
 		arg, err := e.scope.LoadValue(e.ctx, &stored[i])
 		if err != nil {
@@ -279,7 +280,7 @@ func (e *execution) requeue(cause error) {
 
 // runLoading starts a job, whose code may not be loaded. If the agent begins to stop during the import,
 // the job is not started, so that it can go back to the queue instead of being killed.
-func (a *Agent) runLoading(ctx context.Context, job pyexec.Job, host pyexec.Caller) error {
+func (a *Agent) runLoading(ctx context.Context, job protocol.Job, host protocol.Caller) error {
 	err := a.Runner.Run(job, host)
 	if !errors.Is(err, pyexec.ErrUnloaded) || a.LoadCode == nil {
 		return err
@@ -366,7 +367,7 @@ func (e *execution) awaitAdmission() bool {
 
 // fail ends an execution that never started.
 func (e *execution) fail(message string) {
-	e.Result(pyexec.Result{Error: &pyexec.Error{Type: pyexec.TypeInternal, Message: message}})
+	e.Result(protocol.Result{Error: &protocol.Error{Type: protocol.TypeInternal, Message: message}})
 	e.Terminated()
 }
 
@@ -425,7 +426,7 @@ func (a *Agent) removeIfDoneLocked(e *execution) {
 }
 
 // Result reports the function's result, after all of its earlier requests.
-func (e *execution) Result(r pyexec.Result) {
+func (e *execution) Result(r protocol.Result) {
 	e.a.Trace.Record(e.id, "body_result")
 	e.series.end()
 	arrivedAt := e.a.Clock()
@@ -458,7 +459,7 @@ func (e *execution) Result(r pyexec.Result) {
 			r.Release()
 		}
 		if err != nil {
-			result = state.Result{Type: state.ResultError, Error: &state.Error{Type: pyexec.TypeInternal, Message: "result: " + err.Error()}}
+			result = state.Result{Type: state.ResultError, Error: &state.Error{Type: protocol.TypeInternal, Message: "result: " + err.Error()}}
 		}
 		if result.Error != nil {
 			result.Error.Location = e.location()
@@ -499,7 +500,7 @@ func (e *execution) awaitLines() {
 }
 
 // continuation stores the arguments of continue_as_new().
-func (e *execution) continuation(arguments []pyexec.Value, signature string) (*executions.ContinueAsNew, error) {
+func (e *execution) continuation(arguments []protocol.Value, signature string) (*executions.ContinueAsNew, error) {
 	next := &executions.ContinueAsNew{Signature: state.Signature(signature)}
 	for i := range arguments {
 		value, err := e.scope.StoreValue(e.ctx, &arguments[i])
@@ -512,7 +513,7 @@ func (e *execution) continuation(arguments []pyexec.Value, signature string) (*e
 }
 
 // result stores the values of a result and converts it to a state.Result.
-func (e *execution) result(ctx context.Context, r pyexec.Result) (state.Result, error) {
+func (e *execution) result(ctx context.Context, r protocol.Result) (state.Result, error) {
 	if r.Value != nil && !r.Timeout && r.Error == nil {
 		value, err := e.scope.StoreValue(ctx, r.Value)
 		return state.Result{Type: state.ResultValue, Value: &value}, err
@@ -571,7 +572,7 @@ func (e *execution) handleResultReply(reply core.Reply) {
 		e.inputs = nil
 		e.reused = ""
 		e.a.mu.Unlock()
-		e.report(state.Result{Type: state.ResultError, Error: &state.Error{Type: pyexec.TypeInternal, Message: "result: " + reply.Err.Message}})
+		e.report(state.Result{Type: state.ResultError, Error: &state.Error{Type: protocol.TypeInternal, Message: "result: " + reply.Err.Message}})
 		return
 	}
 	e.a.mu.Lock()

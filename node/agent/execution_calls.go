@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/query"
@@ -22,7 +22,7 @@ import (
 
 // Submit submits a call. An execution's requests are sent in order, without waiting for earlier
 // ones to commit.
-func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitReply, error)) {
+func (e *execution) Submit(req protocol.SubmitRequest, reply func(protocol.SubmitReply, error)) {
 	received := time.Now()
 	r := newSubmitStep(req)
 	r.Parent = e.id
@@ -37,7 +37,7 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 	}
 	e.do(func() {
 		if optionsErr != nil {
-			reply(pyexec.SubmitReply{}, optionsErr)
+			reply(protocol.SubmitReply{}, optionsErr)
 			return
 		}
 		if r.Cleanup && e.stopCleanup() {
@@ -46,7 +46,7 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 		for i, v := range req.Arguments {
 			arg, err := e.scope.StoreValue(e.ctx, &v)
 			if err != nil {
-				reply(pyexec.SubmitReply{}, &pyexec.RequestError{Code: "submit_error", Message: fmt.Sprintf("argument %d: %v", i, err)})
+				reply(protocol.SubmitReply{}, &protocol.RequestError{Code: "submit_error", Message: fmt.Sprintf("argument %d: %v", i, err)})
 				return
 			}
 			r.Arguments = append(r.Arguments, arg)
@@ -72,7 +72,7 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 		e.callLocked(r, hints, func(p core.Reply) {
 			e.callCompleted()
 			if p.Err != nil {
-				reply(pyexec.SubmitReply{}, &pyexec.RequestError{Code: "submit_error", Message: p.Err.Message})
+				reply(protocol.SubmitReply{}, &protocol.RequestError{Code: "submit_error", Message: p.Err.Message})
 				return
 			}
 			if p.Response.Stop != "" {
@@ -83,13 +83,13 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 				e.markSameNode(p.Response.ExecutionID)
 			}
 			e.a.Trace.RecordAt(p.Response.ExecutionID, "submit_received", received)
-			reply(pyexec.SubmitReply{ExecutionID: p.Response.ExecutionID, Module: p.Response.Module, Target: p.Response.Target}, nil)
+			reply(protocol.SubmitReply{ExecutionID: p.Response.ExecutionID, Module: p.Response.Module, Target: p.Response.Target}, nil)
 		})
 	})
 }
 
 // newSubmitStep returns the request for a call, without its caller, options and arguments.
-func newSubmitStep(req pyexec.SubmitRequest) *calls.SubmitStep {
+func newSubmitStep(req protocol.SubmitRequest) *calls.SubmitStep {
 	return &calls.SubmitStep{Number: req.Number, Module: req.Module, Target: req.Target, Type: state.TargetType(req.Type),
 		Given: query.ExplicitOptions(slices.Values(req.Fields))}
 }
@@ -113,7 +113,7 @@ func (e *execution) callCompleted() {
 
 // numberCall numbers the identical calls of an execution in a durable run, so that each of them
 // matches its own earlier result.
-func (e *execution) numberCall(r *calls.SubmitStep, iteration pyexec.Iteration) {
+func (e *execution) numberCall(r *calls.SubmitStep, iteration protocol.Iteration) {
 	if r.Type == calls.TypeItem && r.Item != nil && e.history != nil { // identified by its position in its batch
 		r.Replay.Call = fmt.Sprintf("item %s %d", r.Item.Batch, r.Item.Index)
 		r.Replay.Execution = e.history.resolvedTo[r.Replay.Call]
@@ -162,7 +162,7 @@ func (e *execution) sendRequestLocked(r core.Request, done func(core.Reply)) {
 }
 
 // Cancel cancels inputs, and other executions together with their descendants.
-func (e *execution) Cancel(req pyexec.CancelRequest, reply func(error)) {
+func (e *execution) Cancel(req protocol.CancelRequest, reply func(error)) {
 	e.do(func() {
 		handles := cancelHandles(req.Handles)
 		e.cancelHandles(handles, reply)
@@ -210,13 +210,13 @@ func (e *execution) cancelChunk(handles []string, done func(error)) {
 				e.cancelChunk(handles[half:], done)
 			})
 		default:
-			done(&pyexec.RequestError{Code: "cancel_error", Message: p.Err.Message})
+			done(&protocol.RequestError{Code: "cancel_error", Message: p.Err.Message})
 		}
 	})
 }
 
 // RejectCached turns a cache hit into a miss.
-func (e *execution) RejectCached(req pyexec.RejectRequest, reply func(pyexec.RejectReply, error)) {
+func (e *execution) RejectCached(req protocol.RejectRequest, reply func(protocol.RejectReply, error)) {
 	e.do(func() {
 		r := &calls.RejectCached{
 			Execution:   e.id,
@@ -226,10 +226,10 @@ func (e *execution) RejectCached(req pyexec.RejectRequest, reply func(pyexec.Rej
 		}
 		e.sendRequest(r, func(p core.Reply) {
 			if p.Err != nil {
-				reply(pyexec.RejectReply{}, &pyexec.RequestError{Code: "cache_error", Message: p.Err.Message})
+				reply(protocol.RejectReply{}, &protocol.RequestError{Code: "cache_error", Message: p.Err.Message})
 				return
 			}
-			out := pyexec.RejectReply{Replacement: p.Response.ExecutionID}
+			out := protocol.RejectReply{Replacement: p.Response.ExecutionID}
 			if similar := p.Response.Executions; similar != nil {
 				out.Similar = similar.IDs
 			}
@@ -255,7 +255,7 @@ func (e *execution) Label(labels map[string]string, reply func(error)) {
 		}
 		e.sendRequest(&runs.LabelRun{Execution: e.id, Labels: redacted}, func(p core.Reply) {
 			if p.Err != nil {
-				reply(&pyexec.RequestError{Code: "label_error", Message: p.Err.Message})
+				reply(&protocol.RequestError{Code: "label_error", Message: p.Err.Message})
 				return
 			}
 			reply(nil)
@@ -272,12 +272,12 @@ func (e *execution) ReadTime() {
 const logStoreTimeout = 10 * time.Second
 
 // Log records a line that the function logged. It blocks while the line queue is full.
-func (e *execution) Log(level int, template *string, values map[string]pyexec.Value) {
+func (e *execution) Log(level int, template *string, values map[string]protocol.Value) {
 	e.a.Lines.Add(e.logEntry(level, template, values))
 }
 
 // logEntry masks the secrets in a line, and stores its values.
-func (e *execution) logEntry(level int, template *string, values map[string]pyexec.Value) journal.Entry {
+func (e *execution) logEntry(level int, template *string, values map[string]protocol.Value) journal.Entry {
 	m := e.scope.Mask()
 	if m != nil && template != nil {
 		text := e.lines.Text(m, level, *template)
@@ -306,7 +306,7 @@ func (e *execution) logEntry(level int, template *string, values map[string]pyex
 }
 
 // DefineMetric sets how a metric is displayed.
-func (e *execution) DefineMetric(key string, d pyexec.MetricDefinition) {
+func (e *execution) DefineMetric(key string, d protocol.MetricDefinition) {
 	m := e.scope.Mask()
 	for _, text := range []**string{&d.Group, &d.GroupUnits, &d.Scale, &d.Units} {
 		if m != nil && *text != nil {

@@ -5,19 +5,19 @@ import (
 	"os"
 
 	"github.com/coflux-mesh/coflux/node/value/celeryreport"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/celery"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/oklog/ulid/v2"
 )
 
 // InspectCelery reports on the Celery application of the execution's workspace.
-func (e *execution) InspectCelery(req pyexec.InspectCeleryRequest, reply func(any, error)) {
+func (e *execution) InspectCelery(req protocol.InspectCeleryRequest, reply func(any, error)) {
 	e.requestCeleryReport(&celery.Inspect{Execution: e.id, Query: celery.Query(req)}, reply)
 }
 
 // PurgeCeleryQueue cancels queued Celery tasks in the execution's workspace.
-func (e *execution) PurgeCeleryQueue(req pyexec.PurgeRequest, reply func(any, error)) {
+func (e *execution) PurgeCeleryQueue(req protocol.PurgeRequest, reply func(any, error)) {
 	e.requestCeleryReport(&celery.Purge{Execution: e.id, RequestID: ulid.Make().String(), Queue: req.Queue, Cursor: req.Cursor}, reply)
 }
 
@@ -32,7 +32,7 @@ func (e *execution) requestCeleryReport(r core.Request, reply func(any, error)) 
 	e.do(func() {
 		e.sendRequest(r, func(p core.Reply) {
 			if p.Err != nil {
-				reply(nil, &pyexec.RequestError{Code: p.Err.Code, Message: p.Err.Message})
+				reply(nil, &protocol.RequestError{Code: p.Err.Code, Message: p.Err.Message})
 				return
 			}
 			go func() { reply(celeryreport.Document(p.Response.Celery, open)) }() // it may have to fetch blobs

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/query"
@@ -42,8 +42,8 @@ func (c *checkpointWrites) add(writes ...query.CheckpointWrite) {
 }
 
 // checkpoints returns the execution's initial checkpoint values.
-func (e *execution) checkpoints() (map[string]pyexec.Value, error) {
-	values := map[string]pyexec.Value{}
+func (e *execution) checkpoints() (map[string]protocol.Value, error) {
+	values := map[string]protocol.Value{}
 	for _, c := range e.assign.Checkpoints {
 		value, err := e.scope.LoadValue(e.ctx, c.Value)
 		if err != nil {
@@ -55,7 +55,7 @@ func (e *execution) checkpoints() (map[string]pyexec.Value, error) {
 }
 
 // SaveCheckpoints stores values for the next attempt.
-func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func()) {
+func (e *execution) SaveCheckpoints(update protocol.CheckpointUpdate, done func()) {
 	e.do(func() {
 		defer done()
 		var writes []query.CheckpointWrite
@@ -133,7 +133,7 @@ func (e *execution) saveLocked() {
 // from the effects queue.
 func (e *execution) saveFailed(reason string) {
 	reason = e.scope.Mask().Text("checkpoints were not saved: " + reason)
-	e.saveErr = &pyexec.RequestError{Code: "flush_error", Message: reason}
+	e.saveErr = &protocol.RequestError{Code: "flush_error", Message: reason}
 	e.a.Lines.Add(journal.Entry{RunID: e.run, ExecutionID: e.id, WorkspaceID: e.assign.Workspace, Timestamp: time.Now().UnixMilli(), Level: 5, Template: &reason})
 }
 
@@ -147,7 +147,7 @@ func (e *execution) Flush(reply func(error)) {
 			e.do(func() {
 				switch {
 				case p.Err != nil:
-					reply(&pyexec.RequestError{Code: "flush_error", Message: p.Err.Message})
+					reply(&protocol.RequestError{Code: "flush_error", Message: p.Err.Message})
 				case e.saveErr != nil:
 					reply(e.saveErr)
 				default:

@@ -5,7 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/executions"
 	"github.com/coflux-mesh/coflux/scheduler/query"
@@ -15,16 +15,16 @@ import (
 // effects queue.
 type cleanup struct {
 	timeoutMS    int64
-	interruption *pyexec.Interruption
-	notify       func(pyexec.Interruption) // nil unless the process awaits the interruption
-	stop         string                    // as in core.Response
+	interruption *protocol.Interruption
+	notify       func(protocol.Interruption) // nil unless the process awaits the interruption
+	stop         string                      // as in core.Response
 }
 
 // errInterrupted refuses the requests of a workflow that has to clean up.
-var errInterrupted = &pyexec.RequestError{Code: core.CodeInterrupted, Message: "the workflow was cancelled or has timed out"}
+var errInterrupted = &protocol.RequestError{Code: core.CodeInterrupted, Message: "the workflow was cancelled or has timed out"}
 
 // Cleanup records the cleanup option, and replies with the state of the clean-up.
-func (e *execution) Cleanup(req pyexec.CleanupRequest, reply func(pyexec.CleanupReply, error)) {
+func (e *execution) Cleanup(req protocol.CleanupRequest, reply func(protocol.CleanupReply, error)) {
 	e.do(func() {
 		e.cleanup.timeoutMS = int64(req.Timeout)
 		if req.Started && e.history != nil {
@@ -34,20 +34,20 @@ func (e *execution) Cleanup(req pyexec.CleanupRequest, reply func(pyexec.Cleanup
 		}
 		e.sendRequest(&executions.SyncCleanup{Execution: e.id, Timeout: int64(req.Timeout), Raised: req.Started, Default: req.Default}, func(p core.Reply) {
 			if p.Err != nil {
-				reply(pyexec.CleanupReply{}, &pyexec.RequestError{Code: "cleanup_error", Message: p.Err.Message})
+				reply(protocol.CleanupReply{}, &protocol.RequestError{Code: "cleanup_error", Message: p.Err.Message})
 				return
 			}
 			e.do(func() {
 				e.interrupt(p.Response.Interruption)
 				e.cleanup.stop = cmp.Or(e.cleanup.stop, p.Response.Stop)
-				reply(pyexec.CleanupReply{Ready: p.Response.Ready}, nil)
+				reply(protocol.CleanupReply{Ready: p.Response.Ready}, nil)
 			})
 		})
 	})
 }
 
 // AwaitInterruption replies once the workflow has to clean up.
-func (e *execution) AwaitInterruption(reply func(pyexec.Interruption)) {
+func (e *execution) AwaitInterruption(reply func(protocol.Interruption)) {
 	e.do(func() {
 		if e.cleanup.notify = reply; e.cleanup.interruption != nil {
 			reply(*e.cleanup.interruption)
@@ -81,10 +81,10 @@ func (e *execution) interrupt(i *state.Interruption) {
 	if i == nil || e.cleanup.interruption != nil {
 		return
 	}
-	if e.cleanup.interruption = (&pyexec.Interruption{Reason: i.Reason, At: i.At}); e.cleanup.notify != nil {
+	if e.cleanup.interruption = (&protocol.Interruption{Reason: i.Reason, At: i.At}); e.cleanup.notify != nil {
 		e.cleanup.notify(*e.cleanup.interruption)
 	}
-	var replies []func(*pyexec.Outcome, error)
+	var replies []func(*protocol.Outcome, error)
 	e.a.mu.Lock()
 	for _, q := range e.selects {
 		if q.request.Interruptible && !e.suspending { // otherwise the next attempt is interrupted

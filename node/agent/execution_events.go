@@ -6,17 +6,17 @@ import (
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // AwaitEvent creates the input that receives an event. The process waits for it with Select.
-func (e *execution) AwaitEvent(req pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
+func (e *execution) AwaitEvent(req protocol.EventRequest, reply func(protocol.EventReply, error)) {
 	e.do(func() {
 		call, err := e.eventCall(&req, "wait", "A wait for the event ")
 		if err != nil {
-			reply(pyexec.EventReply{}, err)
+			reply(protocol.EventReply{}, err)
 			return
 		}
 		r := &calls.AwaitEvent{EventCall: call, Timeout: req.Timeout, Continues: req.Continues}
@@ -28,7 +28,7 @@ func (e *execution) AwaitEvent(req pyexec.EventRequest, reply func(pyexec.EventR
 		}
 		e.sendOperation(r, req.OperationHints, func(p core.Reply) {
 			if p.Err != nil {
-				reply(pyexec.EventReply{}, eventError(p.Err))
+				reply(protocol.EventReply{}, eventError(p.Err))
 				return
 			}
 			e.evictOutcome(p.Response.InputID) // an earlier attempt may have returned its event
@@ -36,7 +36,7 @@ func (e *execution) AwaitEvent(req pyexec.EventRequest, reply func(pyexec.EventR
 			wait := cmp.Or(p.Response.Wait, &core.WaitResponse{})
 			e.do(func() { // Python sends no other wait until it has the reply
 				e.skipEventCalls(&req, wait.Skipped)
-				reply(pyexec.EventReply{ID: p.Response.InputID, Stale: p.Response.Stale, Void: wait.Void, Consumed: wait.Consumed, Order: wait.Order}, nil)
+				reply(protocol.EventReply{ID: p.Response.InputID, Stale: p.Response.Stale, Void: wait.Void, Consumed: wait.Consumed, Order: wait.Order}, nil)
 			})
 		})
 	})
@@ -53,20 +53,20 @@ func (e *execution) setEventKey(input, key string) {
 }
 
 // ConsumeEvent makes the outcome of a wait final.
-func (e *execution) ConsumeEvent(req pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
+func (e *execution) ConsumeEvent(req protocol.EventRequest, reply func(protocol.EventReply, error)) {
 	e.do(func() {
 		e.sendRequest(&calls.ConsumeEvent{Execution: e.id, Input: req.Input}, func(p core.Reply) {
 			if p.Err != nil {
-				reply(pyexec.EventReply{}, eventError(p.Err))
+				reply(protocol.EventReply{}, eventError(p.Err))
 				return
 			}
-			reply(pyexec.EventReply{Stale: p.Response.Stale}, nil)
+			reply(protocol.EventReply{Stale: p.Response.Stale}, nil)
 		})
 	})
 }
 
 // skipEventCalls advances the ordinal of a wait past the waits that the scheduler has skipped.
-func (e *execution) skipEventCalls(req *pyexec.EventRequest, skipped int) {
+func (e *execution) skipEventCalls(req *protocol.EventRequest, skipped int) {
 	_, counter := eventCallNames(req, "wait")
 	e.promptCounts[counter] += skipped
 	if e.history != nil && skipped > 0 {
@@ -84,7 +84,7 @@ func (e *execution) evictOutcome(handle string) {
 }
 
 // SendEvent sends an event, unless an earlier attempt has sent it.
-func (e *execution) SendEvent(req pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
+func (e *execution) SendEvent(req protocol.EventRequest, reply func(protocol.EventReply, error)) {
 	e.do(func() {
 		call, err := e.eventCall(&req, "send", "Sending the event ")
 		r := &calls.EmitEvent{EventCall: call, IdempotencyKey: req.IdempotencyKey, Cleanup: req.Cleanup}
@@ -92,24 +92,24 @@ func (e *execution) SendEvent(req pyexec.EventRequest, reply func(pyexec.EventRe
 			r.Value, err = e.scope.StoreValue(e.ctx, &req.Value)
 		}
 		if err != nil {
-			reply(pyexec.EventReply{}, err)
+			reply(protocol.EventReply{}, err)
 			return
 		}
 		e.sendOperation(r, req.OperationHints, func(p core.Reply) {
 			if p.Err != nil {
-				reply(pyexec.EventReply{}, eventError(p.Err))
+				reply(protocol.EventReply{}, eventError(p.Err))
 				return
 			}
-			reply(pyexec.EventReply{ID: state.EventID(p.Response.Event), Stale: p.Response.Stale}, nil)
+			reply(protocol.EventReply{ID: state.EventID(p.Response.Event), Stale: p.Response.Stale}, nil)
 		})
 	})
 }
 
 // eventCall numbers the sends or waits of an execution that have the same key, so that each of them
 // matches its counterpart in an earlier attempt.
-func (e *execution) eventCall(req *pyexec.EventRequest, verb, descriptionPrefix string) (calls.EventCall, error) {
+func (e *execution) eventCall(req *protocol.EventRequest, verb, descriptionPrefix string) (calls.EventCall, error) {
 	if e.scope.Mask().Text(req.Key+"\n"+req.IdempotencyKey) != req.Key+"\n"+req.IdempotencyKey {
-		return calls.EventCall{}, &pyexec.RequestError{Code: "event_error", Message: "the key contains a secret, but keys are visible to everyone who can read the workspace"}
+		return calls.EventCall{}, &protocol.RequestError{Code: "event_error", Message: "the key contains a secret, but keys are visible to everyone who can read the workspace"}
 	}
 	if e.promptCounts == nil {
 		e.promptCounts = map[string]int{}
@@ -125,7 +125,7 @@ func (e *execution) eventCall(req *pyexec.EventRequest, verb, descriptionPrefix 
 
 // eventCallNames returns the prefix of a request's calls.EventCall.Call, and its key in
 // promptCounts.
-func eventCallNames(req *pyexec.EventRequest, verb string) (name, counter string) {
+func eventCallNames(req *protocol.EventRequest, verb string) (name, counter string) {
 	name = fmt.Sprintf("%s %q %q", verb, req.Position, req.IdempotencyKey)
 	counter = name + " " + req.Key
 	if req.Item != nil {
@@ -142,5 +142,5 @@ func eventError(refusal *core.Error) error {
 	if refusal.Hint != "" {
 		message += "; " + refusal.Hint
 	}
-	return &pyexec.RequestError{Code: "event_error", Message: message}
+	return &protocol.RequestError{Code: "event_error", Message: message}
 }

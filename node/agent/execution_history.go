@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/migrate"
 	"github.com/coflux-mesh/coflux/scheduler/query"
@@ -43,7 +43,7 @@ type history struct {
 	size              int   // number of observations across all attempts
 	batches           int64 // number of batches sent by this attempt
 	observedBefore    int64 // the state.Observation.Request of this attempt's latest observation
-	deadlineLost      bool  // as in pyexec.CheckpointUpdate
+	deadlineLost      bool  // as in protocol.CheckpointUpdate
 	// attempt decides which calls and operations start. The timers limit how long it holds them.
 	attempt                   *replay.Attempt
 	callTimer, operationTimer Timer
@@ -84,7 +84,7 @@ func (e *execution) beginAttemptLocked(h *calls.History) {
 }
 
 // track records the values of checkpoints, and appends the writes that revert some of them.
-func (h *history) track(writes []query.CheckpointWrite, update *pyexec.CheckpointUpdate) []query.CheckpointWrite {
+func (h *history) track(writes []query.CheckpointWrite, update *protocol.CheckpointUpdate) []query.CheckpointWrite {
 	if h == nil {
 		return writes
 	}
@@ -102,12 +102,12 @@ func (h *history) track(writes []query.CheckpointWrite, update *pyexec.Checkpoin
 
 // historyForPython returns the part of the history that the process replays, or nil outside a
 // durable run.
-func (e *execution) historyForPython() *pyexec.History {
+func (e *execution) historyForPython() *protocol.History {
 	h := e.assign.History
 	if h == nil {
 		return nil
 	}
-	out := &pyexec.History{
+	out := &protocol.History{
 		NextID: h.NextID, Strict: h.Strict, NoExemption: h.NoExemption, Suspensions: h.Suspensions,
 		Calls:     len(h.Calls) + len(h.ChangedCalls),
 		Recurrent: e.assign.Recurrent, Changed: h.Change != calls.NoChange}
@@ -141,7 +141,7 @@ func (e *execution) historyForPython() *pyexec.History {
 // identify advances the ordinal of a call or prompt past identical ones in completed iterations,
 // and returns its Observation.Call. If it is ambiguous whether a checkpoint completed that call,
 // identify warns, or fails a strict execution. It is called only from the effects queue.
-func (e *execution) identify(request int64, subject, key string, ordinal *int, iteration pyexec.Iteration) (call string) {
+func (e *execution) identify(request int64, subject, key string, ordinal *int, iteration protocol.Iteration) (call string) {
 	h := e.history
 	for ; ; *ordinal++ {
 		call = key + "#" + strconv.Itoa(*ordinal)
@@ -179,7 +179,7 @@ func (e *execution) warnAmbiguous(subject string) {
 
 // observedLocked decodes Python's observations and identifies the calls that they refer to. It adds
 // a warning to the update when the history is full.
-func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []state.Observation, err error) {
+func (e *execution) observedLocked(update *protocol.CheckpointUpdate) (list []state.Observation, err error) {
 	h := e.history
 	if h == nil {
 		return nil, nil

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
@@ -16,7 +16,7 @@ import (
 // accessed only from the effects queue.
 type callIdentities struct {
 	counts map[[16]byte]int
-	maps   map[int]string // the unnamed ones, by pyexec.MapPart.Map
+	maps   map[int]string // the unnamed ones, by protocol.MapPart.Map
 }
 
 // number returns content followed by the number of earlier calls with the same content.
@@ -31,7 +31,7 @@ func (c *callIdentities) number(scope, content string) string {
 }
 
 // identityOf returns the identity of a call that numberCall has seen, or nil if it has none.
-func (e *execution) identityOf(r *calls.SubmitStep, origin pyexec.CallOrigin) *query.CallIdentity {
+func (e *execution) identityOf(r *calls.SubmitStep, origin protocol.CallOrigin) *query.CallIdentity {
 	if e.assign.Items > 0 && origin.Scope == "" {
 		return nil
 	}
@@ -70,7 +70,7 @@ func (e *execution) identityOf(r *calls.SubmitStep, origin pyexec.CallOrigin) *q
 }
 
 // mapOf returns the replay.CallHints.Map and the state.Step.Map of a call.
-func mapOf(id *query.CallIdentity, part *pyexec.MapPart) (hint, stored string) {
+func mapOf(id *query.CallIdentity, part *protocol.MapPart) (hint, stored string) {
 	switch {
 	case part == nil:
 		return "", state.NoMap
@@ -85,7 +85,7 @@ func mapOf(id *query.CallIdentity, part *pyexec.MapPart) (hint, stored string) {
 }
 
 // numberedCall returns the content of a call, followed by "#" and the number of earlier equal calls.
-func (e *execution) numberedCall(r *calls.SubmitStep, origin pyexec.CallOrigin) string {
+func (e *execution) numberedCall(r *calls.SubmitStep, origin protocol.CallOrigin) string {
 	if r.Replay.Call != "" && origin.Scope == "" { // its number skips completed loop iterations
 		return r.Replay.Call
 	}

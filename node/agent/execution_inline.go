@@ -7,7 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/executions"
@@ -32,7 +32,7 @@ const (
 type inlineCall struct {
 	number      int64
 	step        *calls.SubmitStep // nil until its arguments are stored
-	needsCopies bool              // as in pyexec.SubmitRequest
+	needsCopies bool              // as in protocol.SubmitRequest
 	startedAt   time.Duration
 	// attempt is the latest execution that the leader has started, or "".
 	attempt   string
@@ -42,10 +42,10 @@ type inlineCall struct {
 	rowTimer  Timer
 }
 
-var _ pyexec.InlineCaller = (*execution)(nil)
+var _ protocol.InlineCaller = (*execution)(nil)
 
 // inlineCallLocked returns the call of a request, and registers it if it is new.
-func (e *execution) inlineCallLocked(req pyexec.SubmitRequest) *inlineCall {
+func (e *execution) inlineCallLocked(req protocol.SubmitRequest) *inlineCall {
 	if e.inline == nil {
 		e.inline = map[int64]*inlineCall{}
 	}
@@ -61,7 +61,7 @@ func (e *execution) inlineCallLocked(req pyexec.SubmitRequest) *inlineCall {
 }
 
 // noteStartedCall registers a call that is already running, because its log lines overtake the effects queue.
-func (e *execution) noteStartedCall(req pyexec.SubmitRequest) {
+func (e *execution) noteStartedCall(req protocol.SubmitRequest) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	e.scheduleRowLocked(e.inlineCallLocked(req))
@@ -87,7 +87,7 @@ func (e *execution) commitInlineStart(c *inlineCall) {
 
 // submitInlineLocked starts an inline call, unless the leader matches it with an earlier one.
 // It is called only from the effects queue.
-func (e *execution) submitInlineLocked(c *inlineCall, hints replay.CallHints, reply func(pyexec.SubmitReply, error)) {
+func (e *execution) submitInlineLocked(c *inlineCall, hints replay.CallHints, reply func(protocol.SubmitReply, error)) {
 	if c.isRunning {
 		return
 	}
@@ -104,7 +104,7 @@ func (e *execution) submitInlineLocked(c *inlineCall, hints replay.CallHints, re
 }
 
 // checkInlineLocked asks the leader about a call. Its reply follows the commit of all earlier requests.
-func (e *execution) checkInlineLocked(c *inlineCall, hints replay.CallHints, reply func(pyexec.SubmitReply, error)) {
+func (e *execution) checkInlineLocked(c *inlineCall, hints replay.CallHints, reply func(protocol.SubmitReply, error)) {
 	e.calls++
 	e.callLocked(c.step, hints, func(p core.Reply) {
 		e.callCompleted()
@@ -147,12 +147,12 @@ func (e *execution) uncheckedTimeLocked() time.Duration {
 }
 
 // RecordInline commits the start or the outcome of an inline attempt.
-func (e *execution) RecordInline(req pyexec.InlineRequest, reply func(pyexec.SubmitReply, error)) {
+func (e *execution) RecordInline(req protocol.InlineRequest, reply func(protocol.SubmitReply, error)) {
 	e.do(func() { e.recordInline(req, e.inlineReport(req), reply) })
 }
 
 // inlineReport stores the outcome of a request. It returns nil if there is none.
-func (e *execution) inlineReport(req pyexec.InlineRequest) *executions.ReportResult {
+func (e *execution) inlineReport(req protocol.InlineRequest) *executions.ReportResult {
 	if req.Cancelled {
 		cancelled := state.Result{Type: state.ResultCancelled, Reason: "its caller has stopped it"}
 		return &executions.ReportResult{Result: cancelled}
@@ -173,19 +173,19 @@ func (e *execution) inlineReport(req pyexec.InlineRequest) *executions.ReportRes
 }
 
 func unstoredResult(reason string) *executions.ReportResult {
-	failure := &state.Error{Type: pyexec.TypeInternal, Message: "result: " + reason}
+	failure := &state.Error{Type: protocol.TypeInternal, Message: "result: " + reason}
 	return &executions.ReportResult{Result: state.Result{Type: state.ResultError, Error: failure}}
 }
 
 // recordInline sends a calls.RecordInline. It is called only from the effects queue.
 func (e *execution) recordInline(
-	req pyexec.InlineRequest, report *executions.ReportResult, reply func(pyexec.SubmitReply, error),
+	req protocol.InlineRequest, report *executions.ReportResult, reply func(protocol.SubmitReply, error),
 ) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	c := e.inline[req.Call]
 	if c == nil || c.step == nil {
-		reply(pyexec.SubmitReply{}, errors.New("the inline call has ended, or its arguments could not be stored"))
+		reply(protocol.SubmitReply{}, errors.New("the inline call has ended, or its arguments could not be stored"))
 		return
 	}
 	r := c.request(e.a.Clock())
@@ -230,7 +230,7 @@ func (e *execution) inlineLocation(c *inlineCall) string {
 // replyToInline passes on the reply to a request for an inline call. report is the outcome that the
 // request had, or nil. If it can block, or the reply has an interruption, it must run in the effects queue.
 func (e *execution) replyToInline(
-	c *inlineCall, report *executions.ReportResult, p core.Reply, reply func(pyexec.SubmitReply, error),
+	c *inlineCall, report *executions.ReportResult, p core.Reply, reply func(protocol.SubmitReply, error),
 ) {
 	next := p.Response.Inline
 	if next == nil {
@@ -238,27 +238,27 @@ func (e *execution) replyToInline(
 	}
 	starts, permit := e.advanceInline(c, report != nil, p.Response.ExecutionID, next)
 	if p.Err != nil {
-		reply(pyexec.SubmitReply{}, &pyexec.RequestError{Code: "submit_error", Message: p.Err.Message})
+		reply(protocol.SubmitReply{}, &protocol.RequestError{Code: "submit_error", Message: p.Err.Message})
 		return
 	}
 	e.interrupt(p.Response.Interruption) // the process must know of it before it sees the outcome
-	out := &pyexec.InlineReply{Run: next.Run, Attempt: next.Attempt, Key: next.Key, Delay: pyexec.Millis(next.Delay)}
-	out.Permit = pyexec.Millis(permit.Milliseconds())
+	out := &protocol.InlineReply{Run: next.Run, Attempt: next.Attempt, Key: next.Key, Delay: protocol.Millis(next.Delay)}
+	out.Permit = protocol.Millis(permit.Milliseconds())
 	var err error
 	if starts && c.needsCopies {
 		out.Arguments, err = e.loadArguments(c.step.Arguments)
 	}
-	var outcome *pyexec.Outcome
+	var outcome *protocol.Outcome
 	if next.ReturnedAt != 0 && report != nil && isSelfContained(report.Result.Value) {
 		if outcome, err = e.outcome(0, &report.Result); err == nil {
 			outcome.At = next.ReturnedAt
 		}
 	}
-	reply(pyexec.SubmitReply{ExecutionID: p.Response.ExecutionID, Inline: out, Outcome: outcome}, err)
+	reply(protocol.SubmitReply{ExecutionID: p.Response.ExecutionID, Inline: out, Outcome: outcome}, err)
 }
 
 // advanceInline updates a call after a reply. It returns whether an attempt starts, and the
-// pyexec.InlineReply.Permit. handle is "" if the call has no step.
+// protocol.InlineReply.Permit. handle is "" if the call has no step.
 func (e *execution) advanceInline(
 	c *inlineCall, hasEnded bool, handle string, next *core.InlineResponse,
 ) (starts bool, permit time.Duration) {
@@ -307,7 +307,7 @@ func (e *execution) isRunningInlineLocked() bool {
 }
 
 // LogInline records a line under the attempt that has logged it. It blocks while the line queue is full.
-func (e *execution) LogInline(call int64, level int, template *string, values map[string]pyexec.Value) {
+func (e *execution) LogInline(call int64, level int, template *string, values map[string]protocol.Value) {
 	line := e.logEntry(level, template, values)
 	e.a.mu.Lock()
 	c := e.inline[call]

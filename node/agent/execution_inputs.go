@@ -9,15 +9,15 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/value/schema"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // Input prompts a user for input. The schema is validated once, here, because it never changes.
-func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply, error)) {
+func (e *execution) Input(req protocol.InputRequest, reply func(protocol.InputReply, error)) {
 	e.do(func() {
-		fail := func(err error) { reply(pyexec.InputReply{}, err) }
+		fail := func(err error) { reply(protocol.InputReply{}, err) }
 		if err := e.a.Values.RedactPrompt(e.scope.Mask(), &req); err != nil {
 			fail(inputError(err.Error()))
 			return
@@ -39,7 +39,7 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 			v := req.Placeholders[name]
 			value, err := e.a.Values.ToState(e.ctx, &v)
 			if err != nil {
-				fail(&pyexec.RequestError{Code: "input_error", Message: fmt.Sprintf("placeholder %s: %v", name, err)})
+				fail(&protocol.RequestError{Code: "input_error", Message: fmt.Sprintf("placeholder %s: %v", name, err)})
 				return
 			}
 			r.Placeholders = append(r.Placeholders, state.Placeholder{Name: name, Value: value})
@@ -49,14 +49,14 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 				fail(inputError(p.Err.Error()))
 				return
 			}
-			reply(pyexec.InputReply{InputID: p.Response.InputID}, nil)
+			reply(protocol.InputReply{InputID: p.Response.InputID}, nil)
 		})
 	})
 }
 
 // countPrompt returns the 1-based ordinal of a prompt among the execution's prompts with the same
 // key.
-func (e *execution) countPrompt(req *pyexec.InputRequest) int {
+func (e *execution) countPrompt(req *protocol.InputRequest) int {
 	if e.promptCounts == nil {
 		e.promptCounts = map[string]int{}
 	}
@@ -70,11 +70,11 @@ func (e *execution) countPrompt(req *pyexec.InputRequest) int {
 
 // inputError returns the error for a refused prompt, worded as in Coflux 0.11.
 func inputError(msg string) error {
-	return &pyexec.RequestError{Code: "input_error", Message: "server error: " + msg}
+	return &protocol.RequestError{Code: "input_error", Message: "server error: " + msg}
 }
 
 // checkInput returns an error if the schema or the initial value is invalid.
-func checkInput(req *pyexec.InputRequest) error {
+func checkInput(req *protocol.InputRequest) error {
 	if len(req.Initial) == 0 || string(req.Initial) == "null" {
 		req.Initial = nil
 	}
@@ -97,21 +97,21 @@ func checkInput(req *pyexec.InputRequest) error {
 
 // responseToPython converts a response to the form that a waiting function receives. The answer is
 // plain JSON.
-func (a *Agent) responseToPython(ctx context.Context, winner int, r *state.Response) (*pyexec.Outcome, error) {
-	out := &pyexec.Outcome{Winner: winner}
+func (a *Agent) responseToPython(ctx context.Context, winner int, r *state.Response) (*protocol.Outcome, error) {
+	out := &protocol.Outcome{Winner: winner}
 	switch r.Type {
 	case state.ResponseValue:
 		value, err := a.Values.ToPython(ctx, r.Value)
 		if err != nil {
 			return nil, err
 		}
-		out.Status, out.Value = pyexec.StatusOK, &value
+		out.Status, out.Value = protocol.StatusOK, &value
 	case state.ResponseDismissed:
-		out.Status = pyexec.StatusDismissed
+		out.Status = protocol.StatusDismissed
 	case state.ResponseTimedOut:
-		out.Status = pyexec.StatusTimeout
+		out.Status = protocol.StatusTimeout
 	case state.ResponseCancelled:
-		out.Status = pyexec.StatusCancelled
+		out.Status = protocol.StatusCancelled
 	default:
 		return nil, fmt.Errorf("this version does not support response type %d", r.Type)
 	}
@@ -119,7 +119,7 @@ func (a *Agent) responseToPython(ctx context.Context, winner int, r *state.Respo
 }
 
 // selectHandles returns the IDs to wait for. Input IDs are distinguished by containing a slash.
-func selectHandles(handles []pyexec.Handle) (ids []string, err error) {
+func selectHandles(handles []protocol.Handle) (ids []string, err error) {
 	for _, h := range handles {
 		if !validHandle(h) {
 			return nil, unknownHandle(h.ID, h.Type == "input")
@@ -130,7 +130,7 @@ func selectHandles(handles []pyexec.Handle) (ids []string, err error) {
 }
 
 // cancelHandles returns the IDs to cancel, omitting invalid handles.
-func cancelHandles(handles []pyexec.Handle) (ids []string) {
+func cancelHandles(handles []protocol.Handle) (ids []string) {
 	for _, h := range handles {
 		if validHandle(h) {
 			ids = append(ids, h.ID)
@@ -140,7 +140,7 @@ func cancelHandles(handles []pyexec.Handle) (ids []string) {
 }
 
 // validHandle reports whether a handle's ID matches its type.
-func validHandle(h pyexec.Handle) bool {
+func validHandle(h protocol.Handle) bool {
 	_, isInput := state.ParseInputID(h.ID)
 	_, isExecution := state.ParseExecutionID(h.ID)
 	if h.Type == state.KindRun {
@@ -155,5 +155,5 @@ func unknownHandle(id string, isInput bool) error {
 	if isInput {
 		message = fmt.Sprintf("input_not_found: input %s does not exist", id)
 	}
-	return &pyexec.RequestError{Code: "select_error", Message: message}
+	return &protocol.RequestError{Code: "select_error", Message: message}
 }

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/executions"
@@ -40,7 +40,7 @@ func (e *execution) requestOffersLocked(step int) {
 // acceptOffer replies to a call from an offer, and reports whether there was one. It is called only from
 // the effects queue.
 func (e *execution) acceptOffer(
-	r *calls.SubmitStep, hints replay.CallHints, reply func(pyexec.SubmitReply, error),
+	r *calls.SubmitStep, hints replay.CallHints, reply func(protocol.SubmitReply, error),
 ) bool {
 	if e.offers == nil || e.cleanup.interruption != nil {
 		return false
@@ -56,7 +56,7 @@ func (e *execution) acceptOffer(
 	}
 	c := &replay.Call{SubmitStep: r, CallHints: hints}
 	c.Done = func(core.Reply) {
-		out := pyexec.SubmitReply{ExecutionID: offer.Execution, Module: r.Module, Target: r.Target}
+		out := protocol.SubmitReply{ExecutionID: offer.Execution, Module: r.Module, Target: r.Target}
 		out.Outcome = e.offeredOutcome(offer)
 		reply(out, nil)
 	}
@@ -79,7 +79,7 @@ func (e *execution) mayAcceptOffersLocked() bool {
 }
 
 // offeredOutcome returns the outcome of an offer, or nil if the process has to wait for it as usual.
-func (e *execution) offeredOutcome(offer *core.Offer) *pyexec.Outcome {
+func (e *execution) offeredOutcome(offer *core.Offer) *protocol.Outcome {
 	if offer.Value == nil {
 		return nil
 	}

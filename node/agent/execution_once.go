@@ -4,16 +4,16 @@ import (
 	"cmp"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
 // ClaimOnce asks the leader whether a function with the once option may run.
-func (e *execution) ClaimOnce(req pyexec.OnceRequest, reply func(pyexec.OnceReply, error)) {
+func (e *execution) ClaimOnce(req protocol.OnceRequest, reply func(protocol.OnceReply, error)) {
 	e.do(func() {
 		if err := e.checkOnceKey(req.Key); err != nil {
-			reply(pyexec.OnceReply{}, err)
+			reply(protocol.OnceReply{}, err)
 			return
 		}
 		e.isOnce.Store(true)
@@ -21,7 +21,7 @@ func (e *execution) ClaimOnce(req pyexec.OnceRequest, reply func(pyexec.OnceRepl
 			ComparesSome: req.ComparesSome, AllArguments: req.AllArguments, SimilarKeys: req.SimilarKeys, Window: req.Window}
 		claim.Signature, claim.Digests, claim.StopsCallers = state.Signature(req.Signature), req.Digests, req.StopsCallers
 		e.sendRequest(claim, func(p core.Reply) {
-			permit := pyexec.OnceReply{IdempotencyKey: p.Response.Key}
+			permit := protocol.OnceReply{IdempotencyKey: p.Response.Key}
 			if answer := p.Response.Once; answer != nil {
 				permit.Generation = answer.Generation
 				permit.Repeats = answer.Repeats
@@ -33,7 +33,7 @@ func (e *execution) ClaimOnce(req pyexec.OnceRequest, reply func(pyexec.OnceRepl
 }
 
 // UndoOnce ends a generation of a key.
-func (e *execution) UndoOnce(req pyexec.UndoRequest, reply func(error)) {
+func (e *execution) UndoOnce(req protocol.UndoRequest, reply func(error)) {
 	e.do(func() {
 		if err := e.checkOnceKey(req.Key); err != nil {
 			reply(err)
@@ -48,7 +48,7 @@ func (e *execution) checkOnceKey(key string) error {
 	if e.scope.Mask().Text(key) == key {
 		return nil
 	}
-	return &pyexec.RequestError{
+	return &protocol.RequestError{
 		Code:    once.CodeOnceRefused,
 		Message: "its key contains a secret, but keys are visible to everyone who can read the workspace",
 	}
@@ -63,5 +63,5 @@ func onceError(refusal *core.Error) error {
 	if refusal.Hint != "" {
 		message += "\n" + refusal.Hint
 	}
-	return &pyexec.RequestError{Code: refusal.Code, Message: message}
+	return &protocol.RequestError{Code: refusal.Code, Message: message}
 }

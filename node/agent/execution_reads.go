@@ -8,15 +8,15 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // subscription is a stream that an execution reads.
 type subscription struct {
 	e       *execution
-	sink    pyexec.Streams
-	request pyexec.ReadRequest
+	sink    protocol.Streams
+	request protocol.ReadRequest
 	stride  stride
 	cancel  context.CancelFunc
 
@@ -27,7 +27,7 @@ type subscription struct {
 }
 
 // stride is the subset of a stream's items that a subscription reads.
-type stride pyexec.Stride
+type stride protocol.Stride
 
 // firstFrom returns the first item of the stride at or after item, and false if there is none.
 func (p stride) firstFrom(item int64) (int64, bool) {
@@ -53,7 +53,7 @@ func (p stride) span(items int64) int {
 }
 
 // ReadStream sends the items of a stream to the process as they are committed.
-func (e *execution) ReadStream(req pyexec.ReadRequest, sink pyexec.Streams) {
+func (e *execution) ReadStream(req protocol.ReadRequest, sink protocol.Streams) {
 	e.do(func() {
 		ctx, cancel := context.WithCancel(e.ctx)
 		r := &subscription{e: e, sink: sink, request: req, stride: stride(req.Stride), cancel: cancel, acked: make(chan struct{}, 1)}
@@ -143,17 +143,17 @@ func (r *subscription) follow(ctx context.Context) {
 			r.sink.Closed(r.request.Subscription, closure.Reason, values.ErrorToPython(closure.Error))
 			return
 		}
-		var items []pyexec.StreamItem
+		var items []protocol.StreamItem
 		for first := next; more && next < first+int64(len(fetched)); next, more = r.stride.firstFrom(next + 1) {
 			value, err := r.e.scope.LoadValue(ctx, &fetched[next-first])
 			if err != nil {
-				r.sink.Closed(r.request.Subscription, query.StreamErrored, &pyexec.Error{Type: pyexec.TypeInternal, Message: err.Error()})
+				r.sink.Closed(r.request.Subscription, query.StreamErrored, &protocol.Error{Type: protocol.TypeInternal, Message: err.Error()})
 				return
 			}
-			items = append(items, pyexec.StreamItem{Number: next, Value: value})
+			items = append(items, protocol.StreamItem{Number: next, Value: value})
 		}
 		if err := r.sink.Items(r.request.Subscription, items); err != nil {
-			r.sink.Closed(r.request.Subscription, query.StreamErrored, &pyexec.Error{Type: pyexec.TypeInternal, Message: err.Error()})
+			r.sink.Closed(r.request.Subscription, query.StreamErrored, &protocol.Error{Type: protocol.TypeInternal, Message: err.Error()})
 			return
 		}
 	}
@@ -273,7 +273,7 @@ func (e *execution) endReadsLocked() {
 const MinItemWait = time.Second
 
 // selectItem waits until a stream has the requested item or has ended.
-func (e *execution) selectItem(req pyexec.SelectRequest, reply func(*pyexec.Outcome, error)) {
+func (e *execution) selectItem(req protocol.SelectRequest, reply func(*protocol.Outcome, error)) {
 	h, limit := req.Handles[0], MinItemWait
 	if req.Timeout != nil {
 		limit = max(limit, req.Timeout.Duration())
@@ -285,7 +285,7 @@ func (e *execution) selectItem(req pyexec.SelectRequest, reply func(*pyexec.Outc
 		pastEnd = pastEnd || r.request.Stream == h.ID && !more
 	}
 	e.a.mu.Unlock()
-	ready := &pyexec.Outcome{Status: pyexec.StatusOK}
+	ready := &protocol.Outcome{Status: protocol.StatusOK}
 	if pastEnd {
 		reply(ready, nil)
 		return

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
@@ -19,14 +19,14 @@ const (
 // make room before they keep new runs from starting.
 const crowdPerSlot = query.RootsPerSlot / 2
 
-var _ pyexec.ReleaseHost = (*execution)(nil)
+var _ protocol.ReleaseHost = (*execution)(nil)
 
 // ReleasePolicy replies with the conditions under which a waiting workflow releases its process.
-func (e *execution) ReleasePolicy(reply func(pyexec.ReleasePolicy)) {
+func (e *execution) ReleasePolicy(reply func(protocol.ReleasePolicy)) {
 	e.do(func() { reply(e.releasePolicy()) })
 }
 
-func (e *execution) releasePolicy() pyexec.ReleasePolicy {
+func (e *execution) releasePolicy() protocol.ReleasePolicy {
 	a := e.a
 	lowMemory := a.LowMemory != nil && a.LowMemory()
 	a.mu.Lock()
@@ -35,7 +35,7 @@ func (e *execution) releasePolicy() pyexec.ReleasePolicy {
 		e.mayRelease = true
 		a.releaseCandidates++
 	}
-	policy := pyexec.ReleasePolicy{After: longWait.Seconds(), Obstacle: e.releaseObstacleLocked()}
+	policy := protocol.ReleasePolicy{After: longWait.Seconds(), Obstacle: e.releaseObstacleLocked()}
 	if lowMemory {
 		policy.After = 0
 	} else if a.releaseCandidates >= crowdPerSlot*a.Open.Slots {

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/query"
@@ -32,7 +32,7 @@ func (e *execution) callLocked(r *calls.SubmitStep, hints replay.CallHints, done
 }
 
 // sendOperation is like callLocked for a question or an event.
-func (e *execution) sendOperation(r core.Request, hints pyexec.OperationHints, done func(core.Reply)) {
+func (e *execution) sendOperation(r core.Request, hints protocol.OperationHints, done func(core.Reply)) {
 	if e.stopCleanup() {
 		return
 	}
@@ -122,7 +122,7 @@ func (e *execution) stopWithCallee(r *state.Result) bool {
 	return stops
 }
 
-// HasDiverged implements pyexec.StrictCaller.
+// HasDiverged implements protocol.StrictCaller.
 func (e *execution) HasDiverged() bool { return e.diverged.Load() }
 
 // The remaining functions are called only from the effects queue.
@@ -152,7 +152,7 @@ func (e *execution) failIfHeld() bool {
 
 // stopIfEarly fails an execution that ends before it has replayed its history, and reports whether it
 // did so.
-func (e *execution) stopIfEarly(r pyexec.Result) bool {
+func (e *execution) stopIfEarly(r protocol.Result) bool {
 	if r.NextArguments != nil {
 		return e.stopAtConflict((*replay.Attempt).ContinueAsNew)
 	}
@@ -162,7 +162,7 @@ func (e *execution) stopIfEarly(r pyexec.Result) bool {
 
 // hasMadeAllCalls reports whether a function that has returned has reached its end. A generator continues
 // afterward, and a failed item or a SIGTERM may have cut it short.
-func (e *execution) hasMadeAllCalls(r pyexec.Result) bool {
+func (e *execution) hasMadeAllCalls(r protocol.Result) bool {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	return len(e.writes) == 0 && r.FailedItems == 0 && !e.returnedAfterSIGTERM

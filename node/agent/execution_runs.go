@@ -4,14 +4,14 @@ import (
 	"fmt"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/celery"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // StartRun starts a run that is independent of the execution.
-func (e *execution) StartRun(req pyexec.StartRunRequest, reply func(string, error)) {
+func (e *execution) StartRun(req protocol.StartRunRequest, reply func(string, error)) {
 	e.do(func() {
 		r := &calls.StartRun{Execution: e.id, Module: req.Module, Target: req.Target, IdempotencyKey: req.IdempotencyKey, Transient: req.Transient, KeySinceRun: req.KeySinceRun,
 			Priority: req.Priority, At: req.At, Labels: state.Labels{}, Trace: state.TraceContext(req.Trace), Signature: state.Signature(req.Signature)}
@@ -33,7 +33,7 @@ func (e *execution) StartRun(req pyexec.StartRunRequest, reply func(string, erro
 		}
 		e.sendRequest(r, func(p core.Reply) {
 			if p.Err != nil {
-				reply("", &pyexec.RequestError{Code: p.Err.Code, Message: p.Err.Message})
+				reply("", &protocol.RequestError{Code: p.Err.Code, Message: p.Err.Message})
 				return
 			}
 			reply(p.Response.RunID, nil)
@@ -42,11 +42,11 @@ func (e *execution) StartRun(req pyexec.StartRunRequest, reply func(string, erro
 }
 
 // RevokeTasks revokes Celery tasks in the execution's workspace.
-func (e *execution) RevokeTasks(req pyexec.RevokeRequest, reply func(error)) {
+func (e *execution) RevokeTasks(req protocol.RevokeRequest, reply func(error)) {
 	e.do(func() {
 		e.sendRequest(&celery.RevokeTasks{Execution: e.id, IDs: req.IDs, Terminate: req.Terminate}, func(p core.Reply) {
 			if p.Err != nil {
-				reply(&pyexec.RequestError{Code: p.Err.Code, Message: p.Err.Message})
+				reply(&protocol.RequestError{Code: p.Err.Code, Message: p.Err.Message})
 				return
 			}
 			reply(nil)

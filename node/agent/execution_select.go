@@ -2,10 +2,11 @@ package agent
 
 import (
 	"fmt"
+
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/stack"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
@@ -13,7 +14,7 @@ import (
 // pendingSelect is an execution's pending wait.
 type pendingSelect struct {
 	e       *execution
-	request pyexec.SelectRequest
+	request protocol.SelectRequest
 	handles []string
 	// polling reports that the leader has not yet reported which handles are final. Until then,
 	// only the first handle can win.
@@ -23,12 +24,12 @@ type pendingSelect struct {
 	cleansUp   bool                  // the workflow has the cleanup option
 	found      map[int]*wire.Outcome // by handle index
 	timer      Timer
-	reply      func(*pyexec.Outcome, error) // nil once the wait has ended
+	reply      func(*protocol.Outcome, error) // nil once the wait has ended
 }
 
 // Select waits for the first of several executions and inputs to become final. Among final handles,
 // the lowest index wins. Without handles, it sleeps until its timeout and uses no slot.
-func (e *execution) Select(req pyexec.SelectRequest, reply func(*pyexec.Outcome, error)) {
+func (e *execution) Select(req protocol.SelectRequest, reply func(*protocol.Outcome, error)) {
 	e.do(func() {
 		if len(req.Handles) == 1 && req.Handles[0].Type == state.KindStream {
 			e.selectItem(req, reply)
@@ -36,7 +37,7 @@ func (e *execution) Select(req pyexec.SelectRequest, reply func(*pyexec.Outcome,
 		}
 		handles, err := selectHandles(req.Handles)
 		if err == nil && len(handles) == 0 && (req.Timeout == nil || req.Suspend) {
-			err = &pyexec.RequestError{Code: "select_error", Message: "select needs at least one handle"}
+			err = &protocol.RequestError{Code: "select_error", Message: "select needs at least one handle"}
 		}
 		if req.Interruptible && e.cleanup.interruption != nil {
 			err = errInterrupted
@@ -132,7 +133,7 @@ func (q *pendingSelect) resolveLocked() bool {
 }
 
 // deliver sends the outcome to the process. It may have to fetch values first.
-func (q *pendingSelect) deliver(winner int, o *wire.Outcome, reply func(*pyexec.Outcome, error)) {
+func (q *pendingSelect) deliver(winner int, o *wire.Outcome, reply func(*protocol.Outcome, error)) {
 	stack.Grow()
 	if q.request.CancelRemaining && len(q.handles) > 1 && !o.Unknown {
 		var rest []string
@@ -147,7 +148,7 @@ func (q *pendingSelect) deliver(winner int, o *wire.Outcome, reply func(*pyexec.
 	q.respond(winner, o, reply)
 }
 
-func (q *pendingSelect) respond(winner int, o *wire.Outcome, reply func(*pyexec.Outcome, error)) {
+func (q *pendingSelect) respond(winner int, o *wire.Outcome, reply func(*protocol.Outcome, error)) {
 	if o.Unknown {
 		_, isInput := state.ParseInputID(o.Execution)
 		reply(nil, unknownHandle(o.Execution, isInput))
@@ -156,7 +157,7 @@ func (q *pendingSelect) respond(winner int, o *wire.Outcome, reply func(*pyexec.
 	if q.e.stopWithUnknown(o) || q.e.stopWithCallee(o.Result) {
 		return
 	}
-	var out *pyexec.Outcome
+	var out *protocol.Outcome
 	var err error
 	if r := o.Response; r != nil && r.Type == state.ResponseEvent { // like a result, it may contain secrets
 		out, err = q.e.outcome(winner, &state.Result{Type: state.ResultValue, Value: r.Value})
@@ -169,7 +170,7 @@ func (q *pendingSelect) respond(winner int, o *wire.Outcome, reply func(*pyexec.
 		out, err = q.e.outcome(winner, o.Result)
 	}
 	if err != nil {
-		reply(nil, &pyexec.RequestError{Code: "select_error", Message: err.Error()})
+		reply(nil, &protocol.RequestError{Code: "select_error", Message: err.Error()})
 		return
 	}
 	if q.e.history != nil || q.cleansUp {
@@ -266,7 +267,7 @@ func (q *pendingSelect) recordOutcomeLocked(o *wire.Outcome) {
 // wait then ends, or suspends the execution if Suspend is set. Any other wait starts blocking.
 func (a *Agent) handleSelectDone(n *wire.SelectDone) {
 	a.mu.Lock()
-	var reply func(*pyexec.Outcome, error)
+	var reply func(*protocol.Outcome, error)
 	if e := a.executions[n.Execution]; e != nil {
 		if q := e.selects[n.Number]; q != nil && q.polling {
 			q.polling = false
@@ -289,30 +290,30 @@ func (a *Agent) handleSelectDone(n *wire.SelectDone) {
 }
 
 // outcome converts a result to the form that a waiting function receives.
-func (e *execution) outcome(winner int, r *state.Result) (*pyexec.Outcome, error) {
-	out := &pyexec.Outcome{Winner: winner}
+func (e *execution) outcome(winner int, r *state.Result) (*protocol.Outcome, error) {
+	out := &protocol.Outcome{Winner: winner}
 	switch r.Type {
 	case state.ResultValue:
 		value, err := e.scope.LoadValue(e.ctx, r.Value)
 		if err != nil {
 			return nil, err
 		}
-		out.Status, out.Value = pyexec.StatusOK, &value
+		out.Status, out.Value = protocol.StatusOK, &value
 	case state.ResultError:
-		out.Status = pyexec.StatusError
+		out.Status = protocol.StatusError
 		out.Error = values.ErrorToPython(r.Error)
 	case state.ResultTimeout, state.ResultAbandoned:
-		out.Status = pyexec.StatusTimeout
+		out.Status = protocol.StatusTimeout
 		if r.Type == state.ResultAbandoned {
-			out.Status = pyexec.StatusAbandoned
+			out.Status = protocol.StatusAbandoned
 		}
 		if r.Reason != "" {
-			out.Error = &pyexec.Error{Message: r.Reason}
+			out.Error = &protocol.Error{Message: r.Reason}
 		}
 	case state.ResultCancelled:
-		out.Status = pyexec.StatusCancelled
+		out.Status = protocol.StatusCancelled
 		if r.ReasonCode() == state.ReasonExpired {
-			out.Error = &pyexec.Error{Message: r.Reason}
+			out.Error = &protocol.Error{Message: r.Reason}
 		}
 	default:
 		return nil, fmt.Errorf("this version does not support outcome type %d", r.Type)

@@ -3,14 +3,14 @@ package agent
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/executions"
 )
 
 // Suspend ends the execution without an outcome, so that another attempt can resume it later. The
 // execution's earlier requests are decided first.
-func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
+func (e *execution) Suspend(req protocol.SuspendRequest, reply func(error)) {
 	e.do(func() {
 		if e.failIfHeld() {
 			return
@@ -34,7 +34,7 @@ func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 		defer e.a.mu.Unlock()
 		e.suspendLocked(r, func(err *core.Error) {
 			if err != nil {
-				reply(&pyexec.RequestError{Code: "suspend_error", Message: err.Message})
+				reply(&protocol.RequestError{Code: "suspend_error", Message: err.Message})
 				return
 			}
 			reply(nil)
@@ -73,7 +73,7 @@ func (e *execution) KeepLimits(keep bool, reply func(error)) {
 		}
 		e.sendRequest(r, func(p core.Reply) {
 			if p.Err != nil {
-				reply(&pyexec.RequestError{Code: "keep_limits_error", Message: p.Err.Message})
+				reply(&protocol.RequestError{Code: "keep_limits_error", Message: p.Err.Message})
 				return
 			}
 			reply(nil)
@@ -109,7 +109,7 @@ func (q *pendingSelect) suspendLocked() {
 		}
 		a.mu.Unlock()
 		if reply != nil {
-			reply(nil, &pyexec.RequestError{Code: "select_error", Message: refusal.Code + ": " + refusal.Message})
+			reply(nil, &protocol.RequestError{Code: "select_error", Message: refusal.Code + ": " + refusal.Message})
 		}
 	})
 }
@@ -123,7 +123,7 @@ func (e *execution) abandonWaitsLocked() (replies []func()) {
 	for _, q := range e.selects {
 		var err error
 		if !q.request.Suspend {
-			err = pyexec.ErrSuspended // for this wait, no winner would mean a timeout
+			err = protocol.ErrSuspended // for this wait, no winner would mean a timeout
 		}
 		reply := q.reply
 		replies = append(replies, func() { reply(nil, err) })

@@ -2,10 +2,10 @@ package agent
 
 import (
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
-var _ pyexec.TimeoutHost = (*execution)(nil)
+var _ protocol.TimeoutHost = (*execution)(nil)
 
 // TimedOut withdraws the waits of an execution that is about to unwind. Otherwise the deadline of a
 // wait, or a drain, could turn the timeout into a suspension.

@@ -2,12 +2,12 @@ package agent
 
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // ReportUsage records the execution's resource usage so far. It is sent to the leader with the
 // result.
-func (e *execution) ReportUsage(u pyexec.Usage) {
+func (e *execution) ReportUsage(u protocol.Usage) {
 	usage := &state.Usage{CPU: u.CPU.Microseconds(), Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, OOMKilled: u.OOMKilled, SlowImport: u.SlowImport}
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()

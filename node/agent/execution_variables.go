@@ -3,17 +3,17 @@ package agent
 import (
 	"fmt"
 
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/variables"
 )
 
 // State reads or writes a variable. If another run holds its lock, the reply has a handle to wait
 // for instead.
-func (e *execution) State(req pyexec.StateRequest, reply func(pyexec.StateReply, error)) {
+func (e *execution) State(req protocol.StateRequest, reply func(protocol.StateReply, error)) {
 	e.do(func() {
 		if e.scope.Mask().Text(req.Name) != req.Name {
-			reply(pyexec.StateReply{}, fmt.Errorf("a state name must not contain a secret"))
+			reply(protocol.StateReply{}, fmt.Errorf("a state name must not contain a secret"))
 			return
 		}
 		var r core.Request = &variables.ReadVariable{
@@ -27,7 +27,7 @@ func (e *execution) State(req pyexec.StateRequest, reply func(pyexec.StateReply,
 		if req.Value != nil {
 			value, err := e.scope.StoreValue(e.ctx, req.Value)
 			if err != nil {
-				reply(pyexec.StateReply{}, fmt.Errorf("state %s: %w", req.Name, err))
+				reply(protocol.StateReply{}, fmt.Errorf("state %s: %w", req.Name, err))
 				return
 			}
 			r = &variables.WriteVariable{Execution: e.id, Number: req.Number, Name: req.Name, Value: value}
@@ -47,23 +47,23 @@ func (e *execution) recordSeenFailureLocked(handle string) {
 	e.seenFailures[handle] = true
 }
 
-func (e *execution) stateReply(name string, p core.Reply) (pyexec.StateReply, error) {
+func (e *execution) stateReply(name string, p core.Reply) (protocol.StateReply, error) {
 	switch {
 	case p.Err == nil:
 	case p.Err.Code == core.CodeBadRequest || p.Err.Code == core.CodeTooLarge: // a retry cannot help
-		return pyexec.StateReply{}, &pyexec.RequestError{Code: "state_refused", Message: p.Err.Message}
+		return protocol.StateReply{}, &protocol.RequestError{Code: "state_refused", Message: p.Err.Message}
 	default:
-		return pyexec.StateReply{}, &pyexec.RequestError{Code: "state_error", Message: p.Err.Message}
+		return protocol.StateReply{}, &protocol.RequestError{Code: "state_error", Message: p.Err.Message}
 	}
 	variable := p.Response.Variable
-	out := pyexec.StateReply{Wait: variable.Wait, Suspend: variable.Suspend, FromClient: variable.FromClient, ReadID: variable.Read}
+	out := protocol.StateReply{Wait: variable.Wait, Suspend: variable.Suspend, FromClient: variable.FromClient, ReadID: variable.Read}
 	out.Pending = variable.Pending
 	out.Unread = variable.Unread
 	out.UnreadTarget = variable.UnreadTarget
 	if variable.Value != nil {
 		value, err := e.scope.LoadValue(e.ctx, variable.Value)
 		if err != nil {
-			return pyexec.StateReply{}, fmt.Errorf("state %s: %w", name, err)
+			return protocol.StateReply{}, fmt.Errorf("state %s: %w", name, err)
 		}
 		out.Value = &value
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/streams"
@@ -27,7 +27,7 @@ const (
 // streamWriter is a stream that an execution writes. All fields are guarded by a.mu.
 type streamWriter struct {
 	e     *execution
-	sink  pyexec.Streams
+	sink  protocol.Streams
 	id    string
 	index int
 	// items holds the items that have not been sent yet. next is the number of the first one, and
@@ -47,11 +47,11 @@ type streamWriter struct {
 }
 
 // OpenStream opens a stream, to which the function writes items while it runs.
-func (e *execution) OpenStream(req pyexec.StreamRequest, sink pyexec.Streams, reply func(pyexec.StreamReply, error)) {
+func (e *execution) OpenStream(req protocol.StreamRequest, sink protocol.Streams, reply func(protocol.StreamReply, error)) {
 	e.do(func() {
 		e.sendRequest(&streams.OpenStream{Execution: e.id, Position: req.Position}, func(p core.Reply) {
 			if p.Err != nil {
-				reply(pyexec.StreamReply{}, &pyexec.RequestError{Code: "stream_error", Message: p.Err.Message})
+				reply(protocol.StreamReply{}, &protocol.RequestError{Code: "stream_error", Message: p.Err.Message})
 				return
 			}
 			id, _ := state.ParseStreamID(p.Response.Stream)
@@ -64,7 +64,7 @@ func (e *execution) OpenStream(req pyexec.StreamRequest, sink pyexec.Streams, re
 			}
 			e.a.mu.Unlock()
 			head := p.Response.Length - 1 // items may follow as soon as the process has the reply
-			reply(pyexec.StreamReply{ID: w.id, Index: w.index, Head: head}, nil)
+			reply(protocol.StreamReply{ID: w.id, Index: w.index, Head: head}, nil)
 			switch {
 			case p.Response.Ended: // an earlier attempt closed the stream
 				sink.Close(w.index, query.StreamComplete)
@@ -106,7 +106,7 @@ func (e *execution) writerAt(index int) *streamWriter {
 }
 
 // StreamItem appends an item to a stream. It blocks while the backlog is full.
-func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
+func (e *execution) StreamItem(index int, item protocol.StreamItem, done func()) {
 	size := min(e.estimateSize(&item.Value), maxBacklog)
 	if e.backlog.Acquire(e.ctx, int64(size)) != nil {
 		done()
@@ -121,7 +121,7 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 		switch {
 		case alreadyEnded:
 		case err != nil:
-			w.ending = &state.StreamEnd{Reason: query.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: fmt.Sprintf("item %d: %v", item.Number, err)}}
+			w.ending = &state.StreamEnd{Reason: query.StreamErrored, Error: &state.Error{Type: protocol.TypeInternal, Message: fmt.Sprintf("item %d: %v", item.Number, err)}}
 			w.sendLocked()
 		default:
 			w.items = append(w.items, value)
@@ -144,7 +144,7 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 }
 
 // estimateSize returns an upper bound on the size of a value in a log entry, in bytes.
-func (e *execution) estimateSize(v *pyexec.Value) int {
+func (e *execution) estimateSize(v *protocol.Value) int {
 	n := 64 + len(v.Value) + len(v.Pickled) + 32*len(v.Holds)
 	if v.Type == "file" {
 		n += e.a.Values.Limit()
@@ -156,19 +156,19 @@ func (e *execution) estimateSize(v *pyexec.Value) int {
 }
 
 // CloseStream marks the end of a stream.
-func (e *execution) CloseStream(index int, failure *pyexec.Error) {
+func (e *execution) CloseStream(index int, failure *protocol.Error) {
 	arrivedAt := e.a.Clock()
 	e.do(func() {
 		ending := &state.StreamEnd{Reason: query.StreamComplete}
 		switch afterSIGTERM := e.followsSIGTERM(arrivedAt, failure != nil); {
 		case afterSIGTERM && failure != nil:
-			ending.Reason, ending.Error = query.StreamAbandoned, &state.Error{Type: pyexec.TypeInternal, Message: e.a.stopReasonAfterSignal()}
+			ending.Reason, ending.Error = query.StreamAbandoned, &state.Error{Type: protocol.TypeInternal, Message: e.a.stopReasonAfterSignal()}
 		case afterSIGTERM:
 			e.noteReturnAfterSIGTERM()
 		case failure != nil:
 			redacted := values.RedactError(e.scope.Mask(), failure)
 			ending.Reason = query.StreamErrored
-			ending.Error = values.ResultToState(pyexec.Result{Error: redacted}).Error
+			ending.Error = values.ResultToState(protocol.Result{Error: redacted}).Error
 			ending.Error.Location = e.location()
 		}
 		e.a.mu.Lock()
@@ -232,7 +232,7 @@ func (w *streamWriter) handleRefusalLocked(refusal *core.Error) {
 	w.items, w.bytes, w.closed = nil, 0, true
 	if refusal.Code != core.CodeFenced && refusal.Code != core.CodeCancelled {
 		w.e.sendRequestLocked(&streams.WriteStream{Execution: w.e.id, Index: w.index, Ending: &state.StreamEnd{Reason: query.StreamErrored,
-			Error: &state.Error{Type: pyexec.TypeInternal, Message: "an item was refused: " + refusal.Message}}}, nil)
+			Error: &state.Error{Type: protocol.TypeInternal, Message: "an item was refused: " + refusal.Message}}}, nil)
 	}
 }
 
@@ -251,7 +251,7 @@ func (e *execution) abandonStreamsLocked(reason, lostReason string) {
 		if w.ending == nil {
 			w.ending = &state.StreamEnd{Reason: reason}
 			if lostReason != "" {
-				w.ending.Error = &state.Error{Type: pyexec.TypeInternal, Message: lostReason}
+				w.ending.Error = &state.Error{Type: protocol.TypeInternal, Message: lostReason}
 			}
 		}
 		w.sendLocked()

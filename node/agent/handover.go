@@ -10,6 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
@@ -22,8 +23,8 @@ type handoverRunner interface {
 }
 
 var (
-	_ handoverRunner      = (*pyexec.Pool)(nil)
-	_ pyexec.HandoverHost = (*execution)(nil)
+	_ handoverRunner        = (*pyexec.Pool)(nil)
+	_ protocol.HandoverHost = (*execution)(nil)
 )
 
 // handoverTick is how often a stopping agent checks for tasks to signal. By the first tick, an engine
@@ -39,13 +40,13 @@ func (a *Agent) handOver(ctx context.Context) {
 	}
 }
 
-// NoteSIGTERM implements pyexec.HandoverHost.
+// NoteSIGTERM implements protocol.HandoverHost.
 func (e *execution) NoteSIGTERM() {
 	e.signaledAt.Store(int64(e.a.Clock()))
 	e.a.Log.Info("sending SIGTERM to a task, so that it can save", "execution", e.id)
 }
 
-// CheckSIGTERM implements pyexec.HandoverHost.
+// CheckSIGTERM implements protocol.HandoverHost.
 func (e *execution) CheckSIGTERM(isFailure bool, reply func(bool)) {
 	at := e.a.Clock()
 	e.do(func() { reply(e.followsSIGTERM(at, isFailure)) })
@@ -86,7 +87,7 @@ func (e *execution) followsSIGTERM(at time.Duration, isFailure bool) bool {
 // isInterruption reports whether a result that arrived at a time is an exit or exception after the job's
 // SIGTERM. The execution is then abandoned when its last process has exited. A value gets a warning
 // instead. It is called only from the effects queue.
-func (e *execution) isInterruption(r pyexec.Result, at time.Duration) bool {
+func (e *execution) isInterruption(r protocol.Result, at time.Duration) bool {
 	isFailure, terminated := r.Error != nil || r.Exited, r.Terminated || r.Error != nil && r.Error.Terminated
 	switch {
 	case r.Timeout || r.Settled || r.NextArguments != nil:

@@ -4,12 +4,12 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/secret/mask"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
 // newItemCall returns SubmitStep.Item for a call that Python has sent, or nil for a regular call.
-func newItemCall(item *pyexec.ItemRequest, masker *mask.Masker) *calls.ItemCall {
+func newItemCall(item *protocol.ItemRequest, masker *mask.Masker) *calls.ItemCall {
 	if item == nil {
 		return nil
 	}
@@ -17,7 +17,7 @@ func newItemCall(item *pyexec.ItemRequest, masker *mask.Masker) *calls.ItemCall 
 		Failure: itemFailure(item.Failure, masker), Retries: itemFailure(item.Retries, masker)}
 }
 
-func itemFailure(f *pyexec.ItemFailure, masker *mask.Masker) *state.Result {
+func itemFailure(f *protocol.ItemFailure, masker *mask.Masker) *state.Result {
 	if f == nil {
 		return nil
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 const (
@@ -64,7 +64,7 @@ func (s *series) getLocked(key string) *metricSeries {
 }
 
 // define sets how a metric is displayed. The first definition wins.
-func (s *series) define(key string, d pyexec.MetricDefinition) {
+func (s *series) define(key string, d protocol.MetricDefinition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	metric := s.getLocked(key)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -53,9 +53,9 @@ func TestPointsAreThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := &seriesRecorder{}
 		s := k.series()
-		s.define("slow", pyexec.MetricDefinition{Throttle: number(2)})
-		s.define("slow", pyexec.MetricDefinition{Progress: true}) // the first one wins
-		s.define("unthrottled", pyexec.MetricDefinition{Progress: true, Upper: number(3)})
+		s.define("slow", protocol.MetricDefinition{Throttle: number(2)})
+		s.define("slow", protocol.MetricDefinition{Progress: true}) // the first one wins
+		s.define("unthrottled", protocol.MetricDefinition{Progress: true, Upper: number(3)})
 		k.check(t, `slow is {"group":null,"groupUnits":null,"groupLower":null,"groupUpper":null,"scale":null,"units":null,"progress":false,"lower":null,"upper":null}`,
 			`unthrottled is {"group":null,"groupUnits":null,"groupLower":null,"groupUpper":null,"scale":null,"units":null,"progress":true,"lower":null,"upper":3}`)
 		for i := range 3 {
@@ -84,7 +84,7 @@ func TestPointXValues(t *testing.T) {
 		k := &seriesRecorder{}
 		s := k.series()
 		for _, key := range []string{"explicit", "timed"} {
-			s.define(key, pyexec.MetricDefinition{})
+			s.define(key, protocol.MetricDefinition{})
 		}
 		k.lines = nil
 		for _, at := range []float64{5, 5, 4, 6} {
@@ -120,7 +120,7 @@ func TestOnlyThePointThatCompletesAProgressBarSkipsTheThrottle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := &seriesRecorder{}
 		s := k.series()
-		s.define("bar", pyexec.MetricDefinition{Progress: true, Upper: number(2), Throttle: number(1)})
+		s.define("bar", protocol.MetricDefinition{Progress: true, Upper: number(2), Throttle: number(1)})
 		k.lines = nil
 		for i := range 5 {
 			s.record("bar", float64(i), nil)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
@@ -18,15 +18,15 @@ type Options struct {
 	state.Options
 	calls.CallOptions
 	replay.CallHints
-	Cache   *pyexec.Cache   `json:"cache"`
-	Defer   *pyexec.Defer   `json:"defer"`
-	Retries *pyexec.Retries `json:"retries"`
-	Memo    json.RawMessage `json:"memo"` // absent | true | false | [indexes]
-	Delay   pyexec.Millis   `json:"delay"`
-	Timeout pyexec.Millis   `json:"timeout"`
-	Lease   pyexec.Millis   `json:"lease"`
-	Restart *bool           `json:"restart"` // false = do not restart after a loss
-	Streams json.RawMessage `json:"streams"` // how the streams of the target are written: {"buffer": n or null, "timeout_ms"?: ms}
+	Cache   *protocol.Cache   `json:"cache"`
+	Defer   *protocol.Defer   `json:"defer"`
+	Retries *protocol.Retries `json:"retries"`
+	Memo    json.RawMessage   `json:"memo"` // absent | true | false | [indexes]
+	Delay   protocol.Millis   `json:"delay"`
+	Timeout protocol.Millis   `json:"timeout"`
+	Lease   protocol.Millis   `json:"lease"`
+	Restart *bool             `json:"restart"` // false = do not restart after a loss
+	Streams json.RawMessage   `json:"streams"` // how the streams of the target are written: {"buffer": n or null, "timeout_ms"?: ms}
 }
 
 // readOptions decodes the options of a call into r. This is the only place where they are decoded.
@@ -34,7 +34,7 @@ func readOptions(r *calls.SubmitStep, raw json.RawMessage) (replay.CallHints, er
 	var o Options
 	if len(raw) > 0 {
 		if err := json.Unmarshal(raw, &o); err != nil {
-			return replay.CallHints{}, &pyexec.RequestError{Code: "parse_error", Message: err.Error()}
+			return replay.CallHints{}, &protocol.RequestError{Code: "parse_error", Message: err.Error()}
 		}
 	}
 	return o.CallHints, o.fill(r)

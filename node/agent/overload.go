@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/internal/clock"
-	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // This file reports the overload of the agent's machine (node/RULES.md 18).
@@ -27,7 +27,7 @@ func (a *Agent) watchPressure(ctx context.Context) {
 
 // noteShortage records an execution that has exhausted a resource. That includes a writer that the
 // supervisor could not attribute, and that has therefore filled the node's disk.
-func (e *execution) noteShortage(failure *pyexec.Error) {
+func (e *execution) noteShortage(failure *protocol.Error) {
 	if e.a.OnShortage == nil {
 		return
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent/polls"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
@@ -35,7 +35,7 @@ type loadingRunner struct {
 	agent *Agent
 }
 
-func (r loadingRunner) Run(job pyexec.Job, host pyexec.Caller) error {
+func (r loadingRunner) Run(job protocol.Job, host protocol.Caller) error {
 	return r.agent.runLoading(r.agent.Ctx, job, host)
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 	"github.com/hashicorp/go-hclog"
@@ -37,10 +37,10 @@ func (discardedBlobs) Hold(context.Context, []string) error { return nil }
 // functionRunner calls a function in place of a process.
 type functionRunner struct {
 	Runner
-	function func(pyexec.Job, pyexec.Caller)
+	function func(protocol.Job, protocol.Caller)
 }
 
-func (r functionRunner) Run(job pyexec.Job, host pyexec.Caller) error {
+func (r functionRunner) Run(job protocol.Job, host protocol.Caller) error {
 	go r.function(job, host)
 	return nil
 }
@@ -52,15 +52,15 @@ func TestFunctionPollStoresFilesAndRedactsSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	released := make(chan struct{})
-	function := func(job pyexec.Job, host pyexec.Caller) {
+	function := func(job protocol.Job, host protocol.Caller) {
 		uploaded := make(chan string)
 		host.UploadBlob(file, func(key string, _ error) { uploaded <- key })
 		entries := map[string]json.RawMessage{"order.csv": []byte(`["` + <-uploaded + `",0,{}]`)}
-		host.PersistAsset(pyexec.AssetRequest{Entries: entries}, func(pyexec.AssetReply, error) {})
-		argument := pyexec.Inline([]byte(`"` + job.Secrets["TOKEN"] + `"`))
-		host.Submit(pyexec.SubmitRequest{Arguments: []pyexec.Value{argument}}, func(pyexec.SubmitReply, error) {})
+		host.PersistAsset(protocol.AssetRequest{Entries: entries}, func(protocol.AssetReply, error) {})
+		argument := protocol.Inline([]byte(`"` + job.Secrets["TOKEN"] + `"`))
+		host.Submit(protocol.SubmitRequest{Arguments: []protocol.Value{argument}}, func(protocol.SubmitReply, error) {})
 		host.Log(levelWarning, new("using "+job.Secrets["TOKEN"]), nil)
-		host.Result(pyexec.Result{})
+		host.Result(protocol.Result{})
 		host.ReleaseFiles(func() { close(released) })
 		host.Terminated()
 	}

@@ -5,15 +5,15 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/secret/mask"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 func TestStepWithSecretsCanAskQuestions(t *testing.T) {
 	t.Parallel()
 	for _, schema := range []string{"", `{"type":"boolean"}`} {
-		value := pyexec.Inline([]byte(`"report.csv very-secret-value"`))
+		value := protocol.Inline([]byte(`"report.csv very-secret-value"`))
 		value.Canonical, value.Local = "0123456789abcdef0123", true
-		req := pyexec.InputRequest{Template: "{x}?", Schema: schema, Placeholders: map[string]pyexec.Value{"x": value}}
+		req := protocol.InputRequest{Template: "{x}?", Schema: schema, Placeholders: map[string]protocol.Value{"x": value}}
 		if err := (values.Store{}).RedactPrompt((*mask.Masker)(nil).With("very-secret-value"), &req); err != nil {
 			t.Fatal(err)
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/executions"
@@ -28,10 +28,10 @@ type slowRunner struct {
 	onRun func(id string)
 
 	mu      sync.Mutex // guards the rest
-	callers map[string]pyexec.Caller
+	callers map[string]protocol.Caller
 }
 
-func (r *slowRunner) Run(job pyexec.Job, caller pyexec.Caller) error {
+func (r *slowRunner) Run(job protocol.Job, caller protocol.Caller) error {
 	if r.onRun != nil {
 		r.onRun(job.ExecutionID)
 	}
@@ -67,7 +67,7 @@ func (r *slowRunner) Revive(context.Context) error      { return nil }
 
 func newDisconnectedAgent(t *testing.T) (*Agent, *slowRunner) {
 	t.Helper()
-	r := &slowRunner{callers: map[string]pyexec.Caller{}}
+	r := &slowRunner{callers: map[string]protocol.Caller{}}
 	a := New(Config{Runner: r, Log: hclog.NewNullLogger(), Clock: clock.Boot,
 		Dial: func(context.Context) (wire.Conn, error) { return nil, errors.New("no leader") }})
 	a.Start()
@@ -148,7 +148,7 @@ func TestResultFileOutlivesTheProcess(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	e.Result(pyexec.Result{Value: &pyexec.Value{Type: "file", Path: path}, Release: release})
+	e.Result(protocol.Result{Value: &protocol.Value{Type: "file", Path: path}, Release: release})
 	e.Terminated()
 	e.effects.Do(func() { close(done) })
 	close(busy)
@@ -220,7 +220,7 @@ func TestStopWhileItemsWait(t *testing.T) {
 		t.Fatal(err)
 	}
 	handled := make(chan struct{})
-	go e.StreamItem(0, pyexec.StreamItem{Value: pyexec.Inline([]byte("1"))}, func() { close(handled) })
+	go e.StreamItem(0, protocol.StreamItem{Value: protocol.Inline([]byte("1"))}, func() { close(handled) })
 	a.Stop()
 	select {
 	case <-handled:

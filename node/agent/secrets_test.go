@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/secret/vault"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -33,9 +33,9 @@ func TestErrorsWithSecrets(t *testing.T) {
 	t.Parallel()
 	const canary = "canary-7391"
 	e := executionWithSecrets(t, canary)
-	original := &pyexec.Error{Type: "E", Message: "no " + canary, Pickled: base64.StdEncoding.EncodeToString([]byte(canary)),
-		Frames: []pyexec.Frame{{File: "f.py", Line: 1, Name: "n", Code: `connect("` + canary + `")`}}}
-	got, err := e.result(e.ctx, pyexec.Result{Error: original})
+	original := &protocol.Error{Type: "E", Message: "no " + canary, Pickled: base64.StdEncoding.EncodeToString([]byte(canary)),
+		Frames: []protocol.Frame{{File: "f.py", Line: 1, Name: "n", Code: `connect("` + canary + `")`}}}
+	got, err := e.result(e.ctx, protocol.Result{Error: original})
 	want := state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Message: "no ***",
 		Frames: []state.Frame{{File: "f.py", Line: 1, Name: "n", Code: `connect("***")`}}}}
 	if diff := cmp.Diff(want, got); diff != "" || err != nil {
@@ -50,7 +50,7 @@ func TestErrorsWithSecrets(t *testing.T) {
 func TestMaskedFieldKeepsItsKey(t *testing.T) {
 	t.Parallel()
 	for _, key := range []string{"", "sorted"} {
-		v := pyexec.Value{Type: "inline", Value: json.RawMessage(`["canary-7391"]`), Key: key}
+		v := protocol.Value{Type: "inline", Value: json.RawMessage(`["canary-7391"]`), Key: key}
 		plain, plainErr := executionWithSecrets(t).scope.StoreValue(t.Context(), &v)
 		masked, err := executionWithSecrets(t, `{"password":"canary-7391"}`).scope.StoreValue(t.Context(), &v)
 		if plainErr != nil || err != nil {

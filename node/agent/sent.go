@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
@@ -19,7 +19,7 @@ type processOptions struct {
 }
 
 // withTarget returns a copy of code for a call of one of its targets.
-func withTarget(code state.SentCode, runtime state.Runtime, t pyexec.Target) *state.SentCode {
+func withTarget(code state.SentCode, runtime state.Runtime, t protocol.Target) *state.SentCode {
 	declared := Declaration(t)
 	if process := (processOptions{t.Limits, t.Reuse}); process != (processOptions{}) {
 		declared.Process, _ = json.Marshal(process) // never fails
@@ -31,7 +31,7 @@ func withTarget(code state.SentCode, runtime state.Runtime, t pyexec.Target) *st
 // ClientCall converts a call from a client, whose options are in the form in which an execution
 // sends them. If code is not nil, the call runs it, and its ID need only specify the runtime.
 func ClientCall(options json.RawMessage, code *state.SentCode) (*calls.SubmitStep, error) {
-	var req pyexec.SubmitRequest
+	var req protocol.SubmitRequest
 	if err := json.Unmarshal(options, &req); err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func ClientCall(options json.RawMessage, code *state.SentCode) (*calls.SubmitSte
 
 // setSentCode makes r run the caller's sent code if the request marks its target as part of that
 // code.
-func setSentCode(r *calls.SubmitStep, req pyexec.SubmitRequest, code *state.SentCode) error {
+func setSentCode(r *calls.SubmitStep, req protocol.SubmitRequest, code *state.SentCode) error {
 	switch {
 	case req.Sent == nil:
 		return nil
@@ -76,7 +76,7 @@ func (e *execution) sentCode() *state.SentCode {
 }
 
 // loadSentCode fetches the execution's sent code, if it has any, and adds it to the job.
-func (e *execution) loadSentCode(job *pyexec.Job) error {
+func (e *execution) loadSentCode(job *protocol.Job) error {
 	sent := e.assign.Sent
 	if sent == nil {
 		return nil
@@ -92,11 +92,11 @@ func (e *execution) loadSentCode(job *pyexec.Job) error {
 			return fmt.Errorf("the options of the call: %w", err)
 		}
 	}
-	target := pyexec.Target{Limits: process.Limits, Reuse: process.Reuse, Needs: map[string]float64{}}
+	target := protocol.Target{Limits: process.Limits, Reuse: process.Reuse, Needs: map[string]float64{}}
 	for name, amount := range declared.Resources {
 		target.Needs[name] = float64(amount) / state.AmountUnit
 	}
 	job.Code = state.DeployedCode(e.assign.Code)
-	job.Sent = &pyexec.SentCode{Program: program, Target: target, ProcessGroup: sent.ProcessGroup}
+	job.Sent = &protocol.SentCode{Program: program, Target: target, ProcessGroup: sent.ProcessGroup}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
@@ -21,7 +22,7 @@ import (
 type test struct {
 	agent     *agent.Agent
 	threads   *pyexec.Threads
-	targets   []pyexec.Target
+	targets   []protocol.Target
 	manifests []core.ModuleManifest
 	dir       string
 	// environment holds the test process's environment variables that targets declare as secrets.
@@ -63,17 +64,17 @@ func (s *server) begin() (any, error) {
 }
 
 // declare registers a target with the test's agent.
-func (s *server) declare(target pyexec.Target) (any, error) {
+func (s *server) declare(target protocol.Target) (any, error) {
 	if err := modules.CheckTarget(target); err != nil {
 		return nil, err
 	}
 	// Nothing starts automatically, and the machine does not need the target's tags or resources.
 	target.Schedule, target.Schedules, target.Trigger, target.Watch, target.Requires, target.Needs = nil, nil, nil, nil, nil, nil
 	t := s.test
-	t.targets = append(slices.DeleteFunc(t.targets, func(other pyexec.Target) bool {
+	t.targets = append(slices.DeleteFunc(t.targets, func(other protocol.Target) bool {
 		return other.Module == target.Module && other.Name == target.Name
 	}), target)
-	d := pyexec.Discovery{Modules: []pyexec.Module{{Name: t.targets[0].Module, Targets: t.targets}}}
+	d := protocol.Discovery{Modules: []protocol.Module{{Name: t.targets[0].Module, Targets: t.targets}}}
 	return nil, s.wait(t.agent.Declare(modules.DeclaredTargets(d), modules.UpdateManifests(s.Agent.Log, d, &t.manifests)))
 }
 

@@ -26,6 +26,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/pyexec/dircache"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
@@ -99,8 +101,8 @@ func (c Config) Validate() error {
 type Worker struct {
 	cfg      Config
 	log      hclog.Logger
-	id       string          // serves as its node ID in the mesh
-	temp     *pyexec.TempDir // all its files
+	id       string           // serves as its node ID in the mesh
+	temp     *workdir.TempDir // all its files
 	cache    *cache
 	blobs    *workerBlobs
 	pool     *pyexec.Pool
@@ -120,7 +122,7 @@ type Worker struct {
 	isDiskFull bool
 
 	declareMu    sync.Mutex // guards the next four fields
-	localModules pyexec.Discovery
+	localModules protocol.Discovery
 	// registered holds the manifests that this process most recently registered.
 	registered          []core.ModuleManifest
 	hasModules, hasCode bool // whether the worker knows its modules and the deployed code, if it has any
@@ -155,7 +157,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 			w.release()
 		}
 	}()
-	if w.temp, err = pyexec.NewTempDir("worker"); err != nil {
+	if w.temp, err = workdir.NewTempDir("worker"); err != nil {
 		return nil, err
 	}
 	if w.cache, err = openCache(w.temp.Path, func() (diskSpace, error) { return measureDisk(w.temp.Path) }, logger); err != nil {
@@ -281,7 +283,7 @@ func (w *Worker) every(interval time.Duration, f func()) {
 }
 
 // handleDiscovery is called with the current result of module discovery.
-func (w *Worker) handleDiscovery(d pyexec.Discovery) {
+func (w *Worker) handleDiscovery(d protocol.Discovery) {
 	modules.LogDiscovery(w.log, d)
 	w.declare(func() {
 		if w.localModules, w.hasModules = d, len(d.Importing) == 0; w.cfg.Register {

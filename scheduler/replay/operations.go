@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
-// OperationHints is pyexec.OperationHints: what else the process may do while an operation is held.
+// OperationHints is protocol.OperationHints: what else the process may do while an operation is held.
 type OperationHints struct {
 	Ahead                                              []string
 	ContinuesMap, Sized, Blocks, Concurrent, Unordered bool

@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
@@ -37,8 +38,8 @@ type functionPoll struct {
 }
 
 var (
-	_ pyexec.Caller       = (*functionPoll)(nil)
-	_ pyexec.HandoverHost = (*functionPoll)(nil)
+	_ protocol.Caller       = (*functionPoll)(nil)
+	_ protocol.HandoverHost = (*functionPoll)(nil)
 )
 
 // levelWarning is the level of a warning in a log line.
@@ -50,7 +51,7 @@ var errKilled = errors.New("the poll process was killed because the node is stop
 // pollFunction runs the trigger's function.
 func (tp *triggerPoll) pollFunction(secrets map[string]string) error {
 	id := "poll-" + tp.request.ID
-	job := pyexec.Job{
+	job := protocol.Job{
 		ExecutionID: id,
 		Poll:        true,
 		Code:        tp.request.Code,
@@ -59,7 +60,7 @@ func (tp *triggerPoll) pollFunction(secrets map[string]string) error {
 		Timeout:     wire.Millis(tp.request.Source.Timeout),
 		Vars:        tp.request.Env,
 		Secrets:     secrets,
-		Checkpoints: map[string]pyexec.Value{},
+		Checkpoints: map[string]protocol.Value{},
 	}
 	for _, m := range tp.request.State {
 		if filescan.IsPart(m.Name) {
@@ -105,7 +106,7 @@ func (f *functionPoll) do(request func()) {
 }
 
 // Submit records the argument of a run.
-func (f *functionPoll) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitReply, error)) {
+func (f *functionPoll) Submit(req protocol.SubmitRequest, reply func(protocol.SubmitReply, error)) {
 	f.do(func() {
 		argument, err := state.Value{}, errors.New("a trigger must submit one argument at a time")
 		if len(req.Arguments) == 1 {
@@ -114,12 +115,12 @@ func (f *functionPoll) Submit(req pyexec.SubmitRequest, reply func(pyexec.Submit
 		if err == nil {
 			err = f.add(argument, preview.Arguments([]state.Value{argument}))
 		}
-		reply(pyexec.SubmitReply{ExecutionID: f.id}, err)
+		reply(protocol.SubmitReply{ExecutionID: f.id}, err)
 	})
 }
 
 // SaveCheckpoints records the trigger's new state.
-func (f *functionPoll) SaveCheckpoints(update pyexec.CheckpointUpdate, done func()) {
+func (f *functionPoll) SaveCheckpoints(update protocol.CheckpointUpdate, done func()) {
 	f.do(func() {
 		defer done()
 		for name, v := range update.Set {
@@ -146,7 +147,7 @@ func (f *functionPoll) noteExisting() {
 }
 
 // PersistAsset creates an asset, whose row is written with the poll's findings.
-func (f *functionPoll) PersistAsset(req pyexec.AssetRequest, reply func(pyexec.AssetReply, error)) {
+func (f *functionPoll) PersistAsset(req protocol.AssetRequest, reply func(protocol.AssetReply, error)) {
 	f.do(func() {
 		list, err := f.transfers.AssetList(f.ctx, req)
 		var ref state.Reference
@@ -154,7 +155,7 @@ func (f *functionPoll) PersistAsset(req pyexec.AssetRequest, reply func(pyexec.A
 			ref, err = f.addAsset(list)
 		}
 		encoded, _ := values.EncodeReference(ref) // cannot fail: only strings and numbers
-		reply(pyexec.AssetReply{AssetID: ref.ID, Reference: encoded}, err)
+		reply(protocol.AssetReply{AssetID: ref.ID, Reference: encoded}, err)
 	})
 }
 
@@ -164,12 +165,12 @@ func (f *functionPoll) UploadBlob(path string, reply func(string, error)) {
 }
 
 // DownloadBlob writes a blob to a file of the process.
-func (f *functionPoll) DownloadBlob(key, path string, part pyexec.ByteRange, reply func(error)) {
+func (f *functionPoll) DownloadBlob(key, path string, part protocol.ByteRange, reply func(error)) {
 	f.transfers.DownloadBlob(f.ctx, key, path, part, reply)
 }
 
 // Log keeps the last lines of output. Warnings from the SDK become notes.
-func (f *functionPoll) Log(level int, template *string, _ map[string]pyexec.Value) {
+func (f *functionPoll) Log(level int, template *string, _ map[string]protocol.Value) {
 	if template == nil {
 		return
 	}
@@ -195,7 +196,7 @@ func (f *functionPoll) print(text string) {
 }
 
 // Result records the function's result.
-func (f *functionPoll) Result(r pyexec.Result) {
+func (f *functionPoll) Result(r protocol.Result) {
 	f.do(func() {
 		if r.Release != nil {
 			r.Release()
@@ -222,7 +223,7 @@ func (f *functionPoll) ReleaseFiles(release func()) {
 	f.do(func() { go release() })
 }
 
-// A poll is a pyexec.HandoverHost so that its subprocesses may finish after the job's SIGTERM. It
+// A poll is a protocol.HandoverHost so that its subprocesses may finish after the job's SIGTERM. It
 // has no attempt that the signal could interrupt.
 
 func (*functionPoll) NoteSIGTERM()                          {}
@@ -233,83 +234,83 @@ func (f *functionPoll) Lost()       { f.Terminated() }
 
 // The methods below apply only to runs. The SDK calls none of them in a poll.
 
-var errNoRun = &pyexec.RequestError{Code: core.CodeNotSupported, Message: "not supported in a trigger: do this in its workflow instead"}
+var errNoRun = &protocol.RequestError{Code: core.CodeNotSupported, Message: "not supported in a trigger: do this in its workflow instead"}
 
-func (*functionPoll) Select(_ pyexec.SelectRequest, reply func(*pyexec.Outcome, error)) {
+func (*functionPoll) Select(_ protocol.SelectRequest, reply func(*protocol.Outcome, error)) {
 	reply(nil, errNoRun)
 }
 
-func (*functionPoll) StartRun(_ pyexec.StartRunRequest, reply func(string, error)) {
+func (*functionPoll) StartRun(_ protocol.StartRunRequest, reply func(string, error)) {
 	reply("", errNoRun)
 }
 
-func (*functionPoll) RevokeTasks(_ pyexec.RevokeRequest, reply func(error)) { reply(errNoRun) }
+func (*functionPoll) RevokeTasks(_ protocol.RevokeRequest, reply func(error)) { reply(errNoRun) }
 
-func (*functionPoll) InspectCelery(_ pyexec.InspectCeleryRequest, reply func(any, error)) {
+func (*functionPoll) InspectCelery(_ protocol.InspectCeleryRequest, reply func(any, error)) {
 	reply(nil, errNoRun)
 }
 
-func (*functionPoll) PurgeCeleryQueue(_ pyexec.PurgeRequest, reply func(any, error)) {
+func (*functionPoll) PurgeCeleryQueue(_ protocol.PurgeRequest, reply func(any, error)) {
 	reply(nil, errNoRun)
 }
 
 func (*functionPoll) Workspace() string { return "" }
 
-func (*functionPoll) Input(_ pyexec.InputRequest, reply func(pyexec.InputReply, error)) {
-	reply(pyexec.InputReply{}, errNoRun)
+func (*functionPoll) Input(_ protocol.InputRequest, reply func(protocol.InputReply, error)) {
+	reply(protocol.InputReply{}, errNoRun)
 }
 
-func (*functionPoll) AwaitEvent(_ pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
-	reply(pyexec.EventReply{}, errNoRun)
+func (*functionPoll) AwaitEvent(_ protocol.EventRequest, reply func(protocol.EventReply, error)) {
+	reply(protocol.EventReply{}, errNoRun)
 }
 
-func (*functionPoll) ConsumeEvent(_ pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
-	reply(pyexec.EventReply{}, errNoRun)
+func (*functionPoll) ConsumeEvent(_ protocol.EventRequest, reply func(protocol.EventReply, error)) {
+	reply(protocol.EventReply{}, errNoRun)
 }
 
-func (*functionPoll) SendEvent(_ pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
-	reply(pyexec.EventReply{}, errNoRun)
+func (*functionPoll) SendEvent(_ protocol.EventRequest, reply func(protocol.EventReply, error)) {
+	reply(protocol.EventReply{}, errNoRun)
 }
 
-func (*functionPoll) OpenStream(_ pyexec.StreamRequest, _ pyexec.Streams, reply func(pyexec.StreamReply, error)) {
-	reply(pyexec.StreamReply{}, errNoRun)
+func (*functionPoll) OpenStream(_ protocol.StreamRequest, _ protocol.Streams, reply func(protocol.StreamReply, error)) {
+	reply(protocol.StreamReply{}, errNoRun)
 }
 
-func (*functionPoll) State(_ pyexec.StateRequest, reply func(pyexec.StateReply, error)) {
-	reply(pyexec.StateReply{}, errNoRun)
+func (*functionPoll) State(_ protocol.StateRequest, reply func(protocol.StateReply, error)) {
+	reply(protocol.StateReply{}, errNoRun)
 }
 
-func (*functionPoll) GetAsset(_ string, reply func(pyexec.AssetEntries, error)) {
-	reply(pyexec.AssetEntries{}, errNoRun)
+func (*functionPoll) GetAsset(_ string, reply func(protocol.AssetEntries, error)) {
+	reply(protocol.AssetEntries{}, errNoRun)
 }
 
-func (*functionPoll) Cancel(_ pyexec.CancelRequest, reply func(error)) { reply(errNoRun) }
-func (*functionPoll) ClaimOnce(_ pyexec.OnceRequest, reply func(pyexec.OnceReply, error)) {
-	reply(pyexec.OnceReply{}, errNoRun)
+func (*functionPoll) Cancel(_ protocol.CancelRequest, reply func(error)) { reply(errNoRun) }
+func (*functionPoll) ClaimOnce(_ protocol.OnceRequest, reply func(protocol.OnceReply, error)) {
+	reply(protocol.OnceReply{}, errNoRun)
 }
-func (*functionPoll) UndoOnce(_ pyexec.UndoRequest, reply func(error))   { reply(errNoRun) }
-func (*functionPoll) ReadTime()                                          {}
-func (*functionPoll) KeepLimits(_ bool, reply func(error))               { reply(errNoRun) }
-func (*functionPoll) Label(_ map[string]string, reply func(error))       { reply(errNoRun) }
-func (*functionPoll) Suspend(_ pyexec.SuspendRequest, reply func(error)) { reply(errNoRun) }
-func (*functionPoll) Flush(reply func(error))                            { reply(errNoRun) }
-func (*functionPoll) StreamItem(_ int, _ pyexec.StreamItem, done func()) { done() }
-func (*functionPoll) CloseStream(int, *pyexec.Error)                     {}
-func (*functionPoll) ReadStream(pyexec.ReadRequest, pyexec.Streams)      {}
-func (*functionPoll) AckStream(int64, int64)                             {}
-func (*functionPoll) UnsubscribeStream(int64)                            {}
-func (*functionPoll) Group(int, string)                                  {}
-func (*functionPoll) DefineMetric(string, pyexec.MetricDefinition)       {}
-func (*functionPoll) Metric(string, float64, *float64)                   {}
-func (*functionPoll) ReportUsage(pyexec.Usage)                           {}
-func (*functionPoll) WarnOnce(string)                                    {}
+func (*functionPoll) UndoOnce(_ protocol.UndoRequest, reply func(error))   { reply(errNoRun) }
+func (*functionPoll) ReadTime()                                            {}
+func (*functionPoll) KeepLimits(_ bool, reply func(error))                 { reply(errNoRun) }
+func (*functionPoll) Label(_ map[string]string, reply func(error))         { reply(errNoRun) }
+func (*functionPoll) Suspend(_ protocol.SuspendRequest, reply func(error)) { reply(errNoRun) }
+func (*functionPoll) Flush(reply func(error))                              { reply(errNoRun) }
+func (*functionPoll) StreamItem(_ int, _ protocol.StreamItem, done func()) { done() }
+func (*functionPoll) CloseStream(int, *protocol.Error)                     {}
+func (*functionPoll) ReadStream(protocol.ReadRequest, protocol.Streams)    {}
+func (*functionPoll) AckStream(int64, int64)                               {}
+func (*functionPoll) UnsubscribeStream(int64)                              {}
+func (*functionPoll) Group(int, string)                                    {}
+func (*functionPoll) DefineMetric(string, protocol.MetricDefinition)       {}
+func (*functionPoll) Metric(string, float64, *float64)                     {}
+func (*functionPoll) ReportUsage(protocol.Usage)                           {}
+func (*functionPoll) WarnOnce(string)                                      {}
 
-func (*functionPoll) Cleanup(_ pyexec.CleanupRequest, reply func(pyexec.CleanupReply, error)) {
-	reply(pyexec.CleanupReply{}, errNoRun)
+func (*functionPoll) Cleanup(_ protocol.CleanupRequest, reply func(protocol.CleanupReply, error)) {
+	reply(protocol.CleanupReply{}, errNoRun)
 }
-func (*functionPoll) AwaitInterruption(func(pyexec.Interruption)) {}
-func (*functionPoll) StartCleanup()                               {}
+func (*functionPoll) AwaitInterruption(func(protocol.Interruption)) {}
+func (*functionPoll) StartCleanup()                                 {}
 
-func (*functionPoll) RejectCached(_ pyexec.RejectRequest, reply func(pyexec.RejectReply, error)) {
-	reply(pyexec.RejectReply{}, errNoRun)
+func (*functionPoll) RejectCached(_ protocol.RejectRequest, reply func(protocol.RejectReply, error)) {
+	reply(protocol.RejectReply{}, errNoRun)
 }

@@ -8,13 +8,13 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/secret/vault"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/hashicorp/go-hclog"
 )
 
 // Runner runs the functions of triggers.
 type Runner interface {
-	Run(job pyexec.Job, host pyexec.Caller) error
+	Run(job protocol.Job, host protocol.Caller) error
 	Kill(executionID string)
 }
 

@@ -14,13 +14,13 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/assets"
 )
 
 // AssetList returns an asset's file list. All the files are stored, and are retained until a row
 // refers to them.
-func (f *Files) AssetList(ctx context.Context, req pyexec.AssetRequest) (asset.List, error) {
+func (f *Files) AssetList(ctx context.Context, req protocol.AssetRequest) (asset.List, error) {
 	list := asset.List{Name: req.Name, Entries: map[string]asset.Entry{}}
 	if req.Name != nil && *req.Name == "" {
 		list.Name = nil
@@ -87,16 +87,16 @@ func (v Store) StoreAssetList(ctx context.Context, list asset.List) (*assets.Per
 }
 
 // AssetEntries reads an asset's file list.
-func (v Store) AssetEntries(ctx context.Context, key string) (pyexec.AssetEntries, error) {
+func (v Store) AssetEntries(ctx context.Context, key string) (protocol.AssetEntries, error) {
 	file, err := v.Blobs.Path(ctx, key)
 	if err != nil {
-		return pyexec.AssetEntries{}, fmt.Errorf("cannot fetch the asset's file list: %w", err)
+		return protocol.AssetEntries{}, fmt.Errorf("cannot fetch the asset's file list: %w", err)
 	}
 	data, err := os.ReadFile(file)
 	if err != nil {
-		return pyexec.AssetEntries{}, fmt.Errorf("read the asset's file list: %w", err)
+		return protocol.AssetEntries{}, fmt.Errorf("read the asset's file list: %w", err)
 	}
-	var list pyexec.AssetEntries
+	var list protocol.AssetEntries
 	err = json.Unmarshal(data, &list)
 	return list, err
 }

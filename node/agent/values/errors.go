@@ -4,12 +4,12 @@ import (
 	"fmt"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // ResultToState converts a result without a value to a state.Result.
-func ResultToState(r pyexec.Result) state.Result {
+func ResultToState(r protocol.Result) state.Result {
 	if r.Timeout {
 		return state.Result{Type: state.ResultTimeout}
 	}
@@ -69,13 +69,13 @@ func TruncateMiddle(s string, n int) string {
 }
 
 // ErrorToPython converts an error to the form that the callers of the failed execution receive.
-func ErrorToPython(e *state.Error) *pyexec.Error {
+func ErrorToPython(e *state.Error) *protocol.Error {
 	if e == nil {
 		return nil
 	}
-	out := &pyexec.Error{Type: e.Type, Message: e.Message, Crashed: e.Crashed, Retryable: e.Retryable, Pickled: e.Pickle, Location: e.Location}
+	out := &protocol.Error{Type: e.Type, Message: e.Message, Crashed: e.Crashed, Retryable: e.Retryable, Pickled: e.Pickle, Location: e.Location}
 	for _, f := range e.Frames {
-		out.Frames = append(out.Frames, pyexec.Frame(f))
+		out.Frames = append(out.Frames, protocol.Frame(f))
 	}
 	return out
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // MaxParallelFiles is the maximum number of files that an execution stores or writes concurrently.
@@ -96,11 +96,11 @@ func (f *Files) upload(ctx context.Context, path string) (string, error) {
 }
 
 // DownloadBlob writes a blob to a file of the execution.
-func (f *Files) DownloadBlob(ctx context.Context, key, path string, part pyexec.ByteRange, reply func(error)) {
+func (f *Files) DownloadBlob(ctx context.Context, key, path string, part protocol.ByteRange, reply func(error)) {
 	f.transferAsync(ctx, func() error { return f.download(ctx, key, path, part) }, reply)
 }
 
-func (f *Files) download(ctx context.Context, key, target string, part pyexec.ByteRange) error {
+func (f *Files) download(ctx context.Context, key, target string, part protocol.ByteRange) error {
 	if blob.CheckKey(key) != nil {
 		return fmt.Errorf("blob not found: %s", key)
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/storage/blob"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"golang.org/x/sys/unix"
 )
 
@@ -48,9 +48,9 @@ func TestFilesAreUploadedAndDownloaded(t *testing.T) {
 		return a.key, a.err
 	}
 	download := func(key, path string, part ...int64) error {
-		ch, byteRange := make(chan error, 1), pyexec.ByteRange{}
+		ch, byteRange := make(chan error, 1), protocol.ByteRange{}
 		if len(part) > 0 {
-			byteRange = pyexec.ByteRange{Offset: part[0], Length: &part[1]}
+			byteRange = protocol.ByteRange{Offset: part[0], Length: &part[1]}
 		}
 		f.DownloadBlob(t.Context(), key, path, byteRange, func(err error) { ch <- err })
 		return <-ch
@@ -105,7 +105,7 @@ func TestAssetList(t *testing.T) {
 	empty := ""
 	list, err := f.AssetList(
 		t.Context(),
-		pyexec.AssetRequest{
+		protocol.AssetRequest{
 			Name:    &empty,
 			Files:   map[string]string{"one.txt": file},
 			Entries: map[string]json.RawMessage{"a/b": entry(key, 999)},
@@ -117,13 +117,13 @@ func TestAssetList(t *testing.T) {
 		t.Errorf("%+v %v: want the sizes of the stored blobs", list, err)
 	}
 	for name, c := range map[string]struct {
-		req  pyexec.AssetRequest
+		req  protocol.AssetRequest
 		want string
 	}{
-		"the same name twice": {pyexec.AssetRequest{Files: map[string]string{"x": file}, Entries: map[string]json.RawMessage{"x": entry(key, 1)}}, "two files with the path x"},
-		"path traversal":      {pyexec.AssetRequest{Files: map[string]string{"../x": file}}, "is not a valid path in an asset"},
-		"invalid entry":       {pyexec.AssetRequest{Entries: map[string]json.RawMessage{"x": []byte(`{}`)}}, "x: an asset entry must be"},
-		"missing file":        {pyexec.AssetRequest{Files: map[string]string{"x": file + "x"}}, "no such file"},
+		"the same name twice": {protocol.AssetRequest{Files: map[string]string{"x": file}, Entries: map[string]json.RawMessage{"x": entry(key, 1)}}, "two files with the path x"},
+		"path traversal":      {protocol.AssetRequest{Files: map[string]string{"../x": file}}, "is not a valid path in an asset"},
+		"invalid entry":       {protocol.AssetRequest{Entries: map[string]json.RawMessage{"x": []byte(`{}`)}}, "x: an asset entry must be"},
+		"missing file":        {protocol.AssetRequest{Files: map[string]string{"x": file + "x"}}, "no such file"},
 	} {
 		if _, err := f.AssetList(t.Context(), c.req); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
@@ -131,7 +131,7 @@ func TestAssetList(t *testing.T) {
 	}
 	_, err = f.AssetList(
 		t.Context(),
-		pyexec.AssetRequest{Entries: map[string]json.RawMessage{"x": entry(strings.Repeat("0", 64), 1)}},
+		protocol.AssetRequest{Entries: map[string]json.RawMessage{"x": entry(strings.Repeat("0", 64), 1)}},
 	)
 	if !errors.Is(err, blob.ErrNotFound) {
 		t.Errorf("a blob that does not exist: %v", err)
@@ -145,13 +145,13 @@ func TestLeasesOfOldAssetFilesAreRenewed(t *testing.T) {
 	key := blob.KeyOf([]byte("content"))
 	entries := map[string]json.RawMessage{"x": fmt.Appendf(nil, `[%q,1,{}]`, key)}
 	f.stored[key] = storedFile{7, time.Now().Add(-blob.Lease)}
-	if _, err := f.AssetList(t.Context(), pyexec.AssetRequest{Entries: entries}); !errors.Is(err, blob.ErrNotFound) {
+	if _, err := f.AssetList(t.Context(), protocol.AssetRequest{Entries: entries}); !errors.Is(err, blob.ErrNotFound) {
 		t.Errorf("the missing blob was not detected: %v", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, key), []byte("content"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if list, err := f.AssetList(t.Context(), pyexec.AssetRequest{Entries: entries}); err != nil || list.Size() != 7 {
+	if list, err := f.AssetList(t.Context(), protocol.AssetRequest{Entries: entries}); err != nil || list.Size() != 7 {
 		t.Errorf("%+v %v", list, err)
 	}
 }

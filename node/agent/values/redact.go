@@ -8,12 +8,12 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/secret/mask"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // Redact returns a value with its secrets masked, which Scope.StoreValue stores for display. found
 // reports whether it contained a secret.
-func (f Store) Redact(m *mask.Masker, v pyexec.Value) (redacted pyexec.Value, found bool, err error) {
+func (f Store) Redact(m *mask.Masker, v protocol.Value) (redacted protocol.Value, found bool, err error) {
 	if m == nil {
 		return v, false, nil
 	}
@@ -26,7 +26,7 @@ func (f Store) Redact(m *mask.Masker, v pyexec.Value) (redacted pyexec.Value, fo
 	if string(masked) == string(data) && !secretInPickle {
 		return v, false, nil
 	}
-	redacted, v = pyexec.Inline(masked), splitExtras(v).own
+	redacted, v = protocol.Inline(masked), splitExtras(v).own
 	redacted.References = slices.Clone(v.References)
 	if last, ok := pickleFragment(&v); ok && last.Path != "" {
 		redacted.References = redacted.References[:len(redacted.References)-1]
@@ -39,7 +39,7 @@ func containsSecret(m *mask.Masker, text []byte, pickled string) bool {
 }
 
 // readJSON returns the JSON text of a value.
-func (f Store) readJSON(v *pyexec.Value) ([]byte, error) {
+func (f Store) readJSON(v *protocol.Value) ([]byte, error) {
 	if v.Type != "file" {
 		return v.Value, nil
 	}
@@ -68,12 +68,12 @@ func (f Store) read(path string) ([]byte, error) {
 }
 
 // pickleFragment returns a value's last reference if that is the pickled form of the whole value.
-func pickleFragment(v *pyexec.Value) (pyexec.Fragment, bool) {
+func pickleFragment(v *protocol.Value) (protocol.Fragment, bool) {
 	if n := len(v.References); n > 0 {
-		f, ok := pyexec.ParseFragment(v.References[n-1])
+		f, ok := protocol.ParseFragment(v.References[n-1])
 		return f, ok && f.Format == state.FormatValuePickle
 	}
-	return pyexec.Fragment{}, false
+	return protocol.Fragment{}, false
 }
 
 // pickleHasSecret reports whether a base64-encoded pickle contains a secret.
@@ -84,7 +84,7 @@ func pickleHasSecret(m *mask.Masker, pickled string) bool {
 
 // RedactError masks the secrets in an error. The pickled form is dropped if it contains a secret,
 // because the text is enough to re-raise the error.
-func RedactError(m *mask.Masker, e *pyexec.Error) *pyexec.Error {
+func RedactError(m *mask.Masker, e *protocol.Error) *protocol.Error {
 	if m == nil || e == nil {
 		return e
 	}
@@ -102,7 +102,7 @@ func RedactError(m *mask.Masker, e *pyexec.Error) *pyexec.Error {
 }
 
 // RedactPrompt masks the secrets in a prompt.
-func (f Store) RedactPrompt(m *mask.Masker, req *pyexec.InputRequest) error {
+func (f Store) RedactPrompt(m *mask.Masker, req *protocol.InputRequest) error {
 	if m == nil {
 		return nil
 	}

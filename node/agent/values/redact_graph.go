@@ -11,23 +11,23 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/secret/mask"
-	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/parts"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // splitValue is a value without its extras (state.Layout), and those extras.
 type splitValue struct {
-	own    pyexec.Value
+	own    protocol.Value
 	extras []json.RawMessage // without the graph
 	start  int               // the index of the first of them
 	graph  string            // the path of the graph, or "" if there is none
 	shared bool              // the graph also holds other arguments
 }
 
-func splitExtras(v pyexec.Value) (s splitValue) {
+func splitExtras(v protocol.Value) (s splitValue) {
 	start, end := len(v.References), len(v.References)
 	for ; start > 0; start-- {
-		f, _ := pyexec.ParseFragment(v.References[start-1])
+		f, _ := protocol.ParseFragment(v.References[start-1])
 		layout, _ := state.SplitLayout(f.Metadata)
 		if !layout.Extra {
 			break
@@ -55,7 +55,7 @@ func (s *splitValue) dropWholePickle(text []byte) {
 	if s.graph == "" || len(s.extras) == 0 || json.Unmarshal(text, &ref) != nil || ref.Type != "ref" || ref.Index != s.start {
 		return
 	}
-	if f, _ := pyexec.ParseFragment(s.extras[0]); f.Size < minGraphPartBytes && !parts.NeedsJoin(f.Metadata) {
+	if f, _ := protocol.ParseFragment(s.extras[0]); f.Size < minGraphPartBytes && !parts.NeedsJoin(f.Metadata) {
 		s.extras, s.start = s.extras[1:], s.start+1
 	}
 }
@@ -101,7 +101,7 @@ func (f Store) appendExtras(ctx context.Context, out *state.Value, s splitValue)
 	if len(s.extras) == 0 && !s.shared {
 		return nil
 	}
-	extras, err := f.ToState(ctx, &pyexec.Value{Type: "inline", References: s.extras})
+	extras, err := f.ToState(ctx, &protocol.Value{Type: "inline", References: s.extras})
 	if err != nil {
 		return err
 	}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/secret/vault"
-	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -39,7 +39,7 @@ func TestValuesWithSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	reference := json.RawMessage(`["execution","R:1:1","m","t"]`)
-	for name, v := range map[string]pyexec.Value{
+	for name, v := range map[string]protocol.Value{
 		"small":       {Type: "inline", Value: json.RawMessage(`{"a":"` + canary + `"}`), References: []json.RawMessage{reference}},
 		"exact":       {Type: "inline", Value: json.RawMessage(`"x"`), Pickled: pickled, Key: "k"},
 		"in a file":   {Type: "file", Path: file},
@@ -75,7 +75,7 @@ func TestValuesWithSecrets(t *testing.T) {
 			}
 		})
 	}
-	plain := pyexec.Inline(json.RawMessage(`{"a":1}`))
+	plain := protocol.Inline(json.RawMessage(`{"a":1}`))
 	stored, err := scopeWithSecrets(t, canary).StoreValue(t.Context(), &plain)
 	if err != nil || stored.Sealed != nil || string(stored.Data) != `{"a":1}` {
 		t.Errorf("%+v, %v", stored, err)
@@ -90,7 +90,7 @@ func TestValuesInUnreadableFiles(t *testing.T) {
 	checkRefused := func(path string) {
 		t.Helper()
 		fragment, _ := json.Marshal([]any{"fragment", state.FormatValuePickle, path, 1, nil})
-		for _, v := range []pyexec.Value{{Type: "file", Path: path}, {Type: "inline", Value: json.RawMessage(`"canary-7391"`), References: []json.RawMessage{fragment}}} {
+		for _, v := range []protocol.Value{{Type: "file", Path: path}, {Type: "inline", Value: json.RawMessage(`"canary-7391"`), References: []json.RawMessage{fragment}}} {
 			if stored, err := e.StoreValue(t.Context(), &v); err == nil || stored.Sealed != nil {
 				t.Errorf("%s was read for a value of type %s", path, v.Type)
 			}

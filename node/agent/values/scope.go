@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/secret/mask"
 	"github.com/coflux-mesh/coflux/node/secret/vault"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // Scope stores and loads the values of one execution or poll, and tracks the secrets that its
@@ -45,7 +45,7 @@ func (s *Scope) UseSecrets(secrets []wire.Secret, getenv func(name string) strin
 
 // StoreValue stores a value for other executions. If it contains a secret, users see a redacted
 // value and tasks receive an encrypted copy.
-func (s *Scope) StoreValue(ctx context.Context, v *pyexec.Value) (state.Value, error) {
+func (s *Scope) StoreValue(ctx context.Context, v *protocol.Value) (state.Value, error) {
 	m := s.mask.Load()
 	if m == nil {
 		return s.Store.ToState(ctx, v)
@@ -113,7 +113,7 @@ func (s *Scope) StoreValue(ctx context.Context, v *pyexec.Value) (state.Value, e
 
 // LoadValue converts a stored value to the form that the function receives. From then on, its
 // secrets are redacted from everything that the process reports.
-func (s *Scope) LoadValue(ctx context.Context, v *state.Value) (pyexec.Value, error) {
+func (s *Scope) LoadValue(ctx context.Context, v *state.Value) (protocol.Value, error) {
 	out, err := s.Store.ToPython(ctx, v)
 	if v.Sealed == nil || err != nil {
 		return out, err
@@ -138,7 +138,7 @@ func (s *Scope) LoadValue(ctx context.Context, v *state.Value) (pyexec.Value, er
 	}
 	s.addSecrets(payload.Secrets...)
 	references := out.References
-	out = pyexec.Inline(payload.Text)
+	out = protocol.Inline(payload.Text)
 	out.Pickled, out.References, out.Secret = payload.Exact, references, true
 	return out, nil
 }

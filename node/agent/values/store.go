@@ -11,8 +11,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
-	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -70,7 +70,7 @@ func (v Store) StoreJSON(ctx context.Context, data []byte) (state.Value, error) 
 }
 
 // ToState stores a Python value and returns it as a state.Value.
-func (v Store) ToState(ctx context.Context, in *pyexec.Value) (out state.Value, err error) {
+func (v Store) ToState(ctx context.Context, in *protocol.Value) (out state.Value, err error) {
 	switch in.Type {
 	case "inline":
 		out, err = v.StoreJSON(ctx, orNull(in.Value))
@@ -176,7 +176,7 @@ func orNull(data []byte) []byte {
 const maxMetadata = 4 << 10
 
 // storeFragment stores the bytes of a fragment as a blob.
-func (v Store) storeFragment(ctx context.Context, in pyexec.Fragment) (state.Reference, error) {
+func (v Store) storeFragment(ctx context.Context, in protocol.Fragment) (state.Reference, error) {
 	if len(in.Metadata) > maxMetadata || len(in.Format) > maxMetadata {
 		return state.Reference{}, fmt.Errorf("a fragment's format or metadata exceeds %d bytes", maxMetadata)
 	}
@@ -197,7 +197,7 @@ func (v Store) storeFragment(ctx context.Context, in pyexec.Fragment) (state.Ref
 
 // parseReference parses a reference as Python sends it: an array that begins with its kind.
 func (v Store) parseReference(ctx context.Context, raw json.RawMessage) (state.Reference, error) {
-	if f, ok := pyexec.ParseFragment(raw); ok {
+	if f, ok := protocol.ParseFragment(raw); ok {
 		return v.storeFragment(ctx, f)
 	}
 	var parts []json.RawMessage
@@ -228,14 +228,14 @@ func (v Store) parseReference(ctx context.Context, raw json.RawMessage) (state.R
 }
 
 // ToPython converts a stored value to the form that a function receives, and fetches its blobs.
-func (v Store) ToPython(ctx context.Context, in *state.Value) (pyexec.Value, error) {
-	out := pyexec.Inline(in.Data)
+func (v Store) ToPython(ctx context.Context, in *state.Value) (protocol.Value, error) {
+	out := protocol.Inline(in.Data)
 	if in.BlobKey != "" {
 		path, err := v.Blobs.Path(ctx, in.BlobKey)
 		if err != nil {
-			return pyexec.Value{}, fmt.Errorf("failed to download blob: %w", err)
+			return protocol.Value{}, fmt.Errorf("failed to download blob: %w", err)
 		}
-		out = pyexec.Value{Type: "file", Format: "json", Path: path}
+		out = protocol.Value{Type: "file", Format: "json", Path: path}
 	}
 	out.Pickled = in.Pickle
 	out.ResultOf = in.ResultOf
@@ -244,7 +244,7 @@ func (v Store) ToPython(ctx context.Context, in *state.Value) (pyexec.Value, err
 		return v.referenceToPython(ctx, in.References[i])
 	})
 	if err != nil {
-		return pyexec.Value{}, err
+		return protocol.Value{}, err
 	}
 	out.References = references
 	return out, nil
@@ -258,7 +258,7 @@ func (v Store) referenceToPython(ctx context.Context, r state.Reference) (json.R
 	if err != nil {
 		return nil, fmt.Errorf("failed to download blob: %w", err)
 	}
-	return pyexec.Fragment{Format: r.Format, Path: path, Size: r.Size, Metadata: r.Metadata}.Reference()
+	return protocol.Fragment{Format: r.Format, Path: path, Size: r.Size, Metadata: r.Metadata}.Reference()
 }
 
 // EncodeReference encodes a reference to an execution, input or asset for Python.
@@ -278,7 +278,7 @@ func EncodeReference(r state.Reference) (json.RawMessage, error) {
 
 // ToJournal stores a value of a log line. References remain arrays, and a fragment's reference has
 // the blob key in place of the file path.
-func (v Store) ToJournal(ctx context.Context, in *pyexec.Value) (journal.Value, error) {
+func (v Store) ToJournal(ctx context.Context, in *protocol.Value) (journal.Value, error) {
 	stored, err := v.ToState(ctx, in)
 	if err != nil {
 		return journal.Value{}, err
@@ -291,7 +291,7 @@ func (v Store) ToJournal(ctx context.Context, in *pyexec.Value) (journal.Value, 
 	for _, r := range stored.References {
 		raw, err := EncodeReference(r)
 		if r.Kind == "fragment" {
-			raw, err = pyexec.Fragment{Format: r.Format, Path: r.BlobKey, Size: r.Size, Metadata: r.Metadata}.Reference()
+			raw, err = protocol.Fragment{Format: r.Format, Path: r.BlobKey, Size: r.Size, Metadata: r.Metadata}.Reference()
 		}
 		if err != nil {
 			return journal.Value{}, err

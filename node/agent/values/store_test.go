@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // The Python package's test vectors round-trip through the state with their JSON text and fragment
@@ -36,7 +36,7 @@ func TestVectorsRoundTripThroughState(t *testing.T) {
 	}
 	v := Store{Blobs: dirBlobs(t.TempDir())}
 	for _, c := range vectors {
-		in := pyexec.Inline(c.Value)
+		in := protocol.Inline(c.Value)
 		in.Key, in.Pickled = c.Key, "gASILg=="
 		for _, ref := range c.References {
 			in.References = append(in.References, mapFragment(t, ref, func(content string) string {
@@ -123,19 +123,19 @@ func TestInvalidReferences(t *testing.T) {
 		{`["fragment","bytes","/no/such/file",1,{}]`, "open a fragment's file: open /no/such/file"},
 		{`["fragment","bytes","` + file + `",0,{"x":"` + strings.Repeat("x", maxMetadata) + `"}]`, "exceeds 4096 bytes"},
 	} {
-		in := pyexec.Inline([]byte(`{"type":"ref","index":0}`))
+		in := protocol.Inline([]byte(`{"type":"ref","index":0}`))
 		in.References = []json.RawMessage{json.RawMessage(c.ref)}
 		_, err := v.ToState(t.Context(), &in)
 		if err == nil || !strings.Contains(err.Error(), c.want) || !strings.HasPrefix(err.Error(), "reference 0: ") {
 			t.Errorf("%.60s: %v", c.ref, err)
 		}
 	}
-	long := pyexec.Inline([]byte("1"))
+	long := protocol.Inline([]byte("1"))
 	long.Pickled = strings.Repeat("x", maxPickled+1)
 	if _, err := v.ToState(t.Context(), &long); err == nil || !strings.Contains(err.Error(), "its pickled form") {
 		t.Errorf("oversized pickled form: %v", err)
 	}
-	in := pyexec.Inline([]byte(`{"type":"ref","index":0}`))
+	in := protocol.Inline([]byte(`{"type":"ref","index":0}`))
 	in.References = []json.RawMessage{json.RawMessage(`["fragment","bytes","` + file + `",0,null]`)}
 	if stored, err := v.ToState(t.Context(), &in); err != nil || stored.References[0].Metadata != nil {
 		t.Errorf("%+v %v", stored, err)
@@ -146,10 +146,10 @@ func TestFragmentsKeepTheirOrderAndAGraphReplacesTheInlinePickle(t *testing.T) {
 	t.Parallel()
 	v := Store{Blobs: dirBlobs(t.TempDir())}
 	dir := t.TempDir()
-	in := pyexec.Value{Type: "inline", Pickled: "gASILg=="}
+	in := protocol.Value{Type: "inline", Pickled: "gASILg=="}
 	const count = 3 * maxParallelFragments
 	for i := range count {
-		f := pyexec.Fragment{Format: "bytes", Path: filepath.Join(dir, strconv.Itoa(i/2))}
+		f := protocol.Fragment{Format: "bytes", Path: filepath.Join(dir, strconv.Itoa(i/2))}
 		if i == count-1 {
 			f.Format, f.Metadata = state.FormatValuePickle, []byte(`{"layout":{"extra":true,"graph":true}}`)
 		}
@@ -168,7 +168,7 @@ func TestFragmentsKeepTheirOrderAndAGraphReplacesTheInlinePickle(t *testing.T) {
 		t.Fatal(out, err)
 	}
 	for i, raw := range out.References {
-		if f, _ := pyexec.ParseFragment(raw); f.Size != int64(i/2) {
+		if f, _ := protocol.ParseFragment(raw); f.Size != int64(i/2) {
 			t.Errorf("reference %d is %s", i, raw)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // importTimeout is how long a submission waits for the import of code that was just saved.
@@ -167,7 +168,7 @@ func (mods *Modules) declarationAcked() <-chan struct{} {
 
 // lastImport returns the outcome of the last finished import of the closest configured module that
 // equals or contains module, or the zero Module.
-func (mods *Modules) lastImport(module string) (last pyexec.Module) {
+func (mods *Modules) lastImport(module string) (last protocol.Module) {
 	mods.declareMu.Lock()
 	defer mods.declareMu.Unlock()
 	for _, m := range mods.localModules.Modules {

@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // deployedCode is code that has been imported, or is being imported until ready is closed.
@@ -26,7 +27,7 @@ type deployedCode struct {
 	redefined   bool   // a reimport has changed its workflows; only followEnv uses it
 	// The remaining fields are set before ready is closed. A reimport replaces discovery, under the
 	// mutex of deployments.
-	discovery pyexec.Discovery
+	discovery protocol.Discovery
 	base      interpreter.Probe // as it was when the environment was built
 	python    string            // the release of base, or "" if it is that of the pool
 	size      int64
@@ -53,7 +54,7 @@ func (l *loader) loaded(name string) *deployedCode {
 }
 
 // discoveryOf returns the result of the latest import of loaded code.
-func (l *loader) discoveryOf(c *deployedCode) pyexec.Discovery {
+func (l *loader) discoveryOf(c *deployedCode) protocol.Discovery {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return c.discovery
@@ -145,8 +146,8 @@ func (l *loader) reimport(ctx context.Context, name string, c *deployedCode) boo
 		return false
 	}
 	before, _ := deployableManifests(l.discoveryOf(c))
-	var discovery pyexec.Discovery
-	if l.Pool.Reimport(ctx, name, stale, func(latest pyexec.Discovery) { discovery = latest }) != nil {
+	var discovery protocol.Discovery
+	if l.Pool.Reimport(ctx, name, stale, func(latest protocol.Discovery) { discovery = latest }) != nil {
 		return false // the node is stopping, or the code was unloaded
 	}
 	l.mu.Lock()
@@ -174,7 +175,7 @@ func (l *loader) setEnvError(name string, c *deployedCode, problem error) {
 }
 
 // importError returns the error of the first module of deployed code that could not be imported.
-func (l *loader) importError(name string, discovery pyexec.Discovery) error {
+func (l *loader) importError(name string, discovery protocol.Discovery) error {
 	for _, m := range discovery.Modules {
 		if m.Error != "" {
 			return l.relativeToProject(name, &pyexec.ImportError{Module: m.Name, Reason: strings.TrimSuffix(m.Error, pyexec.StillServingSuffix), Traceback: m.Traceback})

@@ -11,7 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // CompareCode implements base.Modules.
@@ -45,9 +45,9 @@ func (mods *Modules) CodeDigests(
 	return digests, err
 }
 
-func compareTargets(from, to []pyexec.Target) (changes []state.FunctionChange) {
+func compareTargets(from, to []protocol.Target) (changes []state.FunctionChange) {
 	type function struct{ module, name, kind string }
-	others, seen := map[function]pyexec.Target{}, map[function]bool{}
+	others, seen := map[function]protocol.Target{}, map[function]bool{}
 	for _, t := range to {
 		others[function{t.Module, t.Name, t.Type}] = t
 	}
@@ -69,10 +69,10 @@ func compareTargets(from, to []pyexec.Target) (changes []state.FunctionChange) {
 	return changes
 }
 
-func compareTarget(from, to pyexec.Target) state.FunctionChange {
+func compareTarget(from, to protocol.Target) state.FunctionChange {
 	change := state.FunctionChange{Once: from.Once != to.Once, Cache: !reflect.DeepEqual(from.Cache, to.Cache)}
 	for _, p := range from.Parameters {
-		isRetyped := func(other pyexec.Parameter) bool {
+		isRetyped := func(other protocol.Parameter) bool {
 			return other.Name == p.Name && (!reflect.DeepEqual(other.Annotation, p.Annotation) || !bytes.Equal(other.Schema, p.Schema))
 		}
 		if slices.ContainsFunc(to.Parameters, isRetyped) {

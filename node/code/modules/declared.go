@@ -10,18 +10,18 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/code/definition"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // DeclaredTargets returns the targets in the form that a session declares. Each target appears
 // once, even if several modules import it. Each of their modules also gets definition.ExecutorTask.
-func DeclaredTargets(d pyexec.Discovery) (targets []state.DeclaredTarget) {
+func DeclaredTargets(d protocol.Discovery) (targets []state.DeclaredTarget) {
 	for _, m := range d.Modules {
 		for _, t := range m.Targets {
 			if !t.IsStub {
 				targets = append(targets, declaredTarget(t, m.Files),
-					declaredTarget(pyexec.Target{Module: t.Module, Name: definition.ExecutorTask, Type: "task", ProjectSecrets: t.ProjectSecrets}, m.Files))
+					declaredTarget(protocol.Target{Module: t.Module, Name: definition.ExecutorTask, Type: "task", ProjectSecrets: t.ProjectSecrets}, m.Files))
 			}
 		}
 	}
@@ -32,7 +32,7 @@ func DeclaredTargets(d pyexec.Discovery) (targets []state.DeclaredTarget) {
 	return slices.CompactFunc(targets, func(a, b state.DeclaredTarget) bool { return order(a, b) == 0 })
 }
 
-func declaredTarget(t pyexec.Target, files string) state.DeclaredTarget {
+func declaredTarget(t protocol.Target, files string) state.DeclaredTarget {
 	trigger := ""
 	if source, _ := definition.ParseSource(t.Trigger); source != nil { // CheckTarget reports errors
 		trigger = source.Digest()

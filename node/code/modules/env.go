@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/secret/mask"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 )
@@ -250,7 +251,7 @@ func (d *deploymentSet) applyEnv(ctx context.Context, view *state.View, workspac
 
 // redefine registers the workflows of a deployment as an import has found them. refusal is the
 // reason why they are not valid, and failure a failure to reach the leader.
-func (d *deploymentSet) redefine(ctx context.Context, deployment *state.Deployment, revision int64, discovery pyexec.Discovery) (refusal, failure error) {
+func (d *deploymentSet) redefine(ctx context.Context, deployment *state.Deployment, revision int64, discovery protocol.Discovery) (refusal, failure error) {
 	modules, err := deployableManifests(discovery)
 	if err != nil {
 		return err, nil

@@ -3,7 +3,7 @@ package modules
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // FunctionTypes implements base.Modules.
@@ -19,17 +19,17 @@ func (mods *Modules) FunctionTypes(v *state.View, workspace, module, target stri
 }
 
 // currentImport returns this node's import of the code that has a module. It is empty if there is none.
-func (mods *Modules) currentImport(v *state.View, workspace, module string) pyexec.Discovery {
+func (mods *Modules) currentImport(v *state.View, workspace, module string) protocol.Discovery {
 	if mods.servesFromFiles(v, workspace, module) {
 		mods.declareMu.Lock()
 		defer mods.declareMu.Unlock()
 		return mods.localModules
 	}
 	if mods.deployments == nil { // this node runs no code
-		return pyexec.Discovery{}
+		return protocol.Discovery{}
 	}
 	if code := mods.deployments.loaded(v.CodeForModule(workspace, module)); code != nil {
 		return mods.deployments.discoveryOf(code)
 	}
-	return pyexec.Discovery{}
+	return protocol.Discovery{}
 }

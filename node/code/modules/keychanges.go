@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // maxKeyWarnings limits the warnings of CompareKeys.
@@ -21,7 +21,7 @@ func (mods *Modules) CompareKeys(v *state.View, workspace, deployment, code stri
 	return compareKeys(v, workspace, mods.replacedTargets(v, workspace, deployment, now), now)
 }
 
-func compareKeys(v *state.View, workspace string, before, now []pyexec.Target) (map[string]string, []string) {
+func compareKeys(v *state.View, workspace string, before, now []protocol.Target) (map[string]string, []string) {
 	hasKeys := func(prefix string) bool {
 		for range v.OnceKeys(workspace, prefix, "") {
 			return true
@@ -38,14 +38,14 @@ func compareKeys(v *state.View, workspace string, before, now []pyexec.Target) (
 }
 
 // replacedTargets returns the current targets that a new version of a deployment would replace.
-func (mods *Modules) replacedTargets(v *state.View, workspace, deployment string, now []pyexec.Target) (before []pyexec.Target) {
+func (mods *Modules) replacedTargets(v *state.View, workspace, deployment string, now []protocol.Target) (before []protocol.Target) {
 	for d := range v.Deployments(workspace) {
 		current := mods.importedTargets(d.Current().Code)
 		if current == nil {
 			current = targetsOfSessions(v, workspace, d.Current().Code)
 		}
 		for _, t := range current {
-			isReplaced := d.Name == deployment || slices.ContainsFunc(now, func(n pyexec.Target) bool { return n.Module == t.Module })
+			isReplaced := d.Name == deployment || slices.ContainsFunc(now, func(n protocol.Target) bool { return n.Module == t.Module })
 			if isReplaced && slices.Contains(d.ServedModules, t.Module) {
 				before = append(before, t)
 			}
@@ -55,11 +55,11 @@ func (mods *Modules) replacedTargets(v *state.View, workspace, deployment string
 }
 
 // targetsOfSessions returns the keys and parameters of code that only other nodes have imported.
-func targetsOfSessions(v *state.View, workspace, code string) (targets []pyexec.Target) {
+func targetsOfSessions(v *state.View, workspace, code string) (targets []protocol.Target) {
 	for s := range v.SessionsByWorkspace(workspace) {
 		for _, t := range s.Targets {
 			if t.Code == code {
-				target := pyexec.Target{Module: t.Module, Name: t.Name, Once: t.Once, Signature: string(t.Signature)}
+				target := protocol.Target{Module: t.Module, Name: t.Name, Once: t.Once, Signature: string(t.Signature)}
 				targets = append(targets, target)
 			}
 		}
@@ -68,7 +68,7 @@ func targetsOfSessions(v *state.View, workspace, code string) (targets []pyexec.
 }
 
 // importedTargets returns the tasks and workflows of some code, or nil if it has not been imported.
-func (mods *Modules) importedTargets(code string) (targets []pyexec.Target) {
+func (mods *Modules) importedTargets(code string) (targets []protocol.Target) {
 	d := mods.deployments
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -77,17 +77,17 @@ func (mods *Modules) importedTargets(code string) (targets []pyexec.Target) {
 			targets = append(targets, m.Targets...)
 		}
 	}
-	return slices.DeleteFunc(targets, func(t pyexec.Target) bool { return t.IsStub })
+	return slices.DeleteFunc(targets, func(t protocol.Target) bool { return t.IsStub })
 }
 
 // describeKeyChanges describes, by function, the once= options that would no longer find their recorded
 // keys, and returns a warning for each new option. hasKeys reports whether any recorded key has a prefix.
 func describeKeyChanges(
-	before, now []pyexec.Target, hasKeys func(prefix string) bool,
+	before, now []protocol.Target, hasKeys func(prefix string) bool,
 ) (changes map[string]string, warnings []string) {
 	changes = map[string]string{}
 	type function struct{ module, name string }
-	previous, exists, removed := map[function]*pyexec.Target{}, map[function]bool{}, map[string]*pyexec.Target{}
+	previous, exists, removed := map[function]*protocol.Target{}, map[function]bool{}, map[string]*protocol.Target{}
 	for _, t := range now {
 		exists[function{t.Module, t.Name}] = true
 	}
@@ -124,7 +124,7 @@ func literalPrefix(template string) string {
 var templateField = regexp.MustCompile(`\{+[\pL\pN_]+`)
 
 // positionalTemplate returns the once= option with positions for parameters, which a rename preserves.
-func positionalTemplate(t pyexec.Target) string {
+func positionalTemplate(t protocol.Target) string {
 	return templateField.ReplaceAllStringFunc(t.Once, func(field string) string {
 		if i := slices.Index(state.Signature(t.Signature).Names(), field[1:]); i >= 0 {
 			return fmt.Sprint("{", i)

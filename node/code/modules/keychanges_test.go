@@ -6,16 +6,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 func TestKeyChanges(t *testing.T) {
-	pay := func(module, parameter, once string) []pyexec.Target {
-		return []pyexec.Target{{Module: module, Name: "pay", Once: once, Signature: "(" + parameter + ",user)"}}
+	pay := func(module, parameter, once string) []protocol.Target {
+		return []protocol.Target{{Module: module, Name: "pay", Once: once, Signature: "(" + parameter + ",user)"}}
 	}
 	keyed := pay("shop", "id", "pay:{id}")
 	for name, c := range map[string]struct {
-		before, now []pyexec.Target
+		before, now []protocol.Target
 		want        string
 	}{
 		"unchanged":           {keyed, keyed, ""},

@@ -9,7 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
@@ -60,15 +60,15 @@ func (m manifest) forWorkspace(w *state.Workspace) (manifest, bool) {
 // manifestModule is one module. If Error is set, it serves the Targets of its last good code, if
 // any.
 type manifestModule struct {
-	Name    string          `json:"name"`
-	Error   string          `json:"error,omitempty"`
-	Targets []pyexec.Target `json:"targets,omitempty"`
-	Refused []string        `json:"refused,omitempty"`
-	Plain   []string        `json:"plain,omitempty"` // undecorated functions
-	Stubs   []pyexec.Stub   `json:"stubs,omitempty"`
+	Name    string            `json:"name"`
+	Error   string            `json:"error,omitempty"`
+	Targets []protocol.Target `json:"targets,omitempty"`
+	Refused []string          `json:"refused,omitempty"`
+	Plain   []string          `json:"plain,omitempty"` // undecorated functions
+	Stubs   []protocol.Stub   `json:"stubs,omitempty"`
 }
 
-func newManifest(cfg Settings, d pyexec.Discovery) manifest {
+func newManifest(cfg Settings, d protocol.Discovery) manifest {
 	m := manifest{Project: cfg.Project, Workspace: cfg.Workspace, Slots: cfg.Concurrency, Importing: d.Importing, Reload: cfg.Reload}
 	for _, mod := range d.Modules {
 		m.Modules = append(
@@ -96,7 +96,7 @@ func (m manifest) aboutToServe(workflow state.Class, sessions []*state.Session) 
 		}
 	}
 	inManifest := slices.ContainsFunc(m.Modules, func(mod manifestModule) bool {
-		return slices.ContainsFunc(mod.Targets, func(t pyexec.Target) bool {
+		return slices.ContainsFunc(mod.Targets, func(t protocol.Target) bool {
 			return t.Module == workflow.Module && t.Name == workflow.Target && t.Type == string(workflow.Type) && !t.IsStub
 		})
 	})
@@ -158,7 +158,7 @@ func Describe(content []byte, node *apitype.Node) {
 }
 
 // provided returns the modules that define the targets, except for the given one.
-func provided(module string, targets []pyexec.Target) (names []string) {
+func provided(module string, targets []protocol.Target) (names []string) {
 	for _, t := range targets {
 		if t.Module != module {
 			names = append(names, t.Module)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // A workflow is pending while its module is being imported and until the session has declared it.
@@ -15,7 +15,7 @@ func TestAboutToServe(t *testing.T) {
 	flow := func(module, name string) state.Class {
 		return state.Class{Workspace: "W1", Module: module, Target: name, Type: state.TypeWorkflow}
 	}
-	m := newManifest(Settings{}, pyexec.Discovery{Importing: []string{"slow"}, Modules: []pyexec.Module{{Name: "shop", Targets: []pyexec.Target{
+	m := newManifest(Settings{}, protocol.Discovery{Importing: []string{"slow"}, Modules: []protocol.Module{{Name: "shop", Targets: []protocol.Target{
 		{Module: "shop.flows", Name: "ship", Type: "workflow"}, {Module: "shop.flows", Name: "pack", Type: "task"}}}}})
 	declared := &state.Session{Workspace: "W1", Targets: []state.DeclaredTarget{{Module: "shop.flows", Name: "ship", Type: state.TypeWorkflow}}}
 	for _, c := range []struct {
@@ -42,18 +42,18 @@ func TestAboutToServe(t *testing.T) {
 // schedules remain.
 func TestCheckTarget(t *testing.T) {
 	t.Parallel()
-	flow := func(schedule string, parameters ...pyexec.Parameter) pyexec.Target {
-		return pyexec.Target{Module: "m", Name: "w", Type: "workflow", Schedule: []byte(schedule), Parameters: parameters}
+	flow := func(schedule string, parameters ...protocol.Parameter) protocol.Target {
+		return protocol.Target{Module: "m", Name: "w", Type: "workflow", Schedule: []byte(schedule), Parameters: parameters}
 	}
 	defaultValue := "1"
 	for _, c := range []struct {
-		target pyexec.Target
+		target protocol.Target
 		want   string
 	}{
-		{flow(`{"cron":"0 2 * * 1-5"}`, pyexec.Parameter{Name: "day", Default: &defaultValue}), ""},
+		{flow(`{"cron":"0 2 * * 1-5"}`, protocol.Parameter{Name: "day", Default: &defaultValue}), ""},
 		{flow(`{"cron":"0 2 * * 1-5,8"}`), `an invalid day of the week: "8"`},
 		{flow(`{"cron":"0 2 * * *","timezone":"Berlin"}`), "Berlin"},
-		{flow(`{"cron":"0 2 * * *"}`, pyexec.Parameter{Name: "day"}), "it has a schedule, so its parameter day needs a default"},
+		{flow(`{"cron":"0 2 * * *"}`, protocol.Parameter{Name: "day"}), "it has a schedule, so its parameter day needs a default"},
 	} {
 		if err := CheckTarget(c.target); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", c.target.Schedule, err, c.want)
@@ -64,7 +64,7 @@ func TestCheckTarget(t *testing.T) {
 // explainMissing reports what a node can determine about a workflow that it does not serve.
 func TestExplainMissing(t *testing.T) {
 	t.Parallel()
-	d := pyexec.Discovery{Modules: []pyexec.Module{{Name: "jobs", Undecorated: []string{"jobs.deco/main"}}}}
+	d := protocol.Discovery{Modules: []protocol.Module{{Name: "jobs", Undecorated: []string{"jobs.deco/main"}}}}
 	for _, c := range []struct {
 		reload       bool
 		module, name string

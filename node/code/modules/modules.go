@@ -18,6 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
@@ -62,7 +63,7 @@ type Modules struct {
 
 	declareMu sync.Mutex // guards the fields below
 	// localModules holds the node's own modules, and registered holds their manifests.
-	localModules     pyexec.Discovery
+	localModules     protocol.Discovery
 	registered       []core.ModuleManifest
 	acked            <-chan struct{}        // closed when the leader has the latest declaration
 	sentOffer        []state.DeclaredTarget // empty until a client has sent code
@@ -161,7 +162,7 @@ func (mods *Modules) Start(ctx, runCtx context.Context, wasMember bool) error {
 		return err
 	}
 	s := mods.serving()
-	s.CheckFatal = func(d pyexec.Discovery) error {
+	s.CheckFatal = func(d protocol.Discovery) error {
 		if err := importFailure(d); err != nil && !mods.Reload && !wasMember && !mods.mayNeedEnv(runCtx) {
 			return err
 		}
@@ -198,7 +199,7 @@ func (mods *Modules) startAgent() {
 }
 
 // onDiscovery is called with the targets that the modules currently define.
-func (mods *Modules) onDiscovery(d pyexec.Discovery) {
+func (mods *Modules) onDiscovery(d protocol.Discovery) {
 	LogDiscovery(mods.Log, d)
 	mods.declareMu.Lock()
 	defer mods.declareMu.Unlock()

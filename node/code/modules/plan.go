@@ -8,22 +8,22 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // clientImport is what a client has found in code that it does not send.
 type clientImport struct {
-	Modules []pyexec.Module `json:"modules"`
-	// The JSON of a pyexec.Target lacks the settings of its project.
+	Modules []protocol.Module `json:"modules"`
+	// The JSON of a protocol.Target lacks the settings of its project.
 	Secrets        []string `json:"secrets,omitempty"`
 	KeepQueuedRuns bool     `json:"keepQueuedRuns,omitempty"`
 	HasEdition     bool     `json:"hasEdition,omitempty"`
 }
 
 // EncodeImport returns the result of a project's import as apitype.PlanDeployRequest.Imported.
-func EncodeImport(d pyexec.Discovery) (json.RawMessage, error) {
+func EncodeImport(d protocol.Discovery) (json.RawMessage, error) {
 	imported := clientImport{Modules: slices.Clone(d.Modules)}
 	sent := map[string]bool{} // each module also lists the targets that it imports
 	for i, m := range d.Modules {
@@ -41,11 +41,11 @@ func EncodeImport(d pyexec.Discovery) (json.RawMessage, error) {
 	return json.Marshal(imported)
 }
 
-func decodeImport(data []byte) (pyexec.Discovery, error) {
+func decodeImport(data []byte) (protocol.Discovery, error) {
 	var imported clientImport
 	if err := json.Unmarshal(data, &imported); err != nil {
 		message := "imported is not the result of an import: " + err.Error()
-		return pyexec.Discovery{}, &apitype.Error{Code: core.CodeBadRequest, Message: message}
+		return protocol.Discovery{}, &apitype.Error{Code: core.CodeBadRequest, Message: message}
 	}
 	for _, m := range imported.Modules {
 		for i := range m.Targets {
@@ -55,7 +55,7 @@ func decodeImport(data []byte) (pyexec.Discovery, error) {
 			t.HasEdition = imported.HasEdition
 		}
 	}
-	return pyexec.Discovery{Modules: imported.Modules}, nil
+	return protocol.Discovery{Modules: imported.Modules}, nil
 }
 
 // PlanCode implements base.Modules.
@@ -111,10 +111,10 @@ func (mods *Modules) PlanCode(
 	return manifests, plan, nil
 }
 
-func functionName(t pyexec.Target) string { return t.Module + "/" + t.Name }
+func functionName(t protocol.Target) string { return t.Module + "/" + t.Name }
 
-func byFunction(targets []pyexec.Target) map[string]pyexec.Target {
-	functions := map[string]pyexec.Target{}
+func byFunction(targets []protocol.Target) map[string]protocol.Target {
+	functions := map[string]protocol.Target{}
 	for _, t := range targets {
 		functions[functionName(t)] = t
 	}
@@ -122,7 +122,7 @@ func byFunction(targets []pyexec.Target) map[string]pyexec.Target {
 }
 
 // compareFunctions lists the tasks or workflows that differ.
-func compareFunctions(kind state.TargetType, before, now map[string]pyexec.Target) apitype.FunctionChanges {
+func compareFunctions(kind state.TargetType, before, now map[string]protocol.Target) apitype.FunctionChanges {
 	changes := apitype.FunctionChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
 	for _, name := range slices.Sorted(maps.Keys(now)) {
 		switch t := now[name]; {
@@ -146,9 +146,9 @@ func compareFunctions(kind state.TargetType, before, now map[string]pyexec.Targe
 }
 
 // describeFunction returns the options of a target that are the same on all machines, and not listed elsewhere.
-func describeFunction(t pyexec.Target) string {
+func describeFunction(t protocol.Target) string {
 	if t.Cache != nil {
-		t.Cache = &pyexec.Cache{MaxAgeMS: t.Cache.MaxAgeMS, Params: t.Cache.Params, Namespace: t.Cache.Namespace}
+		t.Cache = &protocol.Cache{MaxAgeMS: t.Cache.MaxAgeMS, Params: t.Cache.Params, Namespace: t.Cache.Namespace}
 	}
 	t.SourceHash = ""
 	t.CacheSource = ""
@@ -163,7 +163,7 @@ func describeFunction(t pyexec.Target) string {
 }
 
 // recomputedFunctions lists the cached functions that would find no results.
-func recomputedFunctions(before, now map[string]pyexec.Target) []string {
+func recomputedFunctions(before, now map[string]protocol.Target) []string {
 	names := []string{}
 	for _, name := range slices.Sorted(maps.Keys(now)) {
 		t := now[name]
@@ -175,7 +175,7 @@ func recomputedFunctions(before, now map[string]pyexec.Target) []string {
 }
 
 // missingSecrets maps each secret that the workspace lacks to the first function that needs it.
-func missingSecrets(v *state.View, workspace string, targets []pyexec.Target) map[string]string {
+func missingSecrets(v *state.View, workspace string, targets []protocol.Target) map[string]string {
 	users := map[string]string{}
 	for _, t := range targets {
 		for _, name := range slices.Concat(t.Secrets, t.ProjectSecrets) {

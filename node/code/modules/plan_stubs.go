@@ -8,17 +8,17 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // projectCode is what the stubs of a plan need to know about a deployment, or about a module of a node.
 type projectCode struct {
-	targets []pyexec.Target
-	stubs   []pyexec.Stub
+	targets []protocol.Target
+	stubs   []protocol.Stub
 }
 
-func (p projectCode) with(modules ...pyexec.Module) projectCode {
+func (p projectCode) with(modules ...protocol.Module) projectCode {
 	for _, m := range modules {
 		p.targets = append(p.targets, m.Targets...)
 		p.stubs = append(p.stubs, m.Stubs...)
@@ -42,10 +42,10 @@ func (mods *Modules) projects(v *state.View, workspace string) map[string]projec
 	return all
 }
 
-func stubName(stub pyexec.Stub) string { return stub.Module + "/" + stub.Name }
+func stubName(stub protocol.Stub) string { return stub.Module + "/" + stub.Name }
 
 // planCallers adds what happens to the stubs of other projects: they break, or call changed code.
-func planCallers(plan *apitype.CodePlan, others map[string]projectCode, before, now map[string]pyexec.Target) {
+func planCallers(plan *apitype.CodePlan, others map[string]projectCode, before, now map[string]protocol.Target) {
 	const format = "%s has a stub for %s, which %s. Keep the old function until that project no longer calls it"
 	plan.Callers = map[string][]string{}
 	changed := slices.Concat(plan.Tasks.Changed, plan.Workflows.Changed)
@@ -68,7 +68,7 @@ func planOwnStubs(plan *apitype.CodePlan, others map[string]projectCode, before,
 		for _, stub := range now.stubs {
 			hasModule := slices.ContainsFunc(
 				others[owner].targets,
-				func(t pyexec.Target) bool { return t.Module == stub.Module },
+				func(t protocol.Target) bool { return t.Module == stub.Module },
 			)
 			reason := stubMisfit(stub, functions[stubName(stub)])
 			if hasModule && reason != "" && !slices.Contains(before.stubs, stub) {
@@ -86,7 +86,7 @@ func planUnknownModules(plan *apitype.CodePlan, v *state.View, workspace string,
 	for _, stub := range now.stubs {
 		isServed := v.DeploymentByModule(workspace, stub.Module) != nil ||
 			query.ServingNode(v, workspace, stub.Module) != ""
-		isOwn := slices.ContainsFunc(now.targets, func(t pyexec.Target) bool { return t.Module == stub.Module })
+		isOwn := slices.ContainsFunc(now.targets, func(t protocol.Target) bool { return t.Module == stub.Module })
 		warning := fmt.Sprintf("nothing serves the module of the stub for %s, so its calls would wait", stubName(stub))
 		if !isServed && !isOwn && !slices.Contains(before.stubs, stub) && !slices.Contains(plan.Warnings, warning) {
 			plan.Warnings = append(plan.Warnings, warning)
@@ -102,7 +102,7 @@ func addProblem(plan *apitype.CodePlan, problem string) {
 }
 
 // stubMisfit returns why a stub cannot call a function, or "". A missing function is the zero value.
-func stubMisfit(stub pyexec.Stub, function pyexec.Target) string {
+func stubMisfit(stub protocol.Stub, function protocol.Target) string {
 	from := state.Signature(stub.Signature)
 	to := state.Signature(function.Signature)
 	switch {

@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
@@ -21,7 +21,7 @@ import (
 
 // Manifests returns the modules' workflows as they are registered: module -> name -> definition.
 // Modules that cannot be imported are omitted.
-func Manifests(d pyexec.Discovery) map[string]map[string]apitype.Definition {
+func Manifests(d protocol.Discovery) map[string]map[string]apitype.Definition {
 	out := map[string]map[string]apitype.Definition{}
 	moduleWorkflows := func(module string) map[string]apitype.Definition {
 		if out[module] == nil {
@@ -49,7 +49,7 @@ func Manifests(d pyexec.Discovery) map[string]map[string]apitype.Definition {
 // manifests returns the manifests to register after a discovery. A module that cannot be imported
 // keeps its existing registration. previous holds the manifests registered since the node started;
 // some of those modules may no longer exist.
-func manifests(d pyexec.Discovery, previous []core.ModuleManifest) (out []core.ModuleManifest, err error) {
+func manifests(d protocol.Discovery, previous []core.ModuleManifest) (out []core.ModuleManifest, err error) {
 	modules, broken := Manifests(d), map[string]bool{}
 	for _, mod := range d.Modules {
 		broken[mod.Name] = mod.Error != ""
@@ -77,8 +77,8 @@ func manifests(d pyexec.Discovery, previous []core.ModuleManifest) (out []core.M
 
 // recoverCheck wraps check so that a panic is returned as an error for the target. The module is
 // then refused and the node keeps running.
-func recoverCheck(log hclog.Logger, check func(pyexec.Target) error) func(pyexec.Target) error {
-	return func(t pyexec.Target) (err error) {
+func recoverCheck(log hclog.Logger, check func(protocol.Target) error) func(protocol.Target) error {
+	return func(t protocol.Target) (err error) {
 		panicErr := panics.Call(log, "the definition of "+t.Module+"/"+t.Name, func() { err = check(t) })
 		if panicErr != nil {
 			return fmt.Errorf("the node cannot read its definition (this is a bug): %w", panicErr)
@@ -89,7 +89,7 @@ func recoverCheck(log hclog.Logger, check func(pyexec.Target) error) func(pyexec
 
 // CheckTarget returns an error if a workflow cannot be registered, for example because its
 // schedule never fires.
-func CheckTarget(t pyexec.Target) error {
+func CheckTarget(t protocol.Target) error {
 	_ = declaredTarget(t, "") // this runs again later for each target, where a panic would not be recovered
 	if t.Type != string(state.TypeWorkflow) || t.IsStub {
 		return nil
@@ -104,7 +104,7 @@ func CheckTarget(t pyexec.Target) error {
 }
 
 // newDefinition returns the API definition of a workflow.
-func newDefinition(t pyexec.Target) apitype.Definition {
+func newDefinition(t protocol.Target) apitype.Definition {
 	w := apitype.Definition{Parameters: []apitype.Parameter{}, WaitFor: append([]int{}, t.WaitFor...), Delay: int64(t.Delay), Recurrent: t.Recurrent, Timeout: int64(t.Timeout),
 		Requires: map[string][]string{}, Memo: bytes.Equal(t.Memo, []byte("true")), Instruction: apitype.OrNil(t.Instruction), Share: t.Share, Durable: t.Durable, Lease: int64(t.Lease), Priority: t.Priority, Schedule: t.Schedule, Schedules: t.Schedules, Watch: t.Watch, Trigger: t.Trigger}
 	w.TaskSignature = t.TaskSignature
@@ -148,7 +148,7 @@ func newDefinition(t pyexec.Target) apitype.Definition {
 // UpdateManifests returns the manifests to register for the workflows that the modules currently
 // define, or nil if there are none. last holds the manifests registered since the node started, and
 // is updated.
-func UpdateManifests(log hclog.Logger, d pyexec.Discovery, last *[]core.ModuleManifest) []core.ModuleManifest {
+func UpdateManifests(log hclog.Logger, d protocol.Discovery, last *[]core.ModuleManifest) []core.ModuleManifest {
 	all, err := manifests(d, *last)
 	if err != nil {
 		log.Error("some workflows are not registered", "error", err)
@@ -199,12 +199,12 @@ func rebuildRegistration(row *state.Workflow) core.WorkflowDefinition {
 
 // LogDiscovery logs the targets of the modules that were just imported, and the errors of the
 // others.
-func LogDiscovery(log hclog.Logger, d pyexec.Discovery) {
+func LogDiscovery(log hclog.Logger, d protocol.Discovery) {
 	for i, m := range d.Modules {
 		if !m.Fresh {
 			continue
 		}
-		declared, _ := manifests(pyexec.Discovery{Modules: d.Modules[i : i+1]}, nil) // registration reports the error
+		declared, _ := manifests(protocol.Discovery{Modules: d.Modules[i : i+1]}, nil) // registration reports the error
 		for _, warning := range slices.Concat(m.Warnings, schedules.DeclaredNotes(declared)) {
 			log.Warn(warning, "module", m.Name)
 		}

@@ -7,14 +7,14 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 )
 
 // A definition that causes a panic is refused, and the stack is logged.
 func TestPanicInDefinitionCheck(t *testing.T) {
 	log, logged := testkit.Logger()
-	err := recoverCheck(log, func(pyexec.Target) error { panic("injected") })(pyexec.Target{Module: "m", Name: "f"})
+	err := recoverCheck(log, func(protocol.Target) error { panic("injected") })(protocol.Target{Module: "m", Name: "f"})
 	if err == nil || !strings.Contains(logged.String(), "m/f") || !strings.Contains(logged.String(), "TestPanicInDefinitionCheck") {
 		t.Errorf("%v, log: %s", err, logged)
 	}
@@ -30,7 +30,7 @@ func FuzzDefinition(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		var target pyexec.Target
+		var target protocol.Target
 		if json.Unmarshal(data, &target) != nil {
 			return
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 const (
@@ -242,7 +243,7 @@ type onDemandPool struct {
 	mods *Modules
 }
 
-func (p onDemandPool) Run(job pyexec.Job, host pyexec.Caller) error {
+func (p onDemandPool) Run(job protocol.Job, host protocol.Caller) error {
 	if err := p.mods.startPool(p.mods.Lifetime); err != nil {
 		return err
 	}

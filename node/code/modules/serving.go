@@ -8,15 +8,16 @@ import (
 	"sync"
 
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // Serving configures how a pool's modules are served.
 type Serving struct {
 	Pool        *pyexec.Pool
-	Reload      bool                         // reimport the modules whenever their files change
-	OnDiscovery func(pyexec.Discovery)       // called with the discovered targets after each import
-	CheckFatal  func(pyexec.Discovery) error // returns an error if no module can be served after the first full import
-	Halt        func(error)                  // called with that error if Start has already returned
+	Reload      bool                           // reimport the modules whenever their files change
+	OnDiscovery func(protocol.Discovery)       // called with the discovered targets after each import
+	CheckFatal  func(protocol.Discovery) error // returns an error if no module can be served after the first full import
+	Halt        func(error)                    // called with that error if Start has already returned
 }
 
 // Start imports the modules, and continues in the background until runCtx is done. It returns once
@@ -24,7 +25,7 @@ type Serving struct {
 func (s Serving) Start(ctx, runCtx context.Context, wg *sync.WaitGroup) error {
 	first := make(chan error, 1)
 	var reported, complete bool
-	onDiscovery := func(d pyexec.Discovery) {
+	onDiscovery := func(d protocol.Discovery) {
 		s.OnDiscovery(d)
 		var err error
 		if !complete && len(d.Importing) == 0 {
@@ -65,7 +66,7 @@ func (s Serving) ApplyEnv(ctx context.Context) {
 
 // importFailure returns an error if no module could be imported. It returns nil if some were
 // imported, or if imports are still in progress.
-func importFailure(d pyexec.Discovery) error {
+func importFailure(d protocol.Discovery) error {
 	if len(d.Importing) > 0 || len(d.Modules) == 0 {
 		return nil
 	}
@@ -81,7 +82,7 @@ func importFailure(d pyexec.Discovery) error {
 
 // CheckHasTargets returns an error that explains why there are no targets to serve, or nil if there
 // are some.
-func CheckHasTargets(d pyexec.Discovery) error {
+func CheckHasTargets(d protocol.Discovery) error {
 	if len(DeclaredTargets(d)) > 0 {
 		return nil
 	}

@@ -5,14 +5,14 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // describeSignatureChanges returns a warning for each function whose parameters have moved, while
 // something still passes arguments to it by position.
-func describeSignatureChanges(v *state.View, workspace string, before, now []pyexec.Target) (warnings []string) {
+func describeSignatureChanges(v *state.View, workspace string, before, now []protocol.Target) (warnings []string) {
 	type function struct{ module, name string }
-	previous := map[function]pyexec.Target{}
+	previous := map[function]protocol.Target{}
 	for _, t := range before {
 		previous[function{t.Module, t.Name}] = t
 	}
@@ -39,7 +39,7 @@ func describeSignatureChanges(v *state.View, workspace string, before, now []pye
 }
 
 // sharesCache reports whether two versions of a function find each other's results. Either may be nil.
-func sharesCache(a, b *pyexec.Cache) bool {
+func sharesCache(a, b *protocol.Cache) bool {
 	return a != nil && b != nil && a.Version == b.Version && a.Namespace == b.Namespace
 }
 
@@ -59,7 +59,7 @@ func firstMovedParameter(from, to state.Signature) int {
 }
 
 // positionalSources describes what passes arguments to a function without their names.
-func positionalSources(v *state.View, workspace string, t pyexec.Target) (sources []string) {
+func positionalSources(v *state.View, workspace string, t protocol.Target) (sources []string) {
 	d := v.DeploymentByModule(workspace, t.Module)
 	if d == nil {
 		return nil
@@ -79,7 +79,7 @@ func positionalSources(v *state.View, workspace string, t pyexec.Target) (source
 }
 
 // createdSchedules returns the schedules and backfills of a function whose arguments need no exact names.
-func createdSchedules(v *state.View, workspace string, t pyexec.Target) (schedules []*state.Schedule) {
+func createdSchedules(v *state.View, workspace string, t protocol.Target) (schedules []*state.Schedule) {
 	for s := range v.Schedules(workspace) {
 		p := s.Plan
 		isCreated := len(p.Arguments) > 0 && !p.BindsByName() && !s.Declared

@@ -16,6 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/environment"
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
@@ -138,7 +139,7 @@ func (mods *Modules) workspaceNodes(workspace *state.Workspace) iter.Seq2[gossip
 }
 
 // deployableManifests returns the manifests of the modules in which tasks and workflows were found.
-func deployableManifests(d pyexec.Discovery) ([]core.ModuleManifest, error) {
+func deployableManifests(d protocol.Discovery) ([]core.ModuleManifest, error) {
 	var undecorated []string
 	for _, m := range d.Modules {
 		if len(m.Refused) > 0 {

@@ -18,10 +18,11 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/dircache"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // fetchAndImport fetches a bundle, unpacks it, and imports its modules in Python.
-func (l *loader) fetchAndImport(ctx context.Context, name string, code apitype.DeploymentCode, base interpreter.Probe) (discovery pyexec.Discovery, size int64, err error) {
+func (l *loader) fetchAndImport(ctx context.Context, name string, code apitype.DeploymentCode, base interpreter.Probe) (discovery protocol.Discovery, size int64, err error) {
 	if err := l.startPool(ctx); err != nil {
 		return discovery, 0, err
 	}

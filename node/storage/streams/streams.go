@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
@@ -66,7 +66,7 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 // readErrorStatus returns the final status that readers get if the items of a stream cannot be
 // read.
 func readErrorStatus(err error) *state.StreamEnd {
-	return &state.StreamEnd{Reason: query.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: err.Error()}}
+	return &state.StreamEnd{Reason: query.StreamErrored, Error: &state.Error{Type: protocol.TypeInternal, Message: err.Error()}}
 }
 
 // Workspace returns the workspace of a session. It waits for the session, which may only just have

@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // saveCheckpoint sets a checkpoint.
 func (p *simProcess) saveCheckpoint(name string, n int) {
-	value := pyexec.Inline([]byte(strconv.Itoa(n)))
+	value := protocol.Inline([]byte(strconv.Itoa(n)))
 	p.send(func() {
-		p.host.SaveCheckpoints(pyexec.CheckpointUpdate{Set: map[string]pyexec.Value{name: value}}, func() {})
+		p.host.SaveCheckpoints(protocol.CheckpointUpdate{Set: map[string]protocol.Value{name: value}}, func() {})
 	})
 }
 

@@ -9,13 +9,13 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/leader"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/oklog/ulid/v2"
 )
 
 // requestInput creates an input and returns its id.
-func (p *simProcess) requestInput(req pyexec.InputRequest) (string, error) {
+func (p *simProcess) requestInput(req protocol.InputRequest) (string, error) {
 	p.lastRequest++
 	req.Number = p.lastRequest
 	type reply struct {
@@ -24,26 +24,26 @@ func (p *simProcess) requestInput(req pyexec.InputRequest) (string, error) {
 	}
 	ch := make(chan reply, 1)
 	p.send(func() {
-		p.host.Input(req, func(r pyexec.InputReply, err error) { ch <- reply{r.InputID, err} })
+		p.host.Input(req, func(r protocol.InputReply, err error) { ch <- reply{r.InputID, err} })
 	})
 	resp := receive(p, ch)
 	return resp.id, resp.err
 }
 
 // awaitInput waits for the response to an input, or polls for it.
-func (p *simProcess) awaitInput(id string, poll bool) (*pyexec.Outcome, error) {
+func (p *simProcess) awaitInput(id string, poll bool) (*protocol.Outcome, error) {
 	p.lastRequest++
-	req := pyexec.SelectRequest{Number: p.lastRequest, Handles: []pyexec.Handle{{Type: "input", ID: id}}}
+	req := protocol.SelectRequest{Number: p.lastRequest, Handles: []protocol.Handle{{Type: "input", ID: id}}}
 	if poll {
-		req.Timeout = new(pyexec.Millis)
+		req.Timeout = new(protocol.Millis)
 	}
 	type reply struct {
-		out *pyexec.Outcome
+		out *protocol.Outcome
 		err error
 	}
 	ch := make(chan reply, 1)
 	p.send(func() {
-		p.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- reply{o, err} })
+		p.host.Select(req, func(o *protocol.Outcome, err error) { ch <- reply{o, err} })
 	})
 	resp := receive(p, ch)
 	return resp.out, resp.err
@@ -53,7 +53,7 @@ func (p *simProcess) awaitInput(id string, poll bool) (*pyexec.Outcome, error) {
 // requests one and polls every 200 ms. waitStarts records, by execution, when they start waiting.
 func inputPrograms(waitStarts *sync.Map) map[string]program {
 	createInput := func(p *simProcess) (string, error) {
-		id, err := p.requestInput(pyexec.InputRequest{Template: "Continue?", Schema: `{"type":"string"}`})
+		id, err := p.requestInput(protocol.InputRequest{Template: "Continue?", Schema: `{"type":"string"}`})
 		p.sleep(time.Second) // the mesh is idle now
 		waitStarts.Store(p.job.ExecutionID, time.Now())
 		return id, err
@@ -130,16 +130,16 @@ func TestSimInputs(t *testing.T) {
 func TestSimLargeInputsAreWithdrawnTogether(t *testing.T) {
 	const numInputs = 12
 	programs := map[string]program{"withdraw": func(p *simProcess, _ string) (string, error) {
-		var handles []pyexec.Handle
+		var handles []protocol.Handle
 		for range numInputs {
-			id, err := p.requestInput(pyexec.InputRequest{Template: strings.Repeat("?", 100<<10)})
+			id, err := p.requestInput(protocol.InputRequest{Template: strings.Repeat("?", 100<<10)})
 			if err != nil {
 				return "", err
 			}
-			handles = append(handles, pyexec.Handle{Type: "input", ID: id})
+			handles = append(handles, protocol.Handle{Type: "input", ID: id})
 		}
 		ch := make(chan error, 1)
-		p.send(func() { p.host.Cancel(pyexec.CancelRequest{Handles: handles}, func(err error) { ch <- err }) })
+		p.send(func() { p.host.Cancel(protocol.CancelRequest{Handles: handles}, func(err error) { ch <- err }) })
 		return "1", receive(p, ch)
 	}}
 	inCluster(t, 1, 1, programs, func(t *testing.T, c *simCluster) {
@@ -157,12 +157,12 @@ func TestSimLargeInputsAreWithdrawnTogether(t *testing.T) {
 // requestSharedInput requests an input that other executions of the run may also request, waits,
 // and records the response.
 func requestSharedInput(p *simProcess, key string) error {
-	id, err := p.requestInput(pyexec.InputRequest{Template: "?", Key: key})
+	id, err := p.requestInput(protocol.InputRequest{Template: "?", Key: key})
 	if err != nil {
 		return err
 	}
 	out, err := p.awaitInput(id, false)
-	if err == nil && out.Status == pyexec.StatusOK {
+	if err == nil && out.Status == protocol.StatusOK {
 		p.runner.node.c.inputAnswers.Store([2]string{p.job.ExecutionID, id}, string(out.Value.Value))
 	}
 	return err

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
@@ -20,13 +20,13 @@ const shipKey = "ship"
 // claim claims shipKey. It returns false if the function must not run.
 func (p *simProcess) claim() (mayRun bool, err error) {
 	type answer struct {
-		permit pyexec.OnceReply
+		permit protocol.OnceReply
 		err    error
 	}
 	ch := make(chan answer, 1)
 	p.send(func() {
-		request := pyexec.OnceRequest{Key: shipKey, Arguments: "a", StopsCallers: true}
-		p.host.ClaimOnce(request, func(permit pyexec.OnceReply, err error) { ch <- answer{permit, err} })
+		request := protocol.OnceRequest{Key: shipKey, Arguments: "a", StopsCallers: true}
+		p.host.ClaimOnce(request, func(permit protocol.OnceReply, err error) { ch <- answer{permit, err} })
 	})
 	a := receive(p, ch)
 	return a.permit.IdempotencyKey != "", a.err

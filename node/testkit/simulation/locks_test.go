@@ -9,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // checkLocks checks that no attempt has started while an earlier one of its step still had a lock.
@@ -106,7 +107,7 @@ func TestSimYoungOnceTaskWithLockOutlastsOutage(t *testing.T) {
 	programs["pay"] = func(p *simProcess, arg string) (string, error) {
 		claimed := make(chan error, 1)
 		p.send(func() {
-			p.host.ClaimOnce(pyexec.OnceRequest{Key: "pay:1"}, func(_ pyexec.OnceReply, err error) { claimed <- err })
+			p.host.ClaimOnce(protocol.OnceRequest{Key: "pay:1"}, func(_ protocol.OnceReply, err error) { claimed <- err })
 		})
 		if err := receive(p, claimed); err != nil {
 			return "", err

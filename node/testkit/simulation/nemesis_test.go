@@ -16,7 +16,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/runs"
@@ -243,7 +243,7 @@ func tree(p *simProcess, arg string) (string, error) {
 			kind = "workflow" // a separate run
 		}
 		if r.IntN(3) == 0 {
-			retries := &pyexec.Retries{BackoffMinMS: pyexec.Millis(r.IntN(200)), BackoffMaxMS: 200}
+			retries := &protocol.Retries{BackoffMinMS: protocol.Millis(r.IntN(200)), BackoffMaxMS: 200}
 			if limit := r.IntN(4); limit > 0 {
 				retries.Limit = &limit
 			}

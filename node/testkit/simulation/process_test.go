@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // simProcess is a simulated execution process, with the pipe to its node.
 type simProcess struct {
 	runner      *simRunner
-	job         pyexec.Job
-	host        pyexec.Caller
+	job         protocol.Job
+	host        protocol.Caller
 	effect      *effect
 	dead        chan struct{} // closed when the process has exited
 	ready       chan struct{}
@@ -191,12 +191,12 @@ func (p *simProcess) main() {
 		p.resultDelivered = true
 		p.mu.Unlock()
 		if err != nil {
-			p.host.Result(pyexec.Result{Error: &pyexec.Error{Type: "Error", Message: err.Error()}})
+			p.host.Result(protocol.Result{Error: &protocol.Error{Type: "Error", Message: err.Error()}})
 			return
 		}
 		data, _ := json.Marshal(value)
-		v := pyexec.Inline(data)
-		p.host.Result(pyexec.Result{Value: &v})
+		v := protocol.Inline(data)
+		p.host.Result(protocol.Result{Value: &v})
 	})
 	p.sleep(5 * time.Millisecond) // the process exits shortly after its last message
 	p.end(false, false)
@@ -235,20 +235,20 @@ func (p *simProcess) submitDelayed(delay time.Duration, target, arg string) (str
 
 // submitWithRetries calls a target that is retried up to the given number of times if it fails.
 func (p *simProcess) submitWithRetries(limit int, target, arg string) (string, error) {
-	return p.submitWith(withOptions(map[string]any{"retries": pyexec.Retries{Limit: &limit, BackoffMaxMS: 50}}), target, arg)
+	return p.submitWith(withOptions(map[string]any{"retries": protocol.Retries{Limit: &limit, BackoffMaxMS: 50}}), target, arg)
 }
 
 // withOptions returns a request with options, encoded as Python encodes them.
-func withOptions(options map[string]any) pyexec.SubmitRequest {
+func withOptions(options map[string]any) protocol.SubmitRequest {
 	data, _ := json.Marshal(options)
-	return pyexec.SubmitRequest{Options: data}
+	return protocol.SubmitRequest{Options: data}
 }
 
 // submitWith calls a target with options.
-func (p *simProcess) submitWith(req pyexec.SubmitRequest, target, arg string) (string, error) {
+func (p *simProcess) submitWith(req protocol.SubmitRequest, target, arg string) (string, error) {
 	p.lastRequest++
 	data, _ := json.Marshal(arg)
-	req.Number, req.Module, req.Target, req.Arguments = p.lastRequest, "m", target, []pyexec.Value{pyexec.Inline(data)}
+	req.Number, req.Module, req.Target, req.Arguments = p.lastRequest, "m", target, []protocol.Value{protocol.Inline(data)}
 	req.Type = cmp.Or(req.Type, "task")
 	type reply struct {
 		id  string
@@ -256,40 +256,40 @@ func (p *simProcess) submitWith(req pyexec.SubmitRequest, target, arg string) (s
 	}
 	ch := make(chan reply, 1)
 	p.send(func() {
-		p.host.Submit(req, func(r pyexec.SubmitReply, err error) { ch <- reply{r.ExecutionID, err} })
+		p.host.Submit(req, func(r protocol.SubmitReply, err error) { ch <- reply{r.ExecutionID, err} })
 	})
 	resp := receive(p, ch)
 	return resp.id, resp.err
 }
 
 // waitAny waits for the first of several executions. A negative timeout waits forever, and 0 polls.
-func (p *simProcess) waitAny(timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
-	return p.waitAnyWith(pyexec.SelectRequest{}, timeout, handles...)
+func (p *simProcess) waitAny(timeout time.Duration, handles ...string) (*protocol.Outcome, error) {
+	return p.waitAnyWith(protocol.SelectRequest{}, timeout, handles...)
 }
 
 // waitOrSuspend is like waitAny, but on timeout it suspends the execution and does not return.
-func (p *simProcess) waitOrSuspend(timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
-	return p.waitAnyWith(pyexec.SelectRequest{Suspend: true}, timeout, handles...)
+func (p *simProcess) waitOrSuspend(timeout time.Duration, handles ...string) (*protocol.Outcome, error) {
+	return p.waitAnyWith(protocol.SelectRequest{Suspend: true}, timeout, handles...)
 }
 
 // waitAnyWith is like waitAny, with options.
-func (p *simProcess) waitAnyWith(req pyexec.SelectRequest, timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
+func (p *simProcess) waitAnyWith(req protocol.SelectRequest, timeout time.Duration, handles ...string) (*protocol.Outcome, error) {
 	p.lastRequest++
 	req.Number = p.lastRequest
 	for _, h := range handles {
-		req.Handles = append(req.Handles, pyexec.Handle{Type: "execution", ID: h})
+		req.Handles = append(req.Handles, protocol.Handle{Type: "execution", ID: h})
 	}
 	if timeout >= 0 {
-		ms := pyexec.Millis(timeout.Milliseconds())
+		ms := protocol.Millis(timeout.Milliseconds())
 		req.Timeout = &ms
 	}
 	type reply struct {
-		out *pyexec.Outcome
+		out *protocol.Outcome
 		err error
 	}
 	ch := make(chan reply, 1)
 	p.send(func() {
-		p.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- reply{o, err} })
+		p.host.Select(req, func(o *protocol.Outcome, err error) { ch <- reply{o, err} })
 	})
 	resp := receive(p, ch)
 	if o := resp.out; o != nil {
@@ -323,11 +323,11 @@ func (p *simProcess) result(id string) (string, error) {
 	return outcomeText(out)
 }
 
-func outcomeText(out *pyexec.Outcome) (value string, err error) {
+func outcomeText(out *protocol.Outcome) (value string, err error) {
 	switch {
-	case out.Status == pyexec.StatusError:
+	case out.Status == protocol.StatusError:
 		return "", fmt.Errorf("child: %s", out.Error.Message)
-	case out.Status != pyexec.StatusOK:
+	case out.Status != protocol.StatusOK:
 		return "", fmt.Errorf("child: %s", out.Status)
 	}
 	return value, json.Unmarshal(out.Value.Value, &value)

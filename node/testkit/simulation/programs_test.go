@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // inCluster runs a test in a mesh of n nodes in virtual time, with encoded frames. With
@@ -126,7 +126,7 @@ var simPrograms = map[string]program{
 	"reader": func(p *simProcess, arg string) (string, error) { return p.result(arg) },
 	// nest calls a workflow that calls a task.
 	"nest": func(p *simProcess, arg string) (string, error) {
-		h, err := p.submitWith(pyexec.SubmitRequest{Type: "workflow"}, "flow", arg)
+		h, err := p.submitWith(protocol.SubmitRequest{Type: "workflow"}, "flow", arg)
 		if err != nil {
 			return "", err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -122,7 +123,7 @@ type simRunner struct {
 var _ agent.Runner = (*simRunner)(nil)
 
 // Run starts a process; see pyexec.Pool.
-func (r *simRunner) Run(job pyexec.Job, host pyexec.Caller) error {
+func (r *simRunner) Run(job protocol.Job, host protocol.Caller) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {

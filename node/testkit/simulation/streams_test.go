@@ -15,7 +15,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
@@ -25,7 +25,7 @@ type simStreams struct {
 	wake   chan struct{}
 	credit int64
 	closed bool // whether the stream was forcibly closed
-	items  []pyexec.StreamItem
+	items  []protocol.StreamItem
 	reason string // why the stream ended
 }
 
@@ -41,11 +41,11 @@ func (s *simStreams) change(f func()) {
 
 func (s *simStreams) Demand(_ int, items int64) { s.change(func() { s.credit += items }) }
 func (s *simStreams) Close(int, string)         { s.change(func() { s.closed = true }) }
-func (s *simStreams) Items(_ int64, items []pyexec.StreamItem) error {
+func (s *simStreams) Items(_ int64, items []protocol.StreamItem) error {
 	s.change(func() { s.items = append(s.items, items...) })
 	return nil
 }
-func (s *simStreams) Closed(_ int64, reason string, _ *pyexec.Error) {
+func (s *simStreams) Closed(_ int64, reason string, _ *protocol.Error) {
 	s.change(func() { s.reason = reason })
 }
 
@@ -65,16 +65,16 @@ func (p *simProcess) waitUntil(s *simStreams, ready func() bool) {
 // produce yields the numbers below n, pausing after each. A buffer of -1 is unlimited.
 func (p *simProcess) produce(n int, buffer int64, pause time.Duration, opened func(id string)) error {
 	s := &simStreams{wake: make(chan struct{}, 1)}
-	req := pyexec.StreamRequest{}
+	req := protocol.StreamRequest{}
 	if buffer >= 0 {
 		req.Buffer = &buffer
 	}
 	type reply struct {
-		pyexec.StreamReply
+		protocol.StreamReply
 		err error
 	}
 	ch := make(chan reply, 1)
-	p.send(func() { p.host.OpenStream(req, s, func(r pyexec.StreamReply, err error) { ch <- reply{r, err} }) })
+	p.send(func() { p.host.OpenStream(req, s, func(r protocol.StreamReply, err error) { ch <- reply{r, err} }) })
 	resp := receive(p, ch)
 	if resp.err != nil {
 		return resp.err
@@ -90,20 +90,20 @@ func (p *simProcess) produce(n int, buffer int64, pause time.Duration, opened fu
 			return nil
 		}
 		p.send(func() {
-			p.host.StreamItem(resp.Index, pyexec.StreamItem{Number: item, Value: pyexec.Inline(fmt.Append(nil, item))}, func() {})
+			p.host.StreamItem(resp.Index, protocol.StreamItem{Number: item, Value: protocol.Inline(fmt.Append(nil, item))}, func() {})
 		})
 		p.sleep(pause)
 	}
 }
 
 // read returns the items of the stream that stride selects, and the reason the stream ended.
-func (p *simProcess) read(id string, stride pyexec.Stride, pause time.Duration) (items []string, reason string) {
+func (p *simProcess) read(id string, stride protocol.Stride, pause time.Duration) (items []string, reason string) {
 	s := &simStreams{wake: make(chan struct{}, 1)}
 	p.lastRequest++
-	req := pyexec.ReadRequest{Subscription: p.lastRequest, Stream: id, Prefetch: 16, Stride: stride}
+	req := protocol.ReadRequest{Subscription: p.lastRequest, Stream: id, Prefetch: 16, Stride: stride}
 	p.send(func() { p.host.ReadStream(req, s) })
 	for {
-		var next []pyexec.StreamItem
+		var next []protocol.StreamItem
 		p.waitUntil(s, func() bool { return len(s.items) > 0 || s.reason != "" })
 		s.change(func() { next, s.items = s.items, nil })
 		for _, item := range next {
@@ -154,7 +154,7 @@ var streamPrograms = map[string]program{
 	},
 	// reader returns how many items it saw in order, and why the stream ended.
 	"reader": func(p *simProcess, id string) (string, error) {
-		items, reason := p.read(id, pyexec.Stride{Step: 1}, 0)
+		items, reason := p.read(id, protocol.Stride{Step: 1}, 0)
 		for i, item := range items {
 			if item != strconv.Itoa(i) {
 				return "", fmt.Errorf("item %d is %s: %v", i, item, items)
@@ -178,7 +178,7 @@ var streamPrograms = map[string]program{
 	"zip": func(p *simProcess, id string) (string, error) {
 		loops := []*simStreams{{wake: make(chan struct{}, 1)}, {wake: make(chan struct{}, 1)}}
 		for i, s := range loops {
-			req := pyexec.ReadRequest{Subscription: int64(i), Stream: id, Prefetch: 16, Stride: pyexec.Stride{Start: int64(i), Step: 1}}
+			req := protocol.ReadRequest{Subscription: int64(i), Stream: id, Prefetch: 16, Stride: protocol.Stride{Start: int64(i), Step: 1}}
 			p.send(func() { p.host.ReadStream(req, s) })
 		}
 		last := []int64{-1, -1}
@@ -201,9 +201,9 @@ var streamPrograms = map[string]program{
 		opened := make(chan string, 1)
 		go func() { _ = p.produce(1_000, -1, time.Millisecond, func(id string) { opened <- id }) }()
 		id := receive(p, opened)
-		item := pyexec.Inline([]byte("1"))
+		item := protocol.Inline([]byte("1"))
 		item.References = []json.RawMessage{json.RawMessage(`["asset","Anone","",1,1]`)}
-		p.send(func() { p.host.StreamItem(0, pyexec.StreamItem{Value: item}, func() {}) })
+		p.send(func() { p.host.StreamItem(0, protocol.StreamItem{Value: item}, func() {}) })
 		h, err := p.submit("reader", id)
 		if err != nil {
 			return "", err

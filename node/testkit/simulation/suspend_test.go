@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
@@ -56,7 +56,7 @@ var suspendPrograms = map[string]program{
 		}
 		ch := make(chan error, 1)
 		p.send(func() {
-			p.host.Suspend(pyexec.SuspendRequest{Delay: pyexec.Millis(d.Milliseconds()), ExecuteAfter: 1}, func(err error) { ch <- err })
+			p.host.Suspend(protocol.SuspendRequest{Delay: protocol.Millis(d.Milliseconds()), ExecuteAfter: 1}, func(err error) { ch <- err })
 		})
 		if err := receive(p, ch); err != nil {
 			return "", err
@@ -72,13 +72,13 @@ var suspendPrograms = map[string]program{
 		}
 		reports := p.runner.node.c.processReports
 		p.lastRequest += 2
-		select1 := pyexec.SelectRequest{Number: p.lastRequest - 1, Suspend: true, Handles: []pyexec.Handle{{Type: "execution", ID: h}}}
+		select1 := protocol.SelectRequest{Number: p.lastRequest - 1, Suspend: true, Handles: []protocol.Handle{{Type: "execution", ID: h}}}
 		select2 := select1
-		timeout := pyexec.Millis(20)
+		timeout := protocol.Millis(20)
 		select2.Number, select2.Timeout = p.lastRequest, &timeout
-		for _, req := range []pyexec.SelectRequest{select1, select2} {
+		for _, req := range []protocol.SelectRequest{select1, select2} {
 			p.send(func() {
-				p.host.Select(req, func(o *pyexec.Outcome, err error) { reports <- fmt.Sprint(o, err) })
+				p.host.Select(req, func(o *protocol.Outcome, err error) { reports <- fmt.Sprint(o, err) })
 			})
 		}
 		p.sleep(time.Minute)

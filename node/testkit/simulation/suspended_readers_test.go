@@ -10,16 +10,16 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
 // hasItem reports whether a stream has an item, or has ended.
 func (p *simProcess) hasItem(stream string, item int) (ready bool) {
-	ch, noWait := make(chan bool, 1), pyexec.Millis(0)
+	ch, noWait := make(chan bool, 1), protocol.Millis(0)
 	p.lastRequest++
-	req := pyexec.SelectRequest{Number: p.lastRequest, Timeout: &noWait, Handles: []pyexec.Handle{{Type: "stream", ID: stream, Item: int64(item)}}}
-	p.send(func() { p.host.Select(req, func(o *pyexec.Outcome, _ error) { ch <- o != nil }) })
+	req := protocol.SelectRequest{Number: p.lastRequest, Timeout: &noWait, Handles: []protocol.Handle{{Type: "stream", ID: stream, Item: int64(item)}}}
+	p.send(func() { p.host.Select(req, func(o *protocol.Outcome, _ error) { ch <- o != nil }) })
 	return receive(p, ch)
 }
 
@@ -27,7 +27,7 @@ func (p *simProcess) hasItem(stream string, item int) (ready bool) {
 func (p *simProcess) suspendUntilItem(stream string, item int) error {
 	ch := make(chan error, 1)
 	p.send(func() {
-		p.host.Suspend(pyexec.SuspendRequest{Stream: &pyexec.StreamWait{ID: stream, Item: int64(item)}}, func(err error) { ch <- err })
+		p.host.Suspend(protocol.SuspendRequest{Stream: &protocol.StreamWait{ID: stream, Item: int64(item)}}, func(err error) { ch <- err })
 	})
 	if err := receive(p, ch); err != nil {
 		return err
@@ -53,10 +53,10 @@ var suspendingReaders = map[string]program{
 		count, sum := p.loadCheckpoint("count"), p.loadCheckpoint("sum")
 		s := &simStreams{wake: make(chan struct{}, 1)}
 		p.lastRequest++
-		req := pyexec.ReadRequest{Subscription: p.lastRequest, Stream: id, Prefetch: 16, Stride: pyexec.Stride{Start: int64(count), Step: 1}}
+		req := protocol.ReadRequest{Subscription: p.lastRequest, Stream: id, Prefetch: 16, Stride: protocol.Stride{Start: int64(count), Step: 1}}
 		p.send(func() { p.host.ReadStream(req, s) })
 		for {
-			var next []pyexec.StreamItem
+			var next []protocol.StreamItem
 			var reason string
 			s.change(func() { next, s.items, reason = s.items, nil, s.reason })
 			for _, item := range next {
@@ -66,8 +66,8 @@ var suspendingReaders = map[string]program{
 					return "", fmt.Errorf("got item %d, want %d", n, count)
 				}
 				count, sum = count+1, sum+n
-				set := map[string]pyexec.Value{"count": pyexec.Inline(fmt.Append(nil, count)), "sum": pyexec.Inline(fmt.Append(nil, sum))}
-				p.send(func() { p.host.SaveCheckpoints(pyexec.CheckpointUpdate{Set: set}, func() {}) })
+				set := map[string]protocol.Value{"count": protocol.Inline(fmt.Append(nil, count)), "sum": protocol.Inline(fmt.Append(nil, sum))}
+				p.send(func() { p.host.SaveCheckpoints(protocol.CheckpointUpdate{Set: set}, func() {}) })
 				p.send(func() { p.host.AckStream(req.Subscription, item.Number) })
 			}
 			switch {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
-	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/query"
@@ -204,7 +204,7 @@ func (w *triggerFixture) row(p *simProcess, _ string) (string, error) {
 	}
 	if rows > last {
 		p.send(func() {
-			p.host.SaveCheckpoints(pyexec.CheckpointUpdate{Set: map[string]pyexec.Value{"state": pyexec.Inline(fmt.Append(nil, rows))}}, func() {})
+			p.host.SaveCheckpoints(protocol.CheckpointUpdate{Set: map[string]protocol.Value{"state": protocol.Inline(fmt.Append(nil, rows))}}, func() {})
 		})
 	}
 	if p.sleep(time.Duration(rng.IntN(1500)) * time.Millisecond); rng.IntN(6) == 0 {

@@ -22,6 +22,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
+	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // ModuleOptions specifies the location of the modules that a command runs locally, and their
@@ -49,10 +50,10 @@ func (o *discoverOptions) AddFlags(f *pflag.FlagSet) {
 
 // discover imports the modules in local processes and returns their targets. It fails if any module
 // fails to import.
-func (o *discoverOptions) discover(ctx context.Context, a *cli.App, args []string) (pyexec.Discovery, error) {
+func (o *discoverOptions) discover(ctx context.Context, a *cli.App, args []string) (protocol.Discovery, error) {
 	modules := cli.FirstNonEmpty(args, a.GetenvList("COFLUX_WORKER_MODULES"), a.File.Worker.Modules, a.File.Modules)
 	if len(modules) == 0 {
-		return pyexec.Discovery{}, clierr.WithHint(errors.New("no modules: specify the modules that contain the workflows"), "for example: example1.repo")
+		return protocol.Discovery{}, clierr.WithHint(errors.New("no modules: specify the modules that contain the workflows"), "for example: example1.repo")
 	}
 	d, err := o.ImportModules(ctx, a, cli.FirstNonEmpty(o.adapter, a.GetenvList("COFLUX_WORKER_ADAPTER"), a.File.Worker.Adapter), modules)
 	if err != nil {
@@ -67,10 +68,10 @@ func (o *discoverOptions) discover(ctx context.Context, a *cli.App, args []strin
 }
 
 // ImportModules imports modules in local processes, and returns the targets or the error of each.
-func (o *ModuleOptions) ImportModules(ctx context.Context, a *cli.App, adapter, modules []string) (pyexec.Discovery, error) {
+func (o *ModuleOptions) ImportModules(ctx context.Context, a *cli.App, adapter, modules []string) (protocol.Discovery, error) {
 	scratch, err := os.MkdirTemp("", "coflux-discover-")
 	if err != nil {
-		return pyexec.Discovery{}, fmt.Errorf("create the scratch directory: %w", err)
+		return protocol.Discovery{}, fmt.Errorf("create the scratch directory: %w", err)
 	}
 	defer func() { _ = os.RemoveAll(scratch) }()
 	pool, err := pyexec.New(pyexec.Config{
@@ -79,10 +80,10 @@ func (o *ModuleOptions) ImportModules(ctx context.Context, a *cli.App, adapter, 
 		Logger: hclog.New(&hclog.LoggerOptions{Name: "coflux", Level: hclog.Warn, Output: a.Stderr}), // warns about slow modules
 	})
 	if err != nil {
-		return pyexec.Discovery{}, err
+		return protocol.Discovery{}, err
 	}
 	if err := pool.Start(ctx); err != nil {
-		return pyexec.Discovery{}, err
+		return protocol.Discovery{}, err
 	}
 	d, err := pool.Discover(ctx)
 	if stopErr := pool.Stop(context.WithoutCancel(ctx)); err == nil {
@@ -100,7 +101,7 @@ type ManifestsDiscoverOptions struct{ discoverOptions }
 
 // discoveredTarget is a target in manifest form, with unset fields omitted.
 type discoveredTarget struct {
-	pyexec.Target
+	protocol.Target
 	Parameters []discoveredParameter `json:"parameters"`
 }
 

@@ -69,6 +69,9 @@ type ban struct {
 
 var raft = patterns{"consensus", "consensus/logstore", "consensus/transport"}
 
+// executors are the packages that run Python processes, and speak their protocol.
+var executors = patterns{"pyexec", "pyexec/pipes", "pyexec/protocol", "pyexec/workdir"}
+
 var bans = []ban{
 	{
 		packages: patterns{"node/apitype", "consensus/state"},
@@ -97,7 +100,7 @@ var bans = []ban{
 	},
 	{
 		packages: patterns{"node/api/..."},
-		banned:   patterns{"node/agent/...", "node/api/client", "pyexec"},
+		banned:   slices.Concat(executors, patterns{"node/agent/...", "node/api/client"}),
 		reason:   "handlers reach their node only through base.Config",
 	},
 	{
@@ -110,7 +113,7 @@ var bans = []ban{
 	},
 	{
 		packages: patterns{"cmd/internal/...", "!cmd/internal/daemon"},
-		banned:   slices.Concat(raft, patterns{"node/agent/...", "node/api", "pyexec"}),
+		banned:   slices.Concat(raft, executors, patterns{"node/agent/...", "node/api"}),
 		reason:   "the libraries of the CLI reach a node through node/api/client, on any operating system",
 	},
 	{

@@ -461,7 +461,7 @@ class History:
             params["threaded"] = True
 
     def _operation_hints(self) -> dict[str, bool]:
-        """Returns the pyexec.OperationHints of a question or an event."""
+        """Returns the protocol.OperationHints of a question or an event."""
         asyncio = sys.modules.get("asyncio")
         if asyncio is None or not in_event_loop():
             return {"blocks": self._context.thread_count() <= self._threads}

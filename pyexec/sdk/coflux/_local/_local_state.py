@@ -31,7 +31,7 @@ class _Call:
 class LocalStates:
     """The committed values and the locks of this process.
 
-    Reads return the fields of a pyexec.StateReply, with the value already deserialized.
+    Reads return the fields of a protocol.StateReply, with the value already deserialized.
     """
 
     def __init__(self) -> None:

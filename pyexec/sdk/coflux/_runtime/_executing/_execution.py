@@ -170,7 +170,7 @@ class Context:
     sole_inline_step: Attempt | None = None  # one of them, if every new thread belongs to it
     inline_permit: tuple[int, float, object] = 0, 0.0, None  # managed by _inline
     is_workflow = False
-    has_exited = is_terminated = False  # see pyexec.Result
+    has_exited = is_terminated = False  # see protocol.Result
     workflow: Target[..., Any] | None = None  # the target, if it is a workflow
     next_arguments: list[Value] | None = None  # set by continue_as_new()
     written_state = ""  # the name of a state that this attempt has set
@@ -504,7 +504,7 @@ class Context:
         delay: the resume time expressed as a duration, which is immune to clock skew.
         stream_wait: a stream item to wait for.
         replays: whether the next attempt replays the events that this attempt observed.
-        release: a pyexec.Release.
+        release: a protocol.Release.
         """
         self.require_own_step()
         if self.cleanup is not None and not replays and stream_wait is None:

@@ -55,7 +55,7 @@ class InlineCall(Submission):
         super().__init__(context, self.number)
         self._is_awaiting = not is_started  # the reply to the request self._number
         self._handle = ""
-        self._next: dict[str, Any] = {"run": True} if is_started else {}  # a pyexec.InlineReply
+        self._next: dict[str, Any] = {"run": True} if is_started else {}  # a protocol.InlineReply
         self._writes = 0  # Channel.writes, if the latest record was the last message
         self._is_abandoned = False
         self.started_at = time.monotonic()  # of the latest attempt
@@ -122,7 +122,7 @@ class InlineCall(Submission):
         self._id = None
 
     def describe(self, fields: dict[str, object]) -> dict[str, object]:
-        """Returns a pyexec.InlineRequest."""
+        """Returns a protocol.InlineRequest."""
         elapsed_ms = int((time.monotonic() - self.started_at) * 1000)
         return {"call": self.number, "elapsed_ms": elapsed_ms, **fields}
 

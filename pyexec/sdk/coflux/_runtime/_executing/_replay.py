@@ -34,7 +34,7 @@ _watcher: Watcher | None = None
 
 
 def begin(context: Context, target: Target[..., Any], data: dict[str, Any]) -> None:
-    """Attaches a History to the context. The dict is a pyexec.History."""
+    """Attaches a History to the context. The dict is a protocol.History."""
     context.history = history = History(
         context, data, getattr(unwrapped(target.fn), "__code__", None)
     )

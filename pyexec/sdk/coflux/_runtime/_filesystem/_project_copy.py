@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 # The modification time of the copies, by which the node tells them from the files that an
-# execution has written (copiedAt in pyexec/leftover_files.go).
+# execution has written (copiedAt in pyexec/workdir/leftovers.go).
 _COPIED_AT_NS = 946_684_800 * 10**9
 
 # Limits for a directory that is not deployed, which may hold any amount of data.

@@ -35,7 +35,7 @@ _generators: dict[str, Any] = {}  # by site
 
 
 def install(history: dict[str, Any]) -> None:
-    """Prepares a new process for its import. The dict is a pyexec.History."""
+    """Prepares a new process for its import. The dict is a protocol.History."""
     for observation in history.get("observations", ()):
         if observation["kind"] == _KIND:
             _recorded.setdefault(observation["key"], observation["call"])

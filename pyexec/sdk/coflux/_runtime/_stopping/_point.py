@@ -35,7 +35,7 @@ def without_attempt(name: str) -> str:
 class Point:
     """The waits at which earlier attempts were interrupted, and the rules for finding them.
 
-    history: a pyexec.History, or {} outside of a durable run.
+    history: a protocol.History, or {} outside of a durable run.
     """
 
     def __init__(self, context: Context, history: dict[str, Any]) -> None:

@@ -71,7 +71,7 @@ class Cleanup:
 
     @property
     def interruption(self) -> dict[str, Any] | None:
-        """The pyexec.Interruption, or None if there has been none."""
+        """The protocol.Interruption, or None if there has been none."""
         reply: dict[str, Any] | None = self._context.channel.peek(self._notification)
         return reply
 

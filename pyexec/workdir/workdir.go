@@ -1,6 +1,7 @@
-package pyexec
+package workdir
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,23 +12,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxSpareDirs is the maximum number of unused working directories that are kept.
-const maxSpareDirs = 64
+// MaxSpareDirs is the maximum number of unused working directories that are kept.
+const MaxSpareDirs = 64
 
-// workDirs is a pool of working directories. Creating and removing a directory costs more than most
+// Pool is a pool of working directories. Creating and removing a directory costs more than most
 // executions, so an untouched one is reused. An execution changes to its directory after importing
 // its module, so the import sees the node's directory, as in a fork server.
-type workDirs struct {
-	root string
-	area area // determines which user owns them
+type Pool struct {
+	Root string
+	Area Area // determines which user owns them
 
 	mu    sync.Mutex
-	spare []workDir
+	spare []Dir
 }
 
-// workDir is a working directory with its state at creation.
-type workDir struct {
-	path    string
+// Dir is a working directory with its state at creation.
+type Dir struct {
+	Path    string
 	initial dirState
 	emptyAt time.Time // when it was last returned to the pool; zero if it is new
 }
@@ -40,8 +41,8 @@ type dirState struct {
 	ctim, mtim unix.Timespec
 }
 
-// take returns a clean directory: a spare one if available, or a new one with the given name.
-func (w *workDirs) take(name string) (workDir, error) {
+// Take returns a clean directory: a spare one if available, or a new one with the given name.
+func (w *Pool) Take(name string) (Dir, error) {
 	for {
 		d, ok := w.pop()
 		if !ok {
@@ -49,61 +50,61 @@ func (w *workDirs) take(name string) (workDir, error) {
 		}
 		// The directory was empty when it was returned to the pool, and any later modification
 		// would have changed its state.
-		if current, err := statDir(d.path); err == nil && current == d.initial {
+		if current, err := statDir(d.Path); err == nil && current == d.initial {
 			return d, nil
 		}
-		confine.RemoveTree(d.path)
+		confine.RemoveTree(d.Path)
 	}
-	d := workDir{path: filepath.Join(w.root, w.area.unguessableName(name))}
-	if err := w.area.user.Do(func() error { return os.Mkdir(d.path, 0o700) }); err != nil {
-		return workDir{}, fmt.Errorf("failed to create temp dir: %w", err)
+	d := Dir{Path: filepath.Join(w.Root, w.Area.UnguessableName(name))}
+	if err := w.Area.User.Do(func() error { return os.Mkdir(d.Path, 0o700) }); err != nil {
+		return Dir{}, fmt.Errorf("failed to create temp dir: %w", err)
 	}
 	var err error
-	if d.initial, err = statDir(d.path); err != nil {
-		return workDir{}, fmt.Errorf("failed to create temp dir: %w", err)
+	if d.initial, err = statDir(d.Path); err != nil {
+		return Dir{}, fmt.Errorf("failed to create temp dir: %w", err)
 	}
 	return d, nil
 }
 
-// put returns a directory that is no longer in use to the pool.
-func (w *workDirs) put(d workDir) {
+// Put returns a directory that is no longer in use to the pool.
+func (w *Pool) Put(d Dir) {
 	now := time.Now()
-	clean := d.isCleanSince(d.emptyAt)
+	clean := d.IsCleanSince(d.emptyAt)
 	if d.emptyAt = now; !clean || !w.push(d) {
-		confine.RemoveTree(d.path)
+		confine.RemoveTree(d.Path)
 	}
 }
 
-func (w *workDirs) pop() (workDir, bool) {
+func (w *Pool) pop() (Dir, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n := len(w.spare)
 	if n == 0 {
-		return workDir{}, false
+		return Dir{}, false
 	}
 	d := w.spare[n-1]
 	w.spare = w.spare[:n-1]
 	return d, true
 }
 
-func (w *workDirs) push(d workDir) bool {
+func (w *Pool) push(d Dir) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.spare) >= maxSpareDirs {
+	if len(w.spare) >= MaxSpareDirs {
 		return false
 	}
 	w.spare = append(w.spare, d)
 	return true
 }
 
-// drop removes the spare directories.
-func (w *workDirs) drop() {
+// Drop removes the spare directories.
+func (w *Pool) Drop() {
 	for {
 		d, ok := w.pop()
 		if !ok {
 			return
 		}
-		confine.RemoveTree(d.path)
+		confine.RemoveTree(d.Path)
 	}
 }
 
@@ -114,10 +115,10 @@ const (
 	coarseTick = 2*time.Second + kernelTick
 )
 
-// isCleanSince is like isClean, for a directory that was empty at the given time. It is three times
+// IsCleanSince is like isClean, for a directory that was empty at the given time. It is three times
 // as fast if that time was well after the directory was created, because any later modification
 // would have changed its timestamps.
-func (d workDir) isCleanSince(emptyAt time.Time) bool {
+func (d Dir) IsCleanSince(emptyAt time.Time) bool {
 	tick := kernelTick
 	if d.initial.ctim.Nsec == 0 {
 		tick = coarseTick
@@ -125,15 +126,15 @@ func (d workDir) isCleanSince(emptyAt time.Time) bool {
 	if emptyAt.Sub(time.Unix(d.initial.ctim.Unix())) < tick {
 		return d.isClean()
 	}
-	current, err := statDir(d.path)
+	current, err := statDir(d.Path)
 	return err == nil && current == d.initial
 }
 
 // isClean reports whether the directory was never modified. File timestamps have a granularity of a
 // few milliseconds, so an unchanged state alone does not prove that it is empty.
-func (d workDir) isClean() bool {
-	current, err := statDir(d.path)
-	return err == nil && current == d.initial && confine.AsOwner(d.path, func() error { return checkEmpty(d.path) }) == nil
+func (d Dir) isClean() bool {
+	current, err := statDir(d.Path)
+	return err == nil && current == d.initial && confine.AsOwner(d.Path, func() error { return checkEmpty(d.Path) }) == nil
 }
 
 // checkEmpty returns an error unless a directory is known to be empty. It takes three system calls;
@@ -151,6 +152,12 @@ func checkEmpty(dir string) error {
 		err = unix.ENOTEMPTY
 	}
 	return err
+}
+
+// MayExist reports whether a directory exists, or that is unknown.
+func MayExist(path string) bool {
+	_, err := statDir(path)
+	return !errors.Is(err, os.ErrNotExist)
 }
 
 func statDir(path string) (dirState, error) {

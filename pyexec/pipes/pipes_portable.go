@@ -1,6 +1,6 @@
 //go:build !linux || portable
 
-package pyexec
+package pipes
 
 import (
 	"os"
@@ -21,6 +21,6 @@ func newPipe() (fds [2]int, err error) {
 	return fds, nil
 }
 
-// inputGauge returns the end of the command pipe that answers ioctlUnread. On macOS the buffer
+// InputGauge returns the end of the command pipe that answers IoctlUnread. On macOS the buffer
 // belongs to the read end, so that end stays open in this process too.
-func (p *pipes) inputGauge() *os.File { return p.cmdR }
+func (p *Set) InputGauge() *os.File { return p.CmdR }

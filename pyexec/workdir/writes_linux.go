@@ -1,6 +1,6 @@
 //go:build !portable
 
-package pyexec
+package workdir
 
 import (
 	"bytes"
@@ -22,14 +22,14 @@ const (
 	maxRecentWrites = 64   // per deployed directory
 )
 
-// writeWatcher finds the files that are written in the directories of deployed code. The next
+// WriteWatcher finds the files that are written in the directories of deployed code. The next
 // deploy does not have them, and neither do other nodes.
 //
 // It uses inotify, which also sees subprocesses and native libraries. Events are read when an
 // execution ends, so that none of its writes are missed, and a call that writes nothing costs one
 // system call. They do not identify the writer, so each execution that was running is told. The
 // zero value is ready for use.
-type writeWatcher struct {
+type WriteWatcher struct {
 	mu     sync.Mutex
 	fd     int                     // valid if dirs is not nil
 	dirs   map[int]watchedDir      // by watch descriptor
@@ -55,8 +55,8 @@ type fileWrite struct {
 	run    string // the last run whose log has reported it
 }
 
-// watch starts watching a directory and its subdirectories.
-func (w *writeWatcher) watch(root string) error {
+// Watch starts watching a directory and its subdirectories.
+func (w *WriteWatcher) Watch(root string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed {
@@ -74,7 +74,7 @@ func (w *writeWatcher) watch(root string) error {
 }
 
 // add watches dir and its subdirectories, and calls onFile for their files. w.mu must be held.
-func (w *writeWatcher) add(tree *watchedTree, dir string, onFile func(path string)) error {
+func (w *WriteWatcher) add(tree *watchedTree, dir string, onFile func(path string)) error {
 	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		ignored := err != nil || path != dir && ignoredFiles.MatchString(e.Name())
 		switch {
@@ -99,8 +99,8 @@ func (w *writeWatcher) add(tree *watchedTree, dir string, onFile func(path strin
 	})
 }
 
-// forget stops watching a directory.
-func (w *writeWatcher) forget(root string) {
+// Forget stops watching a directory.
+func (w *WriteWatcher) Forget(root string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for wd, dir := range w.dirs {
@@ -112,7 +112,15 @@ func (w *writeWatcher) forget(root string) {
 	delete(w.trees, root)
 }
 
-func (w *writeWatcher) close() {
+// NumWatched returns the number of directories that are being watched.
+func (w *WriteWatcher) NumWatched() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.dirs)
+}
+
+// Close stops watching all directories, for good.
+func (w *WriteWatcher) Close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.dirs != nil {
@@ -122,7 +130,7 @@ func (w *writeWatcher) close() {
 }
 
 // readEvents records the pending events. w.mu must be held.
-func (w *writeWatcher) readEvents() {
+func (w *WriteWatcher) readEvents() {
 	size, err := unix.IoctlGetInt(w.fd, unix.TIOCINQ) // FIONREAD
 	if err != nil || size == 0 {
 		return
@@ -157,9 +165,9 @@ func (t *watchedTree) record(path string) {
 	t.recent = append(t.recent[max(0, len(t.recent)-maxRecentWrites+1):], write)
 }
 
-// writtenSince returns the relative paths of the files that were written after start and still
+// WrittenSince returns the relative paths of the files that were written after start and still
 // exist, unless they were just returned for the same run.
-func (w *writeWatcher) writtenSince(root string, start time.Time, run string) (names []string) {
+func (w *WriteWatcher) WrittenSince(root string, start time.Time, run string) (names []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	tree := w.trees[root]

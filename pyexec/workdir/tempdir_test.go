@@ -1,4 +1,4 @@
-package pyexec
+package workdir
 
 import (
 	"os"

@@ -1,6 +1,41 @@
-package pyexec
+package protocol
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"fmt"
+)
+
+// Fragment is a reference to bytes outside the JSON of a value. On the wire it is an array that
+// begins with "fragment".
+type Fragment struct {
+	Format   string // bytes, pickle, json, parquet; others are passed on
+	Path     string // absolute path of the file with the content
+	Size     int64
+	Metadata json.RawMessage // an object
+}
+
+// ParseFragment parses a reference. It returns false if the reference is not to a fragment.
+func ParseFragment(raw json.RawMessage) (f Fragment, ok bool) {
+	var kind string
+	parts := []any{&kind, &f.Format, &f.Path, &f.Size, &f.Metadata}
+	if json.Unmarshal(raw, &parts) != nil || kind != "fragment" || f.Path == "" {
+		return Fragment{}, false
+	}
+	return f, true
+}
+
+// Reference encodes the fragment in the form that executors read.
+func (f Fragment) Reference() (json.RawMessage, error) {
+	metadata := f.Metadata
+	if len(metadata) == 0 || string(metadata) == "null" {
+		metadata = json.RawMessage("{}")
+	}
+	raw, err := json.Marshal([]any{"fragment", f.Format, f.Path, f.Size, metadata})
+	if err != nil {
+		return nil, fmt.Errorf("cannot encode a fragment reference: %w", err)
+	}
+	return raw, nil
+}
 
 // Value is a value as Python writes and reads it. The Value field holds the JSON text unchanged, so
 // numbers keep their representation.

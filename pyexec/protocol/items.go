@@ -1,4 +1,4 @@
-package pyexec
+package protocol
 
 // ItemRequest marks a call for a map item that was previously part of a batch. Its fields mirror
 // calls.ItemCall.
@@ -15,14 +15,14 @@ type ItemRequest struct {
 type ItemFailure struct {
 	Status string `json:"status"`
 	Error  struct {
-		exceptionWire
+		Exception
 		Location string `json:"where"`
 	} `json:"error"`
 }
 
 // Result returns the failure as the result of an execution. For a timeout, Error has the message.
 func (f *ItemFailure) Result() Result {
-	failure := f.Error.toError()
+	failure := f.Error.ToError()
 	failure.Location = f.Error.Location
 	failure.Crashed = f.Status == StatusCrashed
 	return Result{Error: failure, Timeout: f.Status == StatusTimeout}

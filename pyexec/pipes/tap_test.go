@@ -1,45 +1,12 @@
-package pyexec
+package pipes
 
 import (
-	"encoding/json"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 )
-
-func TestTraceback(t *testing.T) {
-	t.Parallel()
-	files, _ := filepath.Glob("testdata/traceback/*.txt")
-	if len(files) == 0 {
-		t.Fatal("no test files")
-	}
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		golden, err := os.ReadFile(strings.TrimSuffix(file, ".txt") + ".json")
-		if err != nil {
-			t.Fatal(err)
-		}
-		var want []Frame
-		if err := json.Unmarshal(golden, &want); err != nil {
-			t.Fatal(err)
-		}
-		got := parseTraceback(string(text))
-		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("%s: %s", file, diff)
-		}
-		if len(want) > 1 {
-			if diff := cmp.Diff(want, parseTraceback(formatTraceback(got))); diff != "" {
-				t.Errorf("%s does not round-trip through formatTraceback: %s", file, diff)
-			}
-		}
-	}
-}
 
 // Lines reach the handler whole and in order, however the pipe splits them.
 func TestTap(t *testing.T) {
@@ -59,20 +26,20 @@ func TestTap(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		tp, err := newTap(r, 8, c.splitLongLines)
+		tp, err := NewTap(r, 8, c.splitLongLines)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var got []string
-		tp.onLine = func(b []byte) { got = append(got, string(b)) }
-		tp.onLineTooLong = func() { got = append(got, "(long)") }
+		tp.OnLine = func(b []byte) { got = append(got, string(b)) }
+		tp.OnLineTooLong = func() { got = append(got, "(long)") }
 		for _, s := range c.in {
 			if _, err := w.WriteString(s); err != nil {
 				t.Fatal(err)
 			}
-			tp.drain()
+			tp.Drain()
 		}
-		tp.finish()
+		tp.Finish()
 		w.Close()
 		if diff := cmp.Diff(c.want, got); diff != "" {
 			t.Errorf("%s: %s", c.name, diff)
@@ -85,7 +52,7 @@ func TestVisibleLine(t *testing.T) {
 	for line, want := range map[string]string{
 		"plain": "plain", "": "", "  ": "  ", "windows\r": "windows", "\r 1%\r 2%": " 2%", "1%\r2%\r": "2%", "\r 50%\r    \r": "", "\r 50%\r    \rdone": "done",
 	} {
-		if got := string(visibleLine([]byte(line))); got != want {
+		if got := string(VisibleLine([]byte(line))); got != want {
 			t.Errorf("%q is shown as %q, want %q", line, got, want)
 		}
 	}

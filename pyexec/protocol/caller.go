@@ -1,4 +1,4 @@
-package pyexec
+package protocol
 
 import (
 	"encoding/json"
@@ -8,13 +8,21 @@ import (
 	"time"
 )
 
+// Parse decodes params. Its error is a parse_error for every method.
+func Parse(params json.RawMessage, dst any) error {
+	if err := json.Unmarshal(params, dst); err != nil {
+		return &RequestError{Code: "parse_error", Message: err.Error()}
+	}
+	return nil
+}
+
 // Caller is the interface through which an execution reaches the engine. Each execution has its
 // own, called its host.
 //
 // Calls arrive one at a time, in the order of the execution's messages. No method may block except
 // Log, which may apply backpressure. That delays the output, later messages and the end of a killed
 // execution, so Log must eventually return. Hosts are called by the pool's goroutines, never from
-// within a method of Pool. A reply function may be called once, from any goroutine, immediately or
+// within a method of pyexec.Pool. A reply function may be called once, from any goroutine, immediately or
 // much later; after the execution has ended it does nothing. Errors passed to it should be
 // *RequestError; any other error is sent with the method's own code.
 //
@@ -133,7 +141,7 @@ func (r *SubmitRequest) FindFields() error {
 		return nil
 	}
 	var fields map[string]json.RawMessage
-	err := parse(r.Options, &fields)
+	err := Parse(r.Options, &fields)
 	r.Fields = slices.Sorted(maps.Keys(fields))
 	return err
 }

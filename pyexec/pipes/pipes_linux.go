@@ -1,6 +1,6 @@
 //go:build !portable
 
-package pyexec
+package pipes
 
 import (
 	"os"
@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ioctlUnread returns the number of bytes in a pipe.
-const ioctlUnread = unix.TIOCINQ
+// IoctlUnread returns the number of bytes in a pipe.
+const IoctlUnread = unix.TIOCINQ
 
 // newPipe returns the blocking read and write ends of a pipe, which no program inherits.
 func newPipe() (fds [2]int, err error) {
@@ -17,5 +17,5 @@ func newPipe() (fds [2]int, err error) {
 	return fds, err
 }
 
-// inputGauge returns the end of the command pipe that answers ioctlUnread.
-func (p *pipes) inputGauge() *os.File { return p.cmdW }
+// InputGauge returns the end of the command pipe that answers IoctlUnread.
+func (p *Set) InputGauge() *os.File { return p.CmdW }

@@ -1,7 +1,7 @@
 //go:build linux && portable
 
-package pyexec
+package pipes
 
 import "golang.org/x/sys/unix"
 
-const ioctlUnread = unix.TIOCINQ
+const IoctlUnread = unix.TIOCINQ

@@ -1,4 +1,4 @@
-package pyexec
+package protocol
 
 import (
 	"encoding/json"
@@ -29,8 +29,8 @@ func (d Discovery) Warnings() (all []string) {
 	return all
 }
 
-// failed returns the names of the modules that have an error.
-func (d Discovery) failed() (names []string) {
+// Failed returns the names of the modules that have an error.
+func (d Discovery) Failed() (names []string) {
 	for _, m := range d.Modules {
 		if m.Error != "" {
 			names = append(names, m.Name)
@@ -39,7 +39,7 @@ func (d Discovery) failed() (names []string) {
 	return names
 }
 
-// Module describes one entry of Config.Modules.
+// Module describes one entry of pyexec.Config.Modules.
 type Module struct {
 	Name      string   `json:"name"`
 	Targets   []Target `json:"targets"`

@@ -1,4 +1,4 @@
-package pyexec
+package workdir
 
 import (
 	"io/fs"
@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// fileStamps holds the size and modification time of the files in a directory, by relative path.
-type fileStamps map[string][2]int64
+// FileStamps holds the size and modification time of the files in a directory, by relative path.
+type FileStamps map[string][2]int64
 
-// readStamps lists the files under root, except Python's bytecode.
-func readStamps(root string) fileStamps {
-	stamps := fileStamps{}
+// ReadStamps lists the files under root, except Python's bytecode.
+func ReadStamps(root string) FileStamps {
+	stamps := FileStamps{}
 	_ = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error { // what cannot be read is not reported
 		if err == nil && e.Name() == "__pycache__" && e.IsDir() {
 			return filepath.SkipDir
@@ -29,13 +29,13 @@ func readStamps(root string) fileStamps {
 	return stamps
 }
 
-// importWritesWarning names the files that an import has created or changed in the directory of
+// ImportWritesWarning names the files that an import has created or changed in the directory of
 // deployed code. It returns "" if there are none.
-func importWritesWarning(before, after fileStamps) string {
+func ImportWritesWarning(before, after FileStamps) string {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(after)), func(name string) bool { return before[name] == after[name] })
 	if len(names) == 0 {
 		return ""
 	}
-	return "the import wrote " + listFiles(names) + " beside the deployed code. Each node has its own copy, and the next deploy drops it. " +
+	return "the import wrote " + ListFiles(names) + " beside the deployed code. Each node has its own copy, and the next deploy drops it. " +
 		"If the code creates a file that it does not find, such as a key, use a secret, or deploy your copy with include in [tool.coflux]. Otherwise, write to a directory outside of the project"
 }

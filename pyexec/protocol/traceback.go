@@ -1,4 +1,4 @@
-package pyexec
+package protocol
 
 import (
 	"fmt"
@@ -11,10 +11,10 @@ const tracebackHeader = "Traceback (most recent call last):"
 
 var frameLine = regexp.MustCompile(`^\s*File "(.*)", line (\d+), in (.*)$`)
 
-// parseTraceback splits a Python traceback into frames. A line between frames, which names a
+// ParseTraceback splits a Python traceback into frames. A line between frames, which names a
 // chained exception, becomes a frame with only Code, as does a traceback without frames. The last
 // lines are the error's type and message.
-func parseTraceback(text string) []Frame {
+func ParseTraceback(text string) []Frame {
 	if strings.TrimSpace(text) == "" {
 		return nil
 	}
@@ -43,8 +43,8 @@ func parseTraceback(text string) []Frame {
 	return frames
 }
 
-// formatTraceback is the inverse of parseTraceback.
-func formatTraceback(frames []Frame) string {
+// FormatTraceback is the inverse of ParseTraceback.
+func FormatTraceback(frames []Frame) string {
 	if len(frames) == 0 {
 		return ""
 	}

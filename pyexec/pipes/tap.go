@@ -1,4 +1,4 @@
-package pyexec
+package pipes
 
 import (
 	"bytes"
@@ -11,50 +11,52 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readSize is the size of one read. Read buffers are pooled, and a tap holds one only while it
+// ReadSize is the size of one read. Read buffers are pooled, and a tap holds one only while it
 // reads.
-const readSize = 64 << 10
+const ReadSize = 64 << 10
 
-var readBuffers = sync.Pool{New: func() any { b := make([]byte, readSize); return &b }}
+var readBuffers = sync.Pool{New: func() any { b := make([]byte, ReadSize); return &b }}
 
-// tap reads a pipe and passes complete lines, without the newline, to onLine on whichever goroutine
-// reads. mu makes reading and handling atomic, so that drain can be called from anywhere and
+// Tap reads a pipe and passes complete lines, without the newline, to OnLine on whichever goroutine
+// reads. mu makes reading and handling atomic, so that Drain can be called from anywhere and
 // returns once everything that was in the pipe has been handled.
-type tap struct {
+type Tap struct {
 	f             *os.File
 	raw           syscall.RawConn
-	onLine        func(line []byte)
+	OnLine        func(line []byte)
 	limit         int  // longest line kept
 	splitLong     bool // split longer lines instead of treating them as an error
-	onLineTooLong func()
+	OnLineTooLong func()
 
-	beforeRead func()       // called by pump before it reads available data
-	onBytes    func([]byte) // if set, receives raw data instead of onLine
+	BeforeRead func()       // called by Pump before it reads available data
+	onBytes    func([]byte) // if set, receives raw data instead of OnLine
 
 	mu      sync.Mutex
 	partial []byte // the start of an unfinished line
 }
 
-func newTap(f *os.File, limit int, splitLong bool) (*tap, error) {
+// NewTap returns a Tap for lines of up to limit bytes. If splitLong is set, a longer line is split.
+// Otherwise it is dropped, and OnLineTooLong is called.
+func NewTap(f *os.File, limit int, splitLong bool) (*Tap, error) {
 	raw, err := f.SyscallConn()
 	if err != nil {
 		return nil, fmt.Errorf("cannot use an executor pipe: %w", err)
 	}
-	return &tap{f: f, raw: raw, limit: limit, splitLong: splitLong}, nil
+	return &Tap{f: f, raw: raw, limit: limit, splitLong: splitLong}, nil
 }
 
-// pump reads until EOF or until the pipe is closed.
-func (t *tap) pump() {
+// Pump reads until EOF or until the pipe is closed.
+func (t *Tap) Pump() {
 	for {
 		n := 0
 		err := t.raw.Read(func(fd uintptr) bool {
 			var err error
-			if t.beforeRead != nil {
-				if available, err := unix.IoctlGetInt(int(fd), ioctlUnread); err == nil && available > 0 {
-					t.beforeRead()
+			if t.BeforeRead != nil {
+				if available, err := unix.IoctlGetInt(int(fd), IoctlUnread); err == nil && available > 0 {
+					t.BeforeRead()
 				}
 			}
-			n, err = t.readOnce(int(fd), readSize)
+			n, err = t.readOnce(int(fd), ReadSize)
 			return !errors.Is(err, unix.EAGAIN)
 		})
 		if err != nil || n <= 0 {
@@ -63,13 +65,13 @@ func (t *tap) pump() {
 	}
 }
 
-// drain handles only what is currently in the pipe, because a subprocess may keep writing forever.
+// Drain handles only what is currently in the pipe, because a subprocess may keep writing forever.
 // Afterwards, no output that was written before a result can arrive after the result.
-func (t *tap) drain() {
-	// Also wait for data that pump has read but is still handling.
+func (t *Tap) Drain() {
+	// Also wait for data that Pump has read but is still handling.
 	defer func() { t.mu.Lock(); t.mu.Unlock() }() //lint:ignore SA2001 the empty critical section is used as a barrier
 	t.raw.Control(func(fd uintptr) {
-		remaining, err := unix.IoctlGetInt(int(fd), ioctlUnread)
+		remaining, err := unix.IoctlGetInt(int(fd), IoctlUnread)
 		for err == nil && remaining > 0 {
 			var n int
 			if n, err = t.readOnce(int(fd), remaining); n <= 0 {
@@ -80,31 +82,31 @@ func (t *tap) drain() {
 	})
 }
 
-// finish handles the data left in the pipe, flushes any unfinished line, and closes the pipe.
-func (t *tap) finish() {
-	t.drain()
-	t.flush()
+// Finish handles the data left in the pipe, flushes any unfinished line, and closes the pipe.
+func (t *Tap) Finish() {
+	t.Drain()
+	t.Flush()
 	t.f.Close()
 }
 
-// flush passes on an unfinished line of output. An unfinished protocol line is discarded.
-func (t *tap) flush() {
+// Flush passes on an unfinished line of output. An unfinished protocol line is discarded.
+func (t *Tap) Flush() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.splitLong && len(t.partial) > 0 {
-		t.onLine(t.partial)
+		t.OnLine(t.partial)
 	}
 	t.partial = nil
 }
 
 // readOnce reads once without blocking. n <= 0 means there is no more data (EOF or EAGAIN).
-func (t *tap) readOnce(fd, maxBytes int) (int, error) {
+func (t *Tap) readOnce(fd, maxBytes int) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	b := readBuffers.Get().(*[]byte)
 	defer readBuffers.Put(b)
 	for {
-		n, err := unix.Read(fd, (*b)[:min(maxBytes, readSize)])
+		n, err := unix.Read(fd, (*b)[:min(maxBytes, ReadSize)])
 		if err == unix.EINTR {
 			continue
 		}
@@ -117,7 +119,7 @@ func (t *tap) readOnce(fd, maxBytes int) (int, error) {
 	}
 }
 
-func (t *tap) split(b []byte) {
+func (t *Tap) split(b []byte) {
 	for len(b) > 0 {
 		i := bytes.IndexByte(b, '\n')
 		if i < 0 {
@@ -125,30 +127,30 @@ func (t *tap) split(b []byte) {
 			return
 		}
 		if len(t.partial) == 0 && i <= t.limit {
-			t.onLine(b[:i])
+			t.OnLine(b[:i])
 		} else if t.appendPartial(b[:i]); len(t.partial) > 0 {
 			line := t.partial
 			t.partial = nil // do not retain a long line's memory
-			t.onLine(line)
+			t.OnLine(line)
 		}
 		b = b[i+1:]
 	}
 }
 
-func (t *tap) appendPartial(b []byte) {
+func (t *Tap) appendPartial(b []byte) {
 	if len(t.partial)+len(b) <= t.limit {
 		t.partial = append(t.partial, b...)
 		return
 	}
 	if !t.splitLong {
 		t.partial = nil
-		t.onLineTooLong()
+		t.OnLineTooLong()
 		return
 	}
 	t.partial = append(t.partial, b...)
 	for len(t.partial) > t.limit {
 		end := runeBoundary(t.partial, t.limit)
-		t.onLine(t.partial[:end])
+		t.OnLine(t.partial[:end])
 		t.partial = append([]byte(nil), t.partial[end:]...)
 	}
 }
@@ -163,9 +165,9 @@ func runeBoundary(b []byte, n int) int {
 	return n
 }
 
-// visibleLine returns the part of a line that a terminal would show. A progress bar may overwrite a
+// VisibleLine returns the part of a line that a terminal would show. A progress bar may overwrite a
 // line after a carriage return.
-func visibleLine(line []byte) []byte {
+func VisibleLine(line []byte) []byte {
 	line = bytes.TrimRight(line, "\r")
 	i := bytes.LastIndexByte(line, '\r')
 	if i >= 0 && len(bytes.TrimSpace(line[i:])) == 0 {

@@ -1,4 +1,4 @@
-package pyexec
+package protocol
 
 import (
 	"time"
@@ -6,6 +6,26 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/call"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
+
+// Exception is the wire form of a Python exception.
+type Exception struct {
+	Type      string `json:"type"`
+	Message   string `json:"message"`
+	Traceback string `json:"traceback"`
+	Retryable *bool  `json:"retryable"`
+	Pickled   string `json:"exact"`
+	Kind      string `json:"kind"`
+
+	RetryAfter *RetryAfter `json:"retry_after"`
+}
+
+// ToError converts the exception, which may be nil.
+func (e *Exception) ToError() *Error {
+	if e == nil {
+		return nil
+	}
+	return &Error{Type: e.Type, Message: e.Message, Frames: ParseTraceback(e.Traceback), Retryable: e.Retryable, Pickled: e.Pickled, Kind: e.Kind, RetryAfter: e.RetryAfter}
+}
 
 // Result is the outcome of an execution: a value (nil means null), an error, or a timeout of its
 // Job.
@@ -30,9 +50,6 @@ type Result struct {
 	// until it is called, even after the process has exited. It is nil if there is nothing to
 	// release.
 	Release func()
-
-	linger    time.Duration // how long threads and exit handlers may keep running
-	leftovers leftovers
 }
 
 // Error is the failure of an execution. Retryable is nil if no retry filter was configured.
@@ -94,4 +111,31 @@ const (
 	StatusCrashed   = "crashed" // newer protocol version only; see Error.Crashed
 )
 
-func internalError(text string) *Error { return &Error{Type: TypeInternal, Message: text} }
+// Usage is the resource usage of an execution and all its subprocesses. Sizes are in bytes.
+type Usage struct {
+	CPU           time.Duration
+	Read, Written int64
+	// Memory is the peak memory, or a lower bound unless Exact is set. It is 0 if the process had
+	// already reached that peak in an earlier execution.
+	Memory int64
+	Exact  bool
+	Limit  int64 // memory limit; 0 for none
+	// OOMKilled reports that the kernel OOM-killed one of its processes because the machine ran out
+	// of memory.
+	OOMKilled bool
+	// SlowImport names the module and line of an import that took most of its time, if any.
+	SlowImport string
+}
+
+// After returns the usage of two processes that have run one after the other.
+func (u Usage) After(earlier Usage) Usage {
+	u.CPU += earlier.CPU
+	u.Read += earlier.Read
+	u.Written += earlier.Written
+	u.OOMKilled = u.OOMKilled || earlier.OOMKilled
+	if earlier.Memory > u.Memory {
+		u.Memory = earlier.Memory
+		u.Exact = earlier.Exact
+	}
+	return u
+}
