@@ -188,11 +188,11 @@ type Agent struct {
 	executions     map[string]*execution
 	checks         map[string]*check
 	runs           map[string]*runCache
-	waiting        map[string]map[*execution]bool // by awaited execution
-	demand         wire.Demand[*execution]        // stream items that executions are waiting for
-	sentDemand     map[string]int64               // the demand last sent to the leader, by stream
-	attached       *workerStreams                 // nil for the agent of a node
-	// releaseCandidates is the number of live executions with mayRelease.
+	waiting        map[string]map[*waits]bool  // by awaited execution
+	demand         wire.Demand[*streamReaders] // stream items that executions are waiting for
+	sentDemand     map[string]int64            // the demand last sent to the leader, by stream
+	attached       *workerStreams              // nil for the agent of a node
+	// releaseCandidates is the number of live executions with releaser.mayRelease.
 	releaseCandidates int
 	// recentlyEnded holds the executions that ended here recently, so that a late or duplicate
 	// assignment does not start them again. It may evict the oldest, because an execution is added
@@ -231,6 +231,8 @@ func New(cfg Config) *Agent {
 	}
 	a.workspace = cfg.Open.WorkspaceID
 	a.requests = map[uint64]*pendingRequest{}
+	a.runs = map[string]*runCache{}
+	a.waiting = map[string]map[*waits]bool{}
 	a.poller = a.newPoller()
 	a.reset()
 	return a
@@ -242,9 +244,9 @@ func (a *Agent) reset() {
 	a.dropRequestsLocked()
 	a.adoptRequestsLocked()
 	a.executions = map[string]*execution{}
-	a.runs = map[string]*runCache{}
-	a.waiting = map[string]map[*execution]bool{}
-	a.demand, a.sentDemand = wire.Demand[*execution]{}, map[string]int64{}
+	clear(a.runs) // the parts of executions hold these two maps
+	clear(a.waiting)
+	a.demand, a.sentDemand = wire.Demand[*streamReaders]{}, map[string]int64{}
 	a.endedOffline, a.lease = nil, lease{}
 }
 
@@ -254,6 +256,9 @@ func (a *Agent) Session() string {
 	defer a.mu.Unlock()
 	return a.session
 }
+
+// sessionLocked is Session for a caller that holds mu.
+func (a *Agent) sessionLocked() string { return a.session }
 
 // Workspace returns the ID of the workspace that the agent serves, or "" before the first Welcome.
 func (a *Agent) Workspace() string {
@@ -390,7 +395,7 @@ func (a *Agent) SlotUsage() (used, slots int) {
 	defer a.mu.Unlock()
 	var load query.SoftSession
 	for _, e := range a.executions {
-		if w := e.assign; !e.ended && !e.blockedLocked() {
+		if w := e.assign; !e.status.ended && !e.waits.blockedLocked() {
 			load.Count(query.Sharing{Class: state.Class{Module: w.Module, Target: w.Target, Code: w.Code}, Calls: w.SharedCalls}, 1, 0)
 		}
 	}
@@ -522,7 +527,7 @@ func (a *Agent) hello() *wire.Hello {
 	}
 	for _, id := range slices.Sorted(maps.Keys(a.executions)) {
 		h.Held = append(h.Held, id)
-		if a.executions[id].ended {
+		if a.executions[id].status.ended {
 			h.Ended = append(h.Ended, id)
 		}
 	}
@@ -565,7 +570,7 @@ func (a *Agent) handleWelcome(conn wire.Conn, w *wire.Welcome, sentAt time.Durat
 		a.markOffered()
 	}
 	for _, e := range a.executions {
-		e.resendSelectsLocked()
+		e.waits.resendSelectsLocked()
 	}
 	a.resendDemandLocked()
 	if a.attached != nil {

@@ -47,12 +47,11 @@ func withFakeLeaders(t *testing.T, test func(t *testing.T, a *Agent, conns <-cha
 // to the leader, or the reader would wait forever.
 func TestAgentReportsReaderProgressDuringHello(t *testing.T) {
 	withFakeLeaders(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
-		activeReader, removedReader, newReader := &execution{}, &execution{}, &execution{}
-		setDemand := func(stream string, r *execution, item int64) {
+		activeReader, removedReader, newReader := &streamReaders{}, &streamReaders{}, &streamReaders{}
+		setDemand := func(stream string, r *streamReaders, item int64) {
 			a.mu.Lock()
 			defer a.mu.Unlock()
-			a.demand.Set(stream, r, item)
-			a.sendDemandLocked(stream)
+			a.setDemandLocked(stream, r, item)
 		}
 		setDemand("R:1_0", activeReader, 3)
 		setDemand("R:1_1", removedReader, 5)
@@ -163,11 +162,11 @@ func (r *unloadedRunner) Run(job protocol.Job, caller protocol.Caller) error {
 func TestAssignmentLoadsUnloadedCode(t *testing.T) {
 	t.Parallel()
 	runner := &unloadedRunner{slowRunner: slowRunner{callers: map[string]protocol.Caller{}}}
-	e := &execution{a: &Agent{Config: Config{Runner: runner, LoadCode: func(_ context.Context, code string) (func(), error) {
+	a := &Agent{Config: Config{Runner: runner, LoadCode: func(_ context.Context, code string) (func(), error) {
 		runner.loaded = code
 		return func() { runner.loaded = "" }, nil
-	}}}}
-	if err := e.a.runLoading(t.Context(), protocol.Job{ExecutionID: "R:1:1", Code: "shop@1"}, e); err != nil || runner.callers["R:1:1"] == nil || runner.loaded != "" {
+	}}}
+	if err := a.runLoading(t.Context(), protocol.Job{ExecutionID: "R:1:1", Code: "shop@1"}, &host{}); err != nil || runner.callers["R:1:1"] == nil || runner.loaded != "" {
 		t.Errorf("runJob returned %v, started %v, and holds the code %q", err, runner.callers, runner.loaded)
 	}
 }

@@ -97,7 +97,7 @@ func (c *check) run(assign *wire.Assign, report *wire.CheckReport) {
 	e := c.agent.executions[assign.Execution]
 	c.agent.mu.Unlock()
 	if e != nil {
-		context.AfterFunc(ctx, e.claim.Release) // its last requests may never be answered
+		context.AfterFunc(ctx, e.values.claim.Release) // its last requests may never be answered
 	}
 	if e == nil || e.history == nil {
 		return
@@ -220,8 +220,8 @@ func (c *check) progress(e *execution) (blocked, complete bool) {
 	defer c.agent.mu.Unlock()
 	blocked = e.history.attempt.IsHolding()
 	for number, answered := range c.waits {
-		q := e.selects[number]
-		if q == nil && !e.idleWaits[number] {
+		q := e.waits.selects[number]
+		if q == nil && !e.idle.numbers[number] {
 			delete(c.waits, number)
 		} else if answered && (q == nil || !q.polling) {
 			blocked = true

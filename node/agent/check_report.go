@@ -34,7 +34,7 @@ func (c *check) report(ctx context.Context, e *execution, end *state.Result) wir
 	report := wire.CheckReport{Step: step}
 	switch {
 	case found.Repeating != nil:
-		report.Status, report.Message = wire.CheckRepeats, "A new call may repeat an earlier one.\n"+e.compareCalls(recorded, callOf(found.Repeating.SubmitStep))+consequence(strict)
+		report.Status, report.Message = wire.CheckRepeats, "A new call may repeat an earlier one.\n"+e.explainer.compareCalls(recorded, callOf(found.Repeating.SubmitStep))+consequence(strict)
 	case end.Error != nil && end.Error.Type == query.ErrorNondeterminism:
 		report = wire.CheckReport{Status: wire.CheckRepeats, Message: end.Error.Message}
 	case conflict != "":
@@ -53,11 +53,11 @@ func (c *check) report(ctx context.Context, e *execution, end *state.Result) wir
 		report.Status, report.Message = wire.CheckDiffers, "The workflow returns without making this earlier call: "+missing
 	case len(c.newCalls) > 0:
 		report.Status, report.Message = wire.CheckDiffers, "A new call comes before an earlier one, or replaces it. A check cannot see past a new call.\n"+
-			e.compareCalls(recorded, callOf(c.newCalls[0]))
+			e.explainer.compareCalls(recorded, callOf(c.newCalls[0]))
 	default:
 		report.Status, report.Message = wire.CheckDiffers, "The workflow has not made this earlier call when it starts to wait, so the call was removed or comes later: "+missing
 	}
-	report.Message = e.scope.Mask().Text(report.Message)
+	report.Message = e.values.scope.Mask().Text(report.Message)
 	return report
 }
 

@@ -117,8 +117,8 @@ func (a *Agent) Drain(ctx context.Context, stopping bool) {
 }
 
 // kind returns what users call the agent's process.
-func (a *Agent) kind() string {
-	if strings.HasPrefix(a.Open.Node, core.WorkerPrefix) {
+func (c *Config) kind() string {
+	if strings.HasPrefix(c.Open.Node, core.WorkerPrefix) {
 		return "worker"
 	}
 	return "node"
@@ -243,35 +243,35 @@ func (a *Agent) moveLocked(paused []string) (running, stuck []string, computing 
 	for _, id := range slices.Sorted(maps.Keys(a.executions)) {
 		e := a.executions[id]
 		switch {
-		case e.ended:
+		case e.status.ended:
 			stuck = append(stuck, e.describeLocked()+" has finished, but the leader has not accepted its result yet")
-		case e.migrating:
+		case e.status.migrating:
 			stuck = append(stuck, e.describeLocked()+" and will continue on another node")
 		case slices.Contains(paused, id):
 			stuck = append(stuck, e.describeLocked()+", but is paused until a leader confirms it")
-		case e.unreadLocked():
-			e.migrating = true
+		case e.writers.unreadLocked():
+			e.status.migrating = true
 			stuck = append(stuck, e.describeLocked()+", but the stream has no readers, so the execution is being stopped")
 			go a.abort(id)
 		case e.movableLocked():
-			e.migrating = true
+			e.status.migrating = true
 			stuck = append(stuck, e.describeLocked()+" and will continue on another node")
 			var moveRequest core.Request = &executions.Suspend{Execution: id, Replays: true}
-			if len(e.sameNode) > 0 { // the files of same-node calls stay here, so the next attempt repeats the calls, as after a loss
+			if len(e.submitter.sameNode) > 0 { // the files of same-node calls stay here, so the next attempt repeats the calls, as after a loss
 				moveRequest = &executions.ReportResult{Execution: id, Result: state.Result{Type: state.ResultAbandoned, Reason: a.stopReasonLocked()}}
 			}
-			e.sendRequestLocked(moveRequest, func(r core.Reply) {
+			e.outbox.sendRequestLocked(moveRequest, func(r core.Reply) {
 				if r.Err == nil {
 					a.abort(id)
 					return
 				}
 				a.mu.Lock()
 				defer a.mu.Unlock()
-				e.migrating = false
+				e.status.migrating = false
 			})
 		default:
 			running = append(running, e.describeLocked())
-			computing = computing || !e.blockedLocked() && e.calls == 0
+			computing = computing || !e.waits.blockedLocked() && e.outbox.pendingCalls == 0
 		}
 	}
 	return running, stuck, computing
@@ -282,14 +282,14 @@ func (a *Agent) moveLocked(paused []string) (running, stuck []string, computing 
 // the drain can run nowhere else, and neither can calls with same_node=True. The caller must hold
 // mu.
 func (e *execution) movableLocked() bool {
-	if !e.assign.StepDurable || e.aborted || e.timedOut || !e.blockedLocked() || len(e.writes) > 0 || e.a.drainAckedAt > 0 && e.acceptedAt >= e.a.drainAckedAt {
+	if !e.assign.StepDurable || e.status.aborted || e.status.timedOut || !e.waits.blockedLocked() || len(e.writers.writes) > 0 || e.a.drainAckedAt > 0 && e.acceptedAt >= e.a.drainAckedAt {
 		return false
 	}
-	if e.isRunningInlineLocked() {
+	if e.inline.isRunningInlineLocked() {
 		return false
 	}
-	for _, q := range e.selects {
-		if q.request.Pinned || slices.ContainsFunc(q.handles, func(id string) bool { return e.sameNode[id] }) {
+	for _, q := range e.waits.selects {
+		if q.request.Pinned || slices.ContainsFunc(q.handles, func(id string) bool { return e.submitter.sameNode[id] }) {
 			return false
 		}
 	}
@@ -299,21 +299,21 @@ func (e *execution) movableLocked() bool {
 // describeLocked describes the execution and what it is waiting for. The caller must hold mu.
 func (e *execution) describeLocked() string {
 	text := fmt.Sprintf("%s (%s/%s)", e.id, e.assign.Module, e.assign.Target)
-	if e.reported && !e.ended && slices.ContainsFunc(e.writes, func(w *streamWriter) bool { return !w.closed }) {
+	if e.status.reported && !e.status.ended && slices.ContainsFunc(e.writers.writes, func(w *streamWriter) bool { return !w.closed }) {
 		return text + " is still writing items to a stream"
 	}
-	if e.reported && !e.ended {
+	if e.status.reported && !e.status.ended {
 		return text + " has its result, but its threads or exit handlers are still running"
 	}
 	handles := map[string]bool{}
-	for _, q := range e.selects {
+	for _, q := range e.waits.selects {
 		for _, h := range q.handles {
 			handles[h] = true
 		}
 	}
 	var awaited []string
 	for _, h := range slices.Sorted(maps.Keys(handles)) {
-		if key, isEvent := e.eventKeys[h]; isEvent {
+		if key, isEvent := e.operations.eventKeys[h]; isEvent {
 			h = fmt.Sprintf("the event %q", key)
 		} else if _, isInput := state.ParseInputID(h); isInput {
 			h = "an answer to input " + h

@@ -10,30 +10,30 @@ import (
 )
 
 // UploadBlob stores a file.
-func (e *execution) UploadBlob(path string, reply func(string, error)) {
-	e.files.UploadBlob(e.ctx, path, reply)
+func (rl *relay) UploadBlob(path string, reply func(string, error)) {
+	rl.values.files.UploadBlob(rl.ctx, path, reply)
 }
 
 // DownloadBlob writes a blob to a file of the execution.
-func (e *execution) DownloadBlob(key, path string, part protocol.ByteRange, reply func(error)) {
-	e.files.DownloadBlob(e.ctx, key, path, part, reply)
+func (rl *relay) DownloadBlob(key, path string, part protocol.ByteRange, reply func(error)) {
+	rl.values.files.DownloadBlob(rl.ctx, key, path, part, reply)
 }
 
 // PersistAsset creates an asset: it stores the file list and asks the leader to create the asset's
 // row.
-func (e *execution) PersistAsset(req protocol.AssetRequest, reply func(protocol.AssetReply, error)) {
-	e.do(func() {
-		list, err := e.files.AssetList(e.ctx, req)
+func (rl *relay) PersistAsset(req protocol.AssetRequest, reply func(protocol.AssetReply, error)) {
+	rl.effects.do(func() {
+		list, err := rl.values.files.AssetList(rl.ctx, req)
 		var r *assets.PersistAsset
 		if err == nil {
-			r, err = e.a.Values.StoreAssetList(e.ctx, list)
+			r, err = rl.cfg.Values.StoreAssetList(rl.ctx, list)
 		}
 		if err != nil {
 			reply(protocol.AssetReply{}, err)
 			return
 		}
-		r.Execution = e.id
-		e.sendRequest(r, func(p core.Reply) {
+		r.Execution = rl.id
+		rl.outbox.sendRequest(r, func(p core.Reply) {
 			if p.Err != nil {
 				reply(protocol.AssetReply{}, errors.New(p.Err.Message))
 				return
@@ -45,9 +45,9 @@ func (e *execution) PersistAsset(req protocol.AssetRequest, reply func(protocol.
 }
 
 // GetAsset reads an asset's file list and records the asset as a dependency of the execution.
-func (e *execution) GetAsset(id string, reply func(protocol.AssetEntries, error)) {
-	e.do(func() {
-		e.sendRequest(&assets.UseAsset{Execution: e.id, Asset: id}, func(p core.Reply) {
+func (rl *relay) GetAsset(id string, reply func(protocol.AssetEntries, error)) {
+	rl.effects.do(func() {
+		rl.outbox.sendRequest(&assets.UseAsset{Execution: rl.id, Asset: id}, func(p core.Reply) {
 			if p.Err != nil {
 				message := p.Err.Message
 				if p.Err.Code == core.CodeNotFound {
@@ -56,7 +56,7 @@ func (e *execution) GetAsset(id string, reply func(protocol.AssetEntries, error)
 				reply(protocol.AssetEntries{}, errors.New(message))
 				return
 			}
-			e.do(func() { reply(e.a.Values.AssetEntries(e.ctx, p.Response.Asset.BlobKey)) })
+			rl.effects.do(func() { reply(rl.cfg.Values.AssetEntries(rl.ctx, p.Response.Asset.BlobKey)) })
 		})
 	})
 }

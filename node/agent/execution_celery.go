@@ -12,25 +12,25 @@ import (
 )
 
 // InspectCelery reports on the Celery application of the execution's workspace.
-func (e *execution) InspectCelery(req protocol.InspectCeleryRequest, reply func(any, error)) {
-	e.requestCeleryReport(&celery.Inspect{Execution: e.id, Query: celery.Query(req)}, reply)
+func (rl *relay) InspectCelery(req protocol.InspectCeleryRequest, reply func(any, error)) {
+	rl.requestCeleryReport(&celery.Inspect{Execution: rl.id, Query: celery.Query(req)}, reply)
 }
 
 // PurgeCeleryQueue cancels queued Celery tasks in the execution's workspace.
-func (e *execution) PurgeCeleryQueue(req protocol.PurgeRequest, reply func(any, error)) {
-	e.requestCeleryReport(&celery.Purge{Execution: e.id, RequestID: ulid.Make().String(), Queue: req.Queue, Cursor: req.Cursor}, reply)
+func (rl *relay) PurgeCeleryQueue(req protocol.PurgeRequest, reply func(any, error)) {
+	rl.requestCeleryReport(&celery.Purge{Execution: rl.id, RequestID: ulid.Make().String(), Queue: req.Queue, Cursor: req.Cursor}, reply)
 }
 
-func (e *execution) requestCeleryReport(r core.Request, reply func(any, error)) {
+func (rl *relay) requestCeleryReport(r core.Request, reply func(any, error)) {
 	open := func(key string) (io.ReadCloser, error) {
-		path, err := e.a.Values.Blobs.Path(e.ctx, key)
+		path, err := rl.cfg.Values.Blobs.Path(rl.ctx, key)
 		if err != nil {
 			return nil, err
 		}
 		return os.Open(path)
 	}
-	e.do(func() {
-		e.sendRequest(r, func(p core.Reply) {
+	rl.effects.do(func() {
+		rl.outbox.sendRequest(r, func(p core.Reply) {
 			if p.Err != nil {
 				reply(nil, &protocol.RequestError{Code: p.Err.Code, Message: p.Err.Message})
 				return

@@ -8,8 +8,19 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/executions"
-	"github.com/coflux-mesh/coflux/scheduler/query"
 )
+
+// interrupter tells a workflow with the cleanup option that it was cancelled or has timed out. It
+// is the only part that changes cleanup.
+type interrupter struct {
+	*assignment
+	history *history
+	cleanup *cleanup
+	effects *effects
+	outbox  *outbox
+	replay  *replayer
+	waits   *waits
+}
 
 // cleanup is the state of a workflow with the cleanup option. It is accessed only from the
 // effects queue.
@@ -24,22 +35,22 @@ type cleanup struct {
 var errInterrupted = &protocol.RequestError{Code: core.CodeInterrupted, Message: "the workflow was cancelled or has timed out"}
 
 // Cleanup records the cleanup option, and replies with the state of the clean-up.
-func (e *execution) Cleanup(req protocol.CleanupRequest, reply func(protocol.CleanupReply, error)) {
-	e.do(func() {
-		e.cleanup.timeoutMS = int64(req.Timeout)
-		if req.Started && e.history != nil {
-			e.a.mu.Lock()
-			e.applyLocked(e.history.attempt.Interrupt())
-			e.a.mu.Unlock()
+func (it *interrupter) Cleanup(req protocol.CleanupRequest, reply func(protocol.CleanupReply, error)) {
+	it.effects.do(func() {
+		it.cleanup.timeoutMS = int64(req.Timeout)
+		if req.Started && it.history != nil {
+			it.mu.Lock()
+			it.replay.applyLocked(it.history.attempt.Interrupt())
+			it.mu.Unlock()
 		}
-		e.sendRequest(&executions.SyncCleanup{Execution: e.id, Timeout: int64(req.Timeout), Raised: req.Started, Default: req.Default}, func(p core.Reply) {
+		it.outbox.sendRequest(&executions.SyncCleanup{Execution: it.id, Timeout: int64(req.Timeout), Raised: req.Started, Default: req.Default}, func(p core.Reply) {
 			if p.Err != nil {
 				reply(protocol.CleanupReply{}, &protocol.RequestError{Code: "cleanup_error", Message: p.Err.Message})
 				return
 			}
-			e.do(func() {
-				e.interrupt(p.Response.Interruption)
-				e.cleanup.stop = cmp.Or(e.cleanup.stop, p.Response.Stop)
+			it.effects.do(func() {
+				it.interrupt(p.Response.Interruption)
+				it.cleanup.stop = cmp.Or(it.cleanup.stop, p.Response.Stop)
 				reply(protocol.CleanupReply{Ready: p.Response.Ready}, nil)
 			})
 		})
@@ -47,23 +58,19 @@ func (e *execution) Cleanup(req protocol.CleanupRequest, reply func(protocol.Cle
 }
 
 // AwaitInterruption replies once the workflow has to clean up.
-func (e *execution) AwaitInterruption(reply func(protocol.Interruption)) {
-	e.do(func() {
-		if e.cleanup.notify = reply; e.cleanup.interruption != nil {
-			reply(*e.cleanup.interruption)
+func (it *interrupter) AwaitInterruption(reply func(protocol.Interruption)) {
+	it.effects.do(func() {
+		if it.cleanup.notify = reply; it.cleanup.interruption != nil {
+			reply(*it.cleanup.interruption)
 		}
 	})
 }
 
 // StartCleanup starts the clean-up of a workflow that has exceeded its timeout.
-func (e *execution) StartCleanup() {
-	e.do(func() {
-		e.sendRequest(&executions.SyncCleanup{Execution: e.id, Timeout: cmp.Or(e.cleanup.timeoutMS, e.assign.CleanupMS), TimedOut: e.timeoutReason()}, nil)
+func (it *interrupter) StartCleanup() {
+	it.effects.do(func() {
+		it.outbox.sendRequest(&executions.SyncCleanup{Execution: it.id, Timeout: cmp.Or(it.cleanup.timeoutMS, it.assign.CleanupMS), TimedOut: it.timeoutReason()}, nil)
 	})
-}
-
-func (e *execution) timeoutReason() string {
-	return query.TimeoutReason(e.assign.Target, e.assign.TimeoutMS)
 }
 
 func (a *Agent) handleInterrupt(f *wire.Interrupt) {
@@ -71,30 +78,18 @@ func (a *Agent) handleInterrupt(f *wire.Interrupt) {
 	e := a.executions[f.Execution]
 	a.mu.Unlock()
 	if e != nil {
-		e.do(func() { e.interrupt(&f.Interruption) })
+		e.effects.do(func() { e.interrupter.interrupt(&f.Interruption) })
 	}
 }
 
 // interrupt notifies the process once, and then ends its interruptible waits. It ignores nil. It is
 // called only from the effects queue, so the notification precedes every errInterrupted.
-func (e *execution) interrupt(i *state.Interruption) {
-	if i == nil || e.cleanup.interruption != nil {
+func (it *interrupter) interrupt(i *state.Interruption) {
+	if i == nil || it.cleanup.interruption != nil {
 		return
 	}
-	if e.cleanup.interruption = (&protocol.Interruption{Reason: i.Reason, At: i.At}); e.cleanup.notify != nil {
-		e.cleanup.notify(*e.cleanup.interruption)
+	if it.cleanup.interruption = (&protocol.Interruption{Reason: i.Reason, At: i.At}); it.cleanup.notify != nil {
+		it.cleanup.notify(*it.cleanup.interruption)
 	}
-	var replies []func(*protocol.Outcome, error)
-	e.a.mu.Lock()
-	for _, q := range e.selects {
-		if q.request.Interruptible && !e.suspending { // otherwise the next attempt is interrupted
-			replies = append(replies, q.reply)
-			e.withdrawLocked(q)
-			e.a.sendLocked(&wire.Frame{Unblock: &wire.Unblock{Execution: e.id, Number: q.request.Number}})
-		}
-	}
-	e.a.mu.Unlock()
-	for _, reply := range replies {
-		reply(nil, errInterrupted)
-	}
+	it.waits.interrupt()
 }

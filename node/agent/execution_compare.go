@@ -21,26 +21,26 @@ const readTimeout = 10 * time.Second
 
 // readCalls fetches a recorded call from the leader. It returns nil if there is no response. A step
 // without a run belongs to the execution's own.
-func (e *execution) readCalls(step state.StepID) *core.Calls {
+func (x *explainer) readCalls(step state.StepID) *core.Calls {
 	response := make(chan *core.Calls, 1)
-	e.sendRequest(&calls.ReadCalls{Execution: e.id, Run: step.Run, Step: step.Number}, func(p core.Reply) { response <- p.Response.Calls })
+	x.outbox.sendRequest(&calls.ReadCalls{Execution: x.id, Run: step.Run, Step: step.Number}, func(p core.Reply) { response <- p.Response.Calls })
 	select {
 	case found := <-response:
 		return found
 	case <-time.After(readTimeout):
-	case <-e.ctx.Done():
+	case <-x.ctx.Done():
 	}
 	return nil
 }
 
 // readEarlier fetches the earlier call of a conflict. It returns only the target if there is no
 // response.
-func (e *execution) readEarlier(c *replay.Conflict) *core.Calls {
+func (x *explainer) readEarlier(c *replay.Conflict) *core.Calls {
 	step, target := state.StepID{Number: c.Earlier.Step}, c.Earlier.Target
 	if id, ok := state.ParseStepID(c.Step); ok {
 		step, target = id, c.Call.Target
 	}
-	return cmp.Or(e.readCalls(step), &core.Calls{Recorded: core.Call{Target: target}})
+	return cmp.Or(x.readCalls(step), &core.Calls{Recorded: core.Call{Target: target}})
 }
 
 func callOf(r *calls.SubmitStep) core.Call {
@@ -48,7 +48,7 @@ func callOf(r *calls.SubmitStep) core.Call {
 }
 
 // compareCalls returns lines that show two calls, and the first argument in which they differ.
-func (e *execution) compareCalls(recorded, actual core.Call) string {
+func (x *explainer) compareCalls(recorded, actual core.Call) string {
 	msg := fmt.Sprintf("  before: %s\n  now:    %s\n", preview.Call(recorded.Target, recorded.Arguments), preview.Call(actual.Target, actual.Arguments))
 	if recorded.Target != actual.Target {
 		return msg
@@ -58,7 +58,7 @@ func (e *execution) compareCalls(recorded, actual core.Call) string {
 	}
 	for i := range min(len(recorded.Arguments), len(actual.Arguments)) {
 		if argumentKey(recorded.Arguments[i]) != argumentKey(actual.Arguments[i]) {
-			return msg + fmt.Sprintf("Argument %d differs%s.\n", i+1, e.describeDifference(recorded.Arguments[i], actual.Arguments[i]))
+			return msg + fmt.Sprintf("Argument %d differs%s.\n", i+1, x.describeDifference(recorded.Arguments[i], actual.Arguments[i]))
 		}
 	}
 	if before, now := len(recorded.Arguments), len(actual.Arguments); before != now && recorded.Module != "" {
@@ -70,10 +70,10 @@ func (e *execution) compareCalls(recorded, actual core.Call) string {
 }
 
 // describeDifference continues the sentence "Argument 1 differs".
-func (e *execution) describeDifference(recorded, actual state.Value) (text string) {
-	ctx, cancel := context.WithTimeout(e.a.Ctx, readTimeout) // a check reports after the execution has ended
+func (x *explainer) describeDifference(recorded, actual state.Value) (text string) {
+	ctx, cancel := context.WithTimeout(x.agentCtx, readTimeout) // a check reports after the execution has ended
 	defer cancel()
-	fields := diff.Fields(recorded, actual, func(key string) (string, error) { return e.a.Values.Blobs.Path(ctx, key) })
+	fields := diff.Fields(recorded, actual, func(key string) (string, error) { return x.cfg.Values.Blobs.Path(ctx, key) })
 	before, now := preview.Difference(recorded, actual)
 	if len(fields) > 0 && fields[0].Before != fields[0].Now {
 		before, now = fields[0].Before, fields[0].Now
@@ -96,5 +96,5 @@ func (e *execution) describeDifference(recorded, actual state.Value) (text strin
 	if len(paths) > 0 {
 		text += ". Other differences include " + strings.Join(paths, ", ")
 	}
-	return e.scope.Mask().Text(text)
+	return x.values.scope.Mask().Text(text)
 }

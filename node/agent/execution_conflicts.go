@@ -17,84 +17,93 @@ import (
 // This file renders a replay.Conflict as an error or a warning. Its functions may read calls from the
 // leader, and are called only from the effects queue.
 
+// explainer writes the errors and warnings about a replay that differs from its history. It changes
+// nothing.
+type explainer struct {
+	*assignment
+	history *history
+	values  *executionValues
+	outbox  *outbox
+}
+
 // describeStop explains why a strict execution has stopped, and how to continue.
-func (e *execution) describeStop(c *replay.Conflict) string {
-	if text := e.describeOwedChange(c); text != "" {
+func (x *explainer) describeStop(c *replay.Conflict) string {
+	if text := x.describeOwedChange(c); text != "" {
 		return text
 	}
 	switch c.Kind {
 	case replay.ReplacesCall:
-		recorded, advice := e.readEarlier(c).Recorded, acceptAllAdvice(e.run)
+		recorded, advice := x.readEarlier(c).Recorded, acceptAllAdvice(x.run)
 		if c.Remedy == replay.ReuseResult {
-			advice = reuseAdvice(e.stepName(c.Earlier.Step), e.run) + "\n" + advice
+			advice = reuseAdvice(x.stepName(c.Earlier.Step), x.run) + "\n" + advice
 		}
-		return e.describeDivergence(recorded, callOf(c.Call.SubmitStep)) + " The new call was not started.\n" + explainHold(c) + advice
+		return x.describeDivergence(recorded, callOf(c.Call.SubmitStep)) + " The new call was not started.\n" + explainHold(c) + advice
 	case replay.ReplacesOperation:
 		if c.Call != nil {
-			return e.describeReplacement(c) + " The new call was not started.\n" + acceptAllAdvice(e.run)
+			return x.describeReplacement(c) + " The new call was not started.\n" + acceptAllAdvice(x.run)
 		}
-		return e.describeReplacement(c) + " The new operation was not started.\n" + acceptAllAdvice(e.run)
+		return x.describeReplacement(c) + " The new operation was not started.\n" + acceptAllAdvice(x.run)
 	case replay.ReturnsEarly:
-		return e.describeOmission(c) + " Its result was not recorded.\n" +
-			"To finish the run, remove that condition, and run 'coflux runs rerun " + e.run + "'.\n" +
-			"To let it end early, run 'coflux runs rerun --accept-changes " + e.run + "'."
+		return x.describeOmission(c) + " Its result was not recorded.\n" +
+			"To finish the run, remove that condition, and run 'coflux runs rerun " + x.run + "'.\n" +
+			"To let it end early, run 'coflux runs rerun --accept-changes " + x.run + "'."
 	case replay.RepeatsCall, replay.RepeatsNestedCall:
-		return e.describeRepetition(c)
+		return x.describeRepetition(c)
 	case replay.RepeatsMovedCall:
 		if c.Repeater != "" {
 			return fmt.Sprintf("%s was stopped: %s has restart=False, and would repeat step %s, because its caller %s"+
 				" has memo=False and runs again.\nThe new call was not started. "+
 				"Make it from the workflow, or give it once=, or memo=False if it may repeat.\n%s",
-				e.assign.Target, c.Call.Target, c.Step, c.Repeater, acceptAllAdvice(c.Run))
+				x.assign.Target, c.Call.Target, c.Step, c.Repeater, acceptAllAdvice(c.Run))
 		}
-		earlier := e.readEarlier(c)
+		earlier := x.readEarlier(c)
 		return fmt.Sprintf("%s was stopped: after a change, a new call may repeat one that %s made earlier (step %s).\n%sThe new call was not started.\n%s",
-			e.assign.Target, cmp.Or(c.Caller, "a caller"), c.Step, e.compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep)),
-			e.describeChoices(calls.ChangeOfCode, c, earlier))
+			x.assign.Target, cmp.Or(c.Caller, "a caller"), c.Step, x.compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep)),
+			x.describeChoices(calls.ChangeOfCode, c, earlier))
 	case replay.ContradictsDecision:
-		change := e.history.attempt.Change()
+		change := x.history.attempt.Change()
 		return fmt.Sprintf("%s was stopped: %s, and it may contradict an earlier decision.\n%sThe new one was not started.\n%s",
-			e.assign.Target, change, compareWithDecision(c.EarlierOperation, formatNew(c)), e.describeChoices(change, c, &core.Calls{}))
+			x.assign.Target, change, compareWithDecision(c.EarlierOperation, formatNew(c)), x.describeChoices(change, c, &core.Calls{}))
 	case replay.RepeatsMovedDecision:
 		return fmt.Sprintf("%s was stopped: the code has changed, and it may contradict an earlier decision: %s.\n%s",
-			e.assign.Target, c.Refusal.Message, e.describeChoices(calls.ChangeOfCode, c, &core.Calls{}))
+			x.assign.Target, c.Refusal.Message, x.describeChoices(calls.ChangeOfCode, c, &core.Calls{}))
 	}
 	panic(fmt.Sprintf("conflict of kind %d has no error message", c.Kind))
 }
 
 // describeOwedChange explains a stop at an operation or a return after a change, for which nondeterminism is
 // not the likely cause. It returns "" for any other.
-func (e *execution) describeOwedChange(c *replay.Conflict) string {
-	change := e.history.attempt.Change()
+func (x *explainer) describeOwedChange(c *replay.Conflict) string {
+	change := x.history.attempt.Change()
 	isOwed := c.Kind == replay.ReplacesOperation || c.Kind == replay.ReturnsEarly
 	if change == calls.NoChange || !isOwed {
 		return ""
 	}
 	before, now, outcome := "", "return", "Its result was not recorded."
-	advice := "If a condition such as 'if already_done(): return' has skipped it, remove that condition, and run 'coflux runs rerun " + e.run + "'.\n" +
-		"To let it end early, run 'coflux runs rerun --accept-changes " + e.run + "'."
+	advice := "If a condition such as 'if already_done(): return' has skipped it, remove that condition, and run 'coflux runs rerun " + x.run + "'.\n" +
+		"To let it end early, run 'coflux runs rerun --accept-changes " + x.run + "'."
 	if c.EarlierOperation != nil {
 		before = formatOperation(*c.EarlierOperation)
 	} else {
-		recorded := e.readEarlier(c).Recorded
+		recorded := x.readEarlier(c).Recorded
 		before = preview.Call(recorded.Target, recorded.Arguments)
 	}
 	if c.Kind == replay.ReplacesOperation {
-		now, outcome, advice = formatNew(c), "The new one was not started.", acceptAllAdvice(e.run)
+		now, outcome, advice = formatNew(c), "The new one was not started.", acceptAllAdvice(x.run)
 	}
 	if change == calls.ChangeOfCode {
-		advice = e.oldCodeAdvice(e.run) + "\n" + advice
+		advice = x.oldCodeAdvice(x.run) + "\n" + advice
 	}
 	return fmt.Sprintf("%s was stopped: %s, and it has not made an earlier call, question or wait again.\n  before: %s\n  now:    %s\n%s\n%s",
-		e.assign.Target, change, before, now, outcome, advice)
+		x.assign.Target, change, before, now, outcome, advice)
 }
 
 // describeWarning explains a conflict past which the execution has continued. It returns "" if there is
 // nothing to show.
-func (e *execution) describeWarning(c *replay.Conflict) string {
+func (x *explainer) describeWarning(c *replay.Conflict) string {
 	switch c.Kind {
 	case replay.ReplacesOperation:
-		return e.describeReplacement(c) + e.strictAdvice("fails before such an operation starts")
+		return x.describeReplacement(c) + x.strictAdvice("fails before such an operation starts")
 	case replay.ReusesCall:
 		outcome := "A new call was not started, and got the result of step %s instead.\n"
 		if c.Earlier.Failed && c.Earlier.KeyRead {
@@ -102,18 +111,18 @@ func (e *execution) describeWarning(c *replay.Conflict) string {
 		} else if c.Earlier.Failed {
 			outcome = "A new call was not started, and step %s has resumed instead.\n"
 		}
-		if earlier := e.readCalls(state.StepID{Number: c.Earlier.Step}); earlier != nil {
-			return fmt.Sprintf(outcome, e.stepName(c.Earlier.Step)) + e.compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep))
+		if earlier := x.readCalls(state.StepID{Number: c.Earlier.Step}); earlier != nil {
+			return fmt.Sprintf(outcome, x.stepName(c.Earlier.Step)) + x.compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep))
 		}
 	case replay.RepeatsWaitingCall:
-		return e.describeChange() + "a new call may have repeated one from before suspend(), unless that was part of the wait.\n" +
-			strings.TrimSpace(e.compareCalls(e.readEarlier(c).Recorded, callOf(c.Call.SubmitStep)))
+		return x.describeChange() + "a new call may have repeated one from before suspend(), unless that was part of the wait.\n" +
+			strings.TrimSpace(x.compareCalls(x.readEarlier(c).Recorded, callOf(c.Call.SubmitStep)))
 	case replay.OmitsCall:
-		return e.describeOmittedCall(c)
+		return x.describeOmittedCall(c)
 	case replay.OmitsEffect:
-		return e.describeOmittedEffect(c)
+		return x.describeOmittedEffect(c)
 	case replay.OmitsDecision:
-		return e.describeChange() + "it has not replayed the outcome of " + formatOperation(*c.EarlierOperation) + ", so it may have acted against that decision."
+		return x.describeChange() + "it has not replayed the outcome of " + formatOperation(*c.EarlierOperation) + ", so it may have acted against that decision."
 	}
 	return ""
 }
@@ -121,48 +130,48 @@ func (e *execution) describeWarning(c *replay.Conflict) string {
 // describeCalleeStop returns the error of a caller that stops with its callee. It suggests rerunning the
 // caller instead, which continues both runs. The callee's stored result has only the text of its
 // conflict, and any version may have written it.
-func (e *execution) describeCalleeStop(message string) string {
-	return rerunCommand.ReplaceAllString(message, "${1}"+e.run+"'")
+func (x *explainer) describeCalleeStop(message string) string {
+	return rerunCommand.ReplaceAllString(message, "${1}"+x.run+"'")
 }
 
 var rerunCommand = regexp.MustCompile(`('coflux runs rerun (?:--[^']+ )?)R\w+'`)
 
 // describeDivergence explains a difference between two attempts that ran the same code.
-func (e *execution) describeDivergence(recorded, actual core.Call) string {
-	return e.assign.Target + " is not deterministic: on replay, it made a new call in place of an earlier one.\n" + e.compareCalls(recorded, actual) +
+func (x *explainer) describeDivergence(recorded, actual core.Call) string {
+	return x.assign.Target + " is not deterministic: on replay, it made a new call in place of an earlier one.\n" + x.compareCalls(recorded, actual) +
 		determinismAdvice
 }
 
 // describeOmission explains that unchanged code has ended before it has replayed its history.
-func (e *execution) describeOmission(c *replay.Conflict) string {
+func (x *explainer) describeOmission(c *replay.Conflict) string {
 	noun, before := "operation", ""
 	if c.EarlierOperation != nil {
 		before = formatOperation(*c.EarlierOperation)
 	} else {
-		recorded := e.readEarlier(c).Recorded
+		recorded := x.readEarlier(c).Recorded
 		noun, before = "call", preview.Call(recorded.Target, recorded.Arguments)
 	}
 	return fmt.Sprintf("%s is not deterministic: on replay, it ended before it had made an earlier %s again.\n  before: %s\n"+
 		"A condition such as 'if already_done(): return' can change between attempts, and then skips the rest of the function. "+
-		"In new runs, get the data for such a condition from a task, whose result is replayed.", e.assign.Target, noun, before)
+		"In new runs, get the data for such a condition from a task, whose result is replayed.", x.assign.Target, noun, before)
 }
 
 // describeOmittedCall returns the warning about a call or an operation that a replay has not made.
-func (e *execution) describeOmittedCall(c *replay.Conflict) string {
+func (x *explainer) describeOmittedCall(c *replay.Conflict) string {
 	if c.EarlierOperation == nil {
-		if earlier := e.readEarlier(c); earlier.Replacement != nil {
-			return e.describeDivergence(earlier.Recorded, *earlier.Replacement) + e.strictAdvice("fails before such a call starts")
+		if earlier := x.readEarlier(c); earlier.Replacement != nil {
+			return x.describeDivergence(earlier.Recorded, *earlier.Replacement) + x.strictAdvice("fails before such a call starts")
 		}
 	}
 	if !c.Returned {
 		return ""
 	}
-	return e.describeOmission(c) + e.strictAdvice("fails instead")
+	return x.describeOmission(c) + x.strictAdvice("fails instead")
 }
 
 // strictAdvice says what strict=True would do, unless the run has it.
-func (e *execution) strictAdvice(outcome string) string {
-	if e.history.attempt.Strict {
+func (x *explainer) strictAdvice(outcome string) string {
+	if x.history.attempt.Strict {
 		return ""
 	}
 	return " A strict run " + outcome + "."
@@ -183,37 +192,37 @@ const determinismAdvice = "Get the time from coflux.now(), and get random number
 	"The order of threads is not recorded: use submit(), select() or asyncio instead."
 
 // describeReplacement shows a new operation and what it replaces.
-func (e *execution) describeReplacement(c *replay.Conflict) string {
+func (x *explainer) describeReplacement(c *replay.Conflict) string {
 	before, now, detail := c.Earlier.Target, formatNew(c), ""
 	if c.EarlierOperation != nil {
 		before = formatOperation(*c.EarlierOperation)
-	} else if earlier := e.readCalls(state.StepID{Number: c.Earlier.Step}); earlier != nil {
+	} else if earlier := x.readCalls(state.StepID{Number: c.Earlier.Step}); earlier != nil {
 		before = preview.Call(earlier.Recorded.Target, earlier.Recorded.Arguments)
 	}
 	if c.Call == nil && before == now {
 		detail = "They differ in a part that is not shown, such as an idempotency key or a large value.\n"
 	}
 	return fmt.Sprintf("%s is not deterministic: on replay, it made a new operation in place of an earlier one.\n  before: %s\n  now:    %s\n%s%s",
-		e.assign.Target, before, now, detail, determinismAdvice)
+		x.assign.Target, before, now, detail, determinismAdvice)
 }
 
 // describeRepetition returns the error for a call that may repeat an earlier one.
-func (e *execution) describeRepetition(c *replay.Conflict) string {
-	earlier, change := e.readEarlier(c), e.history.attempt.Change()
+func (x *explainer) describeRepetition(c *replay.Conflict) string {
+	earlier, change := x.readEarlier(c), x.history.attempt.Change()
 	if c.Earlier.Owed {
 		change = calls.NoChange
 	}
-	text := e.compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep))
+	text := x.compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep))
 	if c.Kind == replay.RepeatsNestedCall {
 		text += "The earlier call is step " + c.Step + ", inside a task or workflow whose result was reused. It may have moved here.\n"
 	} else {
 		text += explainRepetition(c.Earlier, c.Call.Target)
 	}
 	if c.Remedy == replay.CancelEarlier {
-		text += "Before you accept the new call, run 'coflux runs cancel " + e.stepName(c.Earlier.Step) + "'.\n"
+		text += "Before you accept the new call, run 'coflux runs cancel " + x.stepName(c.Earlier.Step) + "'.\n"
 	}
 	return fmt.Sprintf("%s was stopped: %s, and a new call may repeat an earlier one.\n%sThe new call was not started.\n%s%s",
-		e.assign.Target, change, text, explainHold(c), e.describeChoices(change, c, earlier))
+		x.assign.Target, change, text, explainHold(c), x.describeChoices(change, c, earlier))
 }
 
 // explainRepetition returns a line that says why a new call of target may repeat an earlier call, or ""
@@ -254,10 +263,10 @@ func compareWithDecision(decided *calls.Operation, now string) string {
 	return fmt.Sprintf("  before: %s\n  now:    %s\n%s\n", formatOperation(*decided), now, outcome)
 }
 
-func (e *execution) describeOmittedEffect(c *replay.Conflict) string {
-	earlier, msg := e.readEarlier(c), e.describeChange()
-	if now := earlier.Replacement; now != nil && !e.history.attempt.Strict && (c.Earlier.Exclusive || replay.IncludesTarget(c.Earlier, now.Target)) {
-		msg += "a new call may have repeated an earlier one.\n" + e.compareCalls(earlier.Recorded, *now)
+func (x *explainer) describeOmittedEffect(c *replay.Conflict) string {
+	earlier, msg := x.readEarlier(c), x.describeChange()
+	if now := earlier.Replacement; now != nil && !x.history.attempt.Strict && (c.Earlier.Exclusive || replay.IncludesTarget(c.Earlier, now.Target)) {
+		msg += "a new call may have repeated an earlier one.\n" + x.compareCalls(earlier.Recorded, *now)
 		msg += "A strict run stops before such a call starts."
 	} else {
 		msg += "it has not made this earlier call again: " + preview.Call(earlier.Recorded.Target, earlier.Recorded.Arguments) + "."
@@ -269,16 +278,16 @@ func (e *execution) describeOmittedEffect(c *replay.Conflict) string {
 }
 
 // describeChange returns the beginning of a warning about the effects of a change.
-func (e *execution) describeChange() string {
-	if change := e.history.attempt.Change(); change != calls.ChangeOfCode {
-		return e.assign.Target + " has resumed, but " + change + ", and "
+func (x *explainer) describeChange() string {
+	if change := x.history.attempt.Change(); change != calls.ChangeOfCode {
+		return x.assign.Target + " has resumed, but " + change + ", and "
 	}
-	return "The code of " + e.assign.Target + " has changed, and "
+	return "The code of " + x.assign.Target + " has changed, and "
 }
 
 // describeRemedy returns the choice that the remedy of a conflict adds, if any.
-func (e *execution) describeRemedy(c *replay.Conflict, earlier *core.Calls) []string {
-	switch step := cmp.Or(c.Step, e.stepName(c.Earlier.Step)); {
+func (x *explainer) describeRemedy(c *replay.Conflict, earlier *core.Calls) []string {
+	switch step := cmp.Or(c.Step, x.stepName(c.Earlier.Step)); {
 	case c.Remedy == replay.ReuseResult:
 		return []string{reuseAdvice(step, c.Run)}
 	case c.Remedy == replay.ReuseKey:
@@ -293,17 +302,17 @@ func (e *execution) describeRemedy(c *replay.Conflict, earlier *core.Calls) []st
 
 // describeChoices explains how to continue a run that has stopped, one way per line. query.StopOf reads
 // the commands.
-func (e *execution) describeChoices(change string, c *replay.Conflict, earlier *core.Calls) string {
-	advice := e.describeRemedy(c, earlier)
+func (x *explainer) describeChoices(change string, c *replay.Conflict, earlier *core.Calls) string {
+	advice := x.describeRemedy(c, earlier)
 	switch change {
 	case calls.NoChange: // the next attempt would probably make yet another call
 		return strings.Join(append(advice, acceptAllAdvice(c.Run), determinismAdvice), "\n")
 	case calls.ChangeOfCode:
-		advice = slices.Insert(advice, 0, e.oldCodeAdvice(c.Run))
+		advice = slices.Insert(advice, 0, x.oldCodeAdvice(c.Run))
 	}
 	advice = append(advice, "To accept only this difference, even if that repeats an effect, run 'coflux runs rerun --accept "+c.DifferenceID+" "+c.Run+"'.",
 		"(--accept-changes would also accept all differences that have not been shown.)")
-	shared, move := e.sharedDifferenceID(change, c, earlier.Recorded), describeMove(c, earlier.Recorded)
+	shared, move := x.sharedDifferenceID(change, c, earlier.Recorded), describeMove(c, earlier.Recorded)
 	if shared == "" {
 		return strings.Join(advice, "\n")
 	}
@@ -326,8 +335,8 @@ func describeMove(c *replay.Conflict, recorded core.Call) string {
 	return recorded.Module + "=" + c.Call.Module
 }
 
-func (e *execution) oldCodeAdvice(run string) string {
-	if e.assign.Code == "" {
+func (x *explainer) oldCodeAdvice(run string) string {
+	if x.assign.Code == "" {
 		return "To continue as before, restore the old code and run 'coflux runs rerun " + run + "'."
 	}
 	return "To continue with the old code, run 'coflux runs rerun --same-version " + run + "'."
@@ -355,9 +364,4 @@ func formatOperation(o calls.Operation) string {
 		return preview.Call(text, o.Values)
 	}
 	return text
-}
-
-// stepName returns the ID of a step of the execution's run.
-func (e *execution) stepName(number int) string {
-	return state.StepID{Run: e.run, Number: number}.String()
 }

@@ -18,8 +18,8 @@ import (
 
 // sharedDifferenceID returns the ID that a conflict has in all runs that stop at the same difference.
 // It returns "" if they cannot be told from others.
-func (e *execution) sharedDifferenceID(change string, c *replay.Conflict, recorded core.Call) string {
-	h := e.assign.History
+func (x *explainer) sharedDifferenceID(change string, c *replay.Conflict, recorded core.Call) string {
+	h := x.assign.History
 	if h == nil || h.Workflow == "" || c.Kind == replay.RepeatsMovedDecision || c.EarlierOperation == nil && recorded.Module == "" {
 		return ""
 	}
@@ -30,10 +30,10 @@ func (e *execution) sharedDifferenceID(change string, c *replay.Conflict, record
 	if c.Call == nil {
 		now = operationName(c.Operation.Operation)
 	} else if now = c.Call.Module + ":" + c.Call.Target; recorded.Target == c.Call.Target || c.Earlier.Gone {
-		arguments = e.differingArguments(recorded.Arguments, c.Call.Arguments)
+		arguments = x.differingArguments(recorded.Arguments, c.Call.Arguments)
 	}
 	cause, _, _ := strings.Cut(change, " (step ")
-	return query.SharedDifferenceID(h.Workflow, e.assign.Module, e.assign.Target, cause, c.Kind, c.Caller, c.Remedy, c.Earlier.Failed, before, now, arguments)
+	return query.SharedDifferenceID(h.Workflow, x.assign.Module, x.assign.Target, cause, c.Kind, c.Caller, c.Remedy, c.Earlier.Failed, before, now, arguments)
 }
 
 // numbers matches the numbers and UUIDs in event keys, which vary between runs.
@@ -49,8 +49,8 @@ func operationName(o calls.Operation) string {
 }
 
 // differingArguments returns the positions and fields in which two calls differ, without their values.
-func (e *execution) differingArguments(recorded, actual []state.Value) (found []string) {
-	ctx, cancel := context.WithTimeout(e.a.Ctx, readTimeout)
+func (x *explainer) differingArguments(recorded, actual []state.Value) (found []string) {
+	ctx, cancel := context.WithTimeout(x.agentCtx, readTimeout)
 	defer cancel()
 	if len(recorded) != len(actual) {
 		found = append(found, fmt.Sprintf("%d to %d", len(recorded), len(actual)))
@@ -60,7 +60,7 @@ func (e *execution) differingArguments(recorded, actual []state.Value) (found []
 			continue
 		}
 		found = append(found, fmt.Sprint(i))
-		for _, f := range diff.Fields(recorded[i], actual[i], func(key string) (string, error) { return e.a.Values.Blobs.Path(ctx, key) }) {
+		for _, f := range diff.Fields(recorded[i], actual[i], func(key string) (string, error) { return x.cfg.Values.Blobs.Path(ctx, key) }) {
 			found = append(found, fmt.Sprint(i)+listIndexes.ReplaceAllString(f.Path, "[]"))
 		}
 	}

@@ -11,31 +11,46 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
+// operations serves the questions and events of an execution, which a replay may hold back.
+type operations struct {
+	*assignment
+	history *history
+	effects *effects
+	values  *executionValues
+	outbox  *outbox
+	replay  *replayer
+	numbers *callNumbers
+	runs    map[string]*runCache // the agent's; guarded by mu
+
+	// eventKeys holds the keys of the execution's waits for events, by input. mu guards it.
+	eventKeys map[string]string
+}
+
 // AwaitEvent creates the input that receives an event. The process waits for it with Select.
-func (e *execution) AwaitEvent(req protocol.EventRequest, reply func(protocol.EventReply, error)) {
-	e.do(func() {
-		call, err := e.eventCall(&req, "wait", "A wait for the event ")
+func (op *operations) AwaitEvent(req protocol.EventRequest, reply func(protocol.EventReply, error)) {
+	op.effects.do(func() {
+		call, err := op.numbers.eventCall(&req, "wait", "A wait for the event ")
 		if err != nil {
 			reply(protocol.EventReply{}, err)
 			return
 		}
 		r := &calls.AwaitEvent{EventCall: call, Timeout: req.Timeout, Continues: req.Continues}
-		if e.assign.EventTypes {
+		if op.assign.EventTypes {
 			r.Schema = req.Schema
 		}
-		if e.history == nil || len(e.history.done) == 0 && req.CompletedBy == "" { // otherwise identify chooses each ordinal
+		if op.history == nil || len(op.history.done) == 0 && req.CompletedBy == "" { // otherwise identify chooses each ordinal
 			r.SkipBefore = req.SkipBefore
 		}
-		e.sendOperation(r, req.OperationHints, func(p core.Reply) {
+		op.replay.sendOperation(r, req.OperationHints, func(p core.Reply) {
 			if p.Err != nil {
 				reply(protocol.EventReply{}, eventError(p.Err))
 				return
 			}
-			e.evictOutcome(p.Response.InputID) // an earlier attempt may have returned its event
-			e.setEventKey(p.Response.InputID, req.Key)
+			op.evictOutcome(p.Response.InputID) // an earlier attempt may have returned its event
+			op.setEventKey(p.Response.InputID, req.Key)
 			wait := cmp.Or(p.Response.Wait, &core.WaitResponse{})
-			e.do(func() { // Python sends no other wait until it has the reply
-				e.skipEventCalls(&req, wait.Skipped)
+			op.effects.do(func() { // Python sends no other wait until it has the reply
+				op.numbers.skipEventCalls(&req, wait.Skipped)
 				reply(protocol.EventReply{ID: p.Response.InputID, Stale: p.Response.Stale, Void: wait.Void, Consumed: wait.Consumed, Order: wait.Order}, nil)
 			})
 		})
@@ -43,19 +58,19 @@ func (e *execution) AwaitEvent(req protocol.EventRequest, reply func(protocol.Ev
 }
 
 // setEventKey records that an input is a wait for an event, not a question.
-func (e *execution) setEventKey(input, key string) {
-	e.a.mu.Lock()
-	defer e.a.mu.Unlock()
-	if e.eventKeys == nil {
-		e.eventKeys = map[string]string{}
+func (op *operations) setEventKey(input, key string) {
+	op.mu.Lock()
+	defer op.mu.Unlock()
+	if op.eventKeys == nil {
+		op.eventKeys = map[string]string{}
 	}
-	e.eventKeys[input] = key
+	op.eventKeys[input] = key
 }
 
 // ConsumeEvent makes the outcome of a wait final.
-func (e *execution) ConsumeEvent(req protocol.EventRequest, reply func(protocol.EventReply, error)) {
-	e.do(func() {
-		e.sendRequest(&calls.ConsumeEvent{Execution: e.id, Input: req.Input}, func(p core.Reply) {
+func (op *operations) ConsumeEvent(req protocol.EventRequest, reply func(protocol.EventReply, error)) {
+	op.effects.do(func() {
+		op.outbox.sendRequest(&calls.ConsumeEvent{Execution: op.id, Input: req.Input}, func(p core.Reply) {
 			if p.Err != nil {
 				reply(protocol.EventReply{}, eventError(p.Err))
 				return
@@ -65,37 +80,28 @@ func (e *execution) ConsumeEvent(req protocol.EventRequest, reply func(protocol.
 	})
 }
 
-// skipEventCalls advances the ordinal of a wait past the waits that the scheduler has skipped.
-func (e *execution) skipEventCalls(req *protocol.EventRequest, skipped int) {
-	_, counter := eventCallNames(req, "wait")
-	e.promptCounts[counter] += skipped
-	if e.history != nil && skipped > 0 {
-		e.history.callByRequest[req.Number] = counter + "#" + strconv.Itoa(e.promptCounts[counter])
-	}
-}
-
 // evictOutcome removes the outcome of a handle from the run's cache.
-func (e *execution) evictOutcome(handle string) {
-	e.a.mu.Lock()
-	defer e.a.mu.Unlock()
-	if c := e.a.runs[e.run]; c != nil {
+func (op *operations) evictOutcome(handle string) {
+	op.mu.Lock()
+	defer op.mu.Unlock()
+	if c := op.runs[op.run]; c != nil {
 		delete(c.outcomes, handle)
 	}
 }
 
 // SendEvent sends an event, unless an earlier attempt has sent it.
-func (e *execution) SendEvent(req protocol.EventRequest, reply func(protocol.EventReply, error)) {
-	e.do(func() {
-		call, err := e.eventCall(&req, "send", "Sending the event ")
+func (op *operations) SendEvent(req protocol.EventRequest, reply func(protocol.EventReply, error)) {
+	op.effects.do(func() {
+		call, err := op.numbers.eventCall(&req, "send", "Sending the event ")
 		r := &calls.EmitEvent{EventCall: call, IdempotencyKey: req.IdempotencyKey, Cleanup: req.Cleanup}
 		if err == nil {
-			r.Value, err = e.scope.StoreValue(e.ctx, &req.Value)
+			r.Value, err = op.values.scope.StoreValue(op.ctx, &req.Value)
 		}
 		if err != nil {
 			reply(protocol.EventReply{}, err)
 			return
 		}
-		e.sendOperation(r, req.OperationHints, func(p core.Reply) {
+		op.replay.sendOperation(r, req.OperationHints, func(p core.Reply) {
 			if p.Err != nil {
 				reply(protocol.EventReply{}, eventError(p.Err))
 				return
@@ -103,24 +109,6 @@ func (e *execution) SendEvent(req protocol.EventRequest, reply func(protocol.Eve
 			reply(protocol.EventReply{ID: state.EventID(p.Response.Event), Stale: p.Response.Stale}, nil)
 		})
 	})
-}
-
-// eventCall numbers the sends or waits of an execution that have the same key, so that each of them
-// matches its counterpart in an earlier attempt.
-func (e *execution) eventCall(req *protocol.EventRequest, verb, descriptionPrefix string) (calls.EventCall, error) {
-	if e.scope.Mask().Text(req.Key+"\n"+req.IdempotencyKey) != req.Key+"\n"+req.IdempotencyKey {
-		return calls.EventCall{}, &protocol.RequestError{Code: "event_error", Message: "the key contains a secret, but keys are visible to everyone who can read the workspace"}
-	}
-	if e.promptCounts == nil {
-		e.promptCounts = map[string]int{}
-	}
-	name, counter := eventCallNames(req, verb)
-	ordinal := e.promptCounts[counter] + 1
-	if e.history != nil {
-		e.identify(req.Number, descriptionPrefix+req.Key, counter, &ordinal, req.Iteration)
-	}
-	e.promptCounts[counter] = ordinal
-	return calls.EventCall{Execution: e.id, Number: req.Number, Key: req.Key, Call: name + " " + strconv.Itoa(ordinal), Item: req.Item}, nil
 }
 
 // eventCallNames returns the prefix of a request's calls.EventCall.Call, and its key in

@@ -74,12 +74,11 @@ func newHistory(h *calls.History, checkpoints []query.CheckpointWrite) *history 
 }
 
 // beginAttemptLocked starts to compare the execution with a history.
-func (e *execution) beginAttemptLocked(h *calls.History) {
+func (rp *replayer) beginAttemptLocked(h *calls.History) {
 	h, record := migrate.History(h)
-	e.history.attempt = replay.New(e.run, e.assign.Target, h)
+	rp.history.attempt = replay.New(rp.run, rp.assign.Target, h)
 	if len(record) > 0 {
-		e.unsaved.observed = append(e.unsaved.observed, record...)
-		e.saveLocked()
+		rp.buffer.saveObservedLocked(record...)
 	}
 }
 
@@ -102,15 +101,15 @@ func (h *history) track(writes []query.CheckpointWrite, update *protocol.Checkpo
 
 // historyForPython returns the part of the history that the process replays, or nil outside a
 // durable run.
-func (e *execution) historyForPython() *protocol.History {
-	h := e.assign.History
+func (rp *replayer) historyForPython() *protocol.History {
+	h := rp.assign.History
 	if h == nil {
 		return nil
 	}
 	out := &protocol.History{
 		NextID: h.NextID, Strict: h.Strict, NoExemption: h.NoExemption, Suspensions: h.Suspensions,
 		Calls:     len(h.Calls) + len(h.ChangedCalls),
-		Recurrent: e.assign.Recurrent, Changed: h.Change != calls.NoChange}
+		Recurrent: rp.assign.Recurrent, Changed: h.Change != calls.NoChange}
 	if h.Journal != nil {
 		out.Calls += len(h.Journal.Operations)
 	}
@@ -118,7 +117,7 @@ func (e *execution) historyForPython() *protocol.History {
 		out.Calls++
 	}
 	if h.Now != 0 {
-		out.LogTimeAtBoot = h.Now - e.acceptedAt.Milliseconds()
+		out.LogTimeAtBoot = h.Now - rp.acceptedAt.Milliseconds()
 	}
 	for _, o := range h.Observations {
 		out.HasImportValues = out.HasImportValues || o.Kind == calls.ObservedImport
@@ -133,7 +132,7 @@ func (e *execution) historyForPython() *protocol.History {
 		out.Observations, _ = json.Marshal(list) // strings and numbers only
 	}
 	if h.DiscardedFailure != "" {
-		e.warn("In an earlier attempt, " + h.DiscardedFailure + ". This attempt does not replay that failure, so the workflow may take a different branch this time.")
+		rp.warn("In an earlier attempt, " + h.DiscardedFailure + ". This attempt does not replay that failure, so the workflow may take a different branch this time.")
 	}
 	return out
 }
@@ -141,8 +140,8 @@ func (e *execution) historyForPython() *protocol.History {
 // identify advances the ordinal of a call or prompt past identical ones in completed iterations,
 // and returns its Observation.Call. If it is ambiguous whether a checkpoint completed that call,
 // identify warns, or fails a strict execution. It is called only from the effects queue.
-func (e *execution) identify(request int64, subject, key string, ordinal *int, iteration protocol.Iteration) (call string) {
-	h := e.history
+func (rp *replayer) identify(request int64, subject, key string, ordinal *int, iteration protocol.Iteration) (call string) {
+	h := rp.history
 	for ; ; *ordinal++ {
 		call = key + "#" + strconv.Itoa(*ordinal)
 		record, done := h.done[call]
@@ -151,50 +150,49 @@ func (e *execution) identify(request int64, subject, key string, ordinal *int, i
 		}
 		if record.Key != "" && record.Key == iteration.Site {
 			if record.Kind == state.ObservedDone {
-				e.warnAmbiguous(subject)
+				rp.warnAmbiguous(subject)
 			}
 			break
 		}
 	}
 	h.callByRequest[request] = call
 	if iteration.CompletedBy != "" {
-		e.a.mu.Lock()
-		defer e.a.mu.Unlock()
-		e.unsaved.observed = append(e.unsaved.observed, state.Observation{Kind: state.ObservedDone, Call: call, Checkpoint: iteration.CompletedBy})
-		e.saveLocked()
+		rp.mu.Lock()
+		defer rp.mu.Unlock()
+		rp.buffer.saveObservedLocked(state.Observation{Kind: state.ObservedDone, Call: call, Checkpoint: iteration.CompletedBy})
 	}
 	return call
 }
 
-func (e *execution) warnAmbiguous(subject string) {
+func (rp *replayer) warnAmbiguous(subject string) {
 	msg := subject + " preceded a checkpoint in an earlier attempt, and the function has reached it again with the same arguments. " +
 		"This may be a replay or the next iteration of a loop. If each iteration needs its own call, wrap it in a 'while' loop on the checkpoint, " +
 		"or pass the checkpoint's value as an argument."
-	if e.history.attempt.Strict {
-		e.failStrict(msg + "\n" + acceptAllAdvice(e.run))
+	if rp.history.attempt.Strict {
+		rp.stopper.failStrict(msg + "\n" + acceptAllAdvice(rp.run))
 	} else {
-		e.warn(msg + " The earlier result was reused.")
+		rp.warn(msg + " The earlier result was reused.")
 	}
 }
 
 // observedLocked decodes Python's observations and identifies the calls that they refer to. It adds
 // a warning to the update when the history is full.
-func (e *execution) observedLocked(update *protocol.CheckpointUpdate) (list []state.Observation, err error) {
-	h := e.history
+func (rp *replayer) observedLocked(update *protocol.CheckpointUpdate) (list []state.Observation, err error) {
+	h := rp.history
 	if h == nil {
 		return nil, nil
 	}
 	if update.Strict != nil {
-		declared := *e.assign.History
+		declared := *rp.assign.History
 		declared.Strict = *update.Strict
 		declared.NoExemption = update.NoExemption
-		e.beginAttemptLocked(&declared) // this precedes the first call
-		awaited := e.lastRequest
-		e.sendRequestLocked(&calls.SaveCheckpoints{Execution: e.id, Observed: &calls.Observed{Strict: update.Strict, NoExemption: update.NoExemption}}, nil)
-		e.lastRequest = awaited // an inline call need not wait for it, because a replay declares it again
+		rp.beginAttemptLocked(&declared) // this precedes the first call
+		option := &calls.Observed{Strict: update.Strict, NoExemption: update.NoExemption}
+		// An inline call need not wait for this request, because a replay declares the option again.
+		rp.outbox.sendUnawaitedLocked(&calls.SaveCheckpoints{Execution: rp.id, Observed: option})
 	}
 	if h.deadlineLost = h.deadlineLost || update.DeadlineLost; len(update.BlockedOn) > 0 {
-		e.applyLocked(h.attempt.Blocked(update.BlockedOn))
+		rp.applyLocked(h.attempt.Blocked(update.BlockedOn))
 	}
 	if update.Ahead != nil {
 		h.attempt.LeaveMaps(update.Ahead, update.Sized, update.CalledByThreads)
@@ -236,7 +234,7 @@ func (e *execution) observedLocked(update *protocol.CheckpointUpdate) (list []st
 	}
 	if h.size > maxHistory {
 		update.Warnings = append(update.Warnings, fmt.Sprintf("%s has recorded more than %d observations and will not record any more. If it is interrupted after this point, "+
-			"it may take a different path or skip a call. Split it into child workflows.", e.assign.Target, maxHistory))
+			"it may take a different path or skip a call. Split it into child workflows.", rp.assign.Target, maxHistory))
 	}
 	return list, nil
 }
@@ -255,10 +253,10 @@ func (h *history) batchesLocked(list []state.Observation) (batches []*calls.Obse
 }
 
 // warn logs a warning, and stores it with the execution if the mesh records histories.
-func (e *execution) warn(msg string) {
-	msg = e.scope.Mask().Text(msg)
-	e.Log(levelWarning, &msg, nil)
-	if e.history != nil || e.cleanup.timeoutMS > 0 {
-		e.sendRequest(&calls.SaveCheckpoints{Execution: e.id, Observed: &calls.Observed{Warning: msg}}, nil)
+func (rp *replayer) warn(msg string) {
+	msg = rp.values.scope.Mask().Text(msg)
+	rp.log.Log(levelWarning, &msg, nil)
+	if rp.history != nil || rp.cleanup.timeoutMS > 0 {
+		rp.outbox.sendRequest(&calls.SaveCheckpoints{Execution: rp.id, Observed: &calls.Observed{Warning: msg}}, nil)
 	}
 }

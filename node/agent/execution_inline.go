@@ -28,6 +28,30 @@ const (
 	maxInlineLines = 10_000
 )
 
+// inlineCalls records the calls that run in the execution's own process.
+type inlineCalls struct {
+	*assignment
+	status      *status
+	history     *history
+	cleanup     *cleanup
+	effects     *effects
+	values      *executionValues
+	log         *runLog
+	outbox      *outbox
+	writers     *streamWriters
+	buffer      *checkpointBuffer
+	stopper     *stopper
+	replay      *replayer
+	interrupter *interrupter
+
+	// mu guards these fields.
+	calls map[int64]*inlineCall // the unfinished ones, by request number
+	// Until uncheckedUntil, a call may start without asking the leader, provided that the earlier
+	// requests of the execution are committed.
+	uncheckedUntil time.Duration
+	lastNewStep    int64 // the number of the latest call that got a new step before it started
+}
+
 // inlineCall is a call that the process is running, or will retry. It is guarded by a.mu.
 type inlineCall struct {
 	number      int64
@@ -42,44 +66,42 @@ type inlineCall struct {
 	rowTimer  Timer
 }
 
-var _ protocol.InlineCaller = (*execution)(nil)
-
 // inlineCallLocked returns the call of a request, and registers it if it is new.
-func (e *execution) inlineCallLocked(req protocol.SubmitRequest) *inlineCall {
-	if e.inline == nil {
-		e.inline = map[int64]*inlineCall{}
+func (in *inlineCalls) inlineCallLocked(req protocol.SubmitRequest) *inlineCall {
+	if in.calls == nil {
+		in.calls = map[int64]*inlineCall{}
 	}
-	if e.inline[req.Number] == nil {
-		e.inline[req.Number] = &inlineCall{
+	if in.calls[req.Number] == nil {
+		in.calls[req.Number] = &inlineCall{
 			number:      req.Number,
 			needsCopies: req.NeedsCopies,
-			startedAt:   e.a.Clock(),
+			startedAt:   in.cfg.Clock(),
 			isRunning:   req.Started,
 		}
 	}
-	return e.inline[req.Number]
+	return in.calls[req.Number]
 }
 
 // noteStartedCall registers a call that is already running, because its log lines overtake the effects queue.
-func (e *execution) noteStartedCall(req protocol.SubmitRequest) {
-	e.a.mu.Lock()
-	defer e.a.mu.Unlock()
-	e.scheduleRowLocked(e.inlineCallLocked(req))
+func (in *inlineCalls) noteStartedCall(req protocol.SubmitRequest) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.scheduleRowLocked(in.inlineCallLocked(req))
 }
 
 // scheduleRowLocked commits the start of a call later, unless the call gets a reply before that.
-func (e *execution) scheduleRowLocked(c *inlineCall) {
-	c.rowTimer = e.a.AfterFunc(inlineRowDelay, func() { e.commitInlineStart(c) })
+func (in *inlineCalls) scheduleRowLocked(c *inlineCall) {
+	c.rowTimer = in.cfg.AfterFunc(inlineRowDelay, func() { in.commitInlineStart(c) })
 }
 
 // commitInlineStart creates the step of a running call, unless another request does.
-func (e *execution) commitInlineStart(c *inlineCall) {
-	e.do(func() {
-		e.a.mu.Lock()
-		defer e.a.mu.Unlock()
+func (in *inlineCalls) commitInlineStart(c *inlineCall) {
+	in.effects.do(func() {
+		in.mu.Lock()
+		defer in.mu.Unlock()
 		if !c.isSent && c.step != nil {
-			e.sendRequestLocked(c.request(e.a.Clock()), func(p core.Reply) {
-				e.do(func() { e.advanceInline(c, false, p.Response.ExecutionID, &core.InlineResponse{}) })
+			in.outbox.sendRequestLocked(c.request(in.cfg.Clock()), func(p core.Reply) {
+				in.effects.do(func() { in.advanceInline(c, false, p.Response.ExecutionID, &core.InlineResponse{}) })
 			})
 		}
 	})
@@ -87,72 +109,72 @@ func (e *execution) commitInlineStart(c *inlineCall) {
 
 // submitInlineLocked starts an inline call, unless the leader matches it with an earlier one.
 // It is called only from the effects queue.
-func (e *execution) submitInlineLocked(c *inlineCall, hints replay.CallHints, reply func(protocol.SubmitReply, error)) {
+func (in *inlineCalls) submitInlineLocked(c *inlineCall, hints replay.CallHints, reply func(protocol.SubmitReply, error)) {
 	if c.isRunning {
 		return
 	}
-	e.flushStreamsLocked()
-	e.saveLocked()
-	c.step.FollowsObservation = e.followsObservationLocked()
-	needsLeader := e.cleanup.interruption != nil || !c.step.MayStartWithoutRow()
-	if !needsLeader && e.uncheckedTimeLocked() > 0 {
+	in.writers.flushStreamsLocked()
+	in.buffer.saveLocked()
+	c.step.FollowsObservation = in.followsObservationLocked()
+	needsLeader := in.cleanup.interruption != nil || !c.step.MayStartWithoutRow()
+	if !needsLeader && in.uncheckedTimeLocked() > 0 {
 		allowed := core.Reply{Response: core.Response{Inline: &core.InlineResponse{Run: true}}}
-		e.do(func() { e.replyToInline(c, nil, allowed, reply) })
+		in.effects.do(func() { in.replyToInline(c, nil, allowed, reply) })
 		return
 	}
-	e.checkInlineLocked(c, hints, reply)
+	in.checkInlineLocked(c, hints, reply)
 }
 
 // checkInlineLocked asks the leader about a call. Its reply follows the commit of all earlier requests.
-func (e *execution) checkInlineLocked(c *inlineCall, hints replay.CallHints, reply func(protocol.SubmitReply, error)) {
-	e.calls++
-	e.callLocked(c.step, hints, func(p core.Reply) {
-		e.callCompleted()
-		e.do(func() {
+func (in *inlineCalls) checkInlineLocked(c *inlineCall, hints replay.CallHints, reply func(protocol.SubmitReply, error)) {
+	in.outbox.callStartedLocked()
+	in.replay.callLocked(c.step, hints, func(p core.Reply) {
+		in.outbox.callCompleted()
+		in.effects.do(func() {
 			if p.Response.Stop != "" {
-				e.failChanged(p.Response.Stop)
+				in.stopper.failChanged(p.Response.Stop)
 				return
 			}
-			e.noteNewStep(c, p.Response)
-			e.replyToInline(c, nil, p, reply)
+			in.noteNewStep(c, p.Response)
+			in.replyToInline(c, nil, p, reply)
 		})
 	})
 }
 
 // followsObservationLocked returns calls.SubmitStep.FollowsObservation for the next call. A later attempt may
 // have replayed an observation that no step follows.
-func (e *execution) followsObservationLocked() bool {
-	if e.lastNewStep == 0 && len(e.assign.History.Observations) > 0 {
+func (in *inlineCalls) followsObservationLocked() bool {
+	if in.lastNewStep == 0 && len(in.assign.History.Observations) > 0 {
 		return true
 	}
-	return e.lastNewStep < e.history.observedBefore
+	return in.lastNewStep < in.history.observedBefore
 }
 
 // noteNewStep records that the leader has created the step of a call before its start, if it has.
-func (e *execution) noteNewStep(c *inlineCall, r core.Response) {
+func (in *inlineCalls) noteNewStep(c *inlineCall, r core.Response) {
 	if r.ExecutionID != "" && (r.New || r.Replaces != 0) {
-		e.a.mu.Lock()
-		defer e.a.mu.Unlock()
-		e.lastNewStep = max(e.lastNewStep, c.number)
+		in.mu.Lock()
+		defer in.mu.Unlock()
+		in.lastNewStep = max(in.lastNewStep, c.number)
 	}
 }
 
 // uncheckedTimeLocked returns how much longer a call may start without a request to the leader.
-func (e *execution) uncheckedTimeLocked() time.Duration {
-	isCommitted := e.a.requests[e.lastRequest] == nil && len(e.writes) == 0
-	if !isCommitted || e.aborted || e.sessionLost || e.reported || e.suspending {
+func (in *inlineCalls) uncheckedTimeLocked() time.Duration {
+	isCommitted := in.outbox.isCommittedLocked() && len(in.writers.writes) == 0
+	if !isCommitted || in.status.aborted || in.status.sessionLost || in.status.reported || in.status.suspending {
 		return 0
 	}
-	return max(e.uncheckedUntil-e.a.Clock(), 0)
+	return max(in.uncheckedUntil-in.cfg.Clock(), 0)
 }
 
 // RecordInline commits the start or the outcome of an inline attempt.
-func (e *execution) RecordInline(req protocol.InlineRequest, reply func(protocol.SubmitReply, error)) {
-	e.do(func() { e.recordInline(req, e.inlineReport(req), reply) })
+func (in *inlineCalls) RecordInline(req protocol.InlineRequest, reply func(protocol.SubmitReply, error)) {
+	in.effects.do(func() { in.recordInline(req, in.inlineReport(req), reply) })
 }
 
 // inlineReport stores the outcome of a request. It returns nil if there is none.
-func (e *execution) inlineReport(req protocol.InlineRequest) *executions.ReportResult {
+func (in *inlineCalls) inlineReport(req protocol.InlineRequest) *executions.ReportResult {
 	if req.Cancelled {
 		cancelled := state.Result{Type: state.ResultCancelled, Reason: "its caller has stopped it"}
 		return &executions.ReportResult{Result: cancelled}
@@ -160,7 +182,7 @@ func (e *execution) inlineReport(req protocol.InlineRequest) *executions.ReportR
 	if req.Result == nil {
 		return nil
 	}
-	result, err := e.result(e.ctx, *req.Result)
+	result, err := in.values.result(in.ctx, *req.Result)
 	if err != nil {
 		return unstoredResult(err.Error())
 	}
@@ -178,34 +200,34 @@ func unstoredResult(reason string) *executions.ReportResult {
 }
 
 // recordInline sends a calls.RecordInline. It is called only from the effects queue.
-func (e *execution) recordInline(
+func (in *inlineCalls) recordInline(
 	req protocol.InlineRequest, report *executions.ReportResult, reply func(protocol.SubmitReply, error),
 ) {
-	e.a.mu.Lock()
-	defer e.a.mu.Unlock()
-	c := e.inline[req.Call]
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	c := in.calls[req.Call]
 	if c == nil || c.step == nil {
 		reply(protocol.SubmitReply{}, errors.New("the inline call has ended, or its arguments could not be stored"))
 		return
 	}
-	r := c.request(e.a.Clock())
+	r := c.request(in.cfg.Clock())
 	r.Elapsed = max(r.Elapsed, int64(req.Elapsed))
 	r.KeyRead = req.KeyRead
 	r.Report = report
 	if report != nil && report.Result.Error != nil {
-		report.Result.Error.Location = e.inlineLocation(c)
+		report.Result.Error.Location = in.inlineLocation(c)
 	}
 	canBlock := len(c.lines) > 0 || report == nil || !isSelfContained(report.Result.Value)
-	e.sendRequestLocked(r, func(p core.Reply) {
+	in.outbox.sendRequestLocked(r, func(p core.Reply) {
 		isRefused := p.Err != nil && p.Err.Code != core.CodeFenced && p.Err.Code != core.CodeCancelled
 		switch {
 		case isRefused && req.Result != nil: // for example, it is too large
 			req.Result = nil
-			e.do(func() { e.recordInline(req, unstoredResult(p.Err.Message), reply) })
+			in.effects.do(func() { in.recordInline(req, unstoredResult(p.Err.Message), reply) })
 		case canBlock || p.Response.Interruption != nil:
-			e.do(func() { e.replyToInline(c, report, p, reply) })
+			in.effects.do(func() { in.replyToInline(c, report, p, reply) })
 		default:
-			e.replyToInline(c, report, p, reply)
+			in.replyToInline(c, report, p, reply)
 		}
 	})
 }
@@ -222,35 +244,35 @@ func (c *inlineCall) request(now time.Duration) *calls.RecordInline {
 }
 
 // inlineLocation is like location. The step may have no number yet.
-func (e *execution) inlineLocation(c *inlineCall) string {
-	call := e.describeCall(c.step.Target, c.step.Arguments)
-	return call + ", inline in run " + e.run + ", on node " + e.a.Open.NodeName
+func (in *inlineCalls) inlineLocation(c *inlineCall) string {
+	call := in.values.describeCall(c.step.Target, c.step.Arguments)
+	return call + ", inline in run " + in.run + ", on node " + in.cfg.Open.NodeName
 }
 
 // replyToInline passes on the reply to a request for an inline call. report is the outcome that the
 // request had, or nil. If it can block, or the reply has an interruption, it must run in the effects queue.
-func (e *execution) replyToInline(
+func (in *inlineCalls) replyToInline(
 	c *inlineCall, report *executions.ReportResult, p core.Reply, reply func(protocol.SubmitReply, error),
 ) {
 	next := p.Response.Inline
 	if next == nil {
 		next = &core.InlineResponse{}
 	}
-	starts, permit := e.advanceInline(c, report != nil, p.Response.ExecutionID, next)
+	starts, permit := in.advanceInline(c, report != nil, p.Response.ExecutionID, next)
 	if p.Err != nil {
 		reply(protocol.SubmitReply{}, &protocol.RequestError{Code: "submit_error", Message: p.Err.Message})
 		return
 	}
-	e.interrupt(p.Response.Interruption) // the process must know of it before it sees the outcome
+	in.interrupter.interrupt(p.Response.Interruption) // the process must know of it before it sees the outcome
 	out := &protocol.InlineReply{Run: next.Run, Attempt: next.Attempt, Key: next.Key, Delay: protocol.Millis(next.Delay)}
 	out.Permit = protocol.Millis(permit.Milliseconds())
 	var err error
 	if starts && c.needsCopies {
-		out.Arguments, err = e.loadArguments(c.step.Arguments)
+		out.Arguments, err = in.values.loadArguments(c.step.Arguments)
 	}
 	var outcome *protocol.Outcome
 	if next.ReturnedAt != 0 && report != nil && isSelfContained(report.Result.Value) {
-		if outcome, err = e.outcome(0, &report.Result); err == nil {
+		if outcome, err = in.values.outcome(0, &report.Result); err == nil {
 			outcome.At = next.ReturnedAt
 		}
 	}
@@ -259,25 +281,25 @@ func (e *execution) replyToInline(
 
 // advanceInline updates a call after a reply. It returns whether an attempt starts, and the
 // protocol.InlineReply.Permit. handle is "" if the call has no step.
-func (e *execution) advanceInline(
+func (in *inlineCalls) advanceInline(
 	c *inlineCall, hasEnded bool, handle string, next *core.InlineResponse,
 ) (starts bool, permit time.Duration) {
-	e.a.mu.Lock()
+	in.mu.Lock()
 	starts = next.Run && (hasEnded || !c.isRunning)
 	if starts {
-		c.startedAt = e.a.Clock()
+		c.startedAt = in.cfg.Clock()
 	}
 	if next.StartsUnchecked {
-		e.uncheckedUntil = e.a.Clock() + uncheckedPeriod
+		in.uncheckedUntil = in.cfg.Clock() + uncheckedPeriod
 	} else if hasEnded {
-		e.uncheckedUntil = 0
+		in.uncheckedUntil = 0
 	}
-	if hasEnded && e.savesInFlight == 0 && !e.followsObservationLocked() {
-		permit = e.uncheckedTimeLocked()
+	if hasEnded && in.buffer.savesInFlight == 0 && !in.followsObservationLocked() {
+		permit = in.uncheckedTimeLocked()
 	}
 	if handle != "" && c.isRunning && c.attempt == "" {
 		c.attempt = handle
-		e.history.callsByExecution[handle] = []string{c.step.Replay.Call}
+		in.history.callsByExecution[handle] = []string{c.step.Replay.Call}
 	}
 	lines := c.takeLines()
 	owner := c.attempt
@@ -285,20 +307,20 @@ func (e *execution) advanceInline(
 		c.attempt = next.Attempt
 	}
 	if starts && c.attempt == "" {
-		e.scheduleRowLocked(c)
+		in.scheduleRowLocked(c)
 	}
 	c.isRunning = next.Run || (c.isRunning && !hasEnded)
 	if !c.isRunning && next.Delay == 0 {
-		delete(e.inline, c.number)
+		delete(in.calls, c.number)
 	}
-	e.a.mu.Unlock()
-	e.addLines(lines, owner)
+	in.mu.Unlock()
+	in.log.addLines(lines, owner)
 	return starts, permit
 }
 
 // isRunningInlineLocked reports whether an inline attempt would be lost with the process.
-func (e *execution) isRunningInlineLocked() bool {
-	for _, c := range e.inline {
+func (in *inlineCalls) isRunningInlineLocked() bool {
+	for _, c := range in.calls {
 		if c.isRunning {
 			return true
 		}
@@ -307,24 +329,24 @@ func (e *execution) isRunningInlineLocked() bool {
 }
 
 // LogInline records a line under the attempt that has logged it. It blocks while the line queue is full.
-func (e *execution) LogInline(call int64, level int, template *string, values map[string]protocol.Value) {
-	line := e.logEntry(level, template, values)
-	e.a.mu.Lock()
-	c := e.inline[call]
+func (in *inlineCalls) LogInline(call int64, level int, template *string, values map[string]protocol.Value) {
+	line := in.log.logEntry(level, template, values)
+	in.mu.Lock()
+	c := in.calls[call]
 	switch {
-	case c == nil || e.ended:
+	case c == nil || in.status.ended:
 	case c.attempt != "":
 		line.ExecutionID = c.attempt
 	case len(c.lines) < maxInlineLines:
 		c.lines = append(c.lines, line)
 		if len(c.lines) == inlineLineBatch {
-			e.commitInlineStart(c)
+			in.commitInlineStart(c)
 		}
-		e.a.mu.Unlock()
+		in.mu.Unlock()
 		return
 	}
-	e.a.mu.Unlock()
-	e.a.Lines.Add(line)
+	in.mu.Unlock()
+	in.cfg.Lines.Add(line)
 }
 
 // takeLines returns the lines that wait for the call's step, and stops rowTimer.
@@ -337,26 +359,16 @@ func (c *inlineCall) takeLines() []journal.Entry {
 	return lines
 }
 
-// addLines records lines under an execution, or under their caller if that is "".
-func (e *execution) addLines(lines []journal.Entry, owner string) {
-	for _, line := range lines {
-		if owner != "" {
-			line.ExecutionID = owner
-		}
-		e.a.Lines.Add(line)
-	}
-}
-
 // abandonInlineCalls gives the caller the lines of the calls that its process has left without a step.
-func (e *execution) abandonInlineCalls() {
+func (in *inlineCalls) abandonInlineCalls() {
 	var lines []journal.Entry
-	e.a.mu.Lock()
-	for _, c := range e.inline {
+	in.mu.Lock()
+	for _, c := range in.calls {
 		lines = append(lines, c.takeLines()...)
 		c.isSent = true
 	}
-	e.inline = nil
-	e.a.mu.Unlock()
+	in.calls = nil
+	in.mu.Unlock()
 	slices.SortStableFunc(lines, func(a, b journal.Entry) int { return int(a.Timestamp - b.Timestamp) })
-	e.addLines(lines, "")
+	in.log.addLines(lines, "")
 }

@@ -10,18 +10,20 @@ import (
 
 // A refused offer ends the attempt, which would discard the result of a step that has run.
 func TestNoOfferIsAcceptedDuringAnInlineStep(t *testing.T) {
-	e := &execution{offers: &offers{}}
-	if !e.mayAcceptOffersLocked() {
+	e := newIdleExecution(t)
+	e.offers.state = &offers{}
+	if !e.submitter.mayAcceptOffersLocked() {
 		t.Fatal("an idle execution accepts no offer")
 	}
-	e.inline = map[int64]*inlineCall{1: {isRunning: true}}
-	if e.mayAcceptOffersLocked() {
+	e.inline.calls = map[int64]*inlineCall{1: {isRunning: true}}
+	if e.submitter.mayAcceptOffersLocked() {
 		t.Error("an offer is accepted while a step runs")
 	}
 }
 
 func TestOnlyTheFirstStepFollowsAnObservation(t *testing.T) {
-	e := &execution{history: &history{}}
+	e := newIdleExecution(t)
+	e.inline.history = &history{}
 	for _, c := range []struct {
 		replayed                    []state.Observation
 		observedBefore, lastNewStep int64
@@ -34,9 +36,9 @@ func TestOnlyTheFirstStepFollowsAnObservation(t *testing.T) {
 		{[]state.Observation{{Kind: state.ObservedNow}}, 0, 1, false},
 	} {
 		e.assign = &wire.Assign{History: &calls.History{Observations: c.replayed}}
-		e.history.observedBefore = c.observedBefore
-		e.lastNewStep = c.lastNewStep
-		if got := e.followsObservationLocked(); got != c.want {
+		e.inline.history.observedBefore = c.observedBefore
+		e.inline.lastNewStep = c.lastNewStep
+		if got := e.inline.followsObservationLocked(); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,36 +14,36 @@ import (
 )
 
 // Input prompts a user for input. The schema is validated once, here, because it never changes.
-func (e *execution) Input(req protocol.InputRequest, reply func(protocol.InputReply, error)) {
-	e.do(func() {
+func (op *operations) Input(req protocol.InputRequest, reply func(protocol.InputReply, error)) {
+	op.effects.do(func() {
 		fail := func(err error) { reply(protocol.InputReply{}, err) }
-		if err := e.a.Values.RedactPrompt(e.scope.Mask(), &req); err != nil {
+		if err := op.cfg.Values.RedactPrompt(op.values.scope.Mask(), &req); err != nil {
 			fail(inputError(err.Error()))
 			return
 		}
 		err := checkInput(&req)
-		for errors.Is(err, schema.ErrBusy) && e.ctx.Err() == nil {
+		for errors.Is(err, schema.ErrBusy) && op.ctx.Err() == nil {
 			err = checkInput(&req) // blocks until the validator is free
 		}
 		if err != nil {
 			fail(inputError(err.Error()))
 			return
 		}
-		r := &calls.SubmitInput{Execution: e.id, Number: req.Number, Key: req.Key, FormerKey: req.LegacyKey, Template: req.Template, Schema: req.Schema,
+		r := &calls.SubmitInput{Execution: op.id, Number: req.Number, Key: req.Key, FormerKey: req.LegacyKey, Template: req.Template, Schema: req.Schema,
 			Initial: req.Initial, Title: req.Title, Actions: req.Actions, Requires: req.Requires, Alias: req.Alias}
 		if req.Unshared {
-			r.Ordinal = e.countPrompt(&req)
+			r.Ordinal = op.numbers.countPrompt(&req)
 		}
 		for _, name := range slices.Sorted(maps.Keys(req.Placeholders)) {
 			v := req.Placeholders[name]
-			value, err := e.a.Values.ToState(e.ctx, &v)
+			value, err := op.cfg.Values.ToState(op.ctx, &v)
 			if err != nil {
 				fail(&protocol.RequestError{Code: "input_error", Message: fmt.Sprintf("placeholder %s: %v", name, err)})
 				return
 			}
 			r.Placeholders = append(r.Placeholders, state.Placeholder{Name: name, Value: value})
 		}
-		e.sendOperation(r, req.OperationHints, func(p core.Reply) {
+		op.replay.sendOperation(r, req.OperationHints, func(p core.Reply) {
 			if p.Err != nil {
 				fail(inputError(p.Err.Error()))
 				return
@@ -52,20 +51,6 @@ func (e *execution) Input(req protocol.InputRequest, reply func(protocol.InputRe
 			reply(protocol.InputReply{InputID: p.Response.InputID}, nil)
 		})
 	})
-}
-
-// countPrompt returns the 1-based ordinal of a prompt among the execution's prompts with the same
-// key.
-func (e *execution) countPrompt(req *protocol.InputRequest) int {
-	if e.promptCounts == nil {
-		e.promptCounts = map[string]int{}
-	}
-	ordinal := e.promptCounts[req.Key] + 1
-	if e.history != nil {
-		e.identify(req.Number, "A prompt", "ask "+req.Key, &ordinal, req.Iteration)
-	}
-	e.promptCounts[req.Key] = ordinal
-	return ordinal
 }
 
 // inputError returns the error for a refused prompt, worded as in Coflux 0.11.
@@ -93,29 +78,6 @@ func checkInput(req *protocol.InputRequest) error {
 		}
 	}
 	return nil
-}
-
-// responseToPython converts a response to the form that a waiting function receives. The answer is
-// plain JSON.
-func (a *Agent) responseToPython(ctx context.Context, winner int, r *state.Response) (*protocol.Outcome, error) {
-	out := &protocol.Outcome{Winner: winner}
-	switch r.Type {
-	case state.ResponseValue:
-		value, err := a.Values.ToPython(ctx, r.Value)
-		if err != nil {
-			return nil, err
-		}
-		out.Status, out.Value = protocol.StatusOK, &value
-	case state.ResponseDismissed:
-		out.Status = protocol.StatusDismissed
-	case state.ResponseTimedOut:
-		out.Status = protocol.StatusTimeout
-	case state.ResponseCancelled:
-		out.Status = protocol.StatusCancelled
-	default:
-		return nil, fmt.Errorf("this version does not support response type %d", r.Type)
-	}
-	return out, nil
 }
 
 // selectHandles returns the IDs to wait for. Input IDs are distinguished by containing a slash.

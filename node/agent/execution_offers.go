@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/executions"
@@ -15,6 +14,18 @@ import (
 
 // recordOffersAfter is how long accepted offers wait for a request that records them.
 const recordOffersAfter = 100 * time.Millisecond
+
+// offerGate requests and records the offers of a replay. Until the accepted ones are recorded, it
+// holds back all other requests of the execution.
+type offerGate struct {
+	*assignment
+	status *status
+	leader leaderLink
+	agent  aborter
+
+	// state is nil unless the execution replays calls. It is set before the execution starts.
+	state *offers
+}
 
 // offers is the state of a replay that matches calls itself. It is guarded by a.mu.
 type offers struct {
@@ -27,119 +38,75 @@ type offers struct {
 }
 
 // requestOffersLocked requests the first offers, if the attempt can use any.
-func (e *execution) requestOffersLocked(step int) {
-	if !e.assign.StepDurable {
+func (g *offerGate) requestOffersLocked(step int) {
+	if !g.assign.StepDurable {
 		return
 	}
-	if o := replay.NewOffers(step, e.assign.History); o != nil {
-		e.offers = &offers{Offers: o}
-		e.syncOffersLocked(false)
+	if o := replay.NewOffers(step, g.assign.History); o != nil {
+		g.state = &offers{Offers: o}
+		g.syncOffersLocked(false)
 	}
 }
 
-// acceptOffer replies to a call from an offer, and reports whether there was one. It is called only from
-// the effects queue.
-func (e *execution) acceptOffer(
-	r *calls.SubmitStep, hints replay.CallHints, reply func(protocol.SubmitReply, error),
-) bool {
-	if e.offers == nil || e.cleanup.interruption != nil {
-		return false
+// acceptLocked returns the offer that matches a call, or nil. It is recorded with the next request,
+// or after recordOffersAfter.
+func (g *offerGate) acceptLocked(r *calls.SubmitStep) *core.Offer {
+	offer := g.state.Accept(r, g.cfg.Clock())
+	if offer != nil && g.state.timer == nil {
+		g.state.timer = g.cfg.AfterFunc(recordOffersAfter, g.recordOffers)
 	}
-	e.a.mu.Lock()
-	var offer *core.Offer
-	if e.mayAcceptOffersLocked() {
-		offer = e.offers.Accept(r, e.a.Clock())
-	}
-	if offer == nil {
-		e.a.mu.Unlock()
-		return false
-	}
-	c := &replay.Call{SubmitStep: r, CallHints: hints}
-	c.Done = func(core.Reply) {
-		out := protocol.SubmitReply{ExecutionID: offer.Execution, Module: r.Module, Target: r.Target}
-		out.Outcome = e.offeredOutcome(offer)
-		reply(out, nil)
-	}
-	e.history.attempt.Call(c) // its only decision is to send c
-	if e.offers.timer == nil {
-		e.offers.timer = e.a.AfterFunc(recordOffersAfter, e.recordOffers)
-	}
-	e.a.mu.Unlock()
-	e.handleCallReply(c, core.Reply{Response: core.Response{ExecutionID: offer.Execution}})
-	return true
-}
-
-// mayAcceptOffersLocked reports whether the call would overtake no other, and another attempt can replace
-// this one at no cost.
-func (e *execution) mayAcceptOffersLocked() bool {
-	isNext := e.calls == 0 && len(e.offers.deferred) == 0
-	isEnding := e.reported || e.aborted || e.sessionLost || e.suspending || e.migrating || e.timedOut
-	hasLocalWork := len(e.writes) > 0 || len(e.sameNode) > 0 || len(e.inline) > 0
-	return isNext && !isEnding && !hasLocalWork && !e.isOnce.Load()
-}
-
-// offeredOutcome returns the outcome of an offer, or nil if the process has to wait for it as usual.
-func (e *execution) offeredOutcome(offer *core.Offer) *protocol.Outcome {
-	if offer.Value == nil {
-		return nil
-	}
-	out, err := e.outcome(0, &state.Result{Type: state.ResultValue, Value: offer.Value})
-	if err != nil {
-		return nil
-	}
-	out.At = offer.At
-	return out
+	return offer
 }
 
 // advanceOffersLocked is called with the execution that a call has received.
-func (e *execution) advanceOffersLocked(execution string) {
-	if e.offers == nil {
+func (g *offerGate) advanceOffersLocked(execution string) {
+	if g.state == nil {
 		return
 	}
 	id, _ := state.ParseExecutionID(execution)
-	e.offers.Advance(id.Step)
-	e.syncOffersLocked(false)
+	g.state.Advance(id.Step)
+	g.syncOffersLocked(false)
 }
 
-func (e *execution) recordOffers() {
-	e.a.mu.Lock()
-	defer e.a.mu.Unlock()
-	e.offers.timer = nil
-	e.syncOffersLocked(true)
+func (g *offerGate) recordOffers() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.state.timer = nil
+	g.syncOffersLocked(true)
 }
 
 // awaitsOffersLocked reports whether a request must be passed to deferLocked instead of being sent.
-func (e *execution) awaitsOffersLocked() bool {
-	return e.offers != nil && (e.offers.isRefused || !e.offers.IsRecorded())
+func (g *offerGate) awaitsOffersLocked() bool {
+	return g.state != nil && (g.state.isRefused || !g.state.IsRecorded())
 }
 
 // deferLocked calls send once the accepted offers are recorded, or never if they are refused.
-func (e *execution) deferLocked(send func()) {
-	if !e.offers.isRefused {
-		e.offers.deferred = append(e.offers.deferred, send)
-		e.syncOffersLocked(true)
+func (g *offerGate) deferLocked(send func()) {
+	if !g.state.isRefused {
+		g.state.deferred = append(g.state.deferred, send)
+		g.syncOffersLocked(true)
 	}
 }
 
 // syncOffersLocked sends the request that is due, if any. With flush, that includes all accepted offers.
-func (e *execution) syncOffersLocked(flush bool) {
-	if e.sessionLost || e.aborted || e.offers.isRefused {
+func (g *offerGate) syncOffersLocked(flush bool) {
+	if g.status.sessionLost || g.status.aborted || g.state.isRefused {
 		return
 	}
-	if r := e.offers.Request(e.a.Clock(), flush); r != nil {
-		e.a.sendRequestLocked(&calls.SaveCheckpoints{Session: e.a.session, Execution: e.id, Offers: r}, e.handleOffers)
+	if r := g.state.Request(g.cfg.Clock(), flush); r != nil {
+		g.leader.sendRequestLocked(&calls.SaveCheckpoints{Session: g.leader.sessionLocked(), Execution: g.id, Offers: r}, g.handleOffers)
 	}
 }
 
-func (e *execution) handleOffers(p core.Reply) {
-	e.a.mu.Lock()
-	defer e.a.mu.Unlock()
-	o := e.offers
+func (g *offerGate) handleOffers(p core.Reply) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	o := g.state
 	if !o.Reply(p) {
-		e.handleRefusedOffersLocked(p.Err)
+		g.handleRefusedOffersLocked(p.Err)
 		return
 	}
-	e.syncOffersLocked(len(o.deferred) > 0 || o.timer == nil)
+	g.syncOffersLocked(len(o.deferred) > 0 || o.timer == nil)
 	if o.IsRecorded() {
 		deferred := o.deferred
 		o.deferred = nil
@@ -151,16 +118,16 @@ func (e *execution) handleOffers(p core.Reply) {
 
 // handleRefusedOffersLocked ends an attempt whose accepted offers were not recorded. It has changed
 // nothing since the first of them, so the next attempt replays it like one that has crashed there.
-func (e *execution) handleRefusedOffersLocked(refusal *core.Error) {
-	e.offers.isRefused = true
-	e.offers.deferred = nil
-	if e.sessionLost || e.aborted {
+func (g *offerGate) handleRefusedOffersLocked(refusal *core.Error) {
+	g.state.isRefused = true
+	g.state.deferred = nil
+	if g.status.sessionLost || g.status.aborted {
 		return
 	}
 	if refusal != nil && (refusal.Code == core.CodeFenced || refusal.Code == core.CodeCancelled) {
 		return // the leader ends the attempt, and decides whether it may unwind
 	}
-	e.suspending = true
-	r := &executions.Suspend{Session: e.a.session, Execution: e.id, Replays: true}
-	e.a.sendRequestLocked(r, func(core.Reply) { e.a.abort(e.id) })
+	g.status.suspending = true
+	r := &executions.Suspend{Session: g.leader.sessionLocked(), Execution: g.id, Replays: true}
+	g.leader.sendRequestLocked(r, func(core.Reply) { g.agent.abort(g.id) })
 }

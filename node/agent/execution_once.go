@@ -2,6 +2,7 @@ package agent
 
 import (
 	"cmp"
+	"sync/atomic"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec/protocol"
@@ -9,18 +10,31 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
+// onceClaims claims the key of a function with the once option, and knows whether its effect may be
+// repeated.
+type onceClaims struct {
+	*assignment
+	status  *status
+	effects *effects
+	values  *executionValues
+	outbox  *outbox
+
+	isOnce     atomic.Bool // the execution has asked for a once key
+	hasReadKey atomic.Bool // it has read its idempotency key
+}
+
 // ClaimOnce asks the leader whether a function with the once option may run.
-func (e *execution) ClaimOnce(req protocol.OnceRequest, reply func(protocol.OnceReply, error)) {
-	e.do(func() {
-		if err := e.checkOnceKey(req.Key); err != nil {
+func (oc *onceClaims) ClaimOnce(req protocol.OnceRequest, reply func(protocol.OnceReply, error)) {
+	oc.effects.do(func() {
+		if err := oc.checkOnceKey(req.Key); err != nil {
 			reply(protocol.OnceReply{}, err)
 			return
 		}
-		e.isOnce.Store(true)
-		claim := &once.ClaimOnce{Execution: e.id, Key: req.Key, Arguments: req.Arguments, Parameters: req.Parameters,
+		oc.isOnce.Store(true)
+		claim := &once.ClaimOnce{Execution: oc.id, Key: req.Key, Arguments: req.Arguments, Parameters: req.Parameters,
 			ComparesSome: req.ComparesSome, AllArguments: req.AllArguments, SimilarKeys: req.SimilarKeys, Window: req.Window}
 		claim.Signature, claim.Digests, claim.StopsCallers = state.Signature(req.Signature), req.Digests, req.StopsCallers
-		e.sendRequest(claim, func(p core.Reply) {
+		oc.outbox.sendRequest(claim, func(p core.Reply) {
 			permit := protocol.OnceReply{IdempotencyKey: p.Response.Key}
 			if answer := p.Response.Once; answer != nil {
 				permit.Generation = answer.Generation
@@ -33,19 +47,19 @@ func (e *execution) ClaimOnce(req protocol.OnceRequest, reply func(protocol.Once
 }
 
 // UndoOnce ends a generation of a key.
-func (e *execution) UndoOnce(req protocol.UndoRequest, reply func(error)) {
-	e.do(func() {
-		if err := e.checkOnceKey(req.Key); err != nil {
+func (oc *onceClaims) UndoOnce(req protocol.UndoRequest, reply func(error)) {
+	oc.effects.do(func() {
+		if err := oc.checkOnceKey(req.Key); err != nil {
 			reply(err)
 			return
 		}
-		undo := &once.UndoOnceInTask{Execution: e.id, Key: req.Key, Generation: req.Generation}
-		e.sendRequest(undo, func(p core.Reply) { reply(onceError(p.Err)) })
+		undo := &once.UndoOnceInTask{Execution: oc.id, Key: req.Key, Generation: req.Generation}
+		oc.outbox.sendRequest(undo, func(p core.Reply) { reply(onceError(p.Err)) })
 	})
 }
 
-func (e *execution) checkOnceKey(key string) error {
-	if e.scope.Mask().Text(key) == key {
+func (oc *onceClaims) checkOnceKey(key string) error {
+	if oc.values.scope.Mask().Text(key) == key {
 		return nil
 	}
 	return &protocol.RequestError{
@@ -65,3 +79,17 @@ func onceError(refusal *core.Error) error {
 	}
 	return &protocol.RequestError{Code: refusal.Code, Message: message}
 }
+
+// mustDeliverLocked reports whether the value with which the function returns now is such a value. One
+// that follows an abort may be the work of a handler. The caller must hold mu.
+func (oc *onceClaims) mustDeliverLocked() bool {
+	return (oc.isOnce.Load() || oc.assign.Once) && !oc.status.aborted && !oc.status.sessionLost
+}
+
+// isIrreplaceable reports whether a kill would leave its key unknown. See query.IsSafeToLose.
+func (oc *onceClaims) isIrreplaceable() bool {
+	return oc.isOnce.Load() && !oc.assign.CanRelease && (oc.assign.Once || !oc.hasReadKey.Load())
+}
+
+// noteKeyRead records that the function has read its idempotency key.
+func (oc *onceClaims) noteKeyRead() { oc.hasReadKey.Store(true) }

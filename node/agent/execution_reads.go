@@ -12,9 +12,21 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
+// streamReaders delivers the items of the streams that an execution reads.
+type streamReaders struct {
+	*assignment
+	effects *effects
+	values  *executionValues
+	idle    *idleWaits
+	agent   demandTracker
+
+	// reads holds the subscriptions by ID. mu guards it.
+	reads map[int64]*subscription
+}
+
 // subscription is a stream that an execution reads.
 type subscription struct {
-	e       *execution
+	readers *streamReaders
 	sink    protocol.Streams
 	request protocol.ReadRequest
 	stride  stride
@@ -53,17 +65,17 @@ func (p stride) span(items int64) int {
 }
 
 // ReadStream sends the items of a stream to the process as they are committed.
-func (e *execution) ReadStream(req protocol.ReadRequest, sink protocol.Streams) {
-	e.do(func() {
-		ctx, cancel := context.WithCancel(e.ctx)
-		r := &subscription{e: e, sink: sink, request: req, stride: stride(req.Stride), cancel: cancel, acked: make(chan struct{}, 1)}
-		e.a.mu.Lock()
-		_, exists := e.reads[req.Subscription]
+func (rs *streamReaders) ReadStream(req protocol.ReadRequest, sink protocol.Streams) {
+	rs.effects.do(func() {
+		ctx, cancel := context.WithCancel(rs.ctx)
+		r := &subscription{readers: rs, sink: sink, request: req, stride: stride(req.Stride), cancel: cancel, acked: make(chan struct{}, 1)}
+		rs.mu.Lock()
+		_, exists := rs.reads[req.Subscription]
 		if !exists {
-			e.reads[req.Subscription] = r
+			rs.reads[req.Subscription] = r
 			r.ackLocked(-1)
 		}
-		e.a.mu.Unlock()
+		rs.mu.Unlock()
 		if exists {
 			cancel()
 			sink.Closed(req.Subscription, "already_subscribed", nil)
@@ -74,22 +86,22 @@ func (e *execution) ReadStream(req protocol.ReadRequest, sink protocol.Streams) 
 }
 
 // AckStream is called when the function has finished processing an item and all earlier items.
-func (e *execution) AckStream(subscription, item int64) {
-	e.do(func() {
-		e.a.mu.Lock()
-		defer e.a.mu.Unlock()
-		if r := e.reads[subscription]; r != nil {
+func (rs *streamReaders) AckStream(subscription, item int64) {
+	rs.effects.do(func() {
+		rs.mu.Lock()
+		defer rs.mu.Unlock()
+		if r := rs.reads[subscription]; r != nil {
 			r.ackLocked(item)
 		}
 	})
 }
 
 // UnsubscribeStream ends the subscription.
-func (e *execution) UnsubscribeStream(subscription int64) {
-	e.do(func() {
-		e.a.mu.Lock()
-		defer e.a.mu.Unlock()
-		if r := e.reads[subscription]; r != nil {
+func (rs *streamReaders) UnsubscribeStream(subscription int64) {
+	rs.effects.do(func() {
+		rs.mu.Lock()
+		defer rs.mu.Unlock()
+		if r := rs.reads[subscription]; r != nil {
 			r.unsubscribeLocked()
 		}
 	})
@@ -99,7 +111,7 @@ func (e *execution) UnsubscribeStream(subscription int64) {
 // a.mu.
 func (r *subscription) ackLocked(item int64) {
 	r.next, _ = r.stride.firstFrom(item + 1)
-	r.e.updateDemandLocked(r.request.Stream)
+	r.readers.updateDemandLocked(r.request.Stream)
 	select {
 	case r.acked <- struct{}{}:
 	default:
@@ -109,22 +121,28 @@ func (r *subscription) ackLocked(item int64) {
 // unsubscribeLocked ends the subscription. The caller must hold a.mu.
 func (r *subscription) unsubscribeLocked() {
 	r.cancel()
-	delete(r.e.reads, r.request.Subscription)
-	r.e.updateDemandLocked(r.request.Stream)
+	delete(r.readers.reads, r.request.Subscription)
+	r.readers.updateDemandLocked(r.request.Stream)
 }
 
 // updateDemandLocked records the item of a stream that the execution needs next: the furthest that
 // any of its loops needs. Another loop may be waiting for that item, as in zip(s, s.slice(1)), so
 // the writer must not wait for the slowest loop. The caller must hold a.mu.
-func (e *execution) updateDemandLocked(stream string) {
+func (rs *streamReaders) updateDemandLocked(stream string) {
 	furthest := int64(-1)
-	for _, r := range e.reads {
+	for _, r := range rs.reads {
 		if next, more := r.stride.firstFrom(r.next); more && r.request.Stream == stream {
 			furthest = max(furthest, next)
 		}
 	}
-	e.a.demand.Set(stream, e, furthest)
-	e.a.sendDemandLocked(stream)
+	rs.agent.setDemandLocked(stream, rs, furthest)
+}
+
+// setDemandLocked records the item of a stream that a reader needs next, or -1 if it needs none. The
+// caller must hold a.mu.
+func (a *Agent) setDemandLocked(stream string, reader *streamReaders, item int64) {
+	a.demand.Set(stream, reader, item)
+	a.sendDemandLocked(stream)
 }
 
 // follow sends items to the process until the stream or the stride ends.
@@ -134,7 +152,7 @@ func (r *subscription) follow(ctx context.Context) {
 	for more {
 		capacity := r.awaitCapacity(ctx, next)
 		endWait := r.yieldSlot(next)
-		fetched, closure, err := r.e.a.Streams.Next(ctx, r.e.assign.Workspace, r.request.Stream, next, r.stride.span(capacity))
+		fetched, closure, err := r.readers.cfg.Streams.Next(ctx, r.readers.assign.Workspace, r.request.Stream, next, r.stride.span(capacity))
 		endWait()
 		if err != nil {
 			return // the function has stopped reading
@@ -145,7 +163,7 @@ func (r *subscription) follow(ctx context.Context) {
 		}
 		var items []protocol.StreamItem
 		for first := next; more && next < first+int64(len(fetched)); next, more = r.stride.firstFrom(next + 1) {
-			value, err := r.e.scope.LoadValue(ctx, &fetched[next-first])
+			value, err := r.readers.values.scope.LoadValue(ctx, &fetched[next-first])
 			if err != nil {
 				r.sink.Closed(r.request.Subscription, query.StreamErrored, &protocol.Error{Type: protocol.TypeInternal, Message: err.Error()})
 				return
@@ -163,9 +181,9 @@ func (r *subscription) follow(ctx context.Context) {
 // awaitCapacity waits until the process can accept more items, and returns how many.
 func (r *subscription) awaitCapacity(ctx context.Context, next int64) int64 {
 	for {
-		r.e.a.mu.Lock()
+		r.readers.mu.Lock()
 		capacity := r.request.Prefetch - (next-r.next)/r.stride.Step
-		r.e.a.mu.Unlock()
+		r.readers.mu.Unlock()
 		if capacity > 0 {
 			return capacity
 		}
@@ -185,53 +203,29 @@ const releaseSlotAfter = 100 * time.Millisecond
 // yieldSlot lets other executions use the execution's slot while it waits for an item, until done
 // is called.
 func (r *subscription) yieldSlot(next int64) (done func()) {
-	a, number := r.e.a, returnedWaitNumber+1+r.request.Subscription // other waits have positive numbers
+	number := returnedWaitNumber + 1 + r.request.Subscription // other waits have positive numbers
 	ended := false
-	a.mu.Lock()
-	defer a.mu.Unlock()
+	r.readers.mu.Lock()
+	defer r.readers.mu.Unlock()
 	var timer *time.Timer
 	timer = time.AfterFunc(releaseSlotAfter, func() {
-		a.mu.Lock()
-		defer a.mu.Unlock()
+		r.readers.mu.Lock()
+		defer r.readers.mu.Unlock()
 		switch {
 		case ended:
 		case r.next >= next: // the function has processed all the items it received
-			r.e.setIdleLocked(number, true)
+			r.readers.idle.setIdleLocked(number, true)
 		default:
 			timer.Reset(releaseSlotAfter)
 		}
 	})
 	return func() {
-		a.mu.Lock()
-		defer a.mu.Unlock()
+		r.readers.mu.Lock()
+		defer r.readers.mu.Unlock()
 		ended = true
 		timer.Stop()
-		r.e.setIdleLocked(number, false)
+		r.readers.idle.setIdleLocked(number, false)
 	}
-}
-
-// setIdleLocked notifies the leader that the execution has started or stopped waiting for a stream.
-// The caller must hold a.mu.
-func (e *execution) setIdleLocked(number int64, idle bool) {
-	if idle == e.idleWaits[number] || idle && e.ended {
-		return
-	}
-	if idle {
-		e.idleWaits[number] = true
-		e.a.sendLocked(&wire.Frame{Select: e.idleWaitLocked(number)})
-	} else {
-		delete(e.idleWaits, number)
-		e.a.sendLocked(&wire.Frame{Unblock: &wire.Unblock{Execution: e.id, Number: number}})
-	}
-}
-
-// idleWaitLocked returns the Select frame for an idle execution's wait. The caller must hold a.mu.
-func (e *execution) idleWaitLocked(number int64) *wire.Select {
-	q := &wire.Select{Execution: e.id, Number: number}
-	if r := e.reads[number-returnedWaitNumber-1]; r != nil {
-		q.Stream = r.request.Stream
-	}
-	return q
 }
 
 // sendDemandLocked sends the leader the item that a stream's slowest reader needs, if it has
@@ -261,8 +255,8 @@ func (a *Agent) resendDemandLocked() {
 }
 
 // endReadsLocked ends all subscriptions of an execution. The caller must hold a.mu.
-func (e *execution) endReadsLocked() {
-	for _, r := range e.reads {
+func (rs *streamReaders) endReadsLocked() {
+	for _, r := range rs.reads {
 		r.unsubscribeLocked()
 	}
 }
@@ -273,27 +267,27 @@ func (e *execution) endReadsLocked() {
 const MinItemWait = time.Second
 
 // selectItem waits until a stream has the requested item or has ended.
-func (e *execution) selectItem(req protocol.SelectRequest, reply func(*protocol.Outcome, error)) {
+func (rs *streamReaders) selectItem(req protocol.SelectRequest, reply func(*protocol.Outcome, error)) {
 	h, limit := req.Handles[0], MinItemWait
 	if req.Timeout != nil {
 		limit = max(limit, req.Timeout.Duration())
 	}
-	e.a.mu.Lock()
+	rs.mu.Lock()
 	pastEnd := false // set if a subscription's stride ends before the item
-	for _, r := range e.reads {
+	for _, r := range rs.reads {
 		_, more := r.stride.firstFrom(h.Item)
 		pastEnd = pastEnd || r.request.Stream == h.ID && !more
 	}
-	e.a.mu.Unlock()
+	rs.mu.Unlock()
 	ready := &protocol.Outcome{Status: protocol.StatusOK}
 	if pastEnd {
 		reply(ready, nil)
 		return
 	}
 	go func() {
-		ctx, stop := context.WithTimeout(e.ctx, limit)
+		ctx, stop := context.WithTimeout(rs.ctx, limit)
 		defer stop()
-		if _, _, err := e.a.Streams.Next(ctx, e.assign.Workspace, h.ID, h.Item, 1); err != nil {
+		if _, _, err := rs.cfg.Streams.Next(ctx, rs.assign.Workspace, h.ID, h.Item, 1); err != nil {
 			ready = nil
 		}
 		reply(ready, nil)

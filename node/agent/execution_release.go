@@ -1,10 +1,8 @@
 package agent
 
 import (
-	"cmp"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
@@ -19,26 +17,36 @@ const (
 // make room before they keep new runs from starting.
 const crowdPerSlot = query.RootsPerSlot / 2
 
-var _ protocol.ReleaseHost = (*execution)(nil)
+// releaser decides when a waiting workflow releases its process.
+type releaser struct {
+	*assignment
+	status     *status
+	history    *history
+	effects    *effects
+	submitter  *submitter
+	candidates *int // Agent.releaseCandidates; guarded by mu
 
-// ReleasePolicy replies with the conditions under which a waiting workflow releases its process.
-func (e *execution) ReleasePolicy(reply func(protocol.ReleasePolicy)) {
-	e.do(func() { reply(e.releasePolicy()) })
+	// mayRelease reports that the execution has requested a release policy. mu guards it.
+	mayRelease bool
 }
 
-func (e *execution) releasePolicy() protocol.ReleasePolicy {
-	a := e.a
-	lowMemory := a.LowMemory != nil && a.LowMemory()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if !e.mayRelease && !e.ended {
-		e.mayRelease = true
-		a.releaseCandidates++
+// ReleasePolicy replies with the conditions under which a waiting workflow releases its process.
+func (rl *releaser) ReleasePolicy(reply func(protocol.ReleasePolicy)) {
+	rl.effects.do(func() { reply(rl.releasePolicy()) })
+}
+
+func (rl *releaser) releasePolicy() protocol.ReleasePolicy {
+	lowMemory := rl.cfg.LowMemory != nil && rl.cfg.LowMemory()
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	if !rl.mayRelease && !rl.status.ended {
+		rl.mayRelease = true
+		*rl.candidates++
 	}
-	policy := protocol.ReleasePolicy{After: longWait.Seconds(), Obstacle: e.releaseObstacleLocked()}
+	policy := protocol.ReleasePolicy{After: longWait.Seconds(), Obstacle: rl.releaseObstacleLocked()}
 	if lowMemory {
 		policy.After = 0
-	} else if a.releaseCandidates >= crowdPerSlot*a.Open.Slots {
+	} else if *rl.candidates >= crowdPerSlot*rl.cfg.Open.Slots {
 		policy.After = crowdedWait.Seconds()
 	}
 	return policy
@@ -46,23 +54,26 @@ func (e *execution) releasePolicy() protocol.ReleasePolicy {
 
 // releaseObstacleLocked returns why the execution must keep its process, or "". The caller must hold
 // a.mu.
-func (e *execution) releaseObstacleLocked() string {
+func (rl *releaser) releaseObstacleLocked() string {
 	switch {
-	case !e.assign.StepDurable || e.history == nil:
+	case !rl.assign.StepDurable || rl.history == nil:
 		return "it is not durable"
-	case !e.assign.CanRelease:
+	case !rl.assign.CanRelease:
 		return "it is not the first step of its run"
-	case len(e.sameNode) > 0:
+	case len(rl.submitter.sameNode) > 0:
 		return "it has made a call with same_node=True"
-	case e.history.attempt.HasDiverged():
+	case rl.history.attempt.HasDiverged():
 		return "it has not replayed its earlier calls and questions, so another replay could repeat them"
-	case e.timeout() > 0 && e.timeout()-(e.a.Clock()-e.acceptedAt) < longWait:
+	case rl.timeout() > 0 && rl.timeout()-(rl.cfg.Clock()-rl.acceptedAt) < longWait:
 		return "its timeout is about to expire"
 	}
 	return ""
 }
 
-// timeout returns the time limit of this attempt, or 0 if it has none.
-func (e *execution) timeout() time.Duration {
-	return wire.Millis(cmp.Or(e.assign.TimeoutLeftMS, e.assign.TimeoutMS))
+// endLocked stops counting an execution whose process has exited.
+func (rl *releaser) endLocked() {
+	if rl.mayRelease {
+		rl.mayRelease = false
+		*rl.candidates--
+	}
 }

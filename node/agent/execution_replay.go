@@ -22,74 +22,93 @@ var holdTimeouts = map[replay.Timer]time.Duration{
 	replay.TimerImmediate: 0,
 }
 
+// replayer records the history of a durable execution, and starts, holds back or refuses its calls
+// as replay.Attempt decides. Its state is in history.
+type replayer struct {
+	*assignment
+	status    *status
+	history   *history
+	cleanup   *cleanup
+	effects   *effects
+	values    *executionValues
+	log       *runLog
+	offers    *offerGate
+	outbox    *outbox
+	buffer    *checkpointBuffer
+	stopper   *stopper
+	explainer *explainer
+}
+
 // callLocked sends a call, subject to the execution's history.
-func (e *execution) callLocked(r *calls.SubmitStep, hints replay.CallHints, done func(core.Reply)) {
-	if e.history == nil {
-		e.sendRequestLocked(r, done)
+func (rp *replayer) callLocked(r *calls.SubmitStep, hints replay.CallHints, done func(core.Reply)) {
+	if rp.history == nil {
+		rp.outbox.sendRequestLocked(r, done)
 		return
 	}
-	e.applyLocked(e.history.attempt.Call(&replay.Call{SubmitStep: r, CallHints: hints, Done: done}))
+	rp.applyLocked(rp.history.attempt.Call(&replay.Call{SubmitStep: r, CallHints: hints, Done: done}))
 }
 
 // sendOperation is like callLocked for a question or an event.
-func (e *execution) sendOperation(r core.Request, hints protocol.OperationHints, done func(core.Reply)) {
-	if e.stopCleanup() {
+func (rp *replayer) sendOperation(r core.Request, hints protocol.OperationHints, done func(core.Reply)) {
+	if rp.stopper.stopCleanup() {
 		return
 	}
-	e.a.mu.Lock()
-	defer e.a.mu.Unlock()
-	if e.history == nil {
-		e.sendRequestLocked(r, e.stopIfMoved(done))
+	rp.mu.Lock()
+	defer rp.mu.Unlock()
+	if rp.history == nil {
+		rp.outbox.sendRequestLocked(r, rp.stopIfMoved(done))
 		return
 	}
-	e.applyLocked(e.history.attempt.Operation(&replay.Operation{Request: r, OperationHints: replay.OperationHints(hints), Done: done}))
+	rp.applyLocked(rp.history.attempt.Operation(&replay.Operation{Request: r, OperationHints: replay.OperationHints(hints), Done: done}))
 }
 
 // applyLocked sends the requests of a decision, and sets its timers. Its conflicts are left to the
 // caller, because describing them blocks.
-func (e *execution) applyLocked(d replay.Decision) {
+func (rp *replayer) applyLocked(d replay.Decision) {
 	for _, r := range d.Send {
 		switch r := r.(type) {
 		case *replay.Call:
-			e.sendRequestLocked(r.SubmitStep, func(p core.Reply) { e.handleCallReply(r, p) })
+			rp.outbox.sendRequestLocked(r.SubmitStep, func(p core.Reply) { rp.handleCallReply(r, p) })
 		case *replay.Operation:
-			e.sendRequestLocked(r.Request, e.stopIfMoved(r.Done))
+			rp.outbox.sendRequestLocked(r.Request, rp.stopIfMoved(r.Done))
 		}
 	}
 	if d.CallTimer != replay.TimerUnchanged {
-		e.setHoldTimerLocked(&e.history.callTimer, d.CallTimer, e.handleCallTimeout)
+		rp.setHoldTimerLocked(&rp.history.callTimer, d.CallTimer, rp.handleCallTimeout)
 	}
 	if o := d.HeldOperation; d.OperationTimer != replay.TimerUnchanged {
-		e.setHoldTimerLocked(&e.history.operationTimer, d.OperationTimer, func() {
-			e.stopAtConflict(func(a *replay.Attempt) *replay.Conflict { return a.OperationTimeout(o, e.reported || e.ended) })
+		rp.setHoldTimerLocked(&rp.history.operationTimer, d.OperationTimer, func() {
+			rp.stopAtConflict(func(a *replay.Attempt) *replay.Conflict {
+				return a.OperationTimeout(o, rp.status.reported || rp.status.ended)
+			})
 		})
 	}
 }
 
-func (e *execution) setHoldTimerLocked(timer *Timer, change replay.Timer, expire func()) {
+func (rp *replayer) setHoldTimerLocked(timer *Timer, change replay.Timer, expire func()) {
 	if *timer != nil {
 		(*timer).Stop()
 	}
 	if change != replay.TimerStopped {
-		*timer = e.a.AfterFunc(holdTimeouts[change], func() { e.do(expire) })
+		*timer = rp.cfg.AfterFunc(holdTimeouts[change], func() { rp.effects.do(expire) })
 	}
 }
 
-func (e *execution) handleCallReply(c *replay.Call, p core.Reply) {
-	h := e.history
-	e.a.mu.Lock()
+func (rp *replayer) handleCallReply(c *replay.Call, p core.Reply) {
+	h := rp.history
+	rp.mu.Lock()
 	if id := p.Response.ExecutionID; id != "" {
 		h.callsByExecution[id] = append(h.callsByExecution[id], c.Replay.Call)
-		e.advanceOffersLocked(id)
+		rp.offers.advanceOffersLocked(id)
 	}
 	d := h.attempt.CallReply(c, p)
 	if d.Warning != nil {
-		go e.do(func() { e.warnAbout(d.Warning) })
+		go rp.effects.do(func() { rp.warnAbout(d.Warning) })
 	}
-	e.applyLocked(d)
-	e.a.mu.Unlock()
+	rp.applyLocked(d)
+	rp.mu.Unlock()
 	if d.Stop != nil {
-		e.do(func() { e.stopAt(d.Stop) })
+		rp.effects.do(func() { rp.stopAt(d.Stop) })
 	} else if !d.Held {
 		c.Done(p)
 	}
@@ -97,10 +116,10 @@ func (e *execution) handleCallReply(c *replay.Call, p core.Reply) {
 
 // stopIfMoved returns a callback for the reply to an operation, which calls done unless the reply is a
 // conflict.
-func (e *execution) stopIfMoved(done func(core.Reply)) func(core.Reply) {
+func (rp *replayer) stopIfMoved(done func(core.Reply)) func(core.Reply) {
 	return func(p core.Reply) {
 		if found := replay.OperationReply(p); found != nil {
-			e.do(func() { e.stopAt(found) })
+			rp.effects.do(func() { rp.stopAt(found) })
 		} else {
 			done(p)
 		}
@@ -109,133 +128,86 @@ func (e *execution) stopIfMoved(done func(core.Reply)) func(core.Reply) {
 
 // stopWithCallee fails the execution if it must stop with a call that it waits for, and reports
 // whether it did so.
-func (e *execution) stopWithCallee(r *state.Result) bool {
-	if r == nil || r.Error == nil || e.history == nil {
+func (rp *replayer) stopWithCallee(r *state.Result) bool {
+	if r == nil || r.Error == nil || rp.history == nil {
 		return false
 	}
-	e.a.mu.Lock()
-	stops := e.history.attempt.StopsWith(r) || query.StopOf(r).IsAtBadResult()
-	e.a.mu.Unlock()
+	rp.mu.Lock()
+	stops := rp.history.attempt.StopsWith(r) || query.StopOf(r).IsAtBadResult()
+	rp.mu.Unlock()
 	if stops {
-		e.do(func() { e.failChanged(e.describeCalleeStop(r.Error.Message)) })
+		rp.effects.do(func() { rp.stopper.failChanged(rp.explainer.describeCalleeStop(r.Error.Message)) })
 	}
 	return stops
 }
 
-// HasDiverged implements protocol.StrictCaller.
-func (e *execution) HasDiverged() bool { return e.diverged.Load() }
-
 // The remaining functions are called only from the effects queue.
 
-func (e *execution) handleCallTimeout() {
-	e.a.mu.Lock()
-	d, ended := e.history.attempt.CallTimeout(), e.ended
-	e.applyLocked(d)
-	e.a.mu.Unlock()
+func (rp *replayer) handleCallTimeout() {
+	rp.mu.Lock()
+	d, ended := rp.history.attempt.CallTimeout(), rp.status.ended
+	rp.applyLocked(d)
+	rp.mu.Unlock()
 	if d.Warning != nil {
-		e.warnAbout(d.Warning)
+		rp.warnAbout(d.Warning)
 	}
 	if d.Stop != nil && !ended {
-		e.stopAt(d.Stop)
+		rp.stopAt(d.Stop)
 	}
 }
 
 // failIfHeld fails the execution if it is holding back a call, and reports whether it did so.
-func (e *execution) failIfHeld() bool {
-	return e.stopAtConflict(func(a *replay.Attempt) *replay.Conflict {
-		if e.ended {
+func (rp *replayer) failIfHeld() bool {
+	return rp.stopAtConflict(func(a *replay.Attempt) *replay.Conflict {
+		if rp.status.ended {
 			return nil
 		}
 		return a.HeldConflict()
 	})
 }
 
-// stopIfEarly fails an execution that ends before it has replayed its history, and reports whether it
-// did so.
-func (e *execution) stopIfEarly(r protocol.Result) bool {
-	if r.NextArguments != nil {
-		return e.stopAtConflict((*replay.Attempt).ContinueAsNew)
-	}
-	hasReturned := r.Error == nil && !r.Timeout
-	return hasReturned && e.hasMadeAllCalls(r) && e.stopAtConflict((*replay.Attempt).Return)
-}
-
-// hasMadeAllCalls reports whether a function that has returned has reached its end. A generator continues
-// afterward, and a failed item or a SIGTERM may have cut it short.
-func (e *execution) hasMadeAllCalls(r protocol.Result) bool {
-	e.a.mu.Lock()
-	defer e.a.mu.Unlock()
-	return len(e.writes) == 0 && r.FailedItems == 0 && !e.returnedAfterSIGTERM
-}
-
 // stopAtConflict fails the execution if find returns a conflict, and reports whether it did so. It
 // calls find with a.mu held.
-func (e *execution) stopAtConflict(find func(*replay.Attempt) *replay.Conflict) bool {
-	if e.history == nil {
+func (rp *replayer) stopAtConflict(find func(*replay.Attempt) *replay.Conflict) bool {
+	if rp.history == nil {
 		return false
 	}
-	e.a.mu.Lock()
-	found := find(e.history.attempt)
-	e.a.mu.Unlock()
+	rp.mu.Lock()
+	found := find(rp.history.attempt)
+	rp.mu.Unlock()
 	if found != nil {
-		e.stopAt(found)
+		rp.stopAt(found)
 	}
 	return found != nil
 }
 
-func (e *execution) stopAt(c *replay.Conflict) {
+func (rp *replayer) stopAt(c *replay.Conflict) {
 	if c.StopsCallers() {
-		e.failChanged(e.describeStop(c))
+		rp.stopper.failChanged(rp.explainer.describeStop(c))
 	} else {
-		e.failStrict(e.describeStop(c))
+		rp.stopper.failStrict(rp.explainer.describeStop(c))
 	}
-}
-
-// failStrict ends the execution with an error that its code cannot catch and that is not retried.
-func (e *execution) failStrict(message string) { e.stop(message, "") }
-
-// failChanged is like failStrict, and also stops the execution's strict callers.
-func (e *execution) failChanged(message string) { e.stop(message, state.ReasonChangedCode.Text()) }
-
-func (e *execution) stop(message, reason string) {
-	e.abortWith(query.ErrorNondeterminism, message, reason)
-}
-
-// abortWith reports an error of the given type that is not retried, and kills the process.
-func (e *execution) abortWith(errorType, message, reason string) {
-	e.report(state.Result{
-		Type:   state.ResultError,
-		Reason: reason,
-		Error: &state.Error{
-			Type:      errorType,
-			Message:   e.scope.Mask().Text(message),
-			Retryable: new(false),
-			Location:  e.location(),
-		},
-	})
-	e.diverged.Store(true)
-	e.a.Runner.Kill(e.id)
 }
 
 // warnIfDiverged logs the warnings of an execution that ends or suspends. returned is as in
 // replay.Attempt.Warnings.
-func (e *execution) warnIfDiverged(returned bool) {
-	if e.history == nil {
+func (rp *replayer) warnIfDiverged(returned bool) {
+	if rp.history == nil {
 		return
 	}
-	e.a.mu.Lock()
-	for c := range e.history.attempt.Warnings(returned) {
-		if !e.reported {
-			e.a.mu.Unlock()
-			e.warnAbout(c)
-			e.a.mu.Lock()
+	rp.mu.Lock()
+	for c := range rp.history.attempt.Warnings(returned) {
+		if !rp.status.reported {
+			rp.mu.Unlock()
+			rp.warnAbout(c)
+			rp.mu.Lock()
 		}
 	}
-	e.a.mu.Unlock()
+	rp.mu.Unlock()
 }
 
-func (e *execution) warnAbout(c *replay.Conflict) {
-	if msg := e.describeWarning(c); msg != "" {
-		e.warn(msg)
+func (rp *replayer) warnAbout(c *replay.Conflict) {
+	if msg := rp.explainer.describeWarning(c); msg != "" {
+		rp.warn(msg)
 	}
 }

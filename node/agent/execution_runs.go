@@ -11,27 +11,27 @@ import (
 )
 
 // StartRun starts a run that is independent of the execution.
-func (e *execution) StartRun(req protocol.StartRunRequest, reply func(string, error)) {
-	e.do(func() {
-		r := &calls.StartRun{Execution: e.id, Module: req.Module, Target: req.Target, IdempotencyKey: req.IdempotencyKey, Transient: req.Transient, KeySinceRun: req.KeySinceRun,
+func (rl *relay) StartRun(req protocol.StartRunRequest, reply func(string, error)) {
+	rl.effects.do(func() {
+		r := &calls.StartRun{Execution: rl.id, Module: req.Module, Target: req.Target, IdempotencyKey: req.IdempotencyKey, Transient: req.Transient, KeySinceRun: req.KeySinceRun,
 			Priority: req.Priority, At: req.At, Labels: state.Labels{}, Trace: state.TraceContext(req.Trace), Signature: state.Signature(req.Signature)}
 		if req.Requires != nil {
 			r.Requires = new(state.Tags(req.Requires))
 		}
-		m := e.scope.Mask()
+		m := rl.values.scope.Mask()
 		r.Tenant = m.Text(req.Tenant)
 		for name, value := range req.Labels {
 			r.Labels[m.Text(name)] = m.Text(value)
 		}
 		for i, v := range req.Arguments {
-			argument, err := e.scope.StoreValue(e.ctx, &v)
+			argument, err := rl.values.scope.StoreValue(rl.ctx, &v)
 			if err != nil {
 				reply("", fmt.Errorf("argument %d: %w", i, err))
 				return
 			}
 			r.Arguments = append(r.Arguments, argument)
 		}
-		e.sendRequest(r, func(p core.Reply) {
+		rl.outbox.sendRequest(r, func(p core.Reply) {
 			if p.Err != nil {
 				reply("", &protocol.RequestError{Code: p.Err.Code, Message: p.Err.Message})
 				return
@@ -42,9 +42,9 @@ func (e *execution) StartRun(req protocol.StartRunRequest, reply func(string, er
 }
 
 // RevokeTasks revokes Celery tasks in the execution's workspace.
-func (e *execution) RevokeTasks(req protocol.RevokeRequest, reply func(error)) {
-	e.do(func() {
-		e.sendRequest(&celery.RevokeTasks{Execution: e.id, IDs: req.IDs, Terminate: req.Terminate}, func(p core.Reply) {
+func (rl *relay) RevokeTasks(req protocol.RevokeRequest, reply func(error)) {
+	rl.effects.do(func() {
+		rl.outbox.sendRequest(&celery.RevokeTasks{Execution: rl.id, IDs: req.IDs, Terminate: req.Terminate}, func(p core.Reply) {
 			if p.Err != nil {
 				reply(&protocol.RequestError{Code: p.Err.Code, Message: p.Err.Message})
 				return
@@ -55,4 +55,4 @@ func (e *execution) RevokeTasks(req protocol.RevokeRequest, reply func(error)) {
 }
 
 // Workspace returns the name of the execution's workspace.
-func (e *execution) Workspace() string { return e.assign.WorkspaceName }
+func (rl *relay) Workspace() string { return rl.assign.WorkspaceName }

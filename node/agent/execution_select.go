@@ -1,19 +1,41 @@
 package agent
 
 import (
-	"fmt"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/stack"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/executions"
 )
+
+// waits serves the waits of an execution for other executions, inputs and timeouts.
+type waits struct {
+	*assignment
+	status    *status
+	history   *history
+	cleanup   *cleanup
+	effects   *effects
+	values    *executionValues
+	outbox    *outbox
+	idle      *idleWaits
+	readers   *streamReaders
+	stopper   *stopper
+	replay    *replayer
+	suspender *suspender
+	leader    leaderLink
+	runs      map[string]*runCache
+	waiting   map[string]map[*waits]bool
+
+	// mu guards these fields, and the agent's maps runs and waiting.
+	selects      map[int64]*pendingSelect // by request number
+	seenFailures map[string]bool          // the failed handles that it has waited for
+}
 
 // pendingSelect is an execution's pending wait.
 type pendingSelect struct {
-	e       *execution
+	waits   *waits
 	request protocol.SelectRequest
 	handles []string
 	// polling reports that the leader has not yet reported which handles are final. Until then,
@@ -29,36 +51,39 @@ type pendingSelect struct {
 
 // Select waits for the first of several executions and inputs to become final. Among final handles,
 // the lowest index wins. Without handles, it sleeps until its timeout and uses no slot.
-func (e *execution) Select(req protocol.SelectRequest, reply func(*protocol.Outcome, error)) {
-	e.do(func() {
+func (ws *waits) Select(req protocol.SelectRequest, reply func(*protocol.Outcome, error)) {
+	ws.effects.do(func() {
 		if len(req.Handles) == 1 && req.Handles[0].Type == state.KindStream {
-			e.selectItem(req, reply)
+			ws.readers.selectItem(req, reply)
 			return
 		}
 		handles, err := selectHandles(req.Handles)
 		if err == nil && len(handles) == 0 && (req.Timeout == nil || req.Suspend) {
 			err = &protocol.RequestError{Code: "select_error", Message: "select needs at least one handle"}
 		}
-		if req.Interruptible && e.cleanup.interruption != nil {
+		if req.Interruptible && ws.cleanup.interruption != nil {
 			err = errInterrupted
 		}
 		if err != nil {
 			reply(nil, err)
 			return
 		}
-		q := &pendingSelect{e: e, request: req, handles: handles, reply: reply, polling: true, cleansUp: e.cleanup.timeoutMS > 0, found: map[int]*wire.Outcome{}}
-		e.a.mu.Lock()
-		defer e.a.mu.Unlock()
-		if e.ended || e.timedOut || q.resolveLocked() {
+		q := &pendingSelect{waits: ws, request: req, handles: handles, reply: reply, polling: true, cleansUp: ws.cleanup.timeoutMS > 0, found: map[int]*wire.Outcome{}}
+		ws.mu.Lock()
+		defer ws.mu.Unlock()
+		if ws.status.ended || ws.status.timedOut || q.resolveLocked() {
 			return
 		}
 		q.polling = q.needsPoll()
-		e.selects[req.Number] = q
+		if ws.selects == nil {
+			ws.selects = map[int64]*pendingSelect{}
+		}
+		ws.selects[req.Number] = q
 		for _, h := range handles {
-			if e.a.waiting[h] == nil {
-				e.a.waiting[h] = map[*execution]bool{}
+			if ws.waiting[h] == nil {
+				ws.waiting[h] = map[*waits]bool{}
 			}
-			e.a.waiting[h][e] = true
+			ws.waiting[h][ws] = true
 		}
 		q.startTimer()
 		q.sendLocked()
@@ -74,33 +99,33 @@ func (q *pendingSelect) nonBlocking() bool {
 func (q *pendingSelect) needsPoll() bool { return q.nonBlocking() || len(q.handles) > 1 }
 
 func (q *pendingSelect) sendLocked() {
-	frame := &wire.Select{Execution: q.e.id, Number: q.request.Number, Handles: q.handles, Poll: q.polling}
+	frame := &wire.Select{Execution: q.waits.id, Number: q.request.Number, Handles: q.handles, Poll: q.polling}
 	frame.Endless = q.request.Timeout == nil || q.request.Repeats
-	q.e.a.sendLocked(&wire.Frame{Select: frame})
+	q.waits.leader.sendLocked(&wire.Frame{Select: frame})
 }
 
 // resendSelectsLocked sends the execution's waits to a new leader. The caller must hold a.mu.
-func (e *execution) resendSelectsLocked() {
-	for _, q := range e.selects {
+func (ws *waits) resendSelectsLocked() {
+	for _, q := range ws.selects {
 		if !q.suspending {
 			q.polling = q.needsPoll()
 			q.sendLocked()
 		}
 	}
-	for number := range e.idleWaits {
-		e.a.sendLocked(&wire.Frame{Select: e.idleWaitLocked(number)})
+	for number := range ws.idle.numbers {
+		ws.leader.sendLocked(&wire.Frame{Select: ws.idle.idleWaitLocked(number)})
 	}
 }
 
 // blockedLocked reports whether the execution is blocked in a wait. The caller must hold a.mu.
-func (e *execution) blockedLocked() bool { return len(e.selects)+len(e.idleWaits) > 0 }
+func (ws *waits) blockedLocked() bool { return len(ws.selects)+len(ws.idle.numbers) > 0 }
 
 // resolveLocked completes the wait if the winning handle is known. The caller must hold a.mu.
 func (q *pendingSelect) resolveLocked() bool {
 	if q.suspending {
 		return false
 	}
-	if c := q.e.a.runs[q.e.run]; c != nil {
+	if c := q.waits.runs[q.waits.run]; c != nil {
 		for i, h := range q.handles {
 			if o := c.outcomes[h]; o != nil {
 				q.found[i] = o
@@ -121,13 +146,13 @@ func (q *pendingSelect) resolveLocked() bool {
 		return false
 	}
 	o, reply := q.found[winner], q.reply
-	if h := q.handles[winner]; o.Result != nil && o.Result.Type.Failed() && !q.e.seenFailures[h] {
-		q.e.sendRequestLocked(&calls.AddDependency{Execution: q.e.id, Requested: []string{h}}, nil) // the failure is handled
+	if h := q.handles[winner]; o.Result != nil && o.Result.Type.Failed() && !q.waits.seenFailures[h] {
+		q.waits.outbox.sendRequestLocked(&calls.AddDependency{Execution: q.waits.id, Requested: []string{h}}, nil) // the failure is handled
 	}
 	if o.Result != nil && o.Result.Type != state.ResultValue {
-		q.e.recordSeenFailureLocked(q.handles[winner])
+		q.waits.recordSeenFailureLocked(q.handles[winner])
 	}
-	q.e.withdrawLocked(q)
+	q.waits.withdrawLocked(q)
 	go q.deliver(winner, o, reply)
 	return true
 }
@@ -142,7 +167,7 @@ func (q *pendingSelect) deliver(winner int, o *wire.Outcome, reply func(*protoco
 				rest = append(rest, h)
 			}
 		}
-		q.e.cancelHandles(rest, func(error) { q.respond(winner, o, reply) }) // the function observes the outcome and the cancellations together
+		q.waits.outbox.cancelHandles(rest, func(error) { q.respond(winner, o, reply) }) // the function observes the outcome and the cancellations together
 		return
 	}
 	q.respond(winner, o, reply)
@@ -154,50 +179,50 @@ func (q *pendingSelect) respond(winner int, o *wire.Outcome, reply func(*protoco
 		reply(nil, unknownHandle(o.Execution, isInput))
 		return
 	}
-	if q.e.stopWithUnknown(o) || q.e.stopWithCallee(o.Result) {
+	if q.waits.stopper.stopWithUnknown(o) || q.waits.replay.stopWithCallee(o.Result) {
 		return
 	}
 	var out *protocol.Outcome
 	var err error
 	if r := o.Response; r != nil && r.Type == state.ResponseEvent { // like a result, it may contain secrets
-		out, err = q.e.outcome(winner, &state.Result{Type: state.ResultValue, Value: r.Value})
+		out, err = q.waits.values.outcome(winner, &state.Result{Type: state.ResultValue, Value: r.Value})
 	} else if o.Response != nil {
-		out, err = q.e.a.responseToPython(q.e.ctx, winner, o.Response)
+		out, err = q.waits.values.responseToPython(winner, o.Response)
 	} else if q.request.OmitValue && o.Result.Type == state.ResultValue {
 		null := &state.Value{Data: []byte("null")}
-		out, err = q.e.outcome(winner, &state.Result{Type: state.ResultValue, Value: null})
+		out, err = q.waits.values.outcome(winner, &state.Result{Type: state.ResultValue, Value: null})
 	} else {
-		out, err = q.e.outcome(winner, o.Result)
+		out, err = q.waits.values.outcome(winner, o.Result)
 	}
 	if err != nil {
 		reply(nil, &protocol.RequestError{Code: "select_error", Message: err.Error()})
 		return
 	}
-	if q.e.history != nil || q.cleansUp {
+	if q.waits.history != nil || q.cleansUp {
 		out.At = o.At
 	}
-	q.e.a.Trace.Record(o.Execution, "outcome_delivered")
+	q.waits.cfg.Trace.Record(o.Execution, "outcome_delivered")
 	reply(out, nil)
 }
 
 // withdrawLocked ends a wait. The caller must hold a.mu.
-func (e *execution) withdrawLocked(q *pendingSelect) {
-	delete(e.selects, q.request.Number)
+func (ws *waits) withdrawLocked(q *pendingSelect) {
+	delete(ws.selects, q.request.Number)
 	q.reply = nil
 	if q.timer != nil {
 		q.timer.Stop()
 	}
 	for _, h := range q.handles {
 		stillAwaited := false
-		for _, other := range e.selects {
+		for _, other := range ws.selects {
 			for _, oh := range other.handles {
 				stillAwaited = stillAwaited || oh == h
 			}
 		}
 		if !stillAwaited {
-			delete(e.a.waiting[h], e)
-			if len(e.a.waiting[h]) == 0 {
-				delete(e.a.waiting, h)
+			delete(ws.waiting[h], ws)
+			if len(ws.waiting[h]) == 0 {
+				delete(ws.waiting, h)
 			}
 		}
 	}
@@ -205,8 +230,7 @@ func (e *execution) withdrawLocked(q *pendingSelect) {
 
 // expire ends a wait that has timed out, either without a winner or by suspending the execution.
 func (q *pendingSelect) expire() {
-	a := q.e.a
-	a.mu.Lock()
+	q.waits.mu.Lock()
 	reply := q.reply
 	switch {
 	case reply == nil:
@@ -214,10 +238,10 @@ func (q *pendingSelect) expire() {
 		reply = nil // the reply is sent once the suspension is decided
 		q.suspendLocked()
 	default:
-		q.e.withdrawLocked(q)
-		a.sendLocked(&wire.Frame{Unblock: &wire.Unblock{Execution: q.e.id, Number: q.request.Number}})
+		q.waits.withdrawLocked(q)
+		q.waits.leader.sendLocked(&wire.Frame{Unblock: &wire.Unblock{Execution: q.waits.id, Number: q.request.Number}})
 	}
-	a.mu.Unlock()
+	q.waits.mu.Unlock()
 	if reply != nil {
 		reply(nil, nil)
 	}
@@ -229,11 +253,11 @@ func (a *Agent) handleOutcome(o *wire.Outcome) {
 	id, ok := state.ParseExecutionID(o.Execution)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for e := range a.waiting[o.Execution] {
-		if c := a.runs[e.run]; c != nil {
+	for ws := range a.waiting[o.Execution] {
+		if c := a.runs[ws.run]; c != nil {
 			c.outcomes[o.Execution] = o
 		}
-		for _, q := range e.selects {
+		for _, q := range ws.selects {
 			q.recordOutcomeLocked(o)
 		}
 	}
@@ -269,7 +293,7 @@ func (a *Agent) handleSelectDone(n *wire.SelectDone) {
 	a.mu.Lock()
 	var reply func(*protocol.Outcome, error)
 	if e := a.executions[n.Execution]; e != nil {
-		if q := e.selects[n.Number]; q != nil && q.polling {
+		if q := e.waits.selects[n.Number]; q != nil && q.polling {
 			q.polling = false
 			switch {
 			case q.resolveLocked():
@@ -279,7 +303,7 @@ func (a *Agent) handleSelectDone(n *wire.SelectDone) {
 				q.suspendLocked()
 			default:
 				reply = q.reply
-				e.withdrawLocked(q)
+				e.waits.withdrawLocked(q)
 			}
 		}
 	}
@@ -289,34 +313,108 @@ func (a *Agent) handleSelectDone(n *wire.SelectDone) {
 	}
 }
 
-// outcome converts a result to the form that a waiting function receives.
-func (e *execution) outcome(winner int, r *state.Result) (*protocol.Outcome, error) {
-	out := &protocol.Outcome{Winner: winner}
-	switch r.Type {
-	case state.ResultValue:
-		value, err := e.scope.LoadValue(e.ctx, r.Value)
-		if err != nil {
-			return nil, err
-		}
-		out.Status, out.Value = protocol.StatusOK, &value
-	case state.ResultError:
-		out.Status = protocol.StatusError
-		out.Error = values.ErrorToPython(r.Error)
-	case state.ResultTimeout, state.ResultAbandoned:
-		out.Status = protocol.StatusTimeout
-		if r.Type == state.ResultAbandoned {
-			out.Status = protocol.StatusAbandoned
-		}
-		if r.Reason != "" {
-			out.Error = &protocol.Error{Message: r.Reason}
-		}
-	case state.ResultCancelled:
-		out.Status = protocol.StatusCancelled
-		if r.ReasonCode() == state.ReasonExpired {
-			out.Error = &protocol.Error{Message: r.Reason}
-		}
-	default:
-		return nil, fmt.Errorf("this version does not support outcome type %d", r.Type)
+// abandonWaitsLocked ends all waits of a suspended execution without a winner. The caller must hold
+// mu, and must release it before calling the replies.
+func (ws *waits) abandonWaitsLocked() (replies []func()) {
+	if !ws.status.suspending {
+		return nil
 	}
-	return out, nil
+	for _, q := range ws.selects {
+		var err error
+		if !q.request.Suspend {
+			err = protocol.ErrSuspended // for this wait, no winner would mean a timeout
+		}
+		reply := q.reply
+		replies = append(replies, func() { reply(nil, err) })
+		ws.withdrawLocked(q)
+	}
+	return replies
+}
+
+// TimedOut withdraws the waits of an execution that is about to unwind. Otherwise the deadline of a
+// wait, or a drain, could turn the timeout into a suspension.
+func (ws *waits) TimedOut() (suspending bool) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if ws.status.suspending || ws.status.migrating {
+		return true
+	}
+	ws.status.timedOut = true
+	for number, q := range ws.selects {
+		ws.withdrawLocked(q)
+		ws.leader.sendLocked(&wire.Frame{Unblock: &wire.Unblock{Execution: ws.id, Number: number}})
+	}
+	return false
+}
+
+// recordSeenFailureLocked records that the function has observed the failure of a handle. The
+// caller must hold a.mu.
+func (ws *waits) recordSeenFailureLocked(handle string) {
+	if ws.seenFailures == nil {
+		ws.seenFailures = map[string]bool{}
+	}
+	ws.seenFailures[handle] = true
+}
+
+// interrupt ends the interruptible waits with errInterrupted.
+func (ws *waits) interrupt() {
+	var replies []func(*protocol.Outcome, error)
+	ws.mu.Lock()
+	for _, q := range ws.selects {
+		if q.request.Interruptible && !ws.status.suspending { // otherwise the next attempt is interrupted
+			replies = append(replies, q.reply)
+			ws.withdrawLocked(q)
+			ws.leader.sendLocked(&wire.Frame{Unblock: &wire.Unblock{Execution: ws.id, Number: q.request.Number}})
+		}
+	}
+	ws.mu.Unlock()
+	for _, reply := range replies {
+		reply(nil, errInterrupted)
+	}
+}
+
+// withdrawAllLocked ends the waits of a process that has exited.
+func (ws *waits) withdrawAllLocked() {
+	for _, q := range ws.selects {
+		ws.withdrawLocked(q)
+	}
+}
+
+// suspendLocked ends a wait that has timed out by suspending the execution until one of the handles
+// is final. If one becomes final in the meantime, the next attempt receives it. The caller must
+// hold mu.
+func (q *pendingSelect) suspendLocked() {
+	q.suspending = true
+	r := &executions.Suspend{Execution: q.waits.id}
+	for _, h := range q.handles {
+		kind := state.KindExecution
+		if _, isInput := state.ParseInputID(h); isInput {
+			kind = state.KindInput
+		} else if state.IsLockHandle(h) {
+			kind = state.KindLock
+		}
+		r.Handles = append(r.Handles, state.Reference{Kind: kind, ID: h})
+	}
+	q.waits.suspender.suspendLocked(r, func(refusal *core.Error) {
+		if refusal == nil {
+			return // abandonWaitsLocked completes this wait along with all others
+		}
+		q.waits.mu.Lock()
+		reply := q.reply
+		if reply != nil {
+			q.waits.withdrawLocked(q)
+			q.waits.leader.sendLocked(&wire.Frame{Unblock: &wire.Unblock{Execution: q.waits.id, Number: q.request.Number}})
+		}
+		q.waits.mu.Unlock()
+		if reply != nil {
+			reply(nil, &protocol.RequestError{Code: "select_error", Message: refusal.Code + ": " + refusal.Message})
+		}
+	})
+}
+
+// startTimer starts the wait's timeout, which keeps running while there is no leader.
+func (q *pendingSelect) startTimer() {
+	if t := q.request.Timeout; t != nil && *t > 0 {
+		q.timer = q.waits.cfg.AfterFunc(t.Duration(), q.expire)
+	}
 }

@@ -10,14 +10,14 @@ import (
 
 // State reads or writes a variable. If another run holds its lock, the reply has a handle to wait
 // for instead.
-func (e *execution) State(req protocol.StateRequest, reply func(protocol.StateReply, error)) {
-	e.do(func() {
-		if e.scope.Mask().Text(req.Name) != req.Name {
+func (rl *relay) State(req protocol.StateRequest, reply func(protocol.StateReply, error)) {
+	rl.effects.do(func() {
+		if rl.values.scope.Mask().Text(req.Name) != req.Name {
 			reply(protocol.StateReply{}, fmt.Errorf("a state name must not contain a secret"))
 			return
 		}
 		var r core.Request = &variables.ReadVariable{
-			Execution: e.id,
+			Execution: rl.id,
 			Number:    req.Number,
 			Name:      req.Name,
 			Peek:      req.Peek,
@@ -25,29 +25,20 @@ func (e *execution) State(req protocol.StateRequest, reply func(protocol.StateRe
 			Prepare:   req.Prepare,
 		}
 		if req.Value != nil {
-			value, err := e.scope.StoreValue(e.ctx, req.Value)
+			value, err := rl.values.scope.StoreValue(rl.ctx, req.Value)
 			if err != nil {
 				reply(protocol.StateReply{}, fmt.Errorf("state %s: %w", req.Name, err))
 				return
 			}
-			r = &variables.WriteVariable{Execution: e.id, Number: req.Number, Name: req.Name, Value: value}
+			r = &variables.WriteVariable{Execution: rl.id, Number: req.Number, Name: req.Name, Value: value}
 		}
-		e.sendRequest(r, func(p core.Reply) {
-			go func() { reply(e.stateReply(req.Name, p)) }() // it may have to fetch blobs
+		rl.outbox.sendRequest(r, func(p core.Reply) {
+			go func() { reply(rl.stateReply(req.Name, p)) }() // it may have to fetch blobs
 		})
 	})
 }
 
-// recordSeenFailureLocked records that the function has observed the failure of a handle. The
-// caller must hold a.mu.
-func (e *execution) recordSeenFailureLocked(handle string) {
-	if e.seenFailures == nil {
-		e.seenFailures = map[string]bool{}
-	}
-	e.seenFailures[handle] = true
-}
-
-func (e *execution) stateReply(name string, p core.Reply) (protocol.StateReply, error) {
+func (rl *relay) stateReply(name string, p core.Reply) (protocol.StateReply, error) {
 	switch {
 	case p.Err == nil:
 	case p.Err.Code == core.CodeBadRequest || p.Err.Code == core.CodeTooLarge: // a retry cannot help
@@ -61,7 +52,7 @@ func (e *execution) stateReply(name string, p core.Reply) (protocol.StateReply, 
 	out.Unread = variable.Unread
 	out.UnreadTarget = variable.UnreadTarget
 	if variable.Value != nil {
-		value, err := e.scope.LoadValue(e.ctx, variable.Value)
+		value, err := rl.values.scope.LoadValue(rl.ctx, variable.Value)
 		if err != nil {
 			return protocol.StateReply{}, fmt.Errorf("state %s: %w", name, err)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/streams"
+	"golang.org/x/sync/semaphore"
 )
 
 const (
@@ -24,12 +25,32 @@ const (
 	maxBacklog = 8 << 20
 )
 
+// streamWriters sends the items of the streams that an execution writes to the leader.
+type streamWriters struct {
+	*assignment
+	status  *status
+	effects *effects
+	values  *executionValues
+	outbox  *outbox
+	idle    *idleWaits
+	sigterm *sigtermWatch
+	leader  leaderLink
+	agent   stopAwaiter
+
+	// backlog limits the bytes of stream items that are waiting for the leader.
+	backlog semaphore.Weighted
+
+	// mu guards these fields.
+	writes        []*streamWriter // in the order in which they were opened
+	releasingSlot bool            // the execution is about to release its slot
+}
+
 // streamWriter is a stream that an execution writes. All fields are guarded by a.mu.
 type streamWriter struct {
-	e     *execution
-	sink  protocol.Streams
-	id    string
-	index int
+	writers *streamWriters
+	sink    protocol.Streams
+	id      string
+	index   int
 	// items holds the items that have not been sent yet. next is the number of the first one, and
 	// bytes is their share of the backlog.
 	next     int64
@@ -47,22 +68,22 @@ type streamWriter struct {
 }
 
 // OpenStream opens a stream, to which the function writes items while it runs.
-func (e *execution) OpenStream(req protocol.StreamRequest, sink protocol.Streams, reply func(protocol.StreamReply, error)) {
-	e.do(func() {
-		e.sendRequest(&streams.OpenStream{Execution: e.id, Position: req.Position}, func(p core.Reply) {
+func (ws *streamWriters) OpenStream(req protocol.StreamRequest, sink protocol.Streams, reply func(protocol.StreamReply, error)) {
+	ws.effects.do(func() {
+		ws.outbox.sendRequest(&streams.OpenStream{Execution: ws.id, Position: req.Position}, func(p core.Reply) {
 			if p.Err != nil {
 				reply(protocol.StreamReply{}, &protocol.RequestError{Code: "stream_error", Message: p.Err.Message})
 				return
 			}
 			id, _ := state.ParseStreamID(p.Response.Stream)
-			w := &streamWriter{e: e, sink: sink, id: p.Response.Stream, index: id.Index, next: p.Response.Length, closed: p.Response.Ended,
+			w := &streamWriter{writers: ws, sink: sink, id: p.Response.Stream, index: id.Index, next: p.Response.Length, closed: p.Response.Ended,
 				credit: wire.Credit{Buffer: req.Buffer, Granted: p.Response.Length}}
-			e.a.mu.Lock()
-			e.writes = append(e.writes, w)
+			ws.mu.Lock()
+			ws.writes = append(ws.writes, w)
 			if w.timeout = req.Timeout.Duration(); w.timeout > 0 {
-				w.timer = e.a.AfterFunc(w.timeout, func() { w.end(query.StreamTimeout) })
+				w.timer = ws.cfg.AfterFunc(w.timeout, func() { w.end(query.StreamTimeout) })
 			}
-			e.a.mu.Unlock()
+			ws.mu.Unlock()
 			head := p.Response.Length - 1 // items may follow as soon as the process has the reply
 			reply(protocol.StreamReply{ID: w.id, Index: w.index, Head: head}, nil)
 			switch {
@@ -70,7 +91,7 @@ func (e *execution) OpenStream(req protocol.StreamRequest, sink protocol.Streams
 				sink.Close(w.index, query.StreamComplete)
 			case req.Buffer != nil:
 				w.grantCredit(head) // as for a stream without readers
-				e.a.send(&wire.Frame{StreamDemand: &wire.StreamDemand{Stream: w.id, Query: true}})
+				ws.leader.send(&wire.Frame{StreamDemand: &wire.StreamDemand{Stream: w.id, Query: true}})
 			}
 		})
 	})
@@ -79,18 +100,18 @@ func (e *execution) OpenStream(req protocol.StreamRequest, sink protocol.Streams
 // grantCredit grants the function credit for more items, given the item that its slowest reader
 // needs next.
 func (w *streamWriter) grantCredit(item int64) {
-	w.e.a.mu.Lock()
+	w.writers.mu.Lock()
 	if item >= 0 {
 		w.unreadSince = 0
 	} else if w.unreadSince == 0 {
-		w.unreadSince = w.e.a.Clock()
+		w.unreadSince = w.writers.cfg.Clock()
 	}
 	granted := int64(0)
 	if !w.closed {
 		granted = w.credit.Grant(item)
 	}
-	w.e.releaseSlotLocked()
-	w.e.a.mu.Unlock()
+	w.writers.releaseSlotLocked()
+	w.writers.mu.Unlock()
 	if granted > 0 {
 		w.sink.Demand(w.index, granted)
 	}
@@ -98,25 +119,25 @@ func (w *streamWriter) grantCredit(item int64) {
 
 // writerAt returns the writer of the stream with the given index, or nil if the execution does not
 // write it. The caller must hold a.mu.
-func (e *execution) writerAt(index int) *streamWriter {
-	if i := slices.IndexFunc(e.writes, func(w *streamWriter) bool { return w.index == index }); i >= 0 {
-		return e.writes[i]
+func (ws *streamWriters) writerAt(index int) *streamWriter {
+	if i := slices.IndexFunc(ws.writes, func(w *streamWriter) bool { return w.index == index }); i >= 0 {
+		return ws.writes[i]
 	}
 	return nil
 }
 
 // StreamItem appends an item to a stream. It blocks while the backlog is full.
-func (e *execution) StreamItem(index int, item protocol.StreamItem, done func()) {
-	size := min(e.estimateSize(&item.Value), maxBacklog)
-	if e.backlog.Acquire(e.ctx, int64(size)) != nil {
+func (ws *streamWriters) StreamItem(index int, item protocol.StreamItem, done func()) {
+	size := min(ws.estimateSize(&item.Value), maxBacklog)
+	if ws.backlog.Acquire(ws.ctx, int64(size)) != nil {
 		done()
 		return // the process has exited
 	}
-	e.do(func() {
+	ws.effects.do(func() {
 		defer done()
-		value, err := e.scope.StoreValue(e.ctx, &item.Value)
-		e.a.mu.Lock()
-		w := e.writerAt(index)
+		value, err := ws.values.scope.StoreValue(ws.ctx, &item.Value)
+		ws.mu.Lock()
+		w := ws.writerAt(index)
 		alreadyEnded := w == nil || w.closed || w.ending != nil
 		switch {
 		case alreadyEnded:
@@ -132,10 +153,10 @@ func (e *execution) StreamItem(index int, item protocol.StreamItem, done func())
 				w.sendLocked()
 			}
 		}
-		e.releaseSlotLocked()
-		e.a.mu.Unlock()
+		ws.releaseSlotLocked()
+		ws.mu.Unlock()
 		if alreadyEnded || err != nil {
-			e.backlog.Release(int64(size))
+			ws.backlog.Release(int64(size))
 		}
 		if !alreadyEnded && err != nil {
 			w.sink.Close(index, query.StreamErrored)
@@ -144,10 +165,10 @@ func (e *execution) StreamItem(index int, item protocol.StreamItem, done func())
 }
 
 // estimateSize returns an upper bound on the size of a value in a log entry, in bytes.
-func (e *execution) estimateSize(v *protocol.Value) int {
+func (ws *streamWriters) estimateSize(v *protocol.Value) int {
 	n := 64 + len(v.Value) + len(v.Pickled) + 32*len(v.Holds)
 	if v.Type == "file" {
-		n += e.a.Values.Limit()
+		n += ws.cfg.Values.Limit()
 	}
 	for _, r := range v.References {
 		n += 128 + len(r)
@@ -156,24 +177,24 @@ func (e *execution) estimateSize(v *protocol.Value) int {
 }
 
 // CloseStream marks the end of a stream.
-func (e *execution) CloseStream(index int, failure *protocol.Error) {
-	arrivedAt := e.a.Clock()
-	e.do(func() {
+func (ws *streamWriters) CloseStream(index int, failure *protocol.Error) {
+	arrivedAt := ws.cfg.Clock()
+	ws.effects.do(func() {
 		ending := &state.StreamEnd{Reason: query.StreamComplete}
-		switch afterSIGTERM := e.followsSIGTERM(arrivedAt, failure != nil); {
+		switch afterSIGTERM := ws.sigterm.followsSIGTERM(arrivedAt, failure != nil); {
 		case afterSIGTERM && failure != nil:
-			ending.Reason, ending.Error = query.StreamAbandoned, &state.Error{Type: protocol.TypeInternal, Message: e.a.stopReasonAfterSignal()}
+			ending.Reason, ending.Error = query.StreamAbandoned, &state.Error{Type: protocol.TypeInternal, Message: ws.agent.stopReasonAfterSignal()}
 		case afterSIGTERM:
-			e.noteReturnAfterSIGTERM()
+			ws.sigterm.noteReturnAfterSIGTERM()
 		case failure != nil:
-			redacted := values.RedactError(e.scope.Mask(), failure)
+			redacted := values.RedactError(ws.values.scope.Mask(), failure)
 			ending.Reason = query.StreamErrored
 			ending.Error = values.ResultToState(protocol.Result{Error: redacted}).Error
-			ending.Error.Location = e.location()
+			ending.Error.Location = ws.values.location()
 		}
-		e.a.mu.Lock()
-		defer e.a.mu.Unlock()
-		if w := e.writerAt(index); w != nil && !w.closed && w.ending == nil {
+		ws.mu.Lock()
+		defer ws.mu.Unlock()
+		if w := ws.writerAt(index); w != nil && !w.closed && w.ending == nil {
 			w.ending = ending
 			w.sendLocked()
 		}
@@ -182,13 +203,13 @@ func (e *execution) CloseStream(index int, failure *protocol.Error) {
 
 // end ends a stream before its generator has finished.
 func (w *streamWriter) end(reason string) {
-	w.e.a.mu.Lock()
+	w.writers.mu.Lock()
 	alreadyEnded := w.closed || w.ending != nil
 	if !alreadyEnded {
 		w.ending = &state.StreamEnd{Reason: reason}
 		w.sendLocked()
 	}
-	w.e.a.mu.Unlock()
+	w.writers.mu.Unlock()
 	if !alreadyEnded {
 		w.sink.Close(w.index, reason)
 	}
@@ -200,17 +221,18 @@ func (w *streamWriter) sendLocked() {
 	if w.closed || len(w.items) == 0 && w.ending == nil {
 		return
 	}
-	e, size := w.e, int64(w.bytes)
-	r := &streams.WriteStream{Execution: e.id, Index: w.index, First: w.next, Items: w.items, Ending: w.ending, AfterSIGTERM: e.returnedAfterSIGTERM && w.ending != nil}
+	ws := w.writers
+	size := int64(w.bytes)
+	r := &streams.WriteStream{Execution: ws.id, Index: w.index, First: w.next, Items: w.items, Ending: w.ending, AfterSIGTERM: ws.status.returnedAfterSIGTERM && w.ending != nil}
 	w.next += int64(len(w.items))
 	w.items, w.bytes, w.closed = nil, 0, w.ending != nil
 	if w.closed && w.timer != nil {
 		w.timer.Stop()
 	}
 	w.inflight++
-	e.sendRequestLocked(r, func(p core.Reply) {
-		e.backlog.Release(size)
-		e.a.mu.Lock()
+	ws.outbox.sendRequestLocked(r, func(p core.Reply) {
+		ws.backlog.Release(size)
+		ws.mu.Lock()
 		w.inflight--
 		refused := p.Err != nil && !w.closed
 		if p.Err != nil {
@@ -218,7 +240,7 @@ func (w *streamWriter) sendLocked() {
 		} else if w.inflight == 0 {
 			w.sendLocked()
 		}
-		e.a.mu.Unlock()
+		ws.mu.Unlock()
 		if refused {
 			w.sink.Close(w.index, query.StreamErrored)
 		}
@@ -228,26 +250,26 @@ func (w *streamWriter) sendLocked() {
 // handleRefusalLocked ends a stream whose items the leader refused, so that its readers do not have
 // to wait for the process to exit. The caller must hold a.mu.
 func (w *streamWriter) handleRefusalLocked(refusal *core.Error) {
-	w.e.backlog.Release(int64(w.bytes))
+	w.writers.backlog.Release(int64(w.bytes))
 	w.items, w.bytes, w.closed = nil, 0, true
 	if refusal.Code != core.CodeFenced && refusal.Code != core.CodeCancelled {
-		w.e.sendRequestLocked(&streams.WriteStream{Execution: w.e.id, Index: w.index, Ending: &state.StreamEnd{Reason: query.StreamErrored,
+		w.writers.outbox.sendRequestLocked(&streams.WriteStream{Execution: w.writers.id, Index: w.index, Ending: &state.StreamEnd{Reason: query.StreamErrored,
 			Error: &state.Error{Type: protocol.TypeInternal, Message: "an item was refused: " + refusal.Message}}}, nil)
 	}
 }
 
 // flushStreamsLocked sends the buffered items of all streams. The process's later requests are
 // decided after them. The caller must hold a.mu.
-func (e *execution) flushStreamsLocked() {
-	for _, w := range e.writes {
+func (ws *streamWriters) flushStreamsLocked() {
+	for _, w := range ws.writes {
 		w.sendLocked()
 	}
 }
 
 // abandonStreamsLocked ends the streams that are still open when the process has exited. lostReason
 // describes what happened to the execution's node, or is "". The caller must hold a.mu.
-func (e *execution) abandonStreamsLocked(reason, lostReason string) {
-	for _, w := range e.writes {
+func (ws *streamWriters) abandonStreamsLocked(reason, lostReason string) {
+	for _, w := range ws.writes {
 		if w.ending == nil {
 			w.ending = &state.StreamEnd{Reason: reason}
 			if lostReason != "" {
@@ -264,21 +286,21 @@ const returnedWaitNumber = math.MinInt64
 
 // releaseSlotLocked releases the slot when the function has returned and all its streams are
 // waiting for their readers. The caller must hold a.mu.
-func (e *execution) releaseSlotLocked() {
-	if !e.waitingForReadersLocked() {
-		e.setIdleLocked(returnedWaitNumber, false)
+func (ws *streamWriters) releaseSlotLocked() {
+	if !ws.waitingForReadersLocked() {
+		ws.idle.setIdleLocked(returnedWaitNumber, false)
 		return
 	}
-	if e.idleWaits[returnedWaitNumber] || e.releasingSlot {
+	if ws.idle.numbers[returnedWaitNumber] || ws.releasingSlot {
 		return
 	}
-	e.releasingSlot = true
+	ws.releasingSlot = true
 	time.AfterFunc(releaseSlotAfter, func() {
-		e.a.mu.Lock()
-		defer e.a.mu.Unlock()
-		e.releasingSlot = false
-		if e.waitingForReadersLocked() {
-			e.setIdleLocked(returnedWaitNumber, true)
+		ws.mu.Lock()
+		defer ws.mu.Unlock()
+		ws.releasingSlot = false
+		if ws.waitingForReadersLocked() {
+			ws.idle.setIdleLocked(returnedWaitNumber, true)
 		}
 	})
 }
@@ -288,28 +310,28 @@ const readerTimeout = 30 * time.Second
 
 // unreadLocked reports whether the function has returned and its streams have no readers. The
 // caller must hold a.mu.
-func (e *execution) unreadLocked() bool {
-	now := e.a.Clock()
-	return e.waitingForReadersLocked() && !slices.ContainsFunc(e.writes, func(w *streamWriter) bool {
+func (ws *streamWriters) unreadLocked() bool {
+	now := ws.cfg.Clock()
+	return ws.waitingForReadersLocked() && !slices.ContainsFunc(ws.writes, func(w *streamWriter) bool {
 		return !w.closed && (w.unreadSince == 0 || now-w.unreadSince < readerTimeout)
 	})
 }
 
 // applyTimeoutLocked applies the timeout of an execution that has returned to the streams that it
 // is still writing. The caller must hold a.mu.
-func (e *execution) applyTimeoutLocked() {
-	if e.assign.TimeoutMS == 0 {
+func (ws *streamWriters) applyTimeoutLocked() {
+	if ws.assign.TimeoutMS == 0 {
 		return
 	}
-	remaining := e.timeout() - (e.a.Clock() - e.acceptedAt)
-	for _, w := range e.writes {
-		e.a.AfterFunc(max(remaining, 0), func() { w.end(query.StreamTimeout) }) // no effect on streams that have ended by then
+	remaining := ws.timeout() - (ws.cfg.Clock() - ws.acceptedAt)
+	for _, w := range ws.writes {
+		ws.cfg.AfterFunc(max(remaining, 0), func() { w.end(query.StreamTimeout) }) // no effect on streams that have ended by then
 	}
 }
 
-func (e *execution) waitingForReadersLocked() bool {
+func (ws *streamWriters) waitingForReadersLocked() bool {
 	open := false
-	for _, w := range e.writes {
+	for _, w := range ws.writes {
 		if w.closed || w.ending != nil {
 			continue
 		}
@@ -317,7 +339,7 @@ func (e *execution) waitingForReadersLocked() bool {
 			return false
 		}
 	}
-	return open && e.reported
+	return open && ws.status.reported
 }
 
 // handleStreamDemand handles a frame with the item that a stream's slowest reader needs next.
@@ -326,7 +348,7 @@ func (a *Agent) handleStreamDemand(f *wire.StreamDemand) {
 	var writers []*streamWriter
 	a.mu.Lock()
 	for _, e := range a.executions {
-		if w := e.writerAt(id.Index); w != nil && w.id == f.Stream {
+		if w := e.writers.writerAt(id.Index); w != nil && w.id == f.Stream {
 			writers = append(writers, w)
 		}
 	}

@@ -10,8 +10,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler/core"
-	"github.com/coflux-mesh/coflux/scheduler/sessions"
 )
 
 const (
@@ -52,7 +50,7 @@ func (l *lease) shortExpiry() time.Duration {
 
 // expiry returns when an execution will be paused or killed unless another renewal is acknowledged first.
 func (l *lease) expiry(e *execution) time.Duration {
-	return l.lastContact + fenceAfter(max(e.lease, l.short))
+	return l.lastContact + fenceAfter(max(e.lease.duration, l.short))
 }
 
 // expired reports whether an execution's lease has expired.
@@ -150,50 +148,13 @@ func (a *Agent) extendLocked(now time.Duration) {
 	for _, id := range slices.Sorted(maps.Keys(a.executions)) {
 		e := a.executions[id]
 		switch age := now - e.acceptedAt; {
-		case e.ended || age < RenewInterval:
-		case !e.needsLockLease && (age >= pyexec.LockLease || e.isIrreplaceable()) && e.mayBeKilledForLocks():
-			e.needsLockLease = true // a restart now costs more than the wait
-			e.requestLeaseLocked(e.extend)
-		case !e.extended && age >= delay:
-			e.requestLeaseLocked(e.extend)
+		case e.status.ended || age < RenewInterval:
+		case !e.lease.needsLockLease && (age >= pyexec.LockLease || e.once.isIrreplaceable()) && e.lease.mayBeKilledForLocks():
+			e.lease.needsLockLease = true // a restart now costs more than the wait
+			e.lease.requestLeaseLocked(e.lease.extend)
+		case !e.lease.extended && age >= delay:
+			e.lease.requestLeaseLocked(e.lease.extend)
 		}
-	}
-}
-
-// mayBeKilledForLocks reports whether the end of a short lease may kill e instead of pausing it
-// (node/RULES.md 17).
-func (e *execution) mayBeKilledForLocks() bool {
-	return e.assign.Pausable && e.a.Runner.MayHoldLocks(e.id)
-}
-
-// requestLeaseLocked requests the extended lease of e. The leader refuses if the attempt is no longer
-// current. The caller must hold mu.
-func (e *execution) requestLeaseLocked(done func(core.Reply)) {
-	e.extended = true
-	atLeast := e.a.MinLease
-	if e.needsLockLease {
-		atLeast = max(atLeast, pyexec.LockLease)
-	}
-	request := &sessions.ExtendLease{Session: e.a.session, Execution: e.id, AtLeast: atLeast.Milliseconds()}
-	e.a.sendRequestLocked(request, done)
-}
-
-func (e *execution) extend(reply core.Reply) {
-	a := e.a
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if lease := wire.Millis(reply.Response.Lease); reply.Err == nil && lease > a.lease.short && !e.ended && !e.sessionLost {
-		e.lease = lease
-		a.Runner.Extend(e.id, fenceAfter(lease)-fenceAfter(a.lease.short))
-	}
-}
-
-// applyLease passes the runner a lease that was extended while the code or the arguments were loading.
-func (e *execution) applyLease() {
-	e.a.mu.Lock()
-	defer e.a.mu.Unlock()
-	if e.lease > 0 && !e.ended && !e.sessionLost {
-		e.a.Runner.Extend(e.id, fenceAfter(e.lease)-fenceAfter(e.a.lease.short))
 	}
 }
 
@@ -281,10 +242,10 @@ func (a *Agent) watchLeases(ctx context.Context) {
 		a.persistResultsLocked(a.Clock())
 		if now, until := a.Clock(), a.lease.shortExpiry(); until > 0 && now >= until {
 			for _, e := range a.executions {
-				if expiry := a.lease.expiry(e); e.expiredAt != expiry && !e.ended && now >= expiry {
-					e.expiredAt = expiry
+				if expiry := a.lease.expiry(e); e.lease.expiredAt != expiry && !e.status.ended && now >= expiry {
+					e.lease.expiredAt = expiry
 					expired = append(expired, e)
-					if !e.suspending && !e.reported { // otherwise its function has nothing left to do
+					if !e.status.suspending && !e.status.reported { // otherwise its function has nothing left to do
 						interrupted = append(interrupted, e)
 					}
 				}
@@ -307,8 +268,8 @@ func (a *Agent) handleFenced(ctx context.Context, reason string) error {
 		a.Log.Warn("session lost", "session", a.session, "reason", reason)
 	}
 	for _, e := range a.executions {
-		e.sessionLost = true // its further reports are ignored
-		e.cancel()           // values in transfer are no longer needed
+		e.status.sessionLost = true // its further reports are ignored
+		e.cancel()                  // values in transfer are no longer needed
 		a.removeIfDoneLocked(e)
 	}
 	a.dropRequestsLocked()

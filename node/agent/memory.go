@@ -30,7 +30,7 @@ func (r *memoryReporter) next() *wire.MemoryReport {
 	r.a.mu.Lock()
 	for id, e := range r.a.executions {
 		var w observedWait
-		for number := range e.selects {
+		for number := range e.waits.selects {
 			if w.renewals == 0 || number < w.number {
 				w = observedWait{number, 1}
 			}

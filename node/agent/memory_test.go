@@ -38,8 +38,8 @@ func TestWaitIsReportedWithAFreshSample(t *testing.T) {
 		{2, nil},
 		{0, &query.MemoryUsage{Bytes: 2}},
 	} {
-		if e.selects = nil; c.wait > 0 {
-			e.selects = map[int64]*pendingSelect{c.wait: {}}
+		if e.waits.selects = nil; c.wait > 0 {
+			e.waits.selects = map[int64]*pendingSelect{c.wait: {}}
 		}
 		if got := r.next(); (got == nil) != (c.want == nil) || got != nil && got.Executions["R:1:1"] != *c.want {
 			t.Errorf("renewal %d: %+v, want %+v", i, got, c.want)

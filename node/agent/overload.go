@@ -2,12 +2,9 @@ package agent
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/internal/clock"
-	"github.com/coflux-mesh/coflux/pyexec/confine"
-	"github.com/coflux-mesh/coflux/pyexec/protocol"
 )
 
 // This file reports the overload of the agent's machine (node/RULES.md 18).
@@ -25,23 +22,6 @@ func (a *Agent) watchPressure(ctx context.Context) {
 	}
 }
 
-// noteShortage records an execution that has exhausted a resource. That includes a writer that the
-// supervisor could not attribute, and that has therefore filled the node's disk.
-func (e *execution) noteShortage(failure *protocol.Error) {
-	if e.a.OnShortage == nil {
-		return
-	}
-	e.a.mu.Lock()
-	hasWrittenMuch := e.usage != nil && e.usage.Written >= minFillerWrites
-	e.a.mu.Unlock()
-	if hasWrittenMuch && strings.Contains(failure.Message, "No space left on device") && e.a.IsDiskFull() {
-		failure.Shortage = confine.ResourceDisk
-	}
-	if failure.Shortage != "" {
-		e.a.OnShortage(failure.Shortage, e.run)
-	}
-}
-
 // WarnRun logs a warning in a run that has an execution on this agent.
 func (a *Agent) WarnRun(run, text string) {
 	var found *execution
@@ -53,16 +33,6 @@ func (a *Agent) WarnRun(run, text string) {
 	}
 	a.mu.Unlock()
 	if found != nil {
-		found.logWarning(text)
-	}
-}
-
-// logRecentStall tells a run about the stall that has probably cost the execution its lease.
-func (e *execution) logRecentStall() {
-	if e.a.RecentStall == nil {
-		return
-	}
-	if stall := e.a.RecentStall(e.a.Clock() - e.acceptedAt); stall != "" {
-		e.logWarning(stall)
+		found.log.logWarning(text)
 	}
 }

@@ -21,7 +21,7 @@ func TestPanicFailsExecution(t *testing.T) {
 	reported := func(id string) bool {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		return a.executions[id] != nil && a.executions[id].reported
+		return a.executions[id] != nil && a.executions[id].status.reported
 	}
 	a.handleAssign(&wire.Assign{Execution: "R1:1:1"})
 	testkit.Eventually(t, time.Minute, "the first execution has a result", func() bool { return reported("R1:1:1") })
@@ -31,6 +31,6 @@ func TestPanicFailsExecution(t *testing.T) {
 		defer r.mu.Unlock()
 		return r.callers["R2:1:1"] != nil
 	})
-	r.callers["R2:1:1"].(*execution).do(func() { panic("injected panic") })
+	r.callers["R2:1:1"].(*host).execution.effects.do(func() { panic("injected panic") })
 	testkit.Eventually(t, time.Minute, "the second execution has a result", func() bool { return reported("R2:1:1") })
 }

@@ -31,9 +31,9 @@ func (a *Agent) confirmPaused() {
 		return
 	}
 	for _, id := range paused {
-		if e := a.executions[id]; e != nil && !e.sessionLost {
+		if e := a.executions[id]; e != nil && !e.status.sessionLost {
 			c.pending++
-			e.requestLeaseLocked(func(reply core.Reply) { e.handleConfirmation(c, reply) })
+			e.lease.requestLeaseLocked(func(reply core.Reply) { a.handleConfirmation(e, c, reply) })
 		}
 	}
 	a.lease.confirming = c.pending > 0
@@ -41,9 +41,8 @@ func (a *Agent) confirmPaused() {
 
 // handleConfirmation kills an attempt that the leader has replaced or cancelled. The others resume
 // together after the last reply, because they may share a process.
-func (e *execution) handleConfirmation(c *confirmation, reply core.Reply) {
-	a := e.a
-	e.extend(reply)
+func (a *Agent) handleConfirmation(e *execution, c *confirmation, reply core.Reply) {
+	e.lease.extend(reply)
 	if reply.Err != nil {
 		a.Runner.KillExpired([]string{e.id})
 	}
@@ -80,10 +79,10 @@ func (a *Agent) logExpiry(expired []*execution) {
 	cause := fmt.Sprintf("its lease is ending, because %s %s has no contact with the mesh", a.kind(), a.Open.NodeName)
 	for _, e := range expired {
 		if e.assign.Pausable {
-			e.logWarning(fmt.Sprintf("this attempt is paused: %s. It is killed unless the mesh confirms it within %s, "+
+			e.log.logWarning(fmt.Sprintf("this attempt is paused: %s. It is killed unless the mesh confirms it within %s, "+
 				"and sooner if it holds a lock or a database connection", cause, pyexec.PauseLimit))
 		} else {
-			e.logWarning("this attempt is killed: " + cause)
+			e.log.logWarning("this attempt is killed: " + cause)
 		}
 	}
 }
@@ -92,7 +91,7 @@ func (a *Agent) logExpiry(expired []*execution) {
 func (a *Agent) logPause(resumed []*execution, outage time.Duration) {
 	text := fmt.Sprintf("this attempt was paused, and now continues: %s %s had no contact with the mesh for %s", a.kind(), a.Open.NodeName, outage.Round(time.Second))
 	for _, e := range resumed {
-		e.logWarning(text)
-		e.logRecentStall()
+		e.log.logWarning(text)
+		e.log.logRecentStall()
 	}
 }

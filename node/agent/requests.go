@@ -65,6 +65,12 @@ func (a *Agent) sendRequestLocked(r core.Request, done func(core.Reply)) {
 	a.flushRequestsLocked()
 }
 
+// lastRequestLocked returns the ID of the latest request. The caller must hold mu.
+func (a *Agent) lastRequestLocked() uint64 { return a.lastRequestID }
+
+// pendingRequestLocked returns a request, or nil if it has its response. The caller must hold mu.
+func (a *Agent) pendingRequestLocked(id uint64) *pendingRequest { return a.requests[id] }
+
 // flushRequestsLocked sends, in order, the queued requests that fit in the window. The caller must
 // hold mu.
 func (a *Agent) flushRequestsLocked() {

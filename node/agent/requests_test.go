@@ -130,7 +130,7 @@ func TestResultFileOutlivesTheProcess(t *testing.T) {
 	for deadline := time.Now().Add(10 * time.Second); e == nil; time.Sleep(time.Millisecond) {
 		r.mu.Lock()
 		if caller := r.callers["R:1:1"]; caller != nil {
-			e = caller.(*execution)
+			e = caller.(*host).execution
 		}
 		r.mu.Unlock()
 		if time.Now().After(deadline) {
@@ -142,7 +142,7 @@ func TestResultFileOutlivesTheProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	busy, done := make(chan struct{}), make(chan struct{})
-	e.effects.Do(func() { <-busy })
+	e.effects.queue.Do(func() { <-busy })
 	release := func() {
 		if err := os.Remove(path); err != nil {
 			t.Error(err)
@@ -150,7 +150,7 @@ func TestResultFileOutlivesTheProcess(t *testing.T) {
 	}
 	e.Result(protocol.Result{Value: &protocol.Value{Type: "file", Path: path}, Release: release})
 	e.Terminated()
-	e.effects.Do(func() { close(done) })
+	e.effects.queue.Do(func() { close(done) })
 	close(busy)
 	<-done
 	a.mu.Lock()
@@ -216,11 +216,11 @@ func TestStopWhileItemsWait(t *testing.T) {
 	a.mu.Lock()
 	e := a.executions["R:1:1"]
 	a.mu.Unlock()
-	if err := e.backlog.Acquire(t.Context(), maxBacklog); err != nil {
+	if err := e.writers.backlog.Acquire(t.Context(), maxBacklog); err != nil {
 		t.Fatal(err)
 	}
 	handled := make(chan struct{})
-	go e.StreamItem(0, protocol.StreamItem{Value: protocol.Inline([]byte("1"))}, func() { close(handled) })
+	go e.writers.StreamItem(0, protocol.StreamItem{Value: protocol.Inline([]byte("1"))}, func() { close(handled) })
 	a.Stop()
 	select {
 	case <-handled:
@@ -240,9 +240,9 @@ func TestRunWarningsAreLoggedOnce(t *testing.T) {
 	a.runs = map[string]*runCache{"R1": {}, "R2": {}}
 	a.mu.Unlock()
 	for _, run := range []string{"R1", "R1", "R2", "R1"} {
-		(&execution{a: a, run: run, assign: &wire.Assign{}}).WarnOnce("a")
+		newExecution(a, &wire.Assign{}, run).log.WarnOnce("a")
 	}
-	(&execution{a: a, run: "R1", assign: &wire.Assign{}}).WarnOnce("b")
+	newExecution(a, &wire.Assign{}, "R1").log.WarnOnce("b")
 	if got := strings.Join(logged.messages, " "); got != "R1:a R2:a R1:b" {
 		t.Error(got)
 	}

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/secret/vault"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec/protocol"
@@ -20,9 +19,10 @@ func executionWithSecrets(t *testing.T, secrets ...string) *execution {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &execution{ctx: t.Context(), scope: values.Scope{Vault: func() *vault.Vault { return v }}}
+	e := newIdleExecution(t)
+	e.a.vault.Store(v)
 	for _, secret := range secrets {
-		if _, err := e.scope.UseSecrets([]wire.Secret{{Name: "SECRET", Value: secret}}, nil); err != nil {
+		if _, err := e.values.scope.UseSecrets([]wire.Secret{{Name: "SECRET", Value: secret}}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -35,7 +35,7 @@ func TestErrorsWithSecrets(t *testing.T) {
 	e := executionWithSecrets(t, canary)
 	original := &protocol.Error{Type: "E", Message: "no " + canary, Pickled: base64.StdEncoding.EncodeToString([]byte(canary)),
 		Frames: []protocol.Frame{{File: "f.py", Line: 1, Name: "n", Code: `connect("` + canary + `")`}}}
-	got, err := e.result(e.ctx, protocol.Result{Error: original})
+	got, err := e.values.result(e.ctx, protocol.Result{Error: original})
 	want := state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Message: "no ***",
 		Frames: []state.Frame{{File: "f.py", Line: 1, Name: "n", Code: `connect("***")`}}}}
 	if diff := cmp.Diff(want, got); diff != "" || err != nil {
@@ -51,8 +51,8 @@ func TestMaskedFieldKeepsItsKey(t *testing.T) {
 	t.Parallel()
 	for _, key := range []string{"", "sorted"} {
 		v := protocol.Value{Type: "inline", Value: json.RawMessage(`["canary-7391"]`), Key: key}
-		plain, plainErr := executionWithSecrets(t).scope.StoreValue(t.Context(), &v)
-		masked, err := executionWithSecrets(t, `{"password":"canary-7391"}`).scope.StoreValue(t.Context(), &v)
+		plain, plainErr := executionWithSecrets(t).values.scope.StoreValue(t.Context(), &v)
+		masked, err := executionWithSecrets(t, `{"password":"canary-7391"}`).values.scope.StoreValue(t.Context(), &v)
 		if plainErr != nil || err != nil {
 			t.Fatal(plainErr, err)
 		}

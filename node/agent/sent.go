@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
@@ -62,41 +61,5 @@ func setSentCode(r *calls.SubmitStep, req protocol.SubmitRequest, code *state.Se
 		inherited := code.Program
 		r.Sent.Program = state.Value{Data: req.ProgramHeader, References: inherited.References, Holds: inherited.Holds}
 	}
-	return nil
-}
-
-// sentCode returns the code that the execution's calls may inherit, or nil if its code was not sent.
-func (e *execution) sentCode() *state.SentCode {
-	if e.assign.Sent == nil {
-		return nil
-	}
-	code := *e.assign.Sent
-	code.ID = e.assign.Code // a rerun may have newer packages than its step
-	return &code
-}
-
-// loadSentCode fetches the execution's sent code, if it has any, and adds it to the job.
-func (e *execution) loadSentCode(job *protocol.Job) error {
-	sent := e.assign.Sent
-	if sent == nil {
-		return nil
-	}
-	program, err := e.scope.LoadValue(e.ctx, &sent.Program)
-	if err != nil {
-		return fmt.Errorf("the code of the call: %w", err)
-	}
-	declared, _ := state.SentDeclaration(e.assign.Code)
-	var process processOptions
-	if declared.Process != nil {
-		if err := json.Unmarshal(declared.Process, &process); err != nil {
-			return fmt.Errorf("the options of the call: %w", err)
-		}
-	}
-	target := protocol.Target{Limits: process.Limits, Reuse: process.Reuse, Needs: map[string]float64{}}
-	for name, amount := range declared.Resources {
-		target.Needs[name] = float64(amount) / state.AmountUnit
-	}
-	job.Code = state.DeployedCode(e.assign.Code)
-	job.Sent = &protocol.SentCode{Program: program, Target: target, ProcessGroup: sent.ProcessGroup}
 	return nil
 }
