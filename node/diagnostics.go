@@ -33,7 +33,7 @@ func (n *Node) localDiagnostics(ctx context.Context) (d apitype.NodeDiagnostics)
 		d.NotReady = reason
 	}
 	if n.pool != nil {
-		d.ImportErrors, d.ImportWarnings = n.pool.ImportErrors(), n.modules.CurrentWarnings()
+		d.ImportErrors, d.ImportWarnings = n.pool.Catalog.ImportErrors(), n.modules.CurrentWarnings()
 	}
 	if m := n.retention.Load(); m != nil {
 		d.Collection = m.Collection(ctx)

@@ -104,7 +104,7 @@ func (c *ChangedDefaults) checkImports(cfg Config) error {
 	if err := pool.Start(ctx); err != nil {
 		return err
 	}
-	found, err := pool.Discover(ctx)
+	found, err := pool.Catalog.Discover(ctx)
 	for _, m := range found.Modules {
 		if strings.Contains(m.Error, "CallDuringImport") {
 			c.ImportCalls = append(c.ImportCalls, m.Name+": "+m.Error)

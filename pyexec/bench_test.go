@@ -147,8 +147,8 @@ print(n / (time.monotonic() - begin), (sum(os.times()[:4]) - sum(used[:4])) * 1e
 // bareForks returns the rate at which a standalone Python forks processes that do some work, and
 // the CPU time per process in microseconds.
 func (e *engine) bareForks(b *testing.B, concurrency int, work string) (rate, cost float64) {
-	cmd := exec.Command(e.pool.py.argv[0], "-c", bareScript, work, strconv.Itoa(concurrency))
-	cmd.Env = append(os.Environ(), e.pool.py.env...)
+	cmd := exec.Command(e.pool.codebases.own.py.argv[0], "-c", bareScript, work, strconv.Itoa(concurrency))
+	cmd.Env = append(os.Environ(), e.pool.codebases.own.py.env...)
 	out, err := cmd.Output()
 	if err != nil {
 		b.Fatal(err)
@@ -172,7 +172,7 @@ func BenchmarkDiscover(b *testing.B) {
 	}
 	e := newEngine(b, func(c *Config) { c.Path, c.Modules, c.Warm = []string{dir}, []string{"many"}, 0 })
 	for b.Loop() {
-		d, err := e.pool.Discover(context.Background())
+		d, err := e.pool.Catalog.Discover(context.Background())
 		if err != nil || len(d.Modules[0].Targets) != 1000 {
 			b.Fatal(err, d.Modules[0].Error)
 		}
@@ -227,7 +227,7 @@ func BenchmarkPandas(b *testing.B) {
 // cpuTimes returns the CPU time used by this process, and the CPU time used by the supervisor, its
 // fork servers and all executors that have exited.
 func (e *engine) cpuTimes() [2]time.Duration {
-	sup := e.pool.supervisor.PID()
+	sup := e.pool.supervision.supervisor.PID()
 	all := [2]time.Duration{processCPUTime(os.Getpid()), processCPUTime(sup)}
 	for _, pid := range forkServersOf(sup) {
 		all[1] += processCPUTime(pid)
@@ -254,11 +254,11 @@ func processCPUTime(pid int) time.Duration {
 func (e *engine) waitIdle(n int) {
 	for {
 		e.pool.mu.Lock()
-		idle := len(e.pool.plainServers[0].idle)
-		for _, fs := range e.pool.recent {
+		idle := len(e.pool.servers.plainServers[0].idle)
+		for _, fs := range e.pool.servers.recent {
 			idle += len(fs.idle)
 		}
-		ok := idle >= n && e.pool.starting == 0
+		ok := idle >= n && e.pool.starter.starting == 0
 		e.pool.mu.Unlock()
 		if ok {
 			return

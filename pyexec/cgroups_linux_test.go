@@ -36,8 +36,8 @@ func TestCombinedMemoryLimit(t *testing.T) {
 
 func combinedMemoryLimit(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"limited"} })
-	if e.pool.code.generation == 0 { // the limits of targets are known after discovery
-		if _, err := e.pool.Discover(t.Context()); err != nil {
+	if e.pool.codebases.own.code.generation == 0 { // the limits of targets are known after discovery
+		if _, err := e.pool.Catalog.Discover(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -60,7 +60,7 @@ func combinedMemoryLimit(t *testing.T, setMode func(*Config)) {
 
 // groups returns the cgroups of the engine's executors.
 func (e *engine) groups() []string {
-	dirs, err := filepath.Glob(filepath.Join(e.pool.groups.Dir, "coflux-executor-"+strings.ReplaceAll(e.pool.cfg.BootID, "/", "-")+"-*"))
+	dirs, err := filepath.Glob(filepath.Join(e.pool.cgroups.groups.Dir, "coflux-executor-"+strings.ReplaceAll(e.pool.cfg.BootID, "/", "-")+"-*"))
 	if err != nil {
 		e.t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ func TestDeployedCodeIsImportedBeforeItServes(t *testing.T) {
 			files[module+".py"] = "with open(__file__ + '.imports', 'a') as file:\n    file.write('x')\n" + trivialTask
 		}
 		dir := source(t, files)
-		if _, err := e.pool.Load(context.Background(), Code{Name: name, Dir: dir, Path: []string{dir}, Modules: modules}); err != nil {
+		if _, err := e.pool.Catalog.Load(context.Background(), Code{Name: name, Dir: dir, Path: []string{dir}, Modules: modules}); err != nil {
 			t.Fatal(err)
 		}
 		for _, module := range modules {

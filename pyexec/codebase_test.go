@@ -35,11 +35,11 @@ def version(gate=None):
 		setMode(c)
 		c.Path, c.Modules = []string{localDir}, []string{"shop"}
 	})
-	if _, err := e.pool.Discover(context.Background()); err != nil {
+	if _, err := e.pool.Catalog.Discover(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	load := func(name, dir string) error {
-		_, err := e.pool.Load(context.Background(), Code{Name: name, Dir: dir, Path: []string{dir}, Modules: []string{"shop"}})
+		_, err := e.pool.Catalog.Load(context.Background(), Code{Name: name, Dir: dir, Path: []string{dir}, Modules: []string{"shop"}})
 		return err
 	}
 	for _, name := range []string{"one", "two"} {
@@ -60,7 +60,7 @@ def version(gate=None):
 		check("two", "two, data two")
 		check("", "local")
 	}
-	if e.pool.Unload("one") {
+	if e.pool.Catalog.Unload("one") {
 		t.Error("code was unloaded while in use")
 	}
 	if err := os.WriteFile(gate, nil, 0o600); err != nil {
@@ -69,7 +69,7 @@ def version(gate=None):
 	if slow.wait(t); string(slow.value) != `"one, data one"` {
 		t.Errorf("the slow execution returned %s (%s)", slow.value, slow.summary())
 	}
-	if !e.pool.Unload("one") {
+	if !e.pool.Catalog.Unload("one") {
 		t.Error("unused code was not unloaded")
 	}
 	check("two", "two, data two")
@@ -90,10 +90,10 @@ def version(gate=None):
 	}
 	e.pool.mu.Lock()
 	defer e.pool.mu.Unlock()
-	if len(e.pool.deployed) != 1 || len(e.pool.plainServers) != 2 {
-		t.Errorf("%d deployed and %d plain fork servers are left", len(e.pool.deployed), len(e.pool.plainServers))
+	if len(e.pool.codebases.deployed) != 1 || len(e.pool.servers.plainServers) != 2 {
+		t.Errorf("%d deployed and %d plain fork servers are left", len(e.pool.codebases.deployed), len(e.pool.servers.plainServers))
 	}
-	if snapshots, _ := filepath.Glob(filepath.Join(e.pool.code.dir, "*")); len(snapshots) != 2 {
+	if snapshots, _ := filepath.Glob(filepath.Join(e.pool.codebases.own.code.dir, "*")); len(snapshots) != 2 {
 		t.Errorf("%d snapshots are left, want one for each served codebase", len(snapshots))
 	}
 }
@@ -118,7 +118,7 @@ def version():
 	for _, mode := range supportedModes("fork", "spawn") {
 		e := newEngine(t, func(c *Config) { c.Executor, c.Modules = mode, nil })
 		for _, name := range []string{"one", "two"} {
-			discovery, err := e.pool.Load(context.Background(), Code{Name: name, Dir: dir, Path: []string{dir}, Modules: []string{"m"}})
+			discovery, err := e.pool.Catalog.Load(context.Background(), Code{Name: name, Dir: dir, Path: []string{dir}, Modules: []string{"m"}})
 			if err != nil {
 				t.Fatal(err)
 			}

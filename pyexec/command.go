@@ -23,7 +23,7 @@ func (p *Pool) RunCommand(ctx context.Context, dir string, env []string, argv ..
 	}
 	defer out.Close()
 	spec := supervisor.Spec{Argv: argv, Env: append(p.cfg.User.Environment(), env...), Dir: dir, Unlimited: true}
-	status, err := p.runProcess(ctx, spec, out, out)
+	status, err := p.supervision.runProcess(ctx, spec, out, out)
 	switch {
 	case errors.Is(err, supervisor.ErrExited), errors.Is(err, ErrStopped):
 		return nil, fmt.Errorf("%w: %w", ErrKilled, err)
@@ -38,19 +38,19 @@ func (p *Pool) RunCommand(ctx context.Context, dir string, env []string, argv ..
 }
 
 // runProcess runs a process that is no executor until it exits or ctx is done.
-func (p *Pool) runProcess(ctx context.Context, spec supervisor.Spec, stdout, stderr *pipes.Capture) (s supervisor.ExitStatus, err error) {
-	p.mu.Lock()
-	sup, state := p.supervisor, p.state
+func (sv *supervision) runProcess(ctx context.Context, spec supervisor.Spec, stdout, stderr *pipes.Capture) (s supervisor.ExitStatus, err error) {
+	sv.mu.Lock()
+	sup, state := sv.supervisor, sv.state
 	if state == stateRunning {
-		p.wg.Add(1)
-		defer p.wg.Done()
+		sv.wg.Add(1)
+		defer sv.wg.Done()
 	}
-	p.mu.Unlock()
+	sv.mu.Unlock()
 	if state != stateRunning {
 		return s, ErrStopped
 	}
 	exited := make(chan supervisor.ExitStatus, 1)
-	spec.Files, spec.HasJob = []*os.File{p.null, stdout.Writer, stderr.Writer}, true
+	spec.Files, spec.HasJob = []*os.File{sv.null, stdout.Writer, stderr.Writer}, true
 	proc, err := sup.Spawn(spec, func(s supervisor.ExitStatus) { exited <- s })
 	if err != nil {
 		return s, err

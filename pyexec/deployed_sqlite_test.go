@@ -33,7 +33,7 @@ func TestDeployedDatabasesCannotChange(t *testing.T) {
 		dir := source(t, map[string]string{"visits.py": databaseModule, project.LayoutFile: `{"annotations":2}`})
 		e := newEngine(t, mode)
 		code := Code{Name: "v1", Dir: dir, Path: []string{dir}, Modules: []string{"visits"}}
-		if _, err := e.pool.Load(t.Context(), code); err != nil {
+		if _, err := e.pool.Catalog.Load(t.Context(), code); err != nil {
 			t.Fatal(err)
 		}
 		job := func(code string) protocol.Job {

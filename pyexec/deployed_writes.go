@@ -8,7 +8,7 @@ func (x *execution) logDeployedWrites() {
 	if x.exec == nil || x.killed.Load() || x.job.Code == "" {
 		return
 	}
-	names := x.pool.writes.WrittenSince(x.codebase.py.dir, x.startedAt, x.job.Run)
+	names := x.pool.dirs.writes.WrittenSince(x.codebase.py.dir, x.startedAt, x.job.Run)
 	if len(names) == 0 {
 		return
 	}

@@ -34,7 +34,7 @@ def shell(command):
 func checkWriteWarning(t *testing.T, e *engine, dir string) func(target, argument, want string) {
 	write(t, filepath.Join(dir, "writer.py"), writerModule)
 	write(t, filepath.Join(dir, "data/seed.csv"), "")
-	if _, err := e.pool.Load(context.Background(), Code{Name: "v1", Dir: dir, Path: []string{dir}, Modules: []string{"writer"}}); err != nil {
+	if _, err := e.pool.Catalog.Load(context.Background(), Code{Name: "v1", Dir: dir, Path: []string{dir}, Modules: []string{"writer"}}); err != nil {
 		t.Fatal(err)
 	}
 	return func(target, argument, want string) {
@@ -57,8 +57,8 @@ func TestWritesBesideDeployedCodeAreReported(t *testing.T) {
 	check("append", filepath.Join(t.TempDir(), "elsewhere"), "")
 	check("shell", "cat data/seed.csv; touch temp; rm temp; mkdir -p __pycache__; touch __pycache__/a .lock", "")
 	check("shell", "mkdir -p target/run && cd target/run && touch a b c d", "wrote target/run/a, target/run/b, target/run/c and other files beside")
-	if !e.pool.Unload("v1") || e.pool.writes.NumWatched() > 0 {
-		t.Errorf("%d directories are still watched", e.pool.writes.NumWatched())
+	if !e.pool.Catalog.Unload("v1") || e.pool.dirs.writes.NumWatched() > 0 {
+		t.Errorf("%d directories are still watched", e.pool.dirs.writes.NumWatched())
 	}
 }
 

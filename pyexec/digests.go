@@ -11,15 +11,15 @@ import (
 
 // HashTargets imports deployed code again in temporary processes, and returns its targets with their
 // CodeHash. Ordinary imports omit it, because hashing reads everything that a function refers to.
-func (p *Pool) HashTargets(ctx context.Context, code string) (targets []protocol.Target, err error) {
-	p.mu.Lock()
-	c, err := p.codebaseOf(protocol.Job{Code: code})
-	p.mu.Unlock()
+func (cat *Catalog) HashTargets(ctx context.Context, code string) (targets []protocol.Target, err error) {
+	cat.mu.Lock()
+	c, err := cat.codebases.codebaseOf(protocol.Job{Code: code})
+	cat.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
 	for _, module := range c.modules {
-		imported := p.importWithEnv(ctx, c, module, p.currentEnv(ctx, c, module), "COFLUX_HASH_CODE=1")
+		imported := cat.importer.importWithEnv(ctx, c, module, cat.importer.currentEnv(ctx, c, module), "COFLUX_HASH_CODE=1")
 		if imported.snapshot != "" {
 			confine.RemoveTree(imported.snapshot)
 		}

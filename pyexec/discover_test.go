@@ -71,7 +71,7 @@ func TestDiscover(t *testing.T) {
 		c.Path, c.Warm = []string{dir}, 0
 		c.Modules = []string{"good", "missing", "syntax", "exits", "dies", "exits_zero", "pkg", "absent"}
 	})
-	d, err := e.pool.Discover(context.Background())
+	d, err := e.pool.Catalog.Discover(context.Background())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +123,7 @@ func TestDiscoverTimesOutEndlessImport(t *testing.T) {
 	e := newEngine(t, func(c *Config) {
 		c.Path, c.Warm, c.Modules, c.DiscoverTimeout = []string{dir}, 0, []string{"loops"}, 2*time.Second
 	})
-	d, err := e.pool.Discover(context.Background())
+	d, err := e.pool.Catalog.Discover(context.Background())
 	if err != nil || len(d.Modules) != 1 || d.Modules[0].Error != "the import did not finish within 2s" || len(d.Modules[0].Targets) > 0 {
 		t.Errorf("%+v, %v", d, err)
 	}
@@ -143,7 +143,7 @@ func (r *reloadingEngine) watch() {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		r.pool.Watch(ctx, func(d protocol.Discovery) { r.discoveries <- d })
+		r.pool.Watcher.Watch(ctx, func(d protocol.Discovery) { r.discoveries <- d })
 	}()
 	r.t.Cleanup(func() {
 		cancel()
@@ -171,9 +171,9 @@ func newReloadingEngineWithWatcher(t *testing.T, watcher func() (*fsnotify.Watch
 		}
 	})
 	if watcher != nil {
-		r.pool.newWatcher, r.pool.scanInterval = watcher, 100*time.Millisecond
+		r.pool.Watcher.newWatcher, r.pool.Watcher.scanInterval = watcher, 100*time.Millisecond
 	}
-	if _, err := r.pool.Discover(context.Background()); err != nil {
+	if _, err := r.pool.Catalog.Discover(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	r.watch()
@@ -210,7 +210,7 @@ func (r *reloadingEngine) wantResult(module, target, want string) {
 func (r *reloadingEngine) waitHealthy() {
 	r.t.Helper()
 	r.pool.mu.Lock()
-	before := r.pool.code.generation
+	before := r.pool.codebases.own.code.generation
 	r.pool.mu.Unlock()
 	r.waitForDiscovery("good code", func(d protocol.Discovery) bool {
 		for _, m := range d.Modules {
@@ -284,7 +284,7 @@ if __name__ == "__main__":
 		"broken.py":         "import no_such_module\n" + trivialTask,
 	})
 	e := newEngine(t, func(c *Config) { c.Path, c.Modules = []string{dir}, []string{"flow"} })
-	d, err := e.pool.Discover(context.Background())
+	d, err := e.pool.Catalog.Discover(context.Background())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -341,7 +341,7 @@ func TestCodeIsPinnedDuringExecution(t *testing.T) {
 	if e := old.res.Error; e == nil || len(e.Frames) != 1 || e.Frames[0].Code != "raise ValueError('old')" {
 		t.Errorf("the running execution: %+v", old.res.Error)
 	}
-	snapshots, err := os.ReadDir(r.pool.code.dir)
+	snapshots, err := os.ReadDir(r.pool.codebases.own.code.dir)
 	if err != nil || len(snapshots) != 2 {
 		t.Errorf("snapshots kept: %v %v, want one per module", snapshots, err)
 	}
@@ -357,7 +357,7 @@ func TestChangedWhileImported(t *testing.T) {
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = "spawn", []string{dir}, []string{"m"} })
 	discover := func(want int) {
 		t.Helper()
-		d, err := e.pool.Discover(context.Background())
+		d, err := e.pool.Catalog.Discover(context.Background())
 		if err != nil || d.Modules[0].Error != "" || d.Generation != want {
 			t.Errorf("generation %d, want %d: %v %v", d.Generation, want, err, d.Modules)
 		}
@@ -386,7 +386,7 @@ func TestSlowImports(t *testing.T) {
 	var log lockedBuffer
 	e := newEngine(t, func(c *Config) {
 		c.Path, c.Modules, c.Logger = []string{dir}, modules, hclog.New(&hclog.LoggerOptions{Output: &log})
-	}, func(p *Pool) { p.slowImport = 300 * time.Millisecond })
+	}, func(p *Pool) { p.importer.slowImport = 300 * time.Millisecond })
 	r := &reloadingEngine{t: t, dir: dir, discoveries: make(chan protocol.Discovery, 64), engine: e}
 	r.watch()
 	r.waitForDiscovery("the good module", func(d protocol.Discovery) bool {

@@ -9,7 +9,7 @@ import (
 
 // discoverer runs discoveries for Watch, one at a time. Only Watch's goroutine uses it.
 type discoverer struct {
-	pool    *Pool
+	catalog *Catalog
 	ctx     context.Context
 	reports chan discoveryReport
 	done    chan struct{}      // closed when the discovery ends; nil if none is running
@@ -23,8 +23,8 @@ type discoveryReport struct {
 	files     []string
 }
 
-func (p *Pool) newDiscoverer(ctx context.Context) *discoverer {
-	return &discoverer{pool: p, ctx: ctx, reports: make(chan discoveryReport)}
+func (sw *Watcher) newDiscoverer(ctx context.Context) *discoverer {
+	return &discoverer{catalog: sw.catalog, ctx: ctx, reports: make(chan discoveryReport)}
 }
 
 // start starts a discovery. If one is already running, it gets a grace period, so that modules with
@@ -32,7 +32,7 @@ func (p *Pool) newDiscoverer(ctx context.Context) *discoverer {
 func (d *discoverer) start() {
 	if d.done != nil {
 		if d.restart == nil {
-			d.restart = time.NewTimer(d.pool.slowImport)
+			d.restart = time.NewTimer(d.catalog.importer.slowImport)
 		}
 		return
 	}
@@ -41,7 +41,7 @@ func (d *discoverer) start() {
 	d.done, d.cancel = done, cancel
 	go func() {
 		defer close(done)
-		d.pool.discover(ctx, &d.pool.codebase, d.pool.modules, func(discovery protocol.Discovery, files []string) { // fails only if ctx is done
+		d.catalog.discover(ctx, d.catalog.codebases.own, d.catalog.codebases.own.modules, func(discovery protocol.Discovery, files []string) { // fails only if ctx is done
 			select {
 			case d.reports <- discoveryReport{discovery, files}:
 			case <-ctx.Done():

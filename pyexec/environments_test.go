@@ -48,8 +48,8 @@ func severalEnvironments(t *testing.T, setMode func(*Config)) {
 		c.Path, c.Modules = []string{dir}, []string{"shop", "stock", "plain"}
 		c.Environments = map[string]string{"shop": one, "stock": filepath.Join(two, "bin", "python")}
 	})
-	if len(e.pool.plainServers) != 3 {
-		t.Errorf("%d environments", len(e.pool.plainServers))
+	if len(e.pool.servers.plainServers) != 3 {
+		t.Errorf("%d environments", len(e.pool.servers.plainServers))
 	}
 	check := func(module, want string) {
 		t.Helper()
@@ -64,7 +64,7 @@ func severalEnvironments(t *testing.T, setMode func(*Config)) {
 		check("stock", two)
 		check("plain", "")
 		if phase == "before" {
-			d, err := e.pool.Discover(context.Background())
+			d, err := e.pool.Catalog.Discover(context.Background())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -82,7 +82,7 @@ func severalEnvironments(t *testing.T, setMode func(*Config)) {
 	// The executors of each fork server use its interpreter, including the idle ones.
 	e.pool.mu.Lock()
 	defer e.pool.mu.Unlock()
-	for _, fs := range append(append([]*forkServer{}, e.pool.plainServers...), e.pool.recent...) {
+	for _, fs := range append(append([]*forkServer{}, e.pool.servers.plainServers...), e.pool.servers.recent...) {
 		for _, x := range fs.idle {
 			exe, err := os.ReadFile("/proc/" + strconv.Itoa(x.proc.PID()) + "/cmdline")
 			if err == nil && !strings.HasPrefix(string(exe), fs.py.argv[0]+"\x00") {

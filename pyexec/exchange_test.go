@@ -352,7 +352,7 @@ func TestExchange(t *testing.T) {
 			if diff := cmp.Diff(strings.Split(strings.TrimSpace(string(want)), "\n"), orderLines(h.lines)); diff != "" {
 				t.Error(diff)
 			}
-			d, err := e.pool.Discover(context.Background())
+			d, err := e.pool.Catalog.Discover(context.Background())
 			if err != nil || len(d.Modules) != 1 || len(d.Modules[0].Targets) != 1 {
 				t.Errorf("discover: %+v %v", d, err)
 			}

@@ -19,7 +19,7 @@ type execution struct {
 
 	job  protocol.Job
 	host protocol.Caller
-	pool *Pool
+	pool *services
 	exec *executor // set before the job is written
 
 	limits   confine.Limits // the node's and the target's limits combined
@@ -165,7 +165,7 @@ func (x *execution) kill(fence bool) {
 		x.fenced.Store(true)
 	}
 	x.killed.Store(true)
-	e := x.pool.executorOf(x)
+	e := x.pool.table.executorOf(x)
 	switch suspension := x.suspension.Load(); {
 	case e == nil:
 	case fence:
@@ -207,7 +207,7 @@ func (x *execution) end(r protocol.Result) {
 	lost := !x.done && x.fenced.Load()
 	x.killed.Store(true)
 	x.mu.Unlock()
-	x.pool.removeExecution(x)
+	x.pool.dispatcher.removeExecution(x)
 	if lost {
 		x.host.Lost()
 		return

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -51,7 +50,7 @@ type process interface {
 // executor is one process with its pipes, or a guest. It runs at most one execution at a time, unless
 // it is shared by guests. mu guards the fields below it.
 type executor struct {
-	pool             *Pool
+	pool             *services
 	name             string // also names its directories
 	work             workdir.Dir
 	temp             workdir.Dir // for temporary files
@@ -87,32 +86,6 @@ type executor struct {
 	history       processHistory
 }
 
-// startExecutor starts a process, forking it if serverID identifies a fork server, and returns
-// before it is ready.
-func startExecutor(p *Pool, sp *supervisor.Client, seq uint64, fs *forkServer, serverID uint64) (*executor, error) {
-	name := fmt.Sprintf("x%d", seq)
-	work, err := p.dirs.Take(name)
-	if err != nil {
-		return nil, err
-	}
-	temp, err := p.temps.Take(name)
-	if err != nil {
-		p.dirs.Put(work)
-		return nil, err
-	}
-	e := &executor{
-		pool: p, name: name, work: work, temp: temp, valuesDir: filepath.Join(p.area.Dir, p.area.UnguessableName(name+"-values")), generation: p.generation(), server: fs,
-		readyCh: make(chan error, 1), exited: make(chan struct{}),
-	}
-	e.tryReuse = e.reuse
-	if err := e.launch(sp, serverID); err != nil {
-		p.dirs.Put(work)
-		p.temps.Put(temp)
-		return nil, err
-	}
-	return e, nil
-}
-
 func (e *executor) launch(sp *supervisor.Client, serverID uint64) error {
 	thirdParty := e.server.py.thirdParty
 	ps, err := pipes.New(thirdParty)
@@ -144,7 +117,7 @@ func (e *executor) launch(sp *supervisor.Client, serverID uint64) error {
 		e.out.BeforeRead = e.proto.Drain
 	}
 	started := make(chan struct{})
-	proc, err := sp.Spawn(e.spec(serverID, ps.ChildFiles(thirdParty, e.pool.null)), func(s supervisor.ExitStatus) {
+	proc, err := sp.Spawn(e.spec(serverID, ps.ChildFiles(thirdParty, e.pool.supervision.null)), func(s supervisor.ExitStatus) {
 		go func() {
 			stack.Grow()
 			<-started
@@ -176,11 +149,11 @@ func (e *executor) assign(x *execution) bool {
 		return false
 	}
 	e.lease(x, 0) // before it can be extended
-	if !e.pool.attach(x, e) {
+	if !e.pool.table.attach(x, e) {
 		e.kill()
 		return true
 	}
-	if e.pool.leaseExpired() {
+	if e.pool.supervision.leaseExpired() {
 		x.kill(true)
 		return true
 	}
@@ -440,20 +413,20 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 	if !ready {
 		e.signalReady(startError(s, tail))
 	}
-	e.pool.onExit(e, s)
+	e.pool.dispatcher.onExit(e, s)
 	if guests != nil {
 		guests.onExit(s, read)
 	} else if jobUnread { // the process exited between two calls
 		x.mu.Lock()
 		x.stopTimer()
 		x.mu.Unlock()
-		e.pool.requeue(x, protocol.Result{})
+		e.pool.dispatcher.requeue(x, protocol.Result{})
 	} else if x != nil {
 		x.logLeftRunning(s.Leftovers)
 		x.logIfNotUnwound(s)
 		x.recordExitUsage(s)
 		if r := x.outcome(s); x.restartBatch(r) {
-			e.pool.requeue(x, r)
+			e.pool.dispatcher.requeue(x, r)
 		} else {
 			x.end(r)
 		}
@@ -498,8 +471,8 @@ func (e *executor) releaseDirs(s supervisor.ExitStatus) {
 		confine.RemoveTree(e.temp.Path)
 		return
 	}
-	e.pool.dirs.Put(e.work)
-	e.pool.temps.Put(e.temp)
+	e.pool.dirs.work.Put(e.work)
+	e.pool.dirs.temps.Put(e.temp)
 }
 
 // spec returns the specification for starting the process. Third-party adapters get the temporary
@@ -507,7 +480,7 @@ func (e *executor) releaseDirs(s supervisor.ExitStatus) {
 // imported in the node's environment.
 func (e *executor) spec(serverID uint64, files []*os.File) supervisor.Spec {
 	py := e.server.py
-	s := supervisor.Spec{Argv: py.command("execute"), Env: e.pool.environment(py), Dir: py.dir, Files: files, ForkServerID: serverID, OnChildOOM: e.onChildOOM, OnPause: e.onPause}
+	s := supervisor.Spec{Argv: py.command("execute"), Env: e.pool.supervision.environment(py), Dir: py.dir, Files: files, ForkServerID: serverID, OnChildOOM: e.onChildOOM, OnPause: e.onPause}
 	if py.thirdParty {
 		s.Env = append(slices.Clone(s.Env), "TMPDIR="+e.temp.Path)
 	}

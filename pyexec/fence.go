@@ -22,14 +22,14 @@ const fenceTimeout = 2 * time.Second
 // is called.
 func (p *Pool) KillAll() {
 	p.mu.Lock()
-	if p.state != stateRunning {
+	if p.supervision.state != stateRunning {
 		p.mu.Unlock()
 		return
 	}
-	p.state = stateFenced
-	sup := p.supervisor
+	p.supervision.state = stateFenced
+	sup := p.supervision.supervisor
 	p.mu.Unlock()
-	p.markAllLost()
+	p.table.markAllLost()
 	sup.KillAll()
 	p.wg.Go(func() {
 		timeout := time.NewTimer(fenceTimeout)
@@ -44,23 +44,6 @@ func (p *Pool) KillAll() {
 	})
 }
 
-// markAllLost marks every execution as lost before processes are killed, and finalizes the
-// executions that never started.
-func (p *Pool) markAllLost() {
-	p.mu.Lock()
-	for _, x := range p.executions {
-		x.fenced.Store(true)
-		x.killed.Store(true)
-	}
-	lost := p.dropWaiting()
-	p.wg.Add(1)
-	p.mu.Unlock()
-	go func() {
-		defer p.wg.Done()
-		endLost(lost)
-	}()
-}
-
 // endLost ends executions that never started. Methods of the pool run it in a goroutine, because
 // they must not call back into a host.
 func endLost(executions []*execution) {
@@ -70,31 +53,11 @@ func endLost(executions []*execution) {
 	}
 }
 
-// dropWaiting empties the queue and returns its executions. p.mu must be held.
-func (p *Pool) dropWaiting() []*execution {
-	lost := p.waiting
-	p.waiting = nil
-	return lost
-}
-
-// fenceLocked fences the pool if its supervisor has exited on its own, and returns the executions
-// that never started. p.mu must be held.
-func (p *Pool) fenceLocked(sup *supervisor.Client) []*execution {
-	if p.supervisor != sup || p.state == stateStopped {
-		return nil
-	}
-	if p.state == stateRunning {
-		p.state = stateFenced
-		p.log.Warn("the supervisor exited, which ended all executions")
-	}
-	return p.dropWaiting()
-}
-
 // Revive returns a fenced pool to service. It starts a new supervisor, so AliveUntil must be called
 // again.
 func (p *Pool) Revive(ctx context.Context) error {
 	p.mu.Lock()
-	sup, state := p.supervisor, p.state
+	sup, state := p.supervision.supervisor, p.supervision.state
 	p.mu.Unlock()
 	if state == stateRunning {
 		return nil
@@ -118,8 +81,8 @@ func (p *Pool) Revive(ctx context.Context) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.state != stateFenced || p.supervisor != sup {
-		revived := p.state == stateRunning // by another call
+	if p.supervision.state != stateFenced || p.supervision.supervisor != sup {
+		revived := p.supervision.state == stateRunning // by another call
 		newSup.Quit()
 		<-newSup.Exited()
 		if revived {
@@ -143,20 +106,20 @@ func (p *Pool) expire(executionIDs []string, mayPause bool) {
 	var pausable []process
 	running := map[*execution]*executor{}
 	p.mu.Lock()
-	sup := p.supervisor
+	sup := p.supervision.supervisor
 	for _, id := range executionIDs {
-		x := p.executions[id]
+		x := p.table.executions[id]
 		if x == nil {
 			continue
 		}
-		e := p.running[x]
+		e := p.table.running[x]
 		if e != nil && mayPause && x.job.Pausable {
 			pausable = append(pausable, e.owner().proc)
 			continue
 		}
 		x.fenced.Store(true)
 		x.killed.Store(true)
-		if p.dequeue(x) {
+		if p.table.dequeue(x) {
 			queued = append(queued, x)
 		} else if e != nil {
 			running[x] = e

@@ -2,8 +2,11 @@ package pyexec
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/protocol"
@@ -86,12 +89,33 @@ func newPlainServer(py *python) *forkServer {
 	return fs
 }
 
+// forkServers starts and stops the fork servers, and selects one for each execution.
+type forkServers struct {
+	*common
+	table       *executionTable
+	supervision *supervision
+	codebases   *codebases
+	shared      *sharedProcesses
+	reuse       *reusePool
+	dispatcher  interface{ reassign() }
+
+	// mu guards these fields.
+	plainServers  []*forkServer             // one for each interpreter
+	byKey         map[serverKey]*forkServer // those of modules
+	recent        []*forkServer             // byKey, or their parts, most recently used first
+	plainDeferred bool                      // see Pool.DeferPlainServers
+	serverChange  *sync.Cond                // a fork server changed state, or the pool stopped
+
+	// preloadTimeout is how long a fork server may take to import a module. Tests override it.
+	preloadTimeout time.Duration
+}
+
 // moduleServer returns the fork server for an execution's module, in any state, or nil. It adds
-// one if the execution is the first with its environment. p.mu must be held.
-func (p *Pool) moduleServer(x *execution) *forkServer {
-	fs := p.forkServers[serverKey{x.snapshot, x.envKey}]
+// one if the execution is the first with its environment. mu must be held.
+func (ss *forkServers) moduleServer(x *execution) *forkServer {
+	fs := ss.byKey[serverKey{x.snapshot, x.envKey}]
 	if code := &x.codebase.code; fs == nil && x.snapshot != "" && code.serves(x.job.Module, x.snapshot) {
-		fs = p.addServer(x.codebase, code.byModule[x.job.Module], x.env)
+		fs = ss.addServer(x.codebase, code.byModule[x.job.Module], x.env)
 	}
 	if fs != nil && fs.parts != nil {
 		return fs.parts[x.job.Module]
@@ -99,23 +123,23 @@ func (p *Pool) moduleServer(x *execution) *forkServer {
 	return fs
 }
 
-// selectServer selects the fork server that provides an execution's executor. p.mu must be held.
-func (p *Pool) selectServer(x *execution) *forkServer {
+// selectServer selects the fork server that provides an execution's executor. mu must be held.
+func (ss *forkServers) selectServer(x *execution) *forkServer {
 	if x.job.Sent != nil {
-		return p.plainServerOf(x.codebase.py)
+		return ss.plainServerOf(x.codebase.py)
 	}
-	fs := p.moduleServer(x)
+	fs := ss.moduleServer(x)
 	if fs == nil {
-		return p.plainServerOf(x.codebase.pythonOf(cmp.Or(x.codebase.code.byModule[x.job.Module], x.job.Module)))
+		return ss.plainServerOf(x.codebase.pythonOf(cmp.Or(x.codebase.code.byModule[x.job.Module], x.job.Module)))
 	}
 	if len(x.job.Environment) > 0 { // these variables must be set before the import
-		return p.plainServerOf(fs.py)
+		return ss.plainServerOf(fs.py)
 	}
-	p.markUsed(fs)
+	ss.markUsed(fs)
 	if fs.state == serverUp || len(fs.idle) > 0 || fs.isComingUp() {
 		return fs
 	}
-	return p.plainServerOf(fs.py)
+	return ss.plainServerOf(fs.py)
 }
 
 // isComingUp reports whether executions should wait for the fork server, instead of each importing
@@ -124,56 +148,44 @@ func (fs *forkServer) isComingUp() bool {
 	return fs.state == serverStarting && fs.failures <= 1 || fs.state == serverDown && fs.failures <= 1 && fs.importError == ""
 }
 
-// markUsed marks a module as most recently used, and starts its fork server if it is cold. p.mu
+// markUsed marks a module as most recently used, and starts its fork server if it is cold. mu
 // must be held.
-func (p *Pool) markUsed(fs *forkServer) {
-	if p.recent[0] != fs {
-		p.recent = slices.DeleteFunc(p.recent, func(o *forkServer) bool { return o == fs })
-		p.recent = slices.Insert(p.recent, 0, fs)
+func (ss *forkServers) markUsed(fs *forkServer) {
+	if ss.recent[0] != fs {
+		ss.recent = slices.DeleteFunc(ss.recent, func(o *forkServer) bool { return o == fs })
+		ss.recent = slices.Insert(ss.recent, 0, fs)
 	}
 	if fs.state != serverCold {
 		return
 	}
-	p.startServer(fs)
+	ss.startServer(fs)
 	live := 0
-	for _, o := range p.recent {
+	for _, o := range ss.recent {
 		if o.state < serverDown {
 			continue
 		}
 		isAwaited := func(x *execution) bool { return x.server == o }
-		if live++; live > maxForkServers && !slices.ContainsFunc(p.waiting, isAwaited) {
-			p.stopServer(o, serverCold)
+		if live++; live > maxForkServers && !slices.ContainsFunc(ss.table.waiting, isAwaited) {
+			ss.stopServer(o, serverCold)
 		}
 	}
 }
 
-// reassign reselects the fork server of every waiting execution after a fork server has changed.
-// p.mu must be held.
-func (p *Pool) reassign() {
-	p.serverChange.Broadcast()
-	for _, x := range p.waiting {
-		x.server = p.selectServer(x)
-	}
-	p.match()
-	p.trimPlain()
-	p.refill()
-}
-
-// trimPlain kills the idle executors of plain fork servers that are no longer needed. p.mu must be
+// trimPlain kills the idle executors of plain fork servers that are no longer needed. mu must be
 // held.
-func (p *Pool) trimPlain() {
-	for _, fs := range p.plainServers {
-		if !p.plainServerNeeded(fs) {
-			p.killIdle(fs)
+func (ss *forkServers) trimPlain() {
+	for _, fs := range ss.plainServers {
+		if !ss.plainServerNeeded(fs) {
+			ss.killIdle(fs)
 		}
 	}
 }
 
-// plainServerNeeded reports whether executions may arrive whose module has no fork server. p.mu
+// plainServerNeeded reports whether executions may arrive whose module has no fork server. mu
 // must be held.
-func (p *Pool) plainServerNeeded(plain *forkServer) bool {
+func (ss *forkServers) plainServerNeeded(plain *forkServer) bool {
 	hasModuleServer := false
-	for _, fs := range p.recent {
+	for _, fs := range ss.recent {
 		if fs.py != plain.py {
 			continue
 		}
@@ -182,28 +194,8 @@ func (p *Pool) plainServerNeeded(plain *forkServer) bool {
 			return true
 		}
 	}
-	servesOwnCode := !plain.deployed && (len(p.modules) > 0 || len(p.deployed) == 0)
+	servesOwnCode := !plain.deployed && (len(ss.codebases.own.modules) > 0 || len(ss.codebases.deployed) == 0)
 	return !hasModuleServer && servesOwnCode
-}
-
-// warmCount returns the number of executors to keep ready for a fork server. p.mu must be held.
-func (p *Pool) warmCount(fs *forkServer) int {
-	if p.paused || p.warmDeferred {
-		return 0
-	}
-	if fs.snapshot != "" {
-		if fs.state != serverUp {
-			return 0
-		}
-		if slices.Index(p.recent, fs) < hotModules {
-			return p.cfg.Warm
-		}
-		return min(1, p.cfg.Warm)
-	}
-	if fs.state != serverCold && p.plainServerNeeded(fs) {
-		return p.cfg.Warm
-	}
-	return 0
 }
 
 // canStart reports whether executors can be created now. The pool's mu must be held.
@@ -215,36 +207,36 @@ func (fs *forkServer) canStart() bool {
 }
 
 // syncServers reconciles the fork servers with the code being served. Running executors of replaced
-// code are children of the supervisor and run to completion. p.mu must be held.
-func (p *Pool) syncServers() {
+// code are children of the supervisor and run to completion. mu must be held.
+func (ss *forkServers) syncServers() {
 	current := map[*forkServer]bool{}
-	for _, c := range p.codebases() {
+	for _, c := range ss.codebases.all() {
 		for _, name := range slices.Sorted(maps.Keys(c.code.good)) {
 			if env := c.envs[name]; env.err == "" {
-				current[p.addServer(c, name, env.ImportEnv)] = true
+				current[ss.addServer(c, name, env.ImportEnv)] = true
 			}
 		}
 	}
-	for key, fs := range p.forkServers {
+	for key, fs := range ss.byKey {
 		if !current[fs] { // one with another environment is added again if an execution needs it
-			delete(p.forkServers, key)
-			p.closeServer(fs)
+			delete(ss.byKey, key)
+			ss.closeServer(fs)
 		}
 	}
-	p.dropReusable(func(e *executor) bool { return !p.isCurrent(e.history.kind) })
-	p.startRecent()
-	p.reassign()
+	ss.reuse.dropReusable(func(e *executor) bool { return !ss.codebases.isCurrent(e.history.kind) })
+	ss.startRecent()
+	ss.dispatcher.reassign()
 }
 
 // addServer returns the fork server that imports a configured module with an environment, and adds
-// it if necessary. It returns nil if the module needs none. p.mu must be held.
-func (p *Pool) addServer(c *codebase, name string, env ImportEnv) *forkServer {
+// it if necessary. It returns nil if the module needs none. mu must be held.
+func (ss *forkServers) addServer(c *codebase, name string, env ImportEnv) *forkServer {
 	code, py := c.code.good[name], c.pythonOf(name)
 	if !py.fork || len(code.targets) == 0 {
 		return nil
 	}
 	key := serverKey{code.snapshot, env.key()}
-	if fs := p.forkServers[key]; fs != nil {
+	if fs := ss.byKey[key]; fs != nil {
 		return fs
 	}
 	fs := &forkServer{py: py, snapshot: code.snapshot, env: env, name: name, modules: modulesToImport(name, code.targets), state: serverCold}
@@ -252,45 +244,45 @@ func (p *Pool) addServer(c *codebase, name string, env ImportEnv) *forkServer {
 		return !slices.ContainsFunc(code.targets, func(t protocol.Target) bool { return t.Module == module })
 	})
 	fs.groupModules = groupModules(code.targets)
-	p.forkServers[key] = fs
-	p.recent = append(p.recent, fs)
+	ss.byKey[key] = fs
+	ss.recent = append(ss.recent, fs)
 	return fs
 }
 
-// startRecent starts the cold fork servers among the most recently used. p.mu must be held.
-func (p *Pool) startRecent() {
-	for i, fs := range slices.Clone(p.recent) {
+// startRecent starts the cold fork servers among the most recently used. mu must be held.
+func (ss *forkServers) startRecent() {
+	for i, fs := range slices.Clone(ss.recent) {
 		if fs.state == serverCold && i < maxForkServers {
-			p.startServer(fs)
+			ss.startServer(fs)
 		}
 	}
 }
 
-// closeServer stops a fork server and its parts permanently. p.mu must be held.
-func (p *Pool) closeServer(fs *forkServer) {
+// closeServer stops a fork server and its parts permanently. mu must be held.
+func (ss *forkServers) closeServer(fs *forkServer) {
 	fs.closed = true
-	p.stopServer(fs, serverOff)
-	p.recent = slices.DeleteFunc(p.recent, func(o *forkServer) bool { return o == fs })
+	ss.stopServer(fs, serverOff)
+	ss.recent = slices.DeleteFunc(ss.recent, func(o *forkServer) bool { return o == fs })
 	for _, part := range fs.parts {
-		p.closeServer(part)
+		ss.closeServer(part)
 	}
 }
 
 // markUnforkable stops a fork server that cannot be forked after its imports. If it imported
 // several modules, each gets its own fork server, so that only the offending modules are slow. The
-// modules of a process group stay together, because one setup imports all of them. p.mu must be held.
-func (p *Pool) markUnforkable(fs *forkServer, reason string) {
+// modules of a process group stay together, because one setup imports all of them. mu must be held.
+func (ss *forkServers) markUnforkable(fs *forkServer, reason string) {
 	if len(fs.modules) == 1 || len(fs.groupModules) == len(fs.targetModules) {
-		p.warnNoServer(fs, reason)
+		ss.warnNoServer(fs, reason)
 		fs.unforkableReason, fs.importError = reason, ""
-		p.stopServer(fs, serverOff)
+		ss.stopServer(fs, serverOff)
 	} else {
-		p.closeServer(fs)
+		ss.closeServer(fs)
 		fs.parts = map[string]*forkServer{}
 		group := &forkServer{py: fs.py, snapshot: fs.snapshot, env: fs.env, name: fs.name, state: serverCold,
 			modules: fs.groupModules, targetModules: fs.groupModules, groupModules: fs.groupModules}
 		if len(group.modules) > 0 {
-			p.recent = slices.Insert(p.recent, 0, group)
+			ss.recent = slices.Insert(ss.recent, 0, group)
 		}
 		for _, name := range fs.targetModules {
 			if slices.Contains(group.modules, name) {
@@ -298,22 +290,22 @@ func (p *Pool) markUnforkable(fs *forkServer, reason string) {
 				continue
 			}
 			fs.parts[name] = &forkServer{py: fs.py, snapshot: fs.snapshot, env: fs.env, name: name, modules: []string{name}, state: serverCold}
-			p.recent = append(p.recent, fs.parts[name])
+			ss.recent = append(ss.recent, fs.parts[name])
 		}
-		p.startRecent()
+		ss.startRecent()
 	}
-	p.reassign()
+	ss.dispatcher.reassign()
 }
 
 // restartServer replaces the process of a fork server, if it has one, and kills its idle executors.
-// p.mu must be held.
-func (p *Pool) restartServer(fs *forkServer) {
+// mu must be held.
+func (ss *forkServers) restartServer(fs *forkServer) {
 	if fs.state == serverOff || fs.state == serverCold {
-		p.killIdle(fs)
+		ss.killIdle(fs)
 		return
 	}
-	p.stopServer(fs, serverDown)
-	p.startServer(fs)
+	ss.stopServer(fs, serverDown)
+	ss.startServer(fs)
 }
 
 // modulesToImport returns the modules to import for the targets of a configured module. That module
@@ -328,10 +320,10 @@ func modulesToImport(name string, targets []protocol.Target) []string {
 	return names
 }
 
-// startServer starts the process of a fork server. p.mu must be held.
-func (p *Pool) startServer(fs *forkServer) {
+// startServer starts the process of a fork server. mu must be held.
+func (ss *forkServers) startServer(fs *forkServer) {
 	fs.stopTimer()
-	if p.state != stateRunning {
+	if ss.supervision.state != stateRunning {
 		return
 	}
 	fs.state, fs.hung = serverStarting, false
@@ -339,114 +331,114 @@ func (p *Pool) startServer(fs *forkServer) {
 	if fs.snapshot != "" {
 		args = append(append(args, fs.snapshot), fs.modules...)
 	}
-	sup := p.supervisor
+	sup := ss.supervision.supervisor
 	var id uint64
-	id, err := sup.StartForkServer(fs.py.command(args...), append(fs.env.list(), p.environment(fs.py)...), fs.py.dir, func(event supervisor.ForkServerEvent, text string) {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if p.supervisor == sup && fs.id == id {
+	id, err := sup.StartForkServer(fs.py.command(args...), append(fs.env.list(), ss.supervision.environment(fs.py)...), fs.py.dir, func(event supervisor.ForkServerEvent, text string) {
+		ss.mu.Lock()
+		defer ss.mu.Unlock()
+		if ss.supervision.supervisor == sup && fs.id == id {
 			if event != supervisor.ForkServerReady {
-				text = p.redact(fs.env, text)
+				text = ss.redact(fs.env, text)
 			}
-			p.onServerEvent(fs, event, text)
+			ss.onServerEvent(fs, event, text)
 		}
 	})
 	if err != nil {
-		p.serverEnded(fs, err.Error())
+		ss.serverEnded(fs, err.Error())
 		return
 	}
 	fs.id = id
 	timeout := readyTimeout
 	if fs.snapshot != "" {
-		timeout = p.preloadTimeout
+		timeout = ss.preloadTimeout
 	}
 	fs.timer = time.AfterFunc(timeout, func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if p.supervisor == sup && fs.id == id && fs.state == serverStarting {
+		ss.mu.Lock()
+		defer ss.mu.Unlock()
+		if ss.supervision.supervisor == sup && fs.id == id && fs.state == serverStarting {
 			fs.hung = true
 			sup.KillForkServer(id)
 		}
 	})
 }
 
-// onServerEvent handles a fork server event from the supervisor. p.mu must be held.
-func (p *Pool) onServerEvent(fs *forkServer, event supervisor.ForkServerEvent, text string) {
+// onServerEvent handles a fork server event from the supervisor. mu must be held.
+func (ss *forkServers) onServerEvent(fs *forkServer, event supervisor.ForkServerEvent, text string) {
 	switch event {
 	case supervisor.ForkServerReady:
 		fs.stopTimer()
 		fs.state, fs.backoff, fs.warned, fs.importError = serverUp, 0, false, ""
 		fs.files.reset(text)
-		p.reassign()
+		ss.dispatcher.reassign()
 	case supervisor.ForkServerRefused:
 		if fs.snapshot != "" {
-			p.markUnforkable(fs, text)
+			ss.markUnforkable(fs, text)
 			return
 		}
-		p.supervisor.DropForkServer(fs.id)
-		p.serverEnded(fs, text)
+		ss.supervision.supervisor.DropForkServer(fs.id)
+		ss.serverEnded(fs, text)
 	case supervisor.ForkServerEnded:
-		p.serverEnded(fs, text)
+		ss.serverEnded(fs, text)
 	}
 }
 
-// serverEnded restarts a fork server after a backoff. p.mu must be held.
-func (p *Pool) serverEnded(fs *forkServer, reason string) {
+// serverEnded restarts a fork server after a backoff. mu must be held.
+func (ss *forkServers) serverEnded(fs *forkServer, reason string) {
 	fs.stopTimer()
 	fs.id = 0
 	fs.failures++
-	if p.state != stateRunning {
+	if ss.supervision.state != stateRunning {
 		return
 	}
 	if fs.hung && fs.snapshot != "" {
-		p.markUnforkable(fs, "it was not imported within "+p.preloadTimeout.String())
+		ss.markUnforkable(fs, "it was not imported within "+ss.preloadTimeout.String())
 		return
 	}
 	if fs.state == serverStarting && fs.snapshot != "" {
 		fs.importError = reason
 	}
 	if fs.failures > 1 || !reportsSIGTERM(reason) {
-		p.warnNoServer(fs, reason)
+		ss.warnNoServer(fs, reason)
 	}
 	fs.state = serverDown
 	fs.backoff = min(max(serverBackoff, 2*fs.backoff), serverBackoffMax)
 	fs.timer = time.AfterFunc(fs.backoff, func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if fs.state == serverDown && p.state == stateRunning {
-			p.startServer(fs)
+		ss.mu.Lock()
+		defer ss.mu.Unlock()
+		if fs.state == serverDown && ss.supervision.state == stateRunning {
+			ss.startServer(fs)
 		}
 	})
-	p.reassign()
+	ss.dispatcher.reassign()
 }
 
 // warnNoServer logs why executors are not forked. It logs only once per outage of the fork server.
-func (p *Pool) warnNoServer(fs *forkServer, reason string) {
+func (ss *forkServers) warnNoServer(fs *forkServer, reason string) {
 	if fs.warned {
 		return
 	}
 	fs.warned = true
 	if fs.snapshot == "" {
-		p.log.Warn("no fork server is available, so executors are spawned individually; will retry", "reason", reason)
+		ss.log.Warn("no fork server is available, so executors are spawned individually; will retry", "reason", reason)
 		return
 	}
-	p.log.Warn("cannot fork executions from a process that has imported this module, so each execution imports it again, which is slower", "module", fs.name, "reason", reason)
+	ss.log.Warn("cannot fork executions from a process that has imported this module, so each execution imports it again, which is slower", "module", fs.name, "reason", reason)
 }
 
-// stopServer stops a fork server and its idle executors. p.mu must be held.
-func (p *Pool) stopServer(fs *forkServer, state forkServerState) {
+// stopServer stops a fork server and its idle executors. mu must be held.
+func (ss *forkServers) stopServer(fs *forkServer, state forkServerState) {
 	fs.stopTimer()
 	fs.state = state
-	p.serverChange.Broadcast()
+	ss.serverChange.Broadcast()
 	if fs.id != 0 {
-		p.supervisor.DropForkServer(fs.id)
+		ss.supervision.supervisor.DropForkServer(fs.id)
 		fs.id = 0
 	}
-	p.killIdle(fs)
+	ss.killIdle(fs)
 }
 
-// killIdle kills the idle executors of a fork server. p.mu must be held.
-func (p *Pool) killIdle(fs *forkServer) {
+// killIdle kills the idle executors of a fork server. mu must be held.
+func (ss *forkServers) killIdle(fs *forkServer) {
 	idle := fs.idle
 	fs.idle = nil
 	for _, e := range idle {
@@ -461,32 +453,101 @@ func (fs *forkServer) stopTimer() {
 	}
 }
 
-// startServers restarts the fork servers under a new supervisor. p.mu must be held.
-func (p *Pool) startServers() {
-	p.reusable, p.shared = nil, nil
-	for _, fs := range append(slices.Clone(p.plainServers), p.recent...) {
+// startServers restarts the fork servers under a new supervisor. mu must be held.
+func (ss *forkServers) startServers() {
+	ss.reuse.reusable, ss.shared.processes = nil, nil
+	for _, fs := range append(slices.Clone(ss.plainServers), ss.recent...) {
 		fs.idle = nil // they ended with the previous supervisor, even if not yet reported
 		fs.id, fs.warned = 0, false
 		if fs.state != serverOff && fs.state != serverCold {
-			p.startServer(fs)
+			ss.startServer(fs)
 		}
 	}
 }
 
-// stopServers stops all timers and wakes awaitServers. p.mu must be held.
-func (p *Pool) stopServers() {
-	p.serverChange.Broadcast()
-	for _, fs := range append(slices.Clone(p.plainServers), p.recent...) {
+// stopServers stops all timers and wakes awaitServers. mu must be held.
+func (ss *forkServers) stopServers() {
+	ss.serverChange.Broadcast()
+	for _, fs := range append(slices.Clone(ss.plainServers), ss.recent...) {
 		fs.stopTimer()
 	}
 }
 
 // plainServerOf returns the plain fork server of an interpreter.
-func (p *Pool) plainServerOf(py *python) *forkServer {
-	for _, fs := range p.plainServers {
+func (ss *forkServers) plainServerOf(py *python) *forkServer {
+	for _, fs := range ss.plainServers {
 		if fs.py == py {
 			return fs
 		}
 	}
-	return p.plainServers[0]
+	return ss.plainServers[0]
+}
+
+// awaitServers starts the fork servers of a codebase, as if it had just been used, and waits until
+// they are up or have failed.
+func (ss *forkServers) awaitServers(ctx context.Context, c *codebase) {
+	defer context.AfterFunc(ctx, func() {
+		ss.mu.Lock()
+		defer ss.mu.Unlock()
+		ss.serverChange.Broadcast()
+	})()
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	var servers []*forkServer
+	for _, fs := range ss.recent {
+		if fs.py == c.py && len(servers) < maxForkServers {
+			servers = append(servers, fs)
+		}
+	}
+	for _, fs := range slices.Backward(servers) {
+		ss.markUsed(fs)
+	}
+	isStarting := func(fs *forkServer) bool { return fs.groupPart().state == serverStarting }
+	for ctx.Err() == nil && ss.supervision.state != stateStopped && slices.ContainsFunc(servers, isStarting) {
+		ss.serverChange.Wait()
+	}
+}
+
+// packagesOf returns the packages of an interpreter. mu must be held.
+func (ss *forkServers) packagesOf(py *python) *packages { return ss.plainServerOf(py).packages }
+
+// groupWarnings explains why the processes of a codebase's groups cannot be forked.
+func (ss *forkServers) groupWarnings(c *codebase) (warnings []string) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	for _, fs := range ss.recent {
+		if fs.py == c.py && len(fs.groupModules) > 0 && fs.unforkableReason != "" && !slices.Contains(warnings, fs.groupWarning()) {
+			warnings = append(warnings, fs.groupWarning())
+		}
+	}
+	return warnings
+}
+
+// warnIfUnforkable adds a warning to an execution whose module cannot be forked, which may not have
+// been known when it arrived. mu must be held.
+func (ss *forkServers) warnIfUnforkable(x *execution) {
+	if x.server.snapshot != "" || x.inGroup {
+		return
+	}
+	if fs := ss.moduleServer(x); fs != nil && fs.unforkableReason != "" {
+		if text := fmt.Sprintf("each step imports module %s separately, because %s", fs.name, fs.unforkableReason); !slices.Contains(x.warnings, text) {
+			x.warnings = slices.Insert(x.warnings, 0, text)
+		}
+	}
+}
+
+// generationOf returns a number that grows whenever the existing executors of a fork server become
+// out of date. mu must be held.
+func (ss *forkServers) generationOf(fs *forkServer) int {
+	return ss.packagesOf(fs.py).generation + fs.files.restarts
+}
+
+// handleForkFailure kills a fork server that fails to fork. It is restarted when the supervisor
+// reports its exit. mu must be held.
+func (ss *forkServers) handleForkFailure(sup *supervisor.Client, fs *forkServer, serverID uint64) {
+	if ss.supervision.supervisor == sup && fs.id == serverID && fs.state == serverUp {
+		fs.state = serverDown
+		sup.KillForkServer(serverID)
+	}
+	ss.dispatcher.reassign()
 }

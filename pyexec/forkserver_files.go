@@ -68,17 +68,17 @@ func (f *importFiles) wereChanged() bool {
 }
 
 // restartOutdated restarts the fork servers that executions wait for, and whose files are outdated.
-// p.mu must be held.
-func (p *Pool) restartOutdated() {
-	for i := 0; i < len(p.recent); i++ { // a restart may change the list
-		server := p.recent[i]
+// mu must be held.
+func (sr *serverRenewal) restartOutdated() {
+	for i := 0; i < len(sr.servers.recent); i++ { // a restart may change the list
+		server := sr.servers.recent[i]
 		isAwaited := func(x *execution) bool { return x.server == server }
-		if server.files.isEmpty() || !slices.ContainsFunc(p.waiting, isAwaited) || !server.files.areOutdated() {
+		if server.files.isEmpty() || !slices.ContainsFunc(sr.table.waiting, isAwaited) || !server.files.areOutdated() {
 			continue
 		}
 		server.files.fileVersions = fileVersions{}
 		server.files.restarts++
-		p.dropReusable(func(e *executor) bool { return e.server == server })
-		p.restartServer(server)
+		sr.reuse.dropReusable(func(e *executor) bool { return e.server == server })
+		sr.servers.restartServer(server)
 	}
 }

@@ -69,7 +69,7 @@ func plainServerPID(t *testing.T, e *engine) int {
 }
 
 // pids returns the process ids of the engine's fork servers.
-func (e *engine) pids() []int { return forkServersOf(e.pool.supervisor.PID()) }
+func (e *engine) pids() []int { return forkServersOf(e.pool.supervision.supervisor.PID()) }
 
 // forkServersUnder returns the n fork servers of a node's supervisor.
 func forkServersUnder(t *testing.T, node, n int) []int {
@@ -98,7 +98,7 @@ func TestForkedMatchesSpawned(t *testing.T) {
 		for i := 0; i+1 < len(items.Items); i += 2 {
 			info[items.Items[i].(string)] = items.Items[i+1]
 		}
-		if int(info["parent"].(float64)) != e.pool.supervisor.PID() {
+		if int(info["parent"].(float64)) != e.pool.supervision.supervisor.PID() {
 			t.Errorf("%s: the parent is %v, not the supervisor", mode, info["parent"])
 		}
 		if info["pdeathsig"] != 9.0 || info["is_group_leader"] != true {
@@ -172,7 +172,7 @@ func TestForkServerDies(t *testing.T) {
 		if h := e.run("echo", 1); h.summary() != "terminated 1" {
 			t.Fatal(h.summary())
 		}
-		if found := forkServersOf(e.pool.supervisor.PID()); len(found) == 1 && found[0] != old {
+		if found := forkServersOf(e.pool.supervision.supervisor.PID()); len(found) == 1 && found[0] != old {
 			newPID = found[0]
 		}
 	}

@@ -33,7 +33,7 @@ def t():
 	}
 	dir := source(t, files)
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = "fork", []string{dir}, names })
-	if _, err := e.pool.Discover(t.Context()); err != nil {
+	if _, err := e.pool.Catalog.Discover(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	hold := filepath.Join(dir, "hold")
@@ -41,8 +41,8 @@ def t():
 		t.Fatal(err)
 	}
 	e.pool.mu.Lock()
-	for _, fs := range slices.Clone(e.pool.recent) {
-		e.pool.restartServer(fs)
+	for _, fs := range slices.Clone(e.pool.servers.recent) {
+		e.pool.servers.restartServer(fs)
 	}
 	e.pool.mu.Unlock()
 	var hosts [][2]*testHost

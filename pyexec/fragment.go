@@ -44,7 +44,7 @@ func (e *executor) removeValueFiles(v protocol.Value) {
 	}
 	for _, path := range paths {
 		if e.owns(path) {
-			_ = e.pool.area.User.Do(func() error { return os.Remove(path) }) // otherwise removed with its directory
+			_ = e.pool.dirs.area.User.Do(func() error { return os.Remove(path) }) // otherwise removed with its directory
 		}
 	}
 }
@@ -54,5 +54,6 @@ func (e *executor) removeValueFiles(v protocol.Value) {
 func (e *executor) owns(path string) bool {
 	dir, name := filepath.Split(path)
 	dir = filepath.Clean(dir)
-	return dir == e.valuesDir || e.pool.py.thirdParty && dir == e.temp.Path && strings.HasPrefix(name, "coflux_")
+	hasAdapter := len(e.pool.cfg.Adapter) > 0
+	return dir == e.valuesDir || (hasAdapter && dir == e.temp.Path && strings.HasPrefix(name, "coflux_"))
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/pyexec/protocol"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 )
 
 // holdingHost reads the files of a result only after the process has exited.
@@ -43,7 +44,7 @@ func TestValueFileCleanup(t *testing.T) {
 		t.Fatal(err)
 	}
 	e.pool.mu.Lock()
-	x := e.pool.executions["E:1:1"] // nil if it has already ended
+	x := e.pool.table.executions["E:1:1"] // nil if it has already ended
 	e.pool.mu.Unlock()
 	if <-h.ended; x != nil {
 		<-x.exec.exited // the executor cleans up after it has reported the end
@@ -78,7 +79,7 @@ func TestValueFileCleanup(t *testing.T) {
 // accumulate them in its temporary directory.
 func TestValueFileCleanupWhileAdapterRuns(t *testing.T) {
 	t.Parallel()
-	e := &executor{pool: &Pool{codebase: codebase{py: &python{thirdParty: true}}}}
+	e := &executor{pool: newServices(Config{Adapter: []string{"adapter"}}, workdir.Area{})}
 	e.temp.Path = t.TempDir()
 	for name, kept := range map[string]bool{"coflux_value": false, "report.csv": true} {
 		path := filepath.Join(e.temp.Path, name)
@@ -117,7 +118,7 @@ func TestFilesOutliveTheirProcessUntilReleased(t *testing.T) {
 		t.Fatal(err)
 	}
 	e.pool.mu.Lock()
-	x := e.pool.executions["E:1:1"] // nil if it has already ended
+	x := e.pool.table.executions["E:1:1"] // nil if it has already ended
 	e.pool.mu.Unlock()
 	if <-h.ended; x != nil {
 		<-x.exec.exited

@@ -142,7 +142,7 @@ func fenceIgnoresGracePeriod(t *testing.T, setMode func(*Config)) {
 	for name, fence := range map[string]func(*Pool){
 		"KillAll":           func(p *Pool) { p.KillAll() },
 		"deadline":          func(p *Pool) { p.AliveUntil(supervisor.Boottime() + int64(50*time.Millisecond)) },
-		"supervisor killed": func(p *Pool) { p.supervisor.Kill() },
+		"supervisor killed": func(p *Pool) { p.supervision.supervisor.Kill() },
 		"Stop":              func(p *Pool) { p.Stop(t.Context()) },
 	} {
 		for _, inGracePeriod := range []bool{false, true} {

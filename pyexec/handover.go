@@ -21,7 +21,7 @@ func (p *Pool) noteSIGTERM() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.sigtermTimes.Store(append(p.SIGTERMTimes(), now))
-	for x := range p.running {
+	for x := range p.table.running {
 		x.hasSIGTERM.Store(true)
 	}
 }
@@ -31,7 +31,7 @@ func (p *Pool) noteSIGTERM() {
 // zero if unknown. A stopping agent calls it periodically, because a task may install its handler later.
 func (p *Pool) HandOver(sendSignal bool, killAt time.Time) {
 	p.mu.Lock()
-	running := maps.Clone(p.running)
+	running := maps.Clone(p.table.running)
 	p.mu.Unlock()
 	for x, e := range running {
 		proc := e.proc

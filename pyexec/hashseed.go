@@ -28,19 +28,19 @@ func (p *Pool) SetHashSeed(seed uint32) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.hashSeed.Swap(seed) == seed || p.state != stateRunning {
+	if p.supervision.hashSeed.Swap(seed) == seed || p.supervision.state != stateRunning {
 		return
 	}
-	p.dropReusable(func(*executor) bool { return true })
-	for _, fs := range slices.Concat(p.plainServers, p.recent) {
-		p.restartServer(fs)
+	p.reuse.dropReusable(func(*executor) bool { return true })
+	for _, fs := range slices.Concat(p.servers.plainServers, p.servers.recent) {
+		p.servers.restartServer(fs)
 	}
-	p.reassign()
+	p.dispatcher.reassign()
 }
 
 // environment returns the variables with which executors and fork servers of an interpreter start.
-func (p *Pool) environment(py *python) []string {
-	seed := p.hashSeed.Load()
+func (sv *supervision) environment(py *python) []string {
+	seed := sv.hashSeed.Load()
 	if seed == 0 {
 		return py.env
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/pyexec/protocol"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 )
 
 // A node receives the seed when it joins, by which time its fork servers and idle executors exist.
@@ -26,7 +27,7 @@ func TestHashSeedReplacesRunningProcesses(t *testing.T) {
 			e.pool.SetHashSeed(seed)
 			got = append(got, runHash())
 		}
-		if e.pool.py.fork && len(e.pool.forkServers) > 0 {
+		if e.pool.codebases.own.py.fork && len(e.pool.servers.byKey) > 0 {
 			e.waitImported()
 		}
 		if repeated := runHash(); got[0] == got[1] || got[0] != got[2] || got[0] != repeated {
@@ -37,9 +38,9 @@ func TestHashSeedReplacesRunningProcesses(t *testing.T) {
 
 func TestUserHashSeedTakesPrecedence(t *testing.T) {
 	t.Setenv("PYTHONHASHSEED", "0")
-	p := &Pool{}
+	p := newPool(Config{}, workdir.Area{}, &codebase{})
 	p.SetHashSeed(7)
-	if env := p.environment(&python{}); len(env) > 0 {
+	if env := p.supervision.environment(&python{}); len(env) > 0 {
 		t.Errorf("executors get %v", env)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 )
 
 func countOpenFDs(pid int) int {
@@ -40,7 +42,7 @@ func TestDeferWarm(t *testing.T) {
 	var release func()
 	e := newEngine(t, func(c *Config) { c.Warm, c.Executor = 1, "spawn" }, func(p *Pool) { release = p.DeferWarm() })
 	e.pool.mu.Lock()
-	started := e.pool.starting + len(e.pool.plainServers[0].idle)
+	started := e.pool.starter.starting + len(e.pool.servers.plainServers[0].idle)
 	e.pool.mu.Unlock()
 	if started > 0 {
 		t.Errorf("%d executors were started early", started)
@@ -52,4 +54,9 @@ func TestDeferWarm(t *testing.T) {
 // supportedModes returns the executor modes that the backend has.
 func supportedModes(modes ...string) []string {
 	return slices.DeleteFunc(modes, func(mode string) bool { return mode == "fork" && !canFork })
+}
+
+// newServices returns the services of a pool that has no code and is not started.
+func newServices(cfg Config, area workdir.Area) *services {
+	return &newPool(cfg, area, &codebase{}).services
 }

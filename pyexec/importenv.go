@@ -33,12 +33,6 @@ type EnvSource interface {
 // environment of this process alone.
 func (p *Pool) SetEnvSource(source EnvSource) { p.envSource = source }
 
-// HasSetup reports whether one of the pool's own modules belongs to a project with a setup function
-// or secrets.
-func (p *Pool) HasSetup() bool {
-	return slices.ContainsFunc(p.modules, func(module string) bool { return p.pythonOf(module).project.NeedsSetup() })
-}
-
 // merged returns all variables by name.
 func (env ImportEnv) merged() map[string]string {
 	all := map[string]string{}
@@ -61,14 +55,6 @@ func (env ImportEnv) list() (list []string) {
 
 // key returns a string that differs whenever the variables do. It is "" if there are none.
 func (env ImportEnv) key() string { return strings.Join(env.list(), "\x00") }
-
-// redact replaces the secrets of env in text.
-func (p *Pool) redact(env ImportEnv, text string) string {
-	if len(env.Secrets) == 0 || p.envSource == nil || text == "" {
-		return text
-	}
-	return p.envSource.Redact(text, slices.Collect(maps.Values(env.Secrets)))
-}
 
 // takeImportEnv sets the environment of an execution's import, to which it moves the secrets that
 // the project lists. The pool's mu must be held.
@@ -119,11 +105,11 @@ func withDefaults(vars, defaults map[string]string) map[string]string {
 
 // declaredEnv returns the variables in the pyproject.toml of one of the pool's own modules, except those
 // that this process has. Deployed code gets its variables from the workspace instead.
-func (p *Pool) declaredEnv(c *codebase, module string) (map[string]string, error) {
+func (im *importer) declaredEnv(c *codebase, module string) (map[string]string, error) {
 	if c.name != "" {
 		return nil, nil
 	}
-	env, err := project.FindEnv(project.ModuleDirs(module, c.pythonOf(module).path), []string{p.cfg.Workspace})
+	env, err := project.FindEnv(project.ModuleDirs(module, c.pythonOf(module).path), []string{im.cfg.Workspace})
 	maps.DeleteFunc(env, func(name, _ string) bool {
 		_, isSet := os.LookupEnv(name)
 		return isSet
@@ -132,16 +118,16 @@ func (p *Pool) declaredEnv(c *codebase, module string) (map[string]string, error
 }
 
 // currentEnv returns the environment with which a configured module would be imported now.
-func (p *Pool) currentEnv(ctx context.Context, c *codebase, module string) moduleEnv {
+func (im *importer) currentEnv(ctx context.Context, c *codebase, module string) moduleEnv {
 	py := c.pythonOf(module)
-	if p.envSource == nil || py.thirdParty {
+	if im.envSource == nil || py.thirdParty {
 		return moduleEnv{}
 	}
-	env, err := p.envSource.ImportEnv(ctx, c.name, py.project.Secrets)
+	env, err := im.envSource.ImportEnv(ctx, c.name, py.project.Secrets)
 	if err != nil {
 		return moduleEnv{err: err.Error()}
 	}
-	declared, err := p.declaredEnv(c, module)
+	declared, err := im.declaredEnv(c, module)
 	if err != nil {
 		return moduleEnv{err: err.Error()}
 	}
@@ -150,58 +136,18 @@ func (p *Pool) currentEnv(ctx context.Context, c *codebase, module string) modul
 }
 
 // useEnv records the environment of a module's import and of its fork server.
-func (p *Pool) useEnv(c *codebase, module string, env moduleEnv) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (im *importer) useEnv(c *codebase, module string, env moduleEnv) {
+	im.mu.Lock()
+	defer im.mu.Unlock()
 	if c.envs == nil {
 		c.envs = map[string]moduleEnv{}
 	}
 	c.envs[module] = env
 }
 
-// StaleModules returns the configured modules whose environment has changed since their import
-// began. code is as in Job.
-func (p *Pool) StaleModules(ctx context.Context, code string) (stale []string) {
-	p.mu.Lock()
-	c, err := p.codebaseOf(protocol.Job{Code: code})
-	if err != nil {
-		p.mu.Unlock()
-		return nil
-	}
-	envs := maps.Clone(c.envs)
-	p.mu.Unlock()
-	for _, module := range slices.Sorted(maps.Keys(envs)) {
-		if env := p.currentEnv(ctx, c, module); env.err != envs[module].err || env.key() != envs[module].key() {
-			stale = append(stale, module)
-		}
-	}
-	return stale
-}
-
-// Reimport imports modules again with their current environment, and reports as DiscoverEach does.
-// It skips a module whose files have changed since it was imported, because only Watch may change
-// the code that is served.
-func (p *Pool) Reimport(ctx context.Context, code string, modules []string, onDiscovery func(protocol.Discovery)) error {
-	p.mu.Lock()
-	c, err := p.codebaseOf(protocol.Job{Code: code})
-	p.mu.Unlock()
-	if err != nil {
-		return err
-	}
-	modules = slices.DeleteFunc(slices.Clone(modules), func(module string) bool {
-		if file, _ := p.Outdated(module); code != "" || file == "" {
-			return false
-		}
-		p.log.Warn("the module's files have changed, so its schedules and other options stay as they are until the node restarts; new runs get the new variables", "module", module)
-		p.useEnv(c, module, p.currentEnv(ctx, c, module))
-		return true
-	})
-	return p.discover(ctx, c, modules, func(d protocol.Discovery, _ []string) { onDiscovery(d) })
-}
-
 // protectSecrets redacts the secrets of a project in the result of an import. It rejects targets
 // that contain one, because manifests are stored and shown as plain text.
-func (p *Pool) protectSecrets(f *discoveredModule, env ImportEnv) {
+func (im *importer) protectSecrets(f *discoveredModule, env ImportEnv) {
 	if len(env.Secrets) == 0 {
 		return
 	}
@@ -209,14 +155,14 @@ func (p *Pool) protectSecrets(f *discoveredModule, env ImportEnv) {
 		encoded, err := json.Marshal(t)
 		for _, name := range slices.Sorted(maps.Keys(env.Secrets)) {
 			secret := ImportEnv{Secrets: map[string]string{name: env.Secrets[name]}}
-			if err == nil && p.redact(secret, string(encoded)) != string(encoded) {
+			if err == nil && im.redact(secret, string(encoded)) != string(encoded) {
 				err = fmt.Errorf("an option or the default of a parameter contains the secret %s, which everyone who can list workflows would see: use the secret inside the function", name)
 			}
 		}
 		return err
 	})
-	f.reason, f.trace = p.redact(env, f.reason), p.redact(env, f.trace)
+	f.reason, f.trace = im.redact(env, f.reason), im.redact(env, f.trace)
 	for i, text := range f.manifest.Refused {
-		f.manifest.Refused[i] = p.redact(env, text)
+		f.manifest.Refused[i] = im.redact(env, text)
 	}
 }

@@ -14,8 +14,8 @@ import (
 // during the grace period, and the host still receives its output.
 func (p *Pool) Interrupt(executionID string) {
 	p.mu.Lock()
-	x := p.executions[executionID]
-	e := p.running[x]
+	x := p.table.executions[executionID]
+	e := p.table.running[x]
 	p.mu.Unlock()
 	if e == nil || !e.runs(x) {
 		p.Kill(executionID)

@@ -51,7 +51,7 @@ func (e *engine) startReady(t *testing.T, job protocol.Job) *testHost {
 // timeOut does what the execution's timer would.
 func (e *engine) timeOut(id string) {
 	e.pool.mu.Lock()
-	x := e.pool.executions[id]
+	x := e.pool.table.executions[id]
 	e.pool.mu.Unlock()
 	x.expire()
 }

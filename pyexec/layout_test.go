@@ -10,7 +10,7 @@ import (
 )
 
 func (e *engine) load(name, dir string, modules ...string) (protocol.Discovery, error) {
-	return e.pool.Load(e.t.Context(), Code{Name: name, Dir: dir, Path: []string{dir}, Modules: modules})
+	return e.pool.Catalog.Load(e.t.Context(), Code{Name: name, Dir: dir, Path: []string{dir}, Modules: modules})
 }
 
 func TestScriptsImportNeighbors(t *testing.T) {
@@ -62,7 +62,7 @@ def overwrite():
 		e := newEngine(t, func(c *Config) {
 			c.Executor, c.Path, c.Modules, c.MaxIdle, c.Warm = mode, []string{dir}, []string{"shop"}, 1, 0
 		})
-		if _, err := e.pool.Discover(t.Context()); err != nil {
+		if _, err := e.pool.Catalog.Discover(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := e.load("v1", dir, "shop"); err != nil {

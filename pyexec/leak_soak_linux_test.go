@@ -71,7 +71,7 @@ func TestNothingLeaksUnderSustainedLoad(t *testing.T) {
 				syscall.Kill(all[r.IntN(len(all))], syscall.SIGKILL)
 			}
 		case 8: // an idle executor
-			if all := childPids(e.pool.supervisor.PID()); len(all) > 0 {
+			if all := childPids(e.pool.supervision.supervisor.PID()); len(all) > 0 {
 				syscall.Kill(all[r.IntN(len(all))], syscall.SIGKILL)
 			}
 		case 9:
@@ -88,7 +88,7 @@ func TestNothingLeaksUnderSustainedLoad(t *testing.T) {
 // killSupervisor kills the supervisor as the kernel would, and puts the pool back into service.
 func (e *engine) killSupervisor(t *testing.T) {
 	t.Helper()
-	sup := e.pool.supervisor
+	sup := e.pool.supervision.supervisor
 	sup.Kill()
 	<-sup.Down()
 	if survivors := countMarked(e.pool.cfg.BootID); survivors > 0 {
@@ -109,7 +109,7 @@ func (e *engine) killSupervisor(t *testing.T) {
 func (e *engine) fenced() bool {
 	e.pool.mu.Lock()
 	defer e.pool.mu.Unlock()
-	return e.pool.state == stateFenced
+	return e.pool.supervision.state == stateFenced
 }
 
 // countMarked counts the live processes that have the given boot ID.
@@ -143,7 +143,7 @@ func (c resourceCounts) exceeds(baseline resourceCounts) bool {
 func (e *engine) countResources(t *testing.T) resourceCounts {
 	t.Helper()
 	count := func() resourceCounts {
-		sup := e.pool.supervisor.PID()
+		sup := e.pool.supervision.supervisor.PID()
 		c := resourceCounts{
 			Node: countOpenFDs(os.Getpid()), Supervisor: countOpenFDs(sup), Children: countChildren(sup), Marked: countMarked(e.pool.cfg.BootID),
 		}

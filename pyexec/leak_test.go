@@ -20,12 +20,12 @@ func nothingLeaks(t *testing.T, setMode func(*Config)) {
 		n = 300
 	}
 	e := newEngine(t, func(c *Config) { setMode(c); c.Warm = 3 })
-	if !e.pool.py.fork {
+	if !e.pool.codebases.own.py.fork {
 		n /= 2 // spawned executors take ten times as long
 	}
 	children := 3 * (1 + guardsPerExecutor)
-	if e.pool.py.fork {
-		children += 1 + len(e.pool.recent) // the fork servers
+	if e.pool.codebases.own.py.fork {
+		children += 1 + len(e.pool.servers.recent) // the fork servers
 	}
 	big := make([]int, 30000) // a result of more than 64 KiB goes through a file
 	round := func(n int) {
@@ -51,10 +51,10 @@ func nothingLeaks(t *testing.T, setMode func(*Config)) {
 		}
 		e.waitIdle(3)
 	}
-	sup := e.pool.supervisor.PID()
+	sup := e.pool.supervision.supervisor.PID()
 	count := func() [4]int {
 		serverFDs := 0
-		if e.pool.py.fork {
+		if e.pool.codebases.own.py.fork {
 			for _, pid := range forkServersOf(sup) {
 				serverFDs += countOpenFDs(pid)
 			}

@@ -10,27 +10,27 @@ import (
 // expire unless it is called again first. The deadline is enforced even if this process hangs. Zero means
 // never.
 func (p *Pool) AliveUntil(boottimeNanos int64) {
-	p.aliveUntil.Store(boottimeNanos)
-	if s := p.activeSupervisor(); s != nil {
+	p.supervision.aliveUntil.Store(boottimeNanos)
+	if s := p.supervision.activeSupervisor(); s != nil {
 		s.AliveUntil(boottimeNanos)
 	}
 }
 
 // leaseExpired reports whether the lease of an execution that starts now has already expired, which
 // happens if this process stalled after the job arrived.
-func (p *Pool) leaseExpired() bool {
-	until := p.aliveUntil.Load()
+func (sv *supervision) leaseExpired() bool {
+	until := sv.aliveUntil.Load()
 	return until > 0 && supervisor.Boottime() >= until
 }
 
 // Extend lets an execution outlive the AliveUntil deadline by the given duration.
 func (p *Pool) Extend(executionID string, extra time.Duration) {
 	p.mu.Lock()
-	x := p.executions[executionID]
+	x := p.table.executions[executionID]
 	if x != nil {
 		x.leaseExtension.Store(int64(extra))
 	}
-	e := p.running[x]
+	e := p.table.running[x]
 	if e != nil && e.host != nil {
 		e.host.retireIfLocking()
 	}

@@ -30,7 +30,7 @@ func leasesExpireIndividually(t *testing.T, setMode func(*Config)) {
 			if short.wait(t).summary() != "lost" {
 				t.Errorf("the execution with the short lease ended as %q", short.summary())
 			}
-			for !e.pool.leaseExpired() {
+			for !e.pool.supervision.leaseExpired() {
 				time.Sleep(time.Millisecond)
 			}
 			if h := e.run("echo", 1); h.summary() != "lost" {
@@ -67,7 +67,7 @@ func (e *engine) hold(t *testing.T) (h *testHost, release func()) {
 func (h *testHost) pid(p *Pool) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if e := p.running[p.executions[h.id]]; e != nil {
+	if e := p.table.running[p.table.executions[h.id]]; e != nil {
 		return e.proc.PID()
 	}
 	return 0

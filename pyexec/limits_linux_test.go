@@ -24,7 +24,7 @@ const unlimited = "-1"
 // cpuBoundTargets lists targets that saturate a CPU, each for one executor mode. The limit is set
 // the same way in all modes.
 var cpuBoundTargets = map[string]func(*engine) bool{
-	"burn_cpu":                  func(e *engine) bool { return !e.pool.py.fork },
+	"burn_cpu":                  func(e *engine) bool { return !e.pool.codebases.own.py.fork },
 	"burn_cpu_ignoring_sigxcpu": func(e *engine) bool { return e.allImported() },
 }
 
@@ -37,7 +37,7 @@ func testLimits(t *testing.T, setMode func(*Config)) {
 		c.Modules, c.Limits = []string{"limited"}, confine.Limits{Memory: 1 << 30, CPU: 50, Files: 200}
 	})
 	for _, e := range []*engine{uncapped, capped} {
-		d, err := e.pool.Discover(context.Background())
+		d, err := e.pool.Catalog.Discover(context.Background())
 		if err != nil || d.Modules[0].Error != "" {
 			t.Fatal(err, d.Modules)
 		}

@@ -110,7 +110,7 @@ func TestSharedProcessWithLongLockHolderIsRetired(t *testing.T) {
 	pid := long.readyPID(t)
 	waitUntil(t, "the lock is reported", func() bool { return e.pool.MayHoldLocks(long.id) })
 	e.pool.mu.Lock()
-	e.pool.running[e.pool.executions[long.id]].host.history.firstCallAt = time.Now().Add(-LockLease)
+	e.pool.table.running[e.pool.table.executions[long.id]].host.history.firstCallAt = time.Now().Add(-LockLease)
 	e.pool.mu.Unlock()
 	e.pool.Extend(long.id, LockLease)
 	if e.share(protocol.Job{Pausable: true}, "hold", path).readyPID(t) == pid {

@@ -198,7 +198,7 @@ func newEngine(t testing.TB, configure func(*Config), poolOptions ...func(*Pool)
 	})
 	e := &engine{t: t, pool: p, execs: map[string]*testHost{}}
 	if mode == modePreloaded {
-		if _, err := p.Discover(context.Background()); err != nil {
+		if _, err := p.Catalog.Discover(context.Background()); err != nil {
 			t.Fatal(err)
 		}
 		e.waitImported()
@@ -222,12 +222,12 @@ func (e *engine) allImported() bool {
 	e.pool.mu.Lock()
 	defer e.pool.mu.Unlock()
 	n := 0
-	for _, fs := range e.pool.recent {
+	for _, fs := range e.pool.servers.recent {
 		if fs.state == serverUp {
 			n++
 		}
 	}
-	return !canFork || n > 0 && n == len(e.pool.recent)
+	return !canFork || n > 0 && n == len(e.pool.servers.recent)
 }
 
 type testWriter struct{ t testing.TB }

@@ -148,10 +148,10 @@ func TestForkUnsafeModules(t *testing.T) {
 				cfg.Executor, cfg.Path, cfg.Modules, cfg.Warm = "fork", []string{dir}, []string{"bad", "good"}, 1
 			}, func(p *Pool) {
 				if name == "hang" {
-					p.preloadTimeout = 10 * time.Second
+					p.servers.preloadTimeout = 10 * time.Second
 				}
 			})
-			if _, err := e.pool.Discover(context.Background()); err != nil {
+			if _, err := e.pool.Catalog.Discover(context.Background()); err != nil {
 				t.Fatal(err)
 			}
 			for deadline := time.Now().Add(20 * time.Second); !e.serversSettled() && time.Now().Before(deadline); time.Sleep(time.Millisecond) {
@@ -218,7 +218,7 @@ func TestFilesOpenedAtImport(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"result.csv": "yesterday", "m.py": "import os\nout = open(os.path.join(os.path.dirname(__file__), 'result.csv'), 'w')\n" + trivialTask})
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules, c.Warm = "fork", []string{dir}, []string{"m"}, 1 })
-	if _, err := e.pool.Discover(context.Background()); err != nil {
+	if _, err := e.pool.Catalog.Discover(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	for deadline := time.Now().Add(30 * time.Second); !e.serversSettled(); time.Sleep(time.Millisecond) {
@@ -282,10 +282,10 @@ func TestReloadReplacesForkServers(t *testing.T) {
 	server := func(name string) (string, uint64) {
 		r.pool.mu.Lock()
 		defer r.pool.mu.Unlock()
-		fs := r.pool.forkServers[serverKey{snapshot: r.pool.code.good[name].snapshot}]
+		fs := r.pool.servers.byKey[serverKey{snapshot: r.pool.codebases.own.code.good[name].snapshot}]
 		return fs.snapshot, fs.id
 	}
-	if n := r.pool.generation(); n != 1 {
+	if n := r.pool.codebases.generation(); n != 1 {
 		t.Errorf("got generation %d, although nothing has changed since startup", n)
 	}
 	_, a1 := server("a")
@@ -325,7 +325,7 @@ func TestManyModules(t *testing.T) {
 	}
 	dir := source(t, files)
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules, c.Warm = "fork", []string{dir}, modules, 1 })
-	if _, err := e.pool.Discover(context.Background()); err != nil {
+	if _, err := e.pool.Catalog.Discover(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {

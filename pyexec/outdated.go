@@ -2,7 +2,6 @@ package pyexec
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -41,17 +40,17 @@ func (f *discoveredModule) readSources() (imported []importedFile) {
 // module, or one that provides a module that it imports, and so runs its tasks. Only the pool's own
 // modules can be outdated, not deployed code. It is called for every submission, so it reads a file
 // only if its modification time has changed.
-func (p *Pool) Outdated(module string) (file, configured string) {
-	p.mu.Lock()
-	own := p.code.byModule[module]
-	code := p.code.good[own]
+func (cat *Catalog) Outdated(module string) (file, configured string) {
+	cat.mu.Lock()
+	own := cat.codebases.own.code.byModule[module]
+	code := cat.codebases.own.code.good[own]
 	others := map[string]goodCode{}
 	for _, s := range code.sources {
-		if name, ok := p.code.byModule[s.module]; ok && name != own {
-			others[name] = p.code.good[name]
+		if name, ok := cat.codebases.own.code.byModule[s.module]; ok && name != own {
+			others[name] = cat.codebases.own.code.good[name]
 		}
 	}
-	p.mu.Unlock()
+	cat.mu.Unlock()
 	modTimes := make(map[string]int64, len(code.sources))
 	for _, s := range code.sources {
 		modTimes[s.file] = -1
@@ -88,34 +87,16 @@ func (c goodCode) changedFile(modTimes map[string]int64) string {
 }
 
 // Serves reports whether any code of the module has been imported.
-func (p *Pool) Serves(module string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	_, served := p.code.good[p.code.byModule[module]]
+func (cat *Catalog) Serves(module string) bool {
+	cat.mu.Lock()
+	defer cat.mu.Unlock()
+	_, served := cat.codebases.own.code.good[cat.codebases.own.code.byModule[module]]
 	return served
 }
 
 // Generation returns the Discovery.Generation of the code that is being served.
-func (p *Pool) Generation() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.code.generation
-}
-
-// Refresh makes Watch import the current files without the usual debounce delay, and returns when
-// the import has succeeded or failed. Watch must be running.
-func (p *Pool) Refresh(ctx context.Context) error {
-	p.refreshPending.Store(true)
-	done := make(chan struct{})
-	select {
-	case p.refreshes <- done:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+func (cat *Catalog) Generation() int {
+	cat.mu.Lock()
+	defer cat.mu.Unlock()
+	return cat.codebases.own.code.generation
 }

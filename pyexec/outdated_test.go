@@ -18,13 +18,13 @@ func TestRefresh(t *testing.T) {
 		{constantModule("3"), "", "3"},
 	} {
 		r.write("m.py", c.text)
-		if got, _ := r.pool.Outdated("m"); got != file {
+		if got, _ := r.pool.Catalog.Outdated("m"); got != file {
 			t.Errorf("after the change: Outdated() = %q", got)
 		}
-		if err := r.pool.Refresh(t.Context()); err != nil {
+		if err := r.pool.Watcher.Refresh(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if got, _ := r.pool.Outdated("m"); got != c.outdated {
+		if got, _ := r.pool.Catalog.Outdated("m"); got != c.outdated {
 			t.Errorf("after the import: Outdated() = %q, want %q", got, c.outdated)
 		}
 		if h := r.start(protocol.Job{Module: "m", Target: "answer"}).wait(t); string(h.value) != c.result {

@@ -113,60 +113,50 @@ func (s *packages) installerIsActive() bool {
 	return unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) == unix.EWOULDBLOCK
 }
 
-// packagesOf returns the packages of an interpreter. p.mu must be held.
-func (p *Pool) packagesOf(py *python) *packages { return p.plainServerOf(py).packages }
+// serverRenewal replaces the processes that have imported packages or read files that have since
+// changed. It has no state of its own.
+type serverRenewal struct {
+	*common
+	table       *executionTable
+	supervision *supervision
+	reuse       *reusePool
+	servers     *forkServers
+	dispatcher  interface{ reassign() }
+}
 
-// checkPackages replaces an interpreter's processes if its packages have changed. p.mu must be
+// checkPackages replaces an interpreter's processes if its packages have changed. mu must be
 // held.
-func (p *Pool) checkPackages(py *python) {
-	if s := p.packagesOf(py); !s.installing && s.changed() {
-		p.awaitInstallation(py, s, time.Now().Add(installTimeout))
+func (sr *serverRenewal) checkPackages(py *python) {
+	if s := sr.servers.packagesOf(py); !s.installing && s.changed() {
+		sr.awaitInstallation(py, s, time.Now().Add(installTimeout))
 	}
 }
 
 // awaitInstallation holds back an interpreter's executions until the installer has finished, and
-// then replaces its fork servers and idle processes. p.mu must be held.
-func (p *Pool) awaitInstallation(py *python, s *packages, deadline time.Time) {
+// then replaces its fork servers and idle processes. mu must be held.
+func (sr *serverRenewal) awaitInstallation(py *python, s *packages, deadline time.Time) {
 	if s.installing = s.installerIsActive() && time.Now().Before(deadline); s.installing {
 		time.AfterFunc(installPollInterval, func() {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			if p.state != stateStopped {
+			sr.mu.Lock()
+			defer sr.mu.Unlock()
+			if sr.supervision.state != stateStopped {
 				s.changed()
-				p.awaitInstallation(py, s, deadline)
+				sr.awaitInstallation(py, s, deadline)
 			}
 		})
 		return
 	}
-	p.log.Info("the installed packages have changed; new executions import them again", "python", py.probe.Executable)
+	sr.log.Info("the installed packages have changed; new executions import them again", "python", py.probe.Executable)
 	s.generation++
-	p.dropReusable(func(e *executor) bool { return e.server.py == py })
-	for _, fs := range slices.Concat(p.plainServers, p.recent) {
+	sr.reuse.dropReusable(func(e *executor) bool { return e.server.py == py })
+	for _, fs := range slices.Concat(sr.servers.plainServers, sr.servers.recent) {
 		if fs.py != py {
 			continue
 		}
 		if fs.unforkableReason != "" { // the new version may be safe to fork
 			fs.state, fs.unforkableReason, fs.warned = serverCold, "", false
 		}
-		p.restartServer(fs)
+		sr.servers.restartServer(fs)
 	}
-	p.reassign()
-}
-
-// ImportErrors returns, by module, the errors of code that was imported successfully earlier but
-// now fails to import, for example after a package upgrade. It covers only the modules that have a
-// fork server.
-func (p *Pool) ImportErrors() map[string]string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	errs := map[string]string{}
-	for _, fs := range slices.Clone(p.recent) {
-		if p.state == stateRunning {
-			p.checkPackages(fs.py)
-		}
-		if text := strings.TrimSpace(fs.importError); text != "" {
-			errs[fs.name] = text[strings.LastIndexByte(text, '\n')+1:]
-		}
-	}
-	return errs
+	sr.dispatcher.reassign()
 }

@@ -53,13 +53,13 @@ def noop():
 	e.start(protocol.Job{Module: "m", Target: "noop"}).wait(t)
 	mustRun(t, "touch", broken)
 	e.pool.mu.Lock()
-	py := e.pool.pythonOf("m")
-	e.pool.awaitInstallation(py, e.pool.packagesOf(py), time.Now())
+	py := e.pool.codebases.own.pythonOf("m")
+	e.pool.renewal.awaitInstallation(py, e.pool.servers.packagesOf(py), time.Now())
 	e.pool.mu.Unlock()
-	waitUntil(t, "the error is reported", func() bool { return len(e.pool.ImportErrors()) > 0 })
-	if got := e.pool.ImportErrors()["m"]; !strings.Contains(got, "RuntimeError: broken on purpose") {
+	waitUntil(t, "the error is reported", func() bool { return len(e.pool.Catalog.ImportErrors()) > 0 })
+	if got := e.pool.Catalog.ImportErrors()["m"]; !strings.Contains(got, "RuntimeError: broken on purpose") {
 		t.Errorf("import error = %q", got)
 	}
 	mustRun(t, "rm", broken)
-	waitUntil(t, "the error is cleared", func() bool { return len(e.pool.ImportErrors()) == 0 })
+	waitUntil(t, "the error is cleared", func() bool { return len(e.pool.Catalog.ImportErrors()) == 0 })
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/pipes"
 	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -85,7 +86,7 @@ func FuzzMessages(f *testing.F) {
 	f.Fuzz(func(t *testing.T, line []byte) {
 		log := hclog.New(&hclog.LoggerOptions{Output: failOnPanic{t}, Level: hclog.Error})
 		py := &python{}
-		p := &Pool{log: log, warned: map[string]bool{}, codebase: codebase{py: py}}
+		p := newServices(Config{Logger: log}, workdir.Area{})
 		e := &executor{pool: p, valuesDir: dir, proc: proc, server: &forkServer{py: py}, replies: replies, proto: tap, err: tap, out: tap, ready: true, tryReuse: func(*execution, leftovers) bool { return true }}
 		x := &execution{pool: p, exec: e, host: &scriptHost{ended: make(chan struct{})}, files: map[string]bool{}, workDirClean: true}
 		e.execution = x

@@ -18,7 +18,7 @@ const LockLease = 3 * time.Minute
 func (p *Pool) MayHoldLocks(executionID string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	e := p.running[p.executions[executionID]]
+	e := p.table.running[p.table.executions[executionID]]
 	return e != nil && e.owner().proc.MayHoldLocks()
 }
 
@@ -31,49 +31,17 @@ func (e *executor) owner() *executor {
 }
 
 // onPause records that the supervisor has paused the executor.
-func (e *executor) onPause() {
-	go func() {
-		p := e.pool
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.pausedExecutors[e] = true
-		if slices.Contains(p.reusable, e) {
-			p.pausedProcesses()
-		}
-	}()
-}
-
-// pausedProcesses returns the IDs of the executions in each paused process. It kills the processes that
-// have none, because nothing would resume them. p.mu must be held.
-func (p *Pool) pausedProcesses() map[*executor][]string {
-	if len(p.pausedExecutors) == 0 {
-		return nil
-	}
-	executions := map[*executor][]string{}
-	for x, e := range p.running {
-		if p.pausedExecutors[e.owner()] {
-			executions[e.owner()] = append(executions[e.owner()], x.job.ExecutionID)
-		}
-	}
-	for e := range p.pausedExecutors {
-		if executions[e] == nil {
-			delete(p.pausedExecutors, e)
-			p.reusable = slices.DeleteFunc(p.reusable, func(other *executor) bool { return other == e })
-			e.kill()
-		}
-	}
-	return executions
-}
+func (e *executor) onPause() { go e.pool.dispatcher.markPaused(e) }
 
 // Paused returns the IDs of the executions that are paused because their leases have expired.
 func (p *Pool) Paused() (executionIDs []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, ids := range p.pausedProcesses() {
+	for _, ids := range p.reuse.pausedProcesses() {
 		executionIDs = append(executionIDs, ids...)
 	}
 	return slices.DeleteFunc(executionIDs, func(id string) bool {
-		x := p.executions[id]
+		x := p.table.executions[id]
 		return x == nil || x.fenced.Load() // it is dying
 	})
 }
@@ -87,9 +55,9 @@ func (p *Pool) Resume(executionIDs []string, until int64) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for e, ids := range p.pausedProcesses() {
+	for e, ids := range p.reuse.pausedProcesses() {
 		if !slices.ContainsFunc(ids, func(id string) bool { return !listed[id] }) {
-			delete(p.pausedExecutors, e)
+			delete(p.table.pausedExecutors, e)
 			e.proc.Resume(until)
 		}
 	}

@@ -107,7 +107,7 @@ func TestPausedExecutionIsKilled(t *testing.T) {
 		"cancelled":       {(*Pool).Interrupt, "terminated"},
 		"aborted":         {(*Pool).Kill, "terminated"},
 		"session lost":    {func(p *Pool, _ string) { p.KillAll() }, "lost"},
-		"dead supervisor": {func(p *Pool, _ string) { p.supervisor.Kill() }, "lost"},
+		"dead supervisor": {func(p *Pool, _ string) { p.supervision.supervisor.Kill() }, "lost"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -177,7 +177,7 @@ func TestStoppedSupervisorIsKilledAtExpiry(t *testing.T) {
 	t.Parallel()
 	e := newPausingEngine(t, func(*Config) {})
 	b := e.startBeating(t, t.TempDir())
-	syscall.Kill(e.pool.supervisor.PID(), syscall.SIGSTOP)
+	syscall.Kill(e.pool.supervision.supervisor.PID(), syscall.SIGSTOP)
 	e.pool.Expire([]string{b.id})
 	if got := b.wait(t).summary(); got != "lost" {
 		t.Errorf("the execution ended as %s", got)

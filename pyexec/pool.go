@@ -7,11 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/fsnotify/fsnotify"
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
@@ -24,83 +22,35 @@ import (
 // ErrStopped is returned by Run before Start and after Stop.
 var ErrStopped = errors.New("the pool is not running")
 
-// The states of a pool.
-const (
-	stateNew = iota
-	stateRunning
-	stateFenced
-	stateStopped
-)
-
-// spawnBackoff is the delay after a warm process fails to start.
-const spawnBackoff = time.Second
-
-// Pool keeps warm executors and runs jobs in them. mu guards the fields below it.
+// Pool keeps warm executors and runs jobs in them. Its own methods start, fence and stop it, and
+// accept and end executions. The rest is done by its parts: see "Parts of a pool" in DESIGN.md.
 type Pool struct {
-	codebase // the pool's own code
-	cfg      Config
-	log      hclog.Logger
-	null     *os.File
+	common
 
-	groups       confine.Groups // cgroups of executors; set by Start
+	// The parts. Each uses only those above it, and calls dispatcher through an interface.
+	table       executionTable
+	supervision supervision
+	dirs        directories
+	cgroups     cgroups
+	codebases   codebases
+	shared      sharedProcesses
+	reuse       reusePool
+	warm        warmGroups
+	servers     forkServers
+	renewal     serverRenewal
+	services    services
+	starter     starter
+	dispatcher  dispatcher
+	importer    importer
+	Catalog     Catalog
+	Watcher     Watcher
+
 	gauges       confine.Gauges
-	quickTargets sync.Map      // see isQuick
-	aliveUntil   atomic.Int64  // see AliveUntil
-	sigtermTimes atomic.Value  // see SIGTERMTimes
-	buffering    sync.Map      // its keys are the live executors that have had spans, or belong to a process group
-	hashSeed     atomic.Uint32 // see SetHashSeed; written with mu held
-
-	wg    sync.WaitGroup // tracks executors, including those that are starting
-	area  workdir.Area
-	dirs  workdir.Pool
-	temp  *workdir.TempDir // set by Start; temps creates directories in it
-	temps workdir.Pool
-
-	writes workdir.WriteWatcher // for the directories of deployed code
-
-	mu                 sync.Mutex
-	state              int
-	supervisor         *supervisor.Client
-	seq                uint64
-	starting           int
-	plainServers       []*forkServer // one for each interpreter
-	forkServers        map[serverKey]*forkServer
-	envSource          EnvSource        // immutable after Start; may be nil
-	recent             []*forkServer    // forkServers, or their parts, most recently used first
-	reusable           []*executor      // idle after a call, most recently used last
-	shared             []*sharedProcess // those that have calls
-	trimScheduled      bool             // see trimReusable
-	warmGroups         map[reuseKey]*warmGroup
-	waiting            []*execution          // waiting for an executor, oldest first
-	executions         map[string]*execution // by execution ID
-	running            map[*execution]*executor
-	pausedExecutors    map[*executor]bool   // see pause.go
-	deployed           map[string]*codebase // by name
-	warned             map[string]bool
-	paused             bool // after a failed warm start, until resume fires
-	resume             *time.Timer
-	startsFailingSince time.Time // see waitsForProcesses
-	warmDeferred       bool      // see DeferWarm
-	plainDeferred      bool      // see DeferPlainServers
-	peers              []supervisor.DeathReport
-
-	refreshPending atomic.Bool        // Refresh is waiting, so serve modules as soon as they are imported
-	refreshes      chan chan struct{} // refresh requests for Watch; each is closed when a later discovery has ended
-
-	serverChange *sync.Cond // on mu; a fork server changed state, or the pool stopped
+	sigtermTimes atomic.Value // see SIGTERMTimes
 
 	// Overridden in tests.
-	newWatcher        func() (*fsnotify.Watcher, error) // fsnotify.NewWatcher
-	scanInterval      time.Duration                     // see scanInterval
-	slowImport        time.Duration                     // see slowImportThreshold
-	preloadTimeout    time.Duration                     // how long a fork server may take to import a module
-	openGroups        func() confine.Groups             // confine.OpenGroups
-	idleTimeout       time.Duration                     // see idleTimeout
-	excessIdleTimeout time.Duration                     // see excessIdleTimeout
-	stuckTimeout      time.Duration                     // see stuckTimeout
-	pauseLimit        time.Duration                     // see PauseLimit
-	// afterFunc starts the timer of a job's timeout.
-	afterFunc func(time.Duration, func()) (stop func() bool)
+	openGroups func() confine.Groups // confine.OpenGroups
+	pauseLimit time.Duration         // see PauseLimit
 }
 
 // New finds the interpreter and unpacks the SDK. Nothing runs until Start is called.
@@ -131,42 +81,17 @@ func New(cfg Config) (*Pool, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Pool{
-		codebase: codebase{
-			modules:      cfg.Modules,
-			py:           pythons[0],
-			environments: environments,
-			code:         newCodeStore(filepath.Join(scratchArea.Dir, "code")),
-			moduleStates: map[string]protocol.Module{},
-		},
-		cfg:               cfg,
-		log:               cfg.Logger,
-		area:              scratchArea,
-		dirs:              workdir.Pool{Root: scratchArea.Dir, Area: scratchArea},
-		temps:             workdir.Pool{Area: scratchArea},
-		forkServers:       map[serverKey]*forkServer{},
-		warmGroups:        map[reuseKey]*warmGroup{},
-		executions:        map[string]*execution{},
-		running:           map[*execution]*executor{},
-		pausedExecutors:   map[*executor]bool{},
-		pauseLimit:        PauseLimit,
-		deployed:          map[string]*codebase{},
-		warned:            map[string]bool{},
-		refreshes:         make(chan chan struct{}),
-		newWatcher:        fsnotify.NewWatcher,
-		scanInterval:      scanInterval,
-		slowImport:        slowImportThreshold,
-		preloadTimeout:    cfg.DiscoverTimeout,
-		openGroups:        confine.OpenGroups,
-		idleTimeout:       idleTimeout,
-		excessIdleTimeout: excessIdleTimeout,
-		stuckTimeout:      stuckTimeout,
-		afterFunc:         func(d time.Duration, f func()) func() bool { return time.AfterFunc(d, f).Stop },
+	own := &codebase{
+		modules:      cfg.Modules,
+		py:           pythons[0],
+		environments: environments,
+		code:         newCodeStore(filepath.Join(scratchArea.Dir, "code")),
+		moduleStates: map[string]protocol.Module{},
 	}
+	p := newPool(cfg, scratchArea, own)
 	for _, py := range pythons {
-		p.plainServers = append(p.plainServers, newPlainServer(py))
+		p.servers.plainServers = append(p.servers.plainServers, newPlainServer(py))
 	}
-	p.serverChange = sync.NewCond(&p.mu)
 	return p, nil
 }
 
@@ -174,10 +99,10 @@ func New(cfg Config) (*Pool, error) {
 func (p *Pool) Start(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.state != stateNew {
+	if p.supervision.state != stateNew {
 		return errors.New("the pool has already been started; create a new one")
 	}
-	if err := p.clean(); err != nil {
+	if err := p.dirs.clean(); err != nil {
 		return err
 	}
 	null, err := os.Open(os.DevNull)
@@ -186,13 +111,13 @@ func (p *Pool) Start(ctx context.Context) error {
 	}
 	temp, err := workdir.NewTempDir("run")
 	if err == nil {
-		err = p.area.AllowCreate(temp.Path)
+		err = p.dirs.area.AllowCreate(temp.Path)
 	}
 	if err != nil {
 		null.Close()
 		return err
 	}
-	p.groups = p.openGroups().WithReserves(p.cfg.Reserves)
+	p.cgroups.groups = p.openGroups().WithReserves(p.cfg.Reserves)
 	sup, err := p.startSupervisor()
 	if err != nil {
 		null.Close()
@@ -202,8 +127,8 @@ func (p *Pool) Start(ctx context.Context) error {
 	if err := supervisor.CheckMarkSupport(); err != nil {
 		p.log.Warn("subprocesses that leave their execution's process group may outlive it: cannot set the file lock limit that identifies them", "reason", err)
 	}
-	p.null, p.temp, p.temps.Root = null, temp, temp.Path
-	if until := p.aliveUntil.Load(); until != 0 { // after Suspend
+	p.supervision.null, p.dirs.temp, p.dirs.temps.Root = null, temp, temp.Path
+	if until := p.supervision.aliveUntil.Load(); until != 0 { // after Suspend
 		sup.AliveUntil(until)
 	}
 	p.useSupervisor(sup)
@@ -215,89 +140,74 @@ func (p *Pool) Start(ctx context.Context) error {
 func (p *Pool) DeferWarm() (release func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.warmDeferred = true
+	p.starter.warmDeferred = true
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if p.warmDeferred = false; p.state == stateRunning {
-			p.refill()
+		if p.starter.warmDeferred = false; p.supervision.state == stateRunning {
+			p.starter.refill()
 		}
 	}
 }
 
 func (p *Pool) startSupervisor() (*supervisor.Client, error) {
-	return supervisor.Start(supervisor.Settings{Boot: p.cfg.BootID, Scratch: p.cfg.Scratch, Limits: p.cfg.Limits, User: p.cfg.User, Groups: p.groups, Grace: p.cfg.KillGrace, Reserves: p.cfg.Reserves,
+	return supervisor.Start(supervisor.Settings{Boot: p.cfg.BootID, Scratch: p.cfg.Scratch, Limits: p.cfg.Limits, User: p.cfg.User, Groups: p.cgroups.groups, Grace: p.cfg.KillGrace, Reserves: p.cfg.Reserves,
 		PauseLimit: p.pauseLimit, OnSIGTERM: p.noteSIGTERM, Secondary: p.cfg.Secondary})
-}
-
-// clean removes the files that executors from an earlier boot left in the scratch directory.
-func (p *Pool) clean() error {
-	var stale []string
-	for _, pattern := range []string{"x[0-9]*", "code", workdir.AreaName + "/*"} {
-		found, _ := filepath.Glob(filepath.Join(p.cfg.Scratch, pattern)) // the patterns are valid
-		stale = append(stale, found...)
-	}
-	for _, dir := range stale {
-		if err := confine.RemoveTree(dir); err != nil {
-			return fmt.Errorf("cannot clean the scratch directory: %w", err)
-		}
-	}
-	return nil
 }
 
 // useSupervisor makes sup the pool's supervisor. p.mu must be held.
 func (p *Pool) useSupervisor(sup *supervisor.Client) {
-	p.supervisor = sup
-	p.state = stateRunning
-	if p.peers != nil {
-		sup.SetPeers(p.peers)
+	p.supervision.supervisor = sup
+	p.supervision.state = stateRunning
+	if p.supervision.peers != nil {
+		sup.SetPeers(p.supervision.peers)
 	}
-	p.startServers()
+	p.servers.startServers()
 	p.wg.Add(1)
 	go func() {
 		defer p.wg.Done()
 		<-sup.Down()
 		p.mu.Lock()
-		lost := p.fenceLocked(sup)
+		lost := p.supervision.fenceLocked(sup)
 		p.mu.Unlock()
 		endLost(lost)
 		<-sup.Exited()
 	}()
-	p.refill()
+	p.starter.refill()
 }
 
 // Stop kills all processes and waits for them. If ctx is done first, it kills the supervisor, and
 // everything with it. The supervisor sends no death report, because the node is alive and can
 // report its own state.
 func (p *Pool) Stop(ctx context.Context) error {
-	defer p.writes.Close()
+	defer p.dirs.writes.Close()
 	return p.stop(ctx)
 }
 
 // Suspend is like Stop, but Start can be called again. It must not run concurrently with either.
 func (p *Pool) Suspend(ctx context.Context) error {
 	err := p.stop(ctx)
-	p.temps.Drop()
+	p.dirs.temps.Drop()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.state = stateNew
-	p.paused = false
+	p.supervision.state = stateNew
+	p.starter.paused = false
 	return err
 }
 
 func (p *Pool) stop(ctx context.Context) error {
 	p.mu.Lock()
-	prevState, sup := p.state, p.supervisor
-	p.state = stateStopped
-	if p.resume != nil {
-		p.resume.Stop()
+	prevState, sup := p.supervision.state, p.supervision.supervisor
+	p.supervision.state = stateStopped
+	if p.starter.resume != nil {
+		p.starter.resume.Stop()
 	}
-	p.stopServers()
+	p.servers.stopServers()
 	p.mu.Unlock()
 	if prevState == stateStopped || prevState == stateNew {
 		return nil
 	}
-	p.markAllLost()
+	p.table.markAllLost()
 	sup.Quit()
 	p.killSupervisorWhenDown(sup)
 	done := make(chan struct{})
@@ -310,9 +220,9 @@ func (p *Pool) stop(ctx context.Context) error {
 		<-done
 		err = fmt.Errorf("the executors did not exit in time and were killed along with their supervisor: %w", ctx.Err())
 	}
-	p.null.Close()
-	p.dirs.Drop()
-	p.temp.Remove()
+	p.supervision.null.Close()
+	p.dirs.work.Drop()
+	p.dirs.temp.Remove()
 	return err
 }
 
@@ -329,21 +239,11 @@ func (p *Pool) killSupervisorWhenDown(sup *supervisor.Client) {
 // executions have ended.
 func (p *Pool) SetPeers(peers []supervisor.DeathReport) {
 	p.mu.Lock()
-	p.peers = slices.Clone(peers)
+	p.supervision.peers = slices.Clone(peers)
 	p.mu.Unlock()
-	if s := p.activeSupervisor(); s != nil {
+	if s := p.supervision.activeSupervisor(); s != nil {
 		s.SetPeers(peers)
 	}
-}
-
-// activeSupervisor returns the supervisor, or nil if the pool is not running.
-func (p *Pool) activeSupervisor() *supervisor.Client {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.state != stateRunning {
-		return nil
-	}
-	return p.supervisor
 }
 
 // User returns the user that runs the pool's processes, or nil for the user of this program.
@@ -351,42 +251,21 @@ func (p *Pool) User() *confine.User { return p.cfg.User }
 
 // Interpreter returns the interpreter of modules without their own environment. It is empty for an
 // adapter.
-func (p *Pool) Interpreter() interpreter.Probe { return p.py.probe }
-
-func (p *Pool) warnOnce(method string, err error) {
-	if p.firstTime(method) {
-		p.log.Warn("ignored a message from an executor", "method", method, "error", err)
-	}
-}
-
-// firstTime reports whether this is the first call with name.
-func (p *Pool) firstTime(name string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	seen := p.warned[name]
-	p.warned[name] = true
-	return !seen
-}
-
-func (p *Pool) generation() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.code.generation
-}
+func (p *Pool) Interpreter() interpreter.Probe { return p.codebases.own.py.probe }
 
 // Processes counts the pool's Python processes: busy executors, idle executors and fork servers.
 func (p *Pool) Processes() (busy, idle, forkServers int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, fs := range slices.Concat(p.plainServers, p.recent) {
+	for _, fs := range slices.Concat(p.servers.plainServers, p.servers.recent) {
 		idle += len(fs.idle)
 		if fs.state >= serverStarting {
 			forkServers++
 		}
 	}
-	busy = len(p.running)
-	for _, s := range p.shared {
+	busy = len(p.table.running)
+	for _, s := range p.shared.processes {
 		busy -= len(s.calls) - 1
 	}
-	return busy, idle + len(p.reusable), forkServers
+	return busy, idle + len(p.reuse.reusable), forkServers
 }

@@ -14,32 +14,6 @@ import (
 // Such a process keeps its threads and subprocesses, and outlives an attempt that fails, suspends or
 // cancels itself (sdk/coflux/_runtime/_executing/_group_process.py).
 
-// joinGroup gives a new process the lowest index that no other process of its group has. p.mu must
-// be held.
-func (p *Pool) joinGroup(e *executor, x *execution) {
-	used := map[int]bool{}
-	for other, process := range p.running {
-		if other.kind == x.kind && other.inGroup {
-			used[process.index] = true
-		}
-	}
-	for _, process := range p.reusable {
-		if process.history.kind == x.kind {
-			used[process.index] = true
-		}
-	}
-	for used[e.index] {
-		e.index++
-	}
-	e.groupEnv.Store(new(x.env))
-	if !e.hasExited() {
-		p.buffering.Store(e, nil)
-	}
-	if fs := p.moduleServer(x); fs != nil && fs.unforkableReason != "" {
-		x.warnings = append(x.warnings, fs.groupWarning())
-	}
-}
-
 // logBetweenCalls writes the output of an idle process of a group to the node's log.
 func (e *executor) logBetweenCalls(text string) {
 	if env := e.groupEnv.Load(); env != nil && text != "" {
@@ -107,16 +81,4 @@ func (fs *forkServer) groupPart() *forkServer {
 
 func (fs *forkServer) groupWarning() string {
 	return "each new process imports the application again, because " + fs.unforkableReason
-}
-
-// groupWarnings explains why the processes of a codebase's groups cannot be forked.
-func (p *Pool) groupWarnings(c *codebase) (warnings []string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, fs := range p.recent {
-		if fs.py == c.py && len(fs.groupModules) > 0 && fs.unforkableReason != "" && !slices.Contains(warnings, fs.groupWarning()) {
-			warnings = append(warnings, fs.groupWarning())
-		}
-	}
-	return warnings
 }

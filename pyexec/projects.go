@@ -2,10 +2,7 @@ package pyexec
 
 import (
 	"errors"
-	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -78,29 +75,5 @@ func (c *codeStore) shareCode() {
 			served = append(served, set)
 		}
 		c.good[name] = code
-	}
-}
-
-// warnIfProjectsChanged logs the modules whose project settings differ from those that the pool
-// started with. It reads the files only if they have changed since stamp was set.
-func (p *Pool) warnIfProjectsChanged(stamp *string) {
-	var current string
-	for _, dir := range project.Candidates(p.py.path...) {
-		if info, err := os.Stat(filepath.Join(dir, project.FileName)); err == nil {
-			current += fmt.Sprintln(dir, info.Size(), info.ModTime().UnixNano())
-		}
-	}
-	if current += "read"; current == *stamp {
-		return
-	}
-	*stamp = current
-	changed := slices.DeleteFunc(slices.Clone(p.cfg.Modules), func(name string) bool {
-		py := p.pythonOf(name)
-		return py.sameProject(py.forProject(hclog.NewNullLogger(), project.ModuleDirs(name, py.path)...))
-	})
-	if len(changed) > 0 {
-		const settings = "release-waiting, working-directory, setup, secrets or import-calls"
-		p.log.Warn(settings+" have changed in "+project.FileName+": restart this program to apply them",
-			"modules", strings.Join(changed, ", "))
 	}
 }

@@ -29,7 +29,7 @@ def handle(event): pass
 		"c.py": module,
 	})
 	e := newEngine(t, func(c *Config) { c.Executor, c.Modules, c.Warm = "fork", nil, 0 })
-	if _, err := e.pool.Load(context.Background(), Code{Name: "v1", Dir: dir, Path: []string{dir}, Modules: []string{"a", "b", "c"}}); err != nil {
+	if _, err := e.pool.Catalog.Load(context.Background(), Code{Name: "v1", Dir: dir, Path: []string{dir}, Modules: []string{"a", "b", "c"}}); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"a", "b", "c"} {
@@ -40,7 +40,7 @@ def handle(event): pass
 	}
 	e.pool.mu.Lock()
 	defer e.pool.mu.Unlock()
-	if len(e.pool.forkServers) != 1 {
-		t.Errorf("there are %d fork servers", len(e.pool.forkServers))
+	if len(e.pool.servers.byKey) != 1 {
+		t.Errorf("there are %d fork servers", len(e.pool.servers.byKey))
 	}
 }

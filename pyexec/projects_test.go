@@ -67,10 +67,10 @@ func TestSetupRunsOnceBeforeImport(t *testing.T) {
 		e := newEngine(t, func(c *Config) {
 			c.Executor, c.Path, c.Modules, c.MaxIdle, c.Warm = mode, []string{dir, other}, []string{"shop", "other"}, 1, 0
 		})
-		if _, err := e.pool.Discover(context.Background()); err != nil {
+		if _, err := e.pool.Catalog.Discover(context.Background()); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := e.pool.Load(context.Background(), Code{Name: "v1", Dir: dir, Path: []string{dir}, Modules: []string{"shop"}}); err != nil {
+		if _, err := e.pool.Catalog.Load(context.Background(), Code{Name: "v1", Dir: dir, Path: []string{dir}, Modules: []string{"shop"}}); err != nil {
 			t.Fatal(err)
 		}
 		for _, code := range []string{"", "v1"} {
@@ -79,7 +79,7 @@ func TestSetupRunsOnceBeforeImport(t *testing.T) {
 			e.expect(protocol.Job{Code: code, Module: "boot", Target: "created"}, "1")
 		}
 		e.expect(protocol.Job{Module: "other", Target: "has_boot"}, "false")
-		if got := strings.Join(e.pool.pythonOf("shop").project.Secrets, " "); got != "A B" {
+		if got := strings.Join(e.pool.codebases.own.pythonOf("shop").project.Secrets, " "); got != "A B" {
 			t.Errorf("the project's secrets are %q", got)
 		}
 	})
@@ -94,10 +94,10 @@ func TestSetupSeesTheVariablesOfItsExecution(t *testing.T) {
 			"shop.py":        "import boot, coflux\n@coflux.task()\ndef db(): return boot.db\n",
 		})
 		e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = mode, []string{dir}, []string{"shop"} })
-		if _, err := e.pool.Discover(context.Background()); err != nil {
+		if _, err := e.pool.Catalog.Discover(context.Background()); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := e.pool.Load(context.Background(), Code{Name: "v1", Dir: dir, Path: []string{dir}, Modules: []string{"shop"}}); err != nil {
+		if _, err := e.pool.Catalog.Load(context.Background(), Code{Name: "v1", Dir: dir, Path: []string{dir}, Modules: []string{"shop"}}); err != nil {
 			t.Fatal(err)
 		}
 		for _, code := range []string{"", "v1"} {
@@ -131,7 +131,7 @@ func TestSetupErrors(t *testing.T) {
 		modules = append(modules, "shop_"+name)
 	}
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules, c.Warm = "spawn", path, modules, 0 })
-	d, err := e.pool.Discover(context.Background())
+	d, err := e.pool.Catalog.Discover(context.Background())
 	if err != nil || len(d.Modules) != len(cases) {
 		t.Fatal(d, err)
 	}
@@ -154,7 +154,7 @@ func TestEntryModuleIsAlwaysImported(t *testing.T) {
 		"unseeded.py": draw,
 	})
 	e := newEngine(t, func(c *Config) { c.Path, c.Modules, c.Warm = []string{dir}, []string{"entry"}, 0 })
-	if _, err := e.pool.Discover(context.Background()); err != nil {
+	if _, err := e.pool.Catalog.Discover(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	const first = "0.6394267984578837" // after seed(42)
@@ -162,7 +162,7 @@ func TestEntryModuleIsAlwaysImported(t *testing.T) {
 	if h := e.start(protocol.Job{Module: "unseeded", Target: "draw"}).wait(t); h.res.Error != nil || string(h.value) == first {
 		t.Errorf("got %s", h.summary())
 	}
-	if errs := e.pool.ImportErrors(); len(errs) > 0 {
+	if errs := e.pool.Catalog.ImportErrors(); len(errs) > 0 {
 		t.Error(errs)
 	}
 }
@@ -183,8 +183,8 @@ func TestChangedProjectNeedsRestart(t *testing.T) {
 		warnings int
 	}{{setupConfig, 0}, {setupConfig + "name = 'shop'", 0}, {"", 1}} {
 		write(t, filepath.Join(dir, "pyproject.toml"), step.config)
-		p.warnIfProjectsChanged(&stamp)
-		p.warnIfProjectsChanged(&stamp)
+		p.Watcher.warnIfProjectsChanged(&stamp)
+		p.Watcher.warnIfProjectsChanged(&stamp)
 		if got := strings.Count(logged.String(), "restart"); got != step.warnings {
 			t.Errorf("after %q, the log is %q", step.config, logged.String())
 		}

@@ -1,32 +1,12 @@
 package pyexec
 
 import (
-	"strings"
-	"syscall"
-	"time"
-
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// While the kernel allows no more processes, starts are retried every processRetryDelay, for up to
-// processRetryTimeout.
-const processRetryDelay, processRetryTimeout = 100 * time.Millisecond, 30 * time.Second
-
 // Shortage returns the resource, memory or processes, that has almost run down to its reserve, or "".
 func (p *Pool) Shortage() confine.Resource { return p.cfg.Reserves.Shortage(&p.gauges) }
-
-// waitsForProcesses reports whether a failed start is retried, because another task has probably used
-// up the processes. p.mu must be held.
-func (p *Pool) waitsForProcesses(err error) bool {
-	if !p.cfg.Reserves.Enabled || !strings.Contains(err.Error(), syscall.EAGAIN.Error()) {
-		return false
-	}
-	if p.startsFailingSince.IsZero() {
-		p.startsFailingSince = time.Now()
-	}
-	return time.Since(p.startsFailingSince) < processRetryTimeout
-}
 
 // Heaviest returns the run that is using the most of a resource, or "" if none uses a notable amount.
 func (p *Pool) Heaviest(resource confine.Resource) (run string) {
@@ -42,7 +22,7 @@ func (p *Pool) Heaviest(resource confine.Resource) (run string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	byRun, counted := map[string]int64{}, map[*executor]bool{}
-	for x, e := range p.running {
+	for x, e := range p.table.running {
 		if activity, ok := e.owner().proc.Activity(); ok && !counted[e.owner()] {
 			counted[e.owner()] = true
 			if byRun[x.job.Run] += amount(activity); byRun[x.job.Run] > most {

@@ -64,12 +64,26 @@ type leftovers struct {
 // number of trigger polls.
 const batchesPerProcess, pollsPerProcess = 10_000, 100_000
 
+// reusePool decides which executions may share a process, and holds the processes that wait for
+// another call.
+type reusePool struct {
+	*common
+	table  *executionTable
+	shared *sharedProcesses
+
+	// mu guards these fields.
+	reusable      []*executor // idle after a call, most recently used last
+	trimScheduled bool        // see trimReusable
+
+	idleTimeout, excessIdleTimeout time.Duration // overridden in tests
+}
+
 // reuseKeyOf determines whether an execution may share its process with others. The map batches of
 // one run share a process if they would otherwise have to import their module themselves. CPU time
 // limits apply to the lifetime of a process, so targets with such a limit get one process per call.
-func (p *Pool) reuseKeyOf(x *execution, t *protocol.Target) reuseKey {
+func (rp *reusePool) reuseKeyOf(x *execution, t *protocol.Target) reuseKey {
 	if x.job.Sent != nil {
-		return p.sentReuseKey(x)
+		return rp.sentReuseKey(x)
 	}
 	needsResources, calls := len(t.Needs) > 0, t.Reuse
 	batches := calls < 2 && x.job.Items > 0 && x.server.snapshot == ""
@@ -82,7 +96,7 @@ func (p *Pool) reuseKeyOf(x *execution, t *protocol.Target) reuseKey {
 	isShared := x.job.MayShare && t.SharedCalls > 1
 	if isShared {
 		calls = callsPerSharedProcess
-	} else if calls < 2 || x.limits.CPU > 0 || x.codebase.pythonOf(x.job.Module).thirdParty || p.cfg.MaxIdle == 0 {
+	} else if calls < 2 || x.limits.CPU > 0 || x.codebase.pythonOf(x.job.Module).thirdParty || rp.cfg.MaxIdle == 0 {
 		return reuseKey{needsResources: needsResources}
 	}
 	r := reuseKey{maxCalls: calls, batchesOnly: batches, codebase: x.codebase, snapshot: x.snapshot, module: x.job.Module, target: x.job.Target, needsResources: needsResources}
@@ -105,42 +119,33 @@ func (p *Pool) reuseKeyOf(x *execution, t *protocol.Target) reuseKey {
 }
 
 // takeReusable removes and returns the most recently used idle process that may run the execution,
-// or nil. p.mu must be held.
-func (p *Pool) takeReusable(x *execution) *executor {
-	for i, e := range slices.Backward(p.reusable) {
+// or nil. mu must be held.
+func (rp *reusePool) takeReusable(x *execution) *executor {
+	for i, e := range slices.Backward(rp.reusable) {
 		if x.kind.maxCalls > 0 && e.history.kind == x.kind {
-			p.reusable = slices.Delete(p.reusable, i, i+1)
+			rp.reusable = slices.Delete(rp.reusable, i, i+1)
 			return e
 		}
 	}
 	if x.kind.needsResources { // the scheduler considers these resources free, but idle processes may hold them (GPU memory, for example)
-		p.dropReusable(func(e *executor) bool { return e.history.kind.needsResources })
+		rp.dropReusable(func(e *executor) bool { return e.history.kind.needsResources })
 	}
 	return nil
 }
 
-// dropReusable stops the matching processes: idle ones now, and shared ones after their calls. p.mu
+// dropReusable stops the matching processes: idle ones now, and shared ones after their calls. mu
 // must be held.
-func (p *Pool) dropReusable(match func(*executor) bool) {
-	for _, s := range p.shared {
+func (rp *reusePool) dropReusable(match func(*executor) bool) {
+	for _, s := range rp.shared.processes {
 		s.retired = s.retired || match(s.executor)
 	}
-	p.reusable = slices.DeleteFunc(p.reusable, func(e *executor) bool {
+	rp.reusable = slices.DeleteFunc(rp.reusable, func(e *executor) bool {
 		if !match(e) {
 			return false
 		}
 		e.closeInput()
 		return true
 	})
-}
-
-// isCurrent reports whether new executions would use the same code as r. p.mu must be held.
-func (p *Pool) isCurrent(r reuseKey) bool {
-	served := r.codebase == &p.codebase
-	for _, c := range p.deployed {
-		served = served || c == r.codebase
-	}
-	return served && r.codebase.code.serves(r.module, r.snapshot)
 }
 
 // take assigns the process to an execution. It returns false if the process accepts no more
@@ -212,7 +217,7 @@ func (e *executor) reuse(x *execution, report leftovers) bool {
 	x.releaseBatchFiles()
 	x.killed.Store(true) // only the final host call may follow
 	x.mu.Unlock()
-	e.pool.putIdle(e, x)
+	e.pool.dispatcher.putIdle(e, x)
 	x.host.Terminated()
 	return true
 }
@@ -226,7 +231,7 @@ func (e *executor) release(x *execution) bool {
 	x.mu.Unlock()
 	if dirty {
 		var err error
-		if fresh, err = e.pool.dirs.Take(fmt.Sprintf("%s-%d", e.name, e.history.calls)); err != nil {
+		if fresh, err = e.pool.dirs.work.Take(fmt.Sprintf("%s-%d", e.name, e.history.calls)); err != nil {
 			return false
 		}
 	}
@@ -243,82 +248,51 @@ func (e *executor) release(x *execution) bool {
 	}
 	e.mu.Unlock()
 	if dirty {
-		e.pool.dirs.Put(old)
+		e.pool.dirs.work.Put(old)
 	}
 	return ok
 }
 
-// putIdle adds a process to the idle list, or stops it if its code was replaced.
-func (p *Pool) putIdle(e *executor, x *execution) {
-	timeout := p.idleTimeout
-	if x.kind.batchesOnly {
-		timeout = min(timeout, mapIdleTimeout)
-	}
-	defer p.removeExecution(x) // last, so that its warm group never appears to have lost the process
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if x.group != nil {
-		x.group.record(e.history.calls, time.Since(x.startedAt))
-	}
-	p.addIdle(e, timeout)
-}
-
-// addIdle is the part of putIdle for which p.mu must be held.
-func (p *Pool) addIdle(e *executor, timeout time.Duration) {
-	if e.serverGeneration != p.generationOf(e.server) {
-		e.closeInput()
-		return
-	}
-	drop := func() { p.dropReusable(func(o *executor) bool { return o == e }) }
-	e.killAfter(timeout, func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		drop()
-	})
-	e.idleSince = time.Now()
-	p.reusable = append(p.reusable, e)
-	p.match()
-	if p.state != stateRunning || e.hasExited() || !p.isCurrent(e.history.kind) {
-		drop()
-	}
-	p.trimReusable()
-}
-
-// trimReusable stops the least recently used processes if too many are idle. p.mu must be held.
-func (p *Pool) trimReusable() {
-	limit := p.cfg.MaxIdle
-	if slices.ContainsFunc(p.reusable, func(e *executor) bool { return e.history.kind.polls }) {
+// trimReusable stops the least recently used processes if too many are idle. mu must be held.
+func (rp *reusePool) trimReusable() {
+	limit := rp.cfg.MaxIdle
+	if slices.ContainsFunc(rp.reusable, func(e *executor) bool { return e.history.kind.polls }) {
 		limit++ // polls use no slot, so their process and that of a slot would evict each other
 	}
-	for len(p.reusable) > limit && !p.trimScheduled {
-		oldest := p.reusable[0]
-		if remaining := p.excessIdleTimeout - time.Since(oldest.idleSince); remaining > 0 {
-			p.trimScheduled = true
+	for len(rp.reusable) > limit && !rp.trimScheduled {
+		oldest := rp.reusable[0]
+		if remaining := rp.excessIdleTimeout - time.Since(oldest.idleSince); remaining > 0 {
+			rp.trimScheduled = true
 			time.AfterFunc(remaining, func() {
-				p.mu.Lock()
-				defer p.mu.Unlock()
-				p.trimScheduled = false
-				p.trimReusable()
+				rp.mu.Lock()
+				defer rp.mu.Unlock()
+				rp.trimScheduled = false
+				rp.trimReusable()
 			})
 			return
 		}
-		p.dropReusable(func(o *executor) bool { return o == oldest })
+		rp.dropReusable(func(o *executor) bool { return o == oldest })
 	}
 }
 
-// limitSharing removes the share_process option of a target if this pool cannot share processes, so
-// that each of its calls is given a slot.
-func (p *Pool) limitSharing(t *protocol.Target, py *python) {
-	reason := ""
-	switch {
-	case t.SharedCalls == 0:
-	case p.cfg.Limits.CPU > 0:
-		reason = "its limit on CPU time applies to whole processes"
-	case py.thirdParty:
-		reason = "it uses --adapter"
+// pausedProcesses returns the IDs of the executions in each paused process. It kills the processes that
+// have none, because nothing would resume them. mu must be held.
+func (rp *reusePool) pausedProcesses() map[*executor][]string {
+	if len(rp.table.pausedExecutors) == 0 {
+		return nil
 	}
-	if reason != "" {
-		t.SharedCalls = 0
-		t.Warnings = append(t.Warnings, fmt.Sprintf("node %s gives each call of %s its own process despite share_process, because %s", p.cfg.Node, t.Name, reason))
+	executions := map[*executor][]string{}
+	for x, e := range rp.table.running {
+		if rp.table.pausedExecutors[e.owner()] {
+			executions[e.owner()] = append(executions[e.owner()], x.job.ExecutionID)
+		}
 	}
+	for e := range rp.table.pausedExecutors {
+		if executions[e] == nil {
+			delete(rp.table.pausedExecutors, e)
+			rp.reusable = slices.DeleteFunc(rp.reusable, func(other *executor) bool { return other == e })
+			e.kill()
+		}
+	}
+	return executions
 }

@@ -24,7 +24,7 @@ var numberPattern = regexp.MustCompile(`\d+`)
 func (e *engine) serversSettled() bool {
 	e.pool.mu.Lock()
 	defer e.pool.mu.Unlock()
-	return !slices.ContainsFunc(e.pool.recent, func(fs *forkServer) bool { return fs.state == serverStarting })
+	return !slices.ContainsFunc(e.pool.servers.recent, func(fs *forkServer) bool { return fs.state == serverStarting })
 }
 
 // Processes that a call started and detached have exited before the next call starts.
@@ -103,7 +103,7 @@ def item(action):
 		c.Modules = []string{"items"}
 		c.MaxIdle = 2
 	}).mustDiscover()
-	pattern := filepath.Join(e.pool.area.Dir, "*", "*.items")
+	pattern := filepath.Join(e.pool.dirs.area.Dir, "*", "*.items")
 	for _, last := range []string{"return", "return", "exit"} {
 		job := protocol.Job{Module: "items", Target: "item", Details: call.Details{Items: 2}, Run: "R1"}
 		settings := map[string]any{"type": "dict", "items": []any{"single", true, "seconds", 1000}}

@@ -52,7 +52,7 @@ func (e *engine) act(job protocol.Job, args ...any) (processState, *testHost) {
 // mustDiscover discovers the targets of the module, unless that was already done, and returns e.
 func (e *engine) mustDiscover() *engine {
 	e.t.Helper()
-	if _, err := e.pool.Discover(e.t.Context()); err != nil {
+	if _, err := e.pool.Catalog.Discover(e.t.Context()); err != nil {
 		e.t.Fatal(err)
 	}
 	return e
@@ -107,7 +107,7 @@ func TestLateMessagesForReusedProcesses(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	e.pool.mu.Lock()
-	previous := e.pool.executions[first.id]
+	previous := e.pool.table.executions[first.id]
 	e.pool.mu.Unlock()
 	e.pool.Extend(first.id, time.Hour)
 	first.wait(t)
@@ -220,7 +220,7 @@ func TestIdleProcessesExit(t *testing.T) {
 	write(definition)
 	e := newEngine(t, func(c *Config) {
 		c.Path, c.Modules, c.MaxIdle, c.Executor = []string{dir}, []string{"reusable"}, 2, modePreloaded
-	}, func(p *Pool) { p.idleTimeout = time.Second })
+	}, func(p *Pool) { p.reuse.idleTimeout = time.Second })
 	call := func(secret string) int {
 		n, _ := strconv.Atoi(string(e.start(protocol.Job{Module: "reusable", Target: "pid", Secrets: map[string]string{"S": secret}}).wait(t).value))
 		return n
@@ -254,7 +254,7 @@ func TestExcessIdleProcesses(t *testing.T) {
 		dir := source(t, map[string]string{"m.py": "import os\nfrom coflux import task\n\n@task(reuse_process=True)\ndef pid():\n    return os.getpid()\n"})
 		e := newEngine(t, func(c *Config) {
 			c.Path, c.Modules, c.MaxIdle, c.Executor = []string{dir}, []string{"m"}, 1, modePreloaded
-		}, func(p *Pool) { p.excessIdleTimeout = timeout })
+		}, func(p *Pool) { p.reuse.excessIdleTimeout = timeout })
 		call := func(secret string) int {
 			n, _ := strconv.Atoi(string(e.start(protocol.Job{Module: "m", Target: "pid", Secrets: map[string]string{"S": secret}}).wait(t).value))
 			return n

@@ -7,10 +7,10 @@ const sentCallsPerProcess = 10_000
 
 // sentReuseKey returns the reuse key of a job with sent code. No fork server has imported its
 // packages, so tasks share processes by default.
-func (p *Pool) sentReuseKey(x *execution) reuseKey {
+func (rp *reusePool) sentReuseKey(x *execution) reuseKey {
 	sent := x.job.Sent
 	key := reuseKey{needsResources: len(sent.Target.Needs) > 0}
-	if sent.ProcessGroup == "" || x.limits.CPU > 0 || p.cfg.MaxIdle == 0 {
+	if sent.ProcessGroup == "" || x.limits.CPU > 0 || rp.cfg.MaxIdle == 0 {
 		return key
 	}
 	key.maxCalls, key.codebase, key.run = sentCallsPerProcess, x.codebase, sent.ProcessGroup

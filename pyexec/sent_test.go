@@ -5,16 +5,18 @@ import (
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/pyexec/protocol"
+	"github.com/coflux-mesh/coflux/pyexec/workdir"
 )
 
 // The tests in sdk/tests/connect run sent code in real processes.
 func TestSentJobsShareProcessesByGroup(t *testing.T) {
 	t.Parallel()
-	pool, baseCodebase := &Pool{cfg: Config{MaxIdle: 4}}, &codebase{}
+	baseCodebase := &codebase{}
+	pool := newPool(Config{MaxIdle: 4}, workdir.Area{}, baseCodebase)
 	keyOf := func(change func(*execution)) reuseKey {
 		x := &execution{codebase: baseCodebase, job: protocol.Job{Run: "R1", Module: "__main__", Target: "f", Sent: &protocol.SentCode{ProcessGroup: "a"}}}
 		change(x)
-		return pool.reuseKeyOf(x, &x.job.Sent.Target)
+		return pool.reuse.reuseKeyOf(x, &x.job.Sent.Target)
 	}
 	base := keyOf(func(*execution) {})
 	if base.maxCalls != sentCallsPerProcess {

@@ -19,10 +19,11 @@ import (
 )
 
 // sharedProcess is a process that runs the calls of a target with share_process concurrently
-// (sdk/coflux/_runtime/_shared_processes/_shared_process.py). It is in Pool.shared while it has calls, and in
-// Pool.reusable otherwise. The pool's mu guards its fields.
+// (sdk/coflux/_runtime/_shared_processes/_shared_process.py). It is in sharedProcesses while it has calls,
+// and in reusePool otherwise. The pool's mu guards its fields.
 type sharedProcess struct {
 	*executor
+	all     *sharedProcesses
 	calls   map[string]*sharedCall   // by execution ID
 	started int                      // the number of calls that it has received
 	leases  map[supervisor.Lease]int // the number of calls with each lease
@@ -50,15 +51,25 @@ const stuckTimeout = 30 * time.Second
 // processAddress is the address of the messages that are about the process itself.
 const processAddress = "-"
 
+// sharedProcesses holds the processes that are running calls with share_process.
+type sharedProcesses struct {
+	*common
+	table       *executionTable
+	supervision *supervision
+
+	processes    []*sharedProcess // those that have calls; guarded by mu
+	stuckTimeout time.Duration    // overridden in tests
+}
+
 // joinShared starts x in the fullest process that has room for it, so that the others can empty. It
-// reports whether there was one. p.mu must be held.
-func (p *Pool) joinShared(x *execution) bool {
-	if p.leaseExpired() { // the process would be killed, with the calls whose leases were extended
+// reports whether there was one. mu must be held.
+func (ss *sharedProcesses) joinShared(x *execution) bool {
+	if ss.supervision.leaseExpired() { // the process would be killed, with the calls whose leases were extended
 		return false
 	}
 	var fullest *sharedProcess
-	for _, s := range p.shared {
-		hasRoom := !s.retired && !p.pausedExecutors[s.executor] && len(s.calls) < x.kind.concurrent
+	for _, s := range ss.processes {
+		hasRoom := !s.retired && !ss.table.pausedExecutors[s.executor] && len(s.calls) < x.kind.concurrent
 		if s.history.kind == x.kind && hasRoom && (fullest == nil || len(s.calls) > len(fullest.calls)) {
 			fullest = s
 		}
@@ -69,41 +80,47 @@ func (p *Pool) joinShared(x *execution) bool {
 	return fullest != nil
 }
 
-// openShared starts x in a new or idle process. p.mu must be held.
-func (p *Pool) openShared(e *executor, x *execution) {
+// openShared starts x in a new or idle process. mu must be held.
+func (ss *sharedProcesses) openShared(e *executor, x *execution) {
 	e.mu.Lock()
 	if e.timer != nil {
 		e.timer.Stop()
 	}
 	if e.guests == nil {
-		e.guests = &sharedProcess{executor: e, calls: map[string]*sharedCall{}, leases: map[supervisor.Lease]int{}, lease: supervisor.Lease{Extra: -1}, exited: e.dead}
+		e.guests = &sharedProcess{
+			executor: e,
+			all:      ss,
+			calls:    map[string]*sharedCall{},
+			leases:   map[supervisor.Lease]int{},
+			lease:    supervisor.Lease{Extra: -1},
+			exited:   e.dead,
+		}
 		e.history.kind, e.history.firstCallAt = x.kind, time.Now()
 		e.replies.send([]byte(`{"method":"share","params":{}}` + "\n"))
 		if x.limits.Memory > 0 {
-			p.wg.Go(func() { e.confine(x) })
+			ss.wg.Go(func() { e.confine(x) })
 		}
 	}
 	s := e.guests
 	e.mu.Unlock()
-	p.shared = append(p.shared, s)
+	ss.processes = append(ss.processes, s)
 	s.start(x)
 }
 
 // start adds a call. The pool's mu must be held.
 func (s *sharedProcess) start(x *execution) {
-	p := s.pool
 	s.started++
 	s.retired = s.retired || s.exited || s.started == x.kind.maxCalls || time.Since(s.history.firstCallAt) > maxProcessAge
 	c := &sharedCall{process: s, number: s.started}
-	name := p.area.UnguessableName(fmt.Sprintf("%s-%d-values", s.name, c.number))
-	e := &executor{server: s.server, work: s.work, temp: s.temp, valuesDir: filepath.Join(p.area.Dir, name), host: s}
+	name := s.pool.dirs.area.UnguessableName(fmt.Sprintf("%s-%d-values", s.name, c.number))
+	e := &executor{server: s.server, work: s.work, temp: s.temp, valuesDir: filepath.Join(s.pool.dirs.area.Dir, name), host: s}
 	c.guest = newGuest(x, e, c.send)
 	e.proc, e.replies.jobSink = c, c.sendJob
 	e.tryReuse = func(*execution, leftovers) bool { return true } // its exit follows its result
-	s.calls[x.job.ExecutionID], p.running[x] = c, e
+	s.calls[x.job.ExecutionID], s.pool.table.running[x] = c, e
 	c.lease.Pausable = x.job.Pausable
 	s.countLease(c.lease, 1)
-	p.wg.Go(func() {
+	s.pool.wg.Go(func() {
 		stack.Grow()
 		e.assign(x)
 		if !c.isSent.Load() {
@@ -160,9 +177,8 @@ func (s *sharedProcess) receive(line []byte) {
 
 // remove takes a call out of the process, and reports whether it was still there.
 func (s *sharedProcess) remove(c *sharedCall, hasRun bool) bool {
-	p := s.pool
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	s.pool.mu.Lock()
+	defer s.pool.mu.Unlock()
 	if s.calls[c.execution.job.ExecutionID] != c {
 		return false
 	}
@@ -179,11 +195,11 @@ func (s *sharedProcess) remove(c *sharedCall, hasRun bool) bool {
 		s.killIfOverdue()
 		return true
 	}
-	p.shared = slices.DeleteFunc(p.shared, func(other *sharedProcess) bool { return other == s })
+	s.all.processes = slices.DeleteFunc(s.all.processes, func(other *sharedProcess) bool { return other == s })
 	if s.retired {
 		s.closeInput()
 	} else {
-		p.addIdle(s.executor, p.idleTimeout)
+		s.pool.dispatcher.addIdle(s.executor, false)
 	}
 	return true
 }
@@ -200,13 +216,13 @@ func (s *sharedProcess) killIfOverdue() {
 func (s *sharedProcess) watchLoop() {
 	s.isPinged = true
 	s.replies.send([]byte(processAddress + ` {"method":"ping"}` + "\n"))
-	time.AfterFunc(s.pool.stuckTimeout, func() {
+	time.AfterFunc(s.all.stuckTimeout, func() {
 		s.pool.mu.Lock()
 		defer s.pool.mu.Unlock()
 		switch {
 		case s.exited || s.overdue == 0:
 			s.blocker = ""
-		case s.isPinged && !s.pool.pausedExecutors[s.executor]:
+		case s.isPinged && !s.pool.table.pausedExecutors[s.executor]:
 			s.isStuck = true
 			s.kill()
 		default:
@@ -221,7 +237,7 @@ func (s *sharedProcess) crashNote(n int) string {
 	const next = "Each call gets its own process if it is retried"
 	switch {
 	case s.isStuck:
-		return fmt.Sprintf(". Its event loop was blocked for %s after execution %s had outlasted its grace period. %s", s.pool.stuckTimeout, s.blocker, next)
+		return fmt.Sprintf(". Its event loop was blocked for %s after execution %s had outlasted its grace period. %s", s.all.stuckTimeout, s.blocker, next)
 	case n > 1:
 		return fmt.Sprintf(". It was shared by %d calls, any of which may be the cause. %s", n, next)
 	}

@@ -69,7 +69,7 @@ func (c *sharedCall) withdraw() {
 	x.mu.Lock()
 	x.stopTimer()
 	x.mu.Unlock()
-	x.pool.requeue(x, protocol.Result{})
+	x.pool.dispatcher.requeue(x, protocol.Result{})
 	c.executor.removeFiles(func() {})
 }
 
@@ -106,7 +106,7 @@ func (c *sharedCall) markOverdue(grace time.Duration) {
 	if c.isRemoved.Load() {
 		return
 	}
-	c.execution.output(logWarning, fmt.Sprintf("the call is still running after its grace period of %s (--kill-grace). Its process takes no new calls, and is killed once its other calls have finished, or its event loop has been blocked for %s", grace, s.pool.stuckTimeout))
+	c.execution.output(logWarning, fmt.Sprintf("the call is still running after its grace period of %s (--kill-grace). Its process takes no new calls, and is killed once its other calls have finished, or its event loop has been blocked for %s", grace, s.all.stuckTimeout))
 	s.pool.mu.Lock()
 	defer s.pool.mu.Unlock()
 	if !c.isRemoved.Load() {

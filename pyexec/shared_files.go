@@ -15,7 +15,7 @@ import (
 // shareValue replaces the files that a value refers to with links that the process can read, if it
 // runs as another user.
 func (e *executor) shareValue(v protocol.Value) (protocol.Value, error) {
-	if e.pool.area.User == nil {
+	if e.pool.dirs.area.User == nil {
 		return v, nil
 	}
 	var err error
@@ -41,7 +41,7 @@ func (e *executor) shareValue(v protocol.Value) (protocol.Value, error) {
 }
 
 func (e *executor) shareFile(path string) (string, error) {
-	link := filepath.Join(e.pool.area.Dir, "lent-"+workdir.RandomName())
+	link := filepath.Join(e.pool.dirs.area.Dir, "lent-"+workdir.RandomName())
 	// The file's directory remains inaccessible, so only the new name leads to it.
 	err := os.Chmod(path, 0o444)
 	if err == nil {
@@ -51,7 +51,7 @@ func (e *executor) shareFile(path string) (string, error) {
 		err = copyTo(path, link)
 	}
 	if err != nil {
-		return "", fmt.Errorf("cannot pass a value to a process running as user %s: %w", e.pool.area.User.Name, err)
+		return "", fmt.Errorf("cannot pass a value to a process running as user %s: %w", e.pool.dirs.area.User.Name, err)
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()

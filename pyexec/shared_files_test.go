@@ -13,7 +13,7 @@ import (
 func TestSharedFileOutlivesAResultThatPointsToIt(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	e := &executor{pool: &Pool{area: workdir.Area{Dir: dir}}}
+	e := &executor{pool: newServices(Config{}, workdir.Area{Dir: dir})}
 	stored := filepath.Join(dir, "stored")
 	if err := os.WriteFile(stored, nil, 0o400); err != nil {
 		t.Fatal(err)

@@ -140,7 +140,7 @@ func TestBackgroundTaskLogsToItsCall(t *testing.T) {
 	h := e.share(protocol.Job{}, "start_background_task").wait(t)
 	e.share(protocol.Job{}, "finish_background_task").expectEnd(t, "terminated null", "")
 	e.pool.mu.Lock()
-	process := e.pool.shared[0]
+	process := e.pool.shared.processes[0]
 	e.pool.mu.Unlock()
 	waitUntil(t, "the release of the call", func() bool {
 		if text := e.share(protocol.Job{}, "collect_garbage").wait(t).printed(); strings.Contains(text, "late") {
@@ -216,7 +216,7 @@ func TestStoppingASharedCall(t *testing.T) {
 func TestProcessWithABlockedLoopIsKilled(t *testing.T) {
 	t.Parallel()
 	e := newSharingEngine(t, func(*Config) {})
-	e.pool.stuckTimeout = 100 * time.Millisecond
+	e.pool.shared.stuckTimeout = 100 * time.Millisecond
 	path, _ := barrier(t)
 	neighbor := e.share(protocol.Job{}, "hold", path)
 	neighbor.readyPID(t)
@@ -290,12 +290,12 @@ func TestSharedProcessHasTheShortestLease(t *testing.T) {
 			e.pool.AliveUntil(supervisor.Boottime() + int64(50*time.Millisecond))
 		}
 		if name == "none" {
-			waitUntil(t, "the end of the short lease", e.pool.leaseExpired)
+			waitUntil(t, "the end of the short lease", e.pool.supervision.leaseExpired)
 			if h := e.share(protocol.Job{}, "pid").wait(t); h.summary() != "lost" {
 				t.Errorf("a call without contact ended as %s", h.summary())
 			}
 			e.pool.mu.Lock()
-			if started := e.pool.shared[0].started; started != 2 {
+			if started := e.pool.shared.processes[0].started; started != 2 {
 				t.Errorf("%d calls shared the process, so the late call has shortened its lease", started)
 			}
 			e.pool.mu.Unlock()
@@ -337,8 +337,8 @@ func TestSharedCallsEndOnce(t *testing.T) {
 	}
 	e.pool.mu.Lock()
 	defer e.pool.mu.Unlock()
-	if len(e.pool.shared)+len(e.pool.running)+len(e.pool.executions) > 0 {
-		t.Errorf("%d shared processes and %d executions remain", len(e.pool.shared), len(e.pool.executions))
+	if len(e.pool.shared.processes)+len(e.pool.table.running)+len(e.pool.table.executions) > 0 {
+		t.Errorf("%d shared processes and %d executions remain", len(e.pool.shared.processes), len(e.pool.table.executions))
 	}
 }
 

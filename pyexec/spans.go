@@ -52,14 +52,14 @@ func (e *executor) terminateAfterExport(x *execution) {
 // FlushIdle lets the idle processes that may have buffered spans or events run their exit handlers.
 func (p *Pool) FlushIdle() {
 	p.mu.Lock()
-	p.dropReusable(func(e *executor) bool {
-		_, mayBuffer := p.buffering.Load(e)
+	p.reuse.dropReusable(func(e *executor) bool {
+		_, mayBuffer := p.services.buffering.Load(e)
 		return mayBuffer
 	})
 	p.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), exportTimeout)
 	defer cancel()
-	for e := range p.buffering.Range {
+	for e := range p.services.buffering.Range {
 		select {
 		case <-e.(*executor).exited:
 		case <-ctx.Done():

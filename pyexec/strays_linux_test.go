@@ -53,7 +53,7 @@ func testSubprocessesDoNotOutliveExecution(t *testing.T, setMode func(*Config)) 
 	for cause, terminate := range map[string]func(e *engine, h *testHost){
 		"cancel":            func(e *engine, h *testHost) { e.pool.Kill(h.id) },
 		"lease":             func(e *engine, h *testHost) { e.pool.KillExpired([]string{h.id}) },
-		"supervisor killed": func(e *engine, _ *testHost) { e.pool.supervisor.Kill() },
+		"supervisor killed": func(e *engine, _ *testHost) { e.pool.supervision.supervisor.Kill() },
 		"timeout":           nil,
 		"return":            nil,
 		"crash":             nil,

@@ -44,7 +44,7 @@ func helperMain(args string) {
 		err = p.Start(context.Background())
 	}
 	if err == nil && mode == modePreloaded {
-		_, err = p.Discover(context.Background())
+		_, err = p.Catalog.Discover(context.Background())
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -195,10 +195,10 @@ func fenceAndRevive(t *testing.T, setMode func(*Config)) {
 	for name, fence := range map[string]func(*Pool){
 		"KillAll": func(p *Pool) { p.KillAll() },
 		"KillAll while the supervisor is stopped": func(p *Pool) {
-			syscall.Kill(p.supervisor.PID(), syscall.SIGSTOP)
+			syscall.Kill(p.supervision.supervisor.PID(), syscall.SIGSTOP)
 			p.KillAll()
 		},
-		"supervisor killed": func(p *Pool) { p.supervisor.Kill() },
+		"supervisor killed": func(p *Pool) { p.supervision.supervisor.Kill() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -244,10 +244,10 @@ func TestLeaseIsRenewed(t *testing.T) {
 	e := newEngine(t, nil)
 	h := e.start(protocol.Job{Target: "sleep", Arguments: values(t, 0.6)})
 	e.pool.AliveUntil(supervisor.Boottime() + int64(300*time.Millisecond))
-	syscall.Kill(e.pool.supervisor.PID(), syscall.SIGSTOP)
+	syscall.Kill(e.pool.supervision.supervisor.PID(), syscall.SIGSTOP)
 	e.pool.AliveUntil(supervisor.Boottime() + int64(time.Hour))
 	time.Sleep(400 * time.Millisecond)
-	syscall.Kill(e.pool.supervisor.PID(), syscall.SIGCONT)
+	syscall.Kill(e.pool.supervision.supervisor.PID(), syscall.SIGCONT)
 	if h.wait(t).summary() != "terminated null" {
 		t.Errorf("got %q, want normal termination", h.summary())
 	}

@@ -28,7 +28,7 @@ func TestTakenModuleNames(t *testing.T) {
 		c.Path = []string{dir}
 		c.Modules = modules
 	})
-	d, err := e.pool.Discover(t.Context())
+	d, err := e.pool.Catalog.Discover(t.Context())
 	if err != nil || len(d.Modules) != len(modules) {
 		t.Fatal(d, err)
 	}

@@ -27,8 +27,9 @@ type ThreadsConfig struct {
 // Threads runs executions as threads of an external Python process: a test that uses the pytest
 // plugin (sdk/coflux/_testing). Like Pool, it implements the agent's Runner. Each thread is a guest.
 type Threads struct {
-	cfg  ThreadsConfig
-	pool *Pool // never started: it holds the settings that executions read
+	cfg      ThreadsConfig
+	pool     *services // of a pool that is never started
+	codebase *codebase // has no modules
 
 	mu      sync.Mutex // guards threads
 	threads map[string]*guest
@@ -36,15 +37,10 @@ type Threads struct {
 
 // NewThreads returns a runner with no executions.
 func NewThreads(cfg ThreadsConfig) *Threads {
-	pool := &Pool{
-		codebase:  codebase{py: &python{}, code: newCodeStore(cfg.Dir)},
-		cfg:       Config{KillGrace: exitTimeout},
-		log:       cfg.Logger,
-		warned:    map[string]bool{},
-		running:   map[*execution]*executor{},
-		afterFunc: cfg.AfterFunc,
-	}
-	return &Threads{cfg: cfg, pool: pool, threads: map[string]*guest{}}
+	own := &codebase{py: &python{}, code: newCodeStore(cfg.Dir)}
+	pool := newPool(Config{KillGrace: exitTimeout, Logger: cfg.Logger}, workdir.Area{}, own)
+	pool.afterFunc = cfg.AfterFunc
+	return &Threads{cfg: cfg, pool: &pool.services, codebase: own, threads: map[string]*guest{}}
 }
 
 // Run sends a job to the Python process, which starts a thread for it.
@@ -53,8 +49,8 @@ func (ts *Threads) Run(job protocol.Job, host protocol.Caller) error {
 	if err != nil {
 		return err
 	}
-	x := &execution{job: job, host: host, pool: ts.pool, codebase: &ts.pool.codebase, lines: map[int]*partialLine{}, files: map[string]bool{}}
-	e := &executor{server: &forkServer{py: ts.pool.py}, work: workdir.Dir{Path: filepath.Join(dir, "work")}, valuesDir: filepath.Join(dir, "values")}
+	x := &execution{job: job, host: host, pool: ts.pool, codebase: ts.codebase, lines: map[int]*partialLine{}, files: map[string]bool{}}
+	e := &executor{server: &forkServer{py: ts.codebase.py}, work: workdir.Dir{Path: filepath.Join(dir, "work")}, valuesDir: filepath.Join(dir, "values")}
 	if err := os.Mkdir(e.work.Path, 0o700); err != nil {
 		return err
 	}
@@ -64,7 +60,7 @@ func (ts *Threads) Run(job protocol.Job, host protocol.Caller) error {
 	if err != nil {
 		return err
 	}
-	ts.pool.attach(x, e)
+	ts.pool.table.attach(x, e)
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	ts.threads[job.ExecutionID] = t

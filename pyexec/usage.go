@@ -2,8 +2,10 @@ package pyexec
 
 import (
 	"cmp"
+	"sync"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
@@ -30,7 +32,7 @@ func (r reportedUsage) usage() supervisor.Usage {
 // confine puts the process in a cgroup, where possible, if the execution has a limit to enforce or
 // may be worth measuring. The memory limit applies to each process individually in any case.
 func (e *executor) confine(x *execution) {
-	if e.host != nil || x.limits.Memory == 0 && (e.pool.groups.Dir == "" || x.cpus == 0 && e.pool.isQuick(x.job)) {
+	if e.host != nil || x.limits.Memory == 0 && (e.pool.cgroups.groups.Dir == "" || x.cpus == 0 && e.pool.cgroups.isQuick(x.job)) {
 		return
 	}
 	err := e.proc.Confine(x.limits.Memory, x.cpus)
@@ -42,9 +44,17 @@ func (e *executor) confine(x *execution) {
 	}
 }
 
+// cgroups decides which executions are worth a cgroup. It needs no lock.
+type cgroups struct {
+	*common
+
+	groups       confine.Groups // set by Start
+	quickTargets sync.Map       // see isQuick
+}
+
 // isQuick reports whether the latest execution of a target was too short for a cgroup.
-func (p *Pool) isQuick(job protocol.Job) bool {
-	quick, _ := p.quickTargets.Load([2]string{job.Module, job.Target})
+func (cg *cgroups) isQuick(job protocol.Job) bool {
+	quick, _ := cg.quickTargets.Load([2]string{job.Module, job.Target})
 	return quick == true
 }
 
@@ -78,8 +88,8 @@ func (x *execution) recordUsage(measured supervisor.Usage) {
 	if memory, exact := total.Memory(); memory > earlierPeak {
 		u.Memory, u.Exact = memory, exact && first
 	}
-	if quick := time.Since(x.startedAt) < cgroupAfter; e.pool.groups.Dir != "" && quick != e.pool.isQuick(x.job) {
-		e.pool.quickTargets.Store([2]string{x.job.Module, x.job.Target}, quick)
+	if quick := time.Since(x.startedAt) < cgroupAfter; e.pool.cgroups.groups.Dir != "" && quick != e.pool.cgroups.isQuick(x.job) {
+		e.pool.cgroups.quickTargets.Store([2]string{x.job.Module, x.job.Target}, quick)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -112,7 +122,7 @@ func (e *executor) onChildOOM(tmpfsBytes int64) {
 // been sampled yet. If refresh is set, they are sampled again within about a second, even if idle.
 func (p *Pool) Memory(executionID string, refresh bool) (int64, bool) {
 	p.mu.Lock()
-	e := p.running[p.executions[executionID]]
+	e := p.table.running[p.table.executions[executionID]]
 	p.mu.Unlock()
 	if e == nil {
 		return 0, false

@@ -172,7 +172,7 @@ func checkOtherUser(t *testing.T, mode string) {
 			case "cancel":
 				o.pool.Kill(h.id)
 			case "supervisor killed":
-				o.pool.supervisor.Kill()
+				o.pool.supervision.supervisor.Kill()
 			}
 			h.wait(t)
 			for _, pid := range pids {
@@ -244,8 +244,8 @@ func checkExecutionIsolation(t *testing.T, o otherUserPool) {
 		t.Fatal(err)
 	}
 	scratch := o.pool.cfg.Scratch
-	paths := []string{o.data, secret, scratch, filepath.Join(scratch, "guard.log"), filepath.Join(scratch, workdir.AreaName), o.pool.temp.Path}
-	pids := append([]int{os.Getpid(), o.pool.supervisor.PID()}, victims...)
+	paths := []string{o.data, secret, scratch, filepath.Join(scratch, "guard.log"), filepath.Join(scratch, workdir.AreaName), o.pool.dirs.temp.Path}
+	pids := append([]int{os.Getpid(), o.pool.supervision.supervisor.PID()}, victims...)
 	h := o.startHostile(t, "probe_access", paths, pids).wait(t)
 	var succeeded []string
 	if err := json.Unmarshal(h.value, &succeeded); err != nil {
@@ -255,7 +255,7 @@ func checkExecutionIsolation(t *testing.T, o otherUserPool) {
 	landlock := int(abi) // the version; negative = none
 	for _, action := range succeeded {
 		switch {
-		case strings.HasPrefix(action, "writes into "+filepath.Join(scratch, workdir.AreaName)), strings.HasPrefix(action, "writes into "+o.pool.temp.Path): // its own file
+		case strings.HasPrefix(action, "writes into "+filepath.Join(scratch, workdir.AreaName)), strings.HasPrefix(action, "writes into "+o.pool.dirs.temp.Path): // its own file
 		case strings.HasPrefix(action, "signals") && landlock < 6 && !strings.HasSuffix(action, fmt.Sprint(" ", pids[0])) && !strings.HasSuffix(action, fmt.Sprint(" ", pids[1])):
 		case strings.HasPrefix(action, "sees") && landlock < 2:
 		default:

@@ -65,7 +65,7 @@ func withoutLayout(metadata []byte) []byte {
 
 // writeJoined writes a joined pickle to a file that is removed with the shared files.
 func (e *executor) writeJoined(plan parts.Plan) (path string, size int64, err error) {
-	path = filepath.Join(e.pool.area.Dir, "lent-"+workdir.RandomName())
+	path = filepath.Join(e.pool.dirs.area.Dir, "lent-"+workdir.RandomName())
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o400)
 	if err != nil {
 		return "", 0, err
@@ -73,7 +73,7 @@ func (e *executor) writeJoined(plan parts.Plan) (path string, size int64, err er
 	if err = plan.Write(file, parts.OpenFile); err == nil {
 		size, err = file.Seek(0, io.SeekCurrent)
 	}
-	if err == nil && e.pool.area.User != nil {
+	if err == nil && e.pool.dirs.area.User != nil {
 		err = file.Chmod(0o444)
 	}
 	err = errors.Join(err, file.Close())

@@ -27,27 +27,27 @@ type warmGroup struct {
 	timer               *time.Timer   // calls match when it is time to double the limit
 }
 
-// getWarmGroup returns the warm group for key, creating it if necessary. p.mu must be held.
-func (p *Pool) getWarmGroup(key reuseKey) *warmGroup {
-	if p.warmGroups[key] == nil {
-		maps.DeleteFunc(p.warmGroups, func(k reuseKey, _ *warmGroup) bool {
-			return p.countRunning(k) == 0 &&
-				!slices.ContainsFunc(p.reusable, func(e *executor) bool { return e.history.kind == k }) &&
-				!slices.ContainsFunc(p.waiting, func(x *execution) bool { return x.kind == k })
-		})
-		p.warmGroups[key] = &warmGroup{limit: initialProcesses}
-	}
-	return p.warmGroups[key]
+// warmGroups holds back calls that should wait for a warm process.
+type warmGroups struct {
+	*common
+	table      *executionTable
+	reuse      *reusePool
+	dispatcher interface{ dispatch() }
+
+	byKey map[reuseKey]*warmGroup // guarded by mu
 }
 
-// countRunning counts the running executions with the given key. p.mu must be held.
-func (p *Pool) countRunning(key reuseKey) (n int) {
-	for x := range p.running {
-		if x.kind == key {
-			n++
-		}
+// getWarmGroup returns the warm group for key, creating it if necessary. mu must be held.
+func (ws *warmGroups) getWarmGroup(key reuseKey) *warmGroup {
+	if ws.byKey[key] == nil {
+		maps.DeleteFunc(ws.byKey, func(k reuseKey, _ *warmGroup) bool {
+			return ws.table.countRunning(k) == 0 &&
+				!slices.ContainsFunc(ws.reuse.reusable, func(e *executor) bool { return e.history.kind == k }) &&
+				!slices.ContainsFunc(ws.table.waiting, func(x *execution) bool { return x.kind == k })
+		})
+		ws.byKey[key] = &warmGroup{limit: initialProcesses}
 	}
-	return n
+	return ws.byKey[key]
 }
 
 // record records the duration of a process's nth call.
@@ -68,14 +68,14 @@ func (g *warmGroup) setupTime() time.Duration {
 }
 
 // mustWaitForWarm reports whether x must wait for a busy process instead of getting a new one.
-// starting is the number of calls in its group that are already waiting for a new process. p.mu
+// starting is the number of calls in its group that are already waiting for a new process. mu
 // must be held.
-func (p *Pool) mustWaitForWarm(x *execution, starting int) bool {
+func (ws *warmGroups) mustWaitForWarm(x *execution, starting int) bool {
 	g := x.group
 	if g == nil || g.setupTime() < minSetup {
 		return false
 	}
-	processes := p.countRunning(x.kind) + starting
+	processes := ws.table.countRunning(x.kind) + starting
 	if processes < g.limit {
 		return false
 	}
@@ -89,22 +89,19 @@ func (p *Pool) mustWaitForWarm(x *execution, starting int) bool {
 	}
 	if g.timer == nil {
 		g.timer = time.AfterFunc(remaining, func() {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			if p.state == stateRunning {
-				p.match()
-				p.refill()
-			}
+			ws.mu.Lock()
+			defer ws.mu.Unlock()
+			ws.dispatcher.dispatch()
 		})
 	}
 	g.timer.Reset(remaining)
 	return true
 }
 
-// endBacklogs resets the groups that no longer have any calls held back. p.mu must be held.
-func (p *Pool) endBacklogs() {
-	for _, g := range p.warmGroups {
-		if !g.backlogSince.IsZero() && !slices.ContainsFunc(p.waiting, func(x *execution) bool { return x.held && x.group == g }) {
+// endBacklogs resets the groups that no longer have any calls held back. mu must be held.
+func (ws *warmGroups) endBacklogs() {
+	for _, g := range ws.byKey {
+		if !g.backlogSince.IsZero() && !slices.ContainsFunc(ws.table.waiting, func(x *execution) bool { return x.held && x.group == g }) {
 			g.backlogSince = time.Time{}
 		}
 	}

@@ -38,7 +38,7 @@ def rendezvous(barrier_dir, count):
 				calls = append(calls, e.start(protocol.Job{Module: "m", Target: "rendezvous", Arguments: values(t, barrierDir, c.processes+1)}))
 				if i == 0 {
 					e.pool.mu.Lock()
-					for _, g := range e.pool.warmGroups {
+					for _, g := range e.pool.warm.byKey {
 						g.firstCall = c.setup
 					}
 					e.pool.mu.Unlock()

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/project"
 	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/fsnotify/fsnotify"
 	"github.com/hashicorp/go-hclog"
@@ -26,29 +28,42 @@ const (
 	scanInterval = time.Second
 )
 
+// Watcher imports a pool's own modules again when their files change. It needs no lock.
+type Watcher struct {
+	*common
+	codebases *codebases
+	catalog   *Catalog
+
+	refreshes chan chan struct{} // requests for Watch; each is closed when a later discovery has ended
+
+	// Overridden in tests.
+	newWatcher   func() (*fsnotify.Watcher, error)
+	scanInterval time.Duration
+}
+
 // Watch runs a discovery, and another whenever a source file changes, until ctx is done. It calls
 // onDiscovery with the current discovery each time some modules have been imported. From then on,
 // new executions use the new code, while running ones finish on the code they started with. If the
 // new code is broken, the last good code is still served. Notifications only make it faster: all
 // directories are also scanned once a second.
-func (p *Pool) Watch(ctx context.Context, onDiscovery func(protocol.Discovery)) {
-	s := &sources{log: p.log, watched: map[string]bool{}, scanned: map[string]string{}, links: map[string]string{}}
-	if w, err := p.newWatcher(); err != nil {
+func (sw *Watcher) Watch(ctx context.Context, onDiscovery func(protocol.Discovery)) {
+	s := &sources{log: sw.log, watched: map[string]bool{}, scanned: map[string]string{}, links: map[string]string{}}
+	if w, err := sw.newWatcher(); err != nil {
 		s.noWatcherReason = err.Error()
 	} else {
 		s.w = w
 		defer w.Close()
 	}
-	p.findSources(s, nil)
+	sw.findSources(s, nil)
 	debounce := time.NewTimer(0)
 	defer debounce.Stop()
-	scan := time.NewTicker(p.scanInterval)
+	scan := time.NewTicker(sw.scanInterval)
 	defer scan.Stop()
 	events, errs := s.channels()
 	var firstChangeAt time.Time // time of the first pending change
 	var projectsStamp string
 	var refreshWaiters []chan struct{}
-	disc := p.newDiscoverer(ctx)
+	disc := sw.newDiscoverer(ctx)
 	defer func() { disc.stop() }()
 	for {
 		changed := false
@@ -60,7 +75,7 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(protocol.Discovery)) 
 				errs = nil
 				continue
 			}
-			p.log.Warn("a source file change may have been missed", "error", err)
+			sw.log.Warn("a source file change may have been missed", "error", err)
 			changed = true
 		case ev, ok := <-events:
 			if !ok {
@@ -70,12 +85,12 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(protocol.Discovery)) 
 			changed = s.isRelevant(ev)
 		case <-scan.C:
 			changed = s.scan()
-			p.warnIfProjectsChanged(&projectsStamp)
+			sw.warnIfProjectsChanged(&projectsStamp)
 		case <-debounce.C:
 			firstChangeAt = time.Time{}
 			s.scan() // so that the next scan does not report the same change
 			disc.start()
-		case done := <-p.refreshes:
+		case done := <-sw.refreshes:
 			refreshWaiters = append(refreshWaiters, done)
 			firstChangeAt = time.Time{}
 			debounce.Stop() // pending changes are imported now
@@ -85,7 +100,7 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(protocol.Discovery)) 
 			disc.stop() // a hanging import may have been fixed
 			disc.start()
 		case r := <-disc.reports:
-			p.findSources(s, r.files)
+			sw.findSources(s, r.files)
 			onDiscovery(r.discovery)
 		case <-disc.done:
 			disc.finish()
@@ -94,7 +109,7 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(protocol.Discovery)) 
 					close(done)
 				}
 				refreshWaiters = nil
-				p.refreshPending.Store(false)
+				sw.catalog.refreshPending.Store(false)
 			}
 		}
 		if changed {
@@ -108,10 +123,10 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(protocol.Discovery)) 
 
 // findSources adds the roots, the directories that the module names resolve to, and the directories
 // of the imported files.
-func (p *Pool) findSources(s *sources, files []string) {
-	for _, root := range p.py.path {
+func (sw *Watcher) findSources(s *sources, files []string) {
+	for _, root := range sw.codebases.own.py.path {
 		s.add(root, true)
-		for _, name := range p.cfg.Modules {
+		for _, name := range sw.cfg.Modules {
 			dir := root
 			for _, part := range strings.Split(name, ".") {
 				dir = filepath.Join(dir, part)
@@ -245,4 +260,46 @@ func (s *sources) isRelevant(ev fsnotify.Event) bool {
 		}
 	}
 	return ev.Op.Has(fsnotify.Remove|fsnotify.Rename) && s.watched[ev.Name]
+}
+
+// Refresh makes Watch import the current files without the usual debounce delay, and returns when
+// the import has succeeded or failed. Watch must be running.
+func (sw *Watcher) Refresh(ctx context.Context) error {
+	sw.catalog.refreshPending.Store(true)
+	done := make(chan struct{})
+	select {
+	case sw.refreshes <- done:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// warnIfProjectsChanged logs the modules whose project settings differ from those that the pool
+// started with. It reads the files only if they have changed since stamp was set.
+func (sw *Watcher) warnIfProjectsChanged(stamp *string) {
+	var current string
+	for _, dir := range project.Candidates(sw.codebases.own.py.path...) {
+		if info, err := os.Stat(filepath.Join(dir, project.FileName)); err == nil {
+			current += fmt.Sprintln(dir, info.Size(), info.ModTime().UnixNano())
+		}
+	}
+	if current += "read"; current == *stamp {
+		return
+	}
+	*stamp = current
+	changed := slices.DeleteFunc(slices.Clone(sw.cfg.Modules), func(name string) bool {
+		py := sw.codebases.own.pythonOf(name)
+		return py.sameProject(py.forProject(hclog.NewNullLogger(), project.ModuleDirs(name, py.path)...))
+	})
+	if len(changed) > 0 {
+		const settings = "release-waiting, working-directory, setup, secrets or import-calls"
+		sw.log.Warn(settings+" have changed in "+project.FileName+": restart this program to apply them",
+			"modules", strings.Join(changed, ", "))
+	}
 }

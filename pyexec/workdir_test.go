@@ -115,7 +115,7 @@ func temporaryFiles(t *testing.T, setMode func(*Config)) {
 			t.Fatalf("%s: %s", method, h.summary())
 		}
 		for _, path := range created {
-			if !strings.HasPrefix(path, e.pool.temp.Path+"/") || !waitRemoved(path) {
+			if !strings.HasPrefix(path, e.pool.dirs.temp.Path+"/") || !waitRemoved(path) {
 				t.Errorf("%s: %s was left behind", method, path)
 			}
 		}

@@ -232,7 +232,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 }
 
 func (w *Worker) outdatedWarning(module string) string {
-	if file, _ := w.pool.Outdated(module); file != "" {
+	if file, _ := w.pool.Catalog.Outdated(module); file != "" {
 		return filepath.Base(file) + " has changed since worker " + w.cfg.Name + " imported it. This run uses the previous code"
 	}
 	return ""

@@ -102,7 +102,7 @@ type Target struct {
 	CeleryQueues  map[string]*int `json:"celery_queues,omitempty"` // concurrency limits
 	AcksLate      bool            `json:"acks_late,omitempty"`
 
-	// CodeHash covers the function and all that it refers to. Only Pool.HashTargets sets it.
+	// CodeHash covers the function and all that it refers to. Only Catalog.HashTargets sets it.
 	CodeHash string `json:"code_hash,omitempty"`
 	// SourceHash covers the source of the function and of all that it refers to, or is "" if it is unknown.
 	SourceHash string `json:"source_hash,omitempty"`

@@ -24,17 +24,17 @@ func (mods *Modules) ReloadIfChanged(ctx context.Context, v *state.View, workspa
 	if !mods.servesFromFiles(v, workspace, module) {
 		return false, ""
 	}
-	file, _ := mods.Pool.Outdated(module)
-	if file == "" && mods.Reload && !mods.Pool.Serves(module) && mods.lastImport(module).Error != "" { // the module may have just been fixed
+	file, _ := mods.Pool.Catalog.Outdated(module)
+	if file == "" && mods.Reload && !mods.Pool.Catalog.Serves(module) && mods.lastImport(module).Error != "" { // the module may have just been fixed
 		mods.refresh(ctx, module)
-		return mods.Pool.Serves(module), ""
+		return mods.Pool.Catalog.Serves(module), ""
 	}
 	if file == "" {
 		return false, ""
 	}
 	if fingerprint := fileFingerprint(file); mods.Reload && !mods.hasTried(file, fingerprint) {
 		mods.refresh(ctx, module)
-		if file, _ := mods.Pool.Outdated(module); file == "" {
+		if file, _ := mods.Pool.Catalog.Outdated(module); file == "" {
 			return true, ""
 		}
 		mods.declareMu.Lock()
@@ -72,17 +72,17 @@ func (mods *Modules) servesFromFiles(v *state.View, workspace, module string) bo
 
 // isImporting reports whether the module's saved code has neither been declared nor failed to import.
 func (mods *Modules) isImporting(module string) bool {
-	if file, configured := mods.Pool.Outdated(module); file != "" {
+	if file, configured := mods.Pool.Catalog.Outdated(module); file != "" {
 		last := mods.lastImport(configured)
 		return last.Error == "" || savedSince(file, last.StartedAt)
 	}
-	return mods.Pool.Serves(module) && !mods.isSettled(module, time.Time{})
+	return mods.Pool.Catalog.Serves(module) && !mods.isSettled(module, time.Time{})
 }
 
 // OutdatedWarning explains why a run would use older code than the files of one of the node's own
 // modules, or returns "". It does not wait.
 func (mods *Modules) OutdatedWarning(module string) string {
-	file, configured := mods.Pool.Outdated(module)
+	file, configured := mods.Pool.Catalog.Outdated(module)
 	if file == "" {
 		return ""
 	}
@@ -126,7 +126,7 @@ func (mods *Modules) refresh(ctx context.Context, module string) {
 	since, done := time.Now(), make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = mods.Pool.Refresh(ctx)
+		_ = mods.Pool.Watcher.Refresh(ctx)
 	}()
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
@@ -147,13 +147,13 @@ func (mods *Modules) refresh(ctx context.Context, module string) {
 // isSettled reports whether the latest declaration has the module's code on disk, or its failure. An
 // import that began before since may have failed on older files.
 func (mods *Modules) isSettled(module string, since time.Time) bool {
-	if !mods.Pool.Serves(module) {
+	if !mods.Pool.Catalog.Serves(module) {
 		return mods.lastImport(module).StartedAt.After(since)
 	}
-	if file, configured := mods.Pool.Outdated(module); file != "" {
+	if file, configured := mods.Pool.Catalog.Outdated(module); file != "" {
 		return mods.lastImport(configured).StartedAt.After(since)
 	}
-	generation := mods.Pool.Generation()
+	generation := mods.Pool.Catalog.Generation()
 	mods.declareMu.Lock()
 	defer mods.declareMu.Unlock()
 	return mods.localModules.Generation >= generation

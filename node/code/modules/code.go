@@ -141,13 +141,13 @@ func (l *loader) load(ctx context.Context, name string, code apitype.DeploymentC
 
 // reimport imports code again if its environment has changed, and reports whether it has.
 func (l *loader) reimport(ctx context.Context, name string, c *deployedCode) bool {
-	stale := l.Pool.StaleModules(ctx, name)
+	stale := l.Pool.Catalog.StaleModules(ctx, name)
 	if len(stale) == 0 {
 		return false
 	}
 	before, _ := deployableManifests(l.discoveryOf(c))
 	var discovery protocol.Discovery
-	if l.Pool.Reimport(ctx, name, stale, func(latest protocol.Discovery) { discovery = latest }) != nil {
+	if l.Pool.Catalog.Reimport(ctx, name, stale, func(latest protocol.Discovery) { discovery = latest }) != nil {
 		return false // the node is stopping, or the code was unloaded
 	}
 	l.mu.Lock()

@@ -35,7 +35,7 @@ func (mods *Modules) CodeDigests(
 		return digests, err
 	}
 	defer release()
-	targets, err := mods.Pool.HashTargets(ctx, digests.Code)
+	targets, err := mods.Pool.Catalog.HashTargets(ctx, digests.Code)
 	packages := fmt.Sprintf("%x", sha256.Sum256(code.Environment)) // any function may depend on them
 	for _, t := range targets {
 		digests.Functions = append(digests.Functions, state.FunctionDigest(t.Module, t.Name, t.CodeHash+packages))

@@ -100,7 +100,7 @@ func (mods *Modules) awaitCatchUp(ctx context.Context) {
 // mayNeedEnv reports whether setting a variable or a secret may fix an import. The node must then
 // keep running, or there might be no node on which to set it.
 func (mods *Modules) mayNeedEnv(ctx context.Context) bool {
-	if mods.Pool.HasSetup() {
+	if mods.Pool.Catalog.HasSetup() {
 		return true
 	}
 	mods.awaitCatchUp(ctx)

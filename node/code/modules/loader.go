@@ -187,9 +187,9 @@ func (l *loader) unloadUnused(findNeeds func() Needs) (needs Needs, dropped bool
 	needs = findNeeds()
 	l.needs = needs
 	before := maps.Clone(l.old)
-	keep := l.updateOldLocked(time.Now(), l.Pool.LastUsed)
+	keep := l.updateOldLocked(time.Now(), l.Pool.Catalog.LastUsed)
 	for name, c := range l.codes {
-		if _, isCurrent := needs.Current[name]; isCurrent || keep[name] || c.refs > 0 || !c.isReady() || !l.Pool.Unload(name) {
+		if _, isCurrent := needs.Current[name]; isCurrent || keep[name] || c.refs > 0 || !c.isReady() || !l.Pool.Catalog.Unload(name) {
 			continue
 		}
 		if before[name] != nil && c.environment != nil {

@@ -41,9 +41,9 @@ func (s Serving) Start(ctx, runCtx context.Context, wg *sync.WaitGroup) error {
 	}
 	wg.Go(func() {
 		if s.Reload {
-			s.Pool.Watch(runCtx, onDiscovery)
+			s.Pool.Watcher.Watch(runCtx, onDiscovery)
 		} else {
-			_ = s.Pool.DiscoverEach(runCtx, onDiscovery) // fails only when runCtx is done
+			_ = s.Pool.Catalog.DiscoverEach(runCtx, onDiscovery) // fails only when runCtx is done
 		}
 	})
 	select {
@@ -57,10 +57,10 @@ func (s Serving) Start(ctx, runCtx context.Context, wg *sync.WaitGroup) error {
 // ApplyEnv imports the modules again if their variables or secrets have changed.
 func (s Serving) ApplyEnv(ctx context.Context) {
 	// Both calls fail only when ctx is done.
-	if stale := s.Pool.StaleModules(ctx, ""); len(stale) > 0 && s.Reload {
-		_ = s.Pool.Refresh(ctx)
+	if stale := s.Pool.Catalog.StaleModules(ctx, ""); len(stale) > 0 && s.Reload {
+		_ = s.Pool.Watcher.Refresh(ctx)
 	} else if len(stale) > 0 {
-		_ = s.Pool.Reimport(ctx, "", stale, s.OnDiscovery)
+		_ = s.Pool.Catalog.Reimport(ctx, "", stale, s.OnDiscovery)
 	}
 }
 

@@ -39,7 +39,7 @@ func (l *loader) fetchAndImport(ctx context.Context, name string, code apitype.D
 	if size, err = l.installBundle(ctx, code.Bundle, dir); err != nil {
 		return discovery, 0, err
 	}
-	discovery, err = l.Pool.Load(ctx, pyexec.Code{Name: name, Dir: dir, Path: bundle.SearchPath(dir), Python: python, Modules: code.Imports})
+	discovery, err = l.Pool.Catalog.Load(ctx, pyexec.Code{Name: name, Dir: dir, Path: bundle.SearchPath(dir), Python: python, Modules: code.Imports})
 	if err != nil {
 		_ = os.RemoveAll(dir) // the next attempt removes it too
 	}

@@ -52,7 +52,7 @@ func importLocally(ctx context.Context, code deploy.LocalImport) (json.RawMessag
 		return nil, err
 	}
 	defer func() { _ = pool.Stop(context.WithoutCancel(ctx)) }()
-	discovery, err := pool.Load(
+	discovery, err := pool.Catalog.Load(
 		ctx,
 		pyexec.Code{Name: "plan", Dir: dir, Path: bundle.SearchPath(dir), Modules: code.Modules},
 	)

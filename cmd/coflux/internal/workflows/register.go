@@ -85,7 +85,7 @@ func (o *ModuleOptions) ImportModules(ctx context.Context, a *cli.App, adapter, 
 	if err := pool.Start(ctx); err != nil {
 		return protocol.Discovery{}, err
 	}
-	d, err := pool.Discover(ctx)
+	d, err := pool.Catalog.Discover(ctx)
 	if stopErr := pool.Stop(context.WithoutCancel(ctx)); err == nil {
 		err = stopErr
 	}
