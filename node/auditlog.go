@@ -10,7 +10,6 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/api/audit"
 	"github.com/coflux-mesh/coflux/node/api/base"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/once"
 )
 
@@ -34,7 +33,7 @@ func (n *Node) restoreAudit(ctx context.Context) {
 }
 
 // auditUndo records that a task has undone a generation of a once= key.
-func (n *Node) auditUndo(r *once.UndoOnceInTask, resp core.Response) {
+func (n *Node) auditUndo(r *once.UndoOnceInTask, resp once.ChangeResponse) {
 	err := n.audit.Append(audit.Entry{Time: time.Now().UnixMilli(), Who: "task " + r.Execution, Request: "coflux.forget_undone()", Outcome: audit.Allowed,
 		About: map[string]string{"workspaceId": resp.WorkspaceID, "key": r.Key, "generation": strconv.Itoa(resp.Once.Generation)}})
 	if err != nil {

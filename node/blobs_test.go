@@ -341,7 +341,7 @@ func startNodeWithBlob(t *testing.T) (*Node, func(core.Request) core.Response, s
 		}
 		return reply.Response
 	}
-	workspace := decide(&workspaces.CreateWorkspace{Project: "p", Name: "w", Ensure: true}).WorkspaceID
+	workspace := decide(&workspaces.CreateWorkspace{Project: "p", Name: "w", Ensure: true}).IDs().WorkspaceID
 	key, size, err := n.blobs.Put(ctx, bytes.NewReader([]byte(`"a large value"`)))
 	if err != nil {
 		t.Fatal(err)
@@ -383,7 +383,8 @@ func TestPendingEventKeepsItsBlob(t *testing.T) {
 			t.Fatalf("the blob exists: %t, %v; want %t", has, err, want)
 		}
 	}
-	event := decide(&calls.SendEvent{RequestID: ulid.Make().String(), Workspace: workspace, Key: "k", Value: value}).Event
+	send := &calls.SendEvent{RequestID: ulid.Make().String(), Workspace: workspace, Key: "k", Value: value}
+	event := core.Reply{Response: decide(send)}.To(send).Response.Event
 	expectBlob(true)
 	decide(&calls.DeleteEvent{RequestID: ulid.Make().String(), Workspace: workspace, Event: event})
 	expectBlob(false)
@@ -393,7 +394,7 @@ func TestPendingEventKeepsItsBlob(t *testing.T) {
 func TestSentCodeKeepsItsBlob(t *testing.T) {
 	t.Parallel()
 	n, decide, workspace, program := startNodeWithBlob(t)
-	run := decide(&connections.OpenConnection{RequestID: ulid.Make().String(), Workspace: workspace, Name: "notebook", Python: "2.7"}).RunID
+	run := decide(&connections.OpenConnection{RequestID: ulid.Make().String(), Workspace: workspace, Name: "notebook", Python: "2.7"}).IDs().RunID
 	code := &state.SentCode{ID: state.SentCodeOffer("2.7").Code, Program: program, Digest: "d"}
 	decide(&connections.SubmitCalls{Workspace: workspace, Run: run, Calls: []calls.SubmitStep{{Number: 1, Module: "m", Target: "t", Type: state.TypeTask, Sent: code}}})
 	decide(&connections.CloseConnection{Workspace: workspace, Run: run})

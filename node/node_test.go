@@ -120,7 +120,7 @@ func submit(t *testing.T, n *Node, module, target string, args ...string) *state
 	if err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
-	id, _ := state.ParseExecutionID(reply.Response.ExecutionID)
+	id, _ := state.ParseExecutionID(reply.Response.IDs().ExecutionID)
 	for {
 		view := n.store.View().Watching()
 		if result := query.Outcome(view, id); result != nil {

@@ -163,7 +163,7 @@ func (w *writer) write(runs int) {
 	const batch = 20
 	opened := w.step(&workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true},
 		&sessions.OpenSession{Session: "S1", Project: "default", Workspace: "default", Node: "node", NodeName: "n", Boot: "1", Slots: batch})
-	workspace := opened[0].Response.WorkspaceID
+	workspace := opened[0].Response.IDs().WorkspaceID
 	w.soft = query.Soft{Sessions: map[string]query.SoftSession{"S1": {Serves: map[state.Class]bool{
 		{Workspace: workspace, Module: "m", Target: "flow", Type: state.TypeWorkflow}: true}}}}
 	value := state.Value{Data: []byte(`"Hello, Joe!"`)}
@@ -173,7 +173,7 @@ func (w *writer) write(runs int) {
 			submits = append(submits, &core.SubmitRun{RequestID: ulid.MustNew(uint64(w.now), crand.Reader).String(), Workspace: workspace, Module: "m", Target: "flow", Arguments: []state.Value{value}})
 		}
 		for _, r := range w.step(submits...) {
-			results = append(results, &executions.ReportResult{Session: "S1", Execution: r.Response.ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &value}})
+			results = append(results, &executions.ReportResult{Session: "S1", Execution: r.Response.IDs().ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &value}})
 		}
 		w.step(results...)
 	}

@@ -37,17 +37,17 @@ func TestRequestRestoresArchivedRun(t *testing.T) {
 		return reply.Response
 	}
 	run := decide(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: workspace, Module: "m", Target: "t"})
-	decide(&runs.Cancel{Workspace: workspace, Execution: run.ExecutionID})
+	decide(&runs.Cancel{Workspace: workspace, Execution: run.IDs().ExecutionID})
 	decide(&settings.PutSetting{Name: state.SettingArchiveAfter, Value: 1000})
 	archiver := archive.NewArchiver(ctx, n.coord.Leader().Archiver.Config)
 	testkit.Eventually(t, time.Minute, "the run is archived", func() bool {
 		if _, err := archiver.Round(ctx); err != nil {
 			t.Fatal(err)
 		}
-		return n.store.View().Run(run.RunID) == nil
+		return n.store.View().Run(run.IDs().RunID) == nil
 	})
-	rerun := decide(&runs.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: run.RunID + ":1"})
-	if rerun.ExecutionID != run.RunID+":1:2" || n.store.View().Run(run.RunID) == nil {
+	rerun := decide(&runs.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: run.IDs().RunID + ":1"})
+	if rerun.IDs().ExecutionID != run.IDs().RunID+":1:2" || n.store.View().Run(run.IDs().RunID) == nil {
 		t.Errorf("%+v", rerun)
 	}
 }

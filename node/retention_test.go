@@ -135,7 +135,7 @@ func TestHandleBesideASecretKeepsItsRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	id := workspace.Response.WorkspaceID
+	id := workspace.Response.IDs().WorkspaceID
 	if reply, err := decideWithRetry(t.Context(), n, &auth.SetSecret{Workspace: id, Name: "API_KEY", Sealed: n.keys.Vault.Seal(id, "API_KEY", "a long secret")}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}

@@ -31,7 +31,7 @@ func (r *Authenticated) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, err
 	}
 	d.Requester = &principal
-	return r.Request.Decide(d)
+	return decide(d, r.Request)
 }
 
 // unwrapRequest returns the request itself, without the principal.

@@ -32,7 +32,7 @@ func TestEveryActionRecordsItsAuthor(t *testing.T) {
 	if reason := r.Execution(root).Result.Reason; reason != "cancelled by ann" {
 		t.Errorf("got cancellation reason %q", reason)
 	}
-	rerunID := asAnn(r.Rerun(r.Execution(root).ID().StepID().String())).ExecutionID
+	rerunID := asAnn(r.Rerun(r.Execution(root).ID().StepID().String())).IDs().ExecutionID
 	if author := r.Execution(rerunID).CreatedBy; author != token {
 		t.Errorf("the step was rerun by %q", author)
 	}

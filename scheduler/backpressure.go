@@ -23,11 +23,11 @@ const (
 // duplicate of an accepted request adds nothing, so it gets its response.
 func decideWithBackpressure(d *core.Decision, r core.Request) (core.Response, error) {
 	before := d.RowCount(state.TableExecutions)
-	response, err := r.Decide(d)
+	response, err := decide(d, r)
 	if err != nil || before < minBacklog {
 		return response, err
 	}
-	if call, ok := r.(*calls.SubmitStep); ok && response.Inline != nil && response.ExecutionID == "" {
+	if call, ok := r.(*calls.SubmitStep); ok && startsWithoutStep(response) {
 		caller, _ := state.ParseExecutionID(call.Parent) // its step cannot be refused after it has run
 		if err := checkShareOf(d, d.Execution(caller).Workspace, core.CodeTooLarge); err != nil {
 			return core.Response{}, err
@@ -52,6 +52,13 @@ func decideWithBackpressure(d *core.Decision, r core.Request) (core.Response, er
 	return core.Response{}, &core.Error{Code: core.CodeOverloaded, Hint: "retry later; 'coflux doctor' names the largest backlog, and how to free memory",
 		Message: fmt.Sprintf("the mesh is full: its state, with %d runs, has reached the quota of %d MiB of memory on node %s",
 			d.RowCount(state.TableRuns), memory.Limit>>20, memory.Node)}
+}
+
+// startsWithoutStep reports whether the response to a SubmitStep lets an inline call run before its step
+// is stored.
+func startsWithoutStep(response core.Response) bool {
+	step := core.Reply{Response: response}.As[calls.StepResponse]().Response
+	return step.Inline != nil && step.ExecutionID == ""
 }
 
 // checkSecondaryShare refuses the work that a request has added to a secondary workspace, if that leaves too

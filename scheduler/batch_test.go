@@ -18,7 +18,7 @@ type brokenRequest struct{ failureMode string }
 func (b *brokenRequest) Decide(d *core.Decision) (core.Response, error) {
 	d.Put(&state.Setting{Name: "trace", Value: 1})
 	d.Emit(core.EventFinished, "trace", state.ExecutionID{Run: "R", Step: 1, Attempt: 1})
-	response := core.Response{RunID: "trace"}
+	response := core.NewResponse(core.ExecutionResponse{RunID: "trace"})
 	switch b.failureMode {
 	case "panics":
 		panic("a bug")
@@ -47,7 +47,7 @@ func TestBadRequestDoesNotAffectBatch(t *testing.T) {
 			if len(out.Replies) != 3 || out.Replies[0].Err != nil || out.Replies[2].Err != nil {
 				t.Fatalf("replies %+v", out.Replies)
 			}
-			if e := out.Replies[1].Err; e == nil || e.Code != code || out.Replies[1].Response != (core.Response{}) {
+			if e := out.Replies[1].Err; e == nil || e.Code != code || !out.Replies[1].Response.IsZero() {
 				t.Errorf("the bad request returned %+v", out.Replies[1])
 			}
 			if (code == core.CodeInternal) != (logged == 1) {

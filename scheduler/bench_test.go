@@ -30,7 +30,7 @@ func BenchmarkCall(b *testing.B) {
 			calls = append(calls, c)
 		}
 		for _, reply := range r.Step(calls...) {
-			results = append(results, rig.ReportValue("S1", reply.Response.ExecutionID, `"Hello, Joe!"`))
+			results = append(results, rig.ReportValue("S1", reply.Response.IDs().ExecutionID, `"Hello, Joe!"`))
 		}
 		bytes += r.EntrySize
 		r.Step(results...)

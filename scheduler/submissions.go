@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/runs"
 )
 
 // decideSubmissions decides as many submissions of the request r as the batch has room for. It
@@ -12,9 +13,9 @@ import (
 //
 // It stops at a submission that has to wait, so that later ones do not overtake it. If that is the
 // first one, its refusal is that of r, and the leader handles it as usual.
-func decideSubmissions(b *core.Batch, r core.Request, runs []*core.SubmitRun) (_ core.Reply, full bool) {
-	var replies []core.Reply
-	for _, run := range runs {
+func decideSubmissions(b *core.Batch, r core.Request, submissions []*core.SubmitRun) (_ core.Reply, full bool) {
+	var replies []core.ReplyOf[core.ExecutionResponse]
+	for _, run := range submissions {
 		var request core.Request = run
 		if client, ok := r.(*Authenticated); ok {
 			request = &Authenticated{By: client.By, Request: run}
@@ -23,7 +24,7 @@ func decideSubmissions(b *core.Batch, r core.Request, runs []*core.SubmitRun) (_
 		if reply.Err != nil && reply.Err.Code == core.CodePacked {
 			// The ID of a duplicate is enough, so repeating a large call restores no runs.
 			if id := existingRun(b, run); id != "" {
-				reply = core.Reply{Response: core.RootResponse(id, "", "")}
+				reply = core.Reply{Response: core.NewResponse(core.RootResponse(id, "", ""))}
 			}
 		}
 		if full || mustWait(reply) {
@@ -32,11 +33,13 @@ func decideSubmissions(b *core.Batch, r core.Request, runs []*core.SubmitRun) (_
 			}
 			break
 		}
-		if replies = append(replies, reply); b.Scratch.Bytes() >= state.BatchBytes {
+		replies = append(replies, reply.To(run))
+		if b.Scratch.Bytes() >= state.BatchBytes {
 			break
 		}
 	}
-	return core.Reply{Response: core.Response{Runs: &core.RunReplies{Replies: replies}}}, false
+	response := runs.SubmitResponse{Runs: &runs.RunReplies{Replies: replies}}
+	return core.Reply{Response: core.NewResponse(response)}, false
 }
 
 // mustWait reports whether a submission was refused only for now: until its run is restored, the

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
@@ -29,7 +28,7 @@ func submitAll(r *rig.Rig, submissions []*core.SubmitRun) (roots []string, refus
 		if r.EntrySize > 2*state.BatchBytes {
 			r.Errorf("an entry has %d bytes", r.EntrySize)
 		}
-		for _, each := range reply.Response.Runs.Replies {
+		for _, each := range reply.As[runs.SubmitResponse]().Response.Runs.Replies {
 			roots = append(roots, each.Response.ExecutionID)
 		}
 	}
@@ -62,7 +61,7 @@ func TestSubmissionsAreRefusedSeparately(t *testing.T) {
 	client := core.Unlimited("ann")
 	client.Role = core.RoleSubmit
 	var codes []string
-	for _, reply := range r.OK(&scheduler.Authenticated{By: client, Request: &runs.SubmitRuns{Runs: submissions}}).Runs.Replies {
+	for _, reply := range r.OKAs(&client, &runs.SubmitRuns{Runs: submissions}).Runs.Replies {
 		if reply.Err != nil {
 			codes = append(codes, reply.Err.Code)
 		}

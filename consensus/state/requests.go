@@ -22,7 +22,7 @@ const (
 	RequestEvent RequestKind = "e"
 	// RequestRevocation is the ID of a revoked Celery task.
 	RequestRevocation RequestKind = "r"
-	// RequestFailureGroup is the ID of a group of failures. Its Result field holds core.GroupVersions.
+	// RequestFailureGroup is the ID of a group of failures. Its Result field holds query.GroupVersions.
 	RequestFailureGroup RequestKind = "g"
 	// RequestStoppedRuns is a key of once=. Its Result field lists runs that depend on its outcome.
 	RequestStoppedRuns RequestKind = "o"

@@ -14,7 +14,6 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/protocol"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/executions"
 )
 
@@ -147,7 +146,7 @@ func (c *check) relay(ctx context.Context, e *execution) (end *state.Result, ok 
 }
 
 // readCall fetches a recorded call after the replay has ended. It returns nil if there is no response.
-func (c *check) readCall(ctx context.Context, e *execution, step int) *core.Call {
+func (c *check) readCall(ctx context.Context, e *execution, step int) *calls.Call {
 	const requestID = math.MaxUint64 // the private agent counts from 1
 	body, err := scheduler.EncodeRequest(&calls.ReadCalls{Session: c.agent.Session(), Execution: e.id, Step: step})
 	if err != nil {
@@ -165,8 +164,10 @@ func (c *check) readCall(ctx context.Context, e *execution, step int) *core.Call
 			if f.Check == nil || f.Check.Frame == nil {
 				continue
 			}
-			if r := f.Check.Frame.Response; r != nil && r.ID == requestID && r.Reply.Response.Calls != nil {
-				return &r.Reply.Response.Calls.Recorded
+			if r := f.Check.Frame.Response; r != nil && r.ID == requestID {
+				if found := r.Reply.As[calls.ReadResponse]().Response.Calls; found != nil {
+					return &found.Recorded
+				}
 			}
 		}
 	}
@@ -203,9 +204,13 @@ func (c *check) fromLeader(f *wire.Frame) {
 		c.waits[f.SelectDone.Number] = true
 	}
 	if f.Response != nil {
-		call, reply := c.pendingCalls[f.Response.ID], f.Response.Reply
-		if delete(c.pendingCalls, f.Response.ID); call != nil && reply.Response.New {
-			if c.newCalls = append(c.newCalls, call); reply.Response.Repeated {
+		if call := c.pendingCalls[f.Response.ID]; call != nil {
+			delete(c.pendingCalls, f.Response.ID)
+			response := f.Response.Reply.To(call).Response
+			if response.New {
+				c.newCalls = append(c.newCalls, call)
+			}
+			if response.New && response.Repeated {
 				c.repeatsMoved = cmp.Or(c.repeatsMoved, call)
 			}
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
@@ -22,7 +22,7 @@ func (c *check) report(ctx context.Context, e *execution, end *state.Result) wir
 	found, strict, deadlineLost := e.history.attempt.Compare(c.newCalls), e.history.attempt.Strict, e.history.deadlineLost
 	c.agent.mu.Unlock()
 	step, conflict := found.Step, c.describeOtherConflict(found.Other)
-	var recorded core.Call
+	var recorded calls.Call
 	if step != 0 {
 		call := c.readCall(ctx, e, step)
 		if call == nil {

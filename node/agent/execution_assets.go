@@ -33,7 +33,8 @@ func (rl *relay) PersistAsset(req protocol.AssetRequest, reply func(protocol.Ass
 			return
 		}
 		r.Execution = rl.id
-		rl.outbox.sendRequest(r, func(p core.Reply) {
+		rl.outbox.sendRequest(r, func(decided core.Reply) {
+			p := decided.To(r)
 			if p.Err != nil {
 				reply(protocol.AssetReply{}, errors.New(p.Err.Message))
 				return
@@ -47,7 +48,9 @@ func (rl *relay) PersistAsset(req protocol.AssetRequest, reply func(protocol.Ass
 // GetAsset reads an asset's file list and records the asset as a dependency of the execution.
 func (rl *relay) GetAsset(id string, reply func(protocol.AssetEntries, error)) {
 	rl.effects.do(func() {
-		rl.outbox.sendRequest(&assets.UseAsset{Execution: rl.id, Asset: id}, func(p core.Reply) {
+		request := &assets.UseAsset{Execution: rl.id, Asset: id}
+		rl.outbox.sendRequest(request, func(decided core.Reply) {
+			p := decided.To(request)
 			if p.Err != nil {
 				message := p.Err.Message
 				if p.Err.Code == core.CodeNotFound {

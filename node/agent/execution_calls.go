@@ -85,7 +85,7 @@ func (s *submitter) Submit(req protocol.SubmitRequest, reply func(protocol.Submi
 			return
 		}
 		s.outbox.callStartedLocked()
-		s.replay.callLocked(r, hints, func(p core.Reply) {
+		s.replay.callLocked(r, hints, func(p core.ReplyOf[calls.StepResponse]) {
 			s.outbox.callCompleted()
 			if p.Err != nil {
 				reply(protocol.SubmitReply{}, &protocol.RequestError{Code: "submit_error", Message: p.Err.Message})
@@ -129,7 +129,7 @@ func (s *submitter) acceptOffer(
 		return false
 	}
 	s.mu.Lock()
-	var offer *core.Offer
+	var offer *calls.Offer
 	if s.mayAcceptOffersLocked() {
 		offer = s.offers.acceptLocked(r)
 	}
@@ -138,14 +138,15 @@ func (s *submitter) acceptOffer(
 		return false
 	}
 	c := &replay.Call{SubmitStep: r, CallHints: hints}
-	c.Done = func(core.Reply) {
+	c.Done = func(core.ReplyOf[calls.StepResponse]) {
 		out := protocol.SubmitReply{ExecutionID: offer.Execution, Module: r.Module, Target: r.Target}
 		out.Outcome = s.offeredOutcome(offer)
 		reply(out, nil)
 	}
 	s.history.attempt.Call(c) // its only decision is to send c
 	s.mu.Unlock()
-	s.replay.handleCallReply(c, core.Reply{Response: core.Response{ExecutionID: offer.Execution}})
+	response := calls.StepResponse{ExecutionID: offer.Execution}
+	s.replay.handleCallReply(c, core.ReplyOf[calls.StepResponse]{Response: response})
 	return true
 }
 
@@ -159,7 +160,7 @@ func (s *submitter) mayAcceptOffersLocked() bool {
 }
 
 // offeredOutcome returns the outcome of an offer, or nil if the process has to wait for it as usual.
-func (s *submitter) offeredOutcome(offer *core.Offer) *protocol.Outcome {
+func (s *submitter) offeredOutcome(offer *calls.Offer) *protocol.Outcome {
 	if offer.Value == nil {
 		return nil
 	}

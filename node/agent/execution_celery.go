@@ -21,7 +21,7 @@ func (rl *relay) PurgeCeleryQueue(req protocol.PurgeRequest, reply func(any, err
 	rl.requestCeleryReport(&celery.Purge{Execution: rl.id, RequestID: ulid.Make().String(), Queue: req.Queue, Cursor: req.Cursor}, reply)
 }
 
-func (rl *relay) requestCeleryReport(r core.Request, reply func(any, error)) {
+func (rl *relay) requestCeleryReport(r core.RequestFor[celery.Response], reply func(any, error)) {
 	open := func(key string) (io.ReadCloser, error) {
 		path, err := rl.cfg.Values.Blobs.Path(rl.ctx, key)
 		if err != nil {
@@ -30,7 +30,8 @@ func (rl *relay) requestCeleryReport(r core.Request, reply func(any, error)) {
 		return os.Open(path)
 	}
 	rl.effects.do(func() {
-		rl.outbox.sendRequest(r, func(p core.Reply) {
+		rl.outbox.sendRequest(r, func(decided core.Reply) {
+			p := decided.To(r)
 			if p.Err != nil {
 				reply(nil, &protocol.RequestError{Code: p.Err.Code, Message: p.Err.Message})
 				return

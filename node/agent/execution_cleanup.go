@@ -28,7 +28,7 @@ type cleanup struct {
 	timeoutMS    int64
 	interruption *protocol.Interruption
 	notify       func(protocol.Interruption) // nil unless the process awaits the interruption
-	stop         string                      // as in core.Response
+	stop         string                      // as in executions.CleanupResponse
 }
 
 // errInterrupted refuses the requests of a workflow that has to clean up.
@@ -43,7 +43,14 @@ func (it *interrupter) Cleanup(req protocol.CleanupRequest, reply func(protocol.
 			it.replay.applyLocked(it.history.attempt.Interrupt())
 			it.mu.Unlock()
 		}
-		it.outbox.sendRequest(&executions.SyncCleanup{Execution: it.id, Timeout: int64(req.Timeout), Raised: req.Started, Default: req.Default}, func(p core.Reply) {
+		request := &executions.SyncCleanup{
+			Execution: it.id,
+			Timeout:   int64(req.Timeout),
+			Raised:    req.Started,
+			Default:   req.Default,
+		}
+		it.outbox.sendRequest(request, func(decided core.Reply) {
+			p := decided.To(request)
 			if p.Err != nil {
 				reply(protocol.CleanupReply{}, &protocol.RequestError{Code: "cleanup_error", Message: p.Err.Message})
 				return

@@ -21,9 +21,10 @@ const readTimeout = 10 * time.Second
 
 // readCalls fetches a recorded call from the leader. It returns nil if there is no response. A step
 // without a run belongs to the execution's own.
-func (x *explainer) readCalls(step state.StepID) *core.Calls {
-	response := make(chan *core.Calls, 1)
-	x.outbox.sendRequest(&calls.ReadCalls{Execution: x.id, Run: step.Run, Step: step.Number}, func(p core.Reply) { response <- p.Response.Calls })
+func (x *explainer) readCalls(step state.StepID) *calls.Calls {
+	response := make(chan *calls.Calls, 1)
+	r := &calls.ReadCalls{Execution: x.id, Run: step.Run, Step: step.Number}
+	x.outbox.sendRequest(r, func(p core.Reply) { response <- p.To(r).Response.Calls })
 	select {
 	case found := <-response:
 		return found
@@ -35,20 +36,20 @@ func (x *explainer) readCalls(step state.StepID) *core.Calls {
 
 // readEarlier fetches the earlier call of a conflict. It returns only the target if there is no
 // response.
-func (x *explainer) readEarlier(c *replay.Conflict) *core.Calls {
+func (x *explainer) readEarlier(c *replay.Conflict) *calls.Calls {
 	step, target := state.StepID{Number: c.Earlier.Step}, c.Earlier.Target
 	if id, ok := state.ParseStepID(c.Step); ok {
 		step, target = id, c.Call.Target
 	}
-	return cmp.Or(x.readCalls(step), &core.Calls{Recorded: core.Call{Target: target}})
+	return cmp.Or(x.readCalls(step), &calls.Calls{Recorded: calls.Call{Target: target}})
 }
 
-func callOf(r *calls.SubmitStep) core.Call {
-	return core.Call{Module: r.Module, Target: r.Target, Arguments: r.Arguments}
+func callOf(r *calls.SubmitStep) calls.Call {
+	return calls.Call{Module: r.Module, Target: r.Target, Arguments: r.Arguments}
 }
 
 // compareCalls returns lines that show two calls, and the first argument in which they differ.
-func (x *explainer) compareCalls(recorded, actual core.Call) string {
+func (x *explainer) compareCalls(recorded, actual calls.Call) string {
 	msg := fmt.Sprintf("  before: %s\n  now:    %s\n", preview.Call(recorded.Target, recorded.Arguments), preview.Call(actual.Target, actual.Arguments))
 	if recorded.Target != actual.Target {
 		return msg

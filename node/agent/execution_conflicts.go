@@ -10,7 +10,6 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -63,10 +62,10 @@ func (x *explainer) describeStop(c *replay.Conflict) string {
 	case replay.ContradictsDecision:
 		change := x.history.attempt.Change()
 		return fmt.Sprintf("%s was stopped: %s, and it may contradict an earlier decision.\n%sThe new one was not started.\n%s",
-			x.assign.Target, change, compareWithDecision(c.EarlierOperation, formatNew(c)), x.describeChoices(change, c, &core.Calls{}))
+			x.assign.Target, change, compareWithDecision(c.EarlierOperation, formatNew(c)), x.describeChoices(change, c, &calls.Calls{}))
 	case replay.RepeatsMovedDecision:
 		return fmt.Sprintf("%s was stopped: the code has changed, and it may contradict an earlier decision: %s.\n%s",
-			x.assign.Target, c.Refusal.Message, x.describeChoices(calls.ChangeOfCode, c, &core.Calls{}))
+			x.assign.Target, c.Refusal.Message, x.describeChoices(calls.ChangeOfCode, c, &calls.Calls{}))
 	}
 	panic(fmt.Sprintf("conflict of kind %d has no error message", c.Kind))
 }
@@ -137,7 +136,7 @@ func (x *explainer) describeCalleeStop(message string) string {
 var rerunCommand = regexp.MustCompile(`('coflux runs rerun (?:--[^']+ )?)R\w+'`)
 
 // describeDivergence explains a difference between two attempts that ran the same code.
-func (x *explainer) describeDivergence(recorded, actual core.Call) string {
+func (x *explainer) describeDivergence(recorded, actual calls.Call) string {
 	return x.assign.Target + " is not deterministic: on replay, it made a new call in place of an earlier one.\n" + x.compareCalls(recorded, actual) +
 		determinismAdvice
 }
@@ -286,7 +285,7 @@ func (x *explainer) describeChange() string {
 }
 
 // describeRemedy returns the choice that the remedy of a conflict adds, if any.
-func (x *explainer) describeRemedy(c *replay.Conflict, earlier *core.Calls) []string {
+func (x *explainer) describeRemedy(c *replay.Conflict, earlier *calls.Calls) []string {
 	switch step := cmp.Or(c.Step, x.stepName(c.Earlier.Step)); {
 	case c.Remedy == replay.ReuseResult:
 		return []string{reuseAdvice(step, c.Run)}
@@ -302,7 +301,7 @@ func (x *explainer) describeRemedy(c *replay.Conflict, earlier *core.Calls) []st
 
 // describeChoices explains how to continue a run that has stopped, one way per line. query.StopOf reads
 // the commands.
-func (x *explainer) describeChoices(change string, c *replay.Conflict, earlier *core.Calls) string {
+func (x *explainer) describeChoices(change string, c *replay.Conflict, earlier *calls.Calls) string {
 	advice := x.describeRemedy(c, earlier)
 	switch change {
 	case calls.NoChange: // the next attempt would probably make yet another call
@@ -328,7 +327,7 @@ func (x *explainer) describeChoices(change string, c *replay.Conflict, earlier *
 }
 
 // describeMove returns the value of --moved that may resolve a conflict, or "".
-func describeMove(c *replay.Conflict, recorded core.Call) string {
+func describeMove(c *replay.Conflict, recorded calls.Call) string {
 	if !c.Earlier.Gone || c.Call.Type != state.TypeTask || c.Call.FormerModule != "" || recorded.Target != c.Call.Target || recorded.Module == "" || recorded.Module == c.Call.Module {
 		return ""
 	}

@@ -11,14 +11,13 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/value/diff"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
 // sharedDifferenceID returns the ID that a conflict has in all runs that stop at the same difference.
 // It returns "" if they cannot be told from others.
-func (x *explainer) sharedDifferenceID(change string, c *replay.Conflict, recorded core.Call) string {
+func (x *explainer) sharedDifferenceID(change string, c *replay.Conflict, recorded calls.Call) string {
 	h := x.assign.History
 	if h == nil || h.Workflow == "" || c.Kind == replay.RepeatsMovedDecision || c.EarlierOperation == nil && recorded.Module == "" {
 		return ""

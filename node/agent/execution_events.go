@@ -41,14 +41,15 @@ func (op *operations) AwaitEvent(req protocol.EventRequest, reply func(protocol.
 		if op.history == nil || len(op.history.done) == 0 && req.CompletedBy == "" { // otherwise identify chooses each ordinal
 			r.SkipBefore = req.SkipBefore
 		}
-		op.replay.sendOperation(r, req.OperationHints, func(p core.Reply) {
+		op.replay.sendOperation(r, req.OperationHints, func(decided core.Reply) {
+			p := decided.To(r)
 			if p.Err != nil {
 				reply(protocol.EventReply{}, eventError(p.Err))
 				return
 			}
 			op.evictOutcome(p.Response.InputID) // an earlier attempt may have returned its event
 			op.setEventKey(p.Response.InputID, req.Key)
-			wait := cmp.Or(p.Response.Wait, &core.WaitResponse{})
+			wait := cmp.Or(p.Response.Wait, &calls.WaitResponse{})
 			op.effects.do(func() { // Python sends no other wait until it has the reply
 				op.numbers.skipEventCalls(&req, wait.Skipped)
 				reply(protocol.EventReply{ID: p.Response.InputID, Stale: p.Response.Stale, Void: wait.Void, Consumed: wait.Consumed, Order: wait.Order}, nil)
@@ -70,7 +71,9 @@ func (op *operations) setEventKey(input, key string) {
 // ConsumeEvent makes the outcome of a wait final.
 func (op *operations) ConsumeEvent(req protocol.EventRequest, reply func(protocol.EventReply, error)) {
 	op.effects.do(func() {
-		op.outbox.sendRequest(&calls.ConsumeEvent{Execution: op.id, Input: req.Input}, func(p core.Reply) {
+		request := &calls.ConsumeEvent{Execution: op.id, Input: req.Input}
+		op.outbox.sendRequest(request, func(decided core.Reply) {
+			p := decided.To(request)
 			if p.Err != nil {
 				reply(protocol.EventReply{}, eventError(p.Err))
 				return
@@ -101,7 +104,8 @@ func (op *operations) SendEvent(req protocol.EventRequest, reply func(protocol.E
 			reply(protocol.EventReply{}, err)
 			return
 		}
-		op.replay.sendOperation(r, req.OperationHints, func(p core.Reply) {
+		op.replay.sendOperation(r, req.OperationHints, func(decided core.Reply) {
+			p := decided.To(r)
 			if p.Err != nil {
 				reply(protocol.EventReply{}, eventError(p.Err))
 				return

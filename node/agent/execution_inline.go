@@ -100,8 +100,10 @@ func (in *inlineCalls) commitInlineStart(c *inlineCall) {
 		in.mu.Lock()
 		defer in.mu.Unlock()
 		if !c.isSent && c.step != nil {
-			in.outbox.sendRequestLocked(c.request(in.cfg.Clock()), func(p core.Reply) {
-				in.effects.do(func() { in.advanceInline(c, false, p.Response.ExecutionID, &core.InlineResponse{}) })
+			request := c.request(in.cfg.Clock())
+			in.outbox.sendRequestLocked(request, func(decided core.Reply) {
+				p := decided.To(request)
+				in.effects.do(func() { in.advanceInline(c, false, p.Response.ExecutionID, &calls.InlineResponse{}) })
 			})
 		}
 	})
@@ -118,7 +120,8 @@ func (in *inlineCalls) submitInlineLocked(c *inlineCall, hints replay.CallHints,
 	c.step.FollowsObservation = in.followsObservationLocked()
 	needsLeader := in.cleanup.interruption != nil || !c.step.MayStartWithoutRow()
 	if !needsLeader && in.uncheckedTimeLocked() > 0 {
-		allowed := core.Reply{Response: core.Response{Inline: &core.InlineResponse{Run: true}}}
+		var allowed core.ReplyOf[calls.StepResponse]
+		allowed.Response.Inline = &calls.InlineResponse{Run: true}
 		in.effects.do(func() { in.replyToInline(c, nil, allowed, reply) })
 		return
 	}
@@ -128,7 +131,7 @@ func (in *inlineCalls) submitInlineLocked(c *inlineCall, hints replay.CallHints,
 // checkInlineLocked asks the leader about a call. Its reply follows the commit of all earlier requests.
 func (in *inlineCalls) checkInlineLocked(c *inlineCall, hints replay.CallHints, reply func(protocol.SubmitReply, error)) {
 	in.outbox.callStartedLocked()
-	in.replay.callLocked(c.step, hints, func(p core.Reply) {
+	in.replay.callLocked(c.step, hints, func(p core.ReplyOf[calls.StepResponse]) {
 		in.outbox.callCompleted()
 		in.effects.do(func() {
 			if p.Response.Stop != "" {
@@ -151,7 +154,7 @@ func (in *inlineCalls) followsObservationLocked() bool {
 }
 
 // noteNewStep records that the leader has created the step of a call before its start, if it has.
-func (in *inlineCalls) noteNewStep(c *inlineCall, r core.Response) {
+func (in *inlineCalls) noteNewStep(c *inlineCall, r calls.StepResponse) {
 	if r.ExecutionID != "" && (r.New || r.Replaces != 0) {
 		in.mu.Lock()
 		defer in.mu.Unlock()
@@ -218,7 +221,8 @@ func (in *inlineCalls) recordInline(
 		report.Result.Error.Location = in.inlineLocation(c)
 	}
 	canBlock := len(c.lines) > 0 || report == nil || !isSelfContained(report.Result.Value)
-	in.outbox.sendRequestLocked(r, func(p core.Reply) {
+	in.outbox.sendRequestLocked(r, func(decided core.Reply) {
+		p := decided.To(r)
 		isRefused := p.Err != nil && p.Err.Code != core.CodeFenced && p.Err.Code != core.CodeCancelled
 		switch {
 		case isRefused && req.Result != nil: // for example, it is too large
@@ -252,11 +256,12 @@ func (in *inlineCalls) inlineLocation(c *inlineCall) string {
 // replyToInline passes on the reply to a request for an inline call. report is the outcome that the
 // request had, or nil. If it can block, or the reply has an interruption, it must run in the effects queue.
 func (in *inlineCalls) replyToInline(
-	c *inlineCall, report *executions.ReportResult, p core.Reply, reply func(protocol.SubmitReply, error),
+	c *inlineCall, report *executions.ReportResult, p core.ReplyOf[calls.StepResponse],
+	reply func(protocol.SubmitReply, error),
 ) {
 	next := p.Response.Inline
 	if next == nil {
-		next = &core.InlineResponse{}
+		next = &calls.InlineResponse{}
 	}
 	starts, permit := in.advanceInline(c, report != nil, p.Response.ExecutionID, next)
 	if p.Err != nil {
@@ -282,7 +287,7 @@ func (in *inlineCalls) replyToInline(
 // advanceInline updates a call after a reply. It returns whether an attempt starts, and the
 // protocol.InlineReply.Permit. handle is "" if the call has no step.
 func (in *inlineCalls) advanceInline(
-	c *inlineCall, hasEnded bool, handle string, next *core.InlineResponse,
+	c *inlineCall, hasEnded bool, handle string, next *calls.InlineResponse,
 ) (starts bool, permit time.Duration) {
 	in.mu.Lock()
 	starts = next.Run && (hasEnded || !c.isRunning)

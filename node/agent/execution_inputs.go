@@ -43,7 +43,8 @@ func (op *operations) Input(req protocol.InputRequest, reply func(protocol.Input
 			}
 			r.Placeholders = append(r.Placeholders, state.Placeholder{Name: name, Value: value})
 		}
-		op.replay.sendOperation(r, req.OperationHints, func(p core.Reply) {
+		op.replay.sendOperation(r, req.OperationHints, func(decided core.Reply) {
+			p := decided.To(r)
 			if p.Err != nil {
 				fail(inputError(p.Err.Error()))
 				return

@@ -42,7 +42,8 @@ func (l *executionLease) requestLeaseLocked(done func(core.Reply)) {
 	l.leader.sendRequestLocked(request, done)
 }
 
-func (l *executionLease) extend(reply core.Reply) {
+func (l *executionLease) extend(decided core.Reply) {
+	reply := decided.As[sessions.LeaseResponse]()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if lease := wire.Millis(reply.Response.Lease); reply.Err == nil && lease > l.session.short && !l.status.ended && !l.status.sessionLost {

@@ -50,7 +50,7 @@ func (g *offerGate) requestOffersLocked(step int) {
 
 // acceptLocked returns the offer that matches a call, or nil. It is recorded with the next request,
 // or after recordOffersAfter.
-func (g *offerGate) acceptLocked(r *calls.SubmitStep) *core.Offer {
+func (g *offerGate) acceptLocked(r *calls.SubmitStep) *calls.Offer {
 	offer := g.state.Accept(r, g.cfg.Clock())
 	if offer != nil && g.state.timer == nil {
 		g.state.timer = g.cfg.AfterFunc(recordOffersAfter, g.recordOffers)
@@ -102,7 +102,7 @@ func (g *offerGate) handleOffers(p core.Reply) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	o := g.state
-	if !o.Reply(p) {
+	if !o.Reply(p.As[calls.CheckpointsResponse]()) {
 		g.handleRefusedOffersLocked(p.Err)
 		return
 	}

@@ -34,7 +34,8 @@ func (oc *onceClaims) ClaimOnce(req protocol.OnceRequest, reply func(protocol.On
 		claim := &once.ClaimOnce{Execution: oc.id, Key: req.Key, Arguments: req.Arguments, Parameters: req.Parameters,
 			ComparesSome: req.ComparesSome, AllArguments: req.AllArguments, SimilarKeys: req.SimilarKeys, Window: req.Window}
 		claim.Signature, claim.Digests, claim.StopsCallers = state.Signature(req.Signature), req.Digests, req.StopsCallers
-		oc.outbox.sendRequest(claim, func(p core.Reply) {
+		oc.outbox.sendRequest(claim, func(decided core.Reply) {
+			p := decided.To(claim)
 			permit := protocol.OnceReply{IdempotencyKey: p.Response.Key}
 			if answer := p.Response.Once; answer != nil {
 				permit.Generation = answer.Generation

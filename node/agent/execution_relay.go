@@ -36,7 +36,8 @@ func (rl *relay) RejectCached(req protocol.RejectRequest, reply func(protocol.Re
 			Reason:      rl.values.scope.Mask().Text(req.Reason),
 			ListSimilar: req.ListSimilar,
 		}
-		rl.outbox.sendRequest(r, func(p core.Reply) {
+		rl.outbox.sendRequest(r, func(decided core.Reply) {
+			p := decided.To(r)
 			if p.Err != nil {
 				reply(protocol.RejectReply{}, &protocol.RequestError{Code: "cache_error", Message: p.Err.Message})
 				return

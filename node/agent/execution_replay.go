@@ -40,9 +40,11 @@ type replayer struct {
 }
 
 // callLocked sends a call, subject to the execution's history.
-func (rp *replayer) callLocked(r *calls.SubmitStep, hints replay.CallHints, done func(core.Reply)) {
+func (rp *replayer) callLocked(
+	r *calls.SubmitStep, hints replay.CallHints, done func(core.ReplyOf[calls.StepResponse]),
+) {
 	if rp.history == nil {
-		rp.outbox.sendRequestLocked(r, done)
+		rp.outbox.sendRequestLocked(r, func(p core.Reply) { done(p.To(r)) })
 		return
 	}
 	rp.applyLocked(rp.history.attempt.Call(&replay.Call{SubmitStep: r, CallHints: hints, Done: done}))
@@ -68,7 +70,7 @@ func (rp *replayer) applyLocked(d replay.Decision) {
 	for _, r := range d.Send {
 		switch r := r.(type) {
 		case *replay.Call:
-			rp.outbox.sendRequestLocked(r.SubmitStep, func(p core.Reply) { rp.handleCallReply(r, p) })
+			rp.outbox.sendRequestLocked(r.SubmitStep, func(p core.Reply) { rp.handleCallReply(r, p.To(r.SubmitStep)) })
 		case *replay.Operation:
 			rp.outbox.sendRequestLocked(r.Request, rp.stopIfMoved(r.Done))
 		}
@@ -94,7 +96,7 @@ func (rp *replayer) setHoldTimerLocked(timer *Timer, change replay.Timer, expire
 	}
 }
 
-func (rp *replayer) handleCallReply(c *replay.Call, p core.Reply) {
+func (rp *replayer) handleCallReply(c *replay.Call, p core.ReplyOf[calls.StepResponse]) {
 	h := rp.history
 	rp.mu.Lock()
 	if id := p.Response.ExecutionID; id != "" {

@@ -31,7 +31,8 @@ func (rl *relay) StartRun(req protocol.StartRunRequest, reply func(string, error
 			}
 			r.Arguments = append(r.Arguments, argument)
 		}
-		rl.outbox.sendRequest(r, func(p core.Reply) {
+		rl.outbox.sendRequest(r, func(decided core.Reply) {
+			p := decided.To(r)
 			if p.Err != nil {
 				reply("", &protocol.RequestError{Code: p.Err.Code, Message: p.Err.Message})
 				return

@@ -16,7 +16,7 @@ func (rl *relay) State(req protocol.StateRequest, reply func(protocol.StateReply
 			reply(protocol.StateReply{}, fmt.Errorf("a state name must not contain a secret"))
 			return
 		}
-		var r core.Request = &variables.ReadVariable{
+		var r core.RequestFor[variables.AccessResponse] = &variables.ReadVariable{
 			Execution: rl.id,
 			Number:    req.Number,
 			Name:      req.Name,
@@ -33,12 +33,12 @@ func (rl *relay) State(req protocol.StateRequest, reply func(protocol.StateReply
 			r = &variables.WriteVariable{Execution: rl.id, Number: req.Number, Name: req.Name, Value: value}
 		}
 		rl.outbox.sendRequest(r, func(p core.Reply) {
-			go func() { reply(rl.stateReply(req.Name, p)) }() // it may have to fetch blobs
+			go func() { reply(rl.stateReply(req.Name, p.To(r))) }() // it may have to fetch blobs
 		})
 	})
 }
 
-func (rl *relay) stateReply(name string, p core.Reply) (protocol.StateReply, error) {
+func (rl *relay) stateReply(name string, p core.ReplyOf[variables.AccessResponse]) (protocol.StateReply, error) {
 	switch {
 	case p.Err == nil:
 	case p.Err.Code == core.CodeBadRequest || p.Err.Code == core.CodeTooLarge: // a retry cannot help

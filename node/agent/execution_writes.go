@@ -70,7 +70,9 @@ type streamWriter struct {
 // OpenStream opens a stream, to which the function writes items while it runs.
 func (ws *streamWriters) OpenStream(req protocol.StreamRequest, sink protocol.Streams, reply func(protocol.StreamReply, error)) {
 	ws.effects.do(func() {
-		ws.outbox.sendRequest(&streams.OpenStream{Execution: ws.id, Position: req.Position}, func(p core.Reply) {
+		request := &streams.OpenStream{Execution: ws.id, Position: req.Position}
+		ws.outbox.sendRequest(request, func(decided core.Reply) {
+			p := decided.To(request)
 			if p.Err != nil {
 				reply(protocol.StreamReply{}, &protocol.RequestError{Code: "stream_error", Message: p.Err.Message})
 				return

@@ -20,7 +20,7 @@ func (a *agents) recordPressure(session string, underPressure bool) {
 	}
 }
 
-// pressureSlots returns core.SoftSession.PressureSlots.
+// pressureSlots returns query.SoftSession.PressureSlots.
 func (k *agentConn) pressureSlots(running int, now time.Duration) int {
 	switch {
 	case !k.underPressure:

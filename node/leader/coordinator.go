@@ -74,7 +74,7 @@ type Config struct {
 	// Notify delivers an alert's notification. It is nil in tests without alerts.
 	Notify func(ctx context.Context, n *state.Notification) error
 	// AuditUndo writes to the audit log that a task has undone a key. May be nil.
-	AuditUndo func(*once.UndoOnceInTask, core.Response)
+	AuditUndo func(*once.UndoOnceInTask, once.ChangeResponse)
 	// UnmarkedHandlers returns alerts.EvaluateAlerts.ToWorkflows. May be nil.
 	UnmarkedHandlers func() [][]byte
 	// TransferLeadership transfers leadership to another voter.

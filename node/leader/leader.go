@@ -432,7 +432,7 @@ func (l *leader) processBatch(batch []*pending) (more bool, err error) {
 	for i, p := range decided {
 		out.Replies[i].Index = entry.Base + 1
 		if scheduler.StartsNewWork(p.request) {
-			l.recordSubmission(out.Replies[i].Response.ExecutionID)
+			l.recordSubmission(out.Replies[i].Response.IDs().ExecutionID)
 		}
 		l.sendReply(p, out.Replies[i])
 	}

@@ -192,7 +192,7 @@ func (l *leader) handleRequest(session string, conn wire.Conn, req *wire.Request
 		respond = func(reply core.Reply, err error) {
 			go func() { // the reply waits for the disk, but the leader must not
 				if err == nil && reply.Err == nil {
-					l.AuditUndo(undo, reply.Response)
+					l.AuditUndo(undo, reply.To(undo).Response)
 				}
 				send(reply, err)
 			}()

@@ -28,7 +28,7 @@ func traceBatch(t *trace.Tracer, decided []*pending, out core.Output, started, p
 	for i, p := range decided {
 		switch r := p.request.(type) {
 		case *calls.SubmitStep:
-			t.RecordAt(out.Replies[i].Response.ExecutionID, "request_queued", p.at)
+			t.RecordAt(out.Replies[i].To(r).Response.ExecutionID, "request_queued", p.at)
 		case *executions.ReportResult:
 			t.RecordAt(r.Execution, "result_queued", p.at)
 			t.RecordAt(r.Execution, "result_proposed", proposed)

@@ -138,12 +138,12 @@ func withParams[P any](c command, handle func(P) (any, error)) (any, error) {
 }
 
 // decide submits a request, and returns a refusal as an error.
-func (s *server) decide(r core.Request) (core.Response, error) {
+func (s *server) decide[R any](r core.RequestFor[R]) (R, error) {
 	reply, err := s.Coord.Decide(s.ctx, r)
 	if err == nil && reply.Err != nil {
 		err = reply.Err
 	}
-	return reply.Response, err
+	return reply.To(r).Response, err
 }
 
 // status describes an idle node.

@@ -337,6 +337,7 @@ func (f *Frame) size() int {
 var FrameHandle = func() *codec.MsgpackHandle {
 	h := &codec.MsgpackHandle{WriteExt: true}
 	h.TimeNotBuiltin = true
+	h.Raw = true // a relay forwards a core.Response without decoding it
 	return h
 }()
 

@@ -13,7 +13,7 @@ type Cache struct {
 	Entries []CacheEntry `codec:"e,omitempty" json:"entries,omitempty"`
 }
 
-// CacheEntry is a core.UncheckedEntry.
+// CacheEntry is a query.UncheckedEntry.
 type CacheEntry struct {
 	Execution string       `codec:"e" json:"execution"`
 	Checks    []CacheCheck `codec:"c,omitempty" json:"checks,omitempty"`

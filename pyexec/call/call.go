@@ -11,7 +11,7 @@ type Details struct {
 	Items int `codec:"it,omitempty" json:"items,omitempty"`
 	// Signature is the state.Signature for which the arguments were given, or "" if it is unknown.
 	Signature string `codec:"sig,omitempty" json:"signature,omitempty"`
-	// ItemProgress is a core.ItemProgress. It is set for a batch of a strict run.
+	// ItemProgress is a query.ItemProgress. It is set for a batch of a strict run.
 	ItemProgress string `codec:"ip,omitempty" json:"item_progress,omitempty"`
 	// Key is the idempotency key. KeysByIndex indicates that the keys of a batch's items do not
 	// depend on their arguments.

@@ -31,7 +31,7 @@ type EventRequest struct {
 type EventReply struct {
 	ID    string `json:"id"`
 	Stale bool   `json:"stale,omitempty"` // as in the scheduler's request
-	// Void, Consumed and Order are as in core.WaitResponse.
+	// Void, Consumed and Order are as in calls.WaitResponse.
 	Void     bool    `json:"void,omitempty"`
 	Consumed bool    `json:"consumed,omitempty"`
 	Order    []int64 `json:"order,omitempty"`

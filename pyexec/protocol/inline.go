@@ -24,7 +24,7 @@ type InlineRequest struct {
 }
 
 // InlineReply is the part of a SubmitReply for an inline call. The first fields are those of
-// core.InlineResponse.
+// calls.InlineResponse.
 type InlineReply struct {
 	Run     bool   `json:"run,omitempty"`
 	Attempt string `json:"attempt,omitempty"`

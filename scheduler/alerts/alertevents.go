@@ -57,7 +57,7 @@ type NodeFault struct {
 	Since                  int64
 }
 
-func (r *EvaluateAlerts) Decide(d *core.Decision) (core.Response, error) {
+func (r *EvaluateAlerts) Decide(d *core.Decision) (core.NoResponse, error) {
 	for _, a := range slices.Collect(d.Alerts()) {
 		if !a.ToWorkflow && slices.ContainsFunc(r.ToWorkflows, func(to []byte) bool { return bytes.Equal(to, a.To) }) {
 			a = new(*a)
@@ -65,10 +65,10 @@ func (r *EvaluateAlerts) Decide(d *core.Decision) (core.Response, error) {
 			d.Put(a)
 		}
 		if err := EvaluateAlert(d, a, r, false); err != nil {
-			return core.Response{}, err
+			return core.NoResponse{}, err
 		}
 	}
-	return core.Response{}, CreateDeskEmails(d)
+	return core.NoResponse{}, CreateDeskEmails(d)
 }
 
 // EvaluateAlert creates a notification if a rule has something to report. If flush is set, runs are

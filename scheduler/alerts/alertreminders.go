@@ -106,29 +106,29 @@ type MuteAlert struct {
 	For int64
 }
 
-func (r *MuteAlert) Decide(d *core.Decision) (core.Response, error) {
+func (r *MuteAlert) Decide(d *core.Decision) (core.NoResponse, error) {
 	old := d.Alert(r.Workspace, r.Name)
 	switch {
 	case old == nil:
-		return core.Response{}, alertNotFound(r.Name)
+		return core.NoResponse{}, alertNotFound(r.Name)
 	case r.For < 0 || r.For > maxMute:
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "an alert can be muted for at most 366 days")
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "an alert can be muted for at most 366 days")
 	case old.FailureHandler != "":
-		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
 	case slices.Contains(old.On, AlertAlive) && (r.For > 0 || old.MutedUntil == 0): // in a preview, it starts muted
-		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "without its heartbeat, the monitor would report an outage", Hint: "pause the check at the monitor instead"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "without its heartbeat, the monitor would report an outage", Hint: "pause the check at the monitor instead"}
 	}
 	if err := EvaluateAlert(d, old, nil, true); err != nil { // earlier events belong to the earlier setting
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	a := *d.Alert(r.Workspace, r.Name)
 	if r.For == 0 && a.Resume != nil {
-		return core.Response{}, nil // it is not muted, and has more to report
+		return core.NoResponse{}, nil // it is not muted, and has more to report
 	}
 	if a.MutedUntil = 0; r.For > 0 {
 		a.MutedUntil = d.Now + r.For
 	}
 	a.EvaluatedUntil, a.Resume = d.Now, nil
 	d.Put(&a)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

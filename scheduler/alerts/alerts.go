@@ -79,26 +79,26 @@ type PutAlert struct {
 // alertName matches valid alert names.
 var alertName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}$`)
 
-func (r *PutAlert) Decide(d *core.Decision) (core.Response, error) {
+func (r *PutAlert) Decide(d *core.Decision) (core.NoResponse, error) {
 	if previous, err := d.PreviousResponse(r.RequestID); previous != "" || err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	if r.Workspace != "" {
 		if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-			return core.Response{}, err
+			return core.NoResponse{}, err
 		}
 	}
 	if err := r.Check(); err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	if old := d.Alert(r.Workspace, r.Name); old != nil && old.Deployment != "" {
-		return core.Response{}, settings.DeclaredSetting("alert", r.Name, old.Deployment)
+		return core.NoResponse{}, settings.DeclaredSetting("alert", r.Name, old.Deployment)
 	} else if old != nil {
-		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "an alert named " + r.Name + " is already defined", Hint: "delete it first, or choose another name", Details: map[string]string{"name": "exists"}}
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "an alert named " + r.Name + " is already defined", Hint: "delete it first, or choose another name", Details: map[string]string{"name": "exists"}}
 	}
 	d.Put(&state.Alert{Workspace: r.Workspace, Name: r.Name, Workflow: r.Workflow, On: r.On, After: r.After, To: r.To, ToWorkflow: r.ToWorkflow, Remind: r.Remind, CreatedAt: d.Now, EvaluatedUntil: d.Now})
 	d.StoreResponse(r.RequestID, r.Name)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // Check validates the rule itself.
@@ -131,19 +131,19 @@ type DeleteAlert struct {
 	Workspace, Name string
 }
 
-func (r *DeleteAlert) Decide(d *core.Decision) (core.Response, error) {
+func (r *DeleteAlert) Decide(d *core.Decision) (core.NoResponse, error) {
 	old := d.Alert(r.Workspace, r.Name)
 	if old == nil {
-		return core.Response{}, alertNotFound(r.Name)
+		return core.NoResponse{}, alertNotFound(r.Name)
 	}
 	if old.FailureHandler != "" {
-		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
 	}
 	if old.Deployment != "" {
-		return core.Response{}, settings.DeclaredSetting("alert", r.Name, old.Deployment)
+		return core.NoResponse{}, settings.DeclaredSetting("alert", r.Name, old.Deployment)
 	}
 	RemoveAlert(d, old)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // RemoveAlert removes a rule and its undelivered notifications.
@@ -194,13 +194,18 @@ type TestAlert struct {
 	Workspace, Name string
 }
 
-func (r *TestAlert) Decide(d *core.Decision) (core.Response, error) {
+// TestResponse identifies the notification that TestAlert has created.
+type TestResponse struct {
+	NotificationID string `codec:"n,omitempty"`
+}
+
+func (r *TestAlert) Decide(d *core.Decision) (TestResponse, error) {
 	a := d.Alert(r.Workspace, r.Name)
 	if a == nil {
-		return core.Response{}, alertNotFound(r.Name)
+		return TestResponse{}, alertNotFound(r.Name)
 	}
 	id, err := putNotification(d, a, []AlertEvent{{Kind: AlertTest, At: d.Now, Text: "this is a test"}}, 0)
-	return core.Response{NotificationID: id}, err
+	return TestResponse{NotificationID: id}, err
 }
 
 // SettleNotification records that a notification was delivered, or why delivery failed. It is
@@ -213,10 +218,10 @@ type SettleNotification struct {
 	GivenUp bool
 }
 
-func (r *SettleNotification) Decide(d *core.Decision) (core.Response, error) {
+func (r *SettleNotification) Decide(d *core.Decision) (core.NoResponse, error) {
 	n := d.Notification(r.ID)
 	if n == nil {
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	if old := d.Alert(n.Workspace, n.Alert); old != nil {
 		a := *old
@@ -234,7 +239,7 @@ func (r *SettleNotification) Decide(d *core.Decision) (core.Response, error) {
 		updated.LastError = r.Trouble
 		d.Put(&updated)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // NotificationContent is the JSON payload of a notification.

@@ -22,21 +22,26 @@ type PersistAsset struct {
 	Entry   *state.AssetEntry
 }
 
+// Response refers to the asset that a request has created or used.
+type Response struct {
+	Asset *state.Reference `codec:"as,omitempty"`
+}
+
 func (r *PersistAsset) SessionField() *string { return &r.Session }
 
-func (r *PersistAsset) Decide(d *core.Decision) (core.Response, error) {
+func (r *PersistAsset) Decide(d *core.Decision) (Response, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return Response{}, err
 	}
 	a, err := PutAsset(d, e.Workspace, r)
 	if err != nil {
-		return core.Response{}, err
+		return Response{}, err
 	}
 	d.Touch(a)
 	d.Put(&state.PersistedAsset{Execution: e.ID().String(), Asset: a.ID, BlobKey: a.BlobKey})
 	ref := a.Reference()
-	return core.Response{Asset: &ref}, nil
+	return Response{Asset: &ref}, nil
 }
 
 // PutAsset creates the row of an asset if necessary, makes the asset available to the workspace,
@@ -105,19 +110,19 @@ type UseAsset struct {
 
 func (r *UseAsset) SessionField() *string { return &r.Session }
 
-func (r *UseAsset) Decide(d *core.Decision) (core.Response, error) {
+func (r *UseAsset) Decide(d *core.Decision) (Response, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return Response{}, err
 	}
 	ref, err := d.RequireAsset(e.Workspace, r.Asset)
 	if err != nil {
-		return core.Response{}, err
+		return Response{}, err
 	}
 	if !d.HasDependency(e.ID().String(), ref.ID) {
 		d.Put(&state.Dependency{Execution: e.ID().String(), On: ref.ID, BlobKey: ref.BlobKey})
 	}
-	return core.Response{Asset: &ref}, nil
+	return Response{Asset: &ref}, nil
 }
 
 // DeleteAssets deletes assets that no row or pack referred to when the leader scanned them. The
@@ -137,11 +142,11 @@ type DeleteAssets struct {
 // log time.
 func AssetGCCutoff(readAt int64) int64 { return readAt - core.AssetTouchInterval }
 
-func (r *DeleteAssets) Decide(d *core.Decision) (core.Response, error) {
+func (r *DeleteAssets) Decide(d *core.Decision) (core.NoResponse, error) {
 	for _, id := range r.Assets {
 		if a := d.Asset(id); a != nil && a.UsedAt < r.Before {
 			d.Delete(a)
 		}
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

@@ -36,7 +36,7 @@ type StartAtDesk struct {
 	Parameters []string
 }
 
-func (r *StartAtDesk) Decide(d *core.Decision) (core.Response, error) {
+func (r *StartAtDesk) Decide(d *core.Decision) (core.ExecutionResponse, error) {
 	submit := &core.SubmitRun{RequestID: r.RequestID, Workspace: r.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments}
 	if id, err := submit.ExistingRun(d); id != "" || err != nil {
 		return d.ExistingRunResponse(r.Workspace, id, err)
@@ -44,7 +44,7 @@ func (r *StartAtDesk) Decide(d *core.Decision) (core.Response, error) {
 	for _, a := range r.Arguments {
 		for _, ref := range a.References { // otherwise an asset's ID would be enough to read it through a workflow
 			if ref.Kind != state.KindAsset || d.Request(state.RequestUpload, r.Workspace, owner(d)+ref.ID) == nil {
-				return core.Response{}, core.Refuse(core.CodeNotFound, "a file was uploaded more than a day ago, or by someone else: select it again")
+				return core.ExecutionResponse{}, core.Refuse(core.CodeNotFound, "a file was uploaded more than a day ago, or by someone else: select it again")
 			}
 		}
 	}
@@ -122,15 +122,15 @@ type StopAtDesk struct {
 	Run string
 }
 
-func (r *StopAtDesk) Decide(d *core.Decision) (core.Response, error) {
+func (r *StopAtDesk) Decide(d *core.Decision) (runs.CancelResponse, error) {
 	row, err := ownedDeskRun(d, r.Run)
 	if err != nil {
-		return core.Response{}, err
+		return runs.CancelResponse{}, err
 	}
 	if e := DeskRunRoot(d, row); e != nil && e.Result == nil { // an execution with a result may link to another user's run
 		return (&runs.Cancel{Workspace: row.Workspace, Execution: e.ID().String()}).Decide(d)
 	}
-	return core.Response{}, nil
+	return runs.CancelResponse{}, nil
 }
 
 // RequestMail requests an email to be sent when a run of the requesting client ends. There is one
@@ -141,20 +141,20 @@ type RequestMail struct {
 	Link string
 }
 
-func (r *RequestMail) Decide(d *core.Decision) (core.Response, error) {
+func (r *RequestMail) Decide(d *core.Decision) (core.NoResponse, error) {
 	old, err := ownedDeskRun(d, r.Run)
 	if err != nil || old.NotificationID != "" {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	if old.Email == "" {
 		if err := checkEmailRateLimit(d); err != nil {
-			return core.Response{}, err
+			return core.NoResponse{}, err
 		}
 	}
 	row := *old
 	row.Email, row.Link = r.To, r.Link
 	d.Put(&row)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // checkEmailRateLimit counts an email request and enforces the rate limit. It counts by creator,

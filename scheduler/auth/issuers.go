@@ -24,24 +24,24 @@ type AddIssuer struct {
 // issuers.
 const maxGrants, MaxIssuers = 100, 20
 
-func (r *AddIssuer) Decide(d *core.Decision) (core.Response, error) {
+func (r *AddIssuer) Decide(d *core.Decision) (core.NoResponse, error) {
 	if err := r.check(); err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	if old := d.IssuerByURL(r.URL); old != nil {
 		if r.matches(old) {
-			return core.Response{}, nil
+			return core.NoResponse{}, nil
 		}
 		e := core.Refuse(core.CodeBadRequest, "the mesh already accepts tokens from %s", r.URL)
 		e.Hint, e.Details = "to change its users' permissions, remove it first; they will have to log in again", map[string]string{"url": "exists"}
-		return core.Response{}, e
+		return core.NoResponse{}, e
 	}
 	if n := len(slices.Collect(d.Issuers())); n >= MaxIssuers {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "the mesh already has %d issuers: remove one first", n)
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "the mesh already has %d issuers: remove one first", n)
 	}
 	d.Put(&state.Issuer{ID: d.NewID("I", 6, func(id string) bool { return d.Issuer(id) != nil }), URL: r.URL, Project: r.Project, ClientID: r.ClientID,
 		ClientSecret: r.ClientSecret, Audiences: r.Audiences, Grants: r.Grants, Keys: r.Keys, StaticKeys: r.Fixed, CreatedAt: d.Now})
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // matches reports whether i is the issuer that r describes. Keys are compared only if a user
@@ -94,14 +94,14 @@ type RemoveIssuer struct {
 	URL string
 }
 
-func (r *RemoveIssuer) Decide(d *core.Decision) (core.Response, error) {
+func (r *RemoveIssuer) Decide(d *core.Decision) (core.NoResponse, error) {
 	old := d.IssuerByURL(r.URL)
 	if old == nil {
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	deleteLogins(d, func(t *state.Token) bool { return t.Issuer == old.ID })
 	d.Delete(old)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // deleteLogins deletes the matching tokens of users who logged in through an issuer.
@@ -120,15 +120,15 @@ type RenewIssuerKeys struct {
 	Keys   []byte
 }
 
-func (r *RenewIssuerKeys) Decide(d *core.Decision) (core.Response, error) {
+func (r *RenewIssuerKeys) Decide(d *core.Decision) (core.NoResponse, error) {
 	old := d.Issuer(r.Issuer)
 	if old == nil || old.StaticKeys || bytes.Equal(old.Keys, r.Keys) {
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	i := *old
 	i.Keys = r.Keys
 	d.Put(&i)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // PrincipalFromClaims returns the principal for a user authenticated by an issuer. claims returns

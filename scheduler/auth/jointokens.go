@@ -23,12 +23,12 @@ const (
 	maxJoinLifetime = 30 * 24 * time.Hour
 )
 
-func (r *CreateJoinToken) Decide(d *core.Decision) (core.Response, error) {
+func (r *CreateJoinToken) Decide(d *core.Decision) (core.NoResponse, error) {
 	switch {
 	case r.Uses < 1 || r.Uses > maxJoinUses:
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "a join token must allow 1 to %d machines, not %d", maxJoinUses, r.Uses)
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "a join token must allow 1 to %d machines, not %d", maxJoinUses, r.Uses)
 	case r.For < time.Second.Milliseconds() || r.For > maxJoinLifetime.Milliseconds():
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "a join token's lifetime must be between 1 second and 30 days")
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "a join token's lifetime must be between 1 second and 30 days")
 	}
 	for _, old := range d.JoinTokens() {
 		if old.ExpiresAt < d.Now {
@@ -38,7 +38,7 @@ func (r *CreateJoinToken) Decide(d *core.Decision) (core.Response, error) {
 	if d.JoinToken(r.Hash) == nil {
 		d.Put(&state.JoinToken{Hash: r.Hash, MaxUses: r.Uses, ExpiresAt: d.Now + r.For})
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // UseJoinToken records that a machine joins with a token. The machine receives the mesh secret once
@@ -49,20 +49,20 @@ type UseJoinToken struct {
 	Machine string
 }
 
-func (r *UseJoinToken) Decide(d *core.Decision) (core.Response, error) {
+func (r *UseJoinToken) Decide(d *core.Decision) (core.NoResponse, error) {
 	old := d.JoinToken(r.Hash)
 	switch {
 	case old == nil:
-		return core.Response{}, core.Refuse(core.CodeNotFound, "the join token is unknown or has expired")
+		return core.NoResponse{}, core.Refuse(core.CodeNotFound, "the join token is unknown or has expired")
 	case old.ExpiresAt < d.Now:
-		return core.Response{}, core.Refuse(core.CodeExpired, "the join token has expired")
+		return core.NoResponse{}, core.Refuse(core.CodeExpired, "the join token has expired")
 	case slices.Contains(old.Machines, r.Machine):
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	case len(old.Machines) >= old.MaxUses:
-		return core.Response{}, core.Refuse(core.CodeExpired, "the join token has already been used by its maximum number of machines: %d", old.MaxUses)
+		return core.NoResponse{}, core.Refuse(core.CodeExpired, "the join token has already been used by its maximum number of machines: %d", old.MaxUses)
 	}
 	t := *old
 	t.Machines = append(slices.Clone(old.Machines), r.Machine)
 	d.Put(&t)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

@@ -23,7 +23,7 @@ type SetSecret struct {
 	By     string // the caller's name, "" if it has none
 }
 
-func (r *SetSecret) Decide(d *core.Decision) (core.Response, error) {
+func (r *SetSecret) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	return changeSecret(d, r.RequestID, r.Workspace, r.Name, func() error {
 		d.Put(&state.Secret{Workspace: r.Workspace, Name: r.Name, Sealed: r.Sealed, SetAt: d.Now, SetBy: r.By})
 		return nil
@@ -35,7 +35,7 @@ type DeleteSecret struct {
 	RequestID, Workspace, Name string // as in SetSecret
 }
 
-func (r *DeleteSecret) Decide(d *core.Decision) (core.Response, error) {
+func (r *DeleteSecret) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	return changeSecret(d, r.RequestID, r.Workspace, r.Name, func() error {
 		s := d.Secret(r.Workspace, r.Name)
 		if s != nil {
@@ -52,19 +52,19 @@ func (r *DeleteSecret) Decide(d *core.Decision) (core.Response, error) {
 
 // changeSecret applies a change once per request ID, so that a duplicate does not undo later
 // changes.
-func changeSecret(d *core.Decision, requestID, workspace, name string, apply func() error) (core.Response, error) {
+func changeSecret(d *core.Decision, requestID, workspace, name string, apply func() error) (core.WorkspaceResponse, error) {
 	if previous, err := d.PreviousResponse(requestID); previous != "" || err != nil {
-		return core.Response{WorkspaceID: previous}, err
+		return core.WorkspaceResponse{WorkspaceID: previous}, err
 	}
 	if _, err := d.RequireWorkspace(workspace); err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	if !ValidSecret(name) {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "a secret's name must consist of letters, digits and _, and must not start with a digit")
+		return core.WorkspaceResponse{}, core.Refuse(core.CodeBadRequest, "a secret's name must consist of letters, digits and _, and must not start with a digit")
 	}
 	if err := apply(); err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	d.StoreResponse(requestID, workspace)
-	return core.Response{WorkspaceID: workspace}, nil
+	return core.WorkspaceResponse{WorkspaceID: workspace}, nil
 }

@@ -28,38 +28,43 @@ type CreateToken struct {
 	User   string `codec:",omitempty"`
 }
 
+// TokenResponse identifies the token that was created or revoked.
+type TokenResponse struct {
+	TokenID string `codec:"ti,omitempty"`
+}
+
 var tokenNamePattern = regexp.MustCompile(`^[^\x00-\x1f\x7f]{0,100}$`)
 
 // maxPatterns is the maximum number of patterns in a token.
 const maxPatterns = 50
 
-func (r *CreateToken) Decide(d *core.Decision) (core.Response, error) {
+func (r *CreateToken) Decide(d *core.Decision) (TokenResponse, error) {
 	if t := d.TokenByHash(r.Hash); t != nil {
-		return core.Response{TokenID: t.ID}, nil
+		return TokenResponse{TokenID: t.ID}, nil
 	}
 	if err := r.check(d.Now); err != nil {
-		return core.Response{}, err
+		return TokenResponse{}, err
 	}
 	if r.First {
 		for t := range d.Tokens() {
 			if d.LaunchByToken(t.ID) == nil {
-				return core.Response{}, core.Refuse(core.CodeForbidden, "the mesh already has tokens")
+				return TokenResponse{}, core.Refuse(core.CodeForbidden, "the mesh already has tokens")
 			}
 		}
 	}
 	if err := checkEscalation(d, r); err != nil {
-		return core.Response{}, err
+		return TokenResponse{}, err
 	}
 	if r.Issuer != "" {
 		if d.Issuer(r.Issuer) == nil {
-			return core.Response{}, core.Refuse(core.CodeUnauthorized, "the mesh no longer accepts logins from this issuer")
+			return TokenResponse{}, core.Refuse(core.CodeUnauthorized, "the mesh no longer accepts logins from this issuer")
 		}
 		deleteLogins(d, func(t *state.Token) bool { return !t.Valid(d.Now) })
 	}
 	t := &state.Token{ID: d.NewID("T", 6, func(id string) bool { return d.Token(id) != nil }), Name: r.Name, Hash: r.Hash, Role: r.Role,
 		Project: r.Project, Workspaces: r.Workspaces, CreatedAt: d.Now, CreatedBy: d.Creator(), ExpiresAt: r.ExpiresAt, Issuer: r.Issuer, User: r.User}
 	d.Put(t)
-	return core.Response{TokenID: t.ID}, nil
+	return TokenResponse{TokenID: t.ID}, nil
 }
 
 func (r *CreateToken) check(now int64) error {
@@ -122,14 +127,14 @@ type RevokeToken struct {
 	Token string
 }
 
-func (r *RevokeToken) Decide(d *core.Decision) (core.Response, error) {
+func (r *RevokeToken) Decide(d *core.Decision) (TokenResponse, error) {
 	old := d.Token(r.Token)
 	if old == nil {
-		return core.Response{}, core.Refuse(core.CodeNotFound, "token %q does not exist", r.Token)
+		return TokenResponse{}, core.Refuse(core.CodeNotFound, "token %q does not exist", r.Token)
 	}
 	if requester := d.Requester; requester != nil {
 		if i := slices.IndexFunc(old.Workspaces, func(p string) bool { return !requester.CanAccess(old.Project, p) }); i >= 0 {
-			return core.Response{}, requester.OutOfScope(old.Workspaces[i])
+			return TokenResponse{}, requester.OutOfScope(old.Workspaces[i])
 		}
 	}
 	if old.RevokedAt == 0 {
@@ -137,7 +142,7 @@ func (r *RevokeToken) Decide(d *core.Decision) (core.Response, error) {
 		t.RevokedAt = d.Now
 		d.Put(&t)
 	}
-	return core.Response{TokenID: r.Token}, nil
+	return TokenResponse{TokenID: r.Token}, nil
 }
 
 // ValidPattern reports whether pattern is a valid workspace pattern for a Principal.

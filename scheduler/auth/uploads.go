@@ -18,20 +18,20 @@ type KeepUpload struct {
 	Entry   state.AssetEntry
 }
 
-func (r *KeepUpload) Decide(d *core.Decision) (core.Response, error) {
+func (r *KeepUpload) Decide(d *core.Decision) (assets.Response, error) {
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-		return core.Response{}, err
+		return assets.Response{}, err
 	}
 	a, err := assets.PutAsset(d, r.Workspace, &assets.PersistAsset{Name: r.Entry.Path, Count: 1, Size: r.Entry.Size, BlobKey: r.BlobKey, Entry: &r.Entry})
 	if err != nil {
-		return core.Response{}, err
+		return assets.Response{}, err
 	}
 	updated := *a
 	updated.UsedAt = d.Now + UploadWindow
 	d.Put(&updated)
 	d.Put(&state.Request{Kind: state.RequestUpload, Workspace: r.Workspace, ID: owner(d) + a.ID, ExpiresAt: updated.UsedAt})
 	ref := a.Reference()
-	return core.Response{Asset: &ref}, nil
+	return assets.Response{Asset: &ref}, nil
 }
 
 // ReleaseUploads ends the UploadWindow of assets, so that they are kept only if a row refers to them.
@@ -39,7 +39,7 @@ type ReleaseUploads struct {
 	Assets []string
 }
 
-func (r *ReleaseUploads) Decide(d *core.Decision) (core.Response, error) {
+func (r *ReleaseUploads) Decide(d *core.Decision) (core.NoResponse, error) {
 	for _, id := range r.Assets {
 		if a := d.Asset(id); a != nil && a.UsedAt > d.Now {
 			updated := *a
@@ -47,5 +47,5 @@ func (r *ReleaseUploads) Decide(d *core.Decision) (core.Response, error) {
 			d.Put(&updated)
 		}
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

@@ -16,7 +16,15 @@ type MoveRun struct {
 	Comparisons []Comparison `codec:",omitempty"`
 }
 
-func (r *MoveRun) Decide(d *core.Decision) (core.Response, error) {
+// MoveResponse identifies the attempt with which a moved run continues.
+type MoveResponse struct {
+	RunID       string `codec:"r,omitempty"`
+	ExecutionID string `codec:"e,omitempty"`
+	// Repeated reports that MoveQueuedRun has found nothing to move.
+	Repeated bool `codec:"wr,omitempty"`
+}
+
+func (r *MoveRun) Decide(d *core.Decision) (MoveResponse, error) {
 	resp, err := r.moveWorkflow(d)
 	if err != nil {
 		return resp, err
@@ -46,43 +54,43 @@ func (r *MoveRun) moveRetries(d *core.Decision) {
 	}
 }
 
-func (r *MoveRun) moveWorkflow(d *core.Decision) (core.Response, error) {
+func (r *MoveRun) moveWorkflow(d *core.Decision) (MoveResponse, error) {
 	if err := d.RequireUnpacked(r.Workspace, r.Run); err != nil {
-		return core.Response{}, err
+		return MoveResponse{}, err
 	}
 	e := d.LatestAttempt(state.StepID{Run: r.Run, Number: 1})
 	switch {
 	case e == nil || e.Workspace != r.Workspace:
-		return core.Response{}, core.Refuse(core.CodeNotFound, "run %s does not exist in this workspace", r.Run)
+		return MoveResponse{}, core.Refuse(core.CodeNotFound, "run %s does not exist in this workspace", r.Run)
 	case e.Result != nil && e.Result.Type == state.ResultCached && query.Outcome(&d.View, e.ID()) == nil:
 		first := state.ExtractRunID(e.Result.Link)
-		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "run " + r.Run + " runs no code, and only waits for the outcome of run " + first, Hint: "move that one"}
+		return MoveResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "run " + r.Run + " runs no code, and only waits for the outcome of run " + first, Hint: "move that one"}
 	case e.Result != nil:
-		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "run " + r.Run + " has finished", Hint: "'coflux runs rerun' resumes it with the current code"}
+		return MoveResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "run " + r.Run + " has finished", Hint: "'coflux runs rerun' resumes it with the current code"}
 	case d.IsBeingCancelled(e) || e.CleaningUp():
-		return core.Response{}, core.Refuse(core.CodeCancelled, "run %s is being cancelled", r.Run)
+		return MoveResponse{}, core.Refuse(core.CodeCancelled, "run %s is being cancelled", r.Run)
 	case runsCurrentCode(d, e):
-		return core.Response{RunID: r.Run, ExecutionID: e.ID().String()}, nil
+		return MoveResponse{RunID: r.Run, ExecutionID: e.ID().String()}, nil
 	}
 	if err := d.CheckArguments(d.Step(e.ID().StepID()), e, r.Workspace); err != nil {
-		return core.Response{}, err
+		return MoveResponse{}, err
 	}
 	e, err := Interrupt(d, e)
 	if err != nil {
-		return core.Response{}, err
+		return MoveResponse{}, err
 	}
 	moved := *e
 	useCurrentCode(d, &moved)
 	moved.CreatedBy, moved.Job.Pinned = d.Creator(), false
 	if err := d.CheckSentPackages(moved.Workspace, moved.Code); err != nil {
-		return core.Response{}, err
+		return MoveResponse{}, err
 	}
 	if moved.ReplayFrom > 0 { // replay it now, so that the new code declares its cleanup option
 		moved.Due, moved.ExecuteAfter, moved.Wait = true, 0, state.WaitNone
 	}
 	d.Put(&moved)
 	d.OnDue(moved.ID())
-	return core.Response{RunID: r.Run, ExecutionID: moved.ID().String()}, nil
+	return MoveResponse{RunID: r.Run, ExecutionID: moved.ID().String()}, nil
 }
 
 // RequireDurable returns an error unless the root e can be replayed.

@@ -23,30 +23,30 @@ const (
 
 // MoveQueuedRun gives the current code and variables to a run that has not started, or to a run of
 // one step between retries. The run keeps its place in the queue. The request is idempotent, and sets
-// Response.Repeated if there was nothing to change. A refusal writes nothing.
+// MoveResponse.Repeated if there was nothing to change. A refusal writes nothing.
 type MoveQueuedRun struct {
 	Workspace, Run string
 }
 
-func (r *MoveQueuedRun) Decide(d *core.Decision) (core.Response, error) {
+func (r *MoveQueuedRun) Decide(d *core.Decision) (MoveResponse, error) {
 	e := d.LatestAttempt(state.StepID{Run: r.Run, Number: 1})
 	switch {
 	case e == nil && d.RunWorkspace(r.Run) != r.Workspace, e != nil && e.Workspace != r.Workspace:
-		return core.Response{}, core.Refuse(core.CodeNotFound, "run %s does not exist in this workspace", r.Run)
+		return MoveResponse{}, core.Refuse(core.CodeNotFound, "run %s does not exist in this workspace", r.Run)
 	case e == nil || e.Result != nil:
-		return core.Response{}, &core.Error{Code: CodeStarted, Message: "it has finished", Hint: "'coflux runs rerun' runs it again with the current code"}
+		return MoveResponse{}, &core.Error{Code: CodeStarted, Message: "it has finished", Hint: "'coflux runs rerun' runs it again with the current code"}
 	case d.IsBeingCancelled(e) || e.CleaningUp():
-		return core.Response{}, core.Refuse(core.CodeCancelled, "it is being cancelled")
+		return MoveResponse{}, core.Refuse(core.CodeCancelled, "it is being cancelled")
 	}
-	m, resp := NewMover(&d.View), core.Response{RunID: r.Run, ExecutionID: e.ID().String()}
+	m, resp := NewMover(&d.View), MoveResponse{RunID: r.Run, ExecutionID: e.ID().String()}
 	if resp.Repeated = m.isCurrent(e); resp.Repeated {
 		return resp, nil
 	}
 	if !m.isUnstarted(e) && !m.isBetweenRetries(e) {
-		return core.Response{}, &core.Error{Code: CodeStarted, Message: "it has started", Hint: "'coflux runs move' without --queued replays a durable run on the current code"}
+		return MoveResponse{}, &core.Error{Code: CodeStarted, Message: "it has started", Hint: "'coflux runs move' without --queued replays a durable run on the current code"}
 	}
 	if refusal := m.obstacle(e); refusal != nil {
-		return core.Response{}, refusal
+		return MoveResponse{}, refusal
 	}
 	moveQueued(d, e, d.EnvRevision(e.Workspace))
 	return resp, nil

@@ -60,10 +60,10 @@ type WithdrawCode struct {
 	Comparison            Comparison
 }
 
-func (r *WithdrawCode) Decide(d *core.Decision) (core.Response, error) {
+func (r *WithdrawCode) Decide(d *core.Decision) (core.NoResponse, error) {
 	deployment := d.Deployment(r.Workspace, r.Deployment)
 	if deployment == nil || deployment.Current().Code != r.Comparison.To {
-		return core.Response{}, &core.Error{Code: core.CodeConcurrentDeploy, Message: r.Deployment + " has changed in the meantime", Hint: "see 'coflux deployments'"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeConcurrentDeploy, Message: r.Deployment + " has changed in the meantime", Hint: "see 'coflux deployments'"}
 	}
 	for _, earlier := range slices.Collect(d.CodeMoves(r.Workspace, r.Comparison.From)) {
 		if earlier.Withdrawn {
@@ -74,7 +74,7 @@ func (r *WithdrawCode) Decide(d *core.Decision) (core.Response, error) {
 	move.Withdrawn = true
 	d.Put(move)
 	d.Put(newMoveSweep(d, deployment, nil))
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // EndMoves deletes the moves that a new version of a deployment contradicts, and those of code that

@@ -19,9 +19,22 @@ type RejectCached struct {
 	Handle string
 	// Reason is shown as a warning.
 	Reason string
-	// ListSimilar requests the caller's later hits for the same target, as Response.Executions. The
+	// ListSimilar requests the caller's later hits for the same target, as RejectResponse.Executions. The
 	// reader can then reject them together, so that they run in parallel.
 	ListSimilar bool
+}
+
+// RejectResponse is the response to RejectCached.
+type RejectResponse struct {
+	// ExecutionID is the attempt that replaces the cache hit, or "" if the hit stays.
+	ExecutionID string `codec:"e,omitempty"`
+	// Executions lists the similar hits, if ListSimilar is set.
+	Executions *ExecutionList `codec:"ex,omitempty"`
+}
+
+// ExecutionList is a list of execution IDs in a Response, which must stay comparable.
+type ExecutionList struct {
+	IDs []string `codec:"i"`
 }
 
 // maxSimilarHits limits the response to RejectCached.
@@ -29,26 +42,26 @@ const maxSimilarHits = 1000
 
 func (r *RejectCached) SessionField() *string { return &r.Session }
 
-func (r *RejectCached) Decide(d *core.Decision) (core.Response, error) {
+func (r *RejectCached) Decide(d *core.Decision) (RejectResponse, error) {
 	reader, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return RejectResponse{}, err
 	}
 	hit := query.Visible(&d.View, reader.Workspace, r.Handle)
 	for hit != nil && hit.Result != nil && hit.Result.Type == state.ResultDeferred {
 		hit = query.Visible(&d.View, reader.Workspace, hit.Result.Link)
 	}
 	if hit == nil || hit.Result == nil || d.Run(hit.Run) == nil {
-		return core.Response{}, nil
+		return RejectResponse{}, nil
 	}
 	next := hit.ID()
 	next.Attempt++
-	response := core.Response{ExecutionID: next.String()}
+	response := RejectResponse{ExecutionID: next.String()}
 	if query.IsRejectedHit(hit) {
 		return response, nil
 	}
 	if !canReject(d, hit, reader) {
-		return core.Response{}, nil
+		return RejectResponse{}, nil
 	}
 	replaceHit(d, hit, reader)
 	d.Warn(reader, "A cached result of "+hit.Target+" was not used: "+r.Reason+".")
@@ -113,8 +126,8 @@ func replaceHit(d *core.Decision, hit, reader *state.Execution) {
 	d.Enqueue(next, 0)
 }
 
-func similarHits(d *core.Decision, hit *state.Execution) *core.ExecutionList {
-	similar := &core.ExecutionList{}
+func similarHits(d *core.Decision, hit *state.Execution) *ExecutionList {
+	similar := &ExecutionList{}
 	for s := range d.Children(query.ParentOf(&d.View, hit.ID().StepID()).ID()) {
 		if s.Number <= hit.Step || s.Module != hit.Module || s.Target != hit.Target {
 			continue

@@ -5,12 +5,11 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/google/go-cmp/cmp"
 )
 
-func reject(r *rig.Rig, reader, handle string) core.Response {
+func reject(r *rig.Rig, reader, handle string) calls.RejectResponse {
 	r.Helper()
 	return r.OK(&calls.RejectCached{Session: "S1", Execution: reader, Handle: handle, Reason: "it has changed", ListSimilar: true})
 }

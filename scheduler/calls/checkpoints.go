@@ -28,21 +28,27 @@ type SaveCheckpoints struct {
 	Offers *OfferRequest `codec:",omitempty"`
 }
 
+// CheckpointsResponse is the response to SaveCheckpoints.
+type CheckpointsResponse struct {
+	// Offers is the response to the OfferRequest, if there was one.
+	Offers *Offers `codec:"of,omitempty"`
+}
+
 func (r *SaveCheckpoints) SessionField() *string { return &r.Session }
 
-func (r *SaveCheckpoints) Decide(d *core.Decision) (core.Response, error) {
+func (r *SaveCheckpoints) Decide(d *core.Decision) (CheckpointsResponse, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if e == nil || err != nil && !d.Streaming(e) {
-		return core.Response{}, err
+		return CheckpointsResponse{}, err
 	}
 	if r.Offers != nil {
 		return r.Offers.decide(d, e)
 	}
 	if record(d, e, r.Observed); len(r.Writes) == 0 {
-		return core.Response{}, nil
+		return CheckpointsResponse{}, nil
 	}
 	if d.CancelIfRevoked(e, r.Writes) {
-		return core.Response{}, nil
+		return CheckpointsResponse{}, nil
 	}
 	step := e.ID().StepID()
 	if existing := slices.Collect(d.Checkpoints(step, e.Workspace)); len(existing) == 0 {
@@ -59,13 +65,13 @@ func (r *SaveCheckpoints) Decide(d *core.Decision) (core.Response, error) {
 	}
 	for _, w := range r.Writes {
 		if w.Name == "" || len(w.Name) > MaxCheckpointNameBytes {
-			return core.Response{}, core.Refuse(core.CodeBadRequest, "the checkpoint name is %d bytes long: it must be 1 to %d bytes", len(w.Name), MaxCheckpointNameBytes)
+			return CheckpointsResponse{}, core.Refuse(core.CodeBadRequest, "the checkpoint name is %d bytes long: it must be 1 to %d bytes", len(w.Name), MaxCheckpointNameBytes)
 		}
 		c := &state.Checkpoint{Run: e.Run, Step: e.Step, Workspace: e.Workspace, Name: w.Name}
 		if w.Value != nil {
 			value, err := d.Resolve(e.Workspace, *w.Value)
 			if err != nil {
-				return core.Response{}, err
+				return CheckpointsResponse{}, err
 			}
 			c.Value = &value
 		}
@@ -77,7 +83,7 @@ func (r *SaveCheckpoints) Decide(d *core.Decision) (core.Response, error) {
 	}
 	d.NoteCheckpoints(e, changed)
 	if len(values) > MaxCheckpoints {
-		return core.Response{}, core.Refuse(core.CodeTooLarge, "step %s has more than %d checkpoints: store several values in one checkpoint", step, MaxCheckpoints)
+		return CheckpointsResponse{}, core.Refuse(core.CodeTooLarge, "step %s has more than %d checkpoints: store several values in one checkpoint", step, MaxCheckpoints)
 	}
-	return core.Response{}, nil
+	return CheckpointsResponse{}, nil
 }

@@ -477,7 +477,7 @@ func TestReplayCostWithManyStepsForOneCall(t *testing.T) {
 				q.Arguments = []state.Value{{Data: []byte("1")}}
 				return testing.AllocsPerRun(1, func() {
 					out := scheduler.Step(r.Store.Scratch(), core.Input{Now: r.Now, Random: r.IDs, Soft: r.Soft, Requests: []core.Request{q}})
-					if got := out.Replies[0].Response.ExecutionID; got != used {
+					if got := out.Replies[0].Response.IDs().ExecutionID; got != used {
 						t.Fatalf("the replay got %q, want %s", got, used)
 					}
 				})

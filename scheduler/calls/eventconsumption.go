@@ -7,33 +7,39 @@ import (
 )
 
 // ConsumeEvent makes the outcome of a wait final, before the function acts on it (../RULES.md 15).
-// Response.Stale reports that the wait was withdrawn first, so the function must ignore the
+// ConsumeResponse.Stale reports that the wait was withdrawn first, so the function must ignore the
 // outcome.
 type ConsumeEvent struct {
 	Session, Execution string
 	Input              string
 }
 
+// ConsumeResponse is the response to ConsumeEvent.
+type ConsumeResponse struct {
+	// Stale reports that the wait was withdrawn.
+	Stale bool `codec:"es,omitempty"`
+}
+
 func (r *ConsumeEvent) SessionField() *string { return &r.Session }
 
-func (r *ConsumeEvent) Decide(d *core.Decision) (core.Response, error) {
+func (r *ConsumeEvent) Decide(d *core.Decision) (ConsumeResponse, error) {
 	caller, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return ConsumeResponse{}, err
 	}
 	in := query.VisibleInput(&d.View, caller.Workspace, r.Input)
 	if in == nil || in.Event == nil || in.Response == nil || in.Run != caller.Run {
-		return core.Response{}, core.Refuse(core.CodeNotFound, "%s is not a finished wait for an event in this run", r.Input)
+		return ConsumeResponse{}, core.Refuse(core.CodeNotFound, "%s is not a finished wait for an event in this run", r.Input)
 	}
 	if in.Response.Type == state.ResponseCancelled {
-		return core.Response{Stale: true}, nil
+		return ConsumeResponse{Stale: true}, nil
 	}
 	if !in.Event.Consumed && in.Workspace == caller.Workspace {
 		consumed, wait := *in, *in.Event
 		wait.Consumed, consumed.Event = true, &wait
 		d.Put(&consumed)
 	}
-	return core.Response{}, nil
+	return ConsumeResponse{}, nil
 }
 
 // SweepEvents requeues the events that a finished attempt received but did not consume.

@@ -12,7 +12,7 @@ import (
 const MaxEventDeletions = 2000
 
 // DeleteEvents is an external request that removes the pending events with a key. It sets
-// Response.Deletion, and must be repeated with the same RequestID until that is Done. Events that
+// DeletionResponse.Deletion, and must be repeated with the same RequestID until that is Done. Events that
 // are sent after the first request are kept.
 type DeleteEvents struct {
 	RequestID      string // a ULID
@@ -20,25 +20,30 @@ type DeleteEvents struct {
 	Prefix         bool // match all keys that start with Key
 }
 
-func (r *DeleteEvents) Decide(d *core.Decision) (core.Response, error) {
+// DeletionResponse is the response to DeleteEvents.
+type DeletionResponse struct {
+	Deletion *core.EventDeletion `codec:"ed,omitempty"`
+}
+
+func (r *DeleteEvents) Decide(d *core.Decision) (DeletionResponse, error) {
 	recorded, err := d.RecordedResponse(r.RequestID)
 	if err != nil {
-		return core.Response{}, err
+		return DeletionResponse{}, err
 	}
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-		return core.Response{}, err
+		return DeletionResponse{}, err
 	}
 	if err := CheckEventKey(r.Key); err != nil {
-		return core.Response{}, err
+		return DeletionResponse{}, err
 	}
 	progress, last := &core.EventDeletion{}, d.EventCounters(r.Workspace).LastEvent
 	if recorded != "" {
 		if _, err := fmt.Sscan(recorded, &last, &progress.Count, &progress.Done); err != nil {
-			return core.Response{}, core.Refuse(core.CodeBadRequest, "request ID %s was already used for a different request", r.RequestID)
+			return DeletionResponse{}, core.Refuse(core.CodeBadRequest, "request ID %s was already used for a different request", r.RequestID)
 		}
 	}
 	if progress.Done {
-		return core.Response{Deletion: progress}, nil
+		return DeletionResponse{Deletion: progress}, nil
 	}
 	matching := d.EventsByKey(r.Workspace, r.Key)
 	if r.Prefix {
@@ -59,5 +64,5 @@ func (r *DeleteEvents) Decide(d *core.Decision) (core.Response, error) {
 	progress.Count += len(events)
 	progress.Done = len(events) < MaxEventDeletions
 	d.RecordResponse(r.RequestID, fmt.Sprint(last, progress.Count, progress.Done))
-	return core.Response{Deletion: progress}, nil
+	return DeletionResponse{Deletion: progress}, nil
 }

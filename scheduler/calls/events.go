@@ -28,8 +28,8 @@ func CheckEventKey(key string) error {
 	return nil
 }
 
-// SendEvent is an external request that sends an event. It sets Response.Event, and Response.RunID
-// if a run has received the event. Response.Repeated reports that the idempotency key was used
+// SendEvent is an external request that sends an event. It sets SendResponse.Event, and SendResponse.RunID
+// if a run has received the event. SendResponse.Repeated reports that the idempotency key was used
 // before.
 type SendEvent struct {
 	// RequestID is a ULID. A duplicate request with the same ID gets the same response.
@@ -41,12 +41,24 @@ type SendEvent struct {
 	IdempotencyKey string
 }
 
-func (r *SendEvent) Decide(d *core.Decision) (core.Response, error) {
+// SendResponse describes an event that a client or a webhook has sent.
+type SendResponse struct {
+	// Event is the number of the event.
+	Event int64 `codec:"ev,omitempty"`
+	// RunID is the run that has received the event, or "" if it is queued.
+	RunID string `codec:"r,omitempty"`
+	// Repeated reports that an earlier event had the same idempotency key.
+	Repeated bool `codec:"wr,omitempty"`
+	// Once has a warning if the receiver has once=, and has finished.
+	Once *once.OnceResponse `codec:"on,omitempty"`
+}
+
+func (r *SendEvent) Decide(d *core.Decision) (SendResponse, error) {
 	if recorded, err := d.RecordedResponse(r.RequestID); recorded != "" || err != nil {
 		return ParseEventResponse(recorded), err
 	}
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-		return core.Response{}, err
+		return SendResponse{}, err
 	}
 	resp, err := PublishEvent(d, state.Event{Workspace: r.Workspace, Key: r.Key, Value: r.Value, CreatedBy: d.Creator()}, r.IdempotencyKey)
 	if err == nil && !resp.Repeated {
@@ -57,22 +69,22 @@ func (r *SendEvent) Decide(d *core.Decision) (core.Response, error) {
 
 // FormatEventResponse and ParseEventResponse encode and decode the stored response to a send
 // request (state.Request.Result).
-func FormatEventResponse(a core.Response) string { return state.EventID(a.Event) + " " + a.RunID }
+func FormatEventResponse(a SendResponse) string { return state.EventID(a.Event) + " " + a.RunID }
 
-func ParseEventResponse(recorded string) core.Response {
+func ParseEventResponse(recorded string) SendResponse {
 	id, run, _ := strings.Cut(recorded, " ")
 	number, _ := state.ParseEventID(id)
-	return core.Response{Event: number, RunID: run}
+	return SendResponse{Event: number, RunID: run}
 }
 
 // PublishEvent delivers a new event to the oldest wait for its key, or queues it. It sets
-// Response.Once if the receiver has once=, and has finished.
-func PublishEvent(d *core.Decision, e state.Event, idempotencyKey string) (resp core.Response, err error) {
+// SendResponse.Once if the receiver has once=, and has finished.
+func PublishEvent(d *core.Decision, e state.Event, idempotencyKey string) (resp SendResponse, err error) {
 	if err := CheckEventKey(e.Key); err != nil {
-		return core.Response{}, err
+		return SendResponse{}, err
 	}
 	if len(idempotencyKey) > core.MaxEventKey || strings.ContainsRune(idempotencyKey, 0) {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "an idempotency key must be at most %d bytes long, and must not contain NUL", core.MaxEventKey)
+		return SendResponse{}, core.Refuse(core.CodeBadRequest, "an idempotency key must be at most %d bytes long, and must not contain NUL", core.MaxEventKey)
 	}
 	id := e.Key + "\n" + idempotencyKey
 	if k := d.Request(state.RequestEvent, e.Workspace, id); k != nil && k.ExpiresAt > d.Now {
@@ -81,25 +93,25 @@ func PublishEvent(d *core.Decision, e state.Event, idempotencyKey string) (resp 
 		return resp, nil
 	}
 	if e.Value, err = d.Resolve(e.Workspace, e.Value); err != nil {
-		return core.Response{}, err
+		return SendResponse{}, err
 	}
 	if size := query.EventSize(&e); size > core.MaxEventBytes {
-		return core.Response{}, core.Refuse(core.CodeTooLarge, "the event is %d bytes, excluding blobs: the maximum is %d. Send fewer files and handles in one value", size, core.MaxEventBytes)
+		return SendResponse{}, core.Refuse(core.CodeTooLarge, "the event is %d bytes, excluding blobs: the maximum is %d. Send fewer files and handles in one value", size, core.MaxEventBytes)
 	}
 	counters := d.EventCounters(e.Workspace)
 	counters.LastEvent++
 	d.Put(&counters)
 	e.Number, e.CreatedAt = counters.LastEvent, d.Now
-	resp = core.Response{Event: e.Number, RunID: d.OfferEvent(&e)}
+	resp = SendResponse{Event: e.Number, RunID: d.OfferEvent(&e)}
 	if resp.RunID == "" && (counters.Pending >= d.Sizes.PendingEvents || counters.Bytes >= core.MaxPendingBytes) {
-		return core.Response{}, &core.Error{Code: CodeTooManyEvents,
+		return SendResponse{}, &core.Error{Code: CodeTooManyEvents,
 			Message: fmt.Sprintf("no run is waiting for %q, and the workspace already has %d unconsumed events in %d MiB: the maximum is %d events or %d MiB",
 				e.Key, counters.Pending, counters.Bytes>>20, d.Sizes.PendingEvents, core.MaxPendingBytes>>20),
 			Hint: "'coflux doctor' names the largest key; remove unneeded events with 'coflux events delete --key KEY'"}
 	}
 	if resp.RunID == "" {
 		if warning := once.WarnIfReceiverFinished(d, &e); warning != "" {
-			resp.Once = &core.OnceResponse{Warning: warning}
+			resp.Once = &once.OnceResponse{Warning: warning}
 		}
 	}
 	if idempotencyKey != "" {
@@ -149,7 +161,7 @@ func (c *EventCall) identityIn(scope string) string {
 }
 
 // EmitEvent sends an event on behalf of a running execution, unless an earlier attempt has sent it.
-// It sets Response.Event. Response.Stale reports that the earlier attempt sent a different value.
+// It sets EmitResponse.Event. EmitResponse.Stale reports that the earlier attempt sent a different value.
 type EmitEvent struct {
 	EventCall
 	Value          state.Value
@@ -157,28 +169,36 @@ type EmitEvent struct {
 	Cleanup        bool   `codec:",omitempty"` // as in CallOptions
 }
 
+// EmitResponse is the response to EmitEvent.
+type EmitResponse struct {
+	// Event is the number of the event.
+	Event int64 `codec:"ev,omitempty"`
+	// Stale reports that an earlier attempt has sent the event with another value.
+	Stale bool `codec:"es,omitempty"`
+}
+
 func (r *EmitEvent) SessionField() *string { return &r.Session }
 
-func (r *EmitEvent) Decide(d *core.Decision) (core.Response, error) {
+func (r *EmitEvent) Decide(d *core.Decision) (EmitResponse, error) {
 	caller, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return EmitResponse{}, err
 	}
 	sent := &state.SentEvent{Run: caller.Run, Workspace: caller.Workspace, Call: r.identity(d, caller), Execution: r.Execution, Request: r.Number,
 		Key: r.Key, Digest: query.ArgumentsKey("", "", query.Params{All: true}, []state.Value{r.Value})[:16]}
 	if earlier := d.SentEvent(sent.Run, sent.Workspace, sent.Call); earlier != nil {
-		return core.Response{Event: earlier.Number, Stale: earlier.Digest != sent.Digest}, nil
+		return EmitResponse{Event: earlier.Number, Stale: earlier.Digest != sent.Digest}, nil
 	}
 	if caller.Interruption != nil && !r.Cleanup {
-		return core.Response{}, core.Refuse(core.CodeInterrupted, "execution %s has to clean up", r.Execution)
+		return EmitResponse{}, core.Refuse(core.CodeInterrupted, "execution %s has to clean up", r.Execution)
 	}
 	resp, err := PublishEvent(d, state.Event{Workspace: caller.Workspace, Key: r.Key, Value: r.Value, Sender: r.Execution}, r.IdempotencyKey)
 	if err != nil {
-		return core.Response{}, err
+		return EmitResponse{}, err
 	}
 	sent.Number = resp.Event
 	d.Put(sent)
-	return core.Response{Event: resp.Event}, nil
+	return EmitResponse{Event: resp.Event}, nil
 }
 
 // DeleteEvent is an external request that removes a pending event.
@@ -188,17 +208,17 @@ type DeleteEvent struct {
 	Event     int64
 }
 
-func (r *DeleteEvent) Decide(d *core.Decision) (core.Response, error) {
+func (r *DeleteEvent) Decide(d *core.Decision) (core.NoResponse, error) {
 	if recorded, err := d.RecordedResponse(r.RequestID); recorded != "" || err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	e := d.Event(r.Workspace, r.Event)
 	if e == nil {
-		return core.Response{}, core.Refuse(core.CodeNotFound, "the workspace has no unconsumed event %s: it may have been received or deleted, or may have expired", state.EventID(r.Event))
+		return core.NoResponse{}, core.Refuse(core.CodeNotFound, "the workspace has no unconsumed event %s: it may have been received or deleted, or may have expired", state.EventID(r.Event))
 	}
 	removeEvent(d, e)
 	d.RecordResponse(r.RequestID, state.EventID(r.Event))
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // NextEventTimer returns the log time at which the next wait times out or the next event expires,

@@ -268,7 +268,7 @@ func TestGeneratorClosesEventWaits(t *testing.T) {
 		stream := r.OK(&streams.OpenStream{Session: "S1", Execution: generator}).Stream
 		r.OK(rig.ReportValue("S1", generator, `{"type":"stream","id":"`+stream+`"}`))
 		id := r.OK(awaitEventRequest(generator, "k", 1)).InputID
-		r.OK(end(r, generator))
+		r.Accepted(end(r, generator))
 		if eventWaitInput(r, id).Response == nil {
 			t.Errorf("the wait of a %s generator is still open", name)
 		}

@@ -19,8 +19,8 @@ const MaxEventWaits = 500
 const maxSkippedWaits = 2000
 
 // AwaitEvent creates an input that receives the next event with a key, or reuses the input that an
-// earlier attempt created for the same call (../RULES.md 15). It sets Response.InputID and
-// Response.Wait. Response.Stale reports that the step was retried, rerun or restarted by suspend()
+// earlier attempt created for the same call (../RULES.md 15). It sets AwaitResponse.InputID and
+// AwaitResponse.Wait. AwaitResponse.Stale reports that the step was retried, rerun or restarted by suspend()
 // since the input was created.
 type AwaitEvent struct {
 	EventCall
@@ -36,18 +36,39 @@ type AwaitEvent struct {
 	Schema string `codec:",omitempty"`
 }
 
+// AwaitResponse is the response to AwaitEvent.
+type AwaitResponse struct {
+	// InputID is the input that receives the event.
+	InputID string `codec:"i,omitempty"`
+	// Stale reports that the step has restarted since the wait was created.
+	Stale bool          `codec:"es,omitempty"`
+	Wait  *WaitResponse `codec:"ew,omitempty"`
+}
+
+// WaitResponse describes the input that AwaitEvent returns.
+type WaitResponse struct {
+	// Skipped is the number of waits that were skipped.
+	Skipped int `codec:"s,omitempty"`
+	// Void reports that the wait was withdrawn or has a stale timeout, so the caller waits again.
+	Void bool `codec:"v,omitempty"`
+	// Consumed reports that an attempt has consumed the outcome.
+	Consumed bool `codec:"c,omitempty"`
+	// Order sorts the waits of earlier attempts by when they ended. It is empty for other waits.
+	Order []int64 `codec:"o,omitempty"`
+}
+
 func (r *AwaitEvent) SessionField() *string { return &r.Session }
 
-func (r *AwaitEvent) Decide(d *core.Decision) (core.Response, error) {
+func (r *AwaitEvent) Decide(d *core.Decision) (AwaitResponse, error) {
 	caller, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return AwaitResponse{}, err
 	}
 	if err := CheckEventKey(r.Key); err != nil {
-		return core.Response{}, err
+		return AwaitResponse{}, err
 	}
 	if r.Timeout != nil && (*r.Timeout < 0 || *r.Timeout > core.MaxBackoff) {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "the timeout is %d ms: it must be between 0 and 100 years", *r.Timeout)
+		return AwaitResponse{}, core.Refuse(core.CodeBadRequest, "the timeout is %d ms: it must be between 0 and 100 years", *r.Timeout)
 	}
 	wait, skipped := *r, 0
 	in := wait.find(d, caller)
@@ -57,7 +78,7 @@ func (r *AwaitEvent) Decide(d *core.Decision) (core.Response, error) {
 	}
 	if in == nil {
 		if in, err = wait.create(d, caller); err != nil {
-			return core.Response{}, err
+			return AwaitResponse{}, err
 		}
 	} else if in.Execution != r.Execution {
 		d.Put(&state.Hit{Parent: r.Execution, Request: r.Number, Input: in.ID().String()})
@@ -69,14 +90,14 @@ func (r *AwaitEvent) Decide(d *core.Decision) (core.Response, error) {
 		d.WithdrawWait(in)
 	}
 	in = d.Input(in.ID())
-	resp := &core.WaitResponse{Skipped: skipped, Void: isVoidWait(d, in, caller), Consumed: in.Event.Consumed}
+	resp := &WaitResponse{Skipped: skipped, Void: isVoidWait(d, in, caller), Consumed: in.Event.Consumed}
 	if in.Response != nil && in.Execution != r.Execution {
 		resp.Order = []int64{in.Response.CreatedAt, in.Event.Number}
 		if in.Response.Type == state.ResponseTimedOut { // its timer may have fired late
 			resp.Order[0] = in.Event.Deadline
 		}
 	}
-	return core.Response{InputID: in.ID().String(), Stale: stale, Wait: resp}, nil
+	return AwaitResponse{InputID: in.ID().String(), Stale: stale, Wait: resp}, nil
 }
 
 // find returns the input that an earlier attempt created for the call, or nil. A derived workspace

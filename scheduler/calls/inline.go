@@ -48,27 +48,44 @@ type RecordInline struct {
 	Report *executions.ReportResult `codec:",omitempty"`
 }
 
+// InlineResponse tells a caller how to continue with an inline call. Unless it has Run or Delay, the
+// caller waits for the outcome as for any other call.
+type InlineResponse struct {
+	// Run reports that the caller runs the function now.
+	Run bool `codec:"r,omitempty"`
+	// Attempt is the execution that has started, and Key its idempotency key. Both are "" for a call
+	// that has no step yet.
+	Attempt string `codec:"a,omitempty"`
+	Key     string `codec:"k,omitempty"`
+	// Delay is the time until the caller may start the next attempt, in milliseconds.
+	Delay int64 `codec:"d,omitempty"`
+	// ReturnedAt is the log time at which the reported value has become the call's result, or 0.
+	ReturnedAt int64 `codec:"t,omitempty"`
+	// StartsUnchecked is the result of that function for the caller.
+	StartsUnchecked bool `codec:"u,omitempty"`
+}
+
 func (r *RecordInline) SessionField() *string { return &r.Session }
 
-func (r *RecordInline) Decide(d *core.Decision) (core.Response, error) {
+func (r *RecordInline) Decide(d *core.Decision) (StepResponse, error) {
 	caller, err := d.LiveExecution(r.Session, r.Call.Parent)
 	if err != nil {
-		return core.Response{}, err
+		return StepResponse{}, err
 	}
 	handle, e, err := r.findAttempt(d, caller)
 	if err != nil {
-		return core.Response{}, err
+		return StepResponse{}, err
 	}
 	if e.Result == nil && e.HasStarted() {
 		if err := r.record(d, caller, e); err != nil {
-			return core.Response{}, err
+			return StepResponse{}, err
 		}
 	}
 	resp := existingExecutionResponse(handle, &r.Call)
 	resp.Interruption = caller.Interruption
 	e = d.Execution(e.ID())
 	if e.Result != nil && e.Result.Type == state.ResultValue {
-		resp.Inline = &core.InlineResponse{
+		resp.Inline = &InlineResponse{
 			ReturnedAt:      e.CompletedAt,
 			StartsUnchecked: query.StartsUnchecked(&d.View, caller),
 		}
@@ -159,13 +176,13 @@ func (c *stepCall) runsInline() bool {
 
 // continueInline starts the attempt that follows from e, if it is the caller's to run and is due. It
 // returns nil if the caller has nothing to run.
-func continueInline(d *core.Decision, caller, e *state.Execution) *core.InlineResponse {
+func continueInline(d *core.Decision, caller, e *state.Execution) *InlineResponse {
 	e = query.LastAttempt(&d.View, e)
 	if !isLeftTo(caller, e) || d.IsBeingCancelled(e) {
 		return nil
 	}
 	if e.ExecuteAfter > d.Now {
-		return &core.InlineResponse{Delay: e.ExecuteAfter - d.Now}
+		return &InlineResponse{Delay: e.ExecuteAfter - d.Now}
 	}
 	if !e.HasStarted() {
 		if query.IsOnEndedVersion(&d.View, caller) {
@@ -176,7 +193,7 @@ func continueInline(d *core.Decision, caller, e *state.Execution) *core.InlineRe
 		markStarted(d, e, caller, d.Now)
 		d.Put(e)
 	}
-	return &core.InlineResponse{Run: true, Attempt: e.ID().String(), Key: query.IdempotencyKey(&d.View, e)}
+	return &InlineResponse{Run: true, Attempt: e.ID().String(), Key: query.IdempotencyKey(&d.View, e)}
 }
 
 // isLeftTo reports whether e is an unfinished attempt that only the caller can run.
@@ -198,7 +215,7 @@ func markStarted(d *core.Decision, e, caller *state.Execution, at int64) {
 
 // resumeInline handles a call that has an execution. The caller runs its inline attempt, which is new or
 // was left by an earlier attempt of the caller. For a call that is no longer inline, it is queued.
-func resumeInline(d *core.Decision, caller *state.Execution, r *SubmitStep, matched string) *core.InlineResponse {
+func resumeInline(d *core.Decision, caller *state.Execution, r *SubmitStep, matched string) *InlineResponse {
 	id, _ := state.ParseExecutionID(matched)
 	e := d.Execution(id)
 	if e == nil || e.InlineIn == 0 {

@@ -43,7 +43,7 @@ func startInlineRun(t *testing.T) (r *rig.Rig, root string) {
 }
 
 // twice decides a request and its duplicate.
-func twice(t *testing.T, r *rig.Rig, request core.Request) core.Response {
+func twice(t *testing.T, r *rig.Rig, request core.RequestFor[calls.StepResponse]) calls.StepResponse {
 	t.Helper()
 	first := r.OK(request)
 	second := r.OK(request)
@@ -92,7 +92,7 @@ func TestStartedInlineStepContinuesInTheNextAttempt(t *testing.T) {
 		t.Fatalf("the step's next attempt is %+v", e)
 	}
 	resp := twice(t, r, inlineCall(root))
-	want := core.InlineResponse{Run: true, Attempt: second, Key: started.Inline.Key}
+	want := calls.InlineResponse{Run: true, Attempt: second, Key: started.Inline.Key}
 	if resp.ExecutionID != started.ExecutionID || *resp.Inline != want || want.Key == "" {
 		t.Fatalf("the replay got %+v, want %+v", resp.Inline, want)
 	}
@@ -143,7 +143,7 @@ func TestInlineAttemptEndsWithItsCaller(t *testing.T) {
 	} {
 		r, root := startInlineRun(t)
 		started := r.OK(record(root, "", nil)).ExecutionID
-		r.OK(end(r, root))
+		r.Accepted(end(r, root))
 		if result := r.Execution(started).Result; result == nil || result.Type != state.ResultCancelled {
 			t.Errorf("%s: the step has the result %+v", name, result)
 		}
@@ -242,7 +242,7 @@ func TestInlineAttemptEndsWithItsCallersStream(t *testing.T) {
 			if got := r.Execution(started).Result; got != nil {
 				t.Fatalf("%s: the step has ended before the stream: %+v", name, got)
 			}
-			r.OK(end(root))
+			r.Accepted(end(root))
 			r.Drain()
 			if got := r.Result(started); got != "cancelled" {
 				t.Errorf("%s: the step has the result %q", name, got)

@@ -48,32 +48,39 @@ type SubmitInput struct {
 	Requires     state.Tags
 }
 
+// InputResponse identifies the input that was created or answered.
+type InputResponse struct {
+	InputID string `codec:"i,omitempty"`
+	// Repeated reports that SubmitInput has reused the input that the request names.
+	Repeated bool `codec:"wr,omitempty"`
+}
+
 func (r *SubmitInput) SessionField() *string { return &r.Session }
 
-func (r *SubmitInput) Decide(d *core.Decision) (core.Response, error) {
+func (r *SubmitInput) Decide(d *core.Decision) (InputResponse, error) {
 	if r.Number < 1 {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "an execution's requests are numbered from 1, not %d", r.Number)
+		return InputResponse{}, core.Refuse(core.CodeBadRequest, "an execution's requests are numbered from 1, not %d", r.Number)
 	}
 	caller, err := d.LiveExecution(r.Session, r.Execution)
 	if caller == nil {
-		return core.Response{}, err
+		return InputResponse{}, err
 	}
 	if in := d.InputByCause(caller.ID(), r.Number); in != nil {
-		return core.Response{InputID: in.ID().String()}, nil // a duplicate; checked after fencing so that a fenced execution gets no response
+		return InputResponse{InputID: in.ID().String()}, nil // a duplicate; checked after fencing so that a fenced execution gets no response
 	}
 	if h := d.Hit(caller.ID(), r.Number); h != nil {
-		return core.Response{InputID: h.Input}, nil
+		return InputResponse{InputID: h.Input}, nil
 	}
 	if err != nil {
-		return core.Response{}, err
+		return InputResponse{}, err
 	}
 	if err := r.check(); err != nil {
-		return core.Response{}, err
+		return InputResponse{}, err
 	}
 	placeholders := slices.SortedFunc(slices.Values(r.Placeholders), func(a, b state.Placeholder) int { return strings.Compare(a.Name, b.Name) })
 	for i := range placeholders {
 		if placeholders[i].Value, err = d.Resolve(caller.Workspace, placeholders[i].Value); err != nil {
-			return core.Response{}, err
+			return InputResponse{}, err
 		}
 	}
 	key := r.inputKey(caller)
@@ -85,17 +92,17 @@ func (r *SubmitInput) Decide(d *core.Decision) (core.Response, error) {
 	}
 	if existing != nil {
 		if !useFallbackKeys && !r.matches(existing, placeholders, wasReworded(d, existing, caller)) {
-			return core.Response{}, core.Refuse(core.CodeInputMismatch, "the run already has a different question with key %q, input %s: the template, placeholders, schema or requires differ",
+			return InputResponse{}, core.Refuse(core.CodeInputMismatch, "the run already has a different question with key %q, input %s: the template, placeholders, schema or requires differ",
 				r.Key, existing.ID())
 		}
 		d.Put(&state.Hit{Parent: caller.ID().String(), Request: r.Number, Input: existing.ID().String()})
-		return core.Response{InputID: existing.ID().String()}, nil
+		return InputResponse{InputID: existing.ID().String()}, nil
 	}
 	isEqual := func(in *state.Input) bool {
 		return r.Key != "" && (in.Key == r.Key || strings.HasPrefix(in.Key, r.Key+" (step "))
 	}
 	if err := checkMovedDecision(d, caller, r.Key, isEqual); err != nil {
-		return core.Response{}, err
+		return InputResponse{}, err
 	}
 	if r.Ordinal != 0 {
 		alias = "" // the next equal question must not find this one
@@ -107,7 +114,7 @@ func (r *SubmitInput) Decide(d *core.Decision) (core.Response, error) {
 		Requires: r.Requires, CreatedAt: d.Now}
 	d.Put(&run)
 	d.Put(in)
-	return core.Response{InputID: in.ID().String()}, nil
+	return InputResponse{InputID: in.ID().String()}, nil
 }
 
 // inputKey returns the key under which the input is stored.
@@ -201,7 +208,7 @@ type RespondInput struct {
 	Value     state.Value
 }
 
-func (r *RespondInput) Decide(d *core.Decision) (core.Response, error) {
+func (r *RespondInput) Decide(d *core.Decision) (InputResponse, error) {
 	value := r.Value
 	value.References = nil // plain JSON
 	return respond(d, r.RequestID, r.Input, &state.Response{Type: state.ResponseValue, Value: &value})
@@ -212,34 +219,34 @@ type DismissInput struct {
 	RequestID, Input string // as in RespondInput
 }
 
-func (r *DismissInput) Decide(d *core.Decision) (core.Response, error) {
+func (r *DismissInput) Decide(d *core.Decision) (InputResponse, error) {
 	return respond(d, r.RequestID, r.Input, &state.Response{Type: state.ResponseDismissed})
 }
 
 // respond closes an input for an external request. The request ID is stored in the response itself
 // (../RULES.md 2).
-func respond(d *core.Decision, requestID, input string, response *state.Response) (core.Response, error) {
+func respond(d *core.Decision, requestID, input string, response *state.Response) (InputResponse, error) {
 	id, ok := state.ParseInputID(input)
 	if p := d.PackByRun(id.Run); p != nil {
 		if err := d.RequireUnpacked(p.Workspace, id.Run); err != nil {
-			return core.Response{}, err
+			return InputResponse{}, err
 		}
 	}
 	in := d.Input(id)
 	if !ok || in == nil || in.Event != nil {
-		return core.Response{}, core.Refuse(core.CodeNotFound, "input %s does not exist", input)
+		return InputResponse{}, core.Refuse(core.CodeNotFound, "input %s does not exist", input)
 	}
 	if r := in.Response; r != nil && (requestID == "" || r.RequestID != requestID || r.Type != response.Type) {
-		return core.Response{}, alreadyResponded(in)
+		return InputResponse{}, alreadyResponded(in)
 	}
 	if in.Response == nil {
 		if _, err := d.RecordedResponse(requestID); err != nil {
-			return core.Response{}, err
+			return InputResponse{}, err
 		}
 		response.RequestID, response.CreatedBy = requestID, d.Creator()
 		d.EndInput(in, response)
 	}
-	return core.Response{InputID: input}, nil
+	return InputResponse{InputID: input}, nil
 }
 
 func alreadyResponded(in *state.Input) *core.Error {

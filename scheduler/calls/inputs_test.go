@@ -148,7 +148,7 @@ func TestFirstResponseWins(t *testing.T) {
 			in := r.OK(rig.Question("S1", root, 1, "")).InputID
 			r.Now += 5
 			first := c.first(in, root)
-			r.OK(first)
+			r.Accepted(first)
 			got := r.Input(in).Response
 			if got == nil || got.Type != c.want || got.CreatedAt != r.Now {
 				t.Fatalf("the response is %+v", got)
@@ -321,7 +321,7 @@ func TestLargestAcceptedInputCanBeAnswered(t *testing.T) {
 	for size := state.MaxEntry; input == ""; size -= 64 {
 		q.Placeholders = []state.Placeholder{{Name: "x", Value: state.Value{Data: make([]byte, size)}}}
 		reply := r.Step(q)[0]
-		if input = reply.Response.InputID; reply.Err != nil && reply.Err.Code != core.CodeTooLarge {
+		if input = reply.As[calls.InputResponse]().Response.InputID; reply.Err != nil && reply.Err.Code != core.CodeTooLarge {
 			t.Fatal(reply.Err)
 		}
 	}

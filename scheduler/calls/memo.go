@@ -74,14 +74,14 @@ func canReuse(d *core.Decision, e, caller *state.Execution, ownCall bool) bool {
 
 // recordHit resolves a call to an existing execution and records the hit, so that a duplicate
 // request gets the same response.
-func recordHit(d *core.Decision, parent *state.Execution, r *SubmitStep, existing *state.Execution) core.Response {
+func recordHit(d *core.Decision, parent *state.Execution, r *SubmitStep, existing *state.Execution) StepResponse {
 	d.Put(&state.Hit{Parent: parent.ID().String(), Request: r.Number, Execution: existing.ID().String(), Group: r.Group})
 	return existingExecutionResponse(existing.ID().String(), r)
 }
 
 // existingExecutionResponse returns a Response that identifies an existing execution of the called
 // target.
-func existingExecutionResponse(execution string, r *SubmitStep) core.Response {
+func existingExecutionResponse(execution string, r *SubmitStep) StepResponse {
 	id, _ := state.ParseExecutionID(execution)
-	return core.Response{RunID: id.Run, StepID: id.StepID().String(), ExecutionID: execution, Module: r.Module, Target: r.Target}
+	return StepResponse{RunID: id.Run, StepID: id.StepID().String(), ExecutionID: execution, Module: r.Module, Target: r.Target}
 }

@@ -78,7 +78,7 @@ func TestDuplicateHitGetsSameReply(t *testing.T) {
 	}
 	r.OK(rig.ReportValue("S1", root, "1"))
 	r.Step(memoizedCall("S1", root, 2, `1`))
-	if reply := r.Step(memoizedCall("S1", root, 2, `1`))[0]; reply.Response != first {
+	if reply := r.Step(memoizedCall("S1", root, 2, `1`))[0]; reply.As[calls.StepResponse]().Response != first {
 		t.Errorf("after the caller ended, the duplicate request returned %+v %v", reply.Response, reply.Err)
 	}
 	r.Refused(core.CodeFenced, memoizedCall("S9", root, 2, `1`))
@@ -163,11 +163,11 @@ func TestCancelledExecutionIsNotMemoHit(t *testing.T) {
 	callerA, callerB := r.OK(rig.Call("S1", root, 1)).ExecutionID, r.OK(rig.Call("S1", root, 2)).ExecutionID
 	shared := r.OK(memoizedCall("S1", callerA, 1, `1`))
 	replies := r.Step(&runs.Cancel{Workspace: r.Execution(root).Workspace, Execution: callerA}, memoizedCall("S1", callerB, 1, `1`))
-	if replies[0].Err != nil || replies[1].Err != nil || replies[1].Response.ExecutionID == shared.ExecutionID {
+	if replies[0].Err != nil || replies[1].Err != nil || replies[1].Response.IDs().ExecutionID == shared.ExecutionID {
 		t.Errorf("%v; %v %+v", replies[0].Err, replies[1].Err, replies[1].Response)
 	}
 	r.Drain()
-	if got := r.Result(replies[1].Response.ExecutionID); got != "none" {
+	if got := r.Result(replies[1].Response.IDs().ExecutionID); got != "none" {
 		t.Errorf("the new call ended as %s", got)
 	}
 }

@@ -34,7 +34,24 @@ type AcceptedOffer struct {
 	Execution string `codec:"e"`
 }
 
-// OfferKey returns the core.Offer.Key that a call of caller may accept, or "" if only the leader can
+// Offers is the response to OfferRequest.
+type Offers struct {
+	List []Offer `codec:"l,omitempty"`
+	// RecurrenceStart is the field of the requesting attempt. The keys of its calls depend on it.
+	RecurrenceStart int `codec:"r,omitempty"`
+}
+
+// Offer is the finished execution that a replayed call would get if it were made now.
+type Offer struct {
+	// Key is the OfferKey of that call.
+	Key       query.MatchKey `codec:"k"`
+	Execution string         `codec:"e"`
+	// Value is the result, or nil if it is large or secret. At is the log time at which it arrived.
+	Value *state.Value `codec:"v,omitempty"`
+	At    int64        `codec:"t,omitempty"`
+}
+
+// OfferKey returns the Offer.Key that a call of caller may accept, or "" if only the leader can
 // match the call. It reads only the Step and RecurrenceStart of caller.
 func OfferKey(caller *state.Execution, r *SubmitStep) query.MatchKey {
 	isPlainCall := r.Type == state.TypeTask && r.Memo == nil && r.Item == nil && r.Items == 0 && r.Sent == nil &&
@@ -54,7 +71,7 @@ func needsResolving(v state.Value) bool {
 	return slices.ContainsFunc(v.References, isRow) || len(query.StreamsIn([]state.Value{v})) > 0
 }
 
-func (r *OfferRequest) decide(d *core.Decision, caller *state.Execution) (core.Response, error) {
+func (r *OfferRequest) decide(d *core.Decision, caller *state.Execution) (CheckpointsResponse, error) {
 	mayOffer := d.Run(caller.Run).Durable && !query.MayHaveBadResults(&d.View, caller) &&
 		!query.FactsOf(caller).FollowsBadResult
 	for _, accepted := range r.Accepted {
@@ -64,22 +81,22 @@ func (r *OfferRequest) decide(d *core.Decision, caller *state.Execution) (core.R
 		id, _ := state.ParseExecutionID(accepted.Execution)
 		c, e := matchStep(d, caller, id.Step)
 		if !mayOffer || e == nil || e.ID() != id {
-			return core.Response{}, core.Refuse(core.CodeExpired, "the result of %s has been replaced", id.StepID())
+			return CheckpointsResponse{}, core.Refuse(core.CodeExpired, "the result of %s has been replaced", id.StepID())
 		}
 		c.Number = accepted.Number
 		c.Group = accepted.Group
 		recordMatch(d, c, e)
 	}
-	offers := &core.Offers{RecurrenceStart: caller.RecurrenceStart}
+	offers := &Offers{RecurrenceStart: caller.RecurrenceStart}
 	if !mayOffer || caller.Interruption != nil {
-		return core.Response{Offers: offers}, nil
+		return CheckpointsResponse{Offers: offers}, nil
 	}
 	for _, step := range r.Steps[:min(len(r.Steps), MaxOffers)] {
 		if c, e := matchStep(d, caller, step); e != nil {
 			offers.List = append(offers.List, newOffer(d, c, e))
 		}
 	}
-	return core.Response{Offers: offers}, nil
+	return CheckpointsResponse{Offers: offers}, nil
 }
 
 // matchStep matches the call that has created a step, as if caller made it again. The execution is nil
@@ -113,9 +130,9 @@ func matchStep(d *core.Decision, caller *state.Execution, number int) (*stepCall
 	return c, e
 }
 
-func newOffer(d *core.Decision, c *stepCall, e *state.Execution) core.Offer {
+func newOffer(d *core.Decision, c *stepCall, e *state.Execution) Offer {
 	last := query.LastAttempt(&d.View, e)
-	offer := core.Offer{Key: c.key, Execution: e.ID().String(), At: last.CompletedAt}
+	offer := Offer{Key: c.key, Execution: e.ID().String(), At: last.CompletedAt}
 	if c.alias != "" {
 		offer.Key = c.alias
 	}

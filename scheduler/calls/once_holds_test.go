@@ -22,7 +22,7 @@ func loseEntries(r *rig.Rig) {
 	requests := once.OpenOnceGaps(r.Store.View())
 	r.Now++
 	for _, request := range requests {
-		r.OK(request)
+		r.Accepted(request)
 	}
 }
 
@@ -241,7 +241,7 @@ func TestDecisionWakesHeldCall(t *testing.T) {
 		if loseEntries(r); !isHeld(r, e) {
 			t.Fatalf("%s: the call is not held", name)
 		}
-		if r.OK(c.decision(r)); c.ran {
+		if r.Accepted(c.decision(r)); c.ran {
 			if r.Execution(rig.Next(e, 1)).Session != "" {
 				t.Errorf("%s: the call runs before the operator has entered what happened next", name)
 			}

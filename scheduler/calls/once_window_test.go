@@ -50,7 +50,7 @@ func (r *keyRig) loseResponse(window int64) string {
 func (r *keyRig) expectStop(execution string, window int64) {
 	r.Helper()
 	for range 2 { // the second is a duplicate
-		reply := r.Step(r.claimWithin(execution, window))[0]
+		reply := r.Step(r.claimWithin(execution, window))[0].As[once.ClaimResponse]()
 		err := reply.Err
 		if err == nil && reply.Response.Key == "" && reply.Response.Once != nil {
 			err = reply.Response.Once.Refusal
@@ -188,7 +188,7 @@ func TestNextAttemptAfterWindow(t *testing.T) {
 			r := newKeyRig(t)
 			first := r.try(r.call("1"), window)
 			r.readKey(first)
-			r.OK(end(first))
+			r.Accepted(end(first))
 			r.Now += window // as if the mesh had been down
 			r.expectStop(rig.Next(first, 1), window)
 		})

@@ -151,7 +151,7 @@ const callBatchBase = 1 << 40
 
 // recordCall adds a call with a memo option to the history, in the entry that makes the call. Its
 // memo key alone would not lead a replay to the same step.
-func recordCall(d *core.Decision, parent *state.Execution, r *SubmitStep, resp core.Response) {
+func recordCall(d *core.Decision, parent *state.Execution, r *SubmitStep, resp StepResponse) {
 	if r.Memo != nil && r.Replay.Call != "" && r.Replay.Execution != resp.ExecutionID {
 		d.Put(&state.ObservationBatch{Run: parent.Run, Step: parent.Step, Attempt: parent.Attempt, Number: callBatchBase + r.Number,
 			List: []state.Observation{{Kind: state.ObservedCall, Key: resp.ExecutionID, Call: r.Replay.Call, Request: r.Number}}})
@@ -203,6 +203,27 @@ type ReadCalls struct {
 	Run string `codec:",omitempty"`
 }
 
+// ReadResponse is the response to ReadCalls.
+type ReadResponse struct {
+	Calls *Calls `codec:"cl,omitempty"`
+}
+
+// Calls is the response to ReadCalls.
+type Calls struct {
+	Recorded Call `codec:"b"`
+	// Replacement is the first new call of a later attempt, of the same target if possible, or nil.
+	Replacement *Call `codec:"i,omitempty"`
+	// FailedItem is the step of a failed item of the same target, if the call is a batch, or "".
+	FailedItem string `codec:"f,omitempty"`
+}
+
+// Call is a target with its arguments.
+type Call struct {
+	Module    string        `codec:"m,omitempty"`
+	Target    string        `codec:"t"`
+	Arguments []state.Value `codec:"a,omitempty"`
+}
+
 // failedItem returns the ID of the latest step that a caller has for a failed item of a map, or "".
 func failedItem(d *core.Decision, caller state.StepID, target string) (step string) {
 	for e := range d.Attempts(caller) {
@@ -220,17 +241,17 @@ func failedItem(d *core.Decision, caller state.StepID, target string) (step stri
 
 func (r *ReadCalls) SessionField() *string { return &r.Session }
 
-func (r *ReadCalls) Decide(d *core.Decision) (core.Response, error) {
+func (r *ReadCalls) Decide(d *core.Decision) (ReadResponse, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return ReadResponse{}, err
 	}
 	id := state.StepID{Run: cmp.Or(r.Run, e.Run), Number: r.Step}
 	old := d.Step(id)
 	if old == nil {
-		return core.Response{}, core.Refuse(core.CodeNotFound, "run %s has no step %d", id.Run, r.Step)
+		return ReadResponse{}, core.Refuse(core.CodeNotFound, "run %s has no step %d", id.Run, r.Step)
 	}
-	calls := &core.Calls{Recorded: core.Call{Module: old.Module, Target: old.Target, Arguments: old.Arguments}}
+	calls := &Calls{Recorded: Call{Module: old.Module, Target: old.Target, Arguments: old.Arguments}}
 	caller, _ := state.ParseExecutionID(old.Parent)
 	if old.Items > 0 {
 		calls.FailedItem = failedItem(d, caller.StepID(), old.Target)
@@ -238,12 +259,12 @@ func (r *ReadCalls) Decide(d *core.Decision) (core.Response, error) {
 	for attempt := caller.Attempt + 1; attempt <= e.Attempt; attempt++ {
 		for s := range d.Children(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: attempt}) {
 			if calls.Replacement == nil || s.Target == old.Target {
-				calls.Replacement = &core.Call{Module: s.Module, Target: s.Target, Arguments: s.Arguments}
+				calls.Replacement = &Call{Module: s.Module, Target: s.Target, Arguments: s.Arguments}
 			}
 			if s.Target == old.Target {
-				return core.Response{Calls: calls}, nil
+				return ReadResponse{Calls: calls}, nil
 			}
 		}
 	}
-	return core.Response{Calls: calls}, nil
+	return ReadResponse{Calls: calls}, nil
 }

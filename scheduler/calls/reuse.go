@@ -113,10 +113,10 @@ func shareOutcome(d *core.Decision, e, earlier *state.Execution) {
 }
 
 // startReusingCall gives a new call the result of an earlier one.
-func startReusingCall(d *core.Decision, c *stepCall, earlier *state.Execution) (core.Response, error) {
+func startReusingCall(d *core.Decision, c *stepCall, earlier *state.Execution) (StepResponse, error) {
 	step, err := createStep(d, c)
 	if err != nil {
-		return core.Response{}, err
+		return StepResponse{}, err
 	}
 	shareOutcome(d, d.NewAttempt(step, c.caller.Workspace, 1, state.TierChild), earlier)
 	resp := childResponse(step)

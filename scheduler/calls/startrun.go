@@ -10,7 +10,7 @@ import (
 // StartRun starts a run on behalf of a running execution, in its workspace. Unlike a called
 // workflow, the run inherits only the tenant, and is not cancelled with the execution. It shares
 // idempotency keys with SubmitRun, so a client and an execution that race start only one run. It
-// sets Response.RunID.
+// sets StartResponse.RunID.
 type StartRun struct {
 	Session, Execution string
 	Module, Target     string
@@ -33,17 +33,22 @@ type StartRun struct {
 	Tenant string `codec:",omitempty"`
 }
 
+// StartResponse identifies the run that StartRun has started or found.
+type StartResponse struct {
+	RunID string `codec:"r,omitempty"`
+}
+
 const maxIdempotencyKeyBytes = 200
 
 func (r *StartRun) SessionField() *string { return &r.Session }
 
-func (r *StartRun) Decide(d *core.Decision) (core.Response, error) {
+func (r *StartRun) Decide(d *core.Decision) (StartResponse, error) {
 	caller, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return StartResponse{}, err
 	}
 	if r.IdempotencyKey == "" || len(r.IdempotencyKey) > maxIdempotencyKeyBytes {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "the idempotency key must have 1 to %d bytes", maxIdempotencyKeyBytes)
+		return StartResponse{}, core.Refuse(core.CodeBadRequest, "the idempotency key must have 1 to %d bytes", maxIdempotencyKeyBytes)
 	}
 	submit := &core.SubmitRun{Workspace: caller.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments,
 		Options: state.Options{Priority: r.Priority}, IdempotencyKey: r.IdempotencyKey, At: r.At, Labels: r.Labels, Trace: r.Trace, Signature: r.Signature,
@@ -53,21 +58,21 @@ func (r *StartRun) Decide(d *core.Decision) (core.Response, error) {
 	}
 	key, err := submit.KeyRecord(d)
 	if err != nil {
-		return core.Response{}, err
+		return StartResponse{}, err
 	}
 	isIgnored := r.KeySinceRun && key.ExpiresAt-core.IdempotencyWindow < d.Run(caller.Run).CreatedAt
 	if key.Result != "" && !isIgnored {
-		return core.Response{RunID: key.Result}, nil
+		return StartResponse{RunID: key.Result}, nil
 	}
 	if d.Workflow(caller.Workspace, r.Module, r.Target) == nil {
-		return core.Response{}, core.Refuse(core.CodeNotFound, "workflow %s/%s is not registered in this workspace", r.Module, r.Target)
+		return StartResponse{}, core.Refuse(core.CodeNotFound, "workflow %s/%s is not registered in this workspace", r.Module, r.Target)
 	}
 	if err := submit.Check(d); err != nil {
-		return core.Response{}, err
+		return StartResponse{}, err
 	}
 	run, err := submit.Start(d, nil)
 	if err != nil {
-		return core.Response{}, err
+		return StartResponse{}, err
 	}
 	if d.OnceGap(caller.Workspace).Includes(d.Run(caller.Run)) {
 		started := *d.Run(run)
@@ -78,5 +83,5 @@ func (r *StartRun) Decide(d *core.Decision) (core.Response, error) {
 	if r.Transient {
 		repeater = r.Execution
 	}
-	return core.Response{RunID: run}, submit.RecordKey(d, run, repeater)
+	return StartResponse{RunID: run}, submit.RecordKey(d, run, repeater)
 }

@@ -54,6 +54,27 @@ type SubmitStep struct {
 	Sent *state.SentCode `codec:",omitempty"`
 }
 
+// StepResponse identifies the execution to which a call resolves.
+type StepResponse struct {
+	RunID       string `codec:"r,omitempty"`
+	StepID      string `codec:"s,omitempty"`
+	ExecutionID string `codec:"e,omitempty"`
+	Module      string `codec:"m,omitempty"`
+	Target      string `codec:"t,omitempty"`
+	// Stop is the error with which StopAtBadResult has ended the caller, or "".
+	Stop string `codec:"iz,omitempty"`
+	// Replaces is the number of an earlier step for the same call, which the new one runs again.
+	Replaces int `codec:"rp,omitempty"`
+	// New reports that no earlier attempt of the caller has made the call, in a durable run.
+	New bool `codec:"nw,omitempty"`
+	// Repeated reports that a new call may repeat an earlier one.
+	Repeated bool `codec:"wr,omitempty"`
+	// Inline is set for an inline call, unless another process runs it or it has failed permanently.
+	Inline *InlineResponse `codec:"il,omitempty"`
+	// Interruption is the interruption of the caller, or nil. Only RecordInline sets it.
+	Interruption *state.Interruption `codec:"ir,omitempty"`
+}
+
 // CallOptions holds the options that apply to calls but not to submissions. The agent decodes them
 // directly from Python's message, by their JSON names.
 type CallOptions struct {
@@ -75,10 +96,10 @@ const maxStreamSettingsBytes = 200
 
 func (r *SubmitStep) SessionField() *string { return &r.Session }
 
-func (r *SubmitStep) Decide(d *core.Decision) (core.Response, error) {
+func (r *SubmitStep) Decide(d *core.Decision) (StepResponse, error) {
 	parent, err := d.LiveExecution(r.Session, r.Parent)
 	if parent == nil {
-		return core.Response{}, err
+		return StepResponse{}, err
 	}
 	isLive := err == nil
 	resp, err := r.Submit(d, parent, err)
@@ -90,9 +111,9 @@ func (r *SubmitStep) Decide(d *core.Decision) (core.Response, error) {
 
 // Submit makes the call on behalf of parent. If the parent can make no more calls, parentErr is the
 // reason, and only duplicate requests succeed.
-func (r *SubmitStep) Submit(d *core.Decision, parent *state.Execution, parentErr error) (core.Response, error) {
+func (r *SubmitStep) Submit(d *core.Decision, parent *state.Execution, parentErr error) (StepResponse, error) {
 	if r.Number < 1 {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "an execution's requests are numbered from 1, not %d", r.Number)
+		return StepResponse{}, core.Refuse(core.CodeBadRequest, "an execution's requests are numbered from 1, not %d", r.Number)
 	}
 	if s := d.StepByCause(parent.ID(), r.Number); s != nil {
 		return childResponse(s), nil // a duplicate; checked after fencing so that a fenced execution gets no result
@@ -101,14 +122,14 @@ func (r *SubmitStep) Submit(d *core.Decision, parent *state.Execution, parentErr
 		return existingExecutionResponse(h.Execution, r), nil
 	}
 	if err := cmp.Or(parentErr, d.CheckSent(parent.Workspace, r.Sent)); err != nil {
-		return core.Response{}, err
+		return StepResponse{}, err
 	}
 	c, err := newStepCall(d, parent, r)
 	if err != nil {
-		return core.Response{}, err
+		return StepResponse{}, err
 	}
 	if stop := d.StopBeforeCall(parent, r.Cleanup); stop != "" {
-		return core.Response{Stop: stop}, nil
+		return StepResponse{Stop: stop}, nil
 	}
 	existing := match(d, c)
 	if existing == nil {
@@ -116,13 +137,13 @@ func (r *SubmitStep) Submit(d *core.Decision, parent *state.Execution, parentErr
 	}
 	existing, stop, err := replaceBadResult(d, c, existing)
 	if existing == nil {
-		return core.Response{Stop: stop}, err
+		return StepResponse{Stop: stop}, err
 	}
 	return recordMatch(d, c, existing), nil
 }
 
 // recordMatch resolves a call to the execution that it has matched.
-func recordMatch(d *core.Decision, c *stepCall, existing *state.Execution) core.Response {
+func recordMatch(d *core.Decision, c *stepCall, existing *state.Execution) StepResponse {
 	resp := recordHit(d, c.caller, c.SubmitStep, existing)
 	if c.key != "" {
 		recordCall(d, c.caller, c.SubmitStep, resp)
@@ -188,14 +209,14 @@ func (r *SubmitStep) checkOptions() error {
 
 // startCall makes a call that matches no execution: as another attempt of an earlier step, or as a
 // new step.
-func startCall(d *core.Decision, c *stepCall) (core.Response, error) {
+func startCall(d *core.Decision, c *stepCall) (StepResponse, error) {
 	r, parent := c.SubmitStep, c.caller
 	failureApplies := failureApplies(d, c.item, parent) || itemStaysUnknown(d, c)
 	if failureApplies && c.item.Unrecorded {
 		return existingExecutionResponse(c.item.Batch, r), nil
 	}
 	if followed, err := followReported(d, c); err != nil {
-		return core.Response{}, err
+		return StepResponse{}, err
 	} else if followed != nil {
 		return recordHit(d, parent, r, followed), nil
 	}
@@ -203,12 +224,12 @@ func startCall(d *core.Decision, c *stepCall) (core.Response, error) {
 	isNew := c.replaces == 0 && c.item == nil
 	if isNew {
 		if resumed, err := resumeForReuse(d, c); err != nil {
-			return core.Response{}, err
+			return StepResponse{}, err
 		} else if resumed != nil {
 			return recordHit(d, parent, r, resumed), nil
 		}
 		if reused, err := compareNewCall(d, c); err != nil {
-			return core.Response{}, err
+			return StepResponse{}, err
 		} else if reused != nil {
 			return startReusingCall(d, c, reused)
 		}
@@ -219,7 +240,7 @@ func startCall(d *core.Decision, c *stepCall) (core.Response, error) {
 	if c.own && !isNew && !failureApplies && !tooLate && missed == nil {
 		reentered, err := reenter(d, c)
 		if err != nil {
-			return core.Response{}, err
+			return StepResponse{}, err
 		}
 		if reentered != nil {
 			return recordHit(d, parent, r, reentered), nil
@@ -228,12 +249,12 @@ func startCall(d *core.Decision, c *stepCall) (core.Response, error) {
 	// After a rollback, only an ordinary attempt waits for the sweep, and gets the restored code.
 	isInline := c.runsInline() && !tooLate && missed == nil && !c.undone && !query.IsOnEndedVersion(&d.View, parent)
 	if isInline && r.MayStartWithoutRow() {
-		inline := &core.InlineResponse{Run: true, StartsUnchecked: query.StartsUnchecked(&d.View, parent)}
-		return core.Response{Inline: inline, Replaces: c.replaces, New: isNew, Repeated: c.repeats}, nil
+		inline := &InlineResponse{Run: true, StartsUnchecked: query.StartsUnchecked(&d.View, parent)}
+		return StepResponse{Inline: inline, Replaces: c.replaces, New: isNew, Repeated: c.repeats}, nil
 	}
 	step, err := createStep(d, c)
 	if err != nil {
-		return core.Response{}, err
+		return StepResponse{}, err
 	}
 	if first := d.NewAttempt(step, parent.Workspace, 1, state.TierChild); failureApplies {
 		recordFailure(d, c.item, first)
@@ -333,9 +354,9 @@ func createStep(d *core.Decision, c *stepCall) (*state.Step, error) {
 	return step, nil
 }
 
-func childResponse(s *state.Step) core.Response {
+func childResponse(s *state.Step) StepResponse {
 	e := state.ExecutionID{Run: s.Run, Step: s.Number, Attempt: 1}
-	return core.Response{RunID: s.Run, StepID: s.ID().String(), ExecutionID: e.String(), Module: s.Module, Target: s.Target}
+	return StepResponse{RunID: s.Run, StepID: s.ID().String(), ExecutionID: e.String(), Module: s.Module, Target: s.Target}
 }
 
 // RegisterGroup names a group of an execution's children.
@@ -347,13 +368,13 @@ type RegisterGroup struct {
 
 func (r *RegisterGroup) SessionField() *string { return &r.Session }
 
-func (r *RegisterGroup) Decide(d *core.Decision) (core.Response, error) {
+func (r *RegisterGroup) Decide(d *core.Decision) (core.NoResponse, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	d.Put(&state.Group{Execution: e.ID().String(), ID: r.ID, Name: r.Name})
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // AddDependency records what an execution waits for: executions, inputs and streams.
@@ -368,10 +389,10 @@ type AddDependency struct {
 
 func (r *AddDependency) SessionField() *string { return &r.Session }
 
-func (r *AddDependency) Decide(d *core.Decision) (core.Response, error) {
+func (r *AddDependency) Decide(d *core.Decision) (core.NoResponse, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	for _, handle := range r.Requested {
 		d.MarkRequested(e.Workspace, handle)
@@ -387,13 +408,13 @@ func (r *AddDependency) Decide(d *core.Decision) (core.Response, error) {
 			continue
 		}
 		if err := d.RequireUnpacked(e.Workspace, state.ExtractRunID(dependency)); err != nil {
-			return core.Response{}, err
+			return core.NoResponse{}, err
 		}
 		if !d.HasDependency(e.ID().String(), dependency) && (query.Visible(&d.View, e.Workspace, dependency) != nil || query.VisibleInput(&d.View, e.Workspace, dependency) != nil) {
 			d.Put(&state.Dependency{Execution: e.ID().String(), On: dependency})
 		}
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // withRegisteredOptions returns a copy of a workflow call with the workflow's registered options,

@@ -20,7 +20,7 @@ func TestSubmitStepCreatesChild(t *testing.T) {
 	request.Group, request.Timeout = &group, 500
 	resp := r.OK(request)
 	run := r.Execution(root).Run
-	want := core.Response{RunID: run, StepID: run + ":2", ExecutionID: run + ":2:1", Module: "m", Target: "task"}
+	want := calls.StepResponse{RunID: run, StepID: run + ":2", ExecutionID: run + ":2:1", Module: "m", Target: "task"}
 	if diff := cmp.Diff(want, resp); diff != "" {
 		t.Error(diff)
 	}
@@ -48,7 +48,8 @@ func TestSubmitStepIsDeduplicatedByNumber(t *testing.T) {
 	if b := r.OK(duplicate); a != b {
 		t.Errorf("the duplicate request returned %+v, want %+v", b, a)
 	}
-	if replies := r.Step(rig.Call("S1", root, 2), rig.Call("S1", root, 2)); replies[0].Response != replies[1].Response {
+	replies := r.Step(rig.Call("S1", root, 2), rig.Call("S1", root, 2))
+	if replies[0].As[calls.StepResponse]().Response != replies[1].As[calls.StepResponse]().Response {
 		t.Errorf("duplicate requests in one batch returned %+v", replies)
 	}
 	if c := r.OK(rig.Call("S1", root, 3)); c == a {

@@ -44,20 +44,25 @@ type Inspect struct {
 	Query              Query
 }
 
+// Response is the response to Inspect and Purge.
+type Response struct {
+	Celery *CeleryReport `codec:"ce,omitempty"`
+}
+
 func (r *Inspect) SessionField() *string { return &r.Session }
 
-func (r *Inspect) Decide(d *core.Decision) (core.Response, error) {
+func (r *Inspect) Decide(d *core.Decision) (Response, error) {
 	caller, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return Response{}, err
 	}
 	report, err := r.Query.Report(&d.View, caller.Workspace, d.Now)
-	return core.Response{Celery: report}, err
+	return Response{Celery: report}, err
 }
 
 // Report returns one page. Only the first one lists the workers.
-func (q Query) Report(v *state.View, workspace string, now int64) (*core.CeleryReport, error) {
-	report := new(core.CeleryReport)
+func (q Query) Report(v *state.View, workspace string, now int64) (*CeleryReport, error) {
+	report := new(CeleryReport)
 	from, ok := state.ParseExecutionID(q.Cursor)
 	if q.Cursor == "" {
 		report.Workers = q.workers(v, workspace, now)
@@ -124,8 +129,8 @@ func stateOf(v *state.View, e *state.Execution) string {
 	return Reserved
 }
 
-func describe(v *state.View, e *state.Execution, queue string) core.CeleryTask {
-	task := core.CeleryTask{ID: cmp.Or(query.CeleryID(v, e), e.Run), Workflow: e.Module + "/" + e.Target, Queue: queue, At: cmp.Or(e.AssignedAt, e.ExecuteAfter)}
+func describe(v *state.View, e *state.Execution, queue string) CeleryTask {
+	task := CeleryTask{ID: cmp.Or(query.CeleryID(v, e), e.Run), Workflow: e.Module + "/" + e.Target, Queue: queue, At: cmp.Or(e.AssignedAt, e.ExecuteAfter)}
 	if s := v.Session(e.Session); s != nil {
 		task.Worker = s.NodeName
 	}

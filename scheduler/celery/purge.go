@@ -24,38 +24,38 @@ type Purge struct {
 
 func (r *Purge) SessionField() *string { return &r.Session }
 
-func (r *Purge) Decide(d *core.Decision) (core.Response, error) {
+func (r *Purge) Decide(d *core.Decision) (Response, error) {
 	workspace, reason := r.Workspace, "purged"
 	if r.Session != "" {
 		caller, err := d.LiveExecution(r.Session, r.Execution)
 		if err != nil {
-			return core.Response{}, err
+			return Response{}, err
 		}
 		workspace, reason = caller.Workspace, reason+" by execution "+r.Execution
 	} else if name := d.Author(); name != "" {
 		reason += " by " + name
 	}
 	if _, err := d.RequireWorkspace(workspace); err != nil {
-		return core.Response{}, err
+		return Response{}, err
 	}
 	recorded, err := d.RecordedResponse(r.RequestID)
 	if err != nil {
-		return core.Response{}, err
+		return Response{}, err
 	}
 	const format = "purged %d %q"
-	report := new(core.CeleryReport)
+	report := new(CeleryReport)
 	if recorded == "" {
 		if report, err = r.cancelPage(d, workspace, reason); err != nil {
-			return core.Response{}, err
+			return Response{}, err
 		}
 		d.RecordResponse(r.RequestID, fmt.Sprintf(format, report.Count, report.Next))
 	} else if _, err := fmt.Sscanf(recorded, format, &report.Count, &report.Next); err != nil {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "request ID %s was already used for a different request", r.RequestID)
+		return Response{}, core.Refuse(core.CodeBadRequest, "request ID %s was already used for a different request", r.RequestID)
 	}
-	return core.Response{Celery: report}, nil
+	return Response{Celery: report}, nil
 }
 
-func (r *Purge) cancelPage(d *core.Decision, workspace, reason string) (*core.CeleryReport, error) {
+func (r *Purge) cancelPage(d *core.Decision, workspace, reason string) (*CeleryReport, error) {
 	position, at, _ := strings.Cut(r.Cursor, "@")
 	from, ok := state.ParseExecutionID(position)
 	until, err := strconv.ParseInt(at, 10, 64)
@@ -77,5 +77,5 @@ func (r *Purge) cancelPage(d *core.Decision, workspace, reason string) (*core.Ce
 	if next != "" {
 		next += "@" + strconv.FormatInt(until, 10)
 	}
-	return &core.CeleryReport{Count: len(tasks), Next: next}, nil
+	return &CeleryReport{Count: len(tasks), Next: next}, nil
 }

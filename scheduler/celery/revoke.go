@@ -21,26 +21,26 @@ type RevokeTasks struct {
 
 func (r *RevokeTasks) SessionField() *string { return &r.Session }
 
-func (r *RevokeTasks) Decide(d *core.Decision) (core.Response, error) {
+func (r *RevokeTasks) Decide(d *core.Decision) (core.NoResponse, error) {
 	workspace, reason := r.Workspace, "revoked"
 	if r.Session != "" {
 		caller, err := d.LiveExecution(r.Session, r.Execution)
 		if err != nil {
-			return core.Response{}, err
+			return core.NoResponse{}, err
 		}
 		workspace, reason = caller.Workspace, "revoked by execution "+r.Execution
 	} else if name := d.Author(); name != "" {
 		reason += " by " + name
 	}
 	if _, err := d.RequireWorkspace(workspace); err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	if len(r.IDs) == 0 || len(r.IDs) > query.MaxRevokedTasks || slices.Contains(r.IDs, "") {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "pass 1 to %d task IDs that are not empty", query.MaxRevokedTasks)
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "pass 1 to %d task IDs that are not empty", query.MaxRevokedTasks)
 	}
 	for _, id := range r.IDs {
 		if err := core.CheckLabels(state.Labels{query.CeleryIDLabel: id}); err != nil {
-			return core.Response{}, err
+			return core.NoResponse{}, err
 		}
 		d.Put(&state.Request{Kind: state.RequestRevocation, Workspace: workspace, ID: id, ExpiresAt: d.Now + query.RevocationWindow})
 	}
@@ -53,7 +53,7 @@ func (r *RevokeTasks) Decide(d *core.Decision) (core.Response, error) {
 	for _, e := range revoked {
 		d.Cancel(e, reason)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // celeryMayBeRunning reports whether a cancellation may interrupt the task of an attempt.

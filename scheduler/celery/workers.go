@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 )
 
@@ -16,7 +15,7 @@ import (
 const importGracePeriod = 60 * 1000
 
 // workers returns the sessions that serve the application, by name.
-func (q Query) workers(v *state.View, workspace string, now int64) (workers []core.CeleryWorker) {
+func (q Query) workers(v *state.View, workspace string, now int64) (workers []CeleryWorker) {
 	var app application
 	if q.Subject == Registered || q.Subject == Queues || q.Subject == Queued {
 		app = q.application(v, workspace)
@@ -31,7 +30,7 @@ func (q Query) workers(v *state.View, workspace string, now int64) (workers []co
 		if s.State == state.SessionLost || s.UnresponsiveSince != 0 || !servesApplication(v, s, now) {
 			continue
 		}
-		worker := core.CeleryWorker{Name: s.NodeName, Slots: s.Slots, StartedAt: s.OpenedAt}
+		worker := CeleryWorker{Name: s.NodeName, Slots: s.Slots, StartedAt: s.OpenedAt}
 		if q.Subject == Registered {
 			worker.Workflows = app.tasksOf(s)
 		} else if s.State == state.SessionOpen && !isPaused {
@@ -39,7 +38,7 @@ func (q Query) workers(v *state.View, workspace string, now int64) (workers []co
 		}
 		workers = append(workers, worker)
 	}
-	slices.SortStableFunc(workers, func(a, b core.CeleryWorker) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(workers, func(a, b CeleryWorker) int { return strings.Compare(a.Name, b.Name) })
 	return workers
 }
 

@@ -45,21 +45,21 @@ type OpenConnection struct {
 // connectionModule is the module of a connection's run.
 const connectionModule = "__main__"
 
-func (r *OpenConnection) Decide(d *core.Decision) (core.Response, error) {
+func (r *OpenConnection) Decide(d *core.Decision) (core.ExecutionResponse, error) {
 	if id, err := d.RecordedResponse(r.RequestID); id != "" || err != nil {
 		return core.RootResponse(id, connectionModule, r.Name), err
 	}
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-		return core.Response{}, err
+		return core.ExecutionResponse{}, err
 	}
 	if err := core.CheckPriority(r.Priority); err != nil {
-		return core.Response{}, err
+		return core.ExecutionResponse{}, err
 	}
 	if err := core.CheckLabels(r.Labels); err != nil {
-		return core.Response{}, err
+		return core.ExecutionResponse{}, err
 	}
 	if err := query.CheckTags(r.Requires); err != nil {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "requires: %s", err)
+		return core.ExecutionResponse{}, core.Refuse(core.CodeBadRequest, "requires: %s", err)
 	}
 	run := &state.Run{ID: d.NewRunID(), Workspace: r.Workspace, Module: connectionModule, Target: r.Name, CreatedAt: d.Now, Steps: 1,
 		RequestID: r.RequestID, Requires: r.Requires, CreatedBy: d.Creator(), Labels: r.Labels.With(nil), Durable: true}
@@ -100,32 +100,39 @@ type SubmitCalls struct {
 	Calls []calls.SubmitStep
 }
 
-func (r *SubmitCalls) Decide(d *core.Decision) (core.Response, error) {
+// CallsResponse lists the calls that were submitted or cancelled.
+type CallsResponse struct {
+	// RunID is the run of the connection. Only SubmitCalls sets it.
+	RunID      string               `codec:"r,omitempty"`
+	Executions *calls.ExecutionList `codec:"ex,omitempty"`
+}
+
+func (r *SubmitCalls) Decide(d *core.Decision) (CallsResponse, error) {
 	closedErr := core.Refuse(CodeConnectionClosed, "run %s has ended, and accepts no more calls", r.Run)
 	root := connectionRoot(d, r.Workspace, r.Run)
 	if root == nil {
-		return core.Response{}, closedErr
+		return CallsResponse{}, closedErr
 	}
 	var endedErr error
 	if root.Result != nil || d.Archived(root.Workspace) {
 		endedErr = closedErr
 	}
-	response := core.Response{RunID: r.Run, Executions: &core.ExecutionList{}}
+	response := CallsResponse{RunID: r.Run, Executions: &calls.ExecutionList{}}
 	for i := range r.Calls {
 		call := &r.Calls[i]
 		if call.SameNode {
-			return core.Response{}, core.Refuse(core.CodeBadRequest, "%s has same_node=True, but its caller is not on a node: call it from a workflow", call.Target)
+			return CallsResponse{}, core.Refuse(core.CodeBadRequest, "%s has same_node=True, but its caller is not on a node: call it from a workflow", call.Target)
 		}
 		submitted, err := call.Submit(d, root, endedErr)
 		if err != nil {
-			return core.Response{}, err
+			return CallsResponse{}, err
 		}
 		response.Executions.IDs = append(response.Executions.IDs, submitted.ExecutionID)
 	}
 	if endedErr == nil {
 		renewConnection(d, r.Run)
 	} else if len(r.Calls) == 0 {
-		return core.Response{}, endedErr
+		return CallsResponse{}, endedErr
 	}
 	return response, nil
 }
@@ -139,8 +146,8 @@ type CancelCalls struct {
 	OnlyQueued bool
 }
 
-func (r *CancelCalls) Decide(d *core.Decision) (core.Response, error) {
-	response := core.Response{Executions: &core.ExecutionList{}}
+func (r *CancelCalls) Decide(d *core.Decision) (CallsResponse, error) {
+	response := CallsResponse{Executions: &calls.ExecutionList{}}
 	for _, name := range r.Executions {
 		id, _ := state.ParseExecutionID(name)
 		e := d.Execution(id)
@@ -167,14 +174,14 @@ type CloseConnection struct {
 	Cancel bool
 }
 
-func (r *CloseConnection) Decide(d *core.Decision) (core.Response, error) {
+func (r *CloseConnection) Decide(d *core.Decision) (core.NoResponse, error) {
 	if root := connectionRoot(d, r.Workspace, r.Run); root != nil {
 		if r.Cancel {
 			d.Cancel(root, d.CancelReason())
 		}
 		closeConnection(d, r.Run, "the client closed its connection")
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // closeConnection removes a connection and ends its run: as cancelled, with the given reason, if

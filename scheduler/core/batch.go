@@ -97,8 +97,8 @@ func NewBatch(scratch *state.Scratch, in Input, hooks *Hooks) *Batch {
 // is raised with it or the decision is refused.
 func (b *Batch) Try(decide func(*Decision) error) error {
 	err := b.TryOnce(decide)
-	var notCommitted *state.SchemaNotCommittedError
-	if !errors.As(err, &notCommitted) {
+	notCommitted, ok := errors.AsType[*state.SchemaNotCommittedError](err)
+	if !ok {
 		return err
 	}
 	return b.Try(func(d *Decision) error {
@@ -123,8 +123,7 @@ func (b *Batch) TryOnce(decide func(*Decision) error) error {
 		}
 		return err
 	})
-	var panicErr *state.PanicError
-	if errors.As(err, &panicErr) && b.Log != nil {
+	if panicErr, ok := errors.AsType[*state.PanicError](err); ok && b.Log != nil {
 		b.Log("decision panicked", "error", panicErr, "stack", panicErr.Stack)
 	}
 	if err == nil {

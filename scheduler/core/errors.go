@@ -9,11 +9,12 @@ import (
 
 // AsError converts err to the refusal that the requester sees.
 func AsError(err error) *Error {
+	if err == nil {
+		return nil
+	}
 	var e *Error
 	var tooLargeErr *state.TooLargeError
 	switch {
-	case err == nil:
-		return nil
 	case errors.As(err, &e):
 		return e
 	case errors.As(err, &tooLargeErr):

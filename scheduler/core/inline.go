@@ -10,23 +10,6 @@ import (
 // An inline attempt runs in the process of its caller, so it has no session and is never placed. See
 // ../RULES.md 27.
 
-// InlineResponse tells a caller how to continue with an inline call. Unless it has Run or Delay, the
-// caller waits for the outcome as for any other call.
-type InlineResponse struct {
-	// Run reports that the caller runs the function now.
-	Run bool `codec:"r,omitempty"`
-	// Attempt is the execution that has started, and Key its idempotency key. Both are "" for a call
-	// that has no step yet.
-	Attempt string `codec:"a,omitempty"`
-	Key     string `codec:"k,omitempty"`
-	// Delay is the time until the caller may start the next attempt, in milliseconds.
-	Delay int64 `codec:"d,omitempty"`
-	// ReturnedAt is the log time at which the reported value has become the call's result, or 0.
-	ReturnedAt int64 `codec:"t,omitempty"`
-	// StartsUnchecked is the result of that function for the caller.
-	StartsUnchecked bool `codec:"u,omitempty"`
-}
-
 // CheckNotRunningInline refuses to rerun a step whose function may be running in a live caller. The new
 // attempt cannot wait for that process to exit, because the caller may wait for the attempt.
 func (d *Decision) CheckNotRunningInline(workspace string, id state.StepID) error {

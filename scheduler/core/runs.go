@@ -50,16 +50,16 @@ type SubmitRun struct {
 	Tenant string `codec:",omitempty"`
 }
 
-func (r *SubmitRun) Decide(d *Decision) (Response, error) {
+func (r *SubmitRun) Decide(d *Decision) (ExecutionResponse, error) {
 	if id, err := r.ExistingRun(d); id != "" || err != nil {
 		return d.ExistingRunResponse(r.Workspace, id, err)
 	}
 	if err := r.Check(d); err != nil {
-		return Response{}, err
+		return ExecutionResponse{}, err
 	}
 	run, err := r.Start(d, nil)
 	if err != nil {
-		return Response{}, err
+		return ExecutionResponse{}, err
 	}
 	d.RecordResponse(r.RequestID, run)
 	return RootResponse(run, r.Module, r.Target), r.RecordKey(d, run, "")
@@ -204,22 +204,22 @@ func (d *Decision) RecordResponse(requestID, resp string) {
 		ExpiresAt: max(d.Now, int64(id.Time())) + RequestWindow})
 }
 
-func RootResponse(run, module, target string) Response {
+func RootResponse(run, module, target string) ExecutionResponse {
 	step := state.StepID{Run: run, Number: 1}
-	return Response{RunID: run, StepID: step.String(), ExecutionID: step.String() + ":1", Module: module, Target: target}
+	return ExecutionResponse{RunID: run, StepID: step.String(), ExecutionID: step.String() + ":1", Module: module, Target: target}
 }
 
 // ExistingRunResponse returns a Response that identifies the run created by an earlier request,
 // regardless of this request's parameters.
-func (d *Decision) ExistingRunResponse(workspace, run string, err error) (Response, error) {
+func (d *Decision) ExistingRunResponse(workspace, run string, err error) (ExecutionResponse, error) {
 	if err != nil {
-		return Response{}, err
+		return ExecutionResponse{}, err
 	}
 	if r := d.Run(run); r != nil {
 		return RootResponse(r.ID, r.Module, r.Target), nil
 	}
 	if err := d.RequireUnpacked(workspace, run); err != nil {
-		return Response{}, err
+		return ExecutionResponse{}, err
 	}
 	return RootResponse(run, "", ""), nil // the run's record was removed; do not run it again
 }

@@ -26,25 +26,6 @@ func (d *Decision) AddVersion(x *state.Variable) {
 	d.Put(x)
 }
 
-// VariableResponse is the response to ReadVariable and WriteVariable.
-type VariableResponse struct {
-	// Wait, if not empty, is the handle of the lock. The request had no other effect, and must be
-	// retried once the handle is final.
-	Wait string `codec:"w,omitempty"`
-	// Suspend reports that the execution must wait without its process.
-	Suspend bool `codec:"s,omitempty"`
-	// Value and FromClient are as in state.VariableRead.
-	Value      *state.Value `codec:"v,omitempty"`
-	FromClient bool         `codec:"c,omitempty"`
-	// Read is the number of the run's state.VariableRead, or 0 for an uncommitted value.
-	Read int64 `codec:"r,omitempty"`
-	// Pending has some of the unfinished calls that a commit waits for. If there are none, Unread is
-	// a call whose failure prevents the commit, or "".
-	Pending      []string `codec:"p,omitempty"`
-	Unread       string   `codec:"u,omitempty"`
-	UnreadTarget string   `codec:"t,omitempty"`
-}
-
 // OutdatedVariable returns the name of a variable that a new attempt of the finished workflow e
 // could not use, and the error that the attempt would get. The error is nil if there is no such
 // variable.

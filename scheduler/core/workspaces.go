@@ -69,19 +69,19 @@ func (d *Decision) RequireWorkspace(id string) (*state.Workspace, error) {
 
 // ChangeWorkspace applies a change to a workspace once per request ID, so that a duplicate, however
 // late, does not undo later changes. A change that has no effect is accepted.
-func (d *Decision) ChangeWorkspace(requestID, id string, apply func(*state.Workspace) error) (Response, error) {
+func (d *Decision) ChangeWorkspace(requestID, id string, apply func(*state.Workspace) error) (WorkspaceResponse, error) {
 	if previous, err := d.PreviousResponse(requestID); previous != "" || err != nil {
-		return Response{WorkspaceID: previous}, err
+		return WorkspaceResponse{WorkspaceID: previous}, err
 	}
 	old, err := d.RequireWorkspace(id)
 	if err != nil {
-		return Response{}, err
+		return WorkspaceResponse{}, err
 	}
 	w := *old
 	if err := apply(&w); err != nil {
-		return Response{}, err
+		return WorkspaceResponse{}, err
 	}
 	d.Put(&w)
 	d.StoreResponse(requestID, w.ID)
-	return Response{WorkspaceID: w.ID}, nil
+	return WorkspaceResponse{WorkspaceID: w.ID}, nil
 }

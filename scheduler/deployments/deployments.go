@@ -76,6 +76,11 @@ type Deploy struct {
 	Settings *state.ProjectSettings `codec:",omitempty"`
 }
 
+// DeployResponse has the number of the version that is current after a Deploy.
+type DeployResponse struct {
+	Version int `codec:"v,omitempty"`
+}
+
 // HasSchedules reports whether the version would activate any schedule or trigger.
 func (r *Deploy) HasSchedules() bool {
 	hasSchedule := func(w core.WorkflowDefinition) bool {
@@ -84,28 +89,28 @@ func (r *Deploy) HasSchedules() bool {
 	return !r.Script && slices.ContainsFunc(r.Modules, func(m core.ModuleManifest) bool { return slices.ContainsFunc(m.Workflows, hasSchedule) })
 }
 
-func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
+func (r *Deploy) Decide(d *core.Decision) (DeployResponse, error) {
 	if previous, err := d.PreviousResponse(r.RequestID); previous != "" || err != nil {
 		version, _ := strconv.Atoi(previous)
-		return core.Response{Version: version}, err
+		return DeployResponse{Version: version}, err
 	}
 	ws, err := d.RequireWorkspace(r.Workspace)
 	if err != nil {
-		return core.Response{}, err
+		return DeployResponse{}, err
 	}
 	files, err := r.check()
 	if err != nil {
-		return core.Response{}, err
+		return DeployResponse{}, err
 	}
 	next := state.Deployment{Workspace: r.Workspace, Name: r.Name}
 	old := d.Deployment(r.Workspace, r.Name)
 	if err := r.checkExpectedVersion(&d.View, old); err != nil {
-		return core.Response{}, err
+		return DeployResponse{}, err
 	}
 	if old != nil {
 		next = *old
 	} else if err := makeRoom(d, r.Workspace); err != nil {
-		return core.Response{}, err
+		return DeployResponse{}, err
 	}
 	next.Script = (old == nil || old.Script) && (r.Script || r.From != 0)
 	version := state.DeployedVersion{Number: r.Expects + 1, Code: state.CodeID(r.Name, r.BlobKey, r.Imports, r.Environment), BlobKey: r.BlobKey, Size: r.Size,
@@ -126,20 +131,20 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 			backlog.MoveBacklog(d, old, slices.Sorted(maps.Keys(backlog.PassedVersions(&d.View, old, r.From))), r.KeepQueued)
 		}
 		d.StoreResponse(r.RequestID, strconv.Itoa(r.Expects))
-		return core.Response{Version: r.Expects}, nil // nothing would change, and it would evict an older version
+		return DeployResponse{Version: r.Expects}, nil // nothing would change, and it would evict an older version
 	}
 	if r.From == 0 && !r.Repair { // urgent changes must not fail because of an old mistake
 		if err := cmp.Or(CheckFailureHandlers(r.Modules), r.checkAlertWorkflows(&d.View)); err != nil {
-			return core.Response{}, err
+			return DeployResponse{}, err
 		}
 	}
 	settings := workspaceSettings(&d.View, r.Workspace)
 	released := r.released(&d.View, old)
 	if err := claimModules(d, &next, version.Modules, r.Replace); err != nil {
-		return core.Response{}, err
+		return DeployResponse{}, err
 	}
 	if err := r.claimSettings(d, &next, settings); err != nil {
-		return core.Response{}, err
+		return DeployResponse{}, err
 	}
 	removed := slices.DeleteFunc(slices.Clone(next.ServedModules), func(m string) bool { return slices.Contains(version.Modules, m) })
 	next.ServedModules, next.Versions = version.Modules, append(slices.Clone(next.Versions), version)
@@ -150,10 +155,10 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 	pruneVersions(d, &next)
 	PutDeployment(d, &next)
 	if err := r.checkScriptKeepsSettings(&d.View, settings); err != nil {
-		return core.Response{}, err
+		return DeployResponse{}, err
 	}
 	if err := applySettings(d, r.Workspace, settings, released); err != nil {
-		return core.Response{}, err
+		return DeployResponse{}, err
 	}
 	next.EnvRevision = d.EnvRevision(r.Workspace) // the import has seen the new variables
 	PutDeployment(d, &next)
@@ -166,11 +171,11 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 		modules = append(modules, core.ModuleManifest{Module: m})
 	}
 	if err := registerAll(d, r.Workspace, modules, core.Registration{Paused: r.PauseSchedules || ws.Base != "", ConfirmRenames: r.ConfirmRenames, CarryOver: r.CarryOver}); err != nil {
-		return core.Response{}, err
+		return DeployResponse{}, err
 	}
 	backlog.MoveBacklog(d, &next, withdrawn, r.KeepQueued)
 	d.StoreResponse(r.RequestID, strconv.Itoa(version.Number))
-	return core.Response{Version: version.Number}, nil
+	return DeployResponse{Version: version.Number}, nil
 }
 
 // isInEffect reports whether a deployment already has the code, modules and settings of a version.

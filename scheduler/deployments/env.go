@@ -30,21 +30,21 @@ type ChangeEnv struct {
 	Delete               []string
 }
 
-func (r *ChangeEnv) Decide(d *core.Decision) (core.Response, error) {
+func (r *ChangeEnv) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	if previous, err := d.PreviousResponse(r.RequestID); previous != "" || err != nil {
-		return core.Response{WorkspaceID: previous}, err
+		return core.WorkspaceResponse{WorkspaceID: previous}, err
 	}
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	if err := r.checkNotDeclared(&d.View); err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	if err := r.write(d, d.LatestEnv(r.Workspace).Hidden); err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	d.StoreResponse(r.RequestID, r.Workspace)
-	return core.Response{WorkspaceID: r.Workspace}, nil
+	return core.WorkspaceResponse{WorkspaceID: r.Workspace}, nil
 }
 
 // checkNotDeclared refuses to change a variable that a deployment declares.
@@ -191,18 +191,18 @@ type RedefineCode struct {
 	PauseSchedules  bool                  // as in RegisterManifests
 }
 
-func (r *RedefineCode) Decide(d *core.Decision) (core.Response, error) {
+func (r *RedefineCode) Decide(d *core.Decision) (core.NoResponse, error) {
 	ws, err := d.RequireWorkspace(r.Workspace)
 	if err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	deployment, _ := d.DeploymentByCode(r.Workspace, r.Code)
 	if deployment == nil || deployment.Current().Code != r.Code || d.EnvRevision(r.Workspace) != r.EnvRevision {
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	updated, err := withModules(d, deployment, r.Modules)
 	if err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	if updated.EnvRevision != r.EnvRevision || len(updated.ServedModules) > len(deployment.ServedModules) {
 		updated.EnvRevision = r.EnvRevision
@@ -212,7 +212,7 @@ func (r *RedefineCode) Decide(d *core.Decision) (core.Response, error) {
 	if deployment.Script {
 		modules = withoutSchedules(modules)
 	}
-	return core.Response{}, registerAll(d, r.Workspace, modules, core.Registration{Paused: r.PauseSchedules || ws.Base != ""})
+	return core.NoResponse{}, registerAll(d, r.Workspace, modules, core.Registration{Paused: r.PauseSchedules || ws.Base != ""})
 }
 
 // withModules returns a copy of a deployment that also serves the modules that its current version

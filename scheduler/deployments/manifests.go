@@ -29,30 +29,30 @@ type RegisterManifests struct {
 
 func (r *RegisterManifests) SessionField() *string { return &r.Session }
 
-func (r *RegisterManifests) Decide(d *core.Decision) (core.Response, error) {
+func (r *RegisterManifests) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	if previous, err := d.PreviousResponse(r.RequestID); previous != "" || err != nil {
-		return core.Response{WorkspaceID: previous}, err
+		return core.WorkspaceResponse{WorkspaceID: previous}, err
 	}
 	workspace, node := r.Workspace, r.Worker
 	if r.Session != "" {
 		s := d.Session(r.Session)
 		if s == nil || s.State == state.SessionLost || d.Archived(s.Workspace) {
-			return core.Response{}, core.Refuse(core.CodeFenced, "session %s was lost and cannot register anything", r.Session)
+			return core.WorkspaceResponse{}, core.Refuse(core.CodeFenced, "session %s was lost and cannot register anything", r.Session)
 		}
 		workspace, node = s.Workspace, s.Node
 	}
 	ws, err := d.RequireWorkspace(workspace)
 	if err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	if err := checkNotDeployed(d, workspace, r.Modules); err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	if err := registerAll(d, workspace, r.Modules, core.Registration{Node: node, Paused: r.PauseSchedules || ws.Base != ""}); err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	d.StoreResponse(r.RequestID, workspace)
-	return core.Response{WorkspaceID: workspace}, nil
+	return core.WorkspaceResponse{WorkspaceID: workspace}, nil
 }
 
 // registerAll registers modules, along with the schedules, triggers and alerts of their newest
@@ -106,7 +106,7 @@ type ArchiveModule struct {
 	RequestID, Workspace, Module string // RequestID as in RegisterManifests
 }
 
-func (r *ArchiveModule) Decide(d *core.Decision) (core.Response, error) {
+func (r *ArchiveModule) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	req := &RegisterManifests{RequestID: r.RequestID, Workspace: r.Workspace, Modules: []core.ModuleManifest{{Module: r.Module}}}
 	return req.Decide(d)
 }

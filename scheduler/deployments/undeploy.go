@@ -18,30 +18,30 @@ type RemoveDeployment struct {
 	RequestID, Workspace, Name string
 }
 
-func (r *RemoveDeployment) Decide(d *core.Decision) (core.Response, error) {
+func (r *RemoveDeployment) Decide(d *core.Decision) (core.NoResponse, error) {
 	if previous, err := d.PreviousResponse(r.RequestID); previous != "" || err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	old := d.Deployment(r.Workspace, r.Name)
 	if old == nil {
-		return core.Response{}, &core.Error{Code: core.CodeNotFound, Message: "no deployment named " + r.Name + " in this workspace", Hint: "'coflux deployments' lists them"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeNotFound, Message: "no deployment named " + r.Name + " in this workspace", Hint: "'coflux deployments' lists them"}
 	}
 	if runs := runsUsing(d, old); len(runs) > 0 {
 		listed, suffix := min(len(runs), maxListedRuns), ""
 		if len(runs) > listed {
 			suffix = " and " + strconv.Itoa(len(runs)-listed) + " more"
 		}
-		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "deployment " + r.Name + " is required by unfinished runs: " + strings.Join(runs[:listed], ", ") + suffix,
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "deployment " + r.Name + " is required by unfinished runs: " + strings.Join(runs[:listed], ", ") + suffix,
 			Hint: "wait until they have finished, or cancel them, for example with 'coflux runs cancel " + runs[0] + "'"}
 	}
 	if err := undeploy(d, old); err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	d.StoreResponse(r.RequestID, r.Name)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // maxListedRuns is the maximum number of runs listed in a refusal.

@@ -7,7 +7,7 @@ import (
 )
 
 // SyncCleanup records the cleanup option of a running workflow, and what has happened to its
-// process. It sets Response.Interruption, Ready and Stop. It is idempotent.
+// process. It sets CleanupResponse.Interruption, Ready and Stop. It is idempotent.
 type SyncCleanup struct {
 	Session, Execution string
 	// Timeout is the option, in milliseconds.
@@ -20,17 +20,27 @@ type SyncCleanup struct {
 	Default bool `codec:",omitempty"`
 }
 
+// CleanupResponse is the response to SyncCleanup.
+type CleanupResponse struct {
+	// Interruption is the interruption of the workflow, or nil.
+	Interruption *state.Interruption `codec:"ir,omitempty"`
+	// Ready reports that its clean-up can begin.
+	Ready bool `codec:"iy,omitempty"`
+	// Stop is why that clean-up must not make calls, or "".
+	Stop string `codec:"iz,omitempty"`
+}
+
 func (r *SyncCleanup) SessionField() *string { return &r.Session }
 
-func (r *SyncCleanup) Decide(d *core.Decision) (core.Response, error) {
+func (r *SyncCleanup) Decide(d *core.Decision) (CleanupResponse, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	switch {
 	case err != nil:
-		return core.Response{}, err
+		return CleanupResponse{}, err
 	case e.Step != 1 || e.Result != nil:
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "only an unfinished workflow can clean up")
+		return CleanupResponse{}, core.Refuse(core.CodeBadRequest, "only an unfinished workflow can clean up")
 	case r.Timeout <= 0 || r.Timeout > core.MaxBackoff:
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "cleanup is %d ms: it must be positive, and at most 100 years", r.Timeout)
+		return CleanupResponse{}, core.Refuse(core.CodeBadRequest, "cleanup is %d ms: it must be positive, and at most 100 years", r.Timeout)
 	}
 	updated := *e
 	if updated.CleanupTimeout = r.Timeout; r.Raised && e.Interruption != nil && !e.Interruption.Raised {
@@ -44,7 +54,7 @@ func (r *SyncCleanup) Decide(d *core.Decision) (core.Response, error) {
 		d.StartCleanup(&updated, state.ResultTimeout, r.TimedOut)
 	}
 	e = d.Execution(e.ID())
-	resp := core.Response{Interruption: e.Interruption, Ready: r.Raised && e.Interruption != nil && isReadyToCleanUp(d, e)}
+	resp := CleanupResponse{Interruption: e.Interruption, Ready: r.Raised && e.Interruption != nil && isReadyToCleanUp(d, e)}
 	if resp.Ready {
 		resp.Stop = cleanupStop(&d.View, e)
 	}

@@ -10,15 +10,15 @@ type KeepLimits struct {
 
 func (r *KeepLimits) SessionField() *string { return &r.Session }
 
-func (r *KeepLimits) Decide(d *core.Decision) (core.Response, error) {
+func (r *KeepLimits) Decide(d *core.Decision) (core.NoResponse, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	if e.KeepLimits == nil || *e.KeepLimits != r.Keep {
 		updated := *e
 		updated.KeepLimits = new(r.Keep)
 		d.Put(&updated)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

@@ -32,16 +32,16 @@ type ReportResult struct {
 
 func (r *ReportResult) SessionField() *string { return &r.Session }
 
-func (r *ReportResult) Decide(d *core.Decision) (core.Response, error) {
+func (r *ReportResult) Decide(d *core.Decision) (core.NoResponse, error) {
 	if isLate, err := r.acceptLate(d); isLate {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if e == nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	if e.Result != nil {
-		return core.Response{}, nil // the first result wins; the agent may discard its own
+		return core.NoResponse{}, nil // the first result wins; the agent may discard its own
 	}
 	if r.AfterSIGTERM && err == nil {
 		d.DistrustResult(e)
@@ -52,23 +52,23 @@ func (r *ReportResult) Decide(d *core.Decision) (core.Response, error) {
 		// An ancestor was cancelled, and its sweep has not reached this execution yet. A result
 		// that arrives after the cancellation is ignored.
 		d.Finish(e, &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"})
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	if r.Reused != "" {
 		finishChecked(d, e, r.Reused)
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	if (r.Continue != nil || r.Result.Type == state.ResultValue) && StopBeforeReturn(d, e) {
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	if r.Continue != nil && e.Interruption != nil {
 		d.Finish(e, &state.Result{Type: state.ResultValue})
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	if r.Continue != nil {
-		return core.Response{}, continueAsNew(d, e, r.Continue)
+		return core.NoResponse{}, continueAsNew(d, e, r.Continue)
 	}
-	return core.Response{}, r.Record(d, e)
+	return core.NoResponse{}, r.Record(d, e)
 }
 
 // Record ends an unfinished execution with the reported Result.

@@ -38,28 +38,28 @@ type Suspend struct {
 
 func (r *Suspend) SessionField() *string { return &r.Session }
 
-func (r *Suspend) Decide(d *core.Decision) (core.Response, error) {
+func (r *Suspend) Decide(d *core.Decision) (core.NoResponse, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if e == nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	if e.Result != nil && err != nil {
-		return core.Response{}, nil // a duplicate, or too late; the process ends either way
+		return core.NoResponse{}, nil // a duplicate, or too late; the process ends either way
 	}
 	if err != nil {
 		d.Finish(e, &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"})
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	delay := max(r.Delay, 0, r.ExecuteAfter-d.Now)
 	if delay > core.MaxBackoff {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "the suspension is %d ms: it must be at most 100 years", delay)
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "the suspension is %d ms: it must be at most 100 years", delay)
 	}
 	waits, err := awaitAny(d, e, r.Handles)
 	if err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	if target := loopingCall(d, e, waits); target != "" {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "%d attempts each called %s again and were suspended before it finished, so this would never end: "+
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "%d attempts each called %s again and were suspended before it finished, so this would never end: "+
 			"set memo=True on the task, so that each attempt reuses the previous attempt's call", MaxRepeatedCalls, target)
 	}
 	waits = append(waits, d.AwaitItem(e, r.Stream, r.Item)...)
@@ -98,7 +98,7 @@ func (r *Suspend) Decide(d *core.Decision) (core.Response, error) {
 		d.End(e, &state.Result{Type: state.ResultSuspended, Retry: next.Attempt}, next, delay)
 	}
 	d.PassLimits(e, next, r.Replays && delay == 0 && len(r.Handles) == 0 && r.Stream == "")
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // loopingCall returns the target of a call that e waits for if the previous attempts each made and

@@ -16,10 +16,10 @@ type DrainNode struct {
 	Back bool
 }
 
-func (r *DrainNode) Decide(d *core.Decision) (core.Response, error) {
+func (r *DrainNode) Decide(d *core.Decision) (core.NoResponse, error) {
 	name, err := resolveMachineName(d, r.Node)
 	if err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	switch old := d.Drain(name); {
 	case r.Back && old != nil:
@@ -27,14 +27,14 @@ func (r *DrainNode) Decide(d *core.Decision) (core.Response, error) {
 	case !r.Back && old == nil:
 		d.Put(&state.Drain{Name: name, At: d.Now, By: d.Author()})
 	default:
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	for _, old := range slices.Collect(d.Sessions()) {
 		if old.NodeName == name && old.OpenOrDrained() {
 			d.PutOpen(*old)
 		}
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // resolveMachineName returns the name of the node or worker with the given name or ID.

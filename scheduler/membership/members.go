@@ -27,14 +27,14 @@ type RecordMember struct {
 	Away bool
 }
 
-func (r *RecordMember) Decide(d *core.Decision) (core.Response, error) {
+func (r *RecordMember) Decide(d *core.Decision) (core.NoResponse, error) {
 	old := d.Member(r.ID)
 	if old == nil {
 		d.Put(&state.Member{ID: r.ID, Name: r.Name, JoinedAt: d.Now, Version: r.Version, Schema: r.Schema, SchemaAt: d.SchemaSince(r.Schema), MemoryLimit: r.MemoryLimit})
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	if old.Removed {
-		return core.Response{}, core.Refuse(core.CodeFenced, "node %s was removed from the mesh: a removed ID cannot rejoin", r.ID)
+		return core.NoResponse{}, core.Refuse(core.CodeFenced, "node %s was removed from the mesh: a removed ID cannot rejoin", r.ID)
 	}
 	m := *old
 	if r.Away {
@@ -42,7 +42,7 @@ func (r *RecordMember) Decide(d *core.Decision) (core.Response, error) {
 			m.UnreachableSince = d.Now
 			d.Put(&m)
 		}
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	if m.Schema != r.Schema {
 		m.Schema = r.Schema
@@ -53,7 +53,7 @@ func (r *RecordMember) Decide(d *core.Decision) (core.Response, error) {
 	if m.Name != old.Name || m.Version != old.Version || m.Schema != old.Schema || m.MemoryLimit != old.MemoryLimit || m.UnreachableSince != old.UnreachableSince {
 		d.Put(&m)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // RetireMember records that an operator has requested the removal of a node. The node gets no new
@@ -66,13 +66,13 @@ type RetireMember struct {
 	Off, Destroyed bool
 }
 
-func (r *RetireMember) Decide(d *core.Decision) (core.Response, error) {
+func (r *RetireMember) Decide(d *core.Decision) (core.NoResponse, error) {
 	old := d.Member(r.ID)
 	if old == nil {
-		return core.Response{}, core.Refuse(core.CodeNotFound, "node %s has never been a member of the mesh", r.ID)
+		return core.NoResponse{}, core.Refuse(core.CodeNotFound, "node %s has never been a member of the mesh", r.ID)
 	}
 	if old.Removed {
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	m := *old
 	if m.LeavingAt == 0 {
@@ -85,7 +85,7 @@ func (r *RetireMember) Decide(d *core.Decision) (core.Response, error) {
 	if r.Off || r.Destroyed {
 		loseNode(d, r.ID, "node "+m.Name+" was removed from the mesh: its machine is off")
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // KeepMember cancels a removal that has not completed. It is idempotent.
@@ -93,22 +93,22 @@ type KeepMember struct {
 	ID string
 }
 
-func (r *KeepMember) Decide(d *core.Decision) (core.Response, error) {
+func (r *KeepMember) Decide(d *core.Decision) (core.NoResponse, error) {
 	old := d.Member(r.ID)
 	if old == nil {
-		return core.Response{}, core.Refuse(core.CodeNotFound, "node %s has never been a member of the mesh", r.ID)
+		return core.NoResponse{}, core.Refuse(core.CodeNotFound, "node %s has never been a member of the mesh", r.ID)
 	}
 	if old.Removed {
 		e := core.Refuse(core.CodeBadRequest, "node %s has already left the mesh", old.Name)
 		e.Hint = "to reuse its machine, start it with an empty data directory and --join"
-		return core.Response{}, e
+		return core.NoResponse{}, e
 	}
 	if old.LeavingAt > 0 {
 		m := *old
 		m.LeavingAt, m.Destroyed = 0, false
 		d.Put(&m)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // loseNode fences all sessions of a node.
@@ -126,10 +126,10 @@ type RemoveMember struct {
 	Retired bool
 }
 
-func (r *RemoveMember) Decide(d *core.Decision) (core.Response, error) {
+func (r *RemoveMember) Decide(d *core.Decision) (core.NoResponse, error) {
 	old := d.Member(r.ID)
 	if old == nil {
-		return core.Response{}, core.Refuse(core.CodeNotFound, "node %s has never been a member of the mesh", r.ID)
+		return core.NoResponse{}, core.Refuse(core.CodeNotFound, "node %s has never been a member of the mesh", r.ID)
 	}
 	if !old.Removed && (old.LeavingAt > 0 || !r.Retired) {
 		m := *old
@@ -138,7 +138,7 @@ func (r *RemoveMember) Decide(d *core.Decision) (core.Response, error) {
 		loseNode(d, r.ID, "node "+m.Name+" was removed from the mesh")
 		reassignSchedules(d, r.ID, m.Name)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // reassignSchedules moves the schedules of a removed node to the node that has, or will have, its

@@ -18,17 +18,17 @@ type RaiseSchema struct {
 }
 
 // RaiseSchemaNow returns a request that has the effect of the first use of the newest format.
-func RaiseSchemaNow() core.Request { return &RaiseSchema{now: true} }
+func RaiseSchemaNow() *RaiseSchema { return &RaiseSchema{now: true} }
 
-func (r *RaiseSchema) Decide(d *core.Decision) (core.Response, error) {
+func (r *RaiseSchema) Decide(d *core.Decision) (core.NoResponse, error) {
 	CommitBaseline(d)
 	if r.now {
-		return core.Response{}, d.Allow(d.Formats.Latest())
+		return core.NoResponse{}, d.Allow(d.Formats.Latest())
 	}
 	if to := SchemaDue(&d.View, d.Now); to > 0 {
 		d.PutSchema(to, "every node has run a newer version for a day")
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // CommitBaseline commits the schema number of the previous release, which stops all older versions.

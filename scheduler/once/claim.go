@@ -25,9 +25,9 @@ const (
 	CodeOnceUnknown = "once_unknown"
 )
 
-// ClaimOnce asks whether an execution may call its function. If so, Response.Key is its idempotency
+// ClaimOnce asks whether an execution may call its function. If so, ClaimResponse.Key is its idempotency
 // key. Otherwise the execution ends with the outcome of the first call, or the request is refused,
-// possibly in Response.Once. It is idempotent.
+// possibly in ClaimResponse.Once. It is idempotent.
 type ClaimOnce struct {
 	Session, Execution string
 	Key                string
@@ -50,12 +50,33 @@ type ClaimOnce struct {
 	StopsCallers bool `codec:",omitempty"`
 }
 
+// ClaimResponse is the response to ClaimOnce.
+type ClaimResponse struct {
+	// Key is the idempotency key with which the function may run.
+	Key  string        `codec:"ok,omitempty"`
+	Once *OnceResponse `codec:"on,omitempty"`
+}
+
+// OnceResponse describes the keys of effects that a request has used.
+type OnceResponse struct {
+	// Generation is the current generation, or 0 if the mesh does not support generations.
+	Generation int `codec:"g,omitempty"`
+	// Repeats is state.OnceKey.Repeats.
+	Repeats bool `codec:"r,omitempty"`
+	// Warning is for the user who has made the request.
+	Warning string `codec:"w,omitempty"`
+	// Skipped has the status of each key that was left unchanged.
+	Skipped map[string]state.OnceStatus `codec:"s,omitempty"`
+	// Refusal is the error of a claim that has made its key unknown.
+	Refusal *core.Error `codec:"e,omitempty"`
+}
+
 func (r *ClaimOnce) SessionField() *string { return &r.Session }
 
-func (r *ClaimOnce) Decide(d *core.Decision) (core.Response, error) {
+func (r *ClaimOnce) Decide(d *core.Decision) (ClaimResponse, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return ClaimResponse{}, err
 	}
 	if !r.StopsCallers {
 		return r.claim(d, e)
@@ -64,14 +85,14 @@ func (r *ClaimOnce) Decide(d *core.Decision) (core.Response, error) {
 	resp, err := r.claim(d, d.Execution(e.ID()))
 	if refusal, ok := errors.AsType[*core.Error](err); ok && refusal.Code == CodeOnceUnknown { // an error would discard that fact
 		noteStoppedRun(d, e, r.Key)
-		return core.Response{Once: &core.OnceResponse{Refusal: refusal}}, nil
+		return ClaimResponse{Once: &OnceResponse{Refusal: refusal}}, nil
 	}
 	return resp, err
 }
 
-func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, error) {
+func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (ClaimResponse, error) {
 	if err := CheckOnceKey(r.Key); err != nil {
-		return core.Response{}, err
+		return ClaimResponse{}, err
 	}
 	k, arguments := d.OnceKey(e.Workspace, r.Key), r.hash(e, r.Arguments)
 	if unknown := UnknownOnceKey(d, e); unknown != nil { // whatever its key is now
@@ -79,7 +100,7 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, 
 	}
 	if k == nil {
 		if err := checkOnceQuota(d, e.Workspace, CodeOnceRefused); err != nil {
-			return core.Response{}, err
+			return ClaimResponse{}, err
 		}
 		warnIfClaimedInBase(d, e, r.Key)
 		warnAboutSimilarKeys(d, e, r)
@@ -93,7 +114,7 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, 
 	isDuplicate := k.Execution == r.Execution && k.Status != state.OnceUnknown
 	if isDuplicate || k.Resumes && k.Owner().Run == query.FirstRunID(d.Run(e.Run)) {
 		if k.Execution != r.Execution && k.Status != state.OnceSucceeded && mustHoldOnce(d, e, k.Key) {
-			return core.Response{}, holdOnce(d, e, k.Key)
+			return ClaimResponse{}, holdOnce(d, e, k.Key)
 		}
 		if k.Status == state.OnceFailed { // a run that continues the owner was rerun
 			d.PutOnceStatus(k, state.OnceRunning, nil)
@@ -101,24 +122,24 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, 
 		return permitCall(k), nil
 	}
 	if err := checkOnceOwner(&d.View, e, k); err != nil {
-		return core.Response{}, err
+		return ClaimResponse{}, err
 	}
 	isOwner := k.Owner().StepID() == e.ID().StepID()
 	isRepaired := isOwner && k.Status == state.OnceFailed && d.Step(e.ID().StepID()).Edited
 	if k.Arguments != "" && k.Arguments != arguments && !isRepaired && !isUnused(&d.View, k) {
 		if err := r.compareArguments(d, e, k); err != nil {
-			return core.Response{}, err
+			return ClaimResponse{}, err
 		}
 	}
 	switch {
 	case k.IsOpen():
 		return claimOnce(d, e, k, arguments, r.Window)
 	case k.Status == state.OnceClosed:
-		return core.Response{}, refuseOnce(d, k, CodeOnceRefused, "was closed by a user")
+		return ClaimResponse{}, refuseOnce(d, k, CodeOnceRefused, "was closed by a user")
 	case k.Status == state.OnceErased:
-		return core.Response{}, refuseOnce(d, k, CodeOnceRefused, "was used by a run that has been deleted, so its result is gone")
+		return ClaimResponse{}, refuseOnce(d, k, CodeOnceRefused, "was used by a run that has been deleted, so its result is gone")
 	case k.Status == state.OnceUnknown:
-		return core.Response{}, RefuseUnknown(d, k)
+		return ClaimResponse{}, RefuseUnknown(d, k)
 	case isOwner && k.Resumes && k.Status == state.OnceSucceeded: // a replay, which repeats no call
 		return permitCall(k), nil
 	case isOwner && k.Status != state.OnceSucceeded && (!k.Partial || d.Run(e.Run).Durable):
@@ -126,14 +147,14 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (core.Response, 
 	case k.Status == state.OnceSucceeded:
 		d.WarnIfUndone(e, k)
 		warnAboutPendingEvents(d, e, k)
-		return core.Response{}, shareOnceResult(d, e, k)
+		return ClaimResponse{}, shareOnceResult(d, e, k)
 	case k.Resumes:
-		return core.Response{}, resumeOnceOwner(d, e, k)
+		return ClaimResponse{}, resumeOnceOwner(d, e, k)
 	case !isOwner && d.Execution(k.Owner()) != nil && query.Outcome(&d.View, k.Owner()) == nil:
 		noteStoppedRun(d, e, k.Key)
-		return core.Response{}, joinOnce(d, e, k, d.Execution(k.Owner()), nil)
+		return ClaimResponse{}, joinOnce(d, e, k, d.Execution(k.Owner()), nil)
 	case k.Partial:
-		return core.Response{}, refuseOnce(d, k, CodeOnceUnknown, "was used by a call that failed after it had called other tasks, which this one would repeat")
+		return ClaimResponse{}, refuseOnce(d, k, CodeOnceUnknown, "was used by a call that failed after it had called other tasks, which this one would repeat")
 	}
 	return claimOnce(d, e, k, arguments, r.Window)
 }
@@ -152,9 +173,9 @@ func checkOnceQuota(d *core.Decision, workspace, code string) error {
 }
 
 // permitCall returns the response to the execution that owns a key.
-func permitCall(k *state.OnceKey) core.Response {
-	once := &core.OnceResponse{Repeats: k.Repeats, Generation: k.Generation()}
-	return core.Response{Key: query.OnceIdempotencyKey(k), Once: once}
+func permitCall(k *state.OnceKey) ClaimResponse {
+	once := &OnceResponse{Repeats: k.Repeats, Generation: k.Generation()}
+	return ClaimResponse{Key: query.OnceIdempotencyKey(k), Once: once}
 }
 
 // CheckOnceKey returns an error if a key is invalid.
@@ -227,22 +248,22 @@ func refuseOnce(d *core.Decision, k *state.OnceKey, code, problem string) *core.
 }
 
 // claimOnce makes e the owner of a key.
-func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, arguments string, window int64) (core.Response, error) {
+func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, arguments string, window int64) (ClaimResponse, error) {
 	if err := checkOwnGeneration(d, e, old); err != nil {
-		return core.Response{}, err
+		return ClaimResponse{}, err
 	}
 	old = withTries(d, e, old, window)
 	if query.HasWindowEnded(old, d.Now) {
 		return refuseLateClaim(d, e, old), nil
 	}
 	if mustHoldOnce(d, e, old.Key) {
-		return core.Response{}, holdOnce(d, e, old.Key)
+		return ClaimResponse{}, holdOnce(d, e, old.Key)
 	}
 	if suspended, err := awaitUndo(d, e, old); suspended {
-		return core.Response{}, err
+		return ClaimResponse{}, err
 	}
 	if err := checkUndoSucceeded(d, old); err != nil {
-		return core.Response{}, err
+		return ClaimResponse{}, err
 	}
 	step := *d.Step(e.ID().StepID())
 	for _, other := range slices.Collect(d.OnceKeysByStep(step.ID())) {

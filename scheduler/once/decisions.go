@@ -26,20 +26,20 @@ type ForgetOnce struct {
 	RequestID, Workspace, Key string
 }
 
-func (r *ForgetOnce) Decide(d *core.Decision) (core.Response, error) {
+func (r *ForgetOnce) Decide(d *core.Decision) (core.NoResponse, error) {
 	if recorded, err := d.RecordedResponse(r.RequestID); recorded != "" || err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	k := d.OnceKey(r.Workspace, r.Key)
 	if k == nil {
-		return core.Response{}, OnceKeyNotFound(r.Key)
+		return core.NoResponse{}, OnceKeyNotFound(r.Key)
 	}
 	if err := checkNotRunning(d, k); err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	forgetOnceKey(d, k)
 	d.RecordResponse(r.RequestID, "forgotten")
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 func forgetOnceKey(d *core.Decision, k *state.OnceKey) {
@@ -51,7 +51,7 @@ func forgetOnceKey(d *core.Decision, k *state.OnceKey) {
 }
 
 // RecordOnce is an external request that sets keys as succeeded or closed. It skips those whose call
-// is running or has succeeded, and lists them in Response.Once unless they have that result already.
+// is running or has succeeded, and lists them in ChangeResponse.Once unless they have that result already.
 type RecordOnce struct {
 	// RequestID is a ULID. A duplicate request with the same ID changes nothing.
 	RequestID, Workspace string
@@ -64,15 +64,15 @@ type RecordedKey struct {
 	Value *state.Value `codec:",omitempty"`
 }
 
-func (r *RecordOnce) Decide(d *core.Decision) (core.Response, error) {
+func (r *RecordOnce) Decide(d *core.Decision) (ChangeResponse, error) {
 	recorded, err := d.RecordedResponse(r.RequestID)
 	if err != nil {
-		return core.Response{}, err
+		return ChangeResponse{}, err
 	}
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-		return core.Response{}, err
+		return ChangeResponse{}, err
 	}
-	resp := &core.OnceResponse{Skipped: map[string]state.OnceStatus{}}
+	resp := &OnceResponse{Skipped: map[string]state.OnceStatus{}}
 	for _, entry := range r.Keys {
 		if k := d.OnceKey(r.Workspace, entry.Key); k != nil && !isRecordable(d, k, entry) {
 			if !confirms(entry, k) {
@@ -80,14 +80,14 @@ func (r *RecordOnce) Decide(d *core.Decision) (core.Response, error) {
 			}
 		} else if recorded == "" {
 			if err := RecordKey(d, r.Workspace, entry); err != nil {
-				return core.Response{}, err
+				return ChangeResponse{}, err
 			}
 		}
 	}
 	if recorded == "" {
 		d.RecordResponse(r.RequestID, "recorded")
 	}
-	return core.Response{Once: resp}, nil
+	return ChangeResponse{Once: resp}, nil
 }
 
 // isRecordable reports whether a user may set the status of a key. A user can correct an earlier

@@ -129,26 +129,26 @@ type ReleaseOnceKeys struct {
 	All       bool
 }
 
-func (r *ReleaseOnceKeys) Decide(d *core.Decision) (core.Response, error) {
+func (r *ReleaseOnceKeys) Decide(d *core.Decision) (core.NoResponse, error) {
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	for _, key := range r.Keys {
 		if err := CheckOnceKey(key); err != nil {
-			return core.Response{}, err
+			return core.NoResponse{}, err
 		}
 		releaseOnceKey(d, r.Workspace, key)
 	}
 	if r.All && d.OnceGap(r.Workspace) != nil {
 		d.CloseOnceGap(r.Workspace)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // HoldNewOnceKeys is an external request that extends all gaps to new runs. It is idempotent.
 type HoldNewOnceKeys struct{}
 
-func (*HoldNewOnceKeys) Decide(d *core.Decision) (core.Response, error) {
+func (*HoldNewOnceKeys) Decide(d *core.Decision) (core.NoResponse, error) {
 	found := false
 	for w := range d.WorkspacesOfAllProjects() {
 		if d.OnceGap(w.ID) != nil {
@@ -157,8 +157,8 @@ func (*HoldNewOnceKeys) Decide(d *core.Decision) (core.Response, error) {
 		}
 	}
 	if !found {
-		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Hint: "omit --hold-new-keys",
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Hint: "omit --hold-new-keys",
 			Message: "no keys of once= are missing: the mesh was not restored or recovered by this version, or 'coflux once release --all' has ended the hold"}
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

@@ -43,16 +43,21 @@ func OnceKeyExpiry(v *state.View, k *state.OnceKey) int64 {
 const OnceKeysPerDecision = 200
 
 // ForgetOnceKeys is an external request that deletes those of the keys that are still forgettable.
-// It sets Response.Deletion. A duplicate does nothing if Before is not in the future.
+// It sets ForgetResponse.Deletion. A duplicate does nothing if Before is not in the future.
 type ForgetOnceKeys struct {
 	Workspace string
 	Keys      []string
 	Before    int64 // log time
 }
 
-func (r *ForgetOnceKeys) Decide(d *core.Decision) (core.Response, error) {
+// ForgetResponse is the response to ForgetOnceKeys.
+type ForgetResponse struct {
+	Deletion *core.EventDeletion `codec:"ed,omitempty"`
+}
+
+func (r *ForgetOnceKeys) Decide(d *core.Decision) (ForgetResponse, error) {
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-		return core.Response{}, err
+		return ForgetResponse{}, err
 	}
 	deletion := &core.EventDeletion{Done: true}
 	for _, key := range r.Keys {
@@ -61,7 +66,7 @@ func (r *ForgetOnceKeys) Decide(d *core.Decision) (core.Response, error) {
 			deletion.Count++
 		}
 	}
-	return core.Response{Deletion: deletion}, nil
+	return ForgetResponse{Deletion: deletion}, nil
 }
 
 // IsForgettable reports whether the call of a key has ended before a log time, with a known outcome
@@ -79,7 +84,7 @@ func OnceKeyNotFound(key string) *core.Error {
 // the keys that a deleted run has claimed. The leader repeats it until none is left.
 type EraseOnce struct{ Run string }
 
-func (r *EraseOnce) Decide(d *core.Decision) (core.Response, error) {
+func (r *EraseOnce) Decide(d *core.Decision) (core.NoResponse, error) {
 	erased := 0
 	for k := range d.OnceKeysByRun(r.Run) {
 		remainder := k.WithoutCall(k.Status, k.UsedAt)
@@ -91,7 +96,7 @@ func (r *EraseOnce) Decide(d *core.Decision) (core.Response, error) {
 			break
 		}
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 func NextOnceKeyExpiry(v *state.View) (earliest int64) {

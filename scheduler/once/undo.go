@@ -15,7 +15,7 @@ import (
 )
 
 // UndoOnce is an external request that ends the current generation of a key, because it has had no
-// effect or has been undone. It sets Response.Once.
+// effect or has been undone. It sets ChangeResponse.Once.
 type UndoOnce struct {
 	// RequestID is a ULID. A duplicate request with the same ID does nothing.
 	RequestID, Workspace, Key string
@@ -23,30 +23,37 @@ type UndoOnce struct {
 	Generation int `codec:",omitempty"`
 }
 
-func (r *UndoOnce) Decide(d *core.Decision) (core.Response, error) {
+// ChangeResponse describes the keys that a request has recorded or undone.
+type ChangeResponse struct {
+	// WorkspaceID is set by UndoOnceInTask, for the audit log.
+	WorkspaceID string        `codec:"w,omitempty"`
+	Once        *OnceResponse `codec:"on,omitempty"`
+}
+
+func (r *UndoOnce) Decide(d *core.Decision) (ChangeResponse, error) {
 	recorded, err := d.RecordedResponse(r.RequestID)
 	if err != nil {
-		return core.Response{}, err
+		return ChangeResponse{}, err
 	}
 	if generation, _ := strconv.Atoi(recorded); generation > 0 {
-		return core.Response{Once: &core.OnceResponse{Generation: generation}}, nil
+		return ChangeResponse{Once: &OnceResponse{Generation: generation}}, nil
 	}
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-		return core.Response{}, err
+		return ChangeResponse{}, err
 	}
 	if err := r.checkGeneration(d.OnceKey(r.Workspace, r.Key)); err != nil {
-		return core.Response{}, err
+		return ChangeResponse{}, err
 	}
 	resp, err := undoOnce(d, undo{workspace: r.Workspace, key: r.Key, cause: r.RequestID})
 	if err != nil {
-		return core.Response{}, err
+		return ChangeResponse{}, err
 	}
 	if gap := d.OnceGap(r.Workspace); gap != nil && !isReleased(d, r.Workspace, r.Key, gap) {
 		held := "Calls with this key stay held. " + releaseOrClose(r.Key)
 		resp.Warning = strings.TrimSpace(resp.Warning + "\n" + held)
 	}
 	d.RecordResponse(r.RequestID, strconv.Itoa(resp.Generation))
-	return core.Response{Once: resp}, nil
+	return ChangeResponse{Once: resp}, nil
 }
 
 // checkGeneration refuses a command that is out of date, because it would undo the effect of a later call.
@@ -65,7 +72,7 @@ func (r *UndoOnce) checkGeneration(k *state.OnceKey) error {
 }
 
 // UndoOnceInTask is like UndoOnce, for a task. It ends one particular generation, and is therefore
-// idempotent. It sets Response.WorkspaceID, and Response.Once to that generation.
+// idempotent. It sets ChangeResponse.WorkspaceID, and ChangeResponse.Once to that generation.
 type UndoOnceInTask struct {
 	Session, Execution string
 	Key                string
@@ -75,24 +82,24 @@ type UndoOnceInTask struct {
 
 func (r *UndoOnceInTask) SessionField() *string { return &r.Session }
 
-func (r *UndoOnceInTask) Decide(d *core.Decision) (core.Response, error) {
+func (r *UndoOnceInTask) Decide(d *core.Decision) (ChangeResponse, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return ChangeResponse{}, err
 	}
 	if e.Type != state.TypeTask || r.Generation < 0 {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "only a task can undo a key, and generations count from 1")
+		return ChangeResponse{}, core.Refuse(core.CodeBadRequest, "only a task can undo a key, and generations count from 1")
 	}
 	if err := CheckOnceKey(r.Key); err != nil {
-		return core.Response{}, err
+		return ChangeResponse{}, err
 	}
 	k, generation := d.OnceKey(e.Workspace, r.Key), r.Generation
 	if err := noteEarlierUsers(d, k); err != nil {
-		return core.Response{}, err
+		return ChangeResponse{}, err
 	}
 	if generation == 0 {
 		if generation, err = receivedGeneration(d, e, r.Key); err != nil {
-			return core.Response{}, err
+			return ChangeResponse{}, err
 		}
 	}
 	for _, user := range slices.Collect(d.ExecutionsByOnceKey(e.Workspace, r.Key)) {
@@ -102,7 +109,7 @@ func (r *UndoOnceInTask) Decide(d *core.Decision) (core.Response, error) {
 			}))
 		}
 	}
-	resp := core.Response{WorkspaceID: e.Workspace, Once: &core.OnceResponse{Generation: generation}}
+	resp := ChangeResponse{WorkspaceID: e.Workspace, Once: &OnceResponse{Generation: generation}}
 	switch {
 	case k == nil:
 	case generation == k.LastUndone && k.UndoneBy != "": // a rerun may have made the call again as a new step
@@ -118,7 +125,7 @@ func (r *UndoOnceInTask) Decide(d *core.Decision) (core.Response, error) {
 		}
 		return resp, nil
 	case generation != k.Generation():
-		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("the key %q is in generation %d, and has no generation %d with an effect", r.Key, k.Generation(), generation),
+		return ChangeResponse{}, &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("the key %q is in generation %d, and has no generation %d with an effect", r.Key, k.Generation(), generation),
 			Hint: "Pass the current().generation of the call that had the effect. " +
 				"To undo the current generation, run: coflux " + query.UndoCommand(k)}
 	case r.Generation > 0 && k.Status == state.OnceSucceeded && k.Execution == "":
@@ -127,7 +134,7 @@ func (r *UndoOnceInTask) Decide(d *core.Decision) (core.Response, error) {
 	}
 	undone, err := undoOnce(d, undo{workspace: e.Workspace, key: r.Key, generation: generation, step: e.ID().StepID().String(), cause: cmp.Or(query.IdempotencyKey(&d.View, e), r.Execution)})
 	if err != nil {
-		return core.Response{}, err
+		return ChangeResponse{}, err
 	}
 	d.WarnRun(e, undone.Warning)
 	return resp, nil
@@ -195,11 +202,11 @@ func UndoKey(d *core.Decision, k *state.OnceKey, requestID string) error {
 	return err
 }
 
-func undoOnce(d *core.Decision, u undo) (*core.OnceResponse, error) {
+func undoOnce(d *core.Decision, u undo) (*OnceResponse, error) {
 	if err := CheckOnceKey(u.key); err != nil {
 		return nil, err
 	}
-	resp, k := &core.OnceResponse{}, d.OnceKey(u.workspace, u.key)
+	resp, k := &OnceResponse{}, d.OnceKey(u.workspace, u.key)
 	if k == nil {
 		if err := checkOnceQuota(d, u.workspace, core.CodeBadRequest); err != nil {
 			return nil, err

@@ -76,13 +76,13 @@ func inheritTries(d *core.Decision, e *state.Execution, k *state.OnceKey) {
 
 // refuseLateClaim makes a key unknown. It returns the error in a response, because a refused request
 // would store nothing.
-func refuseLateClaim(d *core.Decision, e *state.Execution, k *state.OnceKey) core.Response {
+func refuseLateClaim(d *core.Decision, e *state.Execution, k *state.OnceKey) ClaimResponse {
 	if k.Execution == "" {
 		k.Execution, k.Target = e.ID().String(), e.Target
 		k.Module = e.Module
 	}
 	endWindow(d, k)
-	return core.Response{Once: &core.OnceResponse{Refusal: RefuseUnknown(d, d.OnceKey(k.Workspace, k.Key))}}
+	return ClaimResponse{Once: &OnceResponse{Refusal: RefuseUnknown(d, d.OnceKey(k.Workspace, k.Key))}}
 }
 
 // endWindow makes a key unknown, and wakes the calls that are held for it, which then fail.

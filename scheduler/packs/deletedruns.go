@@ -14,13 +14,13 @@ type ForgetDeletedRuns struct {
 	Packs []string
 }
 
-func (r *ForgetDeletedRuns) Decide(d *core.Decision) (core.Response, error) {
+func (r *ForgetDeletedRuns) Decide(d *core.Decision) (core.NoResponse, error) {
 	for _, id := range r.Packs {
 		if p := d.Pack(id); p != nil && p.Removed != "" {
 			forgetDeletedRuns(d, p)
 		}
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 func forgetDeletedRuns(d *core.Decision, old *state.Pack) {

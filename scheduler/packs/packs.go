@@ -70,11 +70,11 @@ type PackedCacheEntry struct {
 	Inputs                    *state.CacheInputs  `codec:",omitempty"`
 }
 
-func (r *PackRuns) Decide(d *core.Decision) (core.Response, error) {
+func (r *PackRuns) Decide(d *core.Decision) (core.NoResponse, error) {
 	pack := r.File.row(r.Workspace)
 	if old := d.Pack(pack.ID); old != nil {
 		if old.BlobKey != pack.BlobKey || old.Workspace != pack.Workspace {
-			return core.Response{}, core.Refuse(core.CodeBadRequest, "a different pack already has ID %s", pack.ID)
+			return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "a different pack already has ID %s", pack.ID)
 		}
 		*pack = *old
 	}
@@ -84,14 +84,14 @@ func (r *PackRuns) Decide(d *core.Decision) (core.Response, error) {
 			continue // already evaluated for all these runs
 		}
 		if err := alerts.EvaluateAlert(d, a, nil, true); err != nil { // alerts do not evaluate archived runs
-			return core.Response{}, err
+			return core.NoResponse{}, err
 		}
 		if a = d.Alert(a.Workspace, a.Name); a.Resume != nil {
 			before = min(before, a.EvaluatedUntil-1)
 		}
 	}
 	if err := alerts.CreateDeskEmails(d); err != nil { // while the results are still available
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	ids := slices.Collect(pack.RunIDs())
 	packed := r.packable(d, before)
@@ -112,7 +112,7 @@ func (r *PackRuns) Decide(d *core.Decision) (core.Response, error) {
 		pack.Runs = state.JoinIDs(ids...)
 		putPack(d, pack)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // packable returns the runs of the request that can be packed: those that are unchanged since they
@@ -240,10 +240,10 @@ type DeletePackedRuns struct {
 	Runs []string
 }
 
-func (r *DeletePackedRuns) Decide(d *core.Decision) (core.Response, error) {
+func (r *DeletePackedRuns) Decide(d *core.Decision) (core.NoResponse, error) {
 	old := d.Pack(r.Pack)
 	if old == nil {
-		return core.Response{}, nil // a duplicate
+		return core.NoResponse{}, nil // a duplicate
 	}
 	toRemove := map[string]bool{}
 	for _, run := range r.Runs {
@@ -258,12 +258,12 @@ func (r *DeletePackedRuns) Decide(d *core.Decision) (core.Response, error) {
 		}
 	}
 	if len(removed) == 0 {
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	pack := *old
 	pack.Runs, pack.Removed = state.JoinIDs(remaining...), state.JoinIDs(append(removed, old.RemovedRuns()...)...)
 	putPack(d, &pack)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // MergePacks replaces several packs of one workspace with a single pack that contains their runs.
@@ -280,16 +280,16 @@ type MergedPack struct {
 	Runs []string
 }
 
-func (r *MergePacks) Decide(d *core.Decision) (core.Response, error) {
+func (r *MergePacks) Decide(d *core.Decision) (core.NoResponse, error) {
 	pack := r.File.row("")
 	if d.Pack(pack.ID) != nil {
-		return core.Response{}, nil // a duplicate
+		return core.NoResponse{}, nil // a duplicate
 	}
 	var runs, removed []string
 	for _, from := range r.From {
 		old := d.Pack(from.Pack)
 		if old == nil || pack.Workspace != "" && old.Workspace != pack.Workspace {
-			return core.Response{}, core.Refuse(core.CodeBadRequest, "pack %s is not available to merge", from.Pack)
+			return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "pack %s is not available to merge", from.Pack)
 		}
 		copied := map[string]bool{} // a run may have moved to another of the packs, as a different version
 		for _, run := range from.Runs {
@@ -298,7 +298,7 @@ func (r *MergePacks) Decide(d *core.Decision) (core.Response, error) {
 		pack.Workspace = old.Workspace
 		for run := range old.RunIDs() {
 			if !copied[run] {
-				return core.Response{}, core.Refuse(core.CodeBadRequest, "run %s of pack %s is missing from the new pack", run, from.Pack)
+				return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "run %s of pack %s is missing from the new pack", run, from.Pack)
 			}
 			runs = append(runs, run)
 		}
@@ -307,5 +307,5 @@ func (r *MergePacks) Decide(d *core.Decision) (core.Response, error) {
 	}
 	pack.Runs, pack.Removed = state.JoinIDs(runs...), state.JoinIDs(removed...)
 	putPack(d, pack)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

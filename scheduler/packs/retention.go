@@ -11,7 +11,7 @@ type EvictCached struct {
 	Entries []PackedCacheEntry // their values are ignored
 }
 
-func (r *EvictCached) Decide(d *core.Decision) (core.Response, error) {
+func (r *EvictCached) Decide(d *core.Decision) (core.NoResponse, error) {
 	for _, entry := range r.Entries {
 		for _, k := range slices.Collect(d.CachedValues(entry.Workspace, entry.Key)) {
 			if k.Execution == entry.Execution {
@@ -19,7 +19,7 @@ func (r *EvictCached) Decide(d *core.Decision) (core.Response, error) {
 			}
 		}
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // RewritePack replaces a pack with one that lacks deleted runs and expired values. The leader
@@ -30,7 +30,7 @@ type RewritePack struct {
 	Deleted []string
 }
 
-func (r *RewritePack) Decide(d *core.Decision) (core.Response, error) {
+func (r *RewritePack) Decide(d *core.Decision) (core.NoResponse, error) {
 	for _, run := range r.Deleted {
 		if s := d.Sweep(EraseSweepID(run)); s != nil && s.Held { // its restore can no longer finish
 			released := *s
@@ -39,7 +39,7 @@ func (r *RewritePack) Decide(d *core.Decision) (core.Response, error) {
 		}
 	}
 	if _, err := (&DeletePackedRuns{Pack: r.From.Pack, Runs: r.Deleted}).Decide(d); err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	return (&MergePacks{File: r.File, From: []MergedPack{r.From}}).Decide(d)
 }

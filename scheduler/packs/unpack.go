@@ -26,10 +26,10 @@ type UnpackedRun struct {
 	Digest uint64
 }
 
-func (r *UnpackRuns) Decide(d *core.Decision) (core.Response, error) {
+func (r *UnpackRuns) Decide(d *core.Decision) (core.NoResponse, error) {
 	for i := range r.Runs {
 		if err := unpack(d, &r.Runs[i]); err != nil {
-			return core.Response{}, err
+			return core.NoResponse{}, err
 		}
 	}
 	for _, run := range r.Runs {
@@ -39,11 +39,11 @@ func (r *UnpackRuns) Decide(d *core.Decision) (core.Response, error) {
 			}
 			// The linked execution may still be in the tables although its run is being erased.
 			if err := d.RequireUnpacked(e.Workspace, state.ExtractRunID(e.Result.Link)); err != nil {
-				return core.Response{}, err
+				return core.NoResponse{}, err
 			}
 		}
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 func unpack(d *core.Decision, r *UnpackedRun) error {
@@ -89,7 +89,7 @@ func unpack(d *core.Decision, r *UnpackedRun) error {
 // request of a new leader.
 type EraseLeftovers struct{}
 
-func (r *EraseLeftovers) Decide(d *core.Decision) (core.Response, error) {
+func (r *EraseLeftovers) Decide(d *core.Decision) (core.NoResponse, error) {
 	for s := range d.Sweeps() {
 		if s.Held {
 			released := *s
@@ -97,5 +97,5 @@ func (r *EraseLeftovers) Decide(d *core.Decision) (core.Response, error) {
 			d.Put(&released)
 		}
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

@@ -14,12 +14,18 @@ const UnusedBatchSize = 20
 // ExpireUnused deletes invalid tokens and archived workspaces in two stages. They are marked once no
 // row refers to them, and deleted once the archived runs that may show their names have expired too.
 // It also deletes the histories of targets that no longer run. The leader issues it. It is idempotent,
-// and sets Response.Ended unless it has to be repeated.
+// and sets ExpireResponse.Ended unless it has to be repeated.
 type ExpireUnused struct {
 	// IDs are those of tokens and workspaces to which no row refers.
 	IDs []string
 	// Before is the log time before which one must have been marked to be deleted.
 	Before int64
+}
+
+// ExpireResponse is the response to ExpireUnused.
+type ExpireResponse struct {
+	// Ended reports that nothing is left to expire.
+	Ended bool `codec:"se,omitempty"`
 }
 
 // FindUnused returns the requests that are due, if archived runs are kept for keep milliseconds. It
@@ -102,7 +108,7 @@ func dropReferenced(v *state.View, candidates map[string]state.Row) {
 	}
 }
 
-func (r *ExpireUnused) Decide(d *core.Decision) (core.Response, error) {
+func (r *ExpireUnused) Decide(d *core.Decision) (ExpireResponse, error) {
 	for _, id := range r.IDs {
 		switch t, w := d.Token(id), d.Workspace(id); {
 		case t != nil && t.Valid(d.Now), w != nil && w.Live(): // log time was rewound
@@ -118,7 +124,7 @@ func (r *ExpireUnused) Decide(d *core.Decision) (core.Response, error) {
 			d.Put(&marked)
 		case w != nil && w.UnusedSince <= r.Before && !d.WorkspaceHasRuns(id):
 			if !deleteWorkspace(d, id) {
-				return core.Response{}, nil
+				return ExpireResponse{}, nil
 			}
 		}
 	}
@@ -126,7 +132,7 @@ func (r *ExpireUnused) Decide(d *core.Decision) (core.Response, error) {
 	for _, h := range stale {
 		d.Delete(h)
 	}
-	return core.Response{Ended: len(stale) < UnusedBatchSize}, nil
+	return ExpireResponse{Ended: len(stale) < UnusedBatchSize}, nil
 }
 
 // deleteWorkspace deletes an archived workspace without runs. It returns false if rows remain.

@@ -22,9 +22,9 @@ type Adopt struct {
 	Periods   []*state.Period
 }
 
-func (r *Adopt) Decide(d *core.Decision) (core.Response, error) {
+func (r *Adopt) Decide(d *core.Decision) (core.NoResponse, error) {
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	for _, p := range r.Periods {
 		old := d.Period(r.Workspace, p.Ref())
@@ -38,7 +38,7 @@ func (r *Adopt) Decide(d *core.Decision) (core.Response, error) {
 			Put(d, &changed)
 		}
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // Forget deletes records. Those that another run has written in the meantime stay. The leader issues it.
@@ -58,7 +58,7 @@ type Record struct {
 	Run string
 }
 
-func (r *Forget) Decide(d *core.Decision) (core.Response, error) {
+func (r *Forget) Decide(d *core.Decision) (core.NoResponse, error) {
 	for _, record := range r.Periods {
 		if p := d.Period(r.Workspace, record.PeriodRef); p != nil && p.Run == record.Run {
 			Remove(d, p)
@@ -78,7 +78,7 @@ func (r *Forget) Decide(d *core.Decision) (core.Response, error) {
 		anonymous.Arguments = ""
 		d.Put(&anonymous)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 func (r *Forget) find(v *state.View, records []Record) (found []*state.Replacement) {

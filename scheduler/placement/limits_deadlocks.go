@@ -29,20 +29,20 @@ type FailDeadlocked struct {
 	Holder string
 }
 
-func (r *FailDeadlocked) Decide(d *core.Decision) (core.Response, error) {
+func (r *FailDeadlocked) Decide(d *core.Decision) (core.NoResponse, error) {
 	id, _ := state.ParseExecutionID(r.Execution)
 	holderID, _ := state.ParseExecutionID(r.Holder)
 	e := d.Execution(id)
 	holder := d.Execution(holderID)
 	if e == nil || !e.Queued() || d.IsBeingCancelled(e) || holder == nil || holder.Result != nil {
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	const format = "%s can never start: it needs %s, which is used up by callers that are waiting for it, such as " +
 		"%s (step %s). Declare the limit on the caller or on what it calls, but not on both."
 	message := fmt.Sprintf(format, e.Target, query.DescribeLimits([]string{r.Limit}), holder.Target, holderID.StepID())
 	failure := &state.Error{Type: ErrorDeadlock, Message: message, Retryable: new(false)}
 	d.Finish(e, &state.Result{Type: state.ResultError, Error: failure})
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // FindDeadlocks returns the calls whose failure lets one holder of each deadlocked limit continue.

@@ -52,17 +52,33 @@ type SyncPool struct {
 	Release bool
 }
 
-func (r *SyncPool) Decide(d *core.Decision) (core.Response, error) {
+// SyncResponse is the response to SyncPool.
+type SyncResponse struct {
+	Pool *PoolReply `codec:"po,omitempty"`
+}
+
+// PoolReply is the response to SyncPool.
+type PoolReply struct {
+	// Active reports that the launcher has the lease.
+	Active    bool   `codec:"a,omitempty"`
+	JobPrefix string `codec:"p,omitempty"`
+	// Launch is the number of the launch that has the request's token, or 0.
+	Launch int `codec:"l,omitempty"`
+	// Stop lists the IDs of the jobs to stop or clean up.
+	Stop []string `codec:"s,omitempty"`
+}
+
+func (r *SyncPool) Decide(d *core.Decision) (SyncResponse, error) {
 	if err := r.check(d); err != nil {
-		return core.Response{}, err
+		return SyncResponse{}, err
 	}
-	old, reply := d.Pool(r.Workspace, r.Name), &core.PoolReply{}
+	old, reply := d.Pool(r.Workspace, r.Name), &PoolReply{}
 	switch {
 	case old == nil && r.Release:
-		return core.Response{Pool: reply}, nil
+		return SyncResponse{Pool: reply}, nil
 	case old == nil || old.Launcher == "":
 		if err := r.takeLease(d, old); err != nil {
-			return core.Response{}, err
+			return SyncResponse{}, err
 		}
 		withoutList := *r // it may predate another launcher's jobs
 		withoutList.Listed, withoutList.Jobs = false, nil
@@ -74,7 +90,7 @@ func (r *SyncPool) Decide(d *core.Decision) (core.Response, error) {
 		(&poolSync{Decision: d, pool: *old}).run(r, reply)
 	}
 	reply.JobPrefix = d.Pool(r.Workspace, r.Name).JobPrefix()
-	return core.Response{Pool: reply}, nil
+	return SyncResponse{Pool: reply}, nil
 }
 
 func (r *SyncPool) check(d *core.Decision) error {
@@ -212,17 +228,17 @@ type EnablePool struct {
 	Enabled         bool
 }
 
-func (r *EnablePool) Decide(d *core.Decision) (core.Response, error) {
+func (r *EnablePool) Decide(d *core.Decision) (core.NoResponse, error) {
 	old, err := FindPool(&d.View, r.Workspace, r.Name)
 	if err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	p := *old
 	if p.Disabled = !r.Enabled; r.Enabled {
 		resetFailures(&p)
 	}
 	d.Put(&p)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // FindPool returns a pool, or an error that lists the existing ones.
@@ -249,25 +265,25 @@ type RemovePool struct {
 	Force bool
 }
 
-func (r *RemovePool) Decide(d *core.Decision) (core.Response, error) {
+func (r *RemovePool) Decide(d *core.Decision) (core.NoResponse, error) {
 	p, err := FindPool(&d.View, r.Workspace, r.Name)
 	if err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	if p.Launcher != "" {
-		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "pool " + p.Name + " has a launcher, " + p.LauncherName + ", which would create it again", Hint: "stop that launcher first"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "pool " + p.Name + " has a launcher, " + p.LauncherName + ", which would create it again", Hint: "stop that launcher first"}
 	}
 	s := &poolSync{Decision: d, pool: *p}
 	for _, l := range slices.Collect(d.LiveLaunches(p)) {
 		if workerOf(&d.View, l) != nil {
-			return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "worker " + l.WorkerName() + " of pool " + p.Name + " is connected", Hint: "wait until it exits, or stop its job"}
+			return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "worker " + l.WorkerName() + " of pool " + p.Name + " is connected", Hint: "wait until it exits, or stop its job"}
 		}
 		if !r.Force && l.ClosedAt == 0 {
 			remedy := "disable the pool and run its launcher until it has no launches"
 			if p.Spec.Check {
 				remedy = "run 'coflux pools check' again, which stops it"
 			}
-			return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "the job of launch " + l.WorkerName() + " may still exist", Hint: remedy + ", or leave the job with --force"}
+			return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "the job of launch " + l.WorkerName() + " may still exist", Hint: remedy + ", or leave the job with --force"}
 		}
 		s.chargeUsage(new(*l))
 	}
@@ -275,7 +291,7 @@ func (r *RemovePool) Decide(d *core.Decision) (core.Response, error) {
 		deleteLaunch(d, l)
 	}
 	d.Delete(p)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // DeletePools deletes at most limit rows of the pools of an archived workspace.

@@ -71,7 +71,7 @@ type poolSync struct {
 	changes int        // the number of launches written
 }
 
-func (s *poolSync) run(r *SyncPool, reply *core.PoolReply) {
+func (s *poolSync) run(r *SyncPool, reply *PoolReply) {
 	p, old := &s.pool, s.pool
 	if !s.Paused() { // the jobs of a restored mesh may belong to the original
 		s.update(r)
@@ -310,7 +310,7 @@ func (s *poolSync) countFailure(l *state.Launch) {
 func resetFailures(p *state.Pool) { p.Failures, p.LastFailure, p.FailedAt, p.Backoff = 0, 0, 0, 0 }
 
 // scale marks the launches that no work is waiting for, and creates one if more are needed.
-func (s *poolSync) scale(r *SyncPool, reply *core.PoolReply) {
+func (s *poolSync) scale(r *SyncPool, reply *PoolReply) {
 	p := &s.pool
 	plan := planPools(&s.View, p.Workspace, s.Now)[p.Name]
 	limits := placement.NewLimits(&s.View, s.Now)

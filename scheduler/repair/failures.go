@@ -87,10 +87,10 @@ type DismissRun struct {
 	Successor *state.Successor `codec:",omitempty"`
 }
 
-func (r *DismissRun) Decide(d *core.Decision) (core.Response, error) {
+func (r *DismissRun) Decide(d *core.Decision) (core.NoResponse, error) {
 	root, _, err := endedRoot(d, r.Workspace, r.Run, r.EndedBy)
 	if root == nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	switch run := *d.Run(r.Run); {
 	case r.Successor != nil:
@@ -101,7 +101,7 @@ func (r *DismissRun) Decide(d *core.Decision) (core.Response, error) {
 		d.Put(&run)
 		dismissPeriod(d, &run)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // dismissPeriod marks the period of a failed run, unless a later run has replaced its record.
@@ -137,56 +137,63 @@ type RetryRun struct {
 	Moved []string `codec:",omitempty"`
 }
 
-func (r *RetryRun) Decide(d *core.Decision) (core.Response, error) {
+// RetryResponse is the response to RetryRun and RetryNow.
+type RetryResponse struct {
+	// More reports that the request has done only a part of its work, and must be repeated.
+	More bool `codec:"mo,omitempty"`
+}
+
+func (r *RetryRun) Decide(d *core.Decision) (RetryResponse, error) {
 	root, last, err := endedRoot(d, r.Workspace, r.Run, r.EndedBy)
 	if root == nil {
-		return core.Response{}, err
+		return RetryResponse{}, err
 	}
 	if last.Run != root.Run && last.Workspace == root.Workspace {
-		return core.Response{}, skip(SkippedShared, "it has only the outcome of another run: retry that run instead")
+		return RetryResponse{}, skip(SkippedShared, "it has only the outcome of another run: retry that run instead")
 	}
 	stop := query.StopOf(last.Result)
 	if r.Accept != "" && r.Accept == stop.Shared && query.IsReplacedByCaller(&d.View, last) {
-		return (&DismissRun{Workspace: r.Workspace, Run: r.Run, EndedBy: r.EndedBy}).Decide(d)
+		_, err := (&DismissRun{Workspace: r.Workspace, Run: r.Run, EndedBy: r.EndedBy}).Decide(d)
+		return RetryResponse{}, err
 	}
 	if last.Result.Type == state.ResultValue && cmp.Or(r.Accept, r.Reuse) != "" {
 		return r.continueStoppedCalls(d, root)
 	}
 	if err := checkCallerCompleted(d, d.Run(r.Run)); err != nil {
-		return core.Response{}, err
+		return RetryResponse{}, err
 	}
 	if HasUnknownOutcome(&d.View, r.Workspace, r.Run) {
-		return core.Response{}, errUnknownOutcome()
+		return RetryResponse{}, errUnknownOutcome()
 	}
 	rerun := &runs.RerunStep{Workspace: r.Workspace, Moved: r.Moved, RepeatSteps: r.RepeatSteps}
 	step := root.ID().StepID()
 	switch difference := cmp.Or(r.Accept, r.Reuse); {
 	case difference == "":
 	case difference != stop.Shared:
-		return core.Response{}, skip(SkippedDifference, "it has not stopped at the difference "+difference)
+		return RetryResponse{}, skip(SkippedDifference, "it has not stopped at the difference "+difference)
 	case r.Accept != "":
 		rerun.Accept = []string{stop.Accept}
 	case stop.Reuse == "":
-		return core.Response{}, skip(SkippedDifference, "no earlier call can be reused for the one at which it has stopped")
+		return RetryResponse{}, skip(SkippedDifference, "no earlier call can be reused for the one at which it has stopped")
 	default:
 		rerun.Reuse = []string{stop.Reuse}
 	}
 	if err := rerun.Check(d, step); err != nil {
-		return core.Response{}, err
+		return RetryResponse{}, err
 	}
 	if r.Accept+r.Reuse == "" && stop.IsAtBadResult() && query.AwaitsDecision(&d.View, root, stop.Shared) {
-		return core.Response{}, skip(SkippedBadResults,
+		return RetryResponse{}, skip(SkippedBadResults,
 			"it would stop again at the results of a version that was rolled back: "+
 				"recompute or keep them, as 'coflux failures' and the page of its group offer")
 	}
 	if risk := repetitionRisk(&d.View, root); risk != "" && !r.RepeatSteps {
-		return core.Response{}, skip(SkippedRepeats, risk)
+		return RetryResponse{}, skip(SkippedRepeats, risk)
 	}
 	if rerun.Reuse != nil && !stop.IsAtBadResult() { // the code may have changed again since it stopped
 		rerun.Reuse = []string{stop.BoundReuse()}
 	}
 	_, err = rerun.Start(d, step)
-	return core.Response{}, err
+	return RetryResponse{}, err
 }
 
 // checkCallerCompleted refuses a run whose caller would call its workflow again if it were retried

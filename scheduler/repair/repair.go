@@ -46,14 +46,20 @@ type RepairStep struct {
 	Check bool
 }
 
+// StepResponse identifies the attempt that RepairStep has created.
+type StepResponse struct {
+	RunID       string `codec:"r,omitempty"`
+	ExecutionID string `codec:"e,omitempty"`
+}
+
 func (r *RepairStep) Manual() bool { return len(r.Arguments) > 0 || r.Result != nil }
 
 // Decide returns the new attempt and the outermost run that continues. The run is "" if no workflow
 // was rerun.
-func (r *RepairStep) Decide(d *core.Decision) (core.Response, error) {
+func (r *RepairStep) Decide(d *core.Decision) (StepResponse, error) {
 	if recorded, err := d.RecordedResponse(r.RequestID); recorded != "" || err != nil {
 		execution, run, _ := strings.Cut(recorded, " ")
-		return core.Response{ExecutionID: execution, RunID: run}, err
+		return StepResponse{ExecutionID: execution, RunID: run}, err
 	}
 	resp, err := r.apply(d)
 	if err == nil && !r.Check {
@@ -63,28 +69,28 @@ func (r *RepairStep) Decide(d *core.Decision) (core.Response, error) {
 }
 
 // apply is Decide without the deduplication.
-func (r *RepairStep) apply(d *core.Decision) (core.Response, error) {
+func (r *RepairStep) apply(d *core.Decision) (StepResponse, error) {
 	chain, err := r.chain(d)
 	if err != nil {
-		return core.Response{}, err
+		return StepResponse{}, err
 	}
 	chain, cleanups := r.splitAtCleanup(d, chain)
 	r, signature, err := r.resolveArguments(d, chain[0])
 	if err != nil {
-		return core.Response{}, err
+		return StepResponse{}, err
 	}
 	if len(chain) == 1 && r.Result == nil { // otherwise its caller is replaced too, or it does not run
 		if err := d.CheckNotRunningInline(r.Workspace, chain[0].ID().StepID()); err != nil {
-			return core.Response{}, err
+			return StepResponse{}, err
 		}
 	}
 	if err := cmp.Or(r.checkNotReplaced(d, chain), r.check(d, chain, signature)); err != nil || r.Check {
-		return core.Response{}, err
+		return StepResponse{}, err
 	}
 	resp := r.addAttempts(d, chain, signature)
 	for _, root := range cleanups {
 		if _, err := (&runs.RerunStep{Workspace: r.Workspace}).Start(d, root.ID().StepID()); err != nil {
-			return core.Response{}, err
+			return StepResponse{}, err
 		}
 		resp.RunID = root.Run
 	}
@@ -96,7 +102,7 @@ func (r *RepairStep) addAttempts(
 	d *core.Decision,
 	chain []*state.Execution,
 	signature state.Signature,
-) (resp core.Response) {
+) (resp StepResponse) {
 	if r.Result != nil {
 		recordEffect(d, chain[0].ID().StepID(), r.Workspace)
 	}

@@ -16,8 +16,8 @@ import (
 )
 
 // ResolveOutcome records whether a call with an unknown outcome has had its effect, and continues the
-// run that has stopped at it. It sets Response.RunID if a run continues, and otherwise says why not in
-// Response.Once.Warning.
+// run that has stopped at it. It sets ResolveResponse.RunID if a run continues, and otherwise says why not in
+// ResolveResponse.Once.Warning.
 type ResolveOutcome struct {
 	// RequestID is a ULID. A duplicate request with the same ID gets the same response.
 	RequestID, Workspace, Step string
@@ -32,21 +32,27 @@ type ResolveOutcome struct {
 	Repeat bool `codec:",omitempty"`
 }
 
-func (r *ResolveOutcome) Decide(d *core.Decision) (core.Response, error) {
+// ResolveResponse is the response to ResolveOutcome.
+type ResolveResponse struct {
+	RunID string             `codec:"r,omitempty"`
+	Once  *once.OnceResponse `codec:"on,omitempty"`
+}
+
+func (r *ResolveOutcome) Decide(d *core.Decision) (ResolveResponse, error) {
 	recorded, err := d.RecordedResponse(r.RequestID)
 	if err != nil {
-		return core.Response{}, err
+		return ResolveResponse{}, err
 	}
 	if recorded == "" {
 		run, reason, err := r.resolve(d)
 		if err != nil {
-			return core.Response{}, err
+			return ResolveResponse{}, err
 		}
 		recorded = run + " " + reason
 		d.RecordResponse(r.RequestID, recorded)
 	}
 	run, reason, _ := strings.Cut(recorded, " ")
-	return core.Response{RunID: run, Once: &core.OnceResponse{Warning: reason}}, nil
+	return ResolveResponse{RunID: run, Once: &once.OnceResponse{Warning: reason}}, nil
 }
 
 // resolve returns the outermost run that continues, or else the reason why none does. A refusal discards

@@ -9,7 +9,7 @@ import (
 const retryNowBatch = 200
 
 // RetryNow ends the delays of the retries of a run. It applies only to calls that had failed by a log
-// time, so it can be repeated, and must be while Response.More is set.
+// time, so it can be repeated, and must be while RetryResponse.More is set.
 type RetryNow struct {
 	Workspace, Run string
 	// Group selects the calls with one error, unless it is "".
@@ -17,7 +17,7 @@ type RetryNow struct {
 	FailedBy int64
 }
 
-func (r *RetryNow) Decide(d *core.Decision) (core.Response, error) {
+func (r *RetryNow) Decide(d *core.Decision) (RetryResponse, error) {
 	changed := 0
 	for e := range d.Retrying(r.Workspace, r.Run) {
 		if e.Due || e.ExecuteAfter <= d.Now || HappenedSince(e.CreatedAt, r.FailedBy, d.Now) {
@@ -28,11 +28,11 @@ func (r *RetryNow) Decide(d *core.Decision) (core.Response, error) {
 			continue
 		}
 		if changed++; changed > retryNowBatch {
-			return core.Response{More: true}, nil
+			return RetryResponse{More: true}, nil
 		}
 		due := *e
 		due.ExecuteAfter = d.Now // its timer does the rest
 		d.Put(&due)
 	}
-	return core.Response{}, nil
+	return RetryResponse{}, nil
 }

@@ -41,7 +41,7 @@ func (r *RetryRun) HasStoppedCalls(v *state.View) bool {
 	return false
 }
 
-func (r *RetryRun) continueStoppedCalls(d *core.Decision, root *state.Execution) (resp core.Response, err error) {
+func (r *RetryRun) continueStoppedCalls(d *core.Decision, root *state.Execution) (resp RetryResponse, err error) {
 	var steps []state.StepID
 	for e := range r.stoppedCalls(&d.View) {
 		if len(steps) == rerunsPerEntry {

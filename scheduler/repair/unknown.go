@@ -212,31 +212,31 @@ func receivedSameError(v *state.View, e *state.Execution) bool {
 // unknown, so the step is still not repeated. It is idempotent.
 type DismissOutcome struct{ Workspace, Step string }
 
-func (r *DismissOutcome) Decide(d *core.Decision) (core.Response, error) {
+func (r *DismissOutcome) Decide(d *core.Decision) (core.NoResponse, error) {
 	id, ok := state.ParseStepID(r.Step)
 	if !ok {
-		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: strconv.Quote(r.Step) + " is not a valid step ID", Details: map[string]string{"stepId": "invalid"}}
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: strconv.Quote(r.Step) + " is not a valid step ID", Details: map[string]string{"stepId": "invalid"}}
 	}
 	for k := range d.OnceKeysByStep(id) {
 		if k.Workspace == r.Workspace && k.Status == state.OnceUnknown {
-			return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "step " + r.Step + " has the key " + strconv.Quote(k.Key) + ", whose later calls fail until its outcome is known",
+			return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "step " + r.Step + " has the key " + strconv.Quote(k.Key) + ", whose later calls fail until its outcome is known",
 				Hint: query.ResolveAdvice(id)}
 		}
 	}
 	if err := d.RequireUnpacked(r.Workspace, id.Run); err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	if run := d.Run(id.Run); run == nil || run.Workspace != r.Workspace || d.Step(id) == nil {
-		return core.Response{}, core.Refuse(core.CodeNotFound, "step %s does not exist in this workspace", r.Step)
+		return core.NoResponse{}, core.Refuse(core.CodeNotFound, "step %s does not exist in this workspace", r.Step)
 	}
 	if e := openConflict(&d.View, id); e != nil {
 		d.Put(e.WithFacts(func(f *state.Facts) { f.Dismissed = true }))
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	e := unknownAttempt(&d.View, d.Step(id), r.Workspace)
 	if e == nil || !d.Step(id).Once {
-		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "step " + r.Step + " has no unknown outcome", Hint: "'coflux failures' lists the steps that do. To dismiss a failed run, pass its ID"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "step " + r.Step + " has no unknown outcome", Hint: "'coflux failures' lists the steps that do. To dismiss a failed run, pass its ID"}
 	}
 	d.Put(e.WithFacts(func(f *state.Facts) { f.Dismissed = true }))
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

@@ -25,9 +25,9 @@ var (
 func makeNewCall(a *Attempt, r calls.SubmitStep, hints CallHints) Decision {
 	c := &Call{SubmitStep: &r, CallHints: hints}
 	if a.Call(c); c.Replay.OnlyRecorded {
-		return a.CallReply(c, core.Reply{Err: &core.Error{Code: calls.CodeNewCall}})
+		return a.CallReply(c, core.ReplyOf[calls.StepResponse]{Err: &core.Error{Code: calls.CodeNewCall}})
 	}
-	return a.CallReply(c, core.Reply{Response: core.Response{ExecutionID: "R1:9:1", New: true}})
+	return a.CallReply(c, core.ReplyOf[calls.StepResponse]{Response: calls.StepResponse{ExecutionID: "R1:9:1", New: true}})
 }
 
 func TestHolds(t *testing.T) {

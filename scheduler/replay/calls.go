@@ -35,7 +35,7 @@ type Call struct {
 	*calls.SubmitStep
 	CallHints
 	// Done is the driver's callback for the reply. This package never calls it.
-	Done func(core.Reply)
+	Done func(core.ReplyOf[calls.StepResponse])
 
 	renewed    string // a task with memo=False that has had a new result before it, or ""
 	undecided  bool   // it counts in Attempt.undecided
@@ -70,7 +70,7 @@ func (a *Attempt) send(d *Decision, c *Call) {
 
 // CallReply handles the leader's reply to a call. The function receives the reply unless the decision
 // has Held or Stop.
-func (a *Attempt) CallReply(c *Call, p core.Reply) (d Decision) {
+func (a *Attempt) CallReply(c *Call, p core.ReplyOf[calls.StepResponse]) (d Decision) {
 	if p.Err != nil && p.Err.Code == calls.CodeExtractedCall {
 		// The call stays in flight, so that no held call is released before the attempt has stopped.
 		return Decision{Stop: a.movedCall(c, p.Err.Details)}

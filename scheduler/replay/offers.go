@@ -38,7 +38,7 @@ type Offers struct {
 type page struct {
 	start       int // index in Offers.steps
 	requestedAt time.Duration
-	offers      map[query.MatchKey]*core.Offer
+	offers      map[query.MatchKey]*calls.Offer
 }
 
 // NewOffers returns the offers for an attempt of a step, or nil if its history is too short.
@@ -60,7 +60,7 @@ func NewOffers(step int, h *calls.History) *Offers {
 
 // Accept returns the offer for a call, or nil if the leader has to match the call. No later request of
 // the attempt may be sent until IsRecorded.
-func (o *Offers) Accept(r *calls.SubmitStep, now time.Duration) *core.Offer {
+func (o *Offers) Accept(r *calls.SubmitStep, now time.Duration) *calls.Offer {
 	if len(o.pages) == 0 {
 		return nil
 	}
@@ -137,7 +137,7 @@ func (o *Offers) covers(now time.Duration) bool {
 
 // Reply handles the reply to the latest Request. It returns false if accepted offers were not recorded.
 // The attempt must then end without another request.
-func (o *Offers) Reply(p core.Reply) bool {
+func (o *Offers) Reply(p core.ReplyOf[calls.CheckpointsResponse]) bool {
 	request := o.inflight
 	response := p.Response.Offers
 	o.inflight = nil
@@ -147,7 +147,7 @@ func (o *Offers) Reply(p core.Reply) bool {
 		return len(request.Accepted)+len(o.accepted) == 0
 	}
 	if len(request.Steps) > 0 {
-		offers := make(map[query.MatchKey]*core.Offer, len(response.List))
+		offers := make(map[query.MatchKey]*calls.Offer, len(response.List))
 		for i := range response.List {
 			offers[response.List[i].Key] = &response.List[i]
 		}

@@ -40,12 +40,12 @@ func (r *offeredReplay) sync(flush bool) {
 	r.requests++
 	r.offered += len(request.Steps)
 	r.recorded += len(request.Accepted)
-	response := &core.Offers{}
+	response := &calls.Offers{}
 	for _, step := range request.Steps {
 		key := calls.OfferKey(&state.Execution{Step: 1}, callOfStep(step))
-		response.List = append(response.List, core.Offer{Key: key})
+		response.List = append(response.List, calls.Offer{Key: key})
 	}
-	r.Reply(core.Reply{Response: core.Response{Offers: response}})
+	r.Reply(core.ReplyOf[calls.CheckpointsResponse]{Response: calls.CheckpointsResponse{Offers: response}})
 }
 
 // call reports whether the call of a step has had an offer.
@@ -98,7 +98,7 @@ func TestOffersFollowJumpsAndExpire(t *testing.T) {
 func TestOffersWithOlderLeader(t *testing.T) {
 	t.Parallel()
 	r := newOfferedReplay(100)
-	if r.Request(0, false) == nil || !r.Reply(core.Reply{}) {
+	if r.Request(0, false) == nil || !r.Reply(core.ReplyOf[calls.CheckpointsResponse]{}) {
 		t.Error("an attempt that has accepted nothing has to end")
 	}
 	if r.call(2) || r.Request(0, true) != nil {
@@ -106,7 +106,7 @@ func TestOffersWithOlderLeader(t *testing.T) {
 	}
 	r = newOfferedReplay(100)
 	r.Accept(callOfStep(2), 0)
-	if r.Request(0, true) == nil || r.Reply(core.Reply{}) {
+	if r.Request(0, true) == nil || r.Reply(core.ReplyOf[calls.CheckpointsResponse]{}) {
 		t.Error("the attempt continues, although its calls were not recorded")
 	}
 }

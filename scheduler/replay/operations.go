@@ -18,7 +18,7 @@ type OperationHints struct {
 type Operation struct {
 	Request core.Request
 	OperationHints
-	// Done is as in Call.
+	// Done is the driver's callback for the reply. This package never calls it.
 	Done func(core.Reply)
 	// Operation describes Request. Attempt.Operation sets it.
 	calls.Operation

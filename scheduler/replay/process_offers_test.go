@@ -28,7 +28,7 @@ func (p *process) acceptOffer(c *replay.Call) bool {
 	}
 	p.log("accepts the offer of " + offer.Execution)
 	p.attempt.Call(c)
-	reply := core.Reply{Response: core.Response{ExecutionID: offer.Execution}}
+	reply := core.ReplyOf[calls.StepResponse]{Response: calls.StepResponse{ExecutionID: offer.Execution}}
 	p.apply(p.attempt.CallReply(c, reply))
 	c.Done(reply)
 	return true
@@ -51,7 +51,7 @@ func (p *process) syncOffers() {
 	}
 	p.outbox = append(p.outbox, func() {
 		reply := p.w.commit(&calls.SaveCheckpoints{Session: session, Execution: p.id, Offers: r})[0]
-		if !p.offers.Reply(reply) {
+		if !p.offers.Reply(reply.As[calls.CheckpointsResponse]()) {
 			p.w.t.Fatalf("the offers that %s has accepted were refused: %v", p.id, reply.Err)
 		}
 		if p.offers.IsRecorded() {

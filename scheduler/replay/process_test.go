@@ -83,7 +83,7 @@ func newProcess(w *world, e *state.Execution) *process {
 func (p *process) claim(key string) {
 	p.ended, p.outbox = true, append(p.outbox, func() {
 		reply := p.w.commit(&once.ClaimOnce{Session: session, Execution: p.id, Key: key})[0]
-		if p.ended = reply.Response.Key == ""; reply.Err != nil {
+		if p.ended = reply.As[once.ClaimResponse]().Response.Key == ""; reply.Err != nil {
 			p.end(state.Result{Type: state.ResultError, Error: &state.Error{Type: "coflux._errors.EffectUnknown"}})
 		}
 	})
@@ -173,10 +173,10 @@ func (p *process) execute(t *thread) {
 
 // await blocks a thread, and returns the callback for the reply to its request. Once that has arrived,
 // resume is as in thread.waiting.
-func (p *process) await(t *thread, resume func(core.Response) func()) func(core.Reply) {
+func (p *process) await[R any](t *thread, resume func(R) func()) func(core.ReplyOf[R]) {
 	t.waiting = func() func() { return nil }
 	p.unanswered++
-	return func(reply core.Reply) {
+	return func(reply core.ReplyOf[R]) {
 		p.unanswered--
 		if reply.Err != nil {
 			p.w.t.Fatalf("%s received an error: %v", p.id, reply.Err)
@@ -241,7 +241,7 @@ func (p *process) submit(t *thread, s statement, mapID string, continuesMap bool
 			r.Replay.Execution = o.Key
 		}
 	}
-	done := p.await(t, func(response core.Response) func() {
+	done := p.await(t, func(response calls.StepResponse) func() {
 		id, _ := state.ParseExecutionID(response.ExecutionID)
 		switch result := query.Outcome(p.w.store.View(), id); {
 		case result == nil:
@@ -264,7 +264,7 @@ func (p *process) submit(t *thread, s statement, mapID string, continuesMap bool
 	}
 	hints := replay.CallHints{Keyed: strings.HasSuffix(s.name, "_key"), Ahead: p.ahead(), Sized: true, Map: mapID, ContinuesMap: continuesMap, Threaded: len(p.threads) > 1}
 	c := &replay.Call{SubmitStep: r, CallHints: hints}
-	c.Done = func(reply core.Reply) {
+	c.Done = func(reply core.ReplyOf[calls.StepResponse]) {
 		p.calls--
 		p.advanceOffers(reply.Response.ExecutionID)
 		done(reply)
@@ -277,8 +277,10 @@ func (p *process) submit(t *thread, s statement, mapID string, continuesMap bool
 
 // runInline returns a callback that runs the attempts of a call which the leader leaves to this process. An
 // attempt may commit its start first.
-func (p *process) runInline(r *calls.SubmitStep, done func(core.Reply)) func(core.Reply) {
-	return func(reply core.Reply) {
+func (p *process) runInline(
+	r *calls.SubmitStep, done func(core.ReplyOf[calls.StepResponse]),
+) func(core.ReplyOf[calls.StepResponse]) {
+	return func(reply core.ReplyOf[calls.StepResponse]) {
 		next := reply.Response.Inline
 		if next == nil || !next.Run {
 			done(reply)
@@ -297,7 +299,7 @@ func (p *process) runInline(r *calls.SubmitStep, done func(core.Reply)) func(cor
 			if p.w.random.IntN(2) == 0 {
 				response = p.w.ok(&record) // its reply was lost
 			}
-			p.inbox = append(p.inbox, func() { done(core.Reply{Response: response}) })
+			p.inbox = append(p.inbox, func() { done(core.ReplyOf[calls.StepResponse]{Response: response}) })
 		})
 	}
 }
@@ -307,7 +309,7 @@ func (p *process) ahead() []string { return slices.Compact(slices.Sorted(slices.
 // awaitInput asks a question or waits for an event. The outside world responds at a later step.
 func (p *process) awaitInput(t *thread, s statement, r core.Request) {
 	w := p.w
-	done := p.await(t, func(response core.Response) func() {
+	resume := p.await(t, func(response calls.InputResponse) func() {
 		return func() {
 			switch id, _ := state.ParseInputID(response.InputID); {
 			case w.store.View().Input(id).Response != nil:
@@ -326,6 +328,13 @@ func (p *process) awaitInput(t *thread, s statement, r core.Request) {
 			p.noteEffect(s.name + "(" + s.argument + ")")
 		}
 	})
+	done := func(reply core.Reply) {
+		if wait, ok := r.(*calls.AwaitEvent); ok {
+			input := calls.InputResponse{InputID: reply.To(wait).Response.InputID}
+			reply.Response = core.NewResponse(input)
+		}
+		resume(reply.As[calls.InputResponse]())
+	}
 	hints := replay.OperationHints{Ahead: p.ahead(), Sized: true, Blocks: len(p.threads) == 1}
 	p.apply(p.attempt.Operation(&replay.Operation{Request: r, OperationHints: hints, Done: done}))
 }
@@ -340,7 +349,10 @@ func (p *process) apply(d replay.Decision) {
 	for _, r := range d.Send {
 		switch r := r.(type) {
 		case *replay.Call:
-			p.send(r.SubmitStep, r.Done, func(reply core.Reply) replay.Decision { return p.attempt.CallReply(r, reply) })
+			done := func(reply core.Reply) { r.Done(reply.To(r.SubmitStep)) }
+			p.send(r.SubmitStep, done, func(reply core.Reply) replay.Decision {
+				return p.attempt.CallReply(r, reply.To(r.SubmitStep))
+			})
 		case *replay.Operation:
 			p.send(r.Request, r.Done, func(reply core.Reply) replay.Decision {
 				return replay.Decision{Stop: replay.OperationReply(reply)}

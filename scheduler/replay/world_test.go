@@ -83,13 +83,13 @@ func (w *world) commit(requests ...core.Request) []core.Reply {
 	return out.Replies
 }
 
-func (w *world) ok(r core.Request) core.Response {
+func (w *world) ok[R any](r core.RequestFor[R]) R {
 	w.t.Helper()
 	reply := w.commit(r)[0]
 	if reply.Err != nil {
 		w.t.Fatalf("%T was refused: %v", r, reply.Err)
 	}
-	return reply.Response
+	return reply.To(r).Response
 }
 
 func (w *world) requestID() string { return ulid.MustNew(uint64(w.now), nil).String() }

@@ -15,27 +15,32 @@ type Cancel struct {
 	OnlyQueued bool `codec:",omitempty"`
 }
 
-func (r *Cancel) Decide(d *core.Decision) (core.Response, error) {
+// CancelResponse identifies the execution that was cancelled.
+type CancelResponse struct {
+	ExecutionID string `codec:"e,omitempty"`
+}
+
+func (r *Cancel) Decide(d *core.Decision) (CancelResponse, error) {
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-		return core.Response{}, err
+		return CancelResponse{}, err
 	}
 	id, ok := state.ParseExecutionID(r.Execution)
 	if err := d.RequireUnpacked(r.Workspace, id.Run); err != nil {
-		return core.Response{}, err
+		return CancelResponse{}, err
 	}
 	e := d.Execution(id)
 	if !ok || e == nil || e.Workspace != r.Workspace {
-		return core.Response{}, core.Refuse(core.CodeNotFound, "execution %s does not exist in this workspace", r.Execution)
+		return CancelResponse{}, core.Refuse(core.CodeNotFound, "execution %s does not exist in this workspace", r.Execution)
 	}
 	if r.OnlyQueued && query.LastAttempt(&d.View, e).Session != "" {
-		return core.Response{}, core.Refuse(core.CodeNotQueued, "the run is no longer queued")
+		return CancelResponse{}, core.Refuse(core.CodeNotQueued, "the run is no longer queued")
 	}
 	if err := checkNotJoined(d, e); err != nil {
-		return core.Response{}, err
+		return CancelResponse{}, err
 	}
 	d.CancelCall(e, d.CancelReason(), r.Force)
 	d.CancelContinuation(e, d.CancelReason(), r.Force)
-	return core.Response{ExecutionID: r.Execution}, nil
+	return CancelResponse{ExecutionID: r.Execution}, nil
 }
 
 // CancelHandles is a running execution's request to cancel executions, with their descendants, and
@@ -47,10 +52,10 @@ type CancelHandles struct {
 
 func (r *CancelHandles) SessionField() *string { return &r.Session }
 
-func (r *CancelHandles) Decide(d *core.Decision) (core.Response, error) {
+func (r *CancelHandles) Decide(d *core.Decision) (core.NoResponse, error) {
 	caller, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	for _, h := range r.Handles {
 		d.MarkRequested(caller.Workspace, h) // it may have failed already
@@ -58,7 +63,7 @@ func (r *CancelHandles) Decide(d *core.Decision) (core.Response, error) {
 			d.Waive(caller.Workspace, h)
 		}
 		if err := d.RequireUnpacked(caller.Workspace, state.ExtractRunID(h)); err != nil {
-			return core.Response{}, err
+			return core.NoResponse{}, err
 		}
 		if cancelInput(d, caller, h) {
 			continue
@@ -71,7 +76,7 @@ func (r *CancelHandles) Decide(d *core.Decision) (core.Response, error) {
 			}
 		}
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // cancelInput cancels an input. It returns false if handle is not an input ID.

@@ -16,18 +16,18 @@ type LabelRun struct {
 
 func (r *LabelRun) SessionField() *string { return &r.Session }
 
-func (r *LabelRun) Decide(d *core.Decision) (core.Response, error) {
+func (r *LabelRun) Decide(d *core.Decision) (core.NoResponse, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	run := *d.Run(e.Run)
 	run.Labels = run.Labels.With(r.Labels)
 	if err := core.CheckLabels(run.Labels); err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	if !maps.Equal(run.Labels, d.Run(e.Run).Labels) {
 		d.Put(&run)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

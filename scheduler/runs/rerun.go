@@ -39,23 +39,23 @@ type RerunStep struct {
 	Moved []string `codec:",omitempty"`
 }
 
-func (r *RerunStep) Decide(d *core.Decision) (core.Response, error) {
+func (r *RerunStep) Decide(d *core.Decision) (core.ExecutionResponse, error) {
 	id, ok := state.ParseStepID(r.Step)
 	if !ok {
-		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: strconv.Quote(r.Step) + " is not a valid step ID", Details: map[string]string{"stepId": "invalid"}}
+		return core.ExecutionResponse{}, &core.Error{Code: core.CodeBadRequest, Message: strconv.Quote(r.Step) + " is not a valid step ID", Details: map[string]string{"stepId": "invalid"}}
 	}
 	if recorded, err := d.RecordedResponse(r.RequestID); recorded != "" || err != nil {
-		return core.Response{RunID: id.Run, StepID: r.Step, ExecutionID: recorded}, err
+		return core.ExecutionResponse{RunID: id.Run, StepID: r.Step, ExecutionID: recorded}, err
 	}
 	if err := r.Check(d, id); err != nil {
-		return core.Response{}, err
+		return core.ExecutionResponse{}, err
 	}
 	e, err := r.Start(d, id)
 	if err != nil {
-		return core.Response{}, err
+		return core.ExecutionResponse{}, err
 	}
 	d.RecordResponse(r.RequestID, e.ID().String())
-	return core.Response{RunID: id.Run, StepID: r.Step, ExecutionID: e.ID().String(), Module: e.Module, Target: e.Target}, nil
+	return core.ExecutionResponse{RunID: id.Run, StepID: r.Step, ExecutionID: e.ID().String(), Module: e.Module, Target: e.Target}, nil
 }
 
 func (r *RerunStep) forgetsFailures() bool { return r.KeepFailures != nil && !*r.KeepFailures }

@@ -48,24 +48,24 @@ type SetCalendar struct {
 	Import *state.CalendarImport
 }
 
-func (r *SetCalendar) Decide(d *core.Decision) (core.Response, error) {
+func (r *SetCalendar) Decide(d *core.Decision) (core.NoResponse, error) {
 	if previous, err := d.PreviousResponse(r.RequestID); previous != "" || err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	old, c := d.Calendar(r.Name), &state.Calendar{Name: r.Name}
 	switch {
 	case old != nil:
 		*c = *old
 	case !scheduleNamePattern.MatchString(r.Name):
-		return core.Response{}, core.Refuse(core.CodeBadRequest, invalidCalendarName)
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, invalidCalendarName)
 	case len(slices.Collect(d.Calendars())) >= MaxCalendars:
-		return core.Response{}, core.Refuse(core.CodeTooLarge, "a mesh can have at most %d calendars: delete one first", MaxCalendars)
+		return core.NoResponse{}, core.Refuse(core.CodeTooLarge, "a mesh can have at most %d calendars: delete one first", MaxCalendars)
 	}
 	if err := r.setWeek(c); err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	if err := r.setDays(c); err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	c.At, c.By = d.Now, d.Author()
 	d.Put(c)
@@ -73,7 +73,7 @@ func (r *SetCalendar) Decide(d *core.Decision) (core.Response, error) {
 		reschedule(d, s, old, c)
 	}
 	d.StoreResponse(r.RequestID, noRun)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 func (r *SetCalendar) TooLarge(sizes string) *core.Error {
@@ -213,27 +213,27 @@ type DeleteCalendar struct {
 	RequestID, Name string // RequestID as in PutSchedule
 }
 
-func (r *DeleteCalendar) Decide(d *core.Decision) (core.Response, error) {
+func (r *DeleteCalendar) Decide(d *core.Decision) (core.NoResponse, error) {
 	if previous, err := d.PreviousResponse(r.RequestID); previous != "" || err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	c := d.Calendar(r.Name)
 	if c == nil {
-		return core.Response{}, &core.Error{Code: core.CodeNotFound, Message: "calendar " + r.Name + " does not exist", Hint: "'coflux calendars' lists the existing calendars"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeNotFound, Message: "calendar " + r.Name + " does not exist", Hint: "'coflux calendars' lists the existing calendars"}
 	}
 	if schedules := schedulesUsingCalendar(&d.View, r.Name); len(schedules) > 0 {
 		err := core.Refuse(core.CodeBadRequest, "calendar %s is in use: schedule %s in workspace %s uses it", r.Name, schedules[0].Name, d.Workspace(schedules[0].Workspace).Name)
 		err.Hint = "first change or delete the schedules that use it"
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	for t := range d.AllTriggers() {
 		if t.Source.Calendar == r.Name && !t.Removed && !d.Archived(t.Workspace) {
-			return core.Response{}, core.Refuse(core.CodeBadRequest, "calendar %s is in use: trigger %s in workspace %s uses it in its expect= option", r.Name, t.Name(), d.Workspace(t.Workspace).Name)
+			return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "calendar %s is in use: trigger %s in workspace %s uses it in its expect= option", r.Name, t.Name(), d.Workspace(t.Workspace).Name)
 		}
 	}
 	d.Delete(c)
 	d.StoreResponse(r.RequestID, noRun)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 func CalendarNotFound(name string) *core.Error {

@@ -208,10 +208,10 @@ type DismissMissing struct {
 	From, To int64
 }
 
-func (r *DismissMissing) Decide(d *core.Decision) (core.Response, error) {
+func (r *DismissMissing) Decide(d *core.Decision) (core.NoResponse, error) {
 	s := d.Schedule(r.Workspace, r.Name)
 	if s == nil || s.Removed {
-		return core.Response{}, scheduleNotFound(r.Name)
+		return core.NoResponse{}, scheduleNotFound(r.Name)
 	}
 	f := newFiring(d, s)
 	f.changeGaps(r.From, cmp.Or(r.To, math.MaxInt64), func(g state.Gap) []state.Gap {
@@ -221,5 +221,5 @@ func (r *DismissMissing) Decide(d *core.Decision) (core.Response, error) {
 	if f.changed {
 		d.Put(&f.Schedule)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

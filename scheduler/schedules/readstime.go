@@ -58,18 +58,18 @@ type ReadTime struct {
 
 func (r *ReadTime) SessionField() *string { return &r.Session }
 
-func (r *ReadTime) Decide(d *core.Decision) (core.Response, error) {
+func (r *ReadTime) Decide(d *core.Decision) (core.NoResponse, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	run := d.Run(e.Run)
 	if run == nil || e.Workspace != run.Workspace || !AwaitsTimeRead(&d.View, run) {
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	f := newFiring(d, ScheduleOf(&d.View, run))
 	f.ReadsTime = true
 	f.addEarlierGaps(run)
 	d.Put(&f.Schedule)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

@@ -30,6 +30,12 @@ type PutSchedule struct {
 	FailedRuns []string `codec:",omitempty"`
 }
 
+// Response names the run that a request has started for a schedule, or else its workspace.
+type Response struct {
+	WorkspaceID string `codec:"w,omitempty"`
+	core.ExecutionResponse
+}
+
 // scheduleNamePattern matches the names that users may give a schedule. Names of schedules declared
 // in code contain a slash.
 var scheduleNamePattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}$`)
@@ -42,7 +48,7 @@ func CheckScheduleName(name string) *core.Error {
 	return &core.Error{Code: core.CodeBadRequest, Message: "a schedule's name must consist of at most 100 letters, digits, _, - and dots", Details: map[string]string{"name": "invalid"}}
 }
 
-func (r *PutSchedule) Decide(d *core.Decision) (core.Response, error) {
+func (r *PutSchedule) Decide(d *core.Decision) (Response, error) {
 	return withSchedule(d, r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		s := &state.Schedule{Workspace: r.Workspace, Name: r.Name, Plan: r.Plan, Paused: r.Paused, CreatedAt: d.Now}
 		if r.Paused {
@@ -159,21 +165,21 @@ func planTimes(d *core.Decision, s, old *state.Schedule) error {
 
 // withSchedule makes a decision about a schedule once per request ID. apply may return the run that
 // it started.
-func withSchedule(d *core.Decision, requestID, workspace, name string, apply func(*state.Schedule) (run string, err error)) (core.Response, error) {
+func withSchedule(d *core.Decision, requestID, workspace, name string, apply func(*state.Schedule) (run string, err error)) (Response, error) {
 	result, err := d.PreviousResponse(requestID)
 	if err != nil {
-		return core.Response{}, err
+		return Response{}, err
 	}
 	if result == "" {
 		if _, err := d.RequireWorkspace(workspace); err != nil {
-			return core.Response{}, err
+			return Response{}, err
 		}
 		s := d.Schedule(workspace, name)
 		if s != nil && s.Removed {
 			s = nil
 		}
 		if result, err = apply(s); err != nil {
-			return core.Response{}, err
+			return Response{}, err
 		}
 		if result == "" {
 			result = noRun
@@ -181,9 +187,10 @@ func withSchedule(d *core.Decision, requestID, workspace, name string, apply fun
 		d.StoreResponse(requestID, result)
 	}
 	if result == noRun {
-		return core.Response{WorkspaceID: workspace}, nil
+		return Response{WorkspaceID: workspace}, nil
 	}
-	return d.ExistingRunResponse(workspace, result, nil)
+	run, err := d.ExistingRunResponse(workspace, result, nil)
+	return Response{ExecutionResponse: run}, err
 }
 
 // noRun is the stored response to a schedule request that started no run.
@@ -203,7 +210,7 @@ type PauseSchedule struct {
 	Resume                     bool
 }
 
-func (r *PauseSchedule) Decide(d *core.Decision) (core.Response, error) {
+func (r *PauseSchedule) Decide(d *core.Decision) (Response, error) {
 	return withSchedule(d, r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		if old == nil {
 			return "", scheduleNotFound(r.Name)
@@ -237,7 +244,7 @@ type DeleteSchedule struct {
 	RequestID, Workspace, Name string // as in PutSchedule
 }
 
-func (r *DeleteSchedule) Decide(d *core.Decision) (core.Response, error) {
+func (r *DeleteSchedule) Decide(d *core.Decision) (Response, error) {
 	return withSchedule(d, r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		switch {
 		case old == nil:
@@ -256,7 +263,7 @@ type RunSchedule struct {
 	RequestID, Workspace, Name string // as in PutSchedule
 }
 
-func (r *RunSchedule) Decide(d *core.Decision) (core.Response, error) {
+func (r *RunSchedule) Decide(d *core.Decision) (Response, error) {
 	return withSchedule(d, r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		if old == nil {
 			return "", scheduleNotFound(r.Name)

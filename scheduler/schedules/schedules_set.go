@@ -20,7 +20,14 @@ type SetSchedule struct {
 	Paused                     bool // a new schedule starts out paused
 }
 
-func (r *SetSchedule) Decide(d *core.Decision) (core.Response, error) {
+// SetResponse is the response to SetSchedule.
+type SetResponse struct {
+	WorkspaceID string `codec:"w,omitempty"`
+	// ScheduleChange is created, updated or unchanged.
+	ScheduleChange string `codec:"sch,omitempty"`
+}
+
+func (r *SetSchedule) Decide(d *core.Decision) (SetResponse, error) {
 	change, err := d.PreviousResponse(r.RequestID)
 	if change == "" && err == nil {
 		if change, err = r.apply(d); err == nil {
@@ -28,9 +35,9 @@ func (r *SetSchedule) Decide(d *core.Decision) (core.Response, error) {
 		}
 	}
 	if err != nil {
-		return core.Response{}, err
+		return SetResponse{}, err
 	}
-	return core.Response{WorkspaceID: r.Workspace, ScheduleChange: change}, nil
+	return SetResponse{WorkspaceID: r.Workspace, ScheduleChange: change}, nil
 }
 
 func (r *SetSchedule) apply(d *core.Decision) (change string, err error) {

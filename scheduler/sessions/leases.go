@@ -17,12 +17,18 @@ type ExtendLease struct {
 	AtLeast int64 `codec:",omitempty"`
 }
 
+// LeaseResponse is the response to ExtendLease.
+type LeaseResponse struct {
+	// Lease is the lease of the execution, in milliseconds.
+	Lease int64 `codec:"l,omitempty"`
+}
+
 func (r *ExtendLease) SessionField() *string { return &r.Session }
 
-func (r *ExtendLease) Decide(d *core.Decision) (core.Response, error) {
+func (r *ExtendLease) Decide(d *core.Decision) (LeaseResponse, error) {
 	old, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return LeaseResponse{}, err
 	}
 	e := *old
 	s := d.Session(r.Session)
@@ -34,9 +40,9 @@ func (r *ExtendLease) Decide(d *core.Decision) (core.Response, error) {
 	}
 	if e.Lease > max(old.Lease, s.Lease) {
 		d.Put(&e)
-		return core.Response{Lease: e.Lease}, nil
+		return LeaseResponse{Lease: e.Lease}, nil
 	}
-	return core.Response{Lease: old.Lease}, nil
+	return LeaseResponse{Lease: old.Lease}, nil
 }
 
 // entitledLease returns the lease that an execution should have: the lease that its task requests,
@@ -63,11 +69,11 @@ type EndLease struct {
 
 func (r *EndLease) SessionField() *string { return &r.Session }
 
-func (r *EndLease) Decide(d *core.Decision) (core.Response, error) {
+func (r *EndLease) Decide(d *core.Decision) (core.NoResponse, error) {
 	id, _ := state.ParseExecutionID(r.Execution)
 	old := d.Execution(id)
 	if old == nil || old.Session != r.Session {
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	switch e := d.WithUsage(old, r.Used); {
 	case e.Lease != state.LeaseEnded && (e.Result == nil || e.Lease != 0):
@@ -75,7 +81,7 @@ func (r *EndLease) Decide(d *core.Decision) (core.Response, error) {
 	case e != old:
 		d.Put(e)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // RecordContact records when a session went out of contact, or that it is back in contact.
@@ -88,10 +94,10 @@ type RecordContact struct {
 
 func (r *RecordContact) SessionField() *string { return &r.Session }
 
-func (r *RecordContact) Decide(d *core.Decision) (core.Response, error) {
+func (r *RecordContact) Decide(d *core.Decision) (core.NoResponse, error) {
 	old := d.Session(r.Session)
 	if old == nil || old.State == state.SessionLost || (old.UnresponsiveSince != 0) == (r.Silent > 0) {
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	s := *old
 	s.UnresponsiveSince = 0
@@ -99,7 +105,7 @@ func (r *RecordContact) Decide(d *core.Decision) (core.Response, error) {
 		s.UnresponsiveSince = d.Now - r.Silent
 	}
 	d.Put(&s)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // LoseNode is an operator's declaration that a machine is down. The leases of all its executions
@@ -109,7 +115,7 @@ type LoseNode struct {
 	Node string
 }
 
-func (r *LoseNode) Decide(d *core.Decision) (core.Response, error) {
+func (r *LoseNode) Decide(d *core.Decision) (core.NoResponse, error) {
 	var unreachable []*state.Session
 	inContact := map[string]bool{} // by ID, because a restarted worker has a new one, but the same name
 	for s := range d.Sessions() {
@@ -125,13 +131,13 @@ func (r *LoseNode) Decide(d *core.Decision) (core.Response, error) {
 	if len(unreachable) == 0 && len(inContact) > 0 {
 		e := core.Refuse(core.CodeInContact, "node %s is in contact, or was a moment ago, so its executions may still be running", r.Node)
 		e.Hint = "stop it, or try again after ten seconds without contact"
-		return core.Response{}, e
+		return core.NoResponse{}, e
 	}
 	if len(unreachable) == 0 {
-		return core.Response{}, core.Refuse(core.CodeNotFound, "no work is waiting for a node or worker named %s", r.Node)
+		return core.NoResponse{}, core.Refuse(core.CodeNotFound, "no work is waiting for a node or worker named %s", r.Node)
 	}
 	for _, s := range unreachable {
 		d.LoseSession(s, "node "+s.NodeName+" was declared lost")
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

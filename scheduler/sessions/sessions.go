@@ -46,25 +46,25 @@ type OpenSession struct {
 	NodeSlots int `codec:",omitempty"`
 }
 
-func (r *OpenSession) Decide(d *core.Decision) (core.Response, error) {
+func (r *OpenSession) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	if r.Session == "" || r.Node == "" {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "a session requires an ID and a node")
+		return core.WorkspaceResponse{}, core.Refuse(core.CodeBadRequest, "a session requires an ID and a node")
 	}
 	if r.Session == state.ClientSession {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "the session ID %q is reserved", r.Session)
+		return core.WorkspaceResponse{}, core.Refuse(core.CodeBadRequest, "the session ID %q is reserved", r.Session)
 	}
 	if err := errors.Join(query.CheckTags(r.Provides), query.CheckTags(r.Accepts)); err != nil {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "invalid session tags: %s", err)
+		return core.WorkspaceResponse{}, core.Refuse(core.CodeBadRequest, "invalid session tags: %s", err)
 	}
 	if s := d.Session(r.Session); s != nil {
 		if s.State == state.SessionLost || d.Archived(s.Workspace) {
-			return core.Response{}, core.Refuse(core.CodeFenced, "session %s was lost: %s", s.ID, s.Reason)
+			return core.WorkspaceResponse{}, core.Refuse(core.CodeFenced, "session %s was lost: %s", s.ID, s.Reason)
 		}
-		return core.Response{WorkspaceID: s.Workspace}, nil
+		return core.WorkspaceResponse{WorkspaceID: s.Workspace}, nil
 	}
 	for s := range d.SessionsByNode(r.Node) {
 		if s.Boot > r.Boot {
-			return core.Response{}, core.Refuse(core.CodeFenced, "a newer instance of node %s already has a session", r.NodeName)
+			return core.WorkspaceResponse{}, core.Refuse(core.CodeFenced, "a newer instance of node %s already has a session", r.NodeName)
 		}
 	}
 	for s := range d.SessionsByNode(r.Node) {
@@ -74,14 +74,14 @@ func (r *OpenSession) Decide(d *core.Decision) (core.Response, error) {
 		}
 	}
 	if err := r.CheckVersion(&d.View); err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	w, err := r.resolveWorkspace(d)
 	if err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	if err := d.Hooks.AdmitWorker(d, r.Node, w.ID); err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	resetEstimatesForFiles(d, w.ID, r.Targets)
 	d.PutOpen(state.Session{
@@ -89,7 +89,7 @@ func (r *OpenSession) Decide(d *core.Decision) (core.Response, error) {
 		Targets: r.Targets, OpenedAt: d.Now, Provides: withNodeTag(r.Provides, r.NodeName), Accepts: r.Accepts, Schema: r.Schema, Resources: r.Resources,
 		Lease: d.Setting(state.SettingShortLease, query.ShortLease), NodeSlots: r.NodeSlots,
 	})
-	return core.Response{WorkspaceID: w.ID}, nil
+	return core.WorkspaceResponse{WorkspaceID: w.ID}, nil
 }
 
 // replaces reports whether the new session ends an earlier one of its node. A secondary session leaves
@@ -136,10 +136,10 @@ type UpdateSession struct {
 
 func (r *UpdateSession) SessionField() *string { return &r.Session }
 
-func (r *UpdateSession) Decide(d *core.Decision) (core.Response, error) {
+func (r *UpdateSession) Decide(d *core.Decision) (core.NoResponse, error) {
 	old := d.Session(r.Session)
 	if old == nil || old.State == state.SessionLost || d.Archived(old.Workspace) {
-		return core.Response{}, core.Refuse(core.CodeFenced, "session %s was lost", r.Session)
+		return core.NoResponse{}, core.Refuse(core.CodeFenced, "session %s was lost", r.Session)
 	}
 	s := *old
 	resetEstimatesForFiles(d, s.Workspace, r.Targets)
@@ -153,7 +153,7 @@ func (r *UpdateSession) Decide(d *core.Decision) (core.Response, error) {
 	} else {
 		d.PutOpen(s)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // LoseSession marks a session as lost, because its lease has expired at the leader or an operator
@@ -165,11 +165,11 @@ type LoseSession struct {
 
 func (r *LoseSession) SessionField() *string { return &r.Session }
 
-func (r *LoseSession) Decide(d *core.Decision) (core.Response, error) {
+func (r *LoseSession) Decide(d *core.Decision) (core.NoResponse, error) {
 	if s := d.Session(r.Session); s != nil {
 		d.LoseSession(s, r.Reason)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // resetEstimatesForFiles discards the estimates of the targets for which a session is about to

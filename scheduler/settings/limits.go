@@ -22,15 +22,15 @@ type SetLimit struct {
 	By    string // the caller's name, "" if it has none
 }
 
-func (r *SetLimit) Decide(d *core.Decision) (core.Response, error) {
+func (r *SetLimit) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	if previous, err := d.PreviousResponse(r.RequestID); previous != "" || err != nil {
-		return core.Response{WorkspaceID: previous}, err
+		return core.WorkspaceResponse{WorkspaceID: previous}, err
 	}
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	if err := core.CheckLimit(r.Name, r.Most, r.Rate); err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	old := d.Limit(r.Workspace, r.Name)
 	switch wasPaused := endPause(d, r.Workspace, r.Name); {
@@ -41,13 +41,13 @@ func (r *SetLimit) Decide(d *core.Decision) (core.Response, error) {
 	case !wasPaused:
 		for limit, deployment := range d.ProjectLimits(r.Workspace) {
 			if limit.Name == r.Name {
-				return core.Response{}, DeclaredSetting("limit", r.Name, deployment)
+				return core.WorkspaceResponse{}, DeclaredSetting("limit", r.Name, deployment)
 			}
 		}
-		return core.Response{}, core.Refuse(core.CodeNotFound, "no limit was set for %s in this workspace, so there is nothing to clear", r.Name)
+		return core.WorkspaceResponse{}, core.Refuse(core.CodeNotFound, "no limit was set for %s in this workspace, so there is nothing to clear", r.Name)
 	}
 	d.StoreResponse(r.RequestID, r.Workspace)
-	return core.Response{WorkspaceID: r.Workspace}, nil
+	return core.WorkspaceResponse{WorkspaceID: r.Workspace}, nil
 }
 
 // applyTo returns the limit with either its concurrency or its rate updated.

@@ -70,24 +70,24 @@ func (r *PutSetting) Check() error {
 	return nil
 }
 
-func (r *PutSetting) Decide(d *core.Decision) (core.Response, error) {
+func (r *PutSetting) Decide(d *core.Decision) (core.NoResponse, error) {
 	if err := r.Check(); err != nil {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	_, scope, scoped := strings.Cut(r.Name, " ")
 	workspace, _, _ := strings.Cut(scope, " ")
 	if scoped && d.Workspace(workspace) == nil {
-		return core.Response{}, core.Refuse(core.CodeNotFound, "workspace %s does not exist", workspace)
+		return core.NoResponse{}, core.Refuse(core.CodeNotFound, "workspace %s does not exist", workspace)
 	}
 	if r.Seed && d.Setting(r.Name, -1) >= 0 {
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	if r.Remove {
 		if d.Setting(r.Name, -1) >= 0 {
 			d.Delete(&state.Setting{Name: r.Name})
 		}
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	d.Put(&state.Setting{Name: r.Name, Value: r.Value})
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

@@ -278,7 +278,7 @@ func (a *simAgent) open() {
 			a.resetSession()
 			return
 		}
-		a.workspaceID = r.Response.WorkspaceID
+		a.workspaceID = r.Response.IDs().WorkspaceID
 		a.reconcile()
 		a.register()
 	})

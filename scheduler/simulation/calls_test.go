@@ -23,7 +23,7 @@ func (o *oracle) submitRun(r *core.SubmitRun, reply core.Reply, now int64) error
 		}
 		return errors.New("a valid submission was refused")
 	}
-	run, key := reply.Response.RunID, r.Workspace+" "+r.IdempotencyKey
+	run, key := reply.Response.IDs().RunID, r.Workspace+" "+r.IdempotencyKey
 	if k := o.byKey[key]; existingRun == "" && r.IdempotencyKey != "" && k.expires > now {
 		existingRun = k.run
 	}
@@ -47,7 +47,7 @@ func (o *oracle) submitRun(r *core.SubmitRun, reply core.Reply, now int64) error
 	if r.IdempotencyKey != "" {
 		o.byKey[key] = oracleKey{run, now + core.IdempotencyWindow}
 	}
-	root := &oracleExec{id: reply.Response.ExecutionID, workspace: r.Workspace, due: now + r.Delay, retries: r.Retries, notBefore: earliestStart(now, r.Delay),
+	root := &oracleExec{id: reply.Response.IDs().ExecutionID, workspace: r.Workspace, due: now + r.Delay, retries: r.Retries, notBefore: earliestStart(now, r.Delay),
 		deferKey: computeDeferKey(r.Module, r.Target, r.Defer, r.Arguments), recurrent: r.Recurrent, delay: r.Delay, durable: r.Durable}
 	root.withCacheKey(r.Module, r.Target, r.Cache, r.Arguments).setNeeds(r.Requires, nil)
 	o.runTags[run], o.runMemo[run], o.runDurable[run] = r.Requires, r.Memo, r.Durable
@@ -60,7 +60,7 @@ func (o *oracle) rerun(r *runs.RerunStep, reply core.Reply, now int64) error {
 		return nil
 	}
 	if existingID := o.byULID[r.RequestID]; existingID != "" {
-		if reply.Err != nil || reply.Response.ExecutionID != existingID {
+		if reply.Err != nil || reply.Response.IDs().ExecutionID != existingID {
 			return fmt.Errorf("the same request already created %s", existingID)
 		}
 		return nil
@@ -96,10 +96,10 @@ func (o *oracle) rerun(r *runs.RerunStep, reply core.Reply, now int64) error {
 			}
 		}
 	}
-	if want := fmt.Sprintf("%s:%d", r.Step, attempts+1); reply.Response.ExecutionID != want {
-		return fmt.Errorf("the new attempt is %s, want %s", reply.Response.ExecutionID, want)
+	if want := fmt.Sprintf("%s:%d", r.Step, attempts+1); reply.Response.IDs().ExecutionID != want {
+		return fmt.Errorf("the new attempt is %s, want %s", reply.Response.IDs().ExecutionID, want)
 	}
-	o.byULID[r.RequestID] = reply.Response.ExecutionID
+	o.byULID[r.RequestID] = reply.Response.IDs().ExecutionID
 	e := o.addAttempt(first, r.Workspace, now, now)
 	e.recurrenceStart = o.execs[fmt.Sprintf("%s:%d", r.Step, attempts)].recurrenceStart
 	o.collapse(e)
@@ -146,7 +146,7 @@ func (o *oracle) submitStep(r *calls.SubmitStep, reply core.Reply, now int64) er
 	if err := o.recordCall(parent, code, r, reply, now); err != nil || code != "" {
 		return err
 	}
-	return o.checkInlineCall(parent, r, reply.Response, now)
+	return o.checkInlineCall(parent, r, reply.To(r).Response, now)
 }
 
 // recordCall records a call. code is the refusal that is expected unless the call is a duplicate.
@@ -164,7 +164,7 @@ func (o *oracle) recordCall(parent *oracleExec, code string, r *calls.SubmitStep
 	if parent != nil {
 		for _, c := range parent.children {
 			if c.number == r.Number {
-				if reply.Err != nil || reply.Response.ExecutionID != c.id {
+				if reply.Err != nil || reply.Response.IDs().ExecutionID != c.id {
 					return fmt.Errorf("the same request already created %s", c.id)
 				}
 				return nil
@@ -172,7 +172,7 @@ func (o *oracle) recordCall(parent *oracleExec, code string, r *calls.SubmitStep
 		}
 	}
 	if parent != nil && parent.hits[r.Number] != "" {
-		if reply.Err != nil || reply.Response.ExecutionID != parent.hits[r.Number] {
+		if reply.Err != nil || reply.Response.IDs().ExecutionID != parent.hits[r.Number] {
 			return fmt.Errorf("the same request already resolved to %s", parent.hits[r.Number])
 		}
 		return nil
@@ -181,13 +181,13 @@ func (o *oracle) recordCall(parent *oracleExec, code string, r *calls.SubmitStep
 		return err
 	}
 	memo := o.memoKey(parent, r)
-	if created, err := o.checkMemoHit(parent, r, memo, reply.Response.ExecutionID); !created {
+	if created, err := o.checkMemoHit(parent, r, memo, reply.Response.IDs().ExecutionID); !created {
 		return err
 	}
-	if r.Inline && reply.Response.ExecutionID == "" { // it gets its step later
+	if r.Inline && reply.Response.IDs().ExecutionID == "" { // it gets its step later
 		return nil
 	}
-	return o.addCall(parent, r, reply.Response.ExecutionID, now)
+	return o.addCall(parent, r, reply.Response.IDs().ExecutionID, now)
 }
 
 // addCall records the step of a call.

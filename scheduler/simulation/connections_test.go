@@ -65,7 +65,7 @@ func (c *simClient) act() {
 	c.send(request, func(reply core.Reply) {
 		_, closed := request.(*connections.CloseConnection)
 		if c.request, c.disconnected = nil, closed || reply.Err != nil; c.run == "" {
-			c.run = reply.Response.RunID
+			c.run = reply.Response.IDs().RunID
 		}
 	})
 }
@@ -112,7 +112,7 @@ func (c *simClient) nextCall() calls.SubmitStep {
 }
 
 func (o *oracle) openConnection(r *connections.OpenConnection, reply core.Reply, now int64) error {
-	run, existing := reply.Response.RunID, o.byULID[r.RequestID]
+	run, existing := reply.Response.IDs().RunID, o.byULID[r.RequestID]
 	switch {
 	case reply.Err != nil && (expired(r.RequestID, now) || existing == "" && !o.live(r.Workspace)):
 		return nil
@@ -125,7 +125,7 @@ func (o *oracle) openConnection(r *connections.OpenConnection, reply core.Reply,
 	case !o.live(r.Workspace):
 		return errors.New("an archived workspace accepted a connection")
 	}
-	root := &oracleExec{id: reply.Response.ExecutionID, workspace: r.Workspace, session: state.ClientSession, createdAt: now}
+	root := &oracleExec{id: reply.Response.IDs().ExecutionID, workspace: r.Workspace, session: state.ClientSession, createdAt: now}
 	root.setNeeds(nil, nil)
 	o.execs[root.id], o.order = root, append(o.order, root.id)
 	o.runs[run], o.runDurable[run], o.byULID[r.RequestID] = 1, true, run
@@ -147,8 +147,9 @@ func (o *oracle) submitCalls(r *connections.SubmitCalls, reply core.Reply, now i
 		if call.Memo == nil {
 			call.Memo = &calls.Memo{Off: true}
 		}
-		id := reply.Response.Executions.IDs[i]
-		if err := o.recordCall(root, code, &call, core.Reply{Response: core.Response{RunID: r.Run, ExecutionID: id}}, now); err != nil {
+		id := reply.To(r).Response.Executions.IDs[i]
+		response := core.NewResponse(calls.StepResponse{RunID: r.Run, ExecutionID: id})
+		if err := o.recordCall(root, code, &call, core.Reply{Response: response}, now); err != nil {
 			return err
 		}
 	}

@@ -76,8 +76,8 @@ func (o *eventOracle) pendingIn(workspace string) (events []oracleEvent) {
 	return slices.DeleteFunc(slices.Clone(o.pending), func(e oracleEvent) bool { return e.workspace != workspace })
 }
 
-// send records a send. Duplicate sends have the same call.
-func (o *eventOracle) send(call, idempotencyKey string, e oracleEvent, reply core.Reply) error {
+// send records a send, whose response has the given number. Duplicate sends have the same call.
+func (o *eventOracle) send(call, idempotencyKey string, e oracleEvent, reply core.Reply, number int64) error {
 	name := fmt.Sprint(e.workspace, e.key, idempotencyKey)
 	first, repeated := o.byIdempotencyKey[name]
 	switch {
@@ -95,7 +95,7 @@ func (o *eventOracle) send(call, idempotencyKey string, e oracleEvent, reply cor
 		}
 		o.offer(e)
 	}
-	if reply.Err != nil || reply.Response.Event != e.number {
+	if reply.Err != nil || number != e.number {
 		return fmt.Errorf("want event %d", e.number)
 	}
 	return nil
@@ -128,27 +128,28 @@ func (w *oracleWait) isVoid(caller *simWaiter) bool {
 // await records a wait. ordinal is the number in its Call.
 func (o *eventOracle) await(owner *simWaiter, request *calls.AwaitEvent, ordinal int, continued *oracleWait, reply core.Reply) (*oracleWait, error) {
 	r, skipped := new(*request), 0
+	response := reply.To(request).Response
 	w := o.visibleWait(owner, r)
 	for ; w != nil && r.SkipBefore > 0 && w.isVoid(owner); w = o.visibleWait(owner, r) {
 		skipped++
 		continued, r.Call = w, fmt.Sprint("wait", ordinal+skipped)
 	}
-	if reply.Err != nil || reply.Response.Wait.Skipped != skipped {
+	if reply.Err != nil || response.Wait.Skipped != skipped {
 		return w, fmt.Errorf("want %d skipped waits", skipped)
 	}
 	if w != nil {
 		if w.stale && w.holdsEvent() {
 			o.withdraw(owner, w)
 		}
-		if got := reply.Response.Wait; got.Void != w.isVoid(owner) || got.Consumed != w.consumed {
+		if got := response.Wait; got.Void != w.isVoid(owner) || got.Consumed != w.consumed {
 			return w, fmt.Errorf("wait = %+v, want %+v", got, w)
 		}
-		if stale := w.stale || w.owner != owner; reply.Response.InputID != w.id || reply.Response.Stale != stale {
+		if stale := w.stale || w.owner != owner; response.InputID != w.id || response.Stale != stale {
 			return w, fmt.Errorf("want the earlier wait %s, stale: %v", w.id, stale)
 		}
 		return w, nil
 	}
-	w = &oracleWait{id: reply.Response.InputID, key: r.Key, call: r.Call, owner: owner, position: len(o.waits)}
+	w = &oracleWait{id: response.InputID, key: r.Key, call: r.Call, owner: owner, position: len(o.waits)}
 	if r.Timeout != nil {
 		w.deadline = o.now + *r.Timeout
 	}
@@ -183,7 +184,7 @@ func (o *eventOracle) withdraw(caller *simWaiter, w *oracleWait) {
 }
 
 func (o *eventOracle) consume(caller *simWaiter, w *oracleWait, reply core.Reply) error {
-	if reply.Err != nil || reply.Response.Stale != (w.outcome == "cancelled") {
+	if reply.Err != nil || reply.As[calls.ConsumeResponse]().Response.Stale != (w.outcome == "cancelled") {
 		return fmt.Errorf("unexpected reply for a wait with outcome %s", w.outcome)
 	}
 	w.consumed = w.consumed || w.owner == caller && w.outcome != "cancelled"

@@ -172,8 +172,8 @@ func (b *simExecution) makeCall() {
 	b.request = r
 	b.onReply = func(reply core.Reply) {
 		b.exitIfRefused(reply)
-		b.children = append(b.children, reply.Response.ExecutionID)
-		b.calls[reply.Response.ExecutionID] = r
+		b.children = append(b.children, reply.Response.IDs().ExecutionID)
+		b.calls[reply.Response.IDs().ExecutionID] = r
 	}
 }
 

@@ -110,7 +110,7 @@ func simulateBacklog(lanes []int) {
 	submit := func(lanes []int) (root *oracleExec) {
 		s.now += 10
 		s.send(&connections.OpenConnection{RequestID: randomULID(s.now, s.rng), Workspace: workspace, Name: "notebook", Python: "3.12"},
-			func(r core.Reply) { root = s.oracle.execs[r.Response.ExecutionID] })
+			func(r core.Reply) { root = s.oracle.execs[r.Response.IDs().ExecutionID] })
 		s.settleInbox()
 		r := &connections.SubmitCalls{Workspace: workspace, Run: runOf(root.id)}
 		for i, n := range lanes {

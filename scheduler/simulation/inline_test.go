@@ -30,10 +30,10 @@ func (b *simExecution) makeInlineCall() {
 // continueInline runs an attempt, asks for the next one, or ends the call, as the reply demands.
 func (b *simExecution) continueInline(r *calls.SubmitStep, reply core.Reply) {
 	b.exitIfRefused(reply)
-	next := reply.Response.Inline
+	next := reply.As[calls.StepResponse]().Response.Inline
 	if next == nil || next.ReturnedAt != 0 {
-		b.children = append(b.children, reply.Response.ExecutionID)
-		b.calls[reply.Response.ExecutionID] = r
+		b.children = append(b.children, reply.Response.IDs().ExecutionID)
+		b.calls[reply.Response.IDs().ExecutionID] = r
 		return
 	}
 	record := &calls.RecordInline{Session: b.session, Call: *r, Attempt: next.Attempt}
@@ -62,12 +62,12 @@ func (o *oracle) recordInline(r *calls.RecordInline, reply core.Reply, now int64
 	}
 	handle := caller.handleOf(r.Call.Number)
 	if handle == "" {
-		handle = reply.Response.ExecutionID
+		handle = reply.Response.IDs().ExecutionID
 		if err := o.addCall(caller, &r.Call, handle, now); err != nil {
 			return err
 		}
 		o.execs[handle].host = caller
-	} else if handle != reply.Response.ExecutionID {
+	} else if handle != reply.Response.IDs().ExecutionID {
 		return fmt.Errorf("the call already has the handle %s", handle)
 	}
 	e := o.execs[handle]
@@ -77,13 +77,13 @@ func (o *oracle) recordInline(r *calls.RecordInline, reply core.Reply, now int64
 	if r.Report != nil && e.host != nil {
 		o.recordResult(e, &r.Report.Result, now)
 	}
-	if next := reply.Response.Inline; next != nil && next.ReturnedAt != 0 {
+	if next := reply.As[calls.StepResponse]().Response.Inline; next != nil && next.ReturnedAt != 0 {
 		if !strings.HasPrefix(e.result, "value") {
 			return fmt.Errorf("the caller gets a value, although %s has the result %q", e.id, e.result)
 		}
 		return nil
 	}
-	return o.checkInlineReply(caller, e, reply.Response.Inline, now)
+	return o.checkInlineReply(caller, e, reply.As[calls.StepResponse]().Response.Inline, now)
 }
 
 // handleOf returns the execution that a request has received, or "".
@@ -102,7 +102,7 @@ func (e *oracleExec) isLeftTo(caller *oracleExec) bool {
 }
 
 // checkInlineCall checks the part of a reply that concerns inline attempts, for a caller that is running.
-func (o *oracle) checkInlineCall(caller *oracleExec, r *calls.SubmitStep, resp core.Response, now int64) error {
+func (o *oracle) checkInlineCall(caller *oracleExec, r *calls.SubmitStep, resp calls.StepResponse, now int64) error {
 	e := o.execs[resp.ExecutionID]
 	switch {
 	case e == nil:
@@ -118,7 +118,7 @@ func (o *oracle) checkInlineCall(caller *oracleExec, r *calls.SubmitStep, resp c
 }
 
 // checkInlineReply checks what the caller is told to do about the attempts that follow from e.
-func (o *oracle) checkInlineReply(caller, e *oracleExec, next *core.InlineResponse, now int64) error {
+func (o *oracle) checkInlineReply(caller, e *oracleExec, next *calls.InlineResponse, now int64) error {
 	e = o.lastAttempt(e)
 	switch {
 	case (next != nil) != (e.isLeftTo(caller) && !e.markedCancelled):

@@ -54,7 +54,7 @@ func (b *simExecution) submitQuestion() {
 		}
 		b.exitIfRefused(reply)
 		if reply.Err == nil {
-			b.inputUser.inputs = append(b.inputUser.inputs, reply.Response.InputID)
+			b.inputUser.inputs = append(b.inputUser.inputs, reply.As[calls.InputResponse]().Response.InputID)
 		}
 	}
 }
@@ -194,7 +194,7 @@ func responseText(in *state.Input) string {
 func (o *oracle) submitInput(r *calls.SubmitInput, reply core.Reply) error {
 	requester, code := o.authorize(r.Session, r.Execution)
 	if requester != nil && requester.inputIDs[r.Number] != "" {
-		if reply.Err != nil || reply.Response.InputID != requester.inputIDs[r.Number] {
+		if reply.Err != nil || reply.To(r).Response.InputID != requester.inputIDs[r.Number] {
 			return fmt.Errorf("the same request already created or reused %s", requester.inputIDs[r.Number])
 		}
 		return nil
@@ -231,8 +231,8 @@ func (o *oracle) submitInput(r *calls.SubmitInput, reply core.Reply) error {
 	if in := o.inputs[want]; existing == "" || stepOf(in.submittedBy[0]) == stepOf(requester) {
 		in.submittedBy = append(in.submittedBy, requester)
 	}
-	if reply.Response.InputID != want {
-		return fmt.Errorf("the input is %s, want %s", reply.Response.InputID, want)
+	if reply.To(r).Response.InputID != want {
+		return fmt.Errorf("the input is %s, want %s", reply.To(r).Response.InputID, want)
 	}
 	if requester.inputIDs == nil {
 		requester.inputIDs = map[int64]string{}

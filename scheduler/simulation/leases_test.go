@@ -133,7 +133,7 @@ func (o *oracle) checkLeaseReply(r core.Request, reply core.Reply, now int64) (h
 			return true, err
 		}
 		e.longLease = e.once || !e.durable && !o.hasRetriesLeft(e) // nothing would follow its loss
-		if e.longLease != (reply.Response.Lease > 0) {
+		if e.longLease != (reply.As[sessions.LeaseResponse]().Response.Lease > 0) {
 			return true, fmt.Errorf("want a long lease: %v", e.longLease)
 		}
 		return true, nil

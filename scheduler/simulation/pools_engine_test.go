@@ -171,7 +171,7 @@ func (e *simEngine) deadline(j *simJob) int64 {
 }
 
 // finish ends an execution's process, and returns the request with its result.
-func (e *simEngine) finish(j *simJob, execution string) core.Request {
+func (e *simEngine) finish(j *simJob, execution string) core.RequestFor[core.NoResponse] {
 	delete(j.running, execution)
 	delete(e.open, state.ExtractRunID(execution))
 	j.idleSince = e.now

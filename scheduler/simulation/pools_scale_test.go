@@ -59,7 +59,7 @@ func runPoolAtScale(workers, calls, perEntry int) {
 			runs = append(runs, s.newRun("free"))
 		}
 		for _, reply := range s.decide(runs...) {
-			s.open[reply.Response.RunID] = "free"
+			s.open[reply.Response.IDs().RunID] = "free"
 		}
 	}
 	for len(s.engine.workers) < workers {

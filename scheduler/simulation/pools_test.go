@@ -147,12 +147,12 @@ func (s *poolSim) decide(requests ...core.Request) (replies []core.Reply) {
 	return replies
 }
 
-func (s *poolSim) mustDecide(r core.Request) core.Response {
+func (s *poolSim) mustDecide[R any](r core.RequestFor[R]) R {
 	reply := s.decide(r)[0]
 	if reply.Err != nil {
 		s.failf("%s was refused: %v", scheduler.Name(r), reply.Err)
 	}
-	return reply.Response
+	return reply.To(r).Response
 }
 
 func (s *poolSim) newRun(target string) *core.SubmitRun {
@@ -333,7 +333,7 @@ func (l *simLauncher) step() bool {
 }
 
 // send decides a request, and checks that a failed list has no effect on any launch.
-func (l *simLauncher) send(r *pools.SyncPool) (reply *core.PoolReply, launchesBefore int) {
+func (l *simLauncher) send(r *pools.SyncPool) (reply *pools.PoolReply, launchesBefore int) {
 	before, live := l.pool(), 0
 	if before != nil {
 		launchesBefore, live = before.LastLaunch, len(slices.Collect(l.store.View().LiveLaunches(before)))

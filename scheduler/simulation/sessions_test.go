@@ -39,11 +39,11 @@ func (o *oracle) recordOpen(r *sessions.OpenSession, reply core.Reply) error {
 	}
 	defer func() {
 		if s := o.sessions[r.Session]; s.workspace == "" {
-			s.workspace = reply.Response.WorkspaceID
+			s.workspace = reply.Response.IDs().WorkspaceID
 		}
 	}()
 	if s == nil || s.lost { // if its row was deleted, the session counts as new
-		if err := o.checkSessionWorkspace(r, reply.Response.WorkspaceID); err != nil {
+		if err := o.checkSessionWorkspace(r, reply.Response.IDs().WorkspaceID); err != nil {
 			return err
 		}
 	}

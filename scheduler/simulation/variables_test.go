@@ -198,7 +198,7 @@ func expectVariable(reply core.Reply, want string) error {
 		return errors.New("variable access was refused")
 	}
 	got := ""
-	if resp := reply.Response.Variable; resp.Wait != "" {
+	if resp := reply.As[variables.AccessResponse]().Response.Variable; resp.Wait != "" {
 		got = "wait"
 	} else if resp.Value != nil {
 		got = string(resp.Value.Data)

@@ -21,7 +21,7 @@ var simWorkspaces = []struct{ project, name string }{{"p", "w"}, {"p", "d"}, {"p
 // workspace.
 func (s *sim) createInitialWorkspaces() {
 	var first string
-	s.send(&workspaces.CreateWorkspace{Project: "p", Name: "w", Ensure: true}, func(r core.Reply) { first = r.Response.WorkspaceID })
+	s.send(&workspaces.CreateWorkspace{Project: "p", Name: "w", Ensure: true}, func(r core.Reply) { first = r.Response.IDs().WorkspaceID })
 	s.send(&workspaces.CreateWorkspace{Project: "q", Name: "w", Ensure: true, Seed: true}, nil)
 	s.settleInbox()
 	if s.chance(60) {
@@ -244,8 +244,8 @@ func (o *oracle) applyOnce(request string, reply core.Reply, now int64, apply fu
 			return err
 		}
 	}
-	if (want == "") != (reply.Err != nil) && want != noWorkspace || want != noWorkspace && reply.Response.WorkspaceID != want {
-		return fmt.Errorf("returned workspace %q, want %q", reply.Response.WorkspaceID, want)
+	if (want == "") != (reply.Err != nil) && want != noWorkspace || want != noWorkspace && reply.Response.IDs().WorkspaceID != want {
+		return fmt.Errorf("returned workspace %q, want %q", reply.Response.IDs().WorkspaceID, want)
 	}
 	if request != "" && want != "" && want != noWorkspace && recorded == "" {
 		o.byULID[request] = want
@@ -262,7 +262,7 @@ func (o *oracle) recordCreate(r *workspaces.CreateWorkspace, reply core.Reply) (
 		if !r.Ensure {
 			return "", nil
 		}
-		if reply.Err != nil || reply.Response.WorkspaceID != existing {
+		if reply.Err != nil || reply.Response.IDs().WorkspaceID != existing {
 			return "", fmt.Errorf("workspace %s already has that name", existing)
 		}
 		return noWorkspace, nil // nothing was created, so nothing is recorded
@@ -270,7 +270,7 @@ func (o *oracle) recordCreate(r *workspaces.CreateWorkspace, reply core.Reply) (
 	if r.Seed {
 		for _, ws := range o.workspaces {
 			if ws.project == r.Project && ws.name == r.Name {
-				if reply.Err != nil || reply.Response.WorkspaceID != "" {
+				if reply.Err != nil || reply.Response.IDs().WorkspaceID != "" {
 					return "", fmt.Errorf("an archived workspace was recreated")
 				}
 				return noWorkspace, nil
@@ -283,7 +283,7 @@ func (o *oracle) recordCreate(r *workspaces.CreateWorkspace, reply core.Reply) (
 	if reply.Err != nil {
 		return "", fmt.Errorf("a valid workspace was refused")
 	}
-	id := reply.Response.WorkspaceID
+	id := reply.Response.IDs().WorkspaceID
 	return id, o.recordNewWorkspace(id, &oracleWorkspace{project: r.Project, name: r.Name, base: r.Base, state: state.WorkspaceActive})
 }
 

@@ -28,7 +28,7 @@ type MergeChunks struct {
 	Size             int64
 }
 
-func (r *MergeChunks) Decide(d *core.Decision) (core.Response, error) {
+func (r *MergeChunks) Decide(d *core.Decision) (core.NoResponse, error) {
 	id, _ := state.ParseStreamID(r.Stream)
 	merged := &state.Chunk{First: r.First, Count: r.Next - r.First, BlobKey: r.BlobKey, RefsKey: r.RefsKey}
 	var old []*state.Chunk
@@ -40,7 +40,7 @@ func (r *MergeChunks) Decide(d *core.Decision) (core.Response, error) {
 		old, next, merged.Level = append(old, c), c.Next(), max(merged.Level, c.Level+1)
 	}
 	if len(old) < 2 || next != r.Next {
-		return core.Response{}, nil
+		return core.NoResponse{}, nil
 	}
 	for _, c := range old {
 		d.Delete(c)
@@ -49,5 +49,5 @@ func (r *MergeChunks) Decide(d *core.Decision) (core.Response, error) {
 		merged.Part = 0
 		d.Put(merged)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

@@ -17,12 +17,21 @@ type OpenStream struct {
 	Position int
 }
 
+// OpenResponse is the response to OpenStream.
+type OpenResponse struct {
+	Stream string `codec:"st,omitempty"`
+	// Length is the number of items that earlier attempts have written.
+	Length int64 `codec:"sl,omitempty"`
+	// Ended reports that an earlier attempt has ended the stream.
+	Ended bool `codec:"se,omitempty"`
+}
+
 func (r *OpenStream) SessionField() *string { return &r.Session }
 
-func (r *OpenStream) Decide(d *core.Decision) (core.Response, error) {
+func (r *OpenStream) Decide(d *core.Decision) (OpenResponse, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if err != nil {
-		return core.Response{}, err
+		return OpenResponse{}, err
 	}
 	s := &state.Stream{Run: e.Run, Step: e.Step, Workspace: e.Workspace, Attempt: e.Attempt, Position: r.Position}
 	exists, opened := false, 0
@@ -36,13 +45,13 @@ func (r *OpenStream) Decide(d *core.Decision) (core.Response, error) {
 		}
 	}
 	if !exists && opened >= MaxStreams {
-		return core.Response{}, core.Refuse(core.CodeTooLarge, "execution %s has opened %d streams, which is the maximum: write the others in separate tasks", e.ID(), MaxStreams)
+		return OpenResponse{}, core.Refuse(core.CodeTooLarge, "execution %s has opened %d streams, which is the maximum: write the others in separate tasks", e.ID(), MaxStreams)
 	}
 	if !exists || s.Paused {
 		s.Paused = false
 		d.Put(s)
 	}
-	return core.Response{Stream: s.ID().String(), Length: d.StreamLength(s.ID()), Ended: s.End != nil}, nil
+	return OpenResponse{Stream: s.ID().String(), Length: d.StreamLength(s.ID()), Ended: s.End != nil}, nil
 }
 
 // WriteStream appends items to a stream, ends it, or both. It may arrive after the execution's
@@ -60,28 +69,28 @@ type WriteStream struct {
 
 func (r *WriteStream) SessionField() *string { return &r.Session }
 
-func (r *WriteStream) Decide(d *core.Decision) (core.Response, error) {
+func (r *WriteStream) Decide(d *core.Decision) (core.NoResponse, error) {
 	e, err := d.LiveExecution(r.Session, r.Execution)
 	if e == nil || err != nil && (e.Result == nil || e.Result.Type != state.ResultValue) {
-		return core.Response{}, err
+		return core.NoResponse{}, err
 	}
 	s := d.Stream(state.StreamID{StepID: e.ID().StepID(), Index: r.Index})
 	if s == nil || s.Attempt != e.Attempt || s.Paused {
-		return core.Response{}, core.Refuse(core.CodeFenced, "execution %s is not the writer of stream %d of its step", r.Execution, r.Index)
+		return core.NoResponse{}, core.Refuse(core.CodeFenced, "execution %s is not the writer of stream %d of its step", r.Execution, r.Index)
 	}
 	length := d.StreamLength(s.ID())
 	if r.First+int64(len(r.Items)) <= length && (r.Ending == nil || s.End != nil) {
-		return core.Response{}, nil // a duplicate
+		return core.NoResponse{}, nil // a duplicate
 	}
 	if s.End != nil {
-		return core.Response{}, core.Refuse(core.CodeFenced, "stream %s has ended (%s)", s.ID(), s.End.Reason)
+		return core.NoResponse{}, core.Refuse(core.CodeFenced, "stream %s has ended (%s)", s.ID(), s.End.Reason)
 	}
 	if r.First > length {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "stream %s has %d items, so the next one cannot be number %d", s.ID(), length, r.First)
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "stream %s has %d items, so the next one cannot be number %d", s.ID(), length, r.First)
 	}
 	if items := r.Items[min(length-r.First, int64(len(r.Items))):]; len(items) > 0 {
 		if items, err = d.ResolveAll(e.Workspace, items); err != nil {
-			return core.Response{}, err
+			return core.NoResponse{}, err
 		}
 		putChunk(d, s.ID(), &state.Chunk{First: length, Items: items})
 	}
@@ -92,5 +101,5 @@ func (r *WriteStream) Decide(d *core.Decision) (core.Response, error) {
 	if r.AfterSIGTERM {
 		d.DistrustResult(e)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }

@@ -43,7 +43,7 @@ func TestDeskRolesAllowNothingElse(t *testing.T) {
 func TestDeskSendsOneEmailWhenRunEnds(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
-	run := startAtDesk(r, deskUser, r.Workspace()).RunID
+	run := startAtDesk(r, deskUser, r.Workspace()).IDs().RunID
 	other := deskUser
 	other.User = "bob"
 	r.Refused(core.CodeNotFound, &scheduler.Authenticated{By: other, Request: &auth.RequestMail{Run: run, To: "bob@example.com"}})
@@ -68,7 +68,7 @@ func TestDeskPrunesOldRuns(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	w := r.Workspace()
-	withMail := startAtDesk(r, deskUser, w).RunID
+	withMail := startAtDesk(r, deskUser, w).IDs().RunID
 	r.OK(&scheduler.Authenticated{By: deskUser, Request: &auth.RequestMail{Run: withMail, To: "ann@example.com"}})
 	for range auth.MaxDeskRuns + 5 {
 		startAtDesk(r, deskUser, w)
@@ -90,7 +90,7 @@ func TestDeskNeverSharesResultsAcrossArguments(t *testing.T) {
 		w := r.Workspace()
 		options := state.Options{Cache: &cache, Defer: &state.Params{All: true}, Delay: 1000}
 		r.OK(&deployments.RegisterManifests{Workspace: w, Modules: []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "flow", Options: options}}}}})
-		run := startAtDesk(r, deskUser, w).RunID
+		run := startAtDesk(r, deskUser, w).IDs().RunID
 		if s := r.Store.View().Step(state.StepID{Run: run, Number: 1}); s.DeferKey != "" || (s.CacheKey != "") != cache.All || s.Delay != 1000 {
 			t.Errorf("with %+v, the step is %+v", cache, s)
 		}
@@ -102,7 +102,7 @@ func TestLinkHoldersShareEmailRateLimit(t *testing.T) {
 	r := rig.New(t)
 	w := r.Workspace()
 	request := func(principal core.Principal) *scheduler.Authenticated {
-		return &scheduler.Authenticated{By: principal, Request: &auth.RequestMail{Run: startAtDesk(r, principal, w).RunID, To: "ann@example.com"}}
+		return &scheduler.Authenticated{By: principal, Request: &auth.RequestMail{Run: startAtDesk(r, principal, w).IDs().RunID, To: "ann@example.com"}}
 	}
 	holder := core.Principal{User: "adviser", Role: "link:m/flow", Workspaces: []string{query.AllWorkspaces}}
 	for range auth.MaxDeskEmails {

@@ -277,7 +277,7 @@ func TestOldAndDismissedPeriodsRunOnlyIfNamed(t *testing.T) {
 
 	selection.Named = []uint64{failed.ID()}
 	plan = backfills.NewPlan(v, periods.NewBoard(v, p.workspace), selection)
-	p.OK(p.backfillRequest(state.Plan{Target: "report", Each: plan.Backfill(1)}))
+	p.Accepted(p.backfillRequest(state.Plan{Target: "report", Each: plan.Backfill(1)}))
 	p.settle()
 	p.wantStatuses("report", "")
 }

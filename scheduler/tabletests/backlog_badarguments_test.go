@@ -75,7 +75,7 @@ func (r *backlogRig) wantStop(id string) string {
 	return query.StopOf(e.Result).Shared
 }
 
-func (r *backlogRig) decide(root string, q repair.RetryRun) core.Response {
+func (r *backlogRig) decide(root string, q repair.RetryRun) repair.RetryResponse {
 	r.Helper()
 	q.Workspace = r.w
 	q.Run = state.ExtractRunID(root)
@@ -161,7 +161,7 @@ func TestRunningWorkflowStopsAfterBadResult(t *testing.T) {
 				if r.Execution(root).Result != nil {
 					t.Fatal("work in progress was killed")
 				}
-				var bill core.Response
+				var bill calls.StepResponse
 				if returns {
 					r.OK(rig.ReportValue("S1", root, "1"))
 				} else {
@@ -247,7 +247,7 @@ func TestCallDuringSweepStopsAtItsArguments(t *testing.T) {
 	r.withdraw()
 	r.Write(r.Execution(root).WithFacts(func(f *state.Facts) { f.FollowsBadResult = false }))
 	withdraw := &backlog.WithdrawCode{Workspace: r.w, Deployment: "shop", Comparison: comparison()}
-	bill := r.Step(withdraw, billCall(root, 0, "5000"))[1].Response.ExecutionID
+	bill := r.Step(withdraw, billCall(root, 0, "5000"))[1].Response.IDs().ExecutionID
 	r.Drain()
 	r.wantStop(bill)
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/query"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
@@ -111,7 +110,7 @@ func (r *backlogRig) failAfterTask(edits ...func(*calls.SubmitStep)) (root, task
 }
 
 // retry retries the run of an attempt, and makes its call again in the next one.
-func (r *backlogRig) retry(root string, q repair.RetryRun) core.Response {
+func (r *backlogRig) retry(root string, q repair.RetryRun) calls.StepResponse {
 	r.Helper()
 	q.Workspace = r.w
 	q.Run = state.ExtractRunID(root)

@@ -54,7 +54,7 @@ func (r *backlogRig) setEnv(value string) core.Request {
 func (r *backlogRig) change(request core.Request) string {
 	r.Helper()
 	before := r.Store.View()
-	r.OK(request)
+	r.Accepted(request)
 	b := backlog.CountBacklog(before, r.Store.View(), r.w, "shop")
 	text := fmt.Sprint(b.Moved, b.Movable)
 	for _, s := range b.Staying {
@@ -182,7 +182,7 @@ func TestWhichQueuedRunsMove(t *testing.T) {
 				if got := r.change(d); got != want || (r.Bundle(id) == "good") != (want == moved) {
 					t.Fatalf("counts %q and bundle %s, want %q", got, r.Bundle(id), want)
 				}
-				r.OK(r.setEnv("1"))
+				r.Accepted(r.setEnv("1"))
 				move := &backlog.MoveQueuedRun{Workspace: r.w, Run: state.ExtractRunID(id)}
 				if tt.refusal != "" {
 					r.Refused(tt.refusal, move)
@@ -200,7 +200,7 @@ func TestVariablesOfQueuedRuns(t *testing.T) {
 		r := newBacklogRig(t, definition)
 		plain, task := r.submit(), r.submit(asCeleryTask)
 		set, rollback := r.change(r.setEnv("1")), r.change(r.deploy("good", definition, 1))
-		r.OK(r.setEnv("2"))
+		r.Accepted(r.setEnv("2"))
 		r.ServeBundles("S1", r.w, "good")
 		r.Drain()
 		if got := fmt.Sprintf("%s, %s, %d %d", set, rollback, r.Execution(plain).EnvRevision, r.Execution(task).EnvRevision); got != want {

@@ -30,7 +30,7 @@ func send(r *rig.Rig, queue string, delay int64) string {
 	return r.OK(s).ExecutionID
 }
 
-func report(r *rig.Rig, q celery.Query) *core.CeleryReport {
+func report(r *rig.Rig, q celery.Query) *celery.CeleryReport {
 	r.Helper()
 	page, err := q.Report(r.Store.View(), r.Workspace(), r.Now)
 	if err != nil {

@@ -22,11 +22,11 @@ func TestOpenConnection(t *testing.T) {
 	r.OpenRuntime("S1", 8)
 	ann := r.Token(nil, core.RoleWorker, "", "*")
 	q := &connections.OpenConnection{RequestID: rig.ULIDAt(r.Now), Workspace: r.Workspace(), Name: "notebook", Python: rig.TestPython, Labels: state.Labels{"team": "a"}}
-	first := r.OK(r.OnBehalfOf(ann, q))
+	first := r.OKAs(ann, q)
 	if len(r.Last.Events) > 0 {
 		t.Errorf("agents are notified of the root: %v", r.Events())
 	}
-	if duplicate := r.OK(r.OnBehalfOf(ann, q)); duplicate != first {
+	if duplicate := r.OKAs(ann, q); duplicate != first {
 		t.Errorf("a duplicate returned %+v, want %+v", duplicate, first)
 	}
 	v := r.Store.View()
@@ -62,7 +62,7 @@ func TestSubmitCallsIsIdempotent(t *testing.T) {
 		t.Fatalf("got %v, want %v: equal calls share an execution only if they are memoized", ids, want)
 	}
 	for _, before := range []core.Request{c.Request(), c.Close()} {
-		r.OK(before)
+		r.Accepted(before)
 		if repeated := r.OK(q).Executions.IDs; !slices.Equal(repeated, ids) {
 			t.Errorf("after %s, a duplicate returned %v, want %v", scheduler.Name(before), repeated, ids)
 		}
@@ -141,7 +141,7 @@ func TestCloseConnection(t *testing.T) {
 			c := r.Connect()
 			id := c.Submit(rig.SentTask())[0]
 			if tt.report != nil {
-				r.OK(tt.report(id))
+				r.Accepted(tt.report(id))
 			}
 			for range 2 {
 				r.OK(&connections.CloseConnection{Workspace: c.Workspace, Run: c.Run, Cancel: tt.cancel})
@@ -334,7 +334,7 @@ func TestRootOfConnectionCannotRunAgain(t *testing.T) {
 	r.Refused(core.CodeBadRequest, r.Repair(c.Root, ""))
 	r.Refused(core.CodeBadRequest, r.Repair(c.Root, "1"))
 	for _, q := range []core.Request{r.Rerun(c.Run + ":2"), r.Repair(ids[1], "")} {
-		if e := r.Execution(r.OK(q).ExecutionID); e.Session != "S1" || e.Attempt != 2 || !state.IsSent(e.Code) {
+		if e := r.Execution(r.Accepted(q).Response.IDs().ExecutionID); e.Session != "S1" || e.Attempt != 2 || !state.IsSent(e.Code) {
 			t.Errorf("%s created %+v", scheduler.Name(q), e)
 		}
 	}

@@ -84,7 +84,7 @@ func TestCancelledExecutionIsNotCacheHit(t *testing.T) {
 		t.Fatal(replies)
 	}
 	r.Drain()
-	if got := r.Result(replies[1].Response.ExecutionID); got != "none" {
+	if got := r.Result(replies[1].Response.IDs().ExecutionID); got != "none" {
 		t.Errorf("the new call ended as %s", got)
 	}
 }

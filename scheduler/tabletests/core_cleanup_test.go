@@ -76,10 +76,10 @@ func TestOnlyCleanupCallsStartAfterInterruption(t *testing.T) {
 	r := newCleanupRig(t, state.Options{})
 	// All in one batch, so that the sweep finds both calls.
 	replies := r.Step(&runs.Cancel{Workspace: r.Workspace(), Execution: r.root}, rig.Call("S1", r.root, 2), r.cleanupCall())
-	undo := replies[2].Response.ExecutionID
+	undo := replies[2].Response.IDs().ExecutionID
 	late := r.OK(rig.Call("S1", r.root, 3)).ExecutionID
 	r.cancel(false)
-	r.expectResults("none cancelled cancelled cancelled none", r.root, r.work, replies[1].Response.ExecutionID, late, undo)
+	r.expectResults("none cancelled cancelled cancelled none", r.root, r.work, replies[1].Response.IDs().ExecutionID, late, undo)
 	if r.Execution(late).Session != "" || r.Execution(undo).Session == "" {
 		t.Error("only the clean-up call should have been placed")
 	}

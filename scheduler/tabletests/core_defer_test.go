@@ -124,7 +124,7 @@ func TestCancelledCallDoesNotReplaceOthers(t *testing.T) {
 		c.Delay, c.Defer = 10, &query.Params{}
 		return c
 	}())
-	live := r.Last.Replies[1].Response.ExecutionID
+	live := r.Last.Replies[1].Response.IDs().ExecutionID
 	r.Drain()
 	if diff := cmp.Diff([]string{"cancelled", "none"}, r.Links(cancelledCall, live)); diff != "" {
 		t.Error(diff)

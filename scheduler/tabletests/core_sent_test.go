@@ -105,7 +105,7 @@ func TestConnectionsShareSlots(t *testing.T) {
 			if tt.served {
 				q := rig.SubmitRun(r.Workspace(), r.Now)
 				q.Priority = &tt.priority
-				root = r.OK(r.OnBehalfOf(bob, q)).ExecutionID
+				root = r.OKAs(bob, q).ExecutionID
 			}
 			r.Soft.Working = func() []state.ExecutionID { return nil } // the root is waiting
 			r.Occupy("S1", 6, 0)
@@ -364,7 +364,7 @@ func TestSendingCodeRequiresWorkerRole(t *testing.T) {
 				r.Refused(core.CodeUnauthorized, r.OnBehalfOf(revoked, q))
 				r.Refused(core.CodeForbidden, r.OnBehalfOf(r.Token(nil, role, "", "elsewhere"), q))
 				if q = r.OnBehalfOf(r.Token(nil, role, "", "*"), q); slices.Contains(tt.allowed, role) {
-					r.OK(q)
+					r.Accepted(q)
 				} else {
 					r.Refused(core.CodeForbidden, q)
 				}
@@ -383,7 +383,7 @@ func TestCallsCannotReferToOtherWorkspaces(t *testing.T) {
 		return r.OnBehalfOf(ann, c.Request(rig.SentTask(), rig.SentTask(func(q *calls.SubmitStep) { q.Arguments = []state.Value{rig.Refs(id)} })))
 	}
 	r.Refused(core.CodeForbidden, referringTo(foreign))
-	r.OK(referringTo(c.Submit(rig.SentTask())[0]))
+	r.Accepted(referringTo(c.Submit(rig.SentTask())[0]))
 }
 
 func TestDeploymentWithOnlyPackages(t *testing.T) {

@@ -239,7 +239,7 @@ func TestLargestAcceptedCallSpawnsRun(t *testing.T) {
 		t.Fatal("no size limit found between 0 and MaxEntry")
 	}
 	r, root, reply := submitSized(tooLarge - 1)
-	large := reply.Response.ExecutionID
+	large := reply.Response.IDs().ExecutionID
 	small := rig.Call("S1", root, 2)
 	small.Delay = 101
 	other := r.OK(small).ExecutionID

@@ -280,7 +280,7 @@ func TestSuspendedExecutionWaitsForAnswer(t *testing.T) {
 			if c, ok := request.(*runs.CancelHandles); ok {
 				c.Execution = child
 			}
-			r.OK(request)
+			r.Accepted(request)
 			r.Drain()
 			if e := r.Execution(successor); e.Session != "S1" {
 				t.Errorf("still waiting: %+v", e)
@@ -370,7 +370,7 @@ func TestTimeoutCancelsCallsMadeBeforeSuspension(t *testing.T) {
 			root := r.StartDurableRun(func(q *core.SubmitRun) { q.Retries = rig.LimitedRetries(2) })
 			child := r.OK(rig.Call("S1", root, 1)).ExecutionID
 			for range 2 {
-				r.OK(c.end(root))
+				r.Accepted(c.end(root))
 				r.Drain()
 				root = rig.Next(root, 1)
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/variables"
 )
 
 // incrementer simulates a workflow that increments variables, and calls other workflows, in a
@@ -73,11 +74,11 @@ func TestVariableWaitsEnd(t *testing.T) {
 				case reply.Err != nil && strings.Contains(reply.Err.Message, "deadlock"):
 					r.OK(rig.Failed("S1", w.id, state.ResultError))
 					refusals, ended = refusals+1, true
-				case reply.Response.Variable.Wait != "":
+				case reply.As[variables.AccessResponse]().Response.Variable.Wait != "":
 					waits++
 				default:
 					n := 0
-					if value := reply.Response.Variable.Value; value != nil {
+					if value := reply.As[variables.AccessResponse]().Response.Variable.Value; value != nil {
 						n, _ = strconv.Atoi(string(value.Data))
 					}
 					r.OK(r.write(w.id, w.awaitedVariable, fmt.Sprint(n+1)))

@@ -58,7 +58,7 @@ func (r *variableRig) set(name, json string) *variables.SetVariable {
 }
 
 // wantResponse checks the response to a request: its JSON, "unset" or "wait".
-func (r *variableRig) wantResponse(request core.Request, want string) {
+func (r *variableRig) wantResponse(request core.RequestFor[variables.AccessResponse], want string) {
 	r.Helper()
 	got := "unset"
 	if resp := r.OK(request).Variable; resp.Wait != "" {
@@ -131,7 +131,7 @@ func TestOnlySuccessCommitsVariables(t *testing.T) {
 			r.wantCommitted(r.w, "a", "unset")
 			r.Refused(variables.CodeLocked, r.set("a", "2"))
 			r.Refused(variables.CodeLocked, &variables.DeleteVariable{Workspace: r.w, Name: "a"})
-			r.OK(tt.end(r, holder))
+			r.Accepted(tt.end(r, holder))
 			if !slices.Contains(r.Last.Events, core.Event{Kind: core.EventLocked, Lock: handle}) {
 				t.Errorf("the waiter was not notified: %+v", r.Last.Events)
 			}
@@ -155,7 +155,7 @@ func TestAttemptsStartFromFirstReadValue(t *testing.T) {
 			r.OK(r.write(e, "a", "6"))
 			r.OK(r.write(e, "b", "1"))
 			r.wantResponse(r.read(waiter, "a"), "wait")
-			r.OK(interrupt(e))
+			r.Accepted(interrupt(e))
 			r.wantResponse(r.read(waiter, "a"), "wait")
 			e = secondAttempt(e)
 			r.wantResponse(r.read(e, "a"), "5")
@@ -419,7 +419,7 @@ func (r *variableRig) apply(scratch *state.Scratch) {
 	}
 }
 
-func (r *variableRig) prepare(e string) *core.VariableResponse {
+func (r *variableRig) prepare(e string) *variables.VariableResponse {
 	r.Helper()
 	request := r.read(e, "a")
 	request.Prepare = true

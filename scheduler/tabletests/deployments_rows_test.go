@@ -50,7 +50,7 @@ func (r *versionsRig) deploy(bundle int) *core.Error {
 		q.From = bundle
 	}
 	reply := r.Step(q)[0]
-	r.number = max(r.number, reply.Response.Version)
+	r.number = max(r.number, reply.As[deployments.DeployResponse]().Response.Version)
 	return reply.Err
 }
 

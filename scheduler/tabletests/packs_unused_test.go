@@ -54,8 +54,8 @@ func TestInvalidTokensExpireAfterTheirRuns(t *testing.T) {
 	}
 	after(10, "[first valid revoked used]")
 	after(20, "[first valid used]")
-	r.OK(rig.ReportValue("S1", run.ExecutionID, "1"))
-	r.OK(r.PackRequest("P", run.RunID))
+	r.OK(rig.ReportValue("S1", run.IDs().ExecutionID, "1"))
+	r.OK(r.PackRequest("P", run.IDs().RunID))
 	after(10, "[first valid used]")
 	after(1, "[first valid]")
 }

@@ -82,7 +82,7 @@ func TestSerialQueueKeepsOrder(t *testing.T) {
 		var want []string
 		send := func() {
 			task := r.task(random.IntN(3), []string{"ledger", ""}[random.IntN(2)])
-			want = append(want, r.OK(r.OnBehalfOf(senders[random.IntN(2)], task)).RunID)
+			want = append(want, r.OKAs(senders[random.IntN(2)], task).RunID)
 		}
 		for range 30 { // before the limit, and in one millisecond
 			send()

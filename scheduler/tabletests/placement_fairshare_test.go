@@ -173,7 +173,7 @@ func TestPriorityOutranksFairShare(t *testing.T) {
 	f := rig.NewSimNode(t)
 	highPriorityRun := rig.SubmitRun(f.W, f.Now)
 	highPriorityRun.Priority = new(state.NormalPriority + 1)
-	high, normal := f.Commit(highPriorityRun)[0].Response.ExecutionID, f.Start(nil)
+	high, normal := f.Commit(highPriorityRun)[0].Response.IDs().ExecutionID, f.Start(nil)
 	f.SubmitCalls(high, "plain", 1000)
 	id, since := f.SubmitCalls(normal, "plain", 1)[0], f.Now
 	if reason := f.WaitReason(id); !strings.HasSuffix(reason, "goes first, because it has a higher priority") {
@@ -288,7 +288,7 @@ func TestBacklogWithoutMemoryDoesNotHideOtherLanes(t *testing.T) {
 	}
 	holder := r.OK(rig.SubmitRun(w, r.Now)).ExecutionID
 	for range placement.MaxGatedPerBatch + 10 {
-		r.OK(r.OnBehalfOf(other, rig.SubmitRun(w, r.Now)))
+		r.Accepted(r.OnBehalfOf(other, rig.SubmitRun(w, r.Now)))
 	}
 	r.Now += 2 * state.NewRunDelay
 	c := rig.Call("S1", holder, 1)

@@ -90,7 +90,7 @@ func (r *withdrawals) latest(id string) *state.Execution {
 // end decides a request that ends an execution, and lets its process exit.
 func (r *withdrawals) end(id string, request core.Request) {
 	r.Helper()
-	r.OK(request)
+	r.Accepted(request)
 	r.exited[id] = true
 	r.Drain()
 }

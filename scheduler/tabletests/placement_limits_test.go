@@ -97,7 +97,7 @@ func TestLimitPrecedence(t *testing.T) {
 		if c.want == 3 && len(r.AssignedIndexes(ids)) < 2 {
 			t.Fatalf("%d have started, want the lowest declared limit", len(r.AssignedIndexes(ids)))
 		}
-		r.OK(c.change)
+		r.Accepted(c.change)
 		if got := len(r.AssignedIndexes(ids)); got != c.want {
 			t.Errorf("%d have started after %+v, want %d", got, c.change, c.want)
 		}

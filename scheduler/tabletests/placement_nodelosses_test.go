@@ -39,7 +39,7 @@ func TestLostCallPrefersNonVoter(t *testing.T) {
 	t.Parallel()
 	crash := func(r *rig.Rig, _ string) { r.OK(&sessions.LoseSession{Session: "S1"}) }
 	crashAfter := func(q core.Request) func(*rig.Rig, string) {
-		return func(r *rig.Rig, id string) { r.OK(q); crash(r, id) }
+		return func(r *rig.Rig, id string) { r.Accepted(q); crash(r, id) }
 	}
 	for name, c := range map[string]struct {
 		fail func(r *rig.Rig, id string)

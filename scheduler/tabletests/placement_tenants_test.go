@@ -39,7 +39,7 @@ func (q *tenantQueue) submit(by *core.Principal, tenants string, changes ...func
 		for _, change := range changes {
 			change(request)
 		}
-		id = q.OK(q.OnBehalfOf(by, request)).ExecutionID
+		id = q.OKAs(by, request).ExecutionID
 		q.names[id] = name
 	}
 	return id

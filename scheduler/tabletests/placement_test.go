@@ -398,7 +398,7 @@ func TestManyProjectsAddNoOverhead(t *testing.T) { // not parallel: it counts al
 	for remaining := batch; len(remaining) > 0; {
 		replies := r.Step(remaining...)
 		for _, reply := range replies {
-			ids = append(ids, reply.Response.WorkspaceID)
+			ids = append(ids, reply.Response.IDs().WorkspaceID)
 		}
 		remaining = remaining[len(replies):]
 	}

@@ -59,7 +59,7 @@ func (r *poolRig) request(q pools.SyncPool) *pools.SyncPool {
 	return &q
 }
 
-func (r *poolRig) sync(q pools.SyncPool) *core.PoolReply {
+func (r *poolRig) sync(q pools.SyncPool) *pools.PoolReply {
 	r.Helper()
 	return r.OK(r.request(q)).Pool
 }
@@ -116,7 +116,7 @@ func (r *poolRig) openRequest(n int, session string) core.Request {
 func (r *poolRig) connect(n int, serves bool) (session string) {
 	r.Helper()
 	session = "W" + strconv.Itoa(n)
-	r.OK(r.openRequest(n, session))
+	r.Accepted(r.openRequest(n, session))
 	if r.OK(&sessions.UpdateSession{Session: session, Targets: []state.DeclaredTarget{r.target}, TimeLeft: 59 * rig.Minute}); serves {
 		r.Soft.Sessions[session] = query.SoftSession{Serves: map[state.Class]bool{r.target.Class(r.w): true}}
 		r.Step()

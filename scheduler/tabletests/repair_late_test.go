@@ -191,7 +191,7 @@ func TestDecisionOutranksLateResult(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := rig.New(t)
 			_, call := abandonClaim(r)
-			r.OK(tt.decide(r, call))
+			r.Accepted(tt.decide(r, call))
 			decided := r.Store.View().OnceKey(r.Workspace(), "k")
 			deliverTwice(r, call)
 			if k := r.Store.View().OnceKey(r.Workspace(), "k"); k != decided {

@@ -26,7 +26,7 @@ func TestDurableRunResumesWithProvidedResult(t *testing.T) {
 	token := r.OK(&auth.CreateToken{Hash: strings.Repeat("a", 64), Role: core.RoleSubmit, Workspaces: []string{query.AllWorkspaces}}).TokenID
 	r.Refused(core.CodeForbidden, &scheduler.Authenticated{By: core.Principal{Token: token}, Request: q})
 	token = r.OK(&auth.CreateToken{Hash: strings.Repeat("b", 64), Role: core.RoleOperate, Workspaces: []string{query.AllWorkspaces}}).TokenID
-	resp := r.OK(&scheduler.Authenticated{By: core.Principal{Token: token}, Request: q})
+	resp := r.OKAs(&core.Principal{Token: token}, q)
 	if e := r.Execution(resp.ExecutionID); resp.RunID != e.Run || e.CreatedBy != token || !e.Repair.ResultProvided || e.Repair.Note != "by phone" || e.Session != "" {
 		t.Errorf("%+v: %+v", resp, e)
 	}

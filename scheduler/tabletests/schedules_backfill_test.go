@@ -116,7 +116,7 @@ func TestBackfillFollowsAnotherBackfill(t *testing.T) {
 	r, w := rig.NewScheduleRig(t, plan("2000"))
 	row := func(name string) *state.Schedule { return r.Store.View().Schedule(w, name) }
 	finish := func(request core.Request) {
-		r.OK(request)
+		r.Accepted(request)
 		r.Drain()
 	}
 	finish(rig.Failure(row("s").Runs[0]+":1:1", "no"))

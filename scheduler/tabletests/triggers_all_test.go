@@ -21,7 +21,7 @@ func TestTriggerWaitsForAllWorkflows(t *testing.T) {
 	declare := func(upstream ...string) {
 		r.OK(r.Registration("down", target, &state.Source{Kind: state.SourceFinished, What: upstream, All: true, Name: "join"}))
 	}
-	submit := func(name string) core.Response {
+	submit := func(name string) core.ExecutionResponse {
 		r.Now++
 		q := rig.SubmitRun(r.W, r.Now)
 		q.Target = name

@@ -64,7 +64,7 @@ func TestBackfillDoesNotBypassPausedTrigger(t *testing.T) {
 			p.pauseMarts(when == "before the plan")
 			backfill := p.plan("costs", true).Backfill(1)
 			p.pauseMarts(true)
-			p.OK(p.backfillRequest(state.Plan{Target: "costs", Each: backfill}))
+			p.Accepted(p.backfillRequest(state.Plan{Target: "costs", Each: backfill}))
 			p.settle()
 			for day := 1; day <= 4; day++ {
 				p.wantBuilds(day, 0)
@@ -88,7 +88,7 @@ func TestNamedPeriodOfPausedTriggerRunsOnce(t *testing.T) {
 	for _, entry := range board.Entries("m", "marts")[2:] {
 		selection.Named = append(selection.Named, entry.ID())
 	}
-	p.OK(p.backfillRequest(state.Plan{Target: "marts", Each: backfills.NewPlan(v, board, selection).Backfill(1)}))
+	p.Accepted(p.backfillRequest(state.Plan{Target: "marts", Each: backfills.NewPlan(v, board, selection).Backfill(1)}))
 	p.settle()
 	p.wantBuilds(3, 1)
 	p.wantBuilds(4, 0)

@@ -69,7 +69,7 @@ func newJoinRig(t *testing.T, workflows ...core.WorkflowDefinition) *joinRig {
 	r := &joinRig{Rig: rig.New(t), seen: map[string]bool{}}
 	r.Now = time.Date(2026, 1, 1, 0, 0, 1, 0, time.UTC).UnixMilli()
 	r.w = r.Workspace()
-	r.OK(r.registration(workflows...))
+	r.Accepted(r.registration(workflows...))
 	return r
 }
 
@@ -78,7 +78,7 @@ func newJoinRig(t *testing.T, workflows ...core.WorkflowDefinition) *joinRig {
 func newOldJoinRig(t *testing.T) (r *joinRig, run string) {
 	r = newJoinRig(t, joinFlow("a(day)"), joinFlow("b(day)"))
 	run = r.succeed("a", "1")
-	r.OK(r.registration(joinFlow("a(day)"), joinFlow("b(day)"), joinAll("down(day)")))
+	r.Accepted(r.registration(joinFlow("a(day)"), joinFlow("b(day)"), joinAll("down(day)")))
 	trigger := *r.Store.View().Trigger(r.w, "m/down")
 	trigger.Succeeded = map[string]string{"m/a": run}
 	r.Write(&trigger)
@@ -358,7 +358,7 @@ func TestJoinSurvivesRenameUntilForgotten(t *testing.T) {
 	r.succeed("a", "1")
 	r.succeed("b", "1")
 	r.succeed("a", "2")
-	r.OK(r.registration(joinFlow("a(day)"), joinFlow("b(day)"), joinAll("down(day)")))
+	r.Accepted(r.registration(joinFlow("a(day)"), joinFlow("b(day)"), joinAll("down(day)")))
 	r.unmatched(`{"day":2} [m/b] false`)
 	r.succeed("b", "1")
 	r.started("down", `{"day":1} 1`)
@@ -390,7 +390,7 @@ func TestJoinUsesSuccessBeforeTrigger(t *testing.T) {
 	other := joinAfter("other()", state.Source{Bare: true, Name: "other"}, "a")
 	r := newJoinRig(t, joinFlow("a(day)"), joinFlow("b(day)"), other)
 	r.succeed("a", "1")
-	r.OK(r.registration(joinFlow("a(day)"), joinFlow("b(day)"), other, joinAll("down(day)")))
+	r.Accepted(r.registration(joinFlow("a(day)"), joinFlow("b(day)"), other, joinAll("down(day)")))
 	r.succeed("b", "2")
 	r.succeed("b", "1")
 	r.started("down", `{"day":1} 1`)
@@ -566,7 +566,7 @@ func TestJoinDoesNotParseEachSchedule(t *testing.T) {
 	r := &joinRig{Rig: rig.New(t), seen: map[string]bool{}} // AllocsPerRun cannot run in parallel
 	r.Now = time.Date(2026, 1, 1, 0, 0, 1, 0, time.UTC).UnixMilli()
 	r.w = r.Workspace()
-	r.OK(r.registration(joinFlow("a(customer)"), joinFlow("b(customer)"), joinAll("down(customer)")))
+	r.Accepted(r.registration(joinFlow("a(customer)"), joinFlow("b(customer)"), joinAll("down(customer)")))
 	const customers = 500
 	r.scheduleCustomers(customers)
 	allocations := testing.AllocsPerRun(3, func() { r.succeed("a", `"c99"`) })

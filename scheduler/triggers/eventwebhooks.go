@@ -20,13 +20,13 @@ type CallEventWebhook struct {
 	Value              state.Value
 }
 
-func (r *CallEventWebhook) Decide(d *core.Decision) (core.Response, error) {
+func (r *CallEventWebhook) Decide(d *core.Decision) (calls.SendResponse, error) {
 	if recorded, err := d.RecordedResponse(r.RequestID); recorded != "" || err != nil {
 		return calls.ParseEventResponse(recorded), err
 	}
 	old, err := verifiedWebhook(d, r.Webhook, r.Sealed)
 	if err != nil {
-		return core.Response{}, err
+		return calls.SendResponse{}, err
 	}
 	idempotencyKey := ""
 	if r.Delivery != "" {
@@ -34,13 +34,13 @@ func (r *CallEventWebhook) Decide(d *core.Decision) (core.Response, error) {
 	}
 	resp, err := calls.PublishEvent(d, state.Event{Workspace: old.Workspace, Key: r.Key, Value: r.Value, CreatedBy: WebhookCreator(old.Name)}, idempotencyKey)
 	if err != nil {
-		return core.Response{}, err
+		return calls.SendResponse{}, err
 	}
 	h := *old
 	h.UsedAt, h.Outcome = d.Now, WebhookRepeated
 	if !resp.Repeated {
 		if err := CheckWebhookOpen(old, d.Now); err != nil {
-			return core.Response{}, err
+			return calls.SendResponse{}, err
 		}
 		d.RecordResponse(r.RequestID, calls.FormatEventResponse(resp))
 		countCall(d, &h)

@@ -79,7 +79,7 @@ type AdoptSuccesses struct {
 	Workspace, Name string
 }
 
-func (r *AdoptSuccesses) Decide(d *core.Decision) (core.Response, error) {
+func (r *AdoptSuccesses) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	return updateTrigger(d, "", r.Workspace, r.Name, func(t *state.Trigger) error {
 		for _, workflow := range t.Source.What {
 			if err := d.RequireUnpacked(t.Workspace, t.Succeeded[workflow]); err != nil {

@@ -64,17 +64,17 @@ type Found struct {
 
 func (r *NoteFound) SessionField() *string { return &r.Session }
 
-func (r *NoteFound) Decide(d *core.Decision) (core.Response, error) {
+func (r *NoteFound) Decide(d *core.Decision) (core.NoResponse, error) {
 	s := d.Session(r.Session)
 	if s == nil || s.State == state.SessionLost || d.Archived(s.Workspace) {
-		return core.Response{}, core.Refuse(core.CodeFenced, "session %s was lost: its poll result is discarded", r.Session)
+		return core.NoResponse{}, core.Refuse(core.CodeFenced, "session %s was lost: its poll result is discarded", r.Session)
 	}
 	old := d.Trigger(s.Workspace, r.Name)
 	switch {
 	case old != nil && old.LastPoll == r.Look, old != nil && old.Staging == r.Look && r.From < old.Staged:
-		return core.Response{}, nil // a duplicate
+		return core.NoResponse{}, nil // a duplicate
 	case old == nil || old.Removed || old.Version != r.Version || old.Waiting > 0, r.From > 0 && (old.Staging != r.Look || old.Staged != r.From):
-		return core.Response{}, core.Refuse(CodeOutdated, "another poll completed in the meantime, or the trigger was changed")
+		return core.NoResponse{}, core.Refuse(CodeOutdated, "another poll completed in the meantime, or the trigger was changed")
 	}
 	t := *old
 	t.HasOrphans = t.HasOrphans || t.Staging != "" && t.Staging != r.Look
@@ -82,20 +82,20 @@ func (r *NoteFound) Decide(d *core.Decision) (core.Response, error) {
 	for i := range r.Assets {
 		a, err := assets.PutAsset(d, t.Workspace, &r.Assets[i])
 		if err != nil {
-			return core.Response{}, err
+			return core.NoResponse{}, err
 		}
 		d.Touch(a)
 	}
 	for i, f := range r.Found {
 		argument, err := d.Resolve(t.Workspace, f.Argument)
 		if err != nil {
-			return core.Response{}, err
+			return core.NoResponse{}, err
 		}
 		d.Put(&state.TriggerEvent{Workspace: t.Workspace, Trigger: r.Name, Number: t.Started + int64(r.From+i), Argument: argument, Description: query.TruncateLine(f.What)})
 	}
 	if r.Last {
 		if err := r.updateState(d, &t); err != nil {
-			return core.Response{}, err
+			return core.NoResponse{}, err
 		}
 		if t.Staged > 0 {
 			recordEventTime(d, &t)
@@ -105,7 +105,7 @@ func (r *NoteFound) Decide(d *core.Decision) (core.Response, error) {
 		t.Version++
 	}
 	d.Put(&t)
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 func (r *NoteFound) updateState(d *core.Decision, t *state.Trigger) (err error) {

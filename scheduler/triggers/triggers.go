@@ -62,7 +62,7 @@ func TriggerNotFound(name string) *core.Error {
 }
 
 // updateTrigger applies a change to a copy of a trigger, once per request ID.
-func updateTrigger(d *core.Decision, requestID, workspace, name string, change func(*state.Trigger) error) (core.Response, error) {
+func updateTrigger(d *core.Decision, requestID, workspace, name string, change func(*state.Trigger) error) (core.WorkspaceResponse, error) {
 	return d.ChangeWorkspace(requestID, workspace, func(*state.Workspace) error {
 		old := d.Trigger(workspace, name)
 		if old == nil || old.Removed {
@@ -90,7 +90,7 @@ type PauseTrigger struct {
 	Existing *bool `codec:",omitempty"`
 }
 
-func (r *PauseTrigger) Decide(d *core.Decision) (core.Response, error) {
+func (r *PauseTrigger) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	return updateTrigger(d, r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) error {
 		if err := setPaused(d, t, !r.Resume); err != nil || r.Existing == nil {
 			return err
@@ -125,7 +125,7 @@ type ResetTrigger struct {
 	RequestID, Workspace, Name string // as in PauseTrigger
 }
 
-func (r *ResetTrigger) Decide(d *core.Decision) (core.Response, error) {
+func (r *ResetTrigger) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	return updateTrigger(d, r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) error {
 		invalidatePolls(t)
 		t.HasOrphans = t.HasOrphans || t.Waiting > 0
@@ -141,7 +141,7 @@ type NotePollError struct {
 	Workspace, Name, Trouble string
 }
 
-func (r *NotePollError) Decide(d *core.Decision) (core.Response, error) {
+func (r *NotePollError) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	return updateTrigger(d, "", r.Workspace, r.Name, func(t *state.Trigger) error {
 		if t.Active() {
 			t.LastError = query.TruncateLine(r.Trouble)

@@ -50,7 +50,7 @@ func ParseWebhookCreator(creator string) (name string, ok bool) {
 }
 
 // AddWebhook creates a URL that starts a workflow. Terms is the webhook's configuration. It sets
-// Response.Webhook.
+// WebhookResponse.Webhook.
 type AddWebhook struct {
 	// RequestID is an optional ULID. A duplicate request with the same ID has no effect.
 	RequestID       string
@@ -60,7 +60,15 @@ type AddWebhook struct {
 	Sealed []byte
 }
 
-func (r *AddWebhook) Decide(d *core.Decision) (core.Response, error) {
+// WebhookResponse describes a webhook after a change.
+type WebhookResponse struct {
+	// Webhook is the ID of the webhook.
+	Webhook string `codec:"wh,omitempty"`
+	// Sealed is its encrypted secret.
+	Sealed string `codec:"ws,omitempty"`
+}
+
+func (r *AddWebhook) Decide(d *core.Decision) (WebhookResponse, error) {
 	return changeWebhook(d, r.RequestID, r.Workspace, r.Name, func(old *state.Webhook) (*state.Webhook, error) {
 		if !core.UnicodeName().MatchString(r.Name) {
 			return nil, core.Refuse(core.CodeBadRequest, "%q is not a valid webhook name: use at most 64 letters, digits, _, - and dots", r.Name)
@@ -77,7 +85,7 @@ func (r *AddWebhook) Decide(d *core.Decision) (core.Response, error) {
 	})
 }
 
-// ChangeWebhook updates a webhook with the fields that are not nil. It sets Response.Webhook.
+// ChangeWebhook updates a webhook with the fields that are not nil. It sets WebhookResponse.Webhook.
 type ChangeWebhook struct {
 	RequestID, Workspace, Name string // as in AddWebhook
 	Terms                      *state.WebhookConfig
@@ -85,7 +93,7 @@ type ChangeWebhook struct {
 	Paused                     *bool
 }
 
-func (r *ChangeWebhook) Decide(d *core.Decision) (core.Response, error) {
+func (r *ChangeWebhook) Decide(d *core.Decision) (WebhookResponse, error) {
 	return changeWebhook(d, r.RequestID, r.Workspace, r.Name, func(old *state.Webhook) (*state.Webhook, error) {
 		if old == nil {
 			return nil, webhookNotFound(r.Name)
@@ -114,7 +122,7 @@ type RemoveWebhook struct {
 	RequestID, Workspace, Name string // as in AddWebhook
 }
 
-func (r *RemoveWebhook) Decide(d *core.Decision) (core.Response, error) {
+func (r *RemoveWebhook) Decide(d *core.Decision) (WebhookResponse, error) {
 	return changeWebhook(d, r.RequestID, r.Workspace, r.Name, func(old *state.Webhook) (*state.Webhook, error) {
 		if old == nil {
 			return nil, webhookNotFound(r.Name)
@@ -130,26 +138,26 @@ func webhookNotFound(name string) error {
 
 // changeWebhook applies a change once per request ID. A duplicate request returns the current
 // webhook, if it still exists.
-func changeWebhook(d *core.Decision, requestID, workspace, name string, apply func(old *state.Webhook) (*state.Webhook, error)) (core.Response, error) {
+func changeWebhook(d *core.Decision, requestID, workspace, name string, apply func(old *state.Webhook) (*state.Webhook, error)) (WebhookResponse, error) {
 	previousID, err := d.PreviousResponse(requestID)
 	if err != nil {
-		return core.Response{}, err
+		return WebhookResponse{}, err
 	}
 	h := d.Webhook(workspace, name)
 	if previousID != "" {
 		if h == nil || h.ID != previousID {
-			return core.Response{}, nil
+			return WebhookResponse{}, nil
 		}
-		return core.Response{Webhook: h.ID, Sealed: string(h.Sealed)}, nil
+		return WebhookResponse{Webhook: h.ID, Sealed: string(h.Sealed)}, nil
 	}
 	if _, err := d.RequireWorkspace(workspace); err != nil {
-		return core.Response{}, err
+		return WebhookResponse{}, err
 	}
 	if h, err = apply(h); err != nil {
-		return core.Response{}, err
+		return WebhookResponse{}, err
 	}
 	d.StoreResponse(requestID, h.ID)
-	return core.Response{Webhook: h.ID, Sealed: string(h.Sealed)}, nil
+	return WebhookResponse{Webhook: h.ID, Sealed: string(h.Sealed)}, nil
 }
 
 // CallWebhook starts a run for an authenticated request. The run, its delivery record and the rate
@@ -174,33 +182,40 @@ type CallWebhook struct {
 	Signature state.Signature `codec:",omitempty"`
 }
 
-func (r *CallWebhook) Decide(d *core.Decision) (core.Response, error) {
+// DeliveryResponse is the response to CallWebhook.
+type DeliveryResponse struct {
+	RunID string `codec:"r,omitempty"`
+	// Repeated reports that an earlier delivery has started the run.
+	Repeated bool `codec:"wr,omitempty"`
+}
+
+func (r *CallWebhook) Decide(d *core.Decision) (DeliveryResponse, error) {
 	if run, err := d.RecordedResponse(r.RequestID); run != "" || err != nil {
-		return core.Response{RunID: run}, err
+		return DeliveryResponse{RunID: run}, err
 	}
 	old, err := verifiedWebhook(d, r.Webhook, r.Sealed)
 	if err != nil {
-		return core.Response{}, err
+		return DeliveryResponse{}, err
 	}
 	h := *old
 	h.UsedAt = d.Now
 	if run := RunForDelivery(&d.View, old, r.Delivery, d.Now); run != "" {
 		h.Outcome, h.RepeatedAt, h.RepeatedRun = WebhookRepeated, d.Now, run
 		d.Put(&h)
-		return core.Response{RunID: run, Repeated: true}, nil
+		return DeliveryResponse{RunID: run, Repeated: true}, nil
 	}
 	if r.Ping {
 		h.Outcome = WebhookPinged
 		d.Put(&h)
-		return core.Response{}, nil
+		return DeliveryResponse{}, nil
 	}
 	if err := CheckWebhookOpen(old, d.Now); err != nil {
-		return core.Response{}, err
+		return DeliveryResponse{}, err
 	}
 	submit := &core.SubmitRun{RequestID: r.RequestID, Workspace: h.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments, Trace: r.Trace, Signature: r.Signature}
 	id, err := submit.Start(d, nil)
 	if err != nil {
-		return core.Response{}, err
+		return DeliveryResponse{}, err
 	}
 	run := *d.Run(id)
 	run.CreatedBy = WebhookCreator(h.Name)
@@ -212,7 +227,7 @@ func (r *CallWebhook) Decide(d *core.Decision) (core.Response, error) {
 	countCall(d, &h)
 	h.Outcome, h.Run = WebhookStarted, id
 	d.Put(&h)
-	return core.Response{RunID: id}, nil
+	return DeliveryResponse{RunID: id}, nil
 }
 
 // verifiedWebhook returns a webhook, if it still has the secret that a node has verified.
@@ -270,7 +285,7 @@ func (r *NoteRefusal) ShouldRecord(h *state.Webhook, now int64) bool {
 	return now >= h.RefusedAt+minRefusalInterval || r.Proven && (r.Why != h.Refusal || h.UsedAt > h.RefusedAt)
 }
 
-func (r *NoteRefusal) Decide(d *core.Decision) (core.Response, error) {
+func (r *NoteRefusal) Decide(d *core.Decision) (core.NoResponse, error) {
 	if old := d.WebhookByID(r.Webhook); old != nil && r.ShouldRecord(old, d.Now) {
 		h := *old
 		h.RefusedAt, h.Refusal = d.Now, r.Why
@@ -284,7 +299,7 @@ func (r *NoteRefusal) Decide(d *core.Decision) (core.Response, error) {
 		}
 		d.Put(&h)
 	}
-	return core.Response{}, nil
+	return core.NoResponse{}, nil
 }
 
 // CurrentRefusal returns why the latest request was refused, unless it was accepted, or the pause or

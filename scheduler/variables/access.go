@@ -21,15 +21,39 @@ type ReadVariable struct {
 	Prepare bool `codec:",omitempty"`
 }
 
+// AccessResponse is the response to ReadVariable and WriteVariable.
+type AccessResponse struct {
+	Variable *VariableResponse `codec:"va,omitempty"`
+}
+
+// VariableResponse is the response to ReadVariable and WriteVariable.
+type VariableResponse struct {
+	// Wait, if not empty, is the handle of the lock. The request had no other effect, and must be
+	// retried once the handle is final.
+	Wait string `codec:"w,omitempty"`
+	// Suspend reports that the execution must wait without its process.
+	Suspend bool `codec:"s,omitempty"`
+	// Value and FromClient are as in state.VariableRead.
+	Value      *state.Value `codec:"v,omitempty"`
+	FromClient bool         `codec:"c,omitempty"`
+	// Read is the number of the run's state.VariableRead, or 0 for an uncommitted value.
+	Read int64 `codec:"r,omitempty"`
+	// Pending has some of the unfinished calls that a commit waits for. If there are none, Unread is
+	// a call whose failure prevents the commit, or "".
+	Pending      []string `codec:"p,omitempty"`
+	Unread       string   `codec:"u,omitempty"`
+	UnreadTarget string   `codec:"t,omitempty"`
+}
+
 func (r *ReadVariable) SessionField() *string { return &r.Session }
 
-func (r *ReadVariable) Decide(d *core.Decision) (core.Response, error) {
+func (r *ReadVariable) Decide(d *core.Decision) (AccessResponse, error) {
 	e, err := checkVariableAccess(d, r.Session, r.Execution, r.Name)
 	if err != nil {
-		return core.Response{}, err
+		return AccessResponse{}, err
 	}
 	if r.Prepare {
-		return core.Response{Variable: prepareCommit(d, e)}, nil
+		return AccessResponse{Variable: prepareCommit(d, e)}, nil
 	}
 	if r.Peek {
 		read := d.VariableRead(e.Run, r.Name, r.Replays)
@@ -41,17 +65,17 @@ func (r *ReadVariable) Decide(d *core.Decision) (core.Response, error) {
 	lock, held, err := acquire(d, e, r.Name, r.Number)
 	switch {
 	case err != nil:
-		return core.Response{}, err
+		return AccessResponse{}, err
 	case !held:
 		return waitFor(d, e, lock)
 	case lock.Write != nil && lock.Write.Attempt == e.Attempt:
-		return core.Response{Variable: &core.VariableResponse{Value: &lock.Write.Value}}, nil
+		return AccessResponse{Variable: &VariableResponse{Value: &lock.Write.Value}}, nil
 	}
 	return readResponse(d.VariableRead(e.Run, r.Name, lock.Read)), nil
 }
 
-func readResponse(read *state.VariableRead) core.Response {
-	return core.Response{Variable: &core.VariableResponse{Value: read.Value, FromClient: read.FromClient, Read: read.Number}}
+func readResponse(read *state.VariableRead) AccessResponse {
+	return AccessResponse{Variable: &VariableResponse{Value: read.Value, FromClient: read.FromClient, Read: read.Number}}
 }
 
 // WriteVariable acquires a variable's lock, and stores a value that is committed if the execution
@@ -66,23 +90,23 @@ type WriteVariable struct {
 
 func (r *WriteVariable) SessionField() *string { return &r.Session }
 
-func (r *WriteVariable) Decide(d *core.Decision) (core.Response, error) {
+func (r *WriteVariable) Decide(d *core.Decision) (AccessResponse, error) {
 	e, err := checkVariableAccess(d, r.Session, r.Execution, r.Name)
 	if err != nil {
-		return core.Response{}, err
+		return AccessResponse{}, err
 	}
 	lock, held, err := acquire(d, e, r.Name, r.Number)
 	if err != nil {
-		return core.Response{}, err
+		return AccessResponse{}, err
 	}
 	if !held {
 		return waitFor(d, e, lock)
 	}
 	if w := lock.Write; w != nil && w.Attempt == e.Attempt && w.Request >= r.Number {
-		return core.Response{Variable: &core.VariableResponse{}}, nil // a duplicate
+		return AccessResponse{Variable: &VariableResponse{}}, nil // a duplicate
 	}
 	if err := checkVariable(d, e.Workspace, r.Name, &r.Value); err != nil {
-		return core.Response{}, err
+		return AccessResponse{}, err
 	}
 	uncommitted := []state.Value{r.Value}
 	for _, other := range d.RunLocks(e) {
@@ -91,12 +115,12 @@ func (r *WriteVariable) Decide(d *core.Decision) (core.Response, error) {
 		}
 	}
 	if query.StoredSize(uncommitted...) > query.MaxUncommittedBytes {
-		return core.Response{}, core.Refuse(core.CodeTooLarge, "state %s cannot be set, because the run would commit more than %d KiB of small values at once: combine them into one state", r.Name, query.MaxUncommittedBytes>>10)
+		return AccessResponse{}, core.Refuse(core.CodeTooLarge, "state %s cannot be set, because the run would commit more than %d KiB of small values at once: combine them into one state", r.Name, query.MaxUncommittedBytes>>10)
 	}
 	written := *lock
 	written.Write = &state.VariableWrite{Attempt: e.Attempt, Request: r.Number, Value: r.Value}
 	d.Put(&written)
-	return core.Response{Variable: &core.VariableResponse{}}, nil
+	return AccessResponse{Variable: &VariableResponse{}}, nil
 }
 
 // checkVariableAccess returns the execution if it may access the named variable.

@@ -16,20 +16,20 @@ const maxCommitCalls = 100
 
 // prepareCommit returns the tasks that a workflow still has to wait for or, if there are none, a
 // failure that nothing has read.
-func prepareCommit(d *core.Decision, root *state.Execution) *core.VariableResponse {
+func prepareCommit(d *core.Decision, root *state.Execution) *VariableResponse {
 	c := commitCheck{Decision: d, root: root, restart: d.ResumedFrom(root), seen: map[int]bool{}}
 	c.visitCallsOf(root)
 	if len(c.pending) > 0 {
 		markReturned(d, root)
-		return &core.VariableResponse{Pending: spread(c.pending, maxCommitCalls)}
+		return &VariableResponse{Pending: spread(c.pending, maxCommitCalls)}
 	}
 	if len(c.failed) == 0 {
-		return &core.VariableResponse{}
+		return &VariableResponse{}
 	}
 	for _, e := range c.failed[:min(len(c.failed), maxCommitCalls)] {
 		d.MarkRequested(root.Workspace, e.ID().String()) // the workflow's failure reports it
 	}
-	return &core.VariableResponse{Unread: c.failed[0].ID().String(), UnreadTarget: c.failed[0].Target}
+	return &VariableResponse{Unread: c.failed[0].ID().String(), UnreadTarget: c.failed[0].Target}
 }
 
 // markReturned makes the limits and resources of a workflow available to tasks.

@@ -130,17 +130,17 @@ func deadlockError(d *core.Decision, predecessor *state.VariableLock, via string
 // waitFor returns the response that makes e wait for a lock. If e's process would prevent a run
 // ahead of it from resuming, a durable workflow releases the process, and a non-durable workflow is
 // refused.
-func waitFor(d *core.Decision, e *state.Execution, lock *state.VariableLock) (core.Response, error) {
+func waitFor(d *core.Decision, e *state.Execution, lock *state.VariableLock) (AccessResponse, error) {
 	predecessor, limit := blockedByLimit(d, e, lock)
 	if predecessor != nil && !d.Step(e.ID().StepID()).Durable {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run uses up the concurrency limit '%s'. "+
+		return AccessResponse{}, core.Refuse(core.CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run uses up the concurrency limit '%s'. "+
 			"Remove the limit, because the lock already serializes the runs, or set durable=True", lock.Name, query.DescribeRun(&d.View, predecessor.Run), limit)
 	}
 	if predecessor != nil && core.KeepsLimits(e) {
-		return core.Response{}, core.Refuse(core.CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run keeps the concurrency limit '%s'. "+
+		return AccessResponse{}, core.Refuse(core.CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run keeps the concurrency limit '%s'. "+
 			"Remove keep_limits=True, because the lock already serializes the runs", lock.Name, query.DescribeRun(&d.View, predecessor.Run), limit)
 	}
-	return core.Response{Variable: &core.VariableResponse{Wait: lock.Handle, Suspend: predecessor != nil}}, nil
+	return AccessResponse{Variable: &VariableResponse{Wait: lock.Handle, Suspend: predecessor != nil}}, nil
 }
 
 // blockedByLimit returns a workflow that is ahead of e in a queue and has no process, and the name

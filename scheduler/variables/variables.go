@@ -33,7 +33,7 @@ type SetVariable struct {
 	Value           state.Value
 }
 
-func (r *SetVariable) Decide(d *core.Decision) (core.Response, error) {
+func (r *SetVariable) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	return changeVariable(d, r.RequestID, r.Workspace, r.Name, &r.Value)
 }
 
@@ -42,40 +42,40 @@ type DeleteVariable struct {
 	RequestID, Workspace, Name string // as in SetVariable
 }
 
-func (r *DeleteVariable) Decide(d *core.Decision) (core.Response, error) {
+func (r *DeleteVariable) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	return changeVariable(d, r.RequestID, r.Workspace, r.Name, nil)
 }
 
 // changeVariable sets a variable for a client, or deletes it if value is nil.
-func changeVariable(d *core.Decision, requestID, workspace, name string, value *state.Value) (core.Response, error) {
+func changeVariable(d *core.Decision, requestID, workspace, name string, value *state.Value) (core.WorkspaceResponse, error) {
 	if previous, err := d.PreviousResponse(requestID); previous != "" || err != nil {
-		return core.Response{WorkspaceID: previous}, err
+		return core.WorkspaceResponse{WorkspaceID: previous}, err
 	}
 	if _, err := d.RequireWorkspace(workspace); err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	if err := CheckVariableName(name); err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	if holder := d.VariableHolder(workspace, name); holder != nil {
 		err := core.Refuse(CodeLocked, "state %s is locked by %s, which would overwrite the change", name, query.DescribeRun(&d.View, holder.Run))
 		err.Hint = "the lock is held until the run ends: first wait for it with 'coflux runs inspect --wait " + holder.Run + "', or cancel it with 'coflux runs cancel " + holder.Run + "'"
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	if value != nil {
 		if err := checkVariable(d, workspace, name, value); err != nil {
-			return core.Response{}, err
+			return core.WorkspaceResponse{}, err
 		}
 	} else if own := d.Variable(workspace, name); own == nil || own.Value == nil {
 		err := core.Refuse(core.CodeNotFound, "state %s has no value in this workspace", name)
 		if base := d.InheritedVariable(workspace, name); base != nil {
 			err.Hint = "the value is inherited from workspace " + d.Workspace(base.Workspace).Name
 		}
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	d.AddVersion(&state.Variable{Workspace: workspace, Name: name, Value: value, SetBy: d.Author()})
 	d.StoreResponse(requestID, workspace)
-	return core.Response{WorkspaceID: workspace}, nil
+	return core.WorkspaceResponse{WorkspaceID: workspace}, nil
 }
 
 // checkVariable returns an error if the variable cannot be set to value.

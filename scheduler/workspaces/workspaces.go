@@ -26,25 +26,25 @@ type CreateWorkspace struct {
 	Seed bool
 }
 
-func (r *CreateWorkspace) Decide(d *core.Decision) (core.Response, error) {
+func (r *CreateWorkspace) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	if id, err := d.PreviousResponse(r.RequestID); id != "" || err != nil {
-		return core.Response{WorkspaceID: id}, err
+		return core.WorkspaceResponse{WorkspaceID: id}, err
 	}
 	if w := d.WorkspaceByName(r.Project, r.Name); w != nil {
 		if !r.Ensure {
-			return core.Response{}, core.NameTakenError(r.Name)
+			return core.WorkspaceResponse{}, core.NameTakenError(r.Name)
 		}
-		return core.Response{WorkspaceID: w.ID}, nil
+		return core.WorkspaceResponse{WorkspaceID: w.ID}, nil
 	}
 	if r.Seed && d.WorkspaceNameUsed(r.Project, r.Name) {
-		return core.Response{}, nil
+		return core.WorkspaceResponse{}, nil
 	}
 	w, err := d.NewWorkspace(r.Project, r.Name, r.Base)
 	if err != nil {
-		return core.Response{}, err
+		return core.WorkspaceResponse{}, err
 	}
 	d.StoreResponse(r.RequestID, w.ID)
-	return core.Response{WorkspaceID: w.ID}, nil
+	return core.WorkspaceResponse{WorkspaceID: w.ID}, nil
 }
 
 // UpdateWorkspace changes a workspace's name or base.
@@ -58,7 +58,7 @@ type UpdateWorkspace struct {
 	Base   string
 }
 
-func (r *UpdateWorkspace) Decide(d *core.Decision) (core.Response, error) {
+func (r *UpdateWorkspace) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	return d.ChangeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
 		if r.Name != "" {
 			if !query.ValidWorkspace(r.Name) {
@@ -86,7 +86,7 @@ type PauseWorkspace struct {
 	RequestID, Workspace string // as in UpdateWorkspace
 }
 
-func (r *PauseWorkspace) Decide(d *core.Decision) (core.Response, error) {
+func (r *PauseWorkspace) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	return d.ChangeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
 		if w.State != state.WorkspacePaused {
 			w.State, w.PausedAt, w.PausedBy = state.WorkspacePaused, d.Now, d.Author()
@@ -100,7 +100,7 @@ type ResumeWorkspace struct {
 	RequestID, Workspace string // as in UpdateWorkspace
 }
 
-func (r *ResumeWorkspace) Decide(d *core.Decision) (core.Response, error) {
+func (r *ResumeWorkspace) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	return d.ChangeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
 		w.State, w.PausedAt, w.PausedBy = state.WorkspaceActive, 0, ""
 		return nil
@@ -114,7 +114,7 @@ type ArchiveWorkspace struct {
 	RequestID, Workspace string // as in UpdateWorkspace
 }
 
-func (r *ArchiveWorkspace) Decide(d *core.Decision) (core.Response, error) {
+func (r *ArchiveWorkspace) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	return d.ChangeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
 		if err := checkMayArchive(d, w); err != nil {
 			return err

@@ -85,7 +85,7 @@ func RemoveIssuer(s *base.Service, w http.ResponseWriter, r *http.Request, req *
 	return changeIssuers(s, w, r, q)
 }
 
-func changeIssuers(s *base.Service, w http.ResponseWriter, r *http.Request, q core.Request) error {
+func changeIssuers(s *base.Service, w http.ResponseWriter, r *http.Request, q core.RequestFor[core.NoResponse]) error {
 	if _, err := s.DecideAsCaller(w, r, q); err != nil {
 		return err
 	}

@@ -111,13 +111,13 @@ func (m *MemoryNode) Server(ui http.Handler) (*api.Server, string) {
 	return m.Serve(base.Config{Logger: hclog.NewNullLogger(), Version: "test", AllowedHosts: []string{"node1", "10.1.2.3", "", "0.0.0.0", "::"}, UI: ui}), a.WorkspaceID
 }
 
-func (m *MemoryNode) Must(r core.Request) core.Response {
+func (m *MemoryNode) Must[R any](r core.RequestFor[R]) R {
 	m.T.Helper()
 	reply, err := m.Decide(m.T.Context(), r)
 	if err != nil || reply.Err != nil {
 		m.T.Fatalf("%s: %v %v", scheduler.Name(r), err, reply.Err)
 	}
-	return reply.Response
+	return reply.To(r).Response
 }
 
 func (m *MemoryNode) Decide(_ context.Context, r core.Request) (core.Reply, error) {

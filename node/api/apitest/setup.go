@@ -106,7 +106,7 @@ func NewClockedNode(t testing.TB) *MemoryNode {
 	return m
 }
 
-func (m *MemoryNode) Submit(workspace, module, target string, arguments ...state.Value) core.Response {
+func (m *MemoryNode) Submit(workspace, module, target string, arguments ...state.Value) core.ExecutionResponse {
 	var id ulid.ULID
 	_ = id.SetTime(uint64(m.Now()))
 	m.Mu.Lock()

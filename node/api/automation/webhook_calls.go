@@ -130,7 +130,7 @@ func deliver(s *base.Service, w http.ResponseWriter, r *http.Request, v *state.V
 		}
 	}
 	decision, err := s.DecideOnce(w, r, q, &q.RequestID)
-	return acceptedCall{Response: decision, challenge: delivery.Challenge}, err
+	return acceptedCall{DeliveryResponse: decision, challenge: delivery.Challenge}, err
 }
 
 // lazyHookBody returns a function that reads the body on first use, so that most unauthenticated

@@ -55,11 +55,11 @@ func deliverEvent(s *base.Service, w http.ResponseWriter, r *http.Request, h *st
 		return acceptedCall{}, err
 	}
 	decision, err := s.DecideOnce(w, r, q, &q.RequestID)
-	return acceptedCall{Response: decision}, err
+	return acceptedCall{event: decision}, err
 }
 
 // respondToEvent responds to a webhook request that has sent an event.
-func respondToEvent(w http.ResponseWriter, r *http.Request, h *state.Webhook, decision core.Response) {
+func respondToEvent(w http.ResponseWriter, r *http.Request, h *state.Webhook, decision calls.SendResponse) {
 	if webhookSender(h.Terms).ShowsResponse(r.Header) {
 		WriteMessage(w, nil)
 		return

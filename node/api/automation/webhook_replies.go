@@ -17,20 +17,23 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/value/render"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 // acceptedCall is the leader's decision on a webhook request, along with the request's challenge.
 type acceptedCall struct {
-	core.Response
+	triggers.DeliveryResponse
+	// event is set instead if the webhook sends events.
+	event     calls.SendResponse
 	challenge string
 }
 
 // respondToCall responds to an accepted webhook request. The run already exists, so only the run's
 // own failure is reported as an error: after any other error, the sender might start a second run.
 func respondToCall(s *base.Service, w http.ResponseWriter, r *http.Request, h *state.Webhook, call acceptedCall) error {
-	if call.Event != 0 {
-		respondToEvent(w, r, h, call.Response)
+	if call.event.Event != 0 {
+		respondToEvent(w, r, h, call.event)
 		return nil
 	}
 	doc, status := apitype.WebhookResponse{RunID: apitype.OrNil(call.RunID), Repeated: call.Repeated, Challenge: call.challenge}, http.StatusAccepted

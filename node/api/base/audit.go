@@ -145,14 +145,14 @@ func (rec *auditRecord) addBodySubjects(b *fields.Object) {
 }
 
 // addResponseSubjects records the ids of the objects that the request created or reused.
-func (rec *auditRecord) addResponseSubjects(a core.Response) {
+func (rec *auditRecord) addResponseSubjects(a core.IDs) {
 	rec.AddSubject("runId", a.RunID)
 	rec.AddSubject("executionId", a.ExecutionID)
 	rec.AddSubject("workspaceId", a.WorkspaceID)
 }
 
 // AddSubmission records the outcome of one of several submissions. sub and refusal may be nil.
-func (rec *auditRecord) AddSubmission(sub *core.SubmitRun, response core.Response, refusal *apitype.Error) {
+func (rec *auditRecord) AddSubmission(sub *core.SubmitRun, response core.ExecutionResponse, refusal *apitype.Error) {
 	if rec == nil {
 		return
 	}
@@ -169,7 +169,7 @@ func (rec *auditRecord) AddSubmission(sub *core.SubmitRun, response core.Respons
 	} else if n := len(rec.parts); n > 0 && rec.parts[n-1].Outcome == part.Outcome {
 		return // it would add no information
 	}
-	part.addResponseSubjects(response)
+	part.addResponseSubjects(core.IDs{RunID: response.RunID, ExecutionID: response.ExecutionID})
 	rec.parts = append(rec.parts, part.Entry)
 }
 

@@ -40,7 +40,7 @@ func (s *Service) beginAudit(r *http.Request, req core.Request) (decided func(co
 	rec.intent = s.Audit.Begin(audit.Intent{Entry: rec.Entry, Creator: PrincipalFromContext(r.Context()).Creator(), LogTime: before.View.Time()})
 	return func(reply core.Reply) {
 		after, err := s.State.Read(r.Context(), true)
-		id := reply.Response.RunID
+		id := reply.To(submit).Response.RunID
 		if err != nil || rec.intent == nil || before.View.RunWorkspace(id) != "" { // a duplicate
 			return
 		}
@@ -76,7 +76,7 @@ func RestoreAudit(ctx context.Context, log *audit.Log, replica State, archived A
 		rec := auditRecord{Entry: in.Entry}
 		if run := runs[in.About["requestId"]]; run != nil && isRunOf(&in, run) {
 			rec.Outcome, rec.About = audit.Allowed, maps.Clone(in.About)
-			rec.addResponseSubjects(core.RootResponse(run.ID, run.Module, run.Target))
+			rec.addResponseSubjects(core.NewResponse(core.RootResponse(run.ID, run.Module, run.Target)).IDs())
 		}
 		entries = append(entries, rec.Entry)
 	}

@@ -43,7 +43,17 @@ func ReadBody(w http.ResponseWriter, r *http.Request) (*fields.Object, error) {
 
 // DecideAsCaller submits a request on behalf of the client, waits for the decision, and reports its
 // log index in the response headers.
-func (s *Service) DecideAsCaller(w http.ResponseWriter, r *http.Request, req core.Request) (core.Response, error) {
+func (s *Service) DecideAsCaller[R any](w http.ResponseWriter, r *http.Request, req core.RequestFor[R]) (R, error) {
+	reply, err := s.ReplyAsCaller(w, r, req)
+	result := reply.To(req)
+	if err == nil && result.Err != nil {
+		err = result.Err
+	}
+	return result.Response, err
+}
+
+// ReplyAsCaller is like DecideAsCaller for a request of any kind. It returns a refusal as the error.
+func (s *Service) ReplyAsCaller(w http.ResponseWriter, r *http.Request, req core.Request) (core.Reply, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), DecideTimeout)
 	defer cancel()
 	auditDecided := s.beginAudit(r, req)
@@ -58,18 +68,18 @@ func (s *Service) DecideAsCaller(w http.ResponseWriter, r *http.Request, req cor
 		RequestWriteRecord(r).MayBeApplied = true
 	}
 	if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {
-		return core.Response{}, &apitype.UnknownOutcomeError{Err: &apitype.Error{Code: apitype.CodeNoQuorum, Message: "a majority of the voting nodes did not decide on this request in time"}}
+		return core.Reply{}, &apitype.UnknownOutcomeError{Err: &apitype.Error{Code: apitype.CodeNoQuorum, Message: "a majority of the voting nodes did not decide on this request in time"}}
 	}
 	if err != nil {
-		return core.Response{}, err
+		return core.Reply{}, err
 	}
 	if reply.Err != nil {
-		return core.Response{}, reply.Err
+		return core.Reply{}, reply.Err
 	}
 	w.Header().Set("Coflux-Index", strconv.FormatUint(reply.Index, 10))
-	RequestAuditRecord(r).addResponseSubjects(reply.Response)
+	RequestAuditRecord(r).addResponseSubjects(reply.Response.IDs())
 	auditDecided(reply)
-	return reply.Response, nil
+	return reply, nil
 }
 
 // Authenticated adds the client of r to a scheduler request. Once a part of r may have been applied,
@@ -89,7 +99,9 @@ func ReportDowngradeEnd(w http.ResponseWriter, end *core.DowngradeEnd) {
 // DecideOnce is like DecideAsCaller, for a request that must not be decided twice. If the client
 // supplied no id, the node generates one. Log time can differ so much from the local clock that a
 // fresh id counts as expired; in that case the node generates another id from log time.
-func (s *Service) DecideOnce(w http.ResponseWriter, r *http.Request, req core.Request, id *string) (core.Response, error) {
+func (s *Service) DecideOnce[R any](
+	w http.ResponseWriter, r *http.Request, req core.RequestFor[R], id *string,
+) (R, error) {
 	defer func() { RequestWriteRecord(r).RequestID = *id }()
 	if *id != "" {
 		return s.DecideAsCaller(w, r, req)

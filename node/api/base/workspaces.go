@@ -9,7 +9,9 @@ import (
 )
 
 // ChangeWorkspace submits a workspace change and waits until the local replica has applied it.
-func (s *Service) ChangeWorkspace(w http.ResponseWriter, r *http.Request, workspace string, q core.Request, id *string) error {
+func (s *Service) ChangeWorkspace[R any](
+	w http.ResponseWriter, r *http.Request, workspace string, q core.RequestFor[R], id *string,
+) error {
 	if _, err := s.DecideInWorkspace(w, r, workspace, q, id); err != nil {
 		return err
 	}
@@ -18,11 +20,13 @@ func (s *Service) ChangeWorkspace(w http.ResponseWriter, r *http.Request, worksp
 
 // DecideInWorkspace is like DecideOnce, but first checks that the client has access to the
 // workspace.
-func (s *Service) DecideInWorkspace(w http.ResponseWriter, r *http.Request, workspace string, q core.Request, id *string) (core.Response, error) {
+func (s *Service) DecideInWorkspace[R any](
+	w http.ResponseWriter, r *http.Request, workspace string, q core.RequestFor[R], id *string,
+) (response R, _ error) {
 	ctx, cancel := context.WithTimeout(r.Context(), ReadTimeout)
 	defer cancel()
 	if err := s.CheckWorkspace(ctx, r, workspace); err != nil {
-		return core.Response{}, err
+		return response, err
 	}
 	return s.DecideOnce(w, r, q, id)
 }

@@ -177,7 +177,7 @@ func decideBatch(s *base.Service, w http.ResponseWriter, r *http.Request, batch 
 		result := &results[sent]
 		group.Go(func() (err error) {
 			var reply core.Reply
-			for more := true; more; more = reply.Response.More {
+			for more := true; more; more = mustRepeat(q, reply) {
 				reply, err = s.State.Decide(ctx, base.Authenticated(r, q))
 				downgradeEnd.CompareAndSwap(nil, reply.DowngradeEnd)
 			}
@@ -243,4 +243,10 @@ func addSkipped(skipped []apitype.SkippedRuns, run string, refusal *core.Error) 
 		return skipped
 	}
 	return append(skipped, apitype.SkippedRuns{Code: cmp.Or(refusal.Details["skipped"], refusal.Code), Reason: reason, Count: 1, RunID: run, EqualRunID: refusal.Details["run"]})
+}
+
+// mustRepeat reports whether a request has done only a part of its work.
+func mustRepeat(q core.Request, reply core.Reply) bool {
+	retry, ok := q.(core.RequestFor[repair.RetryResponse])
+	return ok && reply.To(retry).Response.More
 }

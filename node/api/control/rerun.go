@@ -24,7 +24,10 @@ func RerunStep(s *base.Service, w http.ResponseWriter, r *http.Request, req *api
 }
 
 // DecideAttempt sends a request that creates a new attempt of a step, with the latest saved code.
-func DecideAttempt(s *base.Service, w http.ResponseWriter, r *http.Request, workspace, step string, q core.Request, requestID *string) (*apitype.Rerun, error) {
+func DecideAttempt[R any](
+	s *base.Service, w http.ResponseWriter, r *http.Request, workspace, step string, q core.RequestFor[R],
+	requestID *string,
+) (*apitype.Rerun, error) {
 	staleWarning, err := reloadStep(s, r, workspace, step)
 	if err != nil {
 		return nil, err
@@ -33,8 +36,9 @@ func DecideAttempt(s *base.Service, w http.ResponseWriter, r *http.Request, work
 	if err != nil {
 		return nil, explainRemovedRun(r.Context(), s, err, workspace, state.ExtractRunID(step))
 	}
-	id, _ := state.ParseExecutionID(reply.ExecutionID)
-	return &apitype.Rerun{ExecutionID: reply.ExecutionID, Attempt: id.Attempt, Warning: staleWarning}, nil
+	execution := core.NewResponse(reply).IDs().ExecutionID
+	id, _ := state.ParseExecutionID(execution)
+	return &apitype.Rerun{ExecutionID: execution, Attempt: id.Attempt, Warning: staleWarning}, nil
 }
 
 // explainRemovedRun replaces an error about a missing step if its whole run was removed.

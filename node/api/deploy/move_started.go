@@ -127,7 +127,7 @@ func withdraw(s *base.Service, w http.ResponseWriter, r *http.Request, v *state.
 		requests = append(requests, &backlog.WithdrawCode{Workspace: d.Workspace, Deployment: d.Name, Comparison: comparison})
 	}
 	for _, request := range requests {
-		if _, err := s.DecideAsCaller(w, r, request); err != nil {
+		if _, err := s.ReplyAsCaller(w, r, request); err != nil {
 			return err
 		}
 	}

@@ -112,7 +112,9 @@ func RemovePool(s *base.Service, w http.ResponseWriter, r *http.Request, req *ap
 	return changePool(s, w, r, req.WorkspaceID, &pools.RemovePool{Workspace: req.WorkspaceID, Name: req.Name, Force: req.Force})
 }
 
-func changePool(s *base.Service, w http.ResponseWriter, r *http.Request, workspace string, q core.Request) error {
+func changePool(
+	s *base.Service, w http.ResponseWriter, r *http.Request, workspace string, q core.RequestFor[core.NoResponse],
+) error {
 	if _, err := s.ReadWorkspace(w, r, workspace); err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func SendEvent(s *base.Service, w http.ResponseWriter, r *http.Request, b *field
 	return newSentEvent(reply), nil
 }
 
-func newSentEvent(a core.Response) *apitype.SentEvent {
+func newSentEvent(a calls.SendResponse) *apitype.SentEvent {
 	sent := &apitype.SentEvent{EventID: state.EventID(a.Event), RunID: a.RunID, Repeated: a.Repeated}
 	if a.Once != nil {
 		sent.Warning = a.Once.Warning

@@ -59,7 +59,7 @@ func (q *jobQueue) setFreeSlots(n int) {
 	q.Soft.Sessions["s1"] = session
 }
 
-func (q *jobQueue) start(target string, argument int) core.Response {
+func (q *jobQueue) start(target string, argument int) core.ExecutionResponse {
 	time.Sleep(time.Millisecond)
 	return q.Submit(q.w, "m", target, state.Value{Data: fmt.Append(nil, argument)})
 }
@@ -407,7 +407,7 @@ func TestDelayedRunIsNotStarted(t *testing.T) {
 
 func TestBacklogOmitsDelayedAndStartedRuns(t *testing.T) {
 	withJobQueue(t, func(t *testing.T, q *jobQueue) {
-		submit := func(options state.Options) core.Response {
+		submit := func(options state.Options) core.ExecutionResponse {
 			time.Sleep(time.Millisecond)
 			return q.Must(&core.SubmitRun{RequestID: apitest.RequestIDAt(q.Now()), Workspace: q.w, Module: "m", Target: "mail", Options: options})
 		}

@@ -21,7 +21,7 @@ type startPeriod struct {
 
 func (r *startPeriod) Decide(d *core.Decision) (core.Response, error) {
 	run, err := r.StartPeriod(d, r.schedule, &r.period, "")
-	return core.Response{RunID: run}, err
+	return core.NewResponse(core.ExecutionResponse{RunID: run}), err
 }
 
 // commitPeriods upgrades the session s1, and raises the schema number with a request about a schedule.
@@ -76,7 +76,7 @@ func TestOnlyTheSamePeriodResolvesAFailure(t *testing.T) {
 					time.Sleep(time.Millisecond)
 					r := &startPeriod{SubmitRun: core.SubmitRun{Workspace: q.w, Module: "m", Target: "mail"}}
 					prepare(r, day, isFix)
-					root := q.Must(r).RunID + ":1:1"
+					root := q.Must(r).IDs().RunID + ":1:1"
 					q.Must(&schedules.ReadTime{Session: "s1", Execution: root})
 					q.Finish("s1", root, result)
 					if got := q.failures().Total; got != wantOpen {

@@ -23,7 +23,7 @@ func (q *jobQueue) list(query string) apitype.RunPage {
 }
 
 // retryTasks starts a run with n tasks that have failed once, and returns its workflow and their retries.
-func (q *jobQueue) retryTasks(n int, result state.Result) (root core.Response, retries []string) {
+func (q *jobQueue) retryTasks(n int, result state.Result) (root core.ExecutionResponse, retries []string) {
 	root = q.start("mail", 0)
 	for i := range n {
 		call := &calls.SubmitStep{Session: "s1", Parent: root.ExecutionID, Number: int64(i + 1), Module: "m", Target: "task", Type: state.TypeTask}

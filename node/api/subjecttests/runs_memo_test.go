@@ -9,7 +9,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/runs"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 	schedruns "github.com/coflux-mesh/coflux/scheduler/runs"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
@@ -24,7 +23,7 @@ func TestMemoInTheRunDocument(t *testing.T) {
 	got := apitest.Submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}, "memo": true})
 	group := 3
 	number := int64(0)
-	call := func(argument string, memo *calls.Memo, group *int) core.Response {
+	call := func(argument string, memo *calls.Memo, group *int) calls.StepResponse {
 		number++
 		return m.Must(&calls.SubmitStep{Session: "s1", Parent: got.ExecutionID, Number: number, Module: "m", Target: "pay",
 			Type: state.TypeTask, Arguments: []state.Value{{Data: []byte(argument)}}, Memo: memo, CallOptions: calls.CallOptions{Group: group}})

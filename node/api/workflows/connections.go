@@ -84,7 +84,9 @@ func CancelCalls(s *base.Service, w http.ResponseWriter, r *http.Request, b *fie
 }
 
 // decideCalls submits a scheduler request and returns the executions listed in the reply.
-func decideCalls(s *base.Service, w http.ResponseWriter, r *http.Request, q core.Request) (*apitype.Executions, error) {
+func decideCalls(
+	s *base.Service, w http.ResponseWriter, r *http.Request, q core.RequestFor[connections.CallsResponse],
+) (*apitype.Executions, error) {
 	reply, err := s.DecideAsCaller(w, r, q)
 	if err != nil {
 		return nil, err

@@ -35,7 +35,7 @@ type bulkItem struct {
 	*Submission       // nil if it is malformed, or has not been parsed
 	hasOwnID     bool // the node has generated its request ID, and may replace it
 	mayBeApplied bool
-	response     core.Response
+	response     core.ExecutionResponse
 	err          error
 }
 
@@ -152,8 +152,8 @@ func decideItems(s *base.Service, w http.ResponseWriter, r *http.Request, items 
 		for _, item := range items {
 			req.Runs = append(req.Runs, new(item.SubmitRun))
 		}
-		response, err := s.DecideAsCaller(w, r, req)
-		if errors.As(err, new(*apitype.UnknownOutcomeError)) || err == nil && response.Runs.Retried {
+		decision, err := s.ReplyAsCaller(w, r, req)
+		if errors.As(err, new(*apitype.UnknownOutcomeError)) || decision.Retried {
 			for _, item := range items {
 				item.mayBeApplied = true
 			}
@@ -161,6 +161,11 @@ func decideItems(s *base.Service, w http.ResponseWriter, r *http.Request, items 
 		if err != nil {
 			return err
 		}
+		result := decision.To(req)
+		if result.Err != nil {
+			return result.Err
+		}
+		response := result.Response
 		var again []*bulkItem
 		for i, reply := range response.Runs.Replies {
 			item := items[i]

@@ -29,8 +29,7 @@ func (r *Router) DecideWith(ctx context.Context, send SendFunc) (core.Reply, err
 		return core.Reply{}, &apitype.UnknownOutcomeError{Err: err}
 	case unknown && reply.Err != nil:
 		return core.Reply{}, &apitype.UnknownOutcomeError{Err: reply.Err}
-	case unknown && reply.Response.Runs != nil:
-		reply.Response.Runs.Retried = true
 	}
+	reply.Retried = unknown
 	return reply, err
 }

@@ -75,13 +75,13 @@ func (k *archiveFixture) decide(_ context.Context, r core.Request) (core.Reply, 
 	}
 }
 
-func (k *archiveFixture) do(r core.Request) core.Response {
+func (k *archiveFixture) do[R any](r core.RequestFor[R]) R {
 	k.Helper()
 	reply, err := k.decide(k.Context(), r)
 	if err != nil || reply.Err != nil {
 		k.Fatalf("%s: %v %v", scheduler.Name(r), err, reply.Err)
 	}
-	return reply.Response
+	return reply.To(r).Response
 }
 
 // createFinishedRuns creates n finished runs of a workflow. They are cancelled, so that no Python

@@ -71,7 +71,7 @@ func (p *Archiver) expireUnused(ctx context.Context) error {
 			return err
 		case reply.Err != nil:
 			return reply.Err
-		case reply.Response.Ended:
+		case reply.To(requests[0]).Response.Ended:
 			requests = requests[1:]
 		}
 	}

@@ -111,13 +111,13 @@ func (f *fixture) try(r core.Request) core.Reply {
 	return f.try(r)
 }
 
-func (f *fixture) do(r core.Request) core.Response {
+func (f *fixture) do[R any](r core.RequestFor[R]) R {
 	f.Helper()
 	reply := f.try(r)
 	if reply.Err != nil {
 		f.Fatalf("%s: %v", scheduler.Name(r), reply.Err)
 	}
-	return reply.Response
+	return reply.To(r).Response
 }
 
 func (f *fixture) requestID() string { return ulid.MustNewDefault(time.UnixMilli(f.now)).String() }

@@ -82,7 +82,7 @@ func (c *simCluster) trigger(target, arg string) state.ExecutionID {
 		if reply.Err != nil {
 			c.t.Fatal(reply.Err)
 		}
-		id, _ := state.ParseExecutionID(reply.Response.ExecutionID)
+		id, _ := state.ParseExecutionID(reply.Response.IDs().ExecutionID)
 		return id
 	}
 	c.t.Fatal("a run could not be triggered within a minute")

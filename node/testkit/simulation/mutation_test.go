@@ -128,7 +128,7 @@ var mutations = []mutation.Bug{
 	{"deliveries are not recorded", "SimWebhooks", "scheduler/triggers/webhooks.go", `if r.Delivery != "" {`, "if false {"},
 	{"the leader does not check for redeliveries", "SimWebhooks", "scheduler/triggers/webhooks.go", "RunForDelivery(&d.View, old, r.Delivery, d.Now)", `RunForDelivery(&d.View, old, "", d.Now)`},
 	{"deliveries expire with their requests", "SimWebhooks", "scheduler/triggers/webhooks.go", "ExpiresAt: d.Now + DeliveryWindow", "ExpiresAt: d.Now + 10_000"},
-	{"a refused delivery is acknowledged", "SimWebhooks", "scheduler/triggers/webhooks.go", "err != nil {\n\t\treturn core.Response{}, err\n\t}\n\tsubmit :=", "err != nil {\n\t\treturn core.Response{RunID: h.Run}, nil\n\t}\n\tsubmit :="},
+	{"a refused delivery is acknowledged", "SimWebhooks", "scheduler/triggers/webhooks.go", "err != nil {\n\t\treturn DeliveryResponse{}, err\n\t}\n\tsubmit :=", "err != nil {\n\t\treturn DeliveryResponse{RunID: h.Run}, nil\n\t}\n\tsubmit :="},
 	{"a forwarded delivery without an id runs twice", "SimWebhooks", "scheduler/triggers/webhooks.go", `run != "" || err != nil {`, `err != nil {`},
 	{"a full stream is kept", "SimSlowAgent", "node/leader/serve.go", "\t\tcase <-conn.Done():\n\t\t\tcancel()\n", ""},
 	{"a lost majority is reported as a refusal", "SimRefusals", "node/mesh/peers/outcome.go", "case unknown && err != nil:", "case false:"},

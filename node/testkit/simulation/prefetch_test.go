@@ -29,13 +29,13 @@ func newBacklog(c *simCluster) *backlog {
 	return &backlog{c, l, l.store.View().WorkspaceByName("p", "w").ID}
 }
 
-func (b *backlog) decide(r core.Request) core.Response {
+func (b *backlog) decide[R any](r core.RequestFor[R]) R {
 	b.t.Helper()
 	reply, err := b.l.coord.Decide(b.t.Context(), r)
 	if err != nil || reply.Err != nil {
 		b.t.Fatal(err, reply.Err)
 	}
-	return reply.Response
+	return reply.To(r).Response
 }
 
 func (b *backlog) add(n int, duration string, options state.Options) (ids []state.ExecutionID) {

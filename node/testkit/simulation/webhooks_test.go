@@ -112,7 +112,7 @@ func (w *webhookSenders) send(d delivery) {
 			}
 			if reply.Err == nil {
 				w.ackMu.Lock()
-				w.acks[d.name] = append(w.acks[d.name], reply.Response.RunID)
+				w.acks[d.name] = append(w.acks[d.name], reply.Response.IDs().RunID)
 				w.ackMu.Unlock()
 			} else if code := reply.Err.Code; code != triggers.CodePaused && code != core.CodeRateLimited {
 				w.t.Errorf("delivery %s: %v", d.name, reply.Err)

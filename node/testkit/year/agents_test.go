@@ -112,7 +112,7 @@ func (t *team) execute(e *state.Execution) {
 	call := func(task int, options state.Options) string {
 		_, version := t.store.View().DeploymentByCode(e.Workspace, e.Code)
 		return t.ok(&calls.SubmitStep{Session: session, Parent: id, Number: 1, Module: module, Target: taskName(version.Number, task),
-			Type: state.TypeTask, Arguments: []state.Value{argument}, Options: options}).ExecutionID
+			Type: state.TypeTask, Arguments: []state.Value{argument}, Options: options}).IDs().ExecutionID
 	}
 	switch first := e.Attempt == 1; {
 	case e.Target == "trial" && first:
@@ -124,12 +124,12 @@ func (t *team) execute(e *state.Execution) {
 		await(state.KindExecution, call(0, state.Options{}))
 		return
 	case e.Target == "approval" && first:
-		question := t.ok(&calls.SubmitInput{Session: session, Execution: id, Number: 1, Template: "Approve?", Schema: `{"type":"boolean"}`}).InputID
+		question := t.ask(&calls.SubmitInput{Session: session, Execution: id, Number: 1, Template: "Approve?", Schema: `{"type":"boolean"}`}).InputID
 		t.questions = append(t.questions, question)
 		await(state.KindInput, question)
 		return
 	case e.Target == "payment":
-		wait := t.ok(&calls.AwaitEvent{EventCall: calls.EventCall{Session: session, Execution: id, Number: 1, Key: "paid:" + e.Run, Call: "1"}}).InputID
+		wait := t.ask(&calls.AwaitEvent{EventCall: calls.EventCall{Session: session, Execution: id, Number: 1, Key: "paid:" + e.Run, Call: "1"}}).InputID
 		if first {
 			await(state.KindInput, wait)
 			return

@@ -143,3 +143,8 @@ func (m *mesh) ok(requests ...core.Request) (last core.Response) {
 func (m *mesh) newID() string { return ulid.MustNew(uint64(m.now), m.entropy).String() }
 
 func (m *mesh) newHash() string { return fmt.Sprintf("%064x", m.entropy.Uint64()) }
+
+// ask is like ok for one request, and returns its response.
+func (m *mesh) ask[R any](r core.RequestFor[R]) R {
+	return core.Reply{Response: m.ok(r)}.To(r).Response
+}

@@ -42,18 +42,19 @@ var secret = []byte("a sealed secret")
 
 func newTeam(m *mesh, s scale) *team {
 	t := &team{mesh: m, scale: s, declared: map[string][]string{}, finished: map[string]int{}}
-	t.workspace = t.ok(membership.RaiseSchemaNow(), &workspaces.CreateWorkspace{Project: "default", Name: "default"}).WorkspaceID
+	t.workspace = t.ok(membership.RaiseSchemaNow(), &workspaces.CreateWorkspace{Project: "default", Name: "default"}).IDs().WorkspaceID
 	t.deploy(t.workspace)
 	for i := range t.nodes {
 		t.startNode(i)
 	}
-	t.webhook = t.ok(
+	added := t.ok(
 		&settings.PutSetting{Name: state.SettingKeepDisk, Value: 1 << 40},
 		&settings.PutSetting{Name: state.SettingKeepValues, Value: 30 * day},
 		&alerts.PutAlert{Name: "on-call", To: secret, After: hour, Remind: day, On: []string{alerts.AlertFailed, alerts.AlertTaskFailed,
 			alerts.AlertRecovered, alerts.AlertQuestion, alerts.AlertNode, alerts.AlertQuota, alerts.AlertPool}},
 		&triggers.AddWebhook{Workspace: t.workspace, Name: "orders", Sealed: secret, Terms: state.WebhookConfig{Module: module, Target: "hook", PerMinute: 6000, MaxSize: 1 << 20}},
-	).Webhook
+	)
+	t.webhook = core.Reply{Response: added}.As[triggers.WebhookResponse]().Response.Webhook
 	return t
 }
 
@@ -125,7 +126,7 @@ func (t *team) as(token string, r core.Request) core.Request {
 }
 
 func (t *team) newToken(expiresAt int64) string {
-	return t.ok(&auth.CreateToken{Name: "ci", Hash: t.newHash(), Role: core.RoleAdmin, Workspaces: []string{query.AllWorkspaces}, ExpiresAt: expiresAt}).TokenID
+	return t.ask(&auth.CreateToken{Name: "ci", Hash: t.newHash(), Role: core.RoleAdmin, Workspaces: []string{query.AllWorkspaces}, ExpiresAt: expiresAt}).TokenID
 }
 
 // submitJobs starts runs in every way.
@@ -137,7 +138,7 @@ func (t *team) submitJobs() {
 		order, task := t.submission(t.workspace, "order"), t.submission(t.workspace, "celery_task")
 		order.IdempotencyKey, task.Labels = t.newID(), state.Labels{"celery_id": t.newID()}
 		hook := &triggers.CallWebhook{RequestID: t.newID(), Webhook: t.webhook, Sealed: secret, Delivery: t.newID(), Module: module, Target: "hook"}
-		t.unpaid = append(t.unpaid, t.ok(t.as(token, order), task, hook, t.submission(t.workspace, "approval"), t.submission(t.workspace, "payment")).RunID)
+		t.unpaid = append(t.unpaid, t.ok(t.as(token, order), task, hook, t.submission(t.workspace, "approval"), t.submission(t.workspace, "payment")).IDs().RunID)
 		poll.Found = append(poll.Found, triggers.Found{Argument: one, What: t.newID()})
 	}
 	variable := "migration_" + t.newID()
@@ -166,7 +167,7 @@ func (t *team) usePool() {
 		t.syncs++
 		r.Workspace, r.Name, r.Launcher, r.LauncherName, r.Sequence = t.workspace, "gpu", "L", "login", t.syncs
 		r.Spec = state.PoolSpec{Driver: "slurm", Provides: gpu, Slots: 1, MaxWorkers: 5, MaxPending: 5, TimeLimit: hour, IdleTimeout: minute}
-		return t.ok(&r).Pool.Launch
+		return t.ask(&r).Pool.Launch
 	}
 	for range 4 {
 		t.ok(t.submission(t.workspace, "train"))
@@ -189,12 +190,12 @@ func (t *team) usePool() {
 // previewBranch uses a workspace, a token and a worker for an hour.
 func (t *team) previewBranch() {
 	token, worker := t.newToken(0), "runner-"+t.newID()
-	w := t.ok(&workspaces.CreateWorkspace{Project: "default", Name: "branch/" + t.newID(), Base: t.workspace}).WorkspaceID
+	w := t.ask(&workspaces.CreateWorkspace{Project: "default", Name: "branch/" + t.newID(), Base: t.workspace}).WorkspaceID
 	t.deploy(w)
 	session := t.connect(w, state.WorkerPrefix+t.newID()+"."+worker, token, nil)
 	payment := t.ok(&settings.PutSetting{Name: state.ScopedName(state.SettingKeepAge, w, ""), Value: 14 * day},
 		&deployments.ChangeEnv{Workspace: w, Set: []state.EnvVar{{Name: "DEBUG", Value: "1"}}}, &auth.SetSecret{Workspace: w, Name: "KEY", Sealed: secret},
-		t.as(token, t.submission(w, "order")), t.submission(w, "nightly"), t.submission(w, "trial"), t.submission(w, "payment")).RunID
+		t.as(token, t.submission(w, "order")), t.submission(w, "nightly"), t.submission(w, "trial"), t.submission(w, "payment")).IDs().RunID
 	t.work()
 	t.ok(&calls.SendEvent{RequestID: t.newID(), Workspace: w, Key: "paid:" + payment, Value: state.Value{Data: []byte("1")}})
 	t.passUntil(t.now + hour)

@@ -9,14 +9,14 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/celery"
 )
 
 // OpenBlob returns the content of a blob.
 type OpenBlob func(key string) (io.ReadCloser, error)
 
 // Document returns the document for a report, including the arguments that are stored in blobs.
-func Document(report *core.CeleryReport, open OpenBlob) (*apitype.CeleryReport, error) {
+func Document(report *celery.CeleryReport, open OpenBlob) (*apitype.CeleryReport, error) {
 	doc := &apitype.CeleryReport{Workers: []apitype.CeleryWorker{}, Tasks: []apitype.CeleryTask{}, Count: report.Count, Next: report.Next}
 	for _, w := range report.Workers {
 		doc.Workers = append(doc.Workers, apitype.CeleryWorker(w))

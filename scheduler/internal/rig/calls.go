@@ -46,8 +46,8 @@ func (r *Rig) CreateDescendants(root string, n int, deep bool) (ids []string) {
 			if reply.Err != nil {
 				r.Fatal(reply.Err)
 			}
-			ids = append(ids, reply.Response.ExecutionID)
-			parent = reply.Response.ExecutionID
+			ids = append(ids, reply.Response.IDs().ExecutionID)
+			parent = reply.Response.IDs().ExecutionID
 			i++
 		}
 	}

@@ -32,7 +32,7 @@ func (r *Rig) ConnectAs(by *core.Principal, changes ...func(*connections.OpenCon
 	for _, change := range changes {
 		change(q)
 	}
-	response := r.OK(r.OnBehalfOf(by, q))
+	response := r.OKAs(by, q)
 	return &Connection{r: r, Workspace: q.Workspace, Run: response.RunID, Root: response.ExecutionID}
 }
 

@@ -103,7 +103,7 @@ func (f *SimNode) Tick() {
 // Start submits a run and waits until its root has started.
 func (f *SimNode) Start(principal *core.Principal) (root string) {
 	f.Helper()
-	root = f.Commit(f.OnBehalfOf(principal, SubmitRun(f.W, f.Now)))[0].Response.ExecutionID
+	root = f.Commit(f.OnBehalfOf(principal, SubmitRun(f.W, f.Now)))[0].Response.IDs().ExecutionID
 	f.Await(root, 100)
 	return root
 }
@@ -120,7 +120,7 @@ func (f *SimNode) SubmitCalls(root, target string, n int) (ids []string) {
 		calls = append(calls, c)
 	}
 	for _, reply := range f.Commit(calls...) {
-		ids = append(ids, reply.Response.ExecutionID)
+		ids = append(ids, reply.Response.IDs().ExecutionID)
 	}
 	return ids
 }

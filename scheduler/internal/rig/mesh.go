@@ -34,7 +34,7 @@ func (r *Rig) Migrate() (entries int) {
 // token's principal.
 func (r *Rig) Token(principal *core.Principal, role, project string, workspaces ...string) *core.Principal {
 	r.Helper()
-	id := r.OK(r.OnBehalfOf(principal, r.NewToken(role, project, workspaces...))).TokenID
+	id := r.OKAs(principal, r.NewToken(role, project, workspaces...)).TokenID
 	p := core.TokenPrincipal(r.Store.View().Token(id))
 	return &p
 }
@@ -48,6 +48,12 @@ func (r *Rig) OnBehalfOf(principal *core.Principal, q core.Request) core.Request
 		return q
 	}
 	return &scheduler.Authenticated{By: *principal, Request: q}
+}
+
+// OKAs is like OK, on behalf of a principal unless that is nil.
+func (r *Rig) OKAs[R any](principal *core.Principal, q core.RequestFor[R]) R {
+	r.Helper()
+	return r.Accepted(r.OnBehalfOf(principal, q)).To(q).Response
 }
 
 // NewWorkspace creates a workspace and returns its ID.

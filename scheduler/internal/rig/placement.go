@@ -57,7 +57,7 @@ func (r *Rig) CallManyFrom(root string, previous, count int) (ids []string) {
 			calls = append(calls, c)
 		}
 		for _, reply := range r.Step(calls...) {
-			ids = append(ids, reply.Response.ExecutionID)
+			ids = append(ids, reply.Response.IDs().ExecutionID)
 		}
 	}
 	r.Drain()

@@ -56,13 +56,19 @@ func (r *Rig) Step(requests ...core.Request) []core.Reply {
 }
 
 // OK commits one request that must be accepted.
-func (r *Rig) OK(request core.Request) core.Response {
+func (r *Rig) OK[R any](request core.RequestFor[R]) R {
+	r.Helper()
+	return r.Accepted(request).To(request).Response
+}
+
+// Accepted is like OK for a request of any kind.
+func (r *Rig) Accepted(request core.Request) core.Reply {
 	r.Helper()
 	reply := r.Step(request)[0]
 	if reply.Err != nil {
 		r.Fatalf("%s refused: %v", scheduler.Name(request), reply.Err)
 	}
-	return reply.Response
+	return reply
 }
 
 // Refused commits one request that must be refused with the given code.
@@ -72,7 +78,7 @@ func (r *Rig) Refused(code string, request core.Request) {
 	if reply.Err == nil || reply.Err.Code != code {
 		r.Errorf("%s returned %+v %v, want refusal %s", scheduler.Name(request), reply.Response, reply.Err, code)
 	}
-	if reply.Response != (core.Response{}) {
+	if !reply.Response.IsZero() {
 		r.Errorf("%s was refused but returned a response: %+v", scheduler.Name(request), reply.Response)
 	}
 }

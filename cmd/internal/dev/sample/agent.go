@@ -262,7 +262,7 @@ func chunkExecutionIDs(responses []core.Response) (out [][]string) {
 	for chunk := range slices.Chunk(responses, 200) {
 		var ids []string
 		for _, a := range chunk {
-			ids = append(ids, a.ExecutionID)
+			ids = append(ids, a.IDs().ExecutionID)
 		}
 		out = append(out, ids)
 	}

@@ -182,7 +182,13 @@ func (m *mesh) decide(requests ...core.Request) (responses []core.Response, err 
 }
 
 // request submits r on behalf of principal, or of the mesh itself if principal is nil.
-func (m *mesh) request(principal *core.Principal, r core.Request) (core.Response, error) {
+func (m *mesh) request[R any](principal *core.Principal, r core.RequestFor[R]) (R, error) {
+	response, err := m.requestAny(principal, r)
+	return core.Reply{Response: response}.To(r).Response, err
+}
+
+// requestAny is like request for a request of any kind.
+func (m *mesh) requestAny(principal *core.Principal, r core.Request) (core.Response, error) {
 	if principal != nil {
 		r = &scheduler.Authenticated{By: *principal, Request: r}
 	}
@@ -193,7 +199,7 @@ func (m *mesh) request(principal *core.Principal, r core.Request) (core.Response
 // requestAt schedules a call of request.
 func (m *mesh) requestAt(when int64, principal *core.Principal, r core.Request) {
 	m.at(when, func() error {
-		_, err := m.request(principal, r)
+		_, err := m.requestAny(principal, r)
 		return err
 	})
 }

@@ -51,7 +51,7 @@ func (m *mesh) configure(user *core.Principal) error {
 		requests = append(requests, &triggers.AddWebhook{Workspace: m.workspace, Name: hook.name, Terms: hook.config, Sealed: m.vault.Seal(m.workspace, "webhook "+hook.name, "sample-webhook-secret")})
 	}
 	for _, r := range requests {
-		if _, err := m.request(user, r); err != nil {
+		if _, err := m.requestAny(user, r); err != nil {
 			return err
 		}
 	}

@@ -294,7 +294,7 @@ func (m *mesh) respondLater(input string) {
 		case 1:
 			r = &calls.RespondInput{RequestID: m.id(), Input: input, Value: state.Value{Data: []byte("false")}}
 		}
-		_, err := m.request(&user, r)
+		_, err := m.requestAny(&user, r)
 		return err
 	})
 }

@@ -1,4 +1,4 @@
-package core
+package celery
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
