@@ -44,7 +44,12 @@ const processRetryDelay, processRetryTimeout = 100 * time.Millisecond, 30 * time
 
 // startExecutor starts a process, forking it if serverID identifies a fork server, and returns
 // before it is ready.
-func (st *starter) startExecutor(sp *supervisor.Client, seq uint64, fs *forkServer, serverID uint64) (*executor, error) {
+func (st *starter) startExecutor(
+	sp *supervisor.Client,
+	seq uint64,
+	fs *forkServer,
+	serverID uint64,
+) (*executor, error) {
 	name := fmt.Sprintf("x%d", seq)
 	work, err := st.dirs.work.Take(name)
 	if err != nil {
@@ -128,7 +133,14 @@ func (st *starter) startExecutors(fs *forkServer, n int) {
 		if fs.state != serverUp {
 			serverID = 0
 		}
-		go st.startOne(st.supervision.supervisor, st.dirs.seq, fs, serverID, st.supervision.hashSeed.Load(), st.servers.generationOf(fs))
+		go st.startOne(
+			st.supervision.supervisor,
+			st.dirs.seq,
+			fs,
+			serverID,
+			st.supervision.hashSeed.Load(),
+			st.servers.generationOf(fs),
+		)
 	}
 }
 

@@ -49,8 +49,19 @@ func (ts *Threads) Run(job protocol.Job, host protocol.Caller) error {
 	if err != nil {
 		return err
 	}
-	x := &execution{job: job, host: host, pool: ts.pool, codebase: ts.codebase, lines: map[int]*partialLine{}, files: map[string]bool{}}
-	e := &executor{server: &forkServer{py: ts.codebase.py}, work: workdir.Dir{Path: filepath.Join(dir, "work")}, valuesDir: filepath.Join(dir, "values")}
+	x := &execution{
+		job:      job,
+		host:     host,
+		pool:     ts.pool,
+		codebase: ts.codebase,
+		lines:    map[int]*partialLine{},
+		files:    map[string]bool{},
+	}
+	e := &executor{
+		server:    &forkServer{py: ts.codebase.py},
+		work:      workdir.Dir{Path: filepath.Join(dir, "work")},
+		valuesDir: filepath.Join(dir, "values"),
+	}
 	if err := os.Mkdir(e.work.Path, 0o700); err != nil {
 		return err
 	}

@@ -350,7 +350,7 @@ func (e *execution) Result(r protocol.Result) {
 		if result.Type == state.ResultTimeout {
 			result.Reason = e.timeoutReason()
 		}
-		e.reporter.recordDetails(&r, e.values.cacheInputs(r.Cache))
+		e.reporter.recordDetails(r, e.values.cacheInputs(r.Cache))
 		if r.Cache != nil && r.Cache.Reused != "" {
 			result = state.Result{Type: state.ResultAbandoned} // only a leader that ignores Reused reads it
 		}

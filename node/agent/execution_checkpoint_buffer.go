@@ -132,7 +132,7 @@ func (b *checkpointBuffer) Flush(reply func(error)) {
 }
 
 // noteProgressLocked records whether checkpoints differ from those that the execution began with. The
-// caller must hold a.mu.
+// caller must hold mu.
 func (b *checkpointBuffer) noteProgressLocked(writes []query.CheckpointWrite) {
 	b.progressed = b.progressed || slices.ContainsFunc(writes, func(w query.CheckpointWrite) bool {
 		i := slices.IndexFunc(b.assign.Checkpoints, func(c query.CheckpointWrite) bool { return c.Name == w.Name })

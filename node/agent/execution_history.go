@@ -25,7 +25,7 @@ const (
 )
 
 // history holds the observations that an execution of a durable run replays and records. It is
-// guarded by a.mu, except that the effects queue may read the following fields without the lock
+// guarded by mu, except that the effects queue may read the following fields without the lock
 // because it is their only writer: done, resolvedTo, callByRequest, current, previous, attempt and
 // attempt.Strict.
 type history struct {

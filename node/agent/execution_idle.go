@@ -14,7 +14,7 @@ type idleWaits struct {
 }
 
 // setIdleLocked notifies the leader that the execution has started or stopped waiting for a stream.
-// The caller must hold a.mu.
+// The caller must hold mu.
 func (iw *idleWaits) setIdleLocked(number int64, idle bool) {
 	if idle == iw.numbers[number] || idle && iw.status.ended {
 		return
@@ -31,7 +31,7 @@ func (iw *idleWaits) setIdleLocked(number int64, idle bool) {
 	}
 }
 
-// idleWaitLocked returns the Select frame for an idle execution's wait. The caller must hold a.mu.
+// idleWaitLocked returns the Select frame for an idle execution's wait. The caller must hold mu.
 func (iw *idleWaits) idleWaitLocked(number int64) *wire.Select {
 	q := &wire.Select{Execution: iw.id, Number: number}
 	if r := iw.reads[number-returnedWaitNumber-1]; r != nil {

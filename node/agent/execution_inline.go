@@ -52,7 +52,7 @@ type inlineCalls struct {
 	lastNewStep    int64 // the number of the latest call that got a new step before it started
 }
 
-// inlineCall is a call that the process is running, or will retry. It is guarded by a.mu.
+// inlineCall is a call that the process is running, or will retry. It is guarded by mu.
 type inlineCall struct {
 	number      int64
 	step        *calls.SubmitStep // nil until its arguments are stored

@@ -24,13 +24,13 @@ type executionLease struct {
 	needsLockLease bool          // it requests at least pyexec.LockLease
 }
 
-// mayBeKilledForLocks reports whether the end of a short lease may kill e instead of pausing it
-// (node/RULES.md 17).
+// mayBeKilledForLocks reports whether the end of a short lease may kill the execution instead of
+// pausing it (node/RULES.md 17).
 func (l *executionLease) mayBeKilledForLocks() bool {
 	return l.assign.Pausable && l.cfg.Runner.MayHoldLocks(l.id)
 }
 
-// requestLeaseLocked requests the extended lease of e. The leader refuses if the attempt is no longer
+// requestLeaseLocked requests the extended lease. The leader refuses if the attempt is no longer
 // current. The caller must hold mu.
 func (l *executionLease) requestLeaseLocked(done func(core.Reply)) {
 	l.extended = true
@@ -38,7 +38,11 @@ func (l *executionLease) requestLeaseLocked(done func(core.Reply)) {
 	if l.needsLockLease {
 		atLeast = max(atLeast, pyexec.LockLease)
 	}
-	request := &sessions.ExtendLease{Session: l.leader.sessionLocked(), Execution: l.id, AtLeast: atLeast.Milliseconds()}
+	request := &sessions.ExtendLease{
+		Session:   l.leader.sessionLocked(),
+		Execution: l.id,
+		AtLeast:   atLeast.Milliseconds(),
+	}
 	l.leader.sendRequestLocked(request, done)
 }
 

@@ -27,7 +27,7 @@ type offerGate struct {
 	state *offers
 }
 
-// offers is the state of a replay that matches calls itself. It is guarded by a.mu.
+// offers is the state of a replay that matches calls itself. It is guarded by mu.
 type offers struct {
 	*replay.Offers
 	// deferred sends the requests that wait until the accepted offers are recorded, in order.
@@ -94,7 +94,10 @@ func (g *offerGate) syncOffersLocked(flush bool) {
 		return
 	}
 	if r := g.state.Request(g.cfg.Clock(), flush); r != nil {
-		g.leader.sendRequestLocked(&calls.SaveCheckpoints{Session: g.leader.sessionLocked(), Execution: g.id, Offers: r}, g.handleOffers)
+		g.leader.sendRequestLocked(
+			&calls.SaveCheckpoints{Session: g.leader.sessionLocked(), Execution: g.id, Offers: r},
+			g.handleOffers,
+		)
 	}
 }
 

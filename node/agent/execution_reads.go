@@ -108,7 +108,7 @@ func (rs *streamReaders) UnsubscribeStream(subscription int64) {
 }
 
 // ackLocked records the last item that the function has finished processing. The caller must hold
-// a.mu.
+// mu.
 func (r *subscription) ackLocked(item int64) {
 	r.next, _ = r.stride.firstFrom(item + 1)
 	r.readers.updateDemandLocked(r.request.Stream)
@@ -118,7 +118,7 @@ func (r *subscription) ackLocked(item int64) {
 	}
 }
 
-// unsubscribeLocked ends the subscription. The caller must hold a.mu.
+// unsubscribeLocked ends the subscription. The caller must hold mu.
 func (r *subscription) unsubscribeLocked() {
 	r.cancel()
 	delete(r.readers.reads, r.request.Subscription)
@@ -127,7 +127,7 @@ func (r *subscription) unsubscribeLocked() {
 
 // updateDemandLocked records the item of a stream that the execution needs next: the furthest that
 // any of its loops needs. Another loop may be waiting for that item, as in zip(s, s.slice(1)), so
-// the writer must not wait for the slowest loop. The caller must hold a.mu.
+// the writer must not wait for the slowest loop. The caller must hold mu.
 func (rs *streamReaders) updateDemandLocked(stream string) {
 	furthest := int64(-1)
 	for _, r := range rs.reads {
@@ -254,7 +254,7 @@ func (a *Agent) resendDemandLocked() {
 	}
 }
 
-// endReadsLocked ends all subscriptions of an execution. The caller must hold a.mu.
+// endReadsLocked ends all subscriptions of an execution. The caller must hold mu.
 func (rs *streamReaders) endReadsLocked() {
 	for _, r := range rs.reads {
 		r.unsubscribeLocked()

@@ -53,7 +53,7 @@ func (rl *releaser) releasePolicy() protocol.ReleasePolicy {
 }
 
 // releaseObstacleLocked returns why the execution must keep its process, or "". The caller must hold
-// a.mu.
+// mu.
 func (rl *releaser) releaseObstacleLocked() string {
 	switch {
 	case !rl.assign.StepDurable || rl.history == nil:

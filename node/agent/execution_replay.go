@@ -169,7 +169,7 @@ func (rp *replayer) failIfHeld() bool {
 }
 
 // stopAtConflict fails the execution if find returns a conflict, and reports whether it did so. It
-// calls find with a.mu held.
+// calls find with mu held.
 func (rp *replayer) stopAtConflict(find func(*replay.Attempt) *replay.Conflict) bool {
 	if rp.history == nil {
 		return false

@@ -30,7 +30,7 @@ type reporter struct {
 }
 
 // recordDetails keeps what the leader gets along with the function's result.
-func (rr *reporter) recordDetails(r *protocol.Result, inputs *state.CacheInputs) {
+func (rr *reporter) recordDetails(r protocol.Result, inputs *state.CacheInputs) {
 	rr.mu.Lock()
 	defer rr.mu.Unlock()
 	rr.inputs = inputs
@@ -64,10 +64,22 @@ func (rr *reporter) reportOrContinue(result state.Result, next *executions.Conti
 	rr.buffer.saveLocked()
 	rr.writers.releaseSlotLocked()
 	rr.writers.applyTimeoutLocked()
-	rr.sendResultLocked(&executions.ReportResult{Result: result, Used: used, FailedItems: rr.failedItems, Raised: rr.raised,
-		Inputs: rr.inputs, Reused: rr.reused,
-		RetryAfter: rr.retryAfter, Continue: next, AfterSIGTERM: rr.status.returnedAfterSIGTERM && result.Type == state.ResultValue,
-		Progressed: rr.buffer.progressed && result.Type == state.ResultAbandoned && *rr.stopping && rr.cfg.kind() == "worker"}, rr.handleResultReply)
+	rr.sendResultLocked(
+		&executions.ReportResult{
+			Result:       result,
+			Used:         used,
+			FailedItems:  rr.failedItems,
+			Raised:       rr.raised,
+			Inputs:       rr.inputs,
+			Reused:       rr.reused,
+			RetryAfter:   rr.retryAfter,
+			Continue:     next,
+			AfterSIGTERM: rr.status.returnedAfterSIGTERM && result.Type == state.ResultValue,
+			Progressed: rr.buffer.progressed && result.Type == state.ResultAbandoned && *rr.stopping &&
+				rr.cfg.kind() == "worker",
+		},
+		rr.handleResultReply,
+	)
 }
 
 // handleResultReply is called when the result is committed, or permanently refused because the

@@ -104,7 +104,7 @@ func (q *pendingSelect) sendLocked() {
 	q.waits.leader.sendLocked(&wire.Frame{Select: frame})
 }
 
-// resendSelectsLocked sends the execution's waits to a new leader. The caller must hold a.mu.
+// resendSelectsLocked sends the execution's waits to a new leader. The caller must hold mu.
 func (ws *waits) resendSelectsLocked() {
 	for _, q := range ws.selects {
 		if !q.suspending {
@@ -117,10 +117,10 @@ func (ws *waits) resendSelectsLocked() {
 	}
 }
 
-// blockedLocked reports whether the execution is blocked in a wait. The caller must hold a.mu.
+// blockedLocked reports whether the execution is blocked in a wait. The caller must hold mu.
 func (ws *waits) blockedLocked() bool { return len(ws.selects)+len(ws.idle.numbers) > 0 }
 
-// resolveLocked completes the wait if the winning handle is known. The caller must hold a.mu.
+// resolveLocked completes the wait if the winning handle is known. The caller must hold mu.
 func (q *pendingSelect) resolveLocked() bool {
 	if q.suspending {
 		return false
@@ -205,7 +205,7 @@ func (q *pendingSelect) respond(winner int, o *wire.Outcome, reply func(*protoco
 	reply(out, nil)
 }
 
-// withdrawLocked ends a wait. The caller must hold a.mu.
+// withdrawLocked ends a wait. The caller must hold mu.
 func (ws *waits) withdrawLocked(q *pendingSelect) {
 	delete(ws.selects, q.request.Number)
 	q.reply = nil
@@ -277,7 +277,7 @@ func (a *Agent) handleOutcome(o *wire.Outcome) {
 const maxOutcomes = 10_000
 
 // recordOutcomeLocked records the outcome if it belongs to one of the handles. The caller must hold
-// a.mu.
+// mu.
 func (q *pendingSelect) recordOutcomeLocked(o *wire.Outcome) {
 	for i, h := range q.handles {
 		if h == o.Execution {
@@ -348,7 +348,7 @@ func (ws *waits) TimedOut() (suspending bool) {
 }
 
 // recordSeenFailureLocked records that the function has observed the failure of a handle. The
-// caller must hold a.mu.
+// caller must hold mu.
 func (ws *waits) recordSeenFailureLocked(handle string) {
 	if ws.seenFailures == nil {
 		ws.seenFailures = map[string]bool{}

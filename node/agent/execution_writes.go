@@ -45,7 +45,7 @@ type streamWriters struct {
 	releasingSlot bool            // the execution is about to release its slot
 }
 
-// streamWriter is a stream that an execution writes. All fields are guarded by a.mu.
+// streamWriter is a stream that an execution writes. All fields are guarded by mu.
 type streamWriter struct {
 	writers *streamWriters
 	sink    protocol.Streams
@@ -120,7 +120,7 @@ func (w *streamWriter) grantCredit(item int64) {
 }
 
 // writerAt returns the writer of the stream with the given index, or nil if the execution does not
-// write it. The caller must hold a.mu.
+// write it. The caller must hold mu.
 func (ws *streamWriters) writerAt(index int) *streamWriter {
 	if i := slices.IndexFunc(ws.writes, func(w *streamWriter) bool { return w.index == index }); i >= 0 {
 		return ws.writes[i]
@@ -218,7 +218,7 @@ func (w *streamWriter) end(reason string) {
 }
 
 // sendLocked sends the buffered items. While a request is in flight, later items are buffered for
-// the next one, so a fast stream needs one entry for many items. The caller must hold a.mu.
+// the next one, so a fast stream needs one entry for many items. The caller must hold mu.
 func (w *streamWriter) sendLocked() {
 	if w.closed || len(w.items) == 0 && w.ending == nil {
 		return
@@ -250,7 +250,7 @@ func (w *streamWriter) sendLocked() {
 }
 
 // handleRefusalLocked ends a stream whose items the leader refused, so that its readers do not have
-// to wait for the process to exit. The caller must hold a.mu.
+// to wait for the process to exit. The caller must hold mu.
 func (w *streamWriter) handleRefusalLocked(refusal *core.Error) {
 	w.writers.backlog.Release(int64(w.bytes))
 	w.items, w.bytes, w.closed = nil, 0, true
@@ -261,7 +261,7 @@ func (w *streamWriter) handleRefusalLocked(refusal *core.Error) {
 }
 
 // flushStreamsLocked sends the buffered items of all streams. The process's later requests are
-// decided after them. The caller must hold a.mu.
+// decided after them. The caller must hold mu.
 func (ws *streamWriters) flushStreamsLocked() {
 	for _, w := range ws.writes {
 		w.sendLocked()
@@ -269,7 +269,7 @@ func (ws *streamWriters) flushStreamsLocked() {
 }
 
 // abandonStreamsLocked ends the streams that are still open when the process has exited. lostReason
-// describes what happened to the execution's node, or is "". The caller must hold a.mu.
+// describes what happened to the execution's node, or is "". The caller must hold mu.
 func (ws *streamWriters) abandonStreamsLocked(reason, lostReason string) {
 	for _, w := range ws.writes {
 		if w.ending == nil {
@@ -287,7 +287,7 @@ func (ws *streamWriters) abandonStreamsLocked(reason, lostReason string) {
 const returnedWaitNumber = math.MinInt64
 
 // releaseSlotLocked releases the slot when the function has returned and all its streams are
-// waiting for their readers. The caller must hold a.mu.
+// waiting for their readers. The caller must hold mu.
 func (ws *streamWriters) releaseSlotLocked() {
 	if !ws.waitingForReadersLocked() {
 		ws.idle.setIdleLocked(returnedWaitNumber, false)
@@ -311,7 +311,7 @@ func (ws *streamWriters) releaseSlotLocked() {
 const readerTimeout = 30 * time.Second
 
 // unreadLocked reports whether the function has returned and its streams have no readers. The
-// caller must hold a.mu.
+// caller must hold mu.
 func (ws *streamWriters) unreadLocked() bool {
 	now := ws.cfg.Clock()
 	return ws.waitingForReadersLocked() && !slices.ContainsFunc(ws.writes, func(w *streamWriter) bool {
@@ -320,7 +320,7 @@ func (ws *streamWriters) unreadLocked() bool {
 }
 
 // applyTimeoutLocked applies the timeout of an execution that has returned to the streams that it
-// is still writing. The caller must hold a.mu.
+// is still writing. The caller must hold mu.
 func (ws *streamWriters) applyTimeoutLocked() {
 	if ws.assign.TimeoutMS == 0 {
 		return
