@@ -32,7 +32,9 @@ func TestMutationsCompile(t *testing.T) {
 
 var mutationSuite = mutation.Suite{
 	Packages: []string{
-		"./scheduler", "./scheduler/tabletests", "./scheduler/calls",
+		"./scheduler", "./scheduler/alerts", "./scheduler/assets", "./scheduler/calls", "./scheduler/connections",
+		"./scheduler/core", "./scheduler/executions", "./scheduler/packs", "./scheduler/placement",
+		"./scheduler/pools", "./scheduler/sessions", "./scheduler/streams", "./scheduler/workspaces",
 		"./scheduler/simulation",
 	},
 	DefaultTests: "(Simulator|" + directedTests + ")$",

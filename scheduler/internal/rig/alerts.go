@@ -92,3 +92,10 @@ func (r *Rig) Subscribe(kind string, after int64) {
 	r.OK(&alerts.PutAlert{Name: "new", On: []string{kind}, After: after, To: []byte("x")})
 	r.OK(&alerts.PutAlert{Name: "old", On: []string{alerts.AlertFailed, alerts.AlertMissed, alerts.AlertNotStarted, alerts.AlertNotFinished, alerts.AlertNode, alerts.AlertDisk}, To: []byte("x")})
 }
+
+// WantAlertsAt advances to a time of day, and checks the notifications.
+func (r *Rig) WantAlertsAt(clock string, want ...string) {
+	r.Helper()
+	r.AdvanceTo(clock)
+	r.WantNotifications(r.Notifications(0), want...)
+}

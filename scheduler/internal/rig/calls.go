@@ -2,6 +2,7 @@ package rig
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -190,3 +191,34 @@ func Refs(ids ...string) state.Value {
 	}
 	return v
 }
+
+// CallWithRetries commits a task call with retries, and returns its execution.
+func (r *Rig) CallWithRetries(parent string, number int64, retries *state.Retries) string {
+	r.Helper()
+	c := Call("S1", parent, number)
+	c.Retries = retries
+	return r.OK(c).ExecutionID
+}
+
+// RemainingWaits describes the waits of all executions in the workspace.
+func (r *Rig) RemainingWaits() (waits []string) {
+	v := r.Store.View()
+	for run := range v.RunsByWorkspace(r.Workspace(), 0, "") {
+		for e := range v.RunExecutions(run.ID, 0) {
+			for w := range v.Waits(e.ID()) {
+				waits = append(waits, w.Execution+" on "+w.On)
+			}
+		}
+	}
+	return waits
+}
+
+// WorkflowCall returns a request from a running execution to call a workflow.
+func WorkflowCall(parent string, number int64) *calls.SubmitStep {
+	q := Call("S1", parent, number)
+	q.Target, q.Type = "flow", state.TypeWorkflow
+	return q
+}
+
+// TextValue returns a string as a value.
+func TextValue(text string) state.Value { return state.Value{Data: []byte(strconv.Quote(text))} }

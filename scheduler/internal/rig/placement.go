@@ -216,3 +216,17 @@ func NewUnmetRig(t *testing.T, overlap string) (r *Rig, workspace string, serve 
 	r.Soft.Holds = func(_, id string) bool { return r.Result(id) == "none" }
 	return r, w, serve
 }
+
+// SessionState returns "open", "draining", "lost" or "gone".
+func (r *Rig) SessionState(id string) string {
+	s := r.Store.View().Session(id)
+	switch {
+	case s == nil:
+		return "gone"
+	case s.State == state.SessionLost:
+		return "lost"
+	case s.State == state.SessionDraining:
+		return "draining"
+	}
+	return "open"
+}

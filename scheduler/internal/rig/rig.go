@@ -4,6 +4,8 @@ import (
 	"crypto/rand"
 	"fmt"
 	mrand "math/rand/v2"
+	"runtime/debug"
+	"sync"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -33,7 +35,11 @@ type Rig struct {
 // Start is the initial log time of every rig.
 const Start = 1_700_000_000_000
 
+// collectLess makes the tests faster. Their heap is small and short-lived.
+var collectLess = sync.OnceFunc(func() { debug.SetGCPercent(400) })
+
 func New(t *testing.T) *Rig {
+	collectLess()
 	return &Rig{T: t, Store: state.New(), IDs: mrand.New(mrand.NewPCG(1, 1)), Now: Start, Soft: query.Soft{Sessions: map[string]query.SoftSession{}}}
 }
 

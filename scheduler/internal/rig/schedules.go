@@ -3,6 +3,7 @@ package rig
 import (
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -156,3 +157,28 @@ func (r *Rig) RewindClock(delta int64) (entries int) {
 }
 
 const Hour = 60 * 60 * 1000
+
+// AdvanceMinutes lets n minutes pass, and drains the scheduler after each.
+func (r *Rig) AdvanceMinutes(n int) {
+	for range n {
+		r.Now += Minute
+		r.Drain()
+	}
+}
+
+// ReadTime reports that an execution has read its scheduled time.
+func (r *Rig) ReadTime(execution string) {
+	r.Helper()
+	r.OK(&schedules.ReadTime{Session: "S1", Execution: execution})
+}
+
+// BackfillTime backfills one time of the schedule s, and returns the root execution.
+func (r *Rig) BackfillTime(workspace string, at int64) string {
+	r.Helper()
+	value := strconv.FormatInt(at, 10)
+	each := &state.Backfill{Schedule: "s", Values: []string{value}, AtMost: 1}
+	plan := state.Plan{Module: "m", Target: "flow", Each: each}
+	r.OK(&schedules.PutSchedule{Workspace: workspace, Name: "b" + value, Create: true, Plan: plan})
+	r.Drain()
+	return r.Store.View().Schedule(workspace, "b"+value).Runs[0] + ":1:1"
+}

@@ -17,7 +17,7 @@ type patterns []string
 var testSupport = patterns{
 	"node/api/apitest", "node/api/subjecttests", "cmd/coflux/internal/clitest",
 	"node/testkit/...", "node/docs/reference", "node/storage/s3/s3test", "consensus/memnet",
-	"pyexec/testpython", "scheduler/internal/rig", "scheduler/simulation", "scheduler/tabletests",
+	"pyexec/testpython", "scheduler/internal/rig", "scheduler/simulation",
 	"cmd/internal/dev/...",
 }
 
