@@ -15,7 +15,7 @@ type patterns []string
 
 // testSupport is the highest layer, so that no program contains it. Bans do not apply to it.
 var testSupport = patterns{
-	"node/api/apitest", "node/api/subjecttests", "cmd/coflux/internal/clitest",
+	"node/api/apitest", "node/api/subjecttests/...", "cmd/coflux/internal/clitest",
 	"node/testkit/...", "node/docs/reference", "node/storage/s3/s3test", "consensus/memnet",
 	"pyexec/testpython", "scheduler/internal/rig", "scheduler/simulation",
 	"cmd/internal/dev/...",
