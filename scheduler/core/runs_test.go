@@ -94,7 +94,7 @@ func TestSubmitRunWithDuplicateKeyInBatch(t *testing.T) {
 	a, b := rig.SubmitRun(w, r.Now), rig.SubmitRun(w, r.Now)
 	a.IdempotencyKey, b.IdempotencyKey = "k", "k"
 	replies := r.Step(a, b)
-	if diff := cmp.Diff(replies[0], replies[1]); diff != "" {
+	if diff := cmp.Diff(replies[0].To(a), replies[1].To(b)); diff != "" {
 		t.Error(diff)
 	}
 }
