@@ -105,10 +105,13 @@ func (o *DoctorOptions) check(ctx context.Context, a *cli.App, c *client.Client)
 	deadline, lastPending := time.Now().Add(time.Duration(o.timeout)), ""
 	for {
 		snapshot, err := doctor.Gather(ctx, c, a.Now())
-		report := health.Check(snapshot, health.Options{Skip: o.skip, MaxBackupAge: time.Duration(o.maxBackupAge)})
-		pending := report.RestartBlocker()
-		if err != nil {
+		var report health.Report
+		var pending string
+		if err != nil { // the snapshot is incomplete, so it cannot be checked
 			pending = clierr.Message(err)
+		} else {
+			report = health.Check(snapshot, health.Options{Skip: o.skip, MaxBackupAge: time.Duration(o.maxBackupAge)})
+			pending = report.RestartBlocker()
 		}
 		if !o.wait || pending == "" || err != nil && cli.ExitStatus(err) != cli.StatusNoResponse || o.timeout > 0 && time.Now().After(deadline) {
 			return snapshot, report, err
