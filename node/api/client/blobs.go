@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"net/http"
 	"net/url"
 
@@ -21,19 +20,6 @@ func (c *Client) Blob(ctx context.Context, key string) ([]byte, error) {
 		return nil, err
 	}
 	return rep.body, nil
-}
-
-// HasBlob reports whether the mesh holds a blob.
-func (c *Client) HasBlob(ctx context.Context, key string) (bool, error) {
-	_, err := c.withRetries(ctx, call{method: http.MethodHead, path: "/blobs/" + url.PathEscape(key), idempotent: true})
-	var apiErr *Error
-	if err != nil {
-		if errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound {
-			return false, nil
-		}
-		return false, err
-	}
-	return true, nil
 }
 
 // PutBlob stores content and returns its key, the SHA-256.

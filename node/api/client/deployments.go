@@ -64,7 +64,6 @@ const (
 	CodeImportFailed      = "import_failed"      // the node that received the request cannot import the modules
 	CodeKeysChanged       = "keys_changed"       // see Deploy.ChangeKeys
 	CodeTriggerRenamed    = "trigger_renamed"    // see Renames
-	CodeSettingConflict   = "setting_conflict"   // a name would be both declared and set otherwise
 	CodeVariablesChanged  = "variables_changed"  // see RollbackOptions.ChangeVariables
 )
 
@@ -111,12 +110,6 @@ func (d Deploy) request(workspace string) apitype.DeployRequest {
 // the node exits in the meantime, no other node is tried, because the code may be the cause.
 func importCall(path string) call {
 	return call{path: path, timeout: -1, idempotent: true, untilDone: true, mayCrashNode: true}
-}
-
-// Rollback reverts to an older version, or to the previous one if version is 0. The version gets a
-// new number, and the runs that have started move to it.
-func (c *Client) Rollback(ctx context.Context, workspace, name string, version, expects int) (out Deployed, err error) {
-	return c.RollbackWithOptions(ctx, workspace, name, RollbackOptions{Version: version, Expects: expects})
 }
 
 // RollbackOptions has the arguments of Rollback, and further options.

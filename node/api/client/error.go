@@ -19,7 +19,6 @@ const (
 	CodeNoQuorum     = "no_quorum"
 	CodeOverloaded   = "overloaded"
 	CodeImporting    = "importing"
-	CodeNotSupported = "not_supported"
 	CodeUnauthorized = "unauthorized"
 	CodeTooLarge     = "too_large"
 	// CodeUpgradeNeeded means that a node is too old for an option of the request.

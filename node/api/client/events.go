@@ -9,12 +9,8 @@ import (
 
 // Aliases for the API document types of events.
 type (
-	EventContent  = apitype.EventContent
-	EventWait     = apitype.EventWait
-	Events        = apitype.Events
-	PendingEvent  = apitype.PendingEvent
-	RecordedEvent = apitype.RecordedEvent
-	SentEvent     = apitype.SentEvent
+	Events    = apitype.Events
+	SentEvent = apitype.SentEvent
 )
 
 // SendEvent sends an event with a JSON value. It retries like Submit, and the event is recorded

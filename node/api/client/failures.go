@@ -9,31 +9,21 @@ import (
 
 // The documents of failures and bulk changes.
 type (
-	Failures            = apitype.Failures
-	FailuresQuery       = apitype.FailuresQuery
-	FailureGroup        = apitype.FailureGroup
-	GroupRetries        = apitype.GroupRetries
-	RunRetry            = apitype.RunRetry
-	FailureGroupQuery   = apitype.FailureGroupQuery
-	FailureGroupDetails = apitype.FailureGroupDetails
-	UnknownEffects      = apitype.UnknownEffects
-	UnknownEffect       = apitype.UnknownEffect
-	Remedy              = apitype.Remedy
-	VersionName         = apitype.VersionName
-	ChangeRunsRequest   = apitype.ChangeRunsRequest
-	RunSelection        = apitype.RunSelection
-	ChangedRuns         = apitype.ChangedRuns
-	SkippedRuns         = apitype.SkippedRuns
+	Failures          = apitype.Failures
+	FailuresQuery     = apitype.FailuresQuery
+	FailureGroup      = apitype.FailureGroup
+	UnknownEffects    = apitype.UnknownEffects
+	UnknownEffect     = apitype.UnknownEffect
+	Remedy            = apitype.Remedy
+	ChangeRunsRequest = apitype.ChangeRunsRequest
+	RunSelection      = apitype.RunSelection
+	ChangedRuns       = apitype.ChangedRuns
+	SkippedRuns       = apitype.SkippedRuns
 )
 
 // Failures groups the failed runs that nobody has dealt with.
 func (c *Client) Failures(ctx context.Context, q FailuresQuery) (Document[Failures], error) {
 	return read[Failures](ctx, c, "/api/failures", q)
-}
-
-// FailureGroup returns the details of one group.
-func (c *Client) FailureGroup(ctx context.Context, q FailureGroupQuery) (Document[FailureGroupDetails], error) {
-	return read[FailureGroupDetails](ctx, c, "/api/failure_group", q)
 }
 
 // DismissOutcome stops listing the unknown outcome of a step with restart=False.
@@ -63,7 +53,6 @@ func (c *Client) ResolveOutcome(ctx context.Context, req ResolveOutcomeRequest) 
 
 // Missing times of schedules.
 type (
-	MissingTimes          = apitype.MissingTimes
 	DismissMissingRequest = apitype.DismissMissingRequest
 )
 

@@ -11,7 +11,7 @@ func (c *Client) StepObservations(ctx context.Context, workspace, run, step stri
 	return read[StepObservations](ctx, c, topic("workspaces", workspace, "runs", run, "steps", step, "observations"), nil)
 }
 
-// RerunOptions are the options of RerunWith.
+// RerunOptions are the options of RerunAccepting and RerunMoved.
 type RerunOptions struct {
 	// SameVersion uses the same version of the deployed code as the latest attempt.
 	SameVersion bool
@@ -25,19 +25,8 @@ type RerunOptions struct {
 	RepeatSteps bool
 }
 
-// RerunWith is like RerunStep, with options.
-func (c *Client) RerunWith(ctx context.Context, workspace, step string, o RerunOptions) (out Rerun, err error) {
-	return c.RerunReusing(ctx, workspace, step, o, nil)
-}
-
-// RerunReusing is like RerunWith. reuse lists the IDs of successful steps, each of which gives its
-// result to the next new call at which a strict run would stop.
-func (c *Client) RerunReusing(ctx context.Context, workspace, step string, o RerunOptions, reuse []string) (out Rerun, err error) {
-	return c.RerunAccepting(ctx, workspace, step, o, reuse, nil)
-}
-
-// RerunAccepting is like RerunReusing. accept lists the IDs of differences, from the errors of a strict
-// run, at which it no longer stops.
+// RerunAccepting reruns a step. reuse lists the earlier steps whose results it keeps. accept lists the IDs of
+// differences, from the errors of a strict run, at which it no longer stops.
 func (c *Client) RerunAccepting(ctx context.Context, workspace, step string, o RerunOptions, reuse, accept []string) (out Rerun, err error) {
 	return c.RerunMoved(ctx, workspace, step, o, reuse, accept, nil)
 }

@@ -9,9 +9,8 @@ import (
 
 // The documents of the keys of once= that a restore or recovery may have lost.
 type (
-	OnceGap    = apitype.OnceGap
-	OnceGapRun = apitype.OnceGapRun
-	OnceGaps   = apitype.OnceGaps
+	OnceGap  = apitype.OnceGap
+	OnceGaps = apitype.OnceGaps
 )
 
 // OnceGaps returns the workspaces that may lack keys. Each lists at most limit runs, or all if limit

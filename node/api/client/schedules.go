@@ -13,7 +13,6 @@ type (
 	ScheduleBackfill        = apitype.ScheduleBackfill
 	BackfillPeriodsRequest  = apitype.BackfillPeriodsRequest
 	BackfillPlan            = apitype.BackfillPlan
-	BackfillWorkflow        = apitype.BackfillWorkflow
 	PlannedPeriod           = apitype.PlannedPeriod
 	LeftOutPeriods          = apitype.LeftOutPeriods
 	ScheduleEntry           = apitype.ScheduleEntry

@@ -27,12 +27,6 @@ func (c *Client) WorkerStream() (streamURL string, header http.Header, hc *http.
 	return node + "/api/worker", header, hc
 }
 
-// WorkerCode returns the deployed code that a worker must serve. It waits for a change while digest
-// is that of the current response. include is the ID of further code to list, or "".
-func (c *Client) WorkerCode(ctx context.Context, workspace, digest, include string) (out WorkerCode, err error) {
-	return c.WorkerCodeFor(ctx, "", workspace, digest, include)
-}
-
 // WorkerCodeFor is like WorkerCode, and also selects the code that a worker has work for.
 func (c *Client) WorkerCodeFor(ctx context.Context, worker, workspace, digest, include string) (out WorkerCode, err error) {
 	body := apitype.WorkerCodeRequest{WorkspaceID: workspace, Digest: digest, Include: include, Worker: worker}
@@ -58,9 +52,6 @@ func (c *Client) PostMetrics(ctx context.Context, batch string, entries []json.R
 	_, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/metrics", body: apitype.PostMetricsRequest{Batch: batch, Entries: entries}})
 	return err
 }
-
-// FullWorker is a worker that lacks disk space.
-type FullWorker = apitype.FullWorker
 
 // UploadBlob stores a blob under its key, the SHA-256 of the content. It has no timeout other than
 // ctx, and does not retry.

@@ -19,8 +19,6 @@ const (
 	Dir = "cmd/internal/dev/contract/testdata"
 	// breaksFile lists the allowed differences.
 	breaksFile = Dir + "/breaks.txt"
-	// goClientPart is the part of the lines in breaksFile that .ci/apidiff checks.
-	goClientPart = "go"
 )
 
 // upgradeStep matches the start of a paragraph in breaksFile.
@@ -111,7 +109,7 @@ func listedBreaks(repository fs.FS) (map[string][]string, error) {
 				continue
 			}
 			part, difference, _ := strings.Cut(line, " | ")
-			if !slices.Contains(Parts, part) && part != goClientPart {
+			if !slices.Contains(Parts, part) {
 				return nil, fmt.Errorf("%s: %q is not PART | DIFFERENCE", breaksFile, line)
 			}
 			if !upgradeStep.MatchString(paragraph) {

@@ -25,7 +25,7 @@ func TestCheck(t *testing.T) {
 		breaks, deletedFile, want string
 	}{
 		"unchanged":         {current: recorded},
-		"listed":            {current: withStatus("3"), breaks: step + change + "go | Bound: removed\n"},
+		"listed":            {current: withStatus("3"), breaks: step + change},
 		"additions":         {current: extended},
 		"unlisted":          {current: withStatus("3"), want: change},
 		"changed again":     {current: withStatus("4"), breaks: step + change, want: "status: 2 -> 4"},
