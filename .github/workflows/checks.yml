@@ -29,6 +29,8 @@ jobs:
         with: {fetch-depth: 0} # the upgrade and performance tests build older commits
       - uses: actions/setup-go@v7
         with: {go-version-file: go.mod}
+      - uses: actions/setup-node@v6
+        with: {node-version: 26}
       - uses: actions/setup-python@v7
         with: {python-version: "3.15"}
       - uses: mamba-org/setup-micromamba@v3 # for other Python versions and real servers

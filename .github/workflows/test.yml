@@ -22,6 +22,8 @@ jobs:
         with: {fetch-depth: 0} # some steps build older commits
       - uses: actions/setup-go@v7
         with: {go-version-file: go.mod}
+      - uses: actions/setup-node@v6
+        with: {node-version: 26}
       - uses: actions/setup-python@v7
         with: {python-version: "3.15"}
       - run: |
