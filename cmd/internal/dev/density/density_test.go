@@ -118,7 +118,7 @@ func TestOnlyNewLinesCount(t *testing.T) {
 
 	r.git("rm", "deleted.go")
 	r.write("old.go", goFile("if ok {", "\ta, b = 1, 2", "}", "e, f = 5, 6"))
-	r.write("moved/new.go", goFile("c, d = 3, 4", "\t\tg, h  = 7, 8"))
+	r.write("moved/new.go", goFile("other.C, e.part.d = 3, 4", "\t\tg, h  = 7, 8"))
 	r.write("cmd/internal/dev/e2e/testdata/formats/code/fixture.py", "a, b = 1, 2\n")
 	r.expect()
 

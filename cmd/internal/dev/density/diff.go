@@ -25,7 +25,7 @@ type addedLine struct {
 }
 
 // newLines returns the lines that the working tree has gained since it branched from base, by file.
-// A line has only moved if the same text, apart from spaces, was removed from any file.
+// A line has only moved if one with the same movedForm was removed from any file.
 func newLines(root, base string) (map[string]lines, error) {
 	diff := []string{"-c", "core.quotePath=false", "diff", "--unified=0", "--inter-hunk-context=0"}
 	format := []string{"--no-renames", "--no-prefix", "--no-color", "--no-ext-diff", "--merge-base", base}
@@ -40,7 +40,7 @@ func newLines(root, base string) (map[string]lines, error) {
 	}
 	files := map[string]lines{}
 	for _, line := range append(added, untracked...) {
-		if text := withoutSpaces(line.text); removed[text] > 0 {
+		if text := movedForm(line.text); removed[text] > 0 {
 			removed[text]--
 			continue
 		}
@@ -50,6 +50,15 @@ func newLines(root, base string) (map[string]lines, error) {
 		files[line.file][line.number] = line.text
 	}
 	return files, nil
+}
+
+var qualifier = regexp.MustCompile(`\b[A-Za-z_]\w*\.`)
+
+// movedForm returns what stays the same when a line, or a name in it, moves to another package or type. Such a
+// name gets another qualifier, and may become exported.
+func movedForm(line string) string {
+	unqualified := qualifier.ReplaceAllString(line, "")
+	return strings.ToLower(withoutSpaces(unqualified))
 }
 
 var hunkHeader = regexp.MustCompile(`^@@ -\S+ \+(\d+)`)
@@ -73,7 +82,7 @@ func parsePatch(patch string) (added []addedLine, removed map[string]int) {
 			added = append(added, addedLine{file, number, line[1:]})
 			number++
 		case inHunk && strings.HasPrefix(line, "-"):
-			removed[withoutSpaces(line[1:])]++
+			removed[movedForm(line[1:])]++
 		}
 	}
 	return added, removed
