@@ -143,7 +143,7 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 		a.SafeDefaults = run.SafeDefaults
 		if !run.SafeDefaults {
 			w := view.Workflow(run.Workspace, run.Module, run.Target)
-			a.HadEdition = w != nil && w.HadEdition
+			a.HadEdition = w != nil && (w.HadEdition || w.HasEdition()) // it may not be registered again yet
 		}
 		a.EventTypes = true
 		a.ReportsTimeRead = schedules.AwaitsTimeRead(view, run)

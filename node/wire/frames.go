@@ -177,7 +177,7 @@ type Assign struct {
 	// SafeDefaults reports that the run has the mark of that name.
 	SafeDefaults bool `codec:"sd,omitempty"`
 	// HadEdition reports that a run without that mark began in a project with the setting edition, which
-	// has been removed since.
+	// may have been removed since.
 	HadEdition bool `codec:"he,omitempty"`
 	// SharedCalls is the size of the shared process that the execution is counted in, or 0 if it must
 	// have its own.
