@@ -75,6 +75,13 @@ func buildPreviousRelease(t *testing.T) programs {
 	return programs{bin: e2e.Build(t, source, commit, nil, "coflux", "coflux-node"), source: source}
 }
 
+// buildFormat8Node builds the node of version 0.6.0. Its runs in flight must continue after a full stop.
+func buildFormat8Node(t *testing.T) string {
+	t.Helper()
+	const commit = "fb76a374"
+	return filepath.Join(e2e.Build(t, e2e.Checkout(t, commit), commit, nil, "coflux-node"), "coflux-node")
+}
+
 // formatArchive returns the file with the committed data of a format.
 func formatArchive(format int) string {
 	return e2e.Testdata("formats", strconv.Itoa(format)+".tar.gz")

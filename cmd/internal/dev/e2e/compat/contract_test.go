@@ -48,6 +48,7 @@ func (s *scenario) play() contract.Transcript {
 	s.playFormat6()
 	s.playFormat7()
 	s.playFormat8()
+	s.playFormat9()
 	s.playOutage()
 	return s.transcript()
 }
@@ -569,6 +570,24 @@ func (s *scenario) playFormat8() {
 		"coflux rollback sales --move-started",
 		"coflux docs durable",
 	)
+}
+
+// playFormat9 covers the features added in 6f7ff593.
+func (s *scenario) playFormat9() {
+	s.run("coflux deploy ninth --name payouts --dry-run -o json", "coflux deploy ninth --name payouts")
+	s.recordStdout("coflux env get CURRENCY")
+	s.nameID("payout", "runId", s.run("coflux submit payouts/pay --no-wait -o json"))
+	s.awaitNamedRun("payout")
+	s.run("coflux failures resolve {payout}:wire", "coflux failures resolve {payout}:wire --value 7")
+	s.recordStdout("coflux runs result {payout}")
+	s.run(
+		"coflux workflows inspect ledger/day -o json",
+		"coflux backfill ledger/day --from 2026-03-04 --to 2026-03-04",
+		"coflux backfill ledger/day --outdated --dry-run -o json",
+		"coflux logs --grep ordered --workflow shop/order",
+		"coflux history set --clear --workflow shop/report",
+	)
+	s.request("GET /api/periods?workspaceId={workspace}&workflow=ledger/day")
 }
 
 // playOutage covers a mesh that loses quorum, and then its last node.

@@ -68,6 +68,9 @@ func (f *format) checkStrictRuns() {
 	f.expectResult(f.runs["async_observer"], `["timeout","fast","slow"]`)
 	f.expectEffects("async ", "fast", "finished", "released", "slow")
 
+	if f.number >= 9 { // such a loop is refused
+		return
+	}
 	f.expectResult(f.runs["campaign"], "5")
 	f.expectEffects("letter template", "")
 	f.expectEffects("letter written ", "1", "2", "3", "4", "5")

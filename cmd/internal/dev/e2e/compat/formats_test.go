@@ -87,6 +87,9 @@ func (f *format) checkAll() {
 		f.checkRunsInFlight()
 		f.checkFormat8Features()
 	}
+	if f.number >= 9 {
+		f.checkFormat9Features()
+	}
 }
 
 // TestFormatsWithThreeNodes joins two new nodes to the node with the old data, and queries one of
@@ -133,6 +136,9 @@ func TestFormatsWithThreeNodes(t *testing.T) {
 			if f.number >= 8 {
 				f.checkFormat8Features()
 			}
+			if f.number >= 9 {
+				f.checkFormat9Features()
+			}
 		})
 	}
 }
@@ -169,6 +175,7 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	}
 	f.effectsDir = filepath.Join(f.Dir, "notes")
 	f.Env = []string{"PROMISE=" + f.effectsDir, "PYTHONPATH=" + filepath.Join(formatsDir, "opt_outs")}
+	f.Env = append(f.Env, "PROMISE_FORMAT="+strconv.Itoa(number))
 	f.flags = []string{"--path", filepath.Join(formatsDir, "code"), "--provides", "printer:yes", "--python", formatPython(), "--repo", "promise"}
 	if number >= 2 {
 		f.flags = append(f.flags, "--repo", "later")
@@ -201,6 +208,10 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	if number >= 8 {
 		f.flags = append(f.flags, "--repo", "accounts")
 		f.checkStoredSchema(7)
+	}
+	if number >= 9 {
+		f.flags = append(f.flags, "--repo", "warehouse")
+		f.checkStoredSchema(8)
 	}
 	f.checkUpgradeRequirements()
 	f.queryNode = f.Add(f.flags...)
@@ -236,7 +247,7 @@ func (f *format) checkStoredSchema(want int) {
 	offline, err := consensus.OpenOffline(dir, consensus.StoreMachine(tables), hclog.NewNullLogger())
 	f.Must(err)
 	offline.Close()
-	if got := tables.View().Schema(); got < want {
+	if got := tables.View().StoredSchema(); got < want {
 		f.T.Fatalf("the data has schema %d, want %d", got, want)
 	}
 }
@@ -277,7 +288,8 @@ func (f *format) checkUpgradeRequirements() {
 		f.T.Errorf("check-upgrade has the wrong warning about durable runs: %s", o)
 	}
 	// These releases report other versions.
-	if release, ok := map[int]string{4: "0.2.0", 5: "0.3.0", 6: "0.4.0", 7: "0.5.0"}[f.number]; ok && !regexp.MustCompile(`written by version `+release+`[+.]`).MatchString(o.Stdout) {
+	release, ok := map[int]string{4: "0.2.0", 5: "0.3.0", 6: "0.4.0", 7: "0.5.0", 8: "0.6.0"}[f.number]
+	if ok && !regexp.MustCompile(`written by version `+release+`[+.]`).MatchString(o.Stdout) {
 		f.T.Errorf("check-upgrade does not recognize version %s: %s", release, o)
 	}
 }

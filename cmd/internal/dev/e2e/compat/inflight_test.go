@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"os"
@@ -19,10 +20,16 @@ import (
 )
 
 // This file finishes the durable runs that ../testdata/formats/inflight.py leaves waiting. Each must
-// end as it would have under 0.6.0: with its answers, without a repeated question or effect.
+// end as it would have without the upgrade: with its answers, without a repeated question or effect.
 
-// variants name the meshes of inflight.py: without and with edition = "2027" in their projects.
-var variants = []string{"plain", "edition"}
+// variants returns the meshes of inflight.py in the stored data. Version 0.6.0 had other defaults without
+// and with edition = "2027" in a project.
+func (f *format) variants() []string {
+	if f.number == 8 {
+		return []string{"plain", "edition"}
+	}
+	return []string{"current"}
+}
 
 // inFlightFlags are the FLAGS of inflight.py.
 var inFlightFlags = strings.Fields("--repo repo_orders --repo installed_orders --reload --archive-after 1s")
@@ -33,35 +40,32 @@ func TestRunsInFlightDuringUpgrade(t *testing.T) {
 	// Not parallel: each mesh has about a hundred waiting processes.
 	previous := buildPreviousRelease(t)
 	groups := []string{"first", "second", "third"}
-	for _, variant := range variants {
-		t.Run(variant, func(t *testing.T) {
-			m := e2e.NewMesh(t)
-			m.Program = previous.node()
-			m.Env = inFlightEnv(m.Dir)
-			runInFlightScript(m, previous, "prepare", m.Dir, variant)
-			for range 3 {
-				m.Add(slices.Concat(inFlightFlags, []string{"--repo", "flows", "--python", formatPython()})...)
-			}
-			m.Ready()
-			start := []string{"start", m.Dir, previous.bin, m.Nodes[0].Host()}
-			runInFlightScript(m, previous, append(start, groups...)...)
-			runs := readRunsInFlight(m.Nodes[0], m.Dir, variant)
-
-			stop := m.StartSubmitting("r")
-			for i, group := range groups {
-				restartWith(filepath.Join(e2e.Bin, "coflux-node"), m.Nodes[i])
-				runs.finish(group)
-			}
-			t.Logf("%d submissions during the upgrade", stop())
-			m.Settle(e2e.WaitTimeout)
-			for id, run := range m.Runs(m.Nodes[0]) {
-				if run.Module != "flows" { // the history has only the submissions of the load
-					m.History.Invoke(checker.Event{Op: "submit", Client: id})(checker.Event{Run: id}, nil)
-				}
-			}
-			m.Verify(true)
-		})
+	const variant = "current"
+	m := e2e.NewMesh(t)
+	m.Program = previous.node()
+	m.Env = inFlightEnv(m.Dir)
+	runInFlightScript(m, previous, "prepare", m.Dir, variant)
+	for range 3 {
+		m.Add(slices.Concat(inFlightFlags, []string{"--repo", "flows", "--python", formatPython()})...)
 	}
+	m.Ready()
+	start := []string{"start", m.Dir, previous.bin, m.Nodes[0].Host()}
+	runInFlightScript(m, previous, append(start, groups...)...)
+	runs := readRunsInFlight(m.Nodes[0], m.Dir, variant)
+
+	stop := m.StartSubmitting("r")
+	for i, group := range groups {
+		restartWith(filepath.Join(e2e.Bin, "coflux-node"), m.Nodes[i])
+		runs.finish(group)
+	}
+	t.Logf("%d submissions during the upgrade", stop())
+	m.Settle(e2e.WaitTimeout)
+	for id, run := range m.Runs(m.Nodes[0]) {
+		if run.Module != "flows" { // the history has only the submissions of the load
+			m.History.Invoke(checker.Event{Op: "submit", Client: id})(checker.Event{Run: id}, nil)
+		}
+	}
+	m.Verify(true)
 }
 
 func inFlightEnv(home string) []string {
@@ -81,7 +85,7 @@ func runInFlightScript(m *e2e.Mesh, p programs, args ...string) {
 
 // checkRunsInFlight opens the meshes of inflight.py in the stored data.
 func (f *format) checkRunsInFlight() {
-	for _, variant := range variants {
+	for _, variant := range f.variants() {
 		f.T.Run(variant, func(t *testing.T) { f.finishStoredRuns(t, variant) })
 	}
 }
@@ -92,6 +96,7 @@ func (f *format) finishStoredRuns(t *testing.T, variant string) {
 	m.Code = filepath.Join(m.Dir, "code")
 	m.Env = inFlightEnv(m.Dir)
 	checkDefaultsReport(m, variant)
+	removeEdition(m, "code") // as check-upgrade advises
 	n := m.Add(slices.Concat(inFlightFlags, []string{"--python", formatPython()})...)
 	m.Ready()
 	if doctor := n.CLI("doctor").Stdout; strings.Contains(doctor, "keeps the defaults") != (variant == "plain") {
@@ -107,6 +112,14 @@ func (f *format) finishStoredRuns(t *testing.T, variant string) {
 	runs.finish("stored")
 }
 
+// removeEdition removes the line edition from a project of inflight.py, if it has one.
+func removeEdition(m *e2e.Mesh, project string) {
+	file := filepath.Join(m.Dir, project, "pyproject.toml")
+	text, err := os.ReadFile(file)
+	m.Must(err)
+	m.Must(os.WriteFile(file, bytes.ReplaceAll(text, []byte("edition = \"2027\"\n"), nil), 0o600))
+}
+
 // checkDefaultsReport checks what check-upgrade says about the projects of a stored mesh.
 func checkDefaultsReport(m *e2e.Mesh, variant string) {
 	report := func(status int, modules ...string) string {
@@ -118,7 +131,9 @@ func checkDefaultsReport(m *e2e.Mesh, variant string) {
 		return o.Stdout
 	}
 	changes := regexp.MustCompile(`(?s)deploy them again: deployed version.*repo_orders.*Unfinished runs \([1-9]`)
-	if got := report(0, "--repo", "repo_orders"); changes.MatchString(got) != (variant == "plain") {
+	editions := regexp.MustCompile(`remove the line edition .*deployed_orders.*repo_orders`)
+	got := report(0, "--repo", "repo_orders")
+	if changes.MatchString(got) != (variant == "plain") || editions.MatchString(got) == (variant == "plain") {
 		m.T.Errorf("check-upgrade printed:\n%s", got)
 	}
 	m.Write("eager.py", "import coflux\n@coflux.task\ndef load(): pass\nload()\n")
@@ -144,7 +159,8 @@ func readRunsInFlight(n *e2e.Node, home, variant string) runsInFlight {
 type waitingRun struct {
 	id, name        string
 	place, workflow string
-	hasEdition      bool
+	// hasEdition reports that it has the current defaults, except for the prompts of code that 0.6.0 has sent.
+	hasEdition bool
 }
 
 // finish continues the runs of a group, and checks their outcomes.
@@ -154,7 +170,7 @@ func (r runsInFlight) finish(group string) {
 	for _, name := range slices.Sorted(maps.Keys(r.ids)) {
 		parts := strings.Split(name, "-")
 		run := waitingRun{id: r.ids[name], name: name, place: parts[1], workflow: parts[2]}
-		run.hasEdition = r.variant == "edition" && run.place != "installed"
+		run.hasEdition = r.variant == "current" || (r.variant == "edition" && run.place != "installed")
 		switch {
 		case parts[0] != group:
 		case run.workflow == "redeployed":
@@ -174,11 +190,8 @@ func (r runsInFlight) finish(group string) {
 	}
 	for _, run := range redeployed {
 		project := r.node.Mesh.WriteProject("deployed", map[string]string{"added.py": ""})
-		if r.variant == "plain" && (group == "first" || group == "second") { // the old version serves the rerun
-			r.node.ExpectFailure("0.7.0", "deploy", project)
-		} else {
-			r.node.ExpectCLI("", "deploy", project)
-		}
+		removeEdition(r.node.Mesh, "deployed")
+		r.node.ExpectCLI("", "deploy", project)
 		r.resume(run)
 		r.check(run)
 	}
@@ -225,7 +238,7 @@ func (r runsInFlight) check(run waitingRun) {
 	if !ok {
 		t.Fatalf("%s has no expected outcome", run.name)
 	}
-	if run.workflow == "repeated" && run.hasEdition && run.place != "sent" {
+	if run.workflow == "repeated" && run.hasEdition && (run.place != "sent" || r.variant == "current") {
 		want.result = `^\["first", ?"second", ?"third"\]$`
 		r.node.ExpectCLI("", "inputs", "respond", r.node.AwaitPrompt(run.id), `"third"`)
 	}

@@ -47,11 +47,11 @@ def remind(log):
     return note(log, "reminded")
 `
 
-// The previous release stored keys without their workflow or module.
-func TestKeysOfPreviousRelease(t *testing.T) {
+// Version 0.6.0 stored keys without their workflow or module.
+func TestKeysOfFormat8(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)
-	m.Program = buildPreviousRelease(t).node()
+	m.Program = buildFormat8Node(t)
 	m.Write("shop.py", sharedKeys)
 	n := m.Add("--repo", "shop", "--python", formatPython(), "--archive-after", "1s")
 	m.Ready()

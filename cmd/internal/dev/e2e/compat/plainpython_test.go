@@ -29,7 +29,7 @@ def payroll():
 func TestTruncatedMapInRunInFlight(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)
-	m.Program = buildPreviousRelease(t).node()
+	m.Program = buildFormat8Node(t)
 	m.Write("wages.py", truncatedMap)
 	n := m.Add("--repo", "wages", "--python", formatPython())
 	m.Ready()
@@ -79,7 +79,7 @@ def stuck():
 func TestOrdinaryPythonInRunsInFlight(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)
-	m.Program = buildPreviousRelease(t).node()
+	m.Program = buildFormat8Node(t)
 	m.Write("jobs.py", ordinaryPython)
 	n := m.Add("--repo", "jobs", "--python", formatPython())
 	m.Ready()

@@ -46,12 +46,12 @@ def failed(log):
     close_books(log, log_in())
 `
 
-// The previous release repeated a failed call with a new token. A run that has done so continues, and
+// Version 0.6.0 repeated a failed call with a new token. A run that has done so continues, and
 // one that would do so now stops.
 func TestNewTokenInRunsInFlight(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)
-	m.Program = buildPreviousRelease(t).node()
+	m.Program = buildFormat8Node(t)
 	m.Write("books.py", monthEnd)
 	n := m.Add("--repo", "books", "--python", formatPython())
 	m.Ready()

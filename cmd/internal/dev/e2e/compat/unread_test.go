@@ -26,11 +26,11 @@ async def sync():
     cursor.set(1)
 `
 
-// A run of the previous release has no record of the errors that it has read, so it commits as before.
+// A run of version 0.6.0 has no record of the errors that it has read, so it commits as before.
 func TestUnreadFailureInRunInFlight(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)
-	m.Program = buildPreviousRelease(t).node()
+	m.Program = buildFormat8Node(t)
 	m.Write("rows.py", unreadFailure)
 	n := m.Add("--repo", "rows", "--python", formatPython())
 	m.Ready()

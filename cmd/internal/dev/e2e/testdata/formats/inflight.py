@@ -1,10 +1,11 @@
 """Leaves the durable runs of code/inflight waiting, for make.py or on the live nodes of a test.
 
-    inflight.py prepare HOME plain|edition
+    inflight.py prepare HOME plain|edition|current
     inflight.py start HOME PROGRAMS HOST GROUP...
 
 The nodes serve HOME/code with FLAGS, and have HOME/site-packages on PYTHONPATH. A run is named
 GROUP-PLACE-WORKFLOW, and HOME/runs.json maps the names to the IDs. PLACE is where its code is.
+The variants plain and edition are for version 0.6.0, and current is for later ones.
 compat/inflight_test.go finishes the runs.
 """
 
@@ -31,13 +32,14 @@ def prepare(home: Path, variant: str) -> None:
     """Writes the first version of the code."""
     for directory in (*DIRECTORIES.values(), "eager", "notes"):
         (home / directory).mkdir(parents=True, exist_ok=True)
-    settings = "[tool.coflux]\npackages = false\n" + (EDITION if variant == "edition" else "")
+    settings = "[tool.coflux]\npackages = false\n" + ("" if variant == "plain" else EDITION)
     for directory in ("code", "deployed", "sent"):
         (home / directory / "pyproject.toml").write_text(settings)
-    if variant == "edition":
+    if variant != "plain":
         settings += 'import-calls = "warn"\n'
     (home / "eager" / "pyproject.toml").write_text(settings)
     (home / "eager" / "eager.py").write_text((CODE / "eager.py").read_text())
+    (home / "notes" / "variant").write_text(variant)
     (home / "notes" / "effects").touch()
     for place in DIRECTORIES:
         module_file(home, place).write_text((CODE / "orders.py").read_text())
@@ -48,24 +50,28 @@ def module_file(home: Path, place: str) -> Path:
 
 
 def start(node: Client, home: Path, groups: Sequence[str]) -> None:
-    has_edition = EDITION in (home / "code" / "pyproject.toml").read_text()
+    variant = (home / "notes" / "variant").read_text()
+    has_edition = variant != "plain"
+    is_current = variant == "current"
     node.do("deploy", str(home / "eager"))
     node.do("deploy", str(home / "deployed"))
     runs = start_changed(node, home, groups, has_edition)
     for place in DIRECTORIES:
         if place == "sent" and not os.environ.get("LIBRARIES"):  # it needs cloudpickle
             continue
-        is_covered = has_edition and place != "installed"
+        is_covered = is_current or (has_edition and place != "installed")
         workflows = WORKFLOWS + (
             ["throttled", "cancelled"] if is_covered else ["timestamp", "unknown"]
         )
+        if is_current:
+            workflows.remove("loop")  # a durable workflow cannot use a Checkpoint
         names = [f"{group}-{place}-{workflow}" for group in groups for workflow in workflows]
         started = submit(node, home, place, names)
         for name, run in started.items():
             if name.endswith(("-answered", "-repeated", "-failed")):
                 answer(node, f"{run}/i1", "first")
             # In 0.6.0, the edition does not cover the prompts of sent code.
-            if name.endswith("-repeated") and is_covered and place != "sent":
+            if name.endswith("-repeated") and is_covered and (is_current or place != "sent"):
                 answer(node, f"{run}/i2", "second")
         runs |= started
     for name in (f"{group}-deployed-imported" for group in groups):

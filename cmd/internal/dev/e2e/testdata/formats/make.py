@@ -40,6 +40,10 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
     The node's data is left in home/one, and the ids and secrets that the tests need in
     home/written.json. home/second is from a mesh of two nodes.
     """
+    package = os.environ["PYTHONPATH"]
+    if number >= 9:  # the fixtures were written for the earlier defaults
+        os.environ["PYTHONPATH"] += os.pathsep + str(HERE / "opt_outs")
+        os.environ["PROMISE_FORMAT"] = str(number)
     archive = "--archive-after" if number >= 2 else "--pack-after"
     modules = ["--repo", "promise", *(["--repo", "later"] if number >= 2 else [])]
     more = ["--repo", "replay", "--repo", "sources", "--concurrency", "16"] if number >= 3 else []
@@ -61,6 +65,9 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
         restored = restore_earlier_mesh(programs, home, ports[0])
     if number >= 8:
         more += ["--repo", "accounts"]
+    if number >= 9:
+        create_table(home / "notes" / "warehouse.db")
+        more += ["--repo", "warehouse"]
     node = Node(programs, home, "one", ports[0], *modules, *more, archive, "1s")
     try:
         fill(node, home, archive, number, restored)
@@ -89,9 +96,12 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
         wait(lambda: "side by side" in subprocess.run(check, capture_output=True, text=True).stdout)
     for node in two:
         node.stop()
-    if number >= 8:
+    if number == 8:
         for variant in ("plain", "edition"):
             write_runs_in_flight(programs, home / variant, ports[0])
+    if number >= 9:
+        os.environ["PYTHONPATH"] = package
+        write_runs_in_flight(programs, home / "current", ports[0])
 
 
 def write_runs_in_flight(programs: Path, home: Path, ports: int) -> None:
@@ -155,8 +165,8 @@ def fill(node: Node, home: Path, archive: str, number: int, restored: dict[str, 
         calendars(node)
         runs |= webhooks(node) | desk(node) | replay(node, home / "notes")
     if number >= 4:
-        feeds(node)
-        runs |= states(node) | events(node) | strict_runs(node, home / "notes")
+        feeds(node, number)
+        runs |= states(node) | events(node) | strict_runs(node, home / "notes", number)
         runs |= objects(node, "objects")
         node.do("submit", "objects/code", "100")
         if LIBRARIES:
@@ -181,6 +191,8 @@ def fill(node: Node, home: Path, archive: str, number: int, restored: dict[str, 
             runs |= serial_queue(node, home)
     if number >= 8:
         runs |= accounts(node) | moved_run(node, home)
+    if number >= 9:
+        runs |= warehouse(node) | bad_version(node, home)
     node.do("workspaces", "create", "quiet")
     node.do("-w", "quiet", "manifests", "register", "--path", str(home / "code"), "promise")
     runs["quiet"] = node.submit("promise/second", "-w", "quiet")
@@ -371,11 +383,13 @@ def create_table(database: Path) -> None:
         )
 
 
-def feeds(node: Node) -> None:
+def feeds(node: Node, number: int) -> None:
     """Lets new_rows process three rows, and new_mail two emails."""
     node.do("secrets", "set", "MAIL_PASSWORD", text="password")
     for trigger in ("row", "mail"):
         node.do("triggers", "poll", trigger)
+        if number >= 9:
+            node.do("triggers", "resume", trigger, "--existing", "run")
 
     def completed(workflow: str) -> int:
         listed = node.document("runs", "list", "--workflow", workflow, "--status", "completed")
@@ -404,13 +418,13 @@ def events(node: Node) -> dict[str, str]:
     return {"order": node.submit("journal/order")}
 
 
-def strict_runs(node: Node, notes: Path) -> dict[str, str]:
+def strict_runs(node: Node, notes: Path, number: int) -> dict[str, str]:
     """Leaves strict runs in flight, after their observations and inside a checkpointed loop."""
-    runs = {
-        name: node.submit(f"journal/{name}") for name in ("observer", "async_observer", "campaign")
-    }
-    node.wait_for_prompts(runs["observer"], runs["async_observer"])
-    wait(lambda: (notes / "blocked letter").exists())
+    runs = {name: node.submit(f"journal/{name}") for name in ("observer", "async_observer")}
+    node.wait_for_prompts(*runs.values())
+    if number < 9:  # later versions refuse such a loop
+        runs["campaign"] = node.submit("journal/campaign")
+        wait(lambda: (notes / "blocked letter").exists())
     node.do("state", "set", "currency", '"CHF"')
     return runs
 
@@ -625,7 +639,8 @@ def pool(node: Node, home: Path) -> dict[str, str]:
 
 def reminders(node: Node, notes: Path) -> None:
     """Leaves two alerts that have sent one failure and counted another, and a muted alert."""
-    settings = ("--workflow", "payments/sync", "--to", "workflow:payments/page")
+    kinds = ("--on", "failed,recovered,missed,not-started,not-finished")
+    settings = ("--workflow", "payments/sync", "--to", "workflow:payments/page", *kinds)
     for name, interval in (("due", "1m"), ("distant", "36500d"), ("muted", "1m")):
         node.do("alerts", "create", name, "--remind", interval, *settings)
     node.do("alerts", "mute", "muted", "366d")
@@ -777,6 +792,34 @@ def moved_run(node: Node, home: Path) -> dict[str, str]:
     return {"moved": run}
 
 
+def warehouse(node: Node) -> dict[str, str]:
+    """Leaves periods, a cached result with inputs, rows that wait for a choice, and two runs in flight."""
+    timing = ("--cron", "0 2 * * *", "--timezone", "Europe/Berlin", "--paused")
+    node.do("schedules", "create", "sales", "warehouse/sales", *timing)
+    node.run("backfill", "warehouse/sales", "--from", "2026-03-01", "--to", "2026-03-03", "--yes")
+    finished_run(node, "warehouse/receipts", "monday")
+    node.do("env", "set", "TARIFF", "day")
+    finished_run(node, "warehouse/quote")
+    node.do("triggers", "poll", "pick")
+    resolved = finished_run(node, "warehouse/payout")
+    node.do("failures", "resolve", resolved + ":2", "--value", '"receipt 7"', "--no-wait")
+    node.wait_for_prompts(resolved)
+    node.wait_until_suspended(resolved)
+    return {"resolved": resolved, "inline": paused_run(node, "warehouse/book")}
+
+
+def bad_version(node: Node, home: Path) -> dict[str, str]:
+    """Leaves a run with a result of a version that was rolled back."""
+    project = home / "code" / "pricing"
+    node.do("deploy", str(project))
+    module = project / "pricing.py"
+    module.write_text(module.read_text().replace('"correct "', '"wrong "'))
+    node.do("deploy", str(project))
+    run = paused_run(node, "pricing/invoice")
+    node.do("rollback", "pricing")
+    return {"bad result": run}
+
+
 def anonymize(file: tarfile.TarInfo) -> tarfile.TarInfo | None:
     """Omits temporary files, and the user who ran this script."""
     if "/scratch" in file.name or "__pycache__" in file.name:
@@ -804,6 +847,7 @@ def main(programs: str, number: str, archive: str, *ports: str) -> None:
                 "second/raft",
                 "plain",
                 "edition",
+                "current",
             ):
                 if (home / part).exists():
                     out.add(home / part, part, filter=anonymize)

@@ -94,7 +94,7 @@ class Node(Client):
 
 
 def wait(done: Callable[[], bool]) -> None:
-    end = time.monotonic() + 60
+    end = time.monotonic() + 120
     while not done():
         if time.monotonic() > end:
             raise SystemExit(

@@ -5,10 +5,30 @@ and nothing would show that those still match.
 """
 
 import importlib.util
+import os
+from types import SimpleNamespace
 
 if importlib.util.find_spec("coflux"):
-    from coflux import _decorators
+    import coflux
     from coflux._target import Target
 
     Target._complete_cache = lambda self, options: options
-    _decorators.task.__wrapped__.__kwdefaults__["once_window"] = None
+    create_task = coflux.task
+
+    def task(*arguments, **options):
+        if "once" in options:
+            options.setdefault("once_window", None)
+        return create_task(*arguments, **options)
+
+    coflux.task = task
+
+    # From format 9 on, a durable workflow cannot use a Checkpoint, so replay/calls is always prepared.
+    if int(os.environ["PROMISE_FORMAT"]) >= 9:
+        create_checkpoint = coflux.Checkpoint
+
+        def checkpoint(name, **options):
+            if name == "prepared":
+                return SimpleNamespace(get=lambda: True)
+            return create_checkpoint(name, **options)
+
+        coflux.Checkpoint = checkpoint
