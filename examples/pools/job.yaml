@@ -17,7 +17,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: worker
-          image: registry.example.com/coflux-node:0.7.0
+          image: registry.example.com/coflux-node:0.8.0
           env: [{name: HOME, value: /tmp}]
           resources:
             requests: {cpu: 250m, memory: 1Gi}

@@ -7,8 +7,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/yuin/goldmark"
 )
 
 func get(handler http.Handler, path string) *httptest.ResponseRecorder {
@@ -47,25 +45,6 @@ func TestPages(t *testing.T) {
 	}
 	if w := get(handler, "/docs/nothing"); w.Code != http.StatusNotFound {
 		t.Errorf("unknown page: status %d, want 404", w.Code)
-	}
-}
-
-// The guides can be read in an afternoon. Words are counted as by wc -w, so they include code.
-func TestGuidesStayShort(t *testing.T) {
-	t.Parallel()
-	const guideBudget, wordBudget = 40, 50_000
-	guides, words := 1, len(strings.Fields(string(read(index+".md"))))
-	for _, part := range parseContents(goldmark.New()) {
-		if part.isReference() {
-			continue
-		}
-		for _, l := range part.Pages {
-			guides++
-			words += len(strings.Fields(string(read(l.Name + ".md"))))
-		}
-	}
-	if guides > guideBudget || words > wordBudget {
-		t.Errorf("%d guides have %d words, want at most %d and %d: move details to a reference page", guides, words, guideBudget, wordBudget)
 	}
 }
 

@@ -66,7 +66,8 @@ func TestRequiredVersionsExist(t *testing.T) {
 	required := regexp.MustCompile(`(?:since:"|Gate\("|(?:requires?|to|runs?)\s+version\s+|older than )(\d+\.\d+\.\d+)`)
 	// Patterns that start with a literal are many times faster.
 	prefilters := []*regexp.Regexp{
-		regexp.MustCompile(`Release: "`),
+		regexp.MustCompile(`since:"`),
+		regexp.MustCompile(`Gate\("`),
 		regexp.MustCompile(`version\s+\d`),
 		regexp.MustCompile(`older than \d`),
 	}

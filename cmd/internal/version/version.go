@@ -8,7 +8,7 @@ import (
 
 // Release is the current or upcoming version of this source tree. pyproject.toml repeats it, and
 // the release command checks that the two match.
-const Release = "0.7.0-dev"
+const Release = "0.8.0-dev"
 
 // commit can be set at link time when the program is built without Go's VCS stamping:
 // go build -buildvcs=false -ldflags "-X

@@ -39,7 +39,7 @@ curl 'http://localhost:7777/api/await_run?workspaceId=Wb3k&runId=RUN'  # its res
 * **Compression**: documents are compressed if the request has ` + "`Accept-Encoding: gzip`" + `, unless they are small. With curl, add ` + "`--compressed`" + `.
 * **Unknown fields**: POST endpoints refuse unknown fields and query parameters with 400, except for webhooks. They also refuse a filter that is null or an empty string,
   such as ` + "`workflow`" + ` or ` + "`runIds`" + `: omit it to select everything.
-* **Older nodes**: nodes of version 0.6.0 ignore most unknown fields, and reads ignore unknown parameters. To make a node refuse such a request instead, use a header to list the fields that
+* **Older nodes**: reads ignore unknown parameters. To make a node refuse such a request instead, use a header to list the fields that
   are newer than the endpoint: ` + "`X-API-Version: 0.11; requires=labels.*,priority`" + `. A node that does not support one of them returns 409 with ` + "`upgrade_needed`" + `.
   The CLI and the Go and Python clients do this for you.
 * **Downgrades**: a write that rules out [a downgrade](upgrading.md#downgrades-and-mixed-versions) has the response header ` + "`Coflux-Downgrade-Ended`" + `, with the reason. To have it
