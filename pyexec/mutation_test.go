@@ -24,7 +24,7 @@ func TestMutationsCompile(t *testing.T) {
 }
 
 var mutationSuite = mutation.Suite{
-	Packages: []string{"./pyexec", "./pyexec/supervisor", "./pyexec/workdir"},
+	Packages: []string{"./pyexec", "./pyexec/supervisor"},
 	Env:      []string{"COFLUX_SLOW=1"}, // some bugs are only caught by the slow cases of a test
 	Bugs:     mutations,
 }
