@@ -114,7 +114,7 @@ var mutations = []mutation.Bug{
 		"SimLongJobWithLock",
 		"node/agent/execution_lease.go",
 		"max(atLeast, pyexec.LockLease)",
-		"max(atLeast, 0)",
+		"max(atLeast, 0*pyexec.LockLease)",
 	},
 	{"leaders are not fenced", "SimNodesJoinSoleVoter", "node/leader/leases.go", "return s != nil && s.Node == l.Self && l.Host.IsSoleVoter()", "return s != nil && s.Node == l.Self"},
 	{"results do not survive a node restart", "SimResultSurvivesNodeRestart", "node/agent/requests.go", "now-q.leasedAt > persistAfter", "false"},
