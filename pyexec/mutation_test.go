@@ -35,7 +35,7 @@ var mutations = []mutation.Bug{
 		"a refusal after the last request is lost",
 		"EveryOutcome",
 		"pyexec/sdk/coflux/_runtime/_executing/_execute.py",
-		"        context.settle()\n",
+		"        context.pending.settle()\n",
 		"",
 	},
 	{

@@ -1,6 +1,6 @@
 """Workflows in plain Python: decorate functions with task and workflow and call them."""
 
-from coflux._base import _context
+from coflux._execution import _context
 from coflux._coordination import cancel as cancel
 from coflux._coordination import group as group
 from coflux._coordination import select as select
@@ -189,7 +189,14 @@ def _local_context() -> "Local":
     return _local.context
 
 
+def _joblib_backend() -> "type[object]":
+    from coflux._connect import _joblib
+
+    return _joblib.CofluxBackend
+
+
 _context.set_local_loader(_local_context)
+_context.load_joblib_backend = _joblib_backend
 
 __all__ = [
     "__version__",

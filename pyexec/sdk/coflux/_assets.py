@@ -10,7 +10,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple, SupportsIndex, TypeAlias
 
-from coflux._base import _context, _held
+from coflux._base import _held
+from coflux._execution import _context
 
 Entries: TypeAlias = (
     "str | Path | Sequence[str | Path] | Asset | Mapping[str, str | Path | Asset | AssetEntry] |"
@@ -96,9 +97,8 @@ class Asset:
         return _restore([entry for entry in self.entries if _matches(entry.path, match)], at)
 
     def _load_entries(self) -> dict[str, AssetEntry]:
-        context = _context.current()
         if self._entries is None:
-            entries = context.request("get_asset", {"asset_id": self._id})["entries"]
+            entries = _context.link().request("get_asset", {"asset_id": self._id})["entries"]
             self._entries = {
                 path: AssetEntry(path, entry[0], entry[1], entry[2] or {})
                 for path, entry in entries.items()
@@ -141,14 +141,15 @@ def asset(
         also matches slashes.
     name: a display name.
     """
-    context = _context.current()
+    link = _context.link()
     if at is not None and isinstance(entries, Mapping):
         raise ValueError(
             "'at' cannot be used with a dict of entries, whose paths are absolute or relative to"
             " the current directory"
         )
     files, reused = _collect(entries, Path.cwd() if at is None else Path(at), match)
-    if entries is None and at is None and (copy := getattr(context, "project_copy", None)):
+    copy = _context.execution().process.project_copy if _context.active() else None
+    if entries is None and at is None and copy:
         files = {path: file for path, file in files.items() if not copy.is_original(str(file))}
     if not files and not reused:
         raise ValueError("No files found to create asset")
@@ -157,25 +158,25 @@ def asset(
     }
     # Start all uploads before waiting for the first reply.
     uploads = {
-        path: context.start("upload_blob", {"source_path": str(file.absolute())})
+        path: link.start("upload_blob", {"source_path": str(file.absolute())})
         for path, file in files.items()
     }
     for path, request_id in uploads.items():
         stored[path] = [
-            context.finish(request_id)["blob_key"],
+            link.finish(request_id)["blob_key"],
             files[path].stat().st_size,
             _media_type(path),
         ]
     params: dict[str, object] = {"paths": [], "entries": dict(sorted(stored.items()))}
     params["metadata"] = {} if name is None else {"name": name}
-    reply = context.request("persist_asset", params)
+    reply = link.request("persist_asset", params)
     _, asset_id, stored_name, count, size = reply["reference"]
     return Asset(asset_id, AssetMetadata(stored_name or None, count, size))
 
 
 def _restore(entries: Sequence[AssetEntry], at: str | Path | None) -> dict[str, Path]:
     """Downloads the files concurrently into the directory."""
-    context = _context.current()
+    link = _context.link()
     base = Path.cwd() if at is None else Path(at)
     paths = [_normalize(entry.path) for entry in entries]
     if sys.platform == "win32":
@@ -184,11 +185,11 @@ def _restore(entries: Sequence[AssetEntry], at: str | Path | None) -> dict[str, 
         paths = _windows_names.local_paths(paths)
     targets = [Path(os.path.abspath(base / path)) for path in paths]
     request_ids = [
-        context.start("download_blob", {"blob_key": entry.blob_key, "target_path": str(target)})
+        link.start("download_blob", {"blob_key": entry.blob_key, "target_path": str(target)})
         for entry, target in zip(entries, targets)
     ]
     for request_id in request_ids:
-        context.finish(request_id)
+        link.finish(request_id)
     return {entry.path: target for entry, target in zip(entries, targets)}
 
 

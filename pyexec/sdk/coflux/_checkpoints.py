@@ -6,10 +6,11 @@ import os
 import sys
 from _thread import get_ident
 
-from coflux._base import _context, _package
+from coflux._base import _package
 from coflux._base._generic import Generic, T
 from coflux._durable import _history
 from coflux._errors import ClassChanged, StateError
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 
@@ -118,12 +119,13 @@ class Checkpoint(Generic[T]):
 
     def _values_for_read(self) -> dict[str, Any]:
         """Returns _values() and records the read, which may affect what a resumed call skips."""
-        values, history = _values(), _context.current().history
+        values = _values()
+        history = _context.history()
         if history is not None:
             _refuse_in_durable_workflow(_CHECKPOINT_ERROR, lambda name: not name.startswith("_"))
             history.read(self._name)
         if _context.active():
-            _context.execution().checkpoints_read.add(self._name)
+            _context.execution().checkpoints.read.add(self._name)
         return values
 
     def __repr__(self) -> str:
@@ -146,7 +148,7 @@ def flush() -> None:
         for cursor in _active_cursors.get(get_ident(), ()):
             if cursor.is_current():
                 cursor.send({})
-        _context.current().request("flush", {})
+        _context.link().request("flush", {})
 
 
 def read(name: str, default: Any) -> Any:
@@ -165,9 +167,9 @@ def position(describe: Callable[[Any], str], for_keys: bool = False) -> str:
     from coflux._base import _wire
 
     context, parts = _context.execution(), []
-    for name in sorted(context.checkpoints_read & context.checkpoints.keys()):
-        value = _read(context.checkpoints, name, None)
-        entry = context.checkpoints[name]
+    for name in sorted(context.checkpoints.read & context.checkpoints.values.keys()):
+        value = _read(context.checkpoints.values, name, None)
+        entry = context.checkpoints.values[name]
         if for_keys not in entry.digests:
             entry.digests[for_keys] = describe(value)
         parts.append((name, entry.digests[for_keys]))
@@ -176,11 +178,12 @@ def position(describe: Callable[[Any], str], for_keys: bool = False) -> str:
 
 def store(name: str, value: Any, others: dict[str, Any] | None = None, wait: bool = True) -> None:
     """Stores internal checkpoints, even inside a loop over a stream. wait: for the commit."""
-    values, context, changes = _values(), _context.current(), {name: value, **(others or {})}
-    _send({name: context.serialize(value) for name, value in changes.items()})
+    values = _values()
+    changes = {name: value, **(others or {})}
+    _send({name: _context.values().serialize(value) for name, value in changes.items()})
     values.update({name: _Decoded(value) for name, value in changes.items()})
     if wait:
-        context.request("flush", {})
+        _context.link().request("flush", {})
 
 
 class Cursor:
@@ -200,47 +203,47 @@ class Cursor:
         self._events: list[Event] = []  # the calls and observations of the item
         self.done: int = _read(_values(), name, 0)
         _refuse_in_durable_workflow(_CURSOR_ERROR, lambda name: name.startswith(_CURSOR_PREFIX))
-        self._context.checkpoints_read.add(name)
+        self._context.checkpoints.read.add(name)
         _history.uses_checkpoints = True
 
     def begin(self) -> None:
         """Starts processing an item."""
         _active_cursors.setdefault(self._thread, []).append(self)
-        if self._context.history is not None:
-            self._events = self._context.history.get_iterations().collect(self)
+        if self._context.replay.history is not None:
+            self._events = self._context.replay.history.get_iterations().collect(self)
 
     def finish(self) -> None:
         """Commits the current item when the loop advances to the next one."""
         if self._end():
             self.done += 1
             _require_no_state("a loop over a stream inside suspense() cannot advance")
-            history = self._context.history
+            history = self._context.replay.history
             self.send(
-                {self._name: self._context.serialize(self.done)},
+                {self._name: self._context.values.serialize(self.done)},
                 None if history is None else history.get_iterations().finish(self._events),
             )
-            self._context.checkpoints[self._name] = _Decoded(self.done)
+            self._context.checkpoints.values[self._name] = _Decoded(self.done)
 
     def drop(self) -> None:
         """Rolls back the current item when the loop exits early."""
         if self._end():
             for name, previous in self._before.items():
-                self._context.checkpoints.pop(name, None)
+                self._context.checkpoints.values.pop(name, None)
                 if previous is not None:
-                    self._context.checkpoints[name] = previous
+                    self._context.checkpoints.values[name] = previous
 
     def _end(self) -> bool:
         cursors = _active_cursors.get(self._thread, [])
         if self not in cursors:
             return False
         cursors.remove(self)
-        if self._context.history is not None:
-            self._context.history.get_iterations().stop_collecting(self)
+        if self._context.replay.history is not None:
+            self._context.replay.history.get_iterations().stop_collecting(self)
         return True
 
     def is_current(self) -> bool:
         """Reports whether the loop belongs to the current execution of a reused process."""
-        return self._context is _context.current()
+        return self._context is _context.running()
 
     def buffer(self, values: dict[str, Any], name: str, wire_value: Value | None) -> None:
         self._before.setdefault(name, values.get(name))
@@ -267,7 +270,8 @@ def _change(
     _require_no_state(f"the checkpoint {name!r} cannot change")
     if not name.startswith("_"):
         _refuse_in_durable_workflow(_CHECKPOINT_ERROR, lambda name: not name.startswith("_"))
-    cursors, history = _active_cursors.get(get_ident()), _context.current().history
+    cursors = _active_cursors.get(get_ident())
+    history = _context.history()
     if cursors and cursors[-1].is_current():
         cursors[-1].buffer(values, name, wire_value)
     elif history is None:
@@ -283,15 +287,19 @@ def _change(
 def _refuse_in_durable_workflow(problem: str, is_same_kind: Callable[[str], bool]) -> None:
     """Raises an error in a durable workflow, unless its run or its code is from before that rule."""
     context = _context.execution()
-    if context.history is None or not context.is_workflow or _package.OLD_DEFAULTS in os.environ:
+    if (
+        context.replay.history is None
+        or not context.function.is_workflow
+        or _package.OLD_DEFAULTS in os.environ
+    ):
         return
-    if not any(map(is_same_kind, list(context.checkpoints))):
+    if not any(map(is_same_kind, list(context.checkpoints.values))):
         raise RuntimeError(problem)
 
 
 def _require_no_state(message_prefix: str) -> None:
     """Refuses a checkpoint that could make the next attempt skip an uncommitted write."""
-    if name := _context.execution().written_state:
+    if name := _context.execution().function.written_state:
         raise StateError(
             f"{message_prefix} after state {name} was set: a resumed workflow could skip the set(),"
             " and lose the update. Set the state last"
@@ -303,9 +311,9 @@ def resend(names: set[str]) -> None:
     context = _context.execution()
     _send(
         {
-            name: _serialize(_read(context.checkpoints, name, None))
+            name: _serialize(_read(context.checkpoints.values, name, None))
             for name in names
-            if name in context.checkpoints
+            if name in context.checkpoints.values
         }
     )
 
@@ -315,7 +323,7 @@ def _serialize(value: object, source: str = "") -> Value:
         from coflux._serialization import _fragments, _origins
 
         value = _origins.attach(value, _fragments.Pickler)
-    return _context.current().serialize(value, source)
+    return _context.values().serialize(value, source)
 
 
 def _with_origins(stored: tuple[Any, Any], index: int) -> Any:
@@ -342,11 +350,11 @@ def _send(changes: dict[str, Value | None], done: list[dict[str, Any]] | None = 
         params["set"] = updates
     if reset := [name for name, wire_value in changes.items() if wire_value is None]:
         params["reset"] = reset
-    context = _context.current()
-    if params and context.history is not None:
-        context.history.flush(params, done)
+    history = _context.history()
+    if params and history is not None:
+        history.flush(params, done)
     elif params:
-        context.notify("checkpoint_update", params)
+        _context.link().notify("checkpoint_update", params)
 
 
 def _read(values: dict[str, Any], name: str, default: Any) -> Any:
@@ -355,7 +363,7 @@ def _read(values: dict[str, Any], name: str, default: Any) -> Any:
         return default
     if not isinstance(stored, _Decoded):
         try:
-            stored = values[name] = _Decoded(_context.current().deserialize(stored))
+            stored = values[name] = _Decoded(_context.values().deserialize(stored))
         except ClassChanged as exc:
             raise exc.about(f"the checkpoint {name!r}", "start a new run") from None
     return stored.value
@@ -370,12 +378,12 @@ def _values() -> dict[str, Any]:
                 "checkpoints can only be used in the execution's own process, not in a forked child"
             )
         _context.refuse_inline("use a Checkpoint")
-        context.require_own_step()
-        if not context.is_connected():
+        context.batch.require_own_step()
+        if not context.link.is_connected():
             raise RuntimeError(
                 "the execution has already returned, so its checkpoints can no longer change"
             )
-        return context.checkpoints
+        return context.checkpoints.values
     values = _context.local().checkpoints.get(None)
     if values is None:
         raise RuntimeError("checkpoints can only be used inside a task or workflow")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from coflux._base import _context
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 
@@ -56,17 +56,17 @@ def continue_as_new(*args: Any, **kwargs: Any) -> NoReturn:
     if _context.active():
         context = _context.execution()
         _context.refuse_inline("continue as new")
-        target = context.workflow
+        target = context.function.workflow
         if target is None:
             raise RuntimeError(ONLY_IN_WORKFLOW)
-        if context.open_stream_count or context.finished:
+        if context.streams.open_count or context.link.finished:
             raise RuntimeError(
                 f"{target.name} cannot call continue_as_new() while it writes a stream, or after it"
                 " has returned. Write the stream in a task"
             )
         packed = target.parameters.pack(target.name, args, kwargs)
-        context.next_arguments = _context.keeping_json(
-            context.serialize_call, packed, "continue_as_new() was given", True
+        context.function.next_arguments = _context.keeping_json(
+            context.values.serialize_call, packed, "continue_as_new() was given", True
         )
     raise ContinueAsNew(args, kwargs)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 
 from coflux import _handles
-from coflux._base import _context
+from coflux._execution import _context
 from coflux._options import milliseconds
 
 TYPE_CHECKING = False
@@ -33,7 +33,8 @@ class group:
         self._tokens: list[Token[int | None]] = []
 
     def __enter__(self) -> None:
-        new_group_id = _context.current().open_group(self._name)
+        context = _context.running()
+        new_group_id = 0 if context is None else context.calls.open_group(self._name)
         self._tokens.append(_context.group_id.set(new_group_id))
 
     def __exit__(self, *exc_info: object) -> None:
@@ -82,7 +83,7 @@ def suspend(delay: Duration | datetime | None = None) -> NoReturn:
     delay: how long to wait before the restart, or the datetime of the restart. A naive datetime is
         in local time.
     """
-    context = _context.current()
+    history = _context.history()
     _context.refuse_inline("suspend")
     execute_after = after = None
     if "datetime" in sys.modules and isinstance(delay, sys.modules["datetime"].datetime):
@@ -95,9 +96,9 @@ def suspend(delay: Duration | datetime | None = None) -> NoReturn:
             import time
 
             execute_after = int(time.time() * 1000) + after
-    if context.history is not None and not _context.execution().open_stream_count:
-        context.history.suspending(sys._getframe(1))
-    context.suspend(execute_after, after or None)
+    if history is not None and not _context.execution().streams.open_count:
+        history.suspending(sys._getframe(1))
+    _context.waits().suspend(execute_after, after or None)
 
 
 def select(handles: Sequence[H], *, cancel_remaining: bool = False) -> tuple[H, list[H]]:
@@ -120,17 +121,17 @@ def select(handles: Sequence[H], *, cancel_remaining: bool = False) -> tuple[H, 
         from coflux._local import _local
 
         winner = _local.select(handles, cancel_remaining)
-    elif (history := _context.current().history) is not None:
+    elif (history := _context.history()) is not None:
         winner = history.select(keys, _context.suspense_timeout_ms.get(), cancel_remaining)
     else:
-        selected = _context.current().select(
+        selected = _context.waits().select(
             keys, _context.suspense_timeout_ms.get(), True, cancel_remaining
         )
         winner = None if selected is None else selected[0]
     if winner is None:
         raise TimeoutError("the wait ended without an outcome")
     if _context.active() and not cancel_remaining:
-        _context.execution().note_select(keys, winner)
+        _context.execution().pending.note_select(keys, winner)
     return handles[winner], handles[:winner] + handles[winner + 1 :]
 
 

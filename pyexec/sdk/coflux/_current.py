@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 from _thread import allocate_lock, get_ident
 
-from coflux._base import _context
 from coflux._calls import _identity
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 
@@ -15,7 +15,8 @@ if TYPE_CHECKING:
     from random import Random
     from uuid import UUID
 
-    from coflux._base._context import Attempt, Context
+    from coflux._execution._interfaces import InlineStep, Parts
+    from coflux._execution._parts import Keys
 
 _lock = allocate_lock()  # guards the creation of Calls, and their sequences
 
@@ -23,7 +24,7 @@ _lock = allocate_lock()  # guards the creation of Calls, and their sequences
 class Call:
     """The running call of a task or workflow, as returned by current()."""
 
-    _context: Context | None = None
+    _keys: Keys | None = None
 
     def __init__(self, _id: str, _url: str | None, _key: str, _position: Callable[[], str]) -> None:
         self._id, self._url, self._key, self._position = _id, _url, _key, _position
@@ -59,8 +60,8 @@ class Call:
         depends only on that key and its generation.
         """
         key = self._checked_key()
-        if self._context is not None:
-            self._context.note_key_use()
+        if self._keys is not None:
+            self._keys.note_key_use()
         return key
 
     @property
@@ -69,14 +70,14 @@ class Call:
 
         It is 1 outside of a mesh. In a run, a function without once= has none.
         """
-        if self._context is None:
+        if self._keys is None:
             return 1
-        if self._context.claim is None:
+        if self._keys.claim is None:
             raise RuntimeError(
                 "current().generation is only available in a function with once=. Return it from"
                 " there"
             )
-        return self._context.claim.generation or 1
+        return self._keys.claim.generation or 1
 
     def _checked_key(self) -> str:
         if _identity.unavailable_reason:
@@ -132,9 +133,9 @@ class Call:
 class _InlineCall(Call):
     """An inline step, whose start is committed when its number or its key is first needed."""
 
-    def __init__(self, context: Context, step: Attempt) -> None:
+    def __init__(self, context: Parts, step: InlineStep) -> None:
         super().__init__(context.execution_id, context.job.url or None, "", str)
-        self._context = context
+        self._keys = context.keys
         self._step = step
 
     @property
@@ -192,16 +193,16 @@ def current() -> Call:
         with _lock:
             step.current = step.current or _InlineCall(context, step)
         return step.current  # type: ignore[no-any-return]
-    if context.inline_steps and get_ident() != context.main_thread:
+    if context.inline.steps and get_ident() != context.process.main_thread:
         return _AmbiguousCall(context.execution_id, context.job.url or None, "", str)
-    key = _identity.call_key(context)
+    key = _identity.call_key(context.job, context.batch, context.values)
     with _lock:
-        if context.call is None:
-            context.call = Call(
+        if context.keys.call is None:
+            context.keys.call = Call(
                 context.execution_id,
                 context.job.url or None,
                 key,
-                lambda: _identity.checkpoint_position(context),
+                lambda: _identity.checkpoint_position(context.checkpoints),
             )
-            context.call._context = context
-        return context.call  # type: ignore[no-any-return]
+            context.keys.call._keys = context.keys
+        return context.keys.call  # type: ignore[no-any-return]

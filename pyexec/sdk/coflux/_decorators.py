@@ -8,10 +8,11 @@ import os
 import sys
 
 from coflux import _schedules
-from coflux._base import _context, _package
+from coflux._base import _package
 from coflux._definitions._arguments import Arguments
 from coflux._definitions._definition import ONCE_WINDOW as _ONCE_WINDOW
 from coflux._definitions._table import OPTIONS
+from coflux._execution import _context
 from coflux._target import Target
 
 TYPE_CHECKING = False

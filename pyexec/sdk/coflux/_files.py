@@ -12,13 +12,11 @@ import os
 import pathlib
 import sys
 import tempfile
-import types
-import typing
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Literal, cast
 
 from coflux._assets import Asset, asset
-from coflux._base import _context
+from coflux._execution import _context
 from coflux._serialization._engine_paths import FILE_PREFIX
 
 if TYPE_CHECKING:
@@ -180,7 +178,7 @@ def _attachment(file: File) -> Asset | None:
     if not _context.active() or not file.is_file():
         return None
     context = _context.execution()
-    if not context.paths.is_temporary(str(file)):
+    if not context.values.paths.is_temporary(str(file)):
         return None
     problem = f"it exceeds {MAX_ATTACHMENT_BYTES >> 20} MiB"
     if file.stat().st_size <= MAX_ATTACHMENT_BYTES:
@@ -188,7 +186,7 @@ def _attachment(file: File) -> Asset | None:
             return to_asset(file)
         except (OSError, RuntimeError) as exc:
             problem = str(exc)
-    context.warn_once(f"The caller gets only the path of {file.name} in this error: {problem}")
+    context.logs.warn_once(f"The caller gets only the path of {file.name} in this error: {problem}")
     return None
 
 
@@ -236,7 +234,7 @@ def fetch(source: Asset) -> File:
     entry = source.entries[0]
     directory = tempfile.mkdtemp(
         prefix=FILE_PREFIX,
-        dir=_context.execution().download_directory()
+        dir=_context.execution().values.download_directory()
         if _context.active()
         else _local_directory().name,
     )
@@ -248,7 +246,7 @@ def fetch(source: Asset) -> File:
         file._cached_asset = source, _state(file)
     if _context.active():
         initial_state = _state(file)
-        _context.execution().paths.add_file(
+        _context.execution().values.paths.add_file(
             str(file), source.id, lambda: file.is_file() and _state(file) == initial_state
         )
     return file
@@ -258,63 +256,3 @@ def fetch(source: Asset) -> File:
 def _local_directory() -> tempfile.TemporaryDirectory[str]:
     """Returns the directory for files received outside of a run. It is removed at exit."""
     return tempfile.TemporaryDirectory(prefix="coflux-")
-
-
-def contains_file(annotation: Any, seen: set[type] | None = None) -> bool:
-    """Reports whether an annotation contains File. seen guards against recursive classes."""
-    seen = set() if seen is None else seen
-    parts = [*typing.get_args(annotation)]
-    if not parts and isinstance(annotation, type) and annotation not in seen:
-        seen.add(annotation)
-        parts = [*_hints(annotation).values()]
-    return annotation is File or any(contains_file(part, seen) for part in parts)
-
-
-@functools.cache
-def file_fields(kind: type) -> dict[str, Any]:
-    """Returns the annotations of the fields that take files."""
-    return {name: hint for name, hint in _hints(kind).items() if contains_file(hint)}
-
-
-def _hints(kind: type) -> dict[str, Any]:
-    """Returns the field annotations of a TypedDict, NamedTuple or dataclass, or {}."""
-    if not any(
-        hasattr(kind, marker) for marker in ("__required_keys__", "_fields", "__dataclass_fields__")
-    ):
-        return {}
-    from coflux._signatures import _resolution
-
-    hints = {}
-    for base in reversed(kind.__mro__):
-        namespace = getattr(sys.modules.get(base.__module__), "__dict__", {})
-        for name, hint in getattr(base, "__annotations__", {}).items():
-            # One at a time, because some may use names that only type checkers see.
-            with contextlib.suppress(Exception):
-                hint = typing.get_type_hints(
-                    types.SimpleNamespace(__annotations__={name: hint}),
-                    namespace,
-                    include_extras=True,
-                )[name]
-            while getattr(typing.get_origin(hint), "_name", "") in (
-                "Required",
-                "NotRequired",
-                "ReadOnly",
-            ):
-                hint = typing.get_args(hint)[0]
-            hints[name] = _resolution.resolve(hint, namespace)
-    return hints
-
-
-def suffixes(metadata: Sequence[Any]) -> list[str]:
-    """Returns the suffixes in Annotated[File, ".xlsx", ".csv"]."""
-    return [entry.lower() for entry in metadata if isinstance(entry, str) and entry.startswith(".")]
-
-
-def check(file: object, metadata: Sequence[Any]) -> None:
-    """Raises ValueError if a file, or one in a collection, has none of the allowed suffixes."""
-    allowed = suffixes(metadata)
-    if allowed and isinstance(file, (list, tuple, set, frozenset, dict)):
-        for item in file.values() if isinstance(file, dict) else file:
-            check(item, metadata)
-    if allowed and isinstance(file, File) and not file.name.lower().endswith(tuple(allowed)):
-        raise ValueError(f"the name {file.name} does not end with {' or '.join(allowed)}")

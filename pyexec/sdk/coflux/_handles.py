@@ -5,9 +5,10 @@ from __future__ import annotations
 import sys
 
 from coflux import _errors
-from coflux._base import _context, _held, _wire
+from coflux._base import _held, _wire
 from coflux._base._generic import Generic, T_co
 from coflux._base._package import ROOT
+from coflux._execution import _context
 from coflux._options import milliseconds
 
 TYPE_CHECKING = False
@@ -16,10 +17,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence
     from typing import Any, NoReturn, TypeVar, overload
 
-    from coflux._base._context import Context, Submission
     from coflux._base._generic import D
     from coflux._base._messages import Outcome, Value
     from coflux._durable._event_order import Wait
+    from coflux._execution._interfaces import Logs, Submission
+    from coflux._execution._parts import Pending
     from coflux._options import Duration
 
     H = TypeVar("H")
@@ -46,8 +48,8 @@ class Handle(Generic[T_co]):
 
     def result(self) -> T_co:
         """Waits for the outcome, and returns the value or raises the execution's exception."""
-        context, self._is_used = _context.current(), True
-        selected = context.select([self._key], _context.suspense_timeout_ms.get(), True)
+        self._is_used = True
+        selected = _context.waits().select([self._key], _context.suspense_timeout_ms.get(), True)
         if selected is None:
             raise TimeoutError("the wait ended without an outcome")
         try:
@@ -66,14 +68,18 @@ class Handle(Generic[T_co]):
         from coflux._durable import _event_order
 
         self._is_used = True
-        if self._kind == "execution" and _context.active() and _context.execution().is_workflow:
+        if (
+            self._kind == "execution"
+            and _context.active()
+            and _context.execution().function.is_workflow
+        ):
             from coflux._calls import _abandoned
 
-            _abandoned.watch(_context.execution())
+            _abandoned.watch(_context.execution().pending)
         try:
             with _event_order.waiting() as wait:
                 await self._wait_for_id(wait)
-                outcome = await _context.current().outcome(
+                outcome = await _context.waits().outcome(
                     self._key, _context.suspense_timeout_ms.get(), wait
                 )
         except CancelledError:
@@ -110,10 +116,10 @@ class Handle(Generic[T_co]):
         timeout: how long to wait; None or 0 does not wait. The call continues after the timeout.
         default: what to return if there is no value yet.
         """
-        context, self._is_used = _context.current(), True
+        self._is_used = True
         timeout_ms = milliseconds("timeout", timeout)
-        if context.history is not None:
-            outcome = context.history.poll(self._key, timeout_ms)
+        if (history := _context.history()) is not None:
+            outcome = history.poll(self._key, timeout_ms)
             if outcome is None and timeout_ms:
                 self._note_timeout()
             try:
@@ -121,7 +127,7 @@ class Handle(Generic[T_co]):
             except Exception as exc:
                 hide_frames(exc)
                 raise
-        selected = context.select([self._key], timeout_ms, False)
+        selected = _context.waits().select([self._key], timeout_ms, False)
         if selected is None and timeout_ms:
             self._note_timeout()
         return default if selected is None else self._value(selected[1])
@@ -147,11 +153,11 @@ class Handle(Generic[T_co]):
                 outcome["decoded"] if "decoded" in outcome else self._decode(outcome.get("value"))
             )
         allow_retry()
-        if (history := _context.current().history) is not None:
+        if (history := _context.history()) is not None:
             history.failed(self.id)
         is_failed_call = self._kind == "execution" and outcome["status"] != "cancelled"
         if is_read and is_failed_call and _context.active():
-            _context.execution().waive([self.id])
+            _context.execution().pending.waive([self.id])
         raise _exception(outcome)
 
     def _decode(self, value: Value | None) -> T_co:
@@ -191,7 +197,7 @@ class Handle(Generic[T_co]):
             caller, context = sys._getframe(2), _context.execution()
             if not caller.f_code.co_filename.startswith(ROOT):
                 location = f"{caller.f_code.co_filename.rpartition('/')[2]}, line {caller.f_lineno}"
-                tested = context.tested_handles = context.tested_handles or {}
+                tested = context.pending.tested_handles = context.pending.tested_handles or {}
                 if location not in tested or tested[location]._is_used:
                     tested[location] = self
 
@@ -214,7 +220,7 @@ class Handle(Generic[T_co]):
 
 def _note_abort() -> None:
     """Records that an await has raised, which may keep other calls from being awaited."""
-    if _context.active() and (calls := _context.execution().async_calls) is not None:
+    if _context.active() and (calls := _context.execution().pending.async_calls) is not None:
         calls.aborts += 1
 
 
@@ -224,8 +230,8 @@ def _note_awaited(handle: Handle[Any], error: BaseException) -> None:
 
     if _context.active():
         context = _context.execution()
-        context.awaited_errors = context.awaited_errors or {}
-        context.awaited_errors[current_task()] = handle, error
+        context.pending.awaited_errors = context.pending.awaited_errors or {}
+        context.pending.awaited_errors[current_task()] = handle, error
 
 
 def _not_a_value(self: Handle[Any], *_: object) -> NoReturn:
@@ -287,7 +293,7 @@ class Execution(Handle[T_co]):
 
     def _decode(self, value: Value | None) -> T_co:
         try:
-            return _context.current().deserialize(value)  # type: ignore[no-any-return]
+            return _context.values().deserialize(value)  # type: ignore[no-any-return]
         except _errors.ClassChanged as exc:
             from coflux._calls import _cache_misses
 
@@ -345,10 +351,9 @@ class Input(Handle[T_co]):
 
 def cancel(names: list[tuple[str, str]]) -> None:
     """Cancels handles on behalf of user code."""
-    context = _context.current()
-    if context.history is not None:
-        context.history.cancelled(names)
-    context.cancel(names)
+    if (history := _context.history()) is not None:
+        history.cancelled(names)
+    _context.waits().cancel(names)
     allow_retry()
 
 
@@ -358,11 +363,11 @@ def allow_retry() -> None:
         passed.forget()
 
 
-def warn_if_only_tested(context: Context) -> None:
+def warn_if_only_tested(pending: Pending, logs: Logs) -> None:
     """Warns about the handles that the function may have mistaken for their results."""
-    for location, handle in (context.tested_handles or {}).items():
+    for location, handle in (pending.tested_handles or {}).items():
         if not handle._is_used:
-            context.warn_once(
+            logs.warn_once(
                 f"{location} tests a handle instead of its result, which was never"
                 " requested. A handle is always true: test handle.result(), or write 'handle is not None'"
             )
@@ -402,7 +407,7 @@ def hide_frames(exc: BaseException | None) -> None:
     node and the version. Follow it with a bare raise, which does not add a frame.
     """
     context = _context.entered()
-    if context is None or context.history is None:
+    if context is None or context.replay.history is None:
         return
     seen = set()
     while exc is not None and id(exc) not in seen:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from coflux._base import _context
+from coflux._execution import _context
 
 
 def label(**labels: object) -> None:
@@ -14,7 +14,7 @@ def label(**labels: object) -> None:
     labels: names and values. Values are stored as strings; None removes the label.
     """
     if _context.active():
-        _context.current().request("label", {"labels": encode_labels(labels)})
+        _context.link().request("label", {"labels": encode_labels(labels)})
     elif _context.entered() is not None:
         raise RuntimeError(
             "labels can only be set in the execution's own process, not in a forked child"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from coflux._base import _context
+from coflux._execution import _context
 
 
 def log_debug(template: str | None = None, **values: object) -> None:

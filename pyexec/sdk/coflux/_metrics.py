@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator, Sized
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, TypeVar
 
-from coflux._base import _context
 from coflux._calls import _progress
+from coflux._execution import _context
 from coflux._handles import Handle
 
 if TYPE_CHECKING:
@@ -109,18 +109,21 @@ class Metric:
         value: the number.
         at: its position on the x axis; by default, the seconds since the start of the execution.
         """
-        context = _context.current()
         value, at = _to_builtin_number(value), None if at is None else _to_builtin_number(at)
         if value - value != 0 or at is not None and at - at != 0:
             return
-        if context.metrics is None:
-            _context.execution().metrics = _Definitions()
-        if context.metrics.add(self._key, self._group, self._scale):
-            context.notify("define_metric", {"key": self._key, "definition": self._definition()})
+        if (context := _context.running()) is None:
+            return
+        if context.telemetry.metrics is None:
+            context.telemetry.metrics = _Definitions()
+        if context.telemetry.metrics.add(self._key, self._group, self._scale):
+            context.link.notify(
+                "define_metric", {"key": self._key, "definition": self._definition()}
+            )
         params: _messages.Metric = {"key": self._key, "value": value}
         if at is not None:
             params["at"] = at
-        context.notify("metric", params)
+        context.link.notify("metric", params)
 
     def _definition(self) -> dict[str, object]:
         definition: dict[str, object] = {}

@@ -9,9 +9,9 @@ from enum import Enum
 from string import Formatter
 
 from coflux import _errors, _failures
-from coflux._base import _context
 from coflux._calls import _identity
 from coflux._channel import RequestFailed
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 
@@ -19,9 +19,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
     from typing import Any
 
-    from coflux._base._context import Context
     from coflux._base._messages import Error
     from coflux._effects._traffic import Traffic
+    from coflux._execution._interfaces import Parts, Values
     from coflux._target import Target
 
 # Besides str and int, the types whose text identifies a value, by module.
@@ -57,34 +57,38 @@ class Claim:
             self.traffic = _traffic.Traffic()
 
     def describe_error(
-        self, context: Context, exc: BaseException, describe: Callable[..., Error]
+        self, context: Parts, exc: BaseException, describe: Callable[..., Error]
     ) -> Error:
         """Describes the function's exception. A refusal counts only if it covers every attempt."""
         doubt, is_observed = self._judge(context, exc)
         if isinstance(exc, _errors.EffectRefused) and self.repeats:
             earlier = f'an earlier attempt with the key "{self.key}" may have had its effect'
             exc = self._unknown_outcome(context, exc, f"was refused ({exc}), but {earlier}")
-        elif doubt and context.reports_key_use:  # it has not read its idempotency key
+        elif doubt and context.keys.reports_key_use:  # it has not read its idempotency key
             cause = f"{type(exc).__name__}: {_failures.text(exc)}"
             exc = self._unknown_outcome(context, exc, f"{doubt} ({cause})")
-        error = describe(exc, self.target, context.has_had_effect)
+        error = describe(exc, self.target, context.keys.has_had_effect)
         if doubt and error["kind"] not in ("unknown", "refused"):
             error["kind"] = "doubt"
         elif is_observed and error["kind"] == "other":
             error["kind"] = "no_effect"
         return error
 
-    def _judge(self, context: Context, exc: BaseException) -> tuple[str, bool]:
+    def _judge(self, context: Parts, exc: BaseException) -> tuple[str, bool]:
         """Returns why the outcome is unknown or "", and whether it was seen to have no effect."""
-        if self.traffic is None or context.has_had_effect or isinstance(exc, _errors.EffectUnknown):
+        if (
+            self.traffic is None
+            or context.keys.has_had_effect
+            or isinstance(exc, _errors.EffectUnknown)
+        ):
             return "", False
         try:
             from coflux._effects import _doubt
 
             module = self.target.fn.__module__ or ""
-            attempt = _doubt.Attempt(exc, self.traffic, module, context.owns_process)
+            attempt = _doubt.Attempt(exc, self.traffic, module, context.process.owns_process)
             doubt = attempt.explain()
-            if doubt and not context.reports_key_use and attempt.has_replaced_error():
+            if doubt and not context.keys.reports_key_use and attempt.has_replaced_error():
                 return (
                     "",
                     False,
@@ -93,7 +97,7 @@ class Claim:
         except Exception as problem:  # for example, it is out of memory or descriptors
             return f"failed, and its requests could not be checked because of {problem!r}", False
 
-    def _unknown_outcome(self, context: Context, cause: BaseException, reason: str) -> Exception:
+    def _unknown_outcome(self, context: Parts, cause: BaseException, reason: str) -> Exception:
         """Returns an EffectUnknown with advice, which query.DescribeKeyInDoubt replaces."""
         step = context.execution_id.rpartition(":")[0]
         unknown = _errors.EffectUnknown(
@@ -134,14 +138,14 @@ def forget_undone(key: str, generation: int | None = None) -> None:
     context = _context.entered()
     if context is None and _context.local().call.get(None) is not None:
         return
-    if context is None or context.is_workflow or not _context.active():
+    if context is None or context.function.is_workflow or not _context.active():
         raise RuntimeError(
             "forget_undone() can only be used inside a task: call it in the one that undoes the"
             " effect. Elsewhere, run 'coflux once forget --undone KEY'"
         )
     params = {"key": key, "generation": generation or 0}
     try:
-        context.channel.wait(context.start("undo_once", params))
+        context.channel.wait(context.link.start("undo_once", params))
     except RequestFailed as refusal:
         raise _errors.OnceError(f"forget_undone() has failed: {refusal.message}") from None
 
@@ -162,7 +166,7 @@ def template_problems(target: Target[..., Any]) -> list[str]:
     return [f"{target.module}.{target.name} cannot run: its once= key {problem}"]
 
 
-def claim(context: Context, target: Target[..., Any], arguments: Sequence[object]) -> None:
+def claim(context: Parts, target: Target[..., Any], arguments: Sequence[object]) -> None:
     """Returns if the function may be called. Ends the process if it gets another call's outcome."""
     given = dict(zip(target.parameters.kinds, arguments))
     values = {**target.parameters.defaults, **given}
@@ -171,7 +175,8 @@ def claim(context: Context, target: Target[..., Any], arguments: Sequence[object
 
         values = dict(zip(values, _placeholders.with_constants(values.values())))
     key, *similar_keys = _format_keys(target, values)
-    digests, compared = _hash_arguments(context, target, given), target.once_compare
+    digests = _hash_arguments(context.values, target, given)
+    compared = target.once_compare
     names = [n if compared is None or n in compared else "" for n in target.parameters.kinds]
     params: dict[str, object] = {
         "key": key,
@@ -188,7 +193,7 @@ def claim(context: Context, target: Target[..., Any], arguments: Sequence[object
     if target.stops_callers:
         params["stops"] = True
     try:
-        reply: Any = context.channel.wait(context.start("claim_once", params))
+        reply: Any = context.channel.wait(context.link.start("claim_once", params))
     except RequestFailed as refusal:
         kind = _errors.EffectUnknown if refusal.code == "once_unknown" else _errors.OnceError
         again = "" if context.execution_id.endswith(":1") else " again"
@@ -197,11 +202,11 @@ def claim(context: Context, target: Target[..., Any], arguments: Sequence[object
         raise error from None
     if not reply["idempotency_key"]:
         context.channel.drain()
-        context.exit()
+        context.process.exit()
     context.job.key = reply["idempotency_key"]
-    context.claim = Claim(target, key, reply["generation"], reply["repeats"])
-    context.reports_key_use = True
-    context.once = target.kind == "task"
+    context.keys.claim = Claim(target, key, reply["generation"], reply["repeats"])
+    context.keys.reports_key_use = True
+    context.keys.once = target.kind == "task"
 
 
 def _format_keys(target: Target[..., Any], values: dict[str, object]) -> list[str]:
@@ -252,16 +257,16 @@ def _format_value(value: Any, spec: str) -> str:
 
 
 def _hash_arguments(
-    context: Context, target: Target[..., Any], given: dict[str, object]
+    serializer: Values, target: Target[..., Any], given: dict[str, object]
 ) -> dict[str, str]:
     """Hashes each argument with its position, except defaults, so that a parameter can be added."""
     parts = {}
     for position, (name, value) in enumerate(given.items()):
-        digest = _identity.hash_values(context, [value], True)
+        digest = _identity.hash_values(serializer, [value], True)
         default = target.parameters.defaults.get(name, _NO_DEFAULT)
         if (
             type(default) is not type(value)
-            or _identity.hash_values(context, [default], True) != digest
+            or _identity.hash_values(serializer, [default], True) != digest
         ):
             parts[name] = f"{position} {digest}"
     return parts

@@ -6,14 +6,15 @@ Stored pickles refer to them by name.
 from __future__ import annotations
 
 import contextlib
-import importlib
 import sys
 from collections.abc import Callable, Iterable
 from typing import Any
 
 from coflux import _failures, _target
+from coflux._base import _wire
 from coflux._code import _import_hooks
 from coflux._definitions import _registry
+from coflux._execution import _context
 from coflux._local import _invoke
 from coflux._parameters import unwrapped
 
@@ -76,7 +77,7 @@ def register_joblib_on_import() -> None:
     global _joblib_watcher
 
     def backend(**options: Any) -> Any:
-        return importlib.import_module("coflux._connect._joblib").CofluxBackend(**options)
+        return _context.load_joblib_backend()(**options)
 
     def register(_: str, joblib: Any) -> None:
         joblib.parallel.BACKENDS.setdefault("coflux", backend)
@@ -84,13 +85,11 @@ def register_joblib_on_import() -> None:
     _joblib_watcher = _joblib_watcher or _import_hooks.Watcher(("joblib",), register)
 
 
-class Opaque(str):
+class Opaque(_wire.Description):
     """A description that unpickles as a value.
 
     The value is sent in one piece, and the web UI shows the description.
     """
-
-    value: object
 
     def __reduce_ex__(self, protocol: object) -> tuple[Any, ...]:
         return _identity, (self.value,)

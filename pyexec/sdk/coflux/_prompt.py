@@ -10,7 +10,8 @@ import sys
 from collections.abc import Mapping
 from typing import Any, Generic, TypeVar
 
-from coflux._base import _context, _json, _package
+from coflux._base import _json, _package
+from coflux._execution import _context
 from coflux._handles import Input
 from coflux._options import tags
 
@@ -84,9 +85,9 @@ class Prompt(Generic[T]):
 
         Each call asks a new question, unless the prompt has reuse_answer=True.
         """
-        context = _context.current()
+        serializer = _context.values()
         values = {
-            name: context.serialize(value, keyed=True, display_only=True, canonical=True)
+            name: serializer.serialize(value, keyed=True, display_only=True, canonical=True)
             for name, value in placeholders.items()
         }
         params: dict[str, object] = {
@@ -128,7 +129,7 @@ class Prompt(Generic[T]):
             if value:
                 params[name] = value
         params.update(self._initial)
-        reply = context.request("submit_input", params)
+        reply = _context.link().request("submit_input", params)
         generic: Any = Input
         handle: Input[T] = (generic if self._model is None else generic[self._model])(
             reply["input_id"]

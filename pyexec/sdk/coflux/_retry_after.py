@@ -7,8 +7,8 @@ import re
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 
-from coflux._base import _context
 from coflux._errors import CofluxError, ExecutionError
+from coflux._execution import _context
 from coflux._options import milliseconds
 
 if TYPE_CHECKING:
@@ -109,7 +109,7 @@ def read(exc: BaseException, target: Target[..., Any]) -> dict[str, object] | No
         return None
     names = [name for name, bound in target.shared if "rate" in bound]
     if request.pause is not None and request.pause not in names and _context.active():
-        _context.execution().warn_once(
+        _context.execution().logs.warn_once(
             f"RetryAfter has paused nothing, because {target.name} has no rate limit named"
             f" {request.pause!r}. "
             + (f"Use {' or '.join(map(repr, names))}" if names else "Declare it with rate=")

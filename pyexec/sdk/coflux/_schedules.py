@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from coflux._base import _context
+from coflux._execution import _context
 from coflux._options import milliseconds
 
 TYPE_CHECKING = False
@@ -265,7 +265,7 @@ def scheduled_time() -> datetime | None:
     """
     context = _context.entered()
     if context is not None and context.job.reports_time_read and _context.active():
-        context.notify("read_time", {})
+        context.link.notify("read_time", {})
         context.job.reports_time_read = False
     return peek_scheduled_time()
 

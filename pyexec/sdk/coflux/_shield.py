@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import ExitStack
 from typing import Any
 
-from coflux._base import _context
+from coflux._execution import _context
 
 
 class shield:
@@ -27,7 +27,7 @@ class shield:
     def __enter__(self) -> None:
         if not _context.active():
             return
-        if (cleanup := _context.execution().cleanup) is None:
+        if (cleanup := _context.execution().function.cleanup) is None:
             raise RuntimeError(
                 'shield() can only be used in a @workflow(cleanup="5m"), not in a task or in a'
                 " workflow without that option"

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from coflux._base import _context
 from coflux._base._generic import Generic, T
 from coflux._base._wire import is_exact
 from coflux._channel import RequestFailed
 from coflux._errors import ClassChanged, StateError
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from typing import Any, NoReturn
 
-    from coflux._base._context import Context
+    from coflux._execution._interfaces import Parts
 
 
 class State(Generic[T]):
@@ -82,7 +82,7 @@ class State(Generic[T]):
             return
         context = _context.execution()
         self._access_with_lock(context, value)
-        context.written_state = self._name
+        context.function.written_state = self._name
 
     def peek(self) -> T:
         """Returns the committed value without waiting for the lock. Tasks can call it too.
@@ -94,34 +94,34 @@ class State(Generic[T]):
             return self._decode(_local_states().peek(self._name))
         context = _context.execution()
         _context.refuse_inline("use a State")
-        history = None if context.in_batch else context.history
+        history = None if context.batch.is_running else context.replay.history
         recorded = history and history.recorded_peek(self._name)
         reply = self._request(context, {"peek": True, "replays": recorded or 0})
         if history is not None and not recorded:
             history.add("peek", self._name, reply["read"])
         return self._decode(reply)
 
-    def _access_with_lock(self, context: Context, *new_value: T) -> dict[str, Any]:
+    def _access_with_lock(self, context: Parts, *new_value: T) -> dict[str, Any]:
         """Reads or writes the value once the run holds the lock."""
         while True:
             params: dict[str, object] = {}
             if new_value:  # each request consumes the files of its serialized value
-                params["value"] = context.serialize(new_value[0], f"{self!r} was given")
+                params["value"] = context.values.serialize(new_value[0], f"{self!r} was given")
             reply = self._request(context, params)
             if "wait" not in reply:
                 return reply
             lock = [("lock", reply["wait"])]
-            if reply.get("suspend") and not context.is_interrupted():
-                context.suspend_until(lock)
-            elif not context.select(lock, _context.suspense_timeout_ms.get(), True):
+            if reply.get("suspend") and not context.function.is_interrupted():
+                context.waits.suspend_until(lock)
+            elif not context.waits.select(lock, _context.suspense_timeout_ms.get(), True):
                 raise TimeoutError("the wait ended without an outcome")
 
-    def _request(self, context: Context, params: dict[str, object]) -> dict[str, Any]:
-        if not context.is_connected():
+    def _request(self, context: Parts, params: dict[str, object]) -> dict[str, Any]:
+        if not context.link.is_connected():
             raise StateError(f"the function has already returned, so it cannot use {self!r}")
         try:
             reply: Any = context.channel.wait(
-                context.start("state", {"name": self._name, **params})
+                context.link.start("state", {"name": self._name, **params})
             )
         except RequestFailed as exc:
             code, _, message = str(exc).partition(": ")
@@ -129,7 +129,7 @@ class State(Generic[T]):
         if "value" in reply:
             reply["from_client"] = reply.get("from_client") and not is_exact(reply["value"])
             try:
-                reply["value"] = context.deserialize(reply["value"])
+                reply["value"] = context.values.deserialize(reply["value"])
             except ClassChanged as exc:
                 remedy = f"replace the value with 'coflux state set {self._name} VALUE'"
                 raise exc.about(f"state {self._name}", remedy) from None

@@ -10,14 +10,17 @@ from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any, Generic, SupportsIndex, TypeVar
 
 from coflux import _checkpoints, _errors
-from coflux._base import _context, _held
+from coflux._base import _held
 from coflux._channel import Disconnected
+from coflux._execution import _context
 from coflux._options import Streams
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
 
     from coflux._base._messages import Value
+    from coflux._channel import Channel
+    from coflux._execution._interfaces import Parts
     from coflux._options import Duration
 
 T_co = TypeVar("T_co", covariant=True)
@@ -182,8 +185,8 @@ def stream(
     if not _context.active():
         return Stream("local", _made=_LocalStream(generator))
     context = _context.execution()
-    limit = (context.streams if buffer is unset else explicit).get("buffer")
-    idle_timeout_ms = (context.streams if timeout is unset else explicit).get("timeout_ms")
+    limit = (context.streams.settings if buffer is unset else explicit).get("buffer")
+    idle_timeout_ms = (context.streams.settings if timeout is unset else explicit).get("timeout_ms")
     return _Writer(context, generator, limit, idle_timeout_ms).stream
 
 
@@ -251,31 +254,31 @@ class _LocalStream:
 
 
 _writers: list[_Writer] = []
-_writing_lock = threading.Lock()  # guards Context.open_stream_count
+_writing_lock = threading.Lock()  # guards Streams.open_count
 
 
 class _Writer:
     """Runs a generator in a thread and sends its items."""
 
     def __init__(
-        self, context: _context.Context, generator: object, buffer: int | None, timeout: int | None
+        self, context: Parts, generator: object, buffer: int | None, timeout: int | None
     ) -> None:
         self._context, self._driver, self._limited = (
             context,
             _GeneratorDriver(generator),
             buffer is not None,
         )
-        params: dict[str, object] = {"position": next(context.positions)}
+        params: dict[str, object] = {"position": next(context.streams.positions)}
         if buffer is not None:
             params["buffer"] = buffer
         if timeout is not None:
             params["timeout_ms"] = timeout
-        self._dispatcher = _get_dispatcher(context)
-        reply = context.request("stream_register", params)
+        self._dispatcher = _get_dispatcher(context.channel)
+        reply = context.link.request("stream_register", params)
         _writers.append(self)
         with _writing_lock:
-            context.open_stream_count += 1
-        context.has_opened_stream = True
+            context.streams.open_count += 1
+        context.streams.has_opened = True
         self._index: int = reply["index"]
         self._next: int = reply["head"] + 1
         self.stream: Stream[Any] = Stream(reply["id"])
@@ -286,8 +289,8 @@ class _Writer:
         end: dict[str, object] | None = None
         try:
             while self._wait_for_demand():
-                value = self._context.serialize(self._driver.next(), "the stream was given")
-                self._context.notify(
+                value = self._context.values.serialize(self._driver.next(), "the stream was given")
+                self._context.link.notify(
                     "stream_append", {"index": self._index, "sequence": self._next, "value": value}
                 )
                 self._next += 1
@@ -295,22 +298,22 @@ class _Writer:
             pass  # the execution has finished
         except (StopIteration, StopAsyncIteration):
             end = {"index": self._index}
-            self._context.explain(None)
+            self._context.telemetry.explain(None)
         except BaseException as exc:
-            self._context.explain(exc)
-            error = self._context.describe_error(exc)
+            self._context.telemetry.explain(exc)
+            error = self._context.values.describe_error(exc)
             end = {"index": self._index, "error": error}
-            if self._context.span is not None:
-                self._context.span.record_error(error)
+            if self._context.telemetry.span is not None:
+                self._context.telemetry.span.record_error(error)
         try:
             self._driver.close()
         finally:
             with _writing_lock:
-                self._context.open_stream_count -= (
+                self._context.streams.open_count -= (
                     1  # before stream_close, which must be the last message
                 )
             if end is not None:
-                self._context.notify("stream_close", end)
+                self._context.link.notify("stream_close", end)
 
     def _wait_for_demand(self) -> bool:
         """Waits for demand (backpressure). Returns False once the stream is closed."""
@@ -374,10 +377,10 @@ class _Dispatcher:
                 inbox.end = params
 
 
-def _get_dispatcher(context: _context.Context) -> _Dispatcher:
-    if context.channel.on_notification is None:
-        context.channel.on_notification = _Dispatcher()
-    return context.channel.on_notification  # type: ignore[return-value]
+def _get_dispatcher(channel: Channel) -> _Dispatcher:
+    if channel.on_notification is None:
+        channel.on_notification = _Dispatcher()
+    return channel.on_notification  # type: ignore[return-value]
 
 
 def _cursor(dispatcher: _Dispatcher, source: Stream[Any]) -> _checkpoints.Cursor:
@@ -394,7 +397,7 @@ class StreamIterator(Generic[T_co]):
         if not _context.active():
             raise RuntimeError(f"{source!r} belongs to a run, and this process is not part of one")
         self._context = _context.execution()
-        dispatcher = _get_dispatcher(self._context)
+        dispatcher = _get_dispatcher(self._context.channel)
         self._inboxes = dispatcher.inboxes
         self._subscription_id = dispatcher.subscriptions
         dispatcher.subscriptions += 1
@@ -412,7 +415,7 @@ class StreamIterator(Generic[T_co]):
                 source._step,
             )
         self._source = source
-        self._context.notify(
+        self._context.link.notify(
             "stream_subscribe",
             {
                 "subscription_id": self._subscription_id,
@@ -435,7 +438,7 @@ class StreamIterator(Generic[T_co]):
         if self._consumed > self._acked and (
             self._consumed - self._acked >= ACK_EVERY or not self._inbox.items
         ):
-            self._context.notify(
+            self._context.link.notify(
                 "stream_ack",
                 {
                     "subscription_id": self._subscription_id,
@@ -455,10 +458,10 @@ class StreamIterator(Generic[T_co]):
             self._last, value = inbox.items.popleft()
             if self._cursor is not None:
                 self._cursor.begin()
-            return self._context.deserialize(value)  # type: ignore[no-any-return]
+            return self._context.values.deserialize(value)  # type: ignore[no-any-return]
         self.close()
         assert inbox.end is not None
-        if (cleanup := self._context.cleanup) is not None and cleanup.hides_stream_end(
+        if (cleanup := self._context.function.cleanup) is not None and cleanup.hides_stream_end(
             self._source.id, inbox.end
         ):
             raise (
@@ -467,17 +470,17 @@ class StreamIterator(Generic[T_co]):
                 else cleanup.interrupt(self._source.id)
             )
         if (
-            self._context.history is not None
+            self._context.replay.history is not None
             and (inbox.end.get("reason") or "complete") != "complete"
         ):
-            self._context.history.failed(self._source.id)
+            self._context.replay.history.failed(self._source.id)
         raise _end_exception(inbox.end)
 
     def _wait(self) -> None:
         """Suspends if no item arrives in time. The next attempt starts when one does."""
         source = self._source
         item = source._start if self._last is None else self._last + source._step
-        ready = self._context.request(
+        ready = self._context.link.request(
             "select",
             {
                 "handles": [{"type": "stream", "id": source.id, "sequence": item}],
@@ -485,9 +488,9 @@ class StreamIterator(Generic[T_co]):
                 "suspend": False,
             },
         )
-        if ready is None and not self._context.is_interrupted():
+        if ready is None and not self._context.function.is_interrupted():
             self.close()
-            self._context.suspend(None, None, {"stream_id": source.id, "sequence": item})
+            self._context.waits.suspend(None, None, {"stream_id": source.id, "sequence": item})
 
     def close(self) -> None:
         """Unsubscribes, so that the producer does not wait for this reader."""
@@ -495,9 +498,11 @@ class StreamIterator(Generic[T_co]):
             self._cursor.drop()
         if (
             self._inboxes.pop(self._subscription_id, None) is not None
-            and self._context.is_connected()
+            and self._context.link.is_connected()
         ):
-            self._context.notify("stream_unsubscribe", {"subscription_id": self._subscription_id})
+            self._context.link.notify(
+                "stream_unsubscribe", {"subscription_id": self._subscription_id}
+            )
 
     def __enter__(self) -> StreamIterator[T_co]:
         return self
@@ -542,7 +547,9 @@ async def _async_items(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
     sentinel: Any = object()
     cursor = cleanup = None
     if isinstance(items, StreamIterator):
-        cursor, cleanup, items._is_async = items._cursor, items._context.cleanup, True
+        cursor = items._cursor
+        cleanup = items._context.function.cleanup
+        items._is_async = True
     thread = ThreadPoolExecutor(1, "stream")
     try:
         while True:
@@ -565,7 +572,7 @@ async def _async_items(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
                 item = await next_item
             if item is sentinel:
                 return
-            if cursor is not None and (history := _context.current().history) is not None:
+            if cursor is not None and (history := _context.history()) is not None:
                 history.get_iterations().enter(cursor)
             yield item
     finally:

@@ -9,11 +9,12 @@ __lazy_modules__ = ["coflux._definitions._arguments"]  # only programs with targ
 
 import sys
 
-from coflux._base import _context
+from coflux._base import _wire
 from coflux._base._generic import C, Generic, P, T
 from coflux._definitions import _registry
 from coflux._definitions._arguments import cache_with_code, change, check_inline, encode
 from coflux._definitions._definition import Definition
+from coflux._execution import _context
 from coflux._handles import Execution, hide_frames
 from coflux._options import Options
 from coflux._parameters import STUB_PREFIX, is_async, unwrapped
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Self
 
+    from coflux._execution._interfaces import Submitter
     from coflux._options import Cache, Defer, Duration, Names, Retries, Streams, Tags
 
     A = TypeVar("A", contravariant=True)
@@ -164,7 +166,8 @@ class Target(Definition, Generic[P, T, C]):
         if not _context.active():
             _context.report_call(self.name)
             if (remote := _context.remote()) is not None:
-                return remote.submit(self, args, kwargs)
+                sent: Execution[T] = remote.submit(self, args, kwargs)
+                return sent
             from coflux._local import _local
 
             _local.check_submission(self)
@@ -185,11 +188,12 @@ class Target(Definition, Generic[P, T, C]):
             isolation.before_call(self, packed, extra.get("part"))
         canonical = self._needs_canonical_key(context)
         if self.stub or self.kind == "workflow":
-            serialize = self.stub and context.serialize_for_stub or context.serialize_call
+            for_stub = self.stub and context.calls.serialize_for_stub
+            serialize = for_stub or context.values.serialize_call
             arguments = _context.keeping_json(serialize, packed, label, canonical)
         else:
-            arguments = context.serialize_call(packed, label, canonical)
-        if _context.has_generators:
+            arguments = context.values.serialize_call(packed, label, canonical)
+        if _wire.has_generators:
             from coflux._calls import _passed_generators
 
             _passed_generators.check(self, [(args, kwargs)], extra.get("part"))
@@ -200,7 +204,7 @@ class Target(Definition, Generic[P, T, C]):
 
     def _submit_direct(self, args: Any, kwargs: Any, **extra: Any) -> Execution[T]:
         """Submits a call whose caller waits for it at once."""
-        if self.inline and _context.active() and _context.execution().submit_inline is not None:
+        if self.inline and _context.active() and _context.execution().inline.submit is not None:
             extra["inline"] = True
         return self._submit(args, kwargs, **extra) if extra else self.submit(*args, **kwargs)
 
@@ -216,16 +220,18 @@ class Target(Definition, Generic[P, T, C]):
             packed: list[Any] = [value for (value,) in calls]
         else:
             packed = [self.parameters.pack(self.name, args, {}) for args in calls]
-        (serialized,) = context.serialize_call(
+        (serialized,) = context.values.serialize_call(
             [packed], f"{self.name}() was given", self._needs_canonical_key(context)
         )
         if part["index"] == 0 and "name" not in part and _context.active():
             from coflux._calls import _identity
 
             first = packed[:1] if settings.get("single") else packed[0]
-            part["hash"] = _identity.hash_values(_context.execution(), first, context.durable_run)
-        arguments = [serialized, context.serialize(settings)]
-        if _context.has_generators:
+            part["hash"] = _identity.hash_values(
+                _context.execution().values, first, context.replay.durable_run
+            )
+        arguments = [serialized, context.values.serialize(settings)]
+        if _wire.has_generators:
             from coflux._calls import _passed_generators
 
             _passed_generators.check(self, ((args, {}) for args in calls), part)
@@ -235,24 +241,22 @@ class Target(Definition, Generic[P, T, C]):
             context.isolation.watch_call(handle, self, items, part)
         return handle
 
-    def _needs_canonical_key(self, context: _context.Submitter) -> bool:
+    def _needs_canonical_key(self, context: Submitter) -> bool:
         """Reports whether the engine may match the call against other calls by its arguments.
 
         This is always true for a workflow, which may be registered with a cache.
         """
         options = self.options
         return bool(
-            context.durable_run
-            or context.memo
+            context.replay.durable_run
+            or context.calls.memo
             or options.cache
             or options.memo
             or options.defer
             or self.kind == "workflow"
         )
 
-    def _send(
-        self, context: _context.Submitter, arguments: list[Any], **extra: object
-    ) -> Execution[Any]:
+    def _send(self, context: Submitter, arguments: list[Any], **extra: object) -> Execution[Any]:
         signature = self.parameters.signature
         params: dict[str, object] = {
             "module": self.module,
@@ -272,37 +276,41 @@ class Target(Definition, Generic[P, T, C]):
             params["group_id"] = group_id
         if self.kind == "workflow":  # omitted options default to the registered ones
             params.update(dict.fromkeys(self.changed))
-        params.update(self.wire(is_sent=context.send is not None))
+        send = context.calls.send
+        params.update(self.wire(is_sent=send is not None))
         for argument in arguments:
             if "migrated" in argument:
                 from coflux._serialization import _migrated_calls
 
-                is_recorded = context.durable_run or context.memo or self.options.memo
+                is_recorded = context.replay.durable_run or context.calls.memo or self.options.memo
                 _migrated_calls.separate_cache_key(
                     params, bool(is_recorded), _context.execution().job.layouts
                 )
                 break
-        if context.send is not None:
-            return context.send(self, params)
+        if send is not None:
+            sent: Execution[Any] = send(self, params)
+            return sent
         if self.once:
             params["keyed"] = True  # a replay.CallHints
         execution = _context.execution()
-        if "inline" in extra and execution.submit_inline is not None:
-            submission = execution.submit_inline(execution, self, params)
+        if "inline" in extra and execution.inline.submit is not None:
+            submission = execution.inline.submit(self, params)
         else:
-            submission = execution.submit(params)
+            submission = execution.calls.submit(params)
         return Execution(None, self.module, self.name, _submission=submission)
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> C:
         awaited = is_async(self.fn) and _is_awaited(sys._getframe(1))
         value: Any
-        if _context.active() or _context.remote() is not None:
+        context = _context.running()
+        if context is not None or _context.remote() is not None:
             if awaited:
                 # A bad call raises immediately, as in plain Python.
                 self.parameters.pack(self.name, args, kwargs)
                 value = self._create_coroutine(args, kwargs, sys._getframe(1))
             else:
-                if (history := _context.current().history) is not None and history.would_block():
+                history = None if context is None else context.replay.history
+                if history is not None and history.would_block():
                     handle = self._submit_direct(args, kwargs, blocks=True)
                 else:
                     handle = self._submit_direct(args, kwargs)
@@ -426,7 +434,7 @@ class Target(Definition, Generic[P, T, C]):
         """
         from coflux._parallel import _map
 
-        token = _context.unchanged.set({} if _map.runs_no_user_code(iterables) else None)
+        token = _wire.unchanged.set({} if _map.runs_no_user_code(iterables) else None)
         try:
             return list(
                 self.imap(*iterables, chunksize=chunksize, return_exceptions=return_exceptions)
@@ -435,7 +443,7 @@ class Target(Definition, Generic[P, T, C]):
             hide_frames(exc)
             raise
         finally:
-            _context.unchanged.reset(token)
+            _wire.unchanged.reset(token)
 
     if TYPE_CHECKING:
 
@@ -573,8 +581,8 @@ class Target(Definition, Generic[P, T, C]):
 
     def _recorded_result(self, args: Any, kwargs: Any, awaited: bool) -> Any:
         """Returns [recorded result] under 'coflux fix', if there is one."""
-        fix = sys.modules.get("coflux._runtime._fix")
-        return fix and fix.recorded_result(self, args, kwargs, awaited)
+        find = _context.find_recorded_result
+        return find and find(self, args, kwargs, awaited)
 
     def _call_locally(self, args: Any, kwargs: Any) -> Any:
         """Runs a call outside of a run."""
@@ -612,11 +620,11 @@ class Target(Definition, Generic[P, T, C]):
 
         _context.refuse_inline("call a task or workflow")
         context = _context.execution()
-        if context.is_workflow:
+        if context.function.is_workflow:
             from coflux._calls import _abandoned
 
-            _abandoned.watch(context)
-        calls = context.async_calls = context.async_calls or _unawaited.Calls()
+            _abandoned.watch(context.pending)
+        calls = context.pending.async_calls = context.pending.async_calls or _unawaited.Calls()
         call = calls.add(self.name, caller)
         call.coroutine = self._call_async(args, kwargs, lambda: calls.start(call))
         return call.coroutine
@@ -770,7 +778,7 @@ class Target(Definition, Generic[P, T, C]):
     def problem(self) -> str:
         """Returns why other processes cannot run the target, with advice, or "" if they can."""
         if (context := _context.entered()) is not None:
-            context.serve(self)
+            context.calls.serve(self)
         found = _registry.find(self.module, self.name)
         if self.refusal:
             reason = self.refusal

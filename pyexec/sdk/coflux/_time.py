@@ -5,13 +5,14 @@ from __future__ import annotations
 import time
 from datetime import datetime, timedelta, timezone
 
-from coflux._base import _context
+from coflux._execution import _context
 from coflux._options import milliseconds
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from coflux._durable._history import History
+    from coflux._execution._parts import Function, Link
     from coflux._options import Duration
 
 # A durable workflow releases its process for sleeps of at least this many seconds.
@@ -55,11 +56,11 @@ def sleep_until(end: float) -> None:
     context = _context.execution()
     if not _context.in_event_loop() and can_resume():
         _suspend_until(end, _context.suspense_timeout_ms.get())
-    while (remaining := end - context.clock.time()) > 0:
-        if not _finish_timer(context, _start_timer(context, remaining)):
+    while (remaining := end - context.process.clock.time()) > 0:
+        if not _finish_timer(context.link, _start_timer(context.link, context.function, remaining)):
             break
-    if context.cleanup is not None:
-        context.cleanup.after_sleep(end)
+    if context.function.cleanup is not None:
+        context.function.cleanup.after_sleep(end)
 
 
 async def asleep(duration: Duration | datetime) -> None:
@@ -84,12 +85,12 @@ async def asleep(duration: Duration | datetime) -> None:
             wait.set_name(name)
             wait.set_end(end)
         while (remaining := end - _context.clock().time()) > 0:
-            request_id = _start_timer(context, remaining)
-            await context.reply_future(request_id)
-            if not _finish_timer(context, request_id):
+            request_id = _start_timer(context.link, context.function, remaining)
+            await context.link.reply_future(request_id)
+            if not _finish_timer(context.link, request_id):
                 break
-        if context.cleanup is not None:
-            await context.cleanup.after_async_sleep(end, wait)
+        if context.function.cleanup is not None:
+            await context.function.cleanup.after_async_sleep(end, wait)
         if wait is not None:
             await wait.turn()
 
@@ -113,22 +114,22 @@ def _wake_time(duration: Duration | datetime, blocking: bool) -> tuple[float, st
     return start["value"] / 1e6 + length / 1000, f"sleep {start['id']}"
 
 
-def _start_timer(context: _context.Context, seconds: float) -> int:
+def _start_timer(link: Link, function: Function, seconds: float) -> int:
     # A drain may move a workflow to another node, but not a task, which would repeat its work.
     params = {
         "handles": [],
         "timeout_ms": int(seconds * 1000) + 1,
-        "pinned": not context.is_workflow,
+        "pinned": not function.is_workflow,
     }
-    if context.cleanup is not None:
-        params["interruptible"] = not context.cleanup.is_cleaning_up()
-    return context.start("select", params)
+    if function.cleanup is not None:
+        params["interruptible"] = not function.cleanup.is_cleaning_up()
+    return link.start("select", params)
 
 
-def _finish_timer(context: _context.Context, request_id: int) -> bool:
+def _finish_timer(link: Link, request_id: int) -> bool:
     """Waits for a timer. Returns False if it was interrupted."""
     try:
-        context.finish(request_id)
+        link.finish(request_id)
     except _context.RequestInterrupted:
         return False
     return True
@@ -136,7 +137,7 @@ def _finish_timer(context: _context.Context, request_id: int) -> bool:
 
 def can_resume() -> bool:
     """Reports whether a replay would return to this point, or to an equivalent one."""
-    history = _context.current().history
+    history = _context.history()
     return history is not None and (
         history.iterations is None or history.iterations.is_safe_to_replay()
     )
@@ -146,25 +147,25 @@ def _suspend_until(end: float, suspense_ms: int | None) -> None:
     """Suspends the execution until a time, unless it is better to keep the process."""
     context, remaining = _context.execution(), end - _context.clock().time()
     if (
-        context.history is None
-        or context.open_stream_count
-        or context.is_interrupted()
-        or not context.history.is_worth_replaying()
+        context.replay.history is None
+        or context.streams.open_count
+        or context.function.is_interrupted()
+        or not context.replay.history.is_worth_replaying()
     ):
         return
     is_long = (
-        context.is_workflow and remaining >= SUSPEND_THRESHOLD - 0.5
+        context.function.is_workflow and remaining >= SUSPEND_THRESHOLD - 0.5
         if suspense_ms is None
         else remaining > suspense_ms / 1000
     )
-    if is_long and context.is_only_thread():
-        context.suspend(None, int(remaining * 1000) + 1, replays=True)
+    if is_long and context.process.is_only_thread():
+        context.waits.suspend(None, int(remaining * 1000) + 1, replays=True)
 
 
 def _history(caller: str) -> History | None:
     if not _context.active():
         return None
     context = _context.execution()
-    if context.no_history_reason:
-        raise RuntimeError(f"{caller} cannot be replayed: {context.no_history_reason}")
-    return context.history
+    if context.replay.no_history_reason:
+        raise RuntimeError(f"{caller} cannot be replayed: {context.replay.no_history_reason}")
+    return context.replay.history

@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from coflux._execution import _context
+
 _NEEDS_WSL = (
     "the coflux_mesh fixture starts a node, and nodes do not run on Windows. Run these tests in WSL"
     " (https://learn.microsoft.com/windows/wsl/install) or in a Linux container"
@@ -98,10 +100,12 @@ def coflux_mesh(request: pytest.FixtureRequest) -> Iterator[Mesh]:
             raise pytest.fail.Exception(str(exc), pytrace=False) from None
     fatal = pytest.fail.Exception, pytest.skip.Exception, pytest.exit.Exception, BdbQuit
     _mesh = mesh = Mesh(_node, fatal)
+    _context.has_test_mesh = True
     try:
         yield mesh
     finally:
         _mesh = None
+        _context.has_test_mesh = False
         mesh._close()
 
 

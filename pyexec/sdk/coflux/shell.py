@@ -57,7 +57,7 @@ def run(command: str, env: dict[str, str] = {}, stdin: str = "") -> None:
     env: additional environment variables.
     stdin: the text on its standard input.
     """
-    from coflux._base import _background
+    from coflux._execution import _background
 
     user = pwd.getpwuid(os.getuid())
     variables = (

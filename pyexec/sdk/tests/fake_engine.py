@@ -6,14 +6,16 @@ import tempfile
 import threading
 import unittest
 
-from coflux._base import _context
 from coflux._base._job import Job
 from coflux._channel import Channel
+from coflux._execution import _context
 from coflux._runtime._executing._execution import Context
 
 
 def new_context(channel=None, directory="", **fields):
-    return Context(channel, Job({"execution_id": "R:1:1", "values_dir": directory, **fields}))
+    context = Context()
+    context.assign(channel, Job({"execution_id": "R:1:1", "values_dir": directory, **fields}))
+    return context
 
 
 class Refusal(Exception):
@@ -75,7 +77,7 @@ class EngineTest(unittest.TestCase):
     def sent(self, method):
         """Returns the params of the messages sent so far with this method."""
         self.handlers["flush"] = lambda params: None
-        self.context.request("flush", {})
+        self.context.link.request("flush", {})
         return [params for name, params in self.received if name == method]
 
 

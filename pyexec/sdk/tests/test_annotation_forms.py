@@ -24,10 +24,9 @@ from pathlib import Path
 from unittest import mock
 
 import coflux as cf
-from coflux import _files
-from coflux._base import _context
 from coflux._events import _types
-from coflux._signatures import _conversion, _schemas
+from coflux._execution import _context
+from coflux._signatures import _conversion, _resolution, _schemas
 
 try:
     import pydantic
@@ -187,7 +186,7 @@ class AliasTest(unittest.TestCase):
             mode = alias("Mode", typing.Literal["dry", "real"])
             self.assertEqual(_schemas.schemas(function(mode)), {"x": {"enum": ["dry", "real"]}})
             upload = dataclasses.make_dataclass("Upload", [("file", alias("Sheet", cf.File))])
-            self.assertTrue(_files.contains_file(upload))
+            self.assertTrue(_resolution.contains_file(upload))
             self.assertEqual(_conversion.convert_checked("1", alias("Money", Decimal)), 1)
             with self.assertRaisesRegex(cf.EventTypeError, "not one of"):
                 _types.convert("key", "dyr", mode)

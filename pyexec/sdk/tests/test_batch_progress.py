@@ -1,21 +1,24 @@
 import json
 import unittest
+from types import SimpleNamespace
 
 from coflux._base._job import Job
 from coflux._runtime._executing._batch_progress import Progress
 
 
 class Store:
-    """The part of a Context that Progress uses."""
+    """The parts of a Context that Progress uses."""
 
     job = Job({"item_progress": "lost"})
     serialize, deserialize = staticmethod(repr), staticmethod(eval)
 
     def __init__(self):
-        self.checkpoints, self.written = {}, 0
+        self.link = self.values = self
+        self.checkpoints = SimpleNamespace(values={})
+        self.written = 0
 
     def notify(self, method, params):
-        self.checkpoints.update(params["set"])
+        self.checkpoints.values.update(params["set"])
         self.written += len(json.dumps(params))
 
     def request(self, method, params):
@@ -51,5 +54,5 @@ class ProgressTest(unittest.TestCase):
         small, large = Store(), Store()
         record(small, 1000)
         record(large, 10_000)
-        self.assertLess(len(large.checkpoints), 100)
+        self.assertLess(len(large.checkpoints.values), 100)
         self.assertLess(large.written, 12 * small.written)

@@ -13,7 +13,7 @@ import unittest
 from typing import Any
 from unittest import mock
 
-from coflux._base import _context
+from coflux._execution import _context
 from coflux._runtime._cache._recording import Recording
 from coflux._code import _hash, _import_reads
 from coflux._runtime import _import_calls
@@ -57,11 +57,11 @@ class CacheInputsTest(unittest.TestCase):
     def recording(self, **settings: object) -> tuple[Any, Recording]:
         context: Any = types.SimpleNamespace(
             job=Job({"cache": {"key": "ab", **settings}, "working_dir": str(self.root / "work")}),
-            project_copy=None,
-            open_stream_count=0,
-            owns_process=True,
-            import_seconds=lambda: 0,
-            log=lambda level, template, values: self.fail(values),
+            process=types.SimpleNamespace(
+                project_copy=None, owns_process=True, import_seconds=lambda: 0
+            ),
+            streams=types.SimpleNamespace(open_count=0),
+            logs=types.SimpleNamespace(log=lambda level, template, values: self.fail(values)),
         )
         target: Any = types.SimpleNamespace(fn=self.fn, module="flows", wrapped_task=None)
         context.inputs = Recording(context, target)

@@ -4,7 +4,7 @@ import contextvars
 import decimal
 import unittest
 
-from coflux._base import _context
+from coflux._execution import _context
 
 
 class CallVariablesTest(unittest.TestCase):

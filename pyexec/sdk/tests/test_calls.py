@@ -3,10 +3,9 @@ import threading
 import unittest
 from unittest import mock
 
-from fake_engine import EngineTest, Refusal, outcome
-
 import coflux as cf
-from coflux._runtime._executing._execution import Context
+from coflux._execution._parts import Link
+from fake_engine import EngineTest, Refusal, outcome
 
 
 @cf.task(memo=True, retries=2)
@@ -104,7 +103,7 @@ class SubmitTest(EngineTest):
         ):
             with self.assertRaisesRegex(RuntimeError, "^submit_error: no$"):
                 use()
-        self.context.settle()  # the rejection was already raised
+        self.context.pending.settle()  # the rejection was already raised
 
     def test_unread_rejection_raises_at_the_end(self):
         self.handlers["submit_execution"] = lambda params: (_ for _ in ()).throw(
@@ -112,7 +111,7 @@ class SubmitTest(EngineTest):
         )
         add.submit(1)
         with self.assertRaisesRegex(RuntimeError, "^submit_error: x was refused$"):
-            self.context.settle()
+            self.context.pending.settle()
 
     def test_threads_share_a_handle(self):
         gate = threading.Event()
@@ -165,7 +164,7 @@ class SubmitTest(EngineTest):
             thread.start()
         for thread in threads:
             thread.join(60)
-        self.context.settle()
+        self.context.pending.settle()
         received = [log["template"].lstrip("x") for log in self.sent("log")]
         for n in range(8):
             self.assertEqual(
@@ -340,7 +339,7 @@ class HandleTest(EngineTest):
     def test_suspense(self):
         self.handlers["select"] = lambda params: None
         handle = cf.Execution("a", "m", "t")
-        suspension = mock.patch.object(Context, "_end_suspended", side_effect=SystemExit)
+        suspension = mock.patch.object(Link, "end_suspended", side_effect=SystemExit)
         with suspension, cf.suspense(1.5):
             with self.assertRaises(SystemExit):
                 handle.result()

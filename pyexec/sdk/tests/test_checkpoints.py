@@ -3,10 +3,9 @@
 import pickle
 import unittest
 
-from fake_engine import EngineTest, Refusal
-
 import coflux as cf
-from coflux._base import _context
+from coflux._execution import _context
+from fake_engine import EngineTest, Refusal
 
 page = cf.Checkpoint("page", default=1)
 attempts = cf.Checkpoint("attempts", default=0)
@@ -18,7 +17,7 @@ def inline(value):
 
 class CheckpointTest(EngineTest):
     def test_attempt_reads_stored_values(self):
-        self.context.checkpoints = {
+        self.context.checkpoints.values = {
             "page": inline(4),
             "done": inline({"type": "set", "items": [1, 2]}),
         }
@@ -57,7 +56,7 @@ class CheckpointTest(EngineTest):
         self.assertFalse(page.is_set())
 
     def test_use_after_the_task_returns(self):
-        self.context.finished = True
+        self.context.link.finished = True
         for use in (page.get, page.is_set, page.reset, lambda: page.set(1), cf.flush):
             with self.assertRaisesRegex(RuntimeError, "has already returned"):
                 use()

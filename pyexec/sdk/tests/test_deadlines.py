@@ -5,12 +5,11 @@ import socket
 import time
 from unittest import mock
 
-from fake_engine import EngineTest, outcome
-
 import coflux as cf
 from coflux._base import _platform
 from coflux._durable import _event_loop, _event_order, _history
 from coflux._runtime._executing import _replay
+from fake_engine import EngineTest, outcome
 
 NOW = 1_800_000_000_000  # the log time at which each test begins
 HOUR = 3_600_000
@@ -30,7 +29,7 @@ class DeadlineTest(EngineTest):
         for patch in (
             mock.patch.object(_history, "uses_checkpoints", False),
             mock.patch.object(asyncio.BaseEventLoop, "call_at", asyncio.BaseEventLoop.call_at),
-            mock.patch.object(self.context, "is_only_thread", lambda: True),
+            mock.patch.object(self.context.process, "is_only_thread", lambda: True),
         ):
             patch.start()
             self.addCleanup(patch.stop)
@@ -42,13 +41,13 @@ class DeadlineTest(EngineTest):
         data = {"next_id": 9, "observations": observations}
         if log_time:
             data["log_time_at_boot"] = NOW - time.clock_gettime(_platform.BOOT_CLOCK) * 1000
-        self.context.history = _history.History(self.context, data, None)
-        self.context.is_workflow = True
+        self.context.replay.history = _history.History(self.context, data, None)
+        self.context.function.is_workflow = True
         self.handle = cf.Execution("R:2:1", "m", "t")
 
     def begin_polls(self, *deadlines, **options):
         """Makes each select last its full timeout, on a simulated clock."""
-        clock = self.context.clock = Clock()
+        clock = self.context.process.clock = Clock()
         self.begin(*deadlines, **options)
 
         def time_out(params):
@@ -68,14 +67,14 @@ class DeadlineTest(EngineTest):
         self.handlers["select"] = lambda params: outcome(value=7)
         self.assertEqual(self.handle.poll("1h"), 7)
         self.assertEqual(self.commits(), [])
-        self.context.history.flush()
+        self.context.replay.history.flush()
         self.assertEqual(self.commits(), [[("empty", "R:2:1")]])
 
     def test_long_poll_records_its_deadline_until_it_ends(self):
         self.begin_polls()
         self.assertIsNone(self.handle.poll("1h"))
-        self.assertAlmostEqual(self.context.clock.seconds, 3600, delta=0.01)
-        self.context.history.flush()
+        self.assertAlmostEqual(self.context.process.clock.seconds, 3600, delta=0.01)
+        self.context.replay.history.flush()
         self.assertEqual(
             self.commits(), [[("deadline", f"R:2:1 {HOUR}")], [("empty", "R:2:1"), ("skip", None)]]
         )
@@ -89,7 +88,7 @@ class DeadlineTest(EngineTest):
     def test_resumed_poll_waits_for_the_remaining_time(self):
         self.begin_polls((f"R:2:1 {HOUR}", NOW + 600_000))
         self.assertIsNone(self.handle.poll("1h"))
-        self.assertAlmostEqual(self.context.clock.seconds, 600, delta=30)
+        self.assertAlmostEqual(self.context.process.clock.seconds, 600, delta=30)
 
     def test_late_outcome_is_left_for_the_next_poll(self):
         self.begin_polls((f"R:2:1 {HOUR}", NOW - 10))
@@ -109,13 +108,13 @@ class DeadlineTest(EngineTest):
             await asyncio.wait_for(asyncio.sleep(0), 3600)
 
         _event_loop.run(main())
-        self.context.history.flush()
+        self.context.replay.history.flush()
         self.assertEqual(self.commits(), [])
 
     def flush_during_timer(self):
         async def main():
             asyncio.get_running_loop().call_later(60, int)
-            self.context.history.flush()
+            self.context.replay.history.flush()
 
         _event_loop.run(main())
 
@@ -126,7 +125,7 @@ class DeadlineTest(EngineTest):
 
     def test_task_without_calls_records_nothing(self):
         self.begin()
-        self.context.is_workflow = False
+        self.context.function.is_workflow = False
         self.flush_during_timer()
         self.assertEqual(self.commits(), [])
 
@@ -171,4 +170,6 @@ class DeadlineTest(EngineTest):
 
         with ours, theirs:
             self.assertEqual(_event_loop.run(main()), [b"x"])
-        self.assertFalse(any(self.context.history._recorded.values()), "the keys do not match")
+        self.assertFalse(
+            any(self.context.replay.history._recorded.values()), "the keys do not match"
+        )

@@ -8,11 +8,10 @@ import unittest
 import warnings
 from unittest import mock
 
-from fake_engine import EngineTest, outcome
-
 import coflux as cf
 from coflux._durable._history import History
 from coflux._local import _invoke
+from fake_engine import EngineTest, outcome
 
 
 class ForeignLoop(asyncio.AbstractEventLoop):
@@ -50,7 +49,7 @@ class DurableTest(EngineTest):
         self.handlers["select"] = lambda params: outcome()
 
     def run_step(self, function, *args, strict=False):
-        self.context.history = History(self.context, {"next_id": 1, "strict": strict}, None)
+        self.context.replay.history = History(self.context, {"next_id": 1, "strict": strict}, None)
         return _invoke.run(function, args, {})
 
     def warnings(self):
@@ -137,7 +136,7 @@ class PolicyTest(DurableTest):
 
         with foreign_policy():
             self.assertIsInstance(self.run_step(main), asyncio.BaseEventLoop)
-        self.context.history.flush()
+        self.context.replay.history.flush()
         (update,) = self.sent("checkpoint_update")
         self.assertEqual([each["kind"] for each in update["observations"]], ["result"])
 
@@ -166,7 +165,7 @@ class PolicyTest(DurableTest):
 
         with contextlib.closing(ForeignLoop()) as foreign:
             for name in ("R:2:1", "R:3:1"):
-                self.context.select([("execution", name)], None, False)  # caches the outcome
+                self.context.waits.select([("execution", name)], None, False)  # caches the outcome
             self.run_step(lambda: asyncio.run(main()), strict=True)
         (warning,) = self.warnings()
         self.assertIn("the order of results is not recorded", warning)

@@ -102,7 +102,7 @@ def reraise():
 HOOKED = """
 import contextlib
 import coflux as cf
-from coflux._base import _context
+from coflux._execution import _context
 
 def record(event):
     with open(__file__ + ".events", "a") as file:

@@ -11,7 +11,7 @@ import zlib
 
 from object_graphs import Node, Record, Slotted
 
-from coflux._base import _context
+from coflux._base import _wire
 from coflux._assets import Asset, AssetEntry, AssetMetadata
 from coflux._handles import Execution, Input
 from fake_engine import new_context
@@ -72,8 +72,8 @@ class HeldTest(unittest.TestCase):
             value = create()
             for wrap in generator.choices(CONTAINERS, k=generator.randint(0, 4)):
                 value = wrap(value)
-            argument = self.context.serialize_call([value, Node(1)], "", seed % 2 == 0)[0]
-            for wire in (self.context.serialize(value), argument):
+            argument = self.context.values.serialize_call([value, Node(1)], "", seed % 2 == 0)[0]
+            for wire in (self.context.values.serialize(value), argument):
                 direct = [r[1] for r in wire["references"] if r[0] != "fragment"]
                 if "holds" not in wire:  # the node finds it in the JSON
                     direct.append(str(wire["value"]))
@@ -81,16 +81,16 @@ class HeldTest(unittest.TestCase):
                     self.assertIn(held_id, " ".join([*direct, *wire.get("holds", ())]))
 
     def test_value_without_references_has_an_empty_report(self):
-        self.assertEqual(self.context.serialize(Node(1))["holds"], [])
-        self.assertNotIn("holds", self.context.serialize([1]))
+        self.assertEqual(self.context.values.serialize(Node(1))["holds"], [])
+        self.assertNotIn("holds", self.context.values.serialize([1]))
 
     def test_long_report_is_omitted(self):
         handles = Node([Execution(f"R{n}:1:1", "m", "t") for n in range(200)])
-        self.assertNotIn("holds", self.context.serialize(handles))
+        self.assertNotIn("holds", self.context.values.serialize(handles))
 
     def test_reused_pickle_keeps_its_report(self):
         value = Node([Stream("Rstream:2_0"), os.urandom(2 << 20)])
-        self.addCleanup(_context.unchanged.reset, _context.unchanged.set({}))
+        self.addCleanup(_wire.unchanged.reset, _wire.unchanged.set({}))
         for _ in range(2):
-            wire = self.context.serialize_call([value], "", False)[0]
+            wire = self.context.values.serialize_call([value], "", False)[0]
             self.assertEqual(wire["holds"], ["Rstream"])

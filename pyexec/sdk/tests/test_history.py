@@ -3,10 +3,9 @@
 import datetime
 from unittest import mock
 
-from fake_engine import EngineTest, outcome
-
 import coflux as cf
 from coflux._durable import _history
+from fake_engine import EngineTest, outcome
 
 
 class HistoryTest(EngineTest):
@@ -14,7 +13,7 @@ class HistoryTest(EngineTest):
         patch = mock.patch.object(_history, "uses_checkpoints", False)
         patch.start()
         self.addCleanup(patch.stop)
-        self.context.history = _history.History(
+        self.context.replay.history = _history.History(
             self.context, {"next_id": 9, "observations": observations}, None
         )
         self.call = cf.stub("m")(lambda: None)
@@ -67,7 +66,7 @@ class HistoryTest(EngineTest):
         self.assertEqual(a.poll(), 7)
 
     def test_now_and_sleep_raise_without_a_history(self):
-        self.context.no_history_reason = "it shares a process"
+        self.context.replay.no_history_reason = "it shares a process"
         for use in (cf.now, lambda: cf.sleep(1)):
             with self.assertRaisesRegex(RuntimeError, "cannot be replayed: it shares a process"):
                 use()

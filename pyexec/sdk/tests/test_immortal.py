@@ -27,7 +27,7 @@ gc.freeze()
 gc.unfreeze()
 gc.collect()
 
-shared = _execute, vars(_execute), _execute.run, _execute.run.__code__, _execute.Context.end
+shared = _execute, vars(_execute), _execute.run, _execute.run.__code__, _execute.Context.assign
 print(*{is_counted(obj) for obj in shared})
 del module.resource
 print(resource())

@@ -12,46 +12,12 @@ from typing import NamedTuple
 
 ROOT = Path(__file__).parent.parent
 PACKAGE = ROOT / "coflux"
-
-# Type imports from a higher layer, for which no protocol can serve.
-UPWARD_TYPES = {
-    "_base._context": {
-        "_connect._caller",
-        "_durable._shared_loop",
-        "_local._local",
-        "_runtime._executing._execution",
-        "_runtime._executing._inline",
-        "_serialization._writer",
-    },
-    "_base._interfaces": {
-        "_durable._event_order",
-        "_durable._history",
-        "_handles",
-        "_runtime._isolation._check",
-        "_target",
-    },
-    "_runtime._executing._execution": {"_connect._run_pool"},
+STORED_NAMES = {
+    line.removeprefix("coflux.")
+    for line in (ROOT / "tests" / "stored_names.txt").read_text("utf-8").splitlines()
+    if not line.startswith("#")
 }
-
-# Names of modules from a higher layer. They recognize a feature, a value or a frame.
-UPWARD_NAMES = {
-    "_calls._passed_generators": {"_plain_calls", "_target"},
-    "_client._django_tests": {"pytest_plugin"},
-    "_code._hash": {"_target"},
-    "_durable._process_state": {"_runtime._stopping._cleanup_watcher"},
-    "_durable._stack": {"_runtime._executing._execute"},
-    "_plain_calls": {"_connect._joblib"},
-    "_runtime._discovery._discover": {"django._backend"},
-    "_runtime._importing._loader": {"_runtime._warmup"},
-    "_runtime._stopping._unwind": {"_runtime._executing._execute"},
-    "_serialization._canonical": {"_streams"},
-    "_serialization._origins": {"_checkpoints"},
-    "_serialization._writer": {"_assets", "_handles"},
-    "_signatures._conversion": {"_assets", "_files"},
-    "_signatures._schemas": {"_files"},
-    "_target": {"_runtime._fix"},
-    "_values._graph": {"_plain_calls"},
-}
+STORED_MODULES = {name.rpartition(".")[0] for name in STORED_NAMES}
 
 
 class Reference(NamedTuple):
@@ -146,10 +112,23 @@ def is_above(module, other):
     return any(None not in pair and pair[0] < pair[1] for pair in rows)
 
 
+def is_stored(reference):
+    """Reports whether a string names something that stored data keeps from ever moving."""
+    if reference.kind != "name":
+        return False
+    if reference.attribute:
+        return f"{reference.module}.{reference.attribute}" in STORED_NAMES
+    return reference.module in STORED_MODULES
+
+
 def upward(*kinds):
-    """Returns the modules from higher layers to which each module refers."""
+    """Returns each module's references to higher layers, except for stored names."""
     found = {
-        name: {one.module for one in all_ if one.kind in kinds and is_above(one.module, name)}
+        name: {
+            one
+            for one in all_
+            if one.kind in kinds and is_above(one.module, name) and not is_stored(one)
+        }
         for name, all_ in REFERENCES.items()
     }
     return {name: higher for name, higher in found.items() if higher}
@@ -193,10 +172,17 @@ def f():
         self.assertEqual(upward("import", "deferred"), {})
 
     def test_type_imports_point_down(self):
-        self.assertEqual(upward("type"), UPWARD_TYPES)
+        self.assertEqual(upward("type"), {})
 
     def test_names_in_strings_point_down(self):
-        self.assertEqual(upward("name"), UPWARD_NAMES)
+        self.assertEqual(upward("name"), {})
+
+    def test_only_strings_with_stored_names_are_exempt(self):
+        self.assertTrue(is_stored(Reference("_files", "name", "File")))
+        self.assertTrue(is_stored(Reference("_files", "name")))
+        self.assertFalse(is_stored(Reference("_files", "name", "to_asset")))
+        self.assertFalse(is_stored(Reference("_files", "type")))
+        self.assertFalse(is_stored(Reference("_runtime._fix", "name")))
 
     def test_names_in_strings_exist(self):
         """A lookup of a module that has moved would find nothing, and raise no error."""

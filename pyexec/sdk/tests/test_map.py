@@ -9,14 +9,13 @@ import threading
 import time
 import unittest
 
-import wire_values
-from fake_engine import EngineTest, Refusal, outcome
-
 import coflux as cf
+import wire_values
 from coflux._parallel import _batch_sizes, _failed_items, _map
 from coflux._runtime._executing import _batch
 from coflux._runtime._importing import _loader
 from coflux._values import _codec
+from fake_engine import EngineTest, Refusal, outcome
 
 
 @cf.task
@@ -173,7 +172,8 @@ class MapTest(EngineTest):
     def test_many_quick_items_use_few_steps(self):
         self.assertEqual(double.map(range(20_000)), [2 * n for n in range(20_000)])
         self.assertLess(len(self.calls), 2000)
-        self.assertEqual(self.context._outcomes, {})  # a million outcomes would exhaust memory
+        # A million outcomes would exhaust memory.
+        self.assertEqual(self.context.waits._outcomes, {})
 
     def test_quick_items_are_recognized_on_a_busy_mesh(self):
         self.addCleanup(setattr, _map, "FAST_CALL_SECONDS", _map.FAST_CALL_SECONDS)
@@ -209,7 +209,8 @@ class MapTest(EngineTest):
         }
         self.calls.clear()
         self.item_seconds = 0.0005
-        self.context.checkpoints, self.context.maps = stored, 0
+        self.context.checkpoints.values = stored
+        self.context.maps.count = 0
         self.assertEqual(double.map(range(5000)), [2 * n for n in range(5000)])
         self.assertEqual(sorted(str(call["arguments"]) for call in self.calls.values()), first)
 
@@ -225,12 +226,12 @@ class MapTest(EngineTest):
         first = sorted(str(call["arguments"]) for call in self.calls.values())
         _loader._seconds = 0.0
         self.calls.clear()
-        self.context.checkpoints = {
+        self.context.checkpoints.values = {
             name: value
             for params in self.sent("checkpoint_update")
             for name, value in params["set"].items()
         }
-        self.context.maps = 0
+        self.context.maps.count = 0
         double.map(range(5000))
         self.assertEqual(sorted(str(call["arguments"]) for call in self.calls.values()), first)
         _loader._seconds, self.item_seconds = 5.0, 10
@@ -255,14 +256,14 @@ class MapTest(EngineTest):
         self.assertEqual(len(self.batches()), len(self.calls))
 
     def test_many_maps_have_few_checkpoints(self):
-        self.context.maps = 48
+        self.context.maps.count = 48
         for _ in range(4):
             double.map(range(70))
         self.assertEqual(
             {name for params in self.sent("checkpoint_update") for name in params["set"]},
             {"_maps0", "_maps1"},
         )
-        self.context.maps = _batch_sizes.MAX_BATCHED_MAPS
+        self.context.maps.count = _batch_sizes.MAX_BATCHED_MAPS
         self.calls.clear()
         self.assertEqual((len(double.map(range(300))), self.batches()), (300, []))
 
@@ -309,12 +310,12 @@ class MapTest(EngineTest):
         """Starts another attempt, and returns the call arguments of the previous attempt."""
         previous_arguments = sorted(str(call["arguments"]) for call in self.calls.values())
         self.calls.clear()
-        self.context.checkpoints = {
+        self.context.checkpoints.values = {
             name: value
             for params in self.sent("checkpoint_update")
             for name, value in params["set"].items()
         }
-        self.context.maps = 0
+        self.context.maps.count = 0
         return previous_arguments
 
     def test_map_that_raises_reports_the_failed_items_of_all_batches(self):
@@ -337,8 +338,8 @@ class MapTest(EngineTest):
         self.item_handler = refuse
         with self.assertRaisesRegex(ValueError, "odd"):
             even.map([1, 3], chunksize=2)
-        self.context.settle()
-        self.context.request("flush", {})
+        self.context.pending.settle()
+        self.context.link.request("flush", {})
         self.assertEqual(
             ["too many steps" in line["template"] for line in self.sent("log")], [True]
         )
@@ -371,7 +372,7 @@ class MapTest(EngineTest):
         self.assertEqual(self.next_attempt(), first)
 
     def test_sizes_without_an_owner_are_found(self):
-        self.context.checkpoints = {
+        self.context.checkpoints.values = {
             "_maps0": wire_values.serialize({0: ((64, 17), 96)}, self.directory.name)
         }
         double.map(range(64 + 34))
@@ -393,7 +394,7 @@ class MapTest(EngineTest):
             mapping._pending and flushes.release(),
         )
         _map.BATCH_SECONDS = 0.01
-        self.context.checkpoints = {
+        self.context.checkpoints.values = {
             "_maps0": wire_values.serialize({0: ((64, 17), 96)}, self.directory.name)
         }
         self.assertEqual(len(list(double.imap(items()))), 98)
@@ -497,12 +498,12 @@ class MapTest(EngineTest):
 
         first = sorted(str(call["arguments"]) for call in self.calls.values())  # then retry
         self.calls.clear()
-        self.context.checkpoints = {
+        self.context.checkpoints.values = {
             name: value
             for params in self.sent("checkpoint_update")
             for name, value in params["set"].items()
         }
-        self.context.maps = 0
+        self.context.maps.count = 0
         self.assertEqual(len(list(double.imap(iter(range(9000))))), 9000)
         self.assertEqual(sorted(str(call["arguments"]) for call in self.calls.values()), first)
 
@@ -558,7 +559,7 @@ class BatchTest(EngineTest):
 
     def test_timeout_terminates_the_process_and_keeps_the_results(self):
         received, exited = {}, threading.Event()
-        self.context.end = lambda method, params, linger: received.update(params)
+        self.context.ending.end = lambda method, params, linger: received.update(params)
         real_exit, os._exit = os._exit, lambda status: exited.set() or threading.Event().wait()
         self.addCleanup(setattr, os, "_exit", real_exit)
         threading.Thread(

@@ -136,7 +136,8 @@ class PortableTest(unittest.TestCase):
 
     def test_command_reports_its_background_processes(self):
         script = """
-            from coflux._base import _background, _context
+            from coflux._execution import _background
+            from coflux._execution import _context
             _context.active = lambda: True
             result = _background.run(["/bin/sh", "-c", %r])
             assert result == (3, "last"), result

@@ -6,10 +6,9 @@ import json
 import pickle
 import uuid
 
-from fake_engine import EngineTest, outcome
-
 import coflux as cf
-from coflux._base import _context
+from coflux._execution import _context
+from fake_engine import EngineTest, outcome
 
 
 class Answer:

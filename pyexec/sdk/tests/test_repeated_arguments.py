@@ -8,11 +8,11 @@ import random
 from pathlib import Path
 from unittest import mock
 
-from test_value_layouts import LayoutTest, has_graph, key, load_as_older_version
-
-from coflux._base import _context, _json, _wire
+from coflux._base import _json, _wire
 from coflux._calls import _identity
+from coflux._execution import _context
 from coflux._serialization import _repeats
+from test_value_layouts import LayoutTest, has_graph, key, load_as_older_version
 
 SEEDS = range(int(os.environ.get("COFLUX_VALUE_SEEDS", 40)))
 SIZE = 300_000
@@ -75,7 +75,9 @@ class RepeatedArgumentsTest(LayoutTest):
         _repeats._fingerprints.clear()
 
     def written(self, context):
-        stats = [entry.stat(follow_symlinks=False) for entry in os.scandir(context.directory)]
+        stats = [
+            entry.stat(follow_symlinks=False) for entry in os.scandir(context.values.directory)
+        ]
         return sum({stat.st_ino: stat.st_size for stat in stats}.values())
 
     def test_generated_shapes(self):
@@ -89,17 +91,19 @@ class RepeatedArgumentsTest(LayoutTest):
     def check_shape(self, shared, wrappers, canonical):
         sender, unsplit = self.new_context(), self.new_context()
         unsplit.has_secrets = True
-        os.makedirs(sender.directory, exist_ok=True)
+        os.makedirs(sender.values.directory, exist_ok=True)
         for own in range(1, 5):
             value, before = shared, self.written(sender)
             for name in wrappers:
                 value = WRAPPERS[name](value, own)
-            (wire,) = sender.serialize_call([value], "", canonical)
+            (wire,) = sender.values.serialize_call([value], "", canonical)
         self.assertLess(self.written(sender) - before + len(_json.dumps(wire)), SIZE / 10)
         self.assertTrue(self.receive([wire]) == [value])
         if has_graph(wire):
             self.assertTrue(load_as_older_version(wire) == value)
-        self.assertEqual(node_key(wire), node_key(*unsplit.serialize_call([value], "", canonical)))
+        self.assertEqual(
+            node_key(wire), node_key(*unsplit.values.serialize_call([value], "", canonical))
+        )
 
     def test_changed_argument_arrives_changed(self):
         for name, wrap in WRAPPERS.items():
@@ -119,7 +123,7 @@ class RepeatedArgumentsTest(LayoutTest):
     def test_repeating_the_calls_does_not_write_each_one(self):
         shared = "a" * SIZE
         for own in [*range(10)] * 2:
-            self.sender.serialize_call([(shared, own)], "", False)
+            self.sender.values.serialize_call([(shared, own)], "", False)
         self.assertLess(self.written(self.sender), 3.5 * SIZE)
 
     def test_identity_is_kept(self):
@@ -135,19 +139,21 @@ class RepeatedArgumentsTest(LayoutTest):
         hidden = "hidden" * SIZE
         for own in range(3):
             self.call((hidden, own))
-            (wire,) = self.sender.serialize_call([Forgetful(hidden, str(own) * SIZE)], "", False)
+            (wire,) = self.sender.values.serialize_call(
+                [Forgetful(hidden, str(own) * SIZE)], "", False
+            )
             self.assertFalse(any(b"hidden" in data for data in content(wire)))
 
     def test_json_is_complete_for_other_readers(self):
         shared = "shared" * SIZE
         self.call((shared, 0))
-        (wire,) = _context.keeping_json(self.sender.serialize_call, [(shared, 1)], "", False)
+        (wire,) = _context.keeping_json(self.sender.values.serialize_call, [(shared, 1)], "", False)
         self.assertEqual(wire["references"], [])
 
     def test_json_is_complete_once_a_secret_has_arrived(self):
         shared = "s3cret" * SIZE
         self.call((shared, 0))
-        self.sender.deserialize({"type": "inline", "value": "s3cret", "secret": True})
+        self.sender.values.deserialize({"type": "inline", "value": "s3cret", "secret": True})
         for context in (self.sender, self.new_context(layouts=False)):
-            (wire,) = context.serialize_call([(shared, 1)], "", False)
+            (wire,) = context.values.serialize_call([(shared, 1)], "", False)
             self.assertEqual([b"s3cret" in data for data in content(wire)], [True])

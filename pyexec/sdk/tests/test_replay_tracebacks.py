@@ -4,11 +4,10 @@ import asyncio
 import sys
 import traceback
 
-from fake_engine import EngineTest
-
 import coflux as cf
 from coflux._base._package import ROOT
 from coflux._durable._history import History
+from fake_engine import EngineTest
 
 
 @cf.stub("m")
@@ -57,7 +56,7 @@ class TracebackTest(EngineTest):
 
     def attempt(self, wait, replay):
         data = {"next_id": 1, "strict": True, "calls": replay}
-        self.context.history = History(self.context, data, None)
+        self.context.replay.history = History(self.context, data, None)
         return wait()
 
     def test_replay_has_the_same_text(self):

@@ -5,7 +5,7 @@ from unittest import mock
 
 import coflux
 from coflux import Schedule, _schedules, workflow
-from coflux._base import _context
+from coflux._execution import _context
 from coflux._base._job import Job
 from fake_engine import new_context
 
@@ -82,10 +82,10 @@ class SchedulesTest(unittest.TestCase):
         context.channel.pid = os.getpid()
         with mock.patch.object(_context, "_current", context):
             _schedules.peek_scheduled_time()
-            context.notify.assert_not_called()
+            context.link.notify.assert_not_called()
             coflux.scheduled_time()
             coflux.scheduled_time()
-        context.notify.assert_called_once_with("read_time", {})
+        context.link.notify.assert_called_once_with("read_time", {})
 
     def test_invalid_options_are_reported(self):
         for options, pattern in (

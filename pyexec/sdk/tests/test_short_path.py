@@ -12,7 +12,7 @@ from fake_engine import new_context
 SCRIPT = """
 import os, sys
 from coflux._runtime import _serve
-from coflux._runtime._executing import _preload, _stages
+from coflux._runtime._executing import _execute, _preload, _stages
 from coflux._runtime import _fork_server, _warmup
 
 _preload.load()
@@ -27,6 +27,7 @@ def trace(frame, event, argument):
 
 for messages in 2 * [_warmup._TASK_INPUT, _warmup._WORKFLOW_INPUT]:
     counts.append(0)
+    _execute.assemble()
     sys._getframe().f_trace_opcodes = True  # Python 3.12 needs this first
     sys.settrace(trace)
     _warmup._run(messages)
@@ -73,6 +74,6 @@ class ShortPathTest(unittest.TestCase):
         ):
             with self.subTest(value):
                 (usual,) = _codec.serialize_all([value], "", keyed=True, is_call=True)
-                self.assertEqual(context.serialize_call([value], "", False), [usual])
-                self.assertEqual(context.serialize(value), usual)
-                self.assertEqual(repr(context.deserialize(usual)), repr(value))
+                self.assertEqual(context.values.serialize_call([value], "", False), [usual])
+                self.assertEqual(context.values.serialize(value), usual)
+                self.assertEqual(repr(context.values.deserialize(usual)), repr(value))

@@ -8,12 +8,11 @@ import sqlite3
 import threading
 import unittest
 
-from fake_engine import EngineTest
-
 import coflux as cf
 from coflux import _streams
 from coflux._local import _invoke
 from coflux._values import _codec
+from fake_engine import EngineTest
 
 
 def inline(value):
@@ -71,7 +70,7 @@ class StreamTest(EngineTest):
                 ("stream_close", {"index": 0}),
             ],
         )
-        self.assertEqual((produced, self.context.open_stream_count), ([0, 1, 2], 0))
+        self.assertEqual((produced, self.context.streams.open_count), ([0, 1, 2], 0))
 
     def test_unpicklable_iterators_become_streams(self):
         stream = _invoke.run(lambda: csv.DictReader(["a,b", "1,2", "3,4"]), (), {})
@@ -111,7 +110,7 @@ class StreamTest(EngineTest):
 
     def test_task_options_are_the_defaults(self):
         """The task's stream options apply unless stream() overrides them."""
-        self.context.streams = cf.Streams(buffer=7, timeout=5).wire()
+        self.context.streams.settings = cf.Streams(buffer=7, timeout=5).wire()
         for options in ({}, {"buffer": 0}, {"buffer": None}, {"timeout": None}, {"timeout": 1}):
             cf.stream((n for n in ()), **options)
         for index in (0, 1, 3, 4):
@@ -124,14 +123,15 @@ class StreamTest(EngineTest):
 
     def test_concurrently_opened_streams(self):
         """Each stream needs its own position, or the second request would look like a retry."""
-        request, barrier = self.context.request, threading.Barrier(2)
+        request = self.context.link.request
+        barrier = threading.Barrier(2)
 
         def synchronized_request(method, params):
             if method == "stream_register":
                 barrier.wait(10)
             return request(method, params)
 
-        self.context.request = synchronized_request
+        self.context.link.request = synchronized_request
         threads = [
             threading.Thread(target=lambda: cf.stream((n for n in range(2)), buffer=None))
             for _ in range(2)
@@ -233,10 +233,12 @@ class StreamTest(EngineTest):
             self.sent("stream_unsubscribe"), [{"subscription_id": 0}, {"subscription_id": 1}]
         )
         self.assertEqual(
-            self.context.serialize(part)["value"],
+            self.context.values.serialize(part)["value"],
             {"type": "stream", "id": "R:2_0", "stride": {"start": 3, "stop": 11, "step": 2}},
         )
-        self.assertEqual(self.context.serialize(stream)["value"], {"type": "stream", "id": "R:2_0"})
+        self.assertEqual(
+            self.context.values.serialize(stream)["value"], {"type": "stream", "id": "R:2_0"}
+        )
 
     def test_many_readers_in_an_event_loop(self):
         """Readers that are waiting for items do not starve the others of threads."""
@@ -314,10 +316,11 @@ class StreamTest(EngineTest):
             raise FakeSuspension
 
         self.handlers["select"] = lambda params: None
-        self.context.suspend, suspend_calls = fake_suspend, []
+        self.context.waits.suspend = fake_suspend
+        suspend_calls = []
         with cf.suspense(2), self.assertRaises(FakeSuspension):
             next(iter(cf.Stream("R:2_0", 4, None, 2)))
-        self.context.suspend = lambda *args: suspend_calls.append(args) or fake_suspend()
+        self.context.waits.suspend = lambda *args: suspend_calls.append(args) or fake_suspend()
         with cf.suspense(2), self.assertRaises(FakeSuspension):
             next(iter(cf.Stream("R:2_0", 4, None, 2)))
         self.assertEqual(suspend_calls, [(None, None, {"stream_id": "R:2_0", "sequence": 4})])

@@ -3,8 +3,8 @@
 import json
 import unittest
 
-from coflux._base import _trace_context
 from coflux._client._jobs import Job
+from coflux._execution import _trace_context
 
 PARENT = f"00-{'a' * 32}-{'b' * 16}-01"
 RELEASED_FIELDS = ["module", "target", "arguments", "priority", "requires", "at", "labels"]

@@ -7,13 +7,13 @@ import tempfile
 import time
 import unittest
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 from unittest import mock
 
 import wire_values
-
 from coflux import File, finished, new_files, task, trigger, workflow
-from coflux._base import _context
+from coflux._execution import _context
 from coflux._runtime._executing import _poll
 from coflux._values import _codec
 
@@ -128,7 +128,8 @@ class FakeNode:
     def __init__(self, directory: str, fn: Any, **options: Any) -> None:
         self.directory = directory
         self.target = workflow(on=trigger(**options)(fn))(handle_event)
-        self.checkpoints: dict[str, Any] = {}
+        self.checkpoints = SimpleNamespace(values={})
+        self.link = self.values = self.calls = self.pending = self.logs = self
         self.warnings: list[str] = []
 
     def poll(self) -> list[Any]:
@@ -147,7 +148,7 @@ class FakeNode:
         self.events.append(_codec.deserialize(params["arguments"][0]))
 
     def notify(self, method: str, params: dict[str, Any]) -> None:
-        self.checkpoints.update(params["set"])
+        self.checkpoints.values.update(params["set"])
 
     def log(self, level: int, text: str, values: object) -> None:
         self.warnings.append(text)

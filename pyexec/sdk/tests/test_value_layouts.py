@@ -79,7 +79,8 @@ class LayoutTest(unittest.TestCase):
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
         context = new_context(None, directory.name)
-        context.job.layouts, context.log = layouts, mock.Mock()
+        context.job.layouts = layouts
+        context.logs.log = mock.Mock()
         return context
 
     def receive(self, wires):
@@ -87,14 +88,15 @@ class LayoutTest(unittest.TestCase):
         for wire in wires:
             for reference in wire["references"]:
                 reference[2] = os.path.realpath(reference[2])
-        return [self.receiver.deserialize(wire, graphs) for wire in wires]
+        return [self.receiver.values.deserialize(wire, graphs) for wire in wires]
 
     def call(self, *arguments):
-        return self.receive(self.sender.serialize_call(arguments, "", False))
+        return self.receive(self.sender.values.serialize_call(arguments, "", False))
 
     def written(self, context):
         return sum(
-            entry.stat(follow_symlinks=False).st_size for entry in os.scandir(context.directory)
+            entry.stat(follow_symlinks=False).st_size
+            for entry in os.scandir(context.values.directory)
         )
 
 
@@ -106,12 +108,12 @@ class SharedObjectsTest(LayoutTest):
                 values = generate(seed)
                 expected = structure(pickle.loads(pickle.dumps(values)))
                 self.assertEqual(structure(self.call(*values)), expected)
-                wires = self.sender.serialize_call(values, "", True)
+                wires = self.sender.values.serialize_call(values, "", True)
                 self.assertEqual(structure(self.receive(wires)), expected)
-                separate = [older.serialize(v, keyed=True, canonical=True) for v in values]
+                separate = [older.values.serialize(v, keyed=True, canonical=True) for v in values]
                 self.assertEqual([*map(key, wires)], [*map(key, separate)])
                 for context in (self.sender, older):
-                    result = context.serialize(values)
+                    result = context.values.serialize(values)
                     self.assertEqual(structure(self.receive([result])[0]), expected)
                 for wire, value in zip(wires, values):
                     if has_graph(wire):
@@ -124,44 +126,44 @@ class SharedObjectsTest(LayoutTest):
 
     def test_json_is_copied(self):
         rows = [{"a": 1}, bytearray(3)]
-        wires = self.sender.serialize_call([rows, rows, Node([])], "", False)
+        wires = self.sender.values.serialize_call([rows, rows, Node([])], "", False)
         self.assertFalse(any(map(has_graph, wires)))
         first, second, _ = self.receive(wires)
         self.assertIsNot(first, second)
 
     def test_replacing_an_argument_keeps_the_others_shared(self):
         parameters = []
-        wires = self.sender.serialize_call(
+        wires = self.sender.values.serialize_call(
             [parameters, Node(parameters), Node(parameters)], "", True
         )
-        replaced, model, optimizer = self.receive([self.sender.serialize([1]), *wires[1:]])
+        replaced, model, optimizer = self.receive([self.sender.values.serialize([1]), *wires[1:]])
         self.assertEqual(replaced, [1])
         self.assertIs(model.children, optimizer.children)
 
     def test_graph_does_not_prevent_conversion_by_annotations(self):
-        wire = self.sender.serialize({"a": Node(parameters := []), "b": Node(parameters)})
+        wire = self.sender.values.serialize({"a": Node(parameters := []), "b": Node(parameters)})
         self.assertTrue(has_graph(wire))
         self.assertFalse(_wire.is_exact(wire))
 
     def test_older_mesh_warns_once(self):
         older, node = self.new_context(layouts=False), Node([])
         for _ in range(2):
-            wires = older.serialize_call([node, Node([node])], "train() was given", False)
+            wires = older.values.serialize_call([node, Node([node])], "train() was given", False)
         self.assertNotIn("layout", json.dumps([[r[4] for r in w["references"]] for w in wires]))
-        older.log.assert_called_once()
-        self.assertIn("train() was given objects that refer", older.log.call_args.args[1])
+        older.logs.log.assert_called_once()
+        self.assertIn("train() was given objects that refer", older.logs.log.call_args.args[1])
 
     def test_json_text_stays_out_of_parts(self):
         """The node encrypts only the JSON and the graph of a value with a secret."""
         node, self.sender.has_secrets = Node([bytes(MIB)]), True
-        wires = self.sender.serialize_call([("s3cret" * MIB, node), Node([node])], "", False)
+        wires = self.sender.values.serialize_call([("s3cret" * MIB, node), Node([node])], "", False)
         for wire in wires:
             self.assertNotIn(b"s3cret", base64.b64decode(wire.get("exact", "")))
             for reference in wire["references"][:-1]:
                 self.assertFalse(b"s3cret" in Path(reference[2]).read_bytes())
 
     def test_small_pickle_stays_inline_where_the_node_looks_for_secrets(self):
-        wire = self.sender.serialize(Wide(*range(50)))
+        wire = self.sender.values.serialize(Wide(*range(50)))
         self.assertLessEqual(len(wire["exact"]), 4096)
         self.assertIn(b"setting_49", Path(wire["references"][-1][2]).read_bytes())
 
@@ -169,7 +171,7 @@ class SharedObjectsTest(LayoutTest):
         rows = {"rows": list(range(10_000))}
         wires = _codec.serialize_all(
             [rows, Node(rows)],
-            self.sender.directory,
+            self.sender.values.directory,
             storage=self.sender,
             is_call=True,
             prepare=_packer._separate_large_items,
@@ -191,8 +193,8 @@ class SharedObjectsTest(LayoutTest):
             for value in (rows, dict(reversed(rows.items())))
         }
         self.assertEqual(len(hashes), 1)
-        self.sender.files.close()
-        self.assertEqual(os.listdir(self.sender.directory), [])
+        self.sender.values.files.close()
+        self.assertEqual(os.listdir(self.sender.values.directory), [])
 
 
 class WrittenOnceTest(LayoutTest):
@@ -207,7 +209,7 @@ class WrittenOnceTest(LayoutTest):
         for value in (os.urandom(2 * MIB), os.urandom(MIB).hex(), forest):
             context = self.new_context()
             for index in range(5):
-                context.serialize_call([value, index], "", False)
+                context.values.serialize_call([value, index], "", False)
             self.assertLess(self.written(context), 2.4 * MIB)
 
     def test_sweep_with_a_small_object_that_varies(self):
@@ -236,10 +238,10 @@ class WrittenOnceTest(LayoutTest):
 
     def test_files_are_removed_once_the_node_has_read_them(self):
         with mock.patch.object(_blobs, "MAX_FILES", 2):
-            unread = json.loads(json.dumps(self.sender.serialize(b"x" * MIB)))
+            unread = json.loads(json.dumps(self.sender.values.serialize(b"x" * MIB)))
             for number in range(12):
-                os.unlink(self.sender.serialize(bytes([number]) * MIB)["references"][0][2])
-        self.assertLessEqual(len(glob.glob(f"{self.sender.directory}/*.blob")), 4)
+                os.unlink(self.sender.values.serialize(bytes([number]) * MIB)["references"][0][2])
+        self.assertLessEqual(len(glob.glob(f"{self.sender.values.directory}/*.blob")), 4)
         self.assertTrue(_codec.deserialize(unread) == b"x" * MIB)
 
 
@@ -257,9 +259,9 @@ class ArrayTest(LayoutTest):
         ]):  # fmt: skip
             with self.subTest(number):
                 value = Node([array, read_only[0]])
-                wires = self.sender.serialize_call([value], "", True)
+                wires = self.sender.values.serialize_call([value], "", True)
                 with mock.patch.object(_buffers, "is_large_ndarray", return_value=False):
-                    (before,) = older.serialize_call([value], "", True)
+                    (before,) = older.values.serialize_call([value], "", True)
                 self.assertEqual(key(wires[0]), key(before))
                 expected = pickle.loads(pickle.dumps(value, 4)).children
                 for got, want in zip(self.receive(wires)[0].children, expected):
@@ -269,7 +271,7 @@ class ArrayTest(LayoutTest):
                     self.assertTrue((got == want).all() and got.flags.writeable)
 
     def test_writes_reach_neither_the_file_nor_an_equal_array(self):
-        wires = self.sender.serialize_call([numpy.zeros(MIB), numpy.zeros(MIB)], "", False)
+        wires = self.sender.values.serialize_call([numpy.zeros(MIB), numpy.zeros(MIB)], "", False)
         for limit in (0, 100):
             with mock.patch.object(_blobs, "MAX_MAPPINGS", limit):
                 first, second = self.receive(wires)
@@ -278,23 +280,23 @@ class ArrayTest(LayoutTest):
 
     def test_passing_on_writes_nothing_until_it_changes(self):
         (array,) = self.call(numpy.ones(MIB))
-        self.receiver.serialize({"inside": Node([array])})
+        self.receiver.values.serialize({"inside": Node([array])})
         self.assertLess(self.written(self.receiver), 4096)
         array[-1] = 2
-        self.assertEqual(_codec.deserialize(self.receiver.serialize(array))[-1], 2)
+        self.assertEqual(_codec.deserialize(self.receiver.values.serialize(array))[-1], 2)
 
     def test_copy_with_a_full_disk(self):
         array = numpy.ones(MIB)
-        with mock.patch.object(self.sender, "store_blob", side_effect=OSError("no space")):
-            copy, _ = _batch._isolate(_copies.Copier(self.sender), array)
+        with mock.patch.object(self.sender.values, "store_blob", side_effect=OSError("no space")):
+            copy, _ = _batch._isolate(_copies.Copier(self.sender.values), array)
         self.assertFalse(numpy.shares_memory(copy, array))
 
     def test_no_copy_in_memory(self):
         array = numpy.ones(2 * MIB)
-        self.sender.serialize_call([numpy.ones(MIB)], "", True)  # imports modules
+        self.sender.values.serialize_call([numpy.ones(MIB)], "", True)  # imports modules
         tracemalloc.start()
         self.addCleanup(tracemalloc.stop)
-        self.receive(self.sender.serialize_call([{"x": array}, Node([array])], "", True))
+        self.receive(self.sender.values.serialize_call([{"x": array}, Node([array])], "", True))
         self.assertLess(tracemalloc.get_traced_memory()[1], 0.3 * array.nbytes)
 
     @needs("pandas", "pyarrow")
@@ -303,8 +305,8 @@ class ArrayTest(LayoutTest):
 
         frame = pandas.DataFrame({"a": numpy.arange(200_000.0)})
         frame = frame.assign(s=frame.a.astype(str), t=pandas.to_datetime(frame.a, utc=True))
-        wires = self.sender.serialize_call([frame, frame.a, frame.iloc[5:9]], "", True)
-        older = self.new_context(layouts=False).serialize_call(
+        wires = self.sender.values.serialize_call([frame, frame.a, frame.iloc[5:9]], "", True)
+        older = self.new_context(layouts=False).values.serialize_call(
             [frame, frame.a, frame.iloc[5:9]], "", True
         )
         self.assertEqual([*map(key, wires)], [*map(key, older)])
@@ -361,7 +363,7 @@ class ArrayTest(LayoutTest):
             (3, None),
             (2000, "c2d033c06cbf1c520b1f963365ca6f4ba3bf4c8b832653c7d5d63fe6c7e8baa6"),
         ):
-            (wire,) = self.sender.serialize_call([[{"a": [1]}] * count], "", True)
+            (wire,) = self.sender.values.serialize_call([[{"a": [1]}] * count], "", True)
             self.assertEqual(wire.get("canonical"), expected)
 
     def test_generator_that_yields_more_than_the_window(self):
@@ -420,7 +422,7 @@ class ArrayTest(LayoutTest):
             }
         )
         with mock.patch.object(_buffers, "MIN_POLARS_BYTES", MIB):
-            wire = self.sender.serialize(frame)
+            wire = self.sender.values.serialize(frame)
             wide = frame.with_columns(numbers.cast(polars.Int128).alias("n"))
             self.assertEqual(self.call(wide)[0].schema, wide.schema)
         with mock.patch.dict("sys.modules", {"pyarrow.ipc": None}):

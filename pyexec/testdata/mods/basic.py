@@ -428,11 +428,11 @@ def leave_thread_running(file, seconds, how):
 @task()
 def record_suspension(file):
     """Suspends like coflux.suspend(), and creates the file once the reply has arrived."""
-    from coflux._base import _context
+    from coflux._execution import _context
 
     print("suspending", end="", flush=True)
-    context = _context.current()
-    context.request("suspend", {})
+    context = _context.execution()
+    context.link.request("suspend", {})
     time.sleep(0.2)
     open(file, "w").close()
     context.channel.drain()

@@ -18,16 +18,16 @@ const Flows = `
 import json, os, subprocess, time
 from coflux import suspense, task, workflow
 try:
-    from coflux._base import _context
+    from coflux._execution import _context
 except ImportError:  # on a node of an earlier release
-    from coflux import _context
+    from coflux._base import _context
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
 
 def effect(event, token, **fields):
     line = json.dumps({
-        "event": event, "token": token, "execution": _context.current().execution_id, "pid": os.getpid(),
+        "event": event, "token": token, "execution": _context.execution().execution_id, "pid": os.getpid(),
         "boot": os.environ.get("COFLUX_BOOT", ""), "mono": time.clock_gettime_ns(time.CLOCK_BOOTTIME), **fields,
     })
     fd = os.open(os.path.join(HERE, "effects"), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
@@ -101,7 +101,7 @@ def prints(token, gate):
 @workflow()
 def flaky(token, failures):
     effect("start", token)
-    if int(_context.current().execution_id.rsplit(":", 1)[1]) <= failures:
+    if int(_context.execution().execution_id.rsplit(":", 1)[1]) <= failures:
         raise ValueError("not yet")
     effect("end", token)
     return token
@@ -147,7 +147,7 @@ def memoized_leaf(token):
 def recurrent_task(token):
     effect("start", token)
     effect("end", token)
-    return None if int(_context.current().execution_id.rsplit(":", 1)[1]) < 3 else token
+    return None if int(_context.execution().execution_id.rsplit(":", 1)[1]) < 3 else token
 
 
 @workflow()

@@ -61,8 +61,8 @@ def load_by_id(asset_id):
 
 @cf.workflow()
 def persist_raw_key(key):
-    from coflux._base import _context
-    return _context.current().request("persist_asset", {"paths": [], "entries": {"x": [key, 1, {}]}})
+    from coflux._execution import _context
+    return _context.link().request("persist_asset", {"paths": [], "entries": {"x": [key, 1, {}]}})
 `
 
 // CreatedAssets returns the assets that a run's executions created, by name.

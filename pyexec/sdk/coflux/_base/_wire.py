@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextvars
 import os
 import sys
 from itertools import count
@@ -23,7 +24,21 @@ MIN_REUSED_BYTES, MIN_PART_BYTES = 1 << 12, 1 << 16
 
 HASH_BLOCK_BYTES = 1 << 18  # idempotency keys depend on it
 
+# Set while none of the user's code runs between calls. It caches their large arguments.
+unchanged: contextvars.ContextVar[dict[object, Any] | None] = contextvars.ContextVar(
+    "coflux_unchanged", default=None
+)
+
+# Set once the process has pickled a random generator. Until then, no call is searched for one.
+has_generators = False
+
 _file_counter = count(1)
+
+
+class Description(str):
+    """A string whose JSON only describes the value that its pickle contains."""
+
+    value: object
 
 
 class Unpicklable(Exception):

@@ -9,7 +9,7 @@ from types import FrameType, FunctionType
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from coflux._base._context import Context
+    from coflux._execution._parts import Function, Pending
 
 _SHUTDOWN_FUNCTIONS = (
     ("asyncio.runners", "_cancel_all_tasks"),
@@ -18,7 +18,7 @@ _SHUTDOWN_FUNCTIONS = (
 )
 
 
-def watch(context: Context) -> None:
+def watch(pending: Pending) -> None:
     """Records it if the first to cancel the current asyncio task is the shutdown of its loop."""
     import asyncio
 
@@ -39,7 +39,7 @@ def watch(context: Context) -> None:
         with suppress(AttributeError):
             del task.cancel
         if not task.done() and _is_shutting_down():
-            context.abandoned_task = name
+            pending.abandoned_task = name
         return task.cancel(*args, **kwargs)
 
     current.cancel = cancel  # type: ignore[method-assign]
@@ -56,13 +56,13 @@ def _cancels_remaining_tasks(frame: FrameType) -> bool:
     return (frame.f_globals.get("__name__"), frame.f_code.co_name) in _SHUTDOWN_FUNCTIONS
 
 
-def check(context: Context) -> None:
+def check(pending: Pending, function: Function) -> None:
     """Keeps a workflow that has lost such a task from committing its state."""
-    if name := context.abandoned_task:
+    if name := pending.abandoned_task:
         subject = "a call" if name == "_call_async" else f"{name}()"
         error = RuntimeError(
             f"the asyncio task of {subject} was unfinished when its event loop ended, so state"
-            f" {context.written_state} keeps its value. Await that task, or cancel it if its work"
+            f" {function.written_state} keeps its value. Await that task, or cancel it if its work"
             " is not needed"
         )
         vars(error)["_coflux_final"] = True  # another attempt would make the same mistake

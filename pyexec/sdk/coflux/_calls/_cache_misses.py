@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from coflux._base import _context
 from coflux._errors import ClassChanged
+from coflux._execution import _context
 
 if TYPE_CHECKING:
     from coflux._base._messages import Outcome
@@ -32,7 +32,7 @@ def replace(handle: Execution[Any], error: ClassChanged) -> Outcome:
                 _reject(similar, exc, list_similar=False)
             except ValueError:
                 pass  # it is raised when the caller reads that result
-            context.evict_outcome(("execution", similar))
+            context.waits.evict_outcome(("execution", similar))
         try:
             return _load(execution, _context.suspense_timeout_ms.get())
         except ClassChanged as exc:
@@ -41,18 +41,17 @@ def replace(handle: Execution[Any], error: ClassChanged) -> Outcome:
 
 def _reject(execution: str, error: ClassChanged, list_similar: bool) -> Any:
     params = {"handle": execution, "reason": error.problem, "list_similar": list_similar}
-    return _context.current().request("reject_cached", params)
+    return _context.link().request("reject_cached", params)
 
 
 def _load(execution: str, timeout_ms: int | None) -> Outcome:
-    context = _context.current()
-    selected = context.select([("execution", execution)], timeout_ms, True)
+    selected = _context.waits().select([("execution", execution)], timeout_ms, True)
     if selected is None:
         raise TimeoutError("the wait ended without an outcome")
     outcome = selected[1]
     if outcome["status"] != "ok":
         return outcome
-    return {**outcome, "decoded": context.deserialize(outcome.get("value"))}
+    return {**outcome, "decoded": _context.values().deserialize(outcome.get("value"))}
 
 
 def _explain(handle: Execution[Any], error: ClassChanged) -> ClassChanged:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 from _thread import get_ident
 
-from coflux._base import _context, _json
+from coflux._base import _json
 from coflux._base._wire import HASH_BLOCK_BYTES, layout, sha256
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 
@@ -14,9 +15,11 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
     from typing import Any
 
-    from coflux._base._context import Context
     from coflux._base._interfaces import TargetLike
+    from coflux._base._job import Job
     from coflux._base._messages import Value
+    from coflux._execution._interfaces import Checkpoints, Parts, Values
+    from coflux._execution._parts import Batch
 
 # Why no call of this process has a key, or "".
 unavailable_reason = ""
@@ -32,9 +35,9 @@ def hash_arguments(arguments: Iterable[Value]) -> str:
     return sha256(b"\n".join(map(_content, arguments)))[:32]
 
 
-def hash_values(context: Context, values: Iterable[object], canonical: bool) -> str:
+def hash_values(serializer: Values, values: Iterable[object], canonical: bool) -> str:
     """Returns hash_arguments() of values that are not serialized yet."""
-    wires = context.serialize_call(list(values), "", canonical)
+    wires = serializer.serialize_call(list(values), "", canonical)
     digest = hash_arguments(wires)
     paths = {r[2] for wire in wires for r in wire["references"] if r[0] == "fragment"}
     for path in paths.union(wire["path"] for wire in wires if "path" in wire):
@@ -82,36 +85,36 @@ def _hash_file(path: str) -> bytes:
     return digest
 
 
-def checkpoint_position(context: Context) -> str:
+def checkpoint_position(checkpoints: Checkpoints) -> str:
     """Returns a hash of the checkpoints that were read. It distinguishes a loop's iterations."""
-    return context.checkpoint_position() if context.checkpoints_read else ""
+    return checkpoints.position() if checkpoints.read else ""
 
 
-def map_name(context: Context, target: TargetLike) -> str:
+def map_name(context: Parts, target: TargetLike) -> str:
     """Returns the number of a new map among the call's maps of a target, which no item affects.
 
     It returns "" if another attempt may count differently. The first item then identifies the map.
     """
     if (
-        get_ident() != context.main_thread
-        or context.checkpoints_read
-        or (context.history is None and _context.in_event_loop())
+        get_ident() != context.process.main_thread
+        or context.checkpoints.read
+        or (context.replay.history is None and _context.in_event_loop())
     ):
         return ""
-    if context.map_counts is None:
-        context.map_counts = {}
-    counter = context.item, target.module, target.name
-    context.map_counts[counter] = context.map_counts.get(counter, 0) + 1
-    return str(context.map_counts[counter])
+    if context.maps.counts is None:
+        context.maps.counts = {}
+    counter = context.batch.item, target.module, target.name
+    context.maps.counts[counter] = context.maps.counts.get(counter, 0) + 1
+    return str(context.maps.counts[counter])
 
 
-def call_key(context: Context) -> str:
+def call_key(job: Job, batch: Batch, values: Values) -> str:
     """Returns the key of the execution or of its current batch item, or "" if it has none."""
-    if not context.in_batch:
-        return context.job.key
-    if not context.item_key:
-        name = str(context.item)
-        if not context.job.keys_by_index:
-            name += " " + hash_values(context, context.item_arguments, context.durable_run)
-        context.item_key = derive(context.job.key, name)
-    return context.item_key
+    if not batch.is_running:
+        return job.key
+    if not batch.item_key:
+        name = str(batch.item)
+        if not job.keys_by_index:
+            name += " " + hash_values(values, batch.item_arguments, job.history is not None)
+        batch.item_key = derive(job.key, name)
+    return batch.item_key

@@ -1,7 +1,7 @@
 """Refuses a random generator that is passed twice in the same state.
 
 Both calls would get a copy, and draw the same numbers. This module is imported only once the process
-has pickled a generator (_context.has_generators).
+has pickled a generator (_wire.has_generators).
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import CodeType, FunctionType
 from typing import Any
 
-from coflux._base import _context
+from coflux._execution import _context
 from coflux._parameters import unwrapped
 from coflux._serialization import _random_generators
 
@@ -43,7 +43,7 @@ def check(
     if execution is not None and execution.job.old_run:
         return
     passed = _outside if execution is None else _by_execution.setdefault(execution, {})
-    item = None if execution is None else execution.item
+    item = None if execution is None else execution.batch.item
     for offset, (args, kwargs) in enumerate(calls):
         arguments = [*zip(names, args), ("*args", args[len(names) :]), *kwargs.items()]
         call = object() if part is None else (part["map"], part["index"] + offset)

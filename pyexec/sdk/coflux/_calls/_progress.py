@@ -5,7 +5,7 @@ from __future__ import annotations
 from _weakref import ref
 from itertools import repeat
 
-from coflux._base import _context
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 
@@ -44,9 +44,9 @@ def loops() -> Loops:
     if not _context.active():
         return Loops()
     context = _context.execution()
-    if context.progress_loops is None:
-        context.progress_loops = Loops()
-    found: Loops = context.progress_loops
+    if context.telemetry.progress_loops is None:
+        context.telemetry.progress_loops = Loops()
+    found: Loops = context.telemetry.progress_loops
     return found
 
 
@@ -57,7 +57,7 @@ class MapCounter:
         self._context = _context.execution()
         self._key, total = loops().series(name, total, is_map=True)
         definition = {"progress": True, "upper": total, "throttle": 10}
-        self._context.notify("define_metric", {"key": self._key, "definition": definition})
+        self._context.link.notify("define_metric", {"key": self._key, "definition": definition})
         self._count = -1
         self.record(0)
 
@@ -65,12 +65,12 @@ class MapCounter:
         # A repeated last point would be throttled, and arrive after the next loop has begun.
         if count != self._count:
             self._count = count
-            self._context.notify("metric", {"key": self._key, "value": count})
+            self._context.link.notify("metric", {"key": self._key, "value": count})
 
 
 def count_map(name: str, total: int | None) -> MapCounter | None:
     """Returns a counter for a workflow's map, unless a progress() loop is already reporting."""
-    is_workflow = _context.active() and _context.execution().is_workflow
+    is_workflow = _context.active() and _context.execution().function.is_workflow
     if not is_workflow or total == 0 or loops().active:
         return None
     return MapCounter(name, total)

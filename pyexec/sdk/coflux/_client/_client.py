@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any, overload
 
 from coflux import _costs, _state, _tenants
-from coflux._base import _context, _toml
+from coflux._base import _toml
 from coflux._base._generic import P, T
 from coflux._client import (
     _as_data,
@@ -33,6 +33,7 @@ from coflux._client._schedules import ScheduleMethods
 from coflux._client._submit_many import Keys, SubmitMany
 from coflux._client._transport import Call, Mesh, Refusal, parse
 from coflux._client._uploads import Uploads
+from coflux._execution import _context
 from coflux._labels import encode_labels
 from coflux._options import priority as _checked_priority
 from coflux._signatures import _binding, _placeholders

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from coflux._base import _context
+from coflux._execution import _context
 
 
 def lack_mesh() -> bool:
@@ -12,4 +12,4 @@ def lack_mesh() -> bool:
     state = getattr(sys.modules.get("django.test.utils"), "_TestState", None)
     if not hasattr(state, "saved_data") or _context.active():  # set by setup_test_environment()
         return False
-    return getattr(sys.modules.get("coflux.pytest_plugin"), "_mesh", None) is None
+    return not _context.has_test_mesh

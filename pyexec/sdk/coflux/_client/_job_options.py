@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from coflux._base import _context
 from coflux._client import _jobs
 from coflux._definitions import _arguments
+from coflux._execution import _context
 from coflux._options import milliseconds
 
 if TYPE_CHECKING:

@@ -15,8 +15,8 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from coflux import _target, _tenants
-from coflux._base import _context, _trace_context
 from coflux._definitions import _registry
+from coflux._execution import _context, _trace_context
 from coflux._signatures import _binding
 
 if TYPE_CHECKING:
@@ -221,20 +221,20 @@ def start_many(jobs: Sequence[tuple[Job, str | None]]) -> list[Exception | None]
 def _request_start(job: Job, key: str | None, key_since_run: bool) -> int:
     context = _context.execution()
     if (workflow := _registry.find(job.module, job.target)) is not None:
-        context.serve(workflow)
+        context.calls.serve(workflow)
     source = f"{job.target}() was given"
-    arguments = _context.keeping_json(context.serialize_call, job.arguments, source, False)
+    arguments = _context.keeping_json(context.values.serialize_call, job.arguments, source, False)
     keys = {
         "key": key or f"job {new_id()}",
         "transient": key is None,
         "key_since_run": key_since_run,
     }
-    return context.start("start_run", {**vars(job), "arguments": arguments, **keys})
+    return context.link.start("start_run", {**vars(job), "arguments": arguments, **keys})
 
 
 def _await_start(request: int) -> str:
     try:
-        reply = _context.execution().finish(request)
+        reply = _context.execution().link.finish(request)
     except RuntimeError as exc:
         code, _, message = str(exc).partition(": ")
         if code == "not_found":
@@ -259,5 +259,5 @@ def check_not_forked(name: str) -> None:
 
 def current_workspace() -> str:
     """Returns the name of the current execution's workspace."""
-    name: str = _context.current().request("workspace", {})["name"]
+    name: str = _context.link().request("workspace", {})["name"]
     return name

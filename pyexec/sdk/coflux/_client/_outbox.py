@@ -20,11 +20,11 @@ import urllib.parse
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
-from coflux._base import _context
 from coflux._client import _jobs
 from coflux._client._errors import OutcomeUnknown
 from coflux._client._jobs import Job, new_id, now_ms
 from coflux._decorators import workflow
+from coflux._execution import _context
 from coflux._triggers import trigger
 
 if TYPE_CHECKING:

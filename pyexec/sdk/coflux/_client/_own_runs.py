@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from coflux import _handles
-from coflux._base import _context
 from coflux._client._errors import not_found
 from coflux._client._runs import Run
+from coflux._execution import _context
 
 if TYPE_CHECKING:
     from coflux._base._messages import Outcome
@@ -20,13 +20,13 @@ def find(client: Client, run_id: str) -> Run[Any] | None:
     """Returns a run of the execution's workspace, or None if the client should ask its own address."""
     context = _context.execution()
     try:
-        selected = context.select([("run", f"{run_id}/latest")], None, False)
+        selected = context.waits.select([("run", f"{run_id}/latest")], None, False)
     except RuntimeError:  # this is a trigger's poll
         return None
     assert selected is not None
     if selected[1]["status"] != "ok":  # its archive cannot be read
         raise _handles._exception(selected[1])
-    if execution_id := context.deserialize(selected[1].get("value")):
+    if execution_id := context.values.deserialize(selected[1].get("value")):
         return OwnRun(client, run_id, _handles.Execution(execution_id, "", ""))
     if client._has_address:
         return None
@@ -73,5 +73,5 @@ class OwnRun(Run[Any]):
         return outcome
 
     def _select(self, timeout_ms: int | None) -> Outcome | None:
-        selected = _context.execution().select([self._handle._key], timeout_ms, False)
+        selected = _context.execution().waits.select([self._handle._key], timeout_ms, False)
         return None if selected is None else selected[1]

@@ -12,9 +12,10 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from coflux._base import _json, _trace_context
+from coflux._base import _json
 from coflux._client import _errors, _outcome
 from coflux._client._transport import FAILOVER_STATUSES, Refusal
+from coflux._execution import _trace_context
 
 if TYPE_CHECKING:
     from coflux._client._client import Client

@@ -9,10 +9,10 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
-from coflux._base import _trace_context
 from coflux._client import _as_data, _errors, _outcome, _runs, _submissions
 from coflux._client._submissions import Submission
 from coflux._client._uploads import Uploads
+from coflux._execution import _trace_context
 from coflux._parameters import is_placeholder
 
 if TYPE_CHECKING:

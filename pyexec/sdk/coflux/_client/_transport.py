@@ -18,7 +18,7 @@ import urllib.request
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from coflux._base import _json, _trace_context
+from coflux._base import _json
 from coflux._client import (
     _awaiting,
     _compat,
@@ -32,6 +32,7 @@ from coflux._client import (
 from coflux._client._keep_alive import IdleConnections
 from coflux._client._per_process import PerProcess
 from coflux._client._timeout import IdleTimeout
+from coflux._execution import _trace_context
 from coflux._version import API_VERSION
 
 if TYPE_CHECKING:

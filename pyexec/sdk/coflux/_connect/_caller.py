@@ -1,4 +1,4 @@
-"""The stand-in for an execution's Context in a connected program, and the handles of its calls."""
+"""The stand-ins for the parts of an execution in a connected program, and the handles of its calls."""
 
 from __future__ import annotations
 
@@ -16,13 +16,14 @@ from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from typing import TYPE_CHECKING, Any
 
 from coflux import _errors
-from coflux._base import _context, _trace_context
 from coflux._base._generic import T_co
 from coflux._client import _packer, _values
 from coflux._client._errors import not_found
 from coflux._connect import _futures, _interrupts
 from coflux._connect._console import Progress
 from coflux._connect._dispatcher import Call, Dispatcher, Outcome
+from coflux._execution import _context, _trace_context
+from coflux._execution._parts import Batch, Maps, Replay
 from coflux._handles import Execution, allow_retry
 from coflux._local import _local
 from coflux._parallel._map import ParallelMap
@@ -222,17 +223,62 @@ class Map(Iterator[Any]):
             raise
 
 
+class _Arguments:
+    """Serializes the arguments of a connected program's calls."""
+
+    def __init__(self, dispatcher: Dispatcher) -> None:
+        self._dispatcher = dispatcher
+
+    def serialize(self, value: object) -> _packer.Argument:
+        return self.serialize_call([value], "", False)[0]
+
+    def serialize_call(
+        self, arguments: Sequence[object], source: str, canonical: bool
+    ) -> list[_packer.Argument]:
+        return self._dispatcher.packer.arguments(arguments, source, canonical)
+
+
+class _Waits:
+    """Waits for the calls of one map."""
+
+    def __init__(self) -> None:
+        self.handles: weakref.WeakValueDictionary[str, RemoteExecution[Any]] = (
+            weakref.WeakValueDictionary()
+        )
+
+    def select(self, keys: list[tuple[str, str]], timeout_ms: int, suspend: bool) -> object:
+        future = self.handles[keys[0][1]].future
+        done, _ = concurrent.futures.wait([future], timeout_ms / 1000)
+        return done or None
+
+    def cached_outcome(self, key: tuple[str, str]) -> WireOutcome:
+        return {"status": "ok", "decoded": self.handles[key[1]].result()}
+
+    def evict_outcome(self, key: tuple[str, str]) -> None:
+        pass  # an outcome lives only as long as its handle
+
+
+class _Process:
+    """The process of a connected program, as a map sees it."""
+
+    def start_thread(self, function: Callable[..., object], *args: object) -> None:
+        threading.Thread(target=function, args=args, name="coflux-map", daemon=True).start()
+
+    def import_seconds(self) -> float:
+        return 0.0
+
+
 class _Group(Caller):
     """One call, or the calls of one map.
 
-    It is the current context while they are submitted, and has the parts of Context that Target and
-    ParallelMap use.
+    It is the Submitter while they are submitted, and is its own part for calls.
     """
 
-    history = None
-    durable_run = memo = False
+    memo = False
     isolation = None  # each call is sent with the current variables
-    execution_id, no_history_reason = "client:1", ""
+    execution_id = "client:1"
+    process = _Process()
+    logs = _local.context
 
     def __init__(
         self,
@@ -245,13 +291,13 @@ class _Group(Caller):
         self._progress, self._deferred = progress, deferred
         self.may_defer = progress is None and deferred is None
         self.is_stopped = False
-        self.maps = self.delivered = 0
-        self.map_slots: set[int] | None = None
-        self.checkpoints: dict[str, Any] = {}
+        self.delivered = 0
+        self.replay = Replay()
+        self.batch = Batch()
+        self.maps = Maps()
+        self.values = _Arguments(self.dispatcher)
+        self.waits = _Waits()
         self._code: dict[object, _packer.Code] = {}  # all calls use the first call's globals
-        self._handles: weakref.WeakValueDictionary[str, RemoteExecution[Any]] = (
-            weakref.WeakValueDictionary()
-        )
         self._unfinished: set[Call] = set()
         self._cell = _interrupts.current_cell()
         self._aborts, self._closed = self.dispatcher.aborts_of(self._cell), False
@@ -260,6 +306,10 @@ class _Group(Caller):
         self.variables = contextvars.copy_context()
         self.variables.run(_context.caller.set, self)
         self.variables.run(_context.group_id.set, None)  # only executions can name groups
+
+    @property
+    def calls(self) -> _Group:
+        return self
 
     def submit(self, target: Target[..., Any], args: Any, kwargs: Any) -> RemoteExecution[Any]:
         return target._submit(args, kwargs)  # type: ignore[return-value]
@@ -275,14 +325,6 @@ class _Group(Caller):
         """Drops the references to the user's objects, which the group's own cycle would keep."""
         self._code.clear()
         self.variables = self._outer = contextvars.Context()
-
-    def serialize(self, value: object) -> _packer.Argument:
-        return self.serialize_call([value], "", False)[0]
-
-    def serialize_call(
-        self, arguments: Sequence[object], source: str, canonical: bool
-    ) -> list[_packer.Argument]:
-        return self.dispatcher.packer.arguments(arguments, source, canonical)
 
     def serialize_for_stub(
         self, arguments: Sequence[object], source: str, canonical: bool
@@ -312,7 +354,7 @@ class _Group(Caller):
         handle = RemoteExecution[Any](self.dispatcher, call, target)
         if (progress := self._progress) is not None:
             items = 0 if "item" in params else params.get("items", 1)
-            self._handles[handle._name] = handle
+            self.waits.handles[handle._name] = handle
             self._unfinished.add(call)
             call.future.add_done_callback(lambda _: self._count(call, progress, items))
         if self.is_stopped and call.items:
@@ -349,26 +391,3 @@ class _Group(Caller):
             return item
 
         return iter(take, None)
-
-    def select(self, keys: list[tuple[str, str]], timeout_ms: int, suspend: bool) -> object:
-        future = self._handles[keys[0][1]].future
-        done, _ = concurrent.futures.wait([future], timeout_ms / 1000)
-        return done or None
-
-    def cached_outcome(self, key: tuple[str, str]) -> WireOutcome:
-        return {"status": "ok", "decoded": self._handles[key[1]].result()}
-
-    def start_thread(self, function: Callable[..., object], *args: object) -> None:
-        threading.Thread(target=function, args=args, name="coflux-map", daemon=True).start()
-
-    def log(self, level: int, template: str | None, values: dict[str, object]) -> None:
-        _local.context.log(level, template, values)
-
-    def import_seconds(self) -> float:
-        return 0.0
-
-    def evict_outcome(self, key: tuple[str, str]) -> None:
-        pass  # an outcome lives only as long as its handle
-
-    def require_own_step(self) -> None:
-        pass  # a client is never part of a batch

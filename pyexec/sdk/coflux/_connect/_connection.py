@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from coflux import _plain_calls
-from coflux._base import _context
 from coflux._client._client import Client
 from coflux._code import _import_hooks
 from coflux._connect import _link
 from coflux._definitions import _arguments
+from coflux._execution import _context
 
 if TYPE_CHECKING:
     from coflux._options import Tags

@@ -14,9 +14,9 @@ import urllib.parse
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, TextIO
 
-from coflux._base import _context
 from coflux._client._runs import format_line
 from coflux._connect import _interrupts, _rich_output
+from coflux._execution import _context
 
 if TYPE_CHECKING:
     from coflux._client._client import Client

@@ -19,13 +19,14 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from coflux import _decorators, _errors, _initializers, _plain_calls, _target
-from coflux._base import _context
+from coflux._base import _wire
 from coflux._base._generic import P
 from coflux._client._client import Client
 from coflux._connect import _futures, _link, _run_pool
 from coflux._connect._caller import Map, RemoteExecution
 from coflux._connect._dispatcher import Call, Dispatcher
 from coflux._definitions import _registry
+from coflux._execution import _context
 from coflux._parallel import _snapshots
 from coflux._parallel._map import ParallelMap
 from coflux._plain_calls import Function
@@ -209,7 +210,7 @@ class Executor(concurrent.futures.Executor):
                     body, columns = copy.deepcopy((fn, columns))  # items are pickled later
                 body, columns = _call_first(), ((body,) * len(columns[0]), *columns)
             variables = contextvars.copy_context()
-            variables.run(_context.unchanged.set, {})  # a large item is pickled once
+            variables.run(_wire.unchanged.set, {})  # a large item is pickled once
             target = self._as_target(body, fn)
             calls = variables.run(link.imap, target, columns, chunksize, True, _FullMap)
             self._maps.add(calls)
@@ -317,7 +318,8 @@ class Executor(concurrent.futures.Executor):
         fn, context, template = self._initialized(fn), _context.execution(), self._template
         if isinstance(fn, Target):
             return fn, ()
-        is_sent, retries = context.send is not None, template.options.retries
+        is_sent = context.calls.send is not None
+        retries = template.options.retries
         for option, is_unsupported in {
             "needs=": template.needs and not is_sent,
             "secrets=": template.secrets and not is_sent,

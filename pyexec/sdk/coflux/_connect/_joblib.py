@@ -13,10 +13,11 @@ from typing import Any
 from joblib.parallel import AutoBatchingMixin, ParallelBackendBase
 
 from coflux import _plain_calls
-from coflux._base import _context
+from coflux._base import _wire
 from coflux._calls import _passed_generators
 from coflux._connect import _futures, _link, _run_pool
 from coflux._connect._executor import Executor
+from coflux._execution import _context
 
 _OPTIONS = sorted(inspect.signature(Executor).parameters.keys() - {"max_workers"})
 
@@ -63,7 +64,7 @@ class CofluxBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[mis
         return Executor(**defaults | self._options | self._call_options)
 
     def compute_batch_size(self) -> int:
-        if _context.active() and _context.execution().durable_run:
+        if _context.active() and _context.execution().replay.durable_run:
             return 1  # a later attempt has to make the same calls, whatever their durations
         return int(super().compute_batch_size())
 
@@ -103,7 +104,7 @@ class CofluxBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[mis
             with self._lock:
                 self._executor = self._executor or self._new_executor()
                 future = self._start(self._executor, args, function)
-            if _context.has_generators:
+            if _wire.has_generators:
                 for called, call_args, call_kwargs in func.items:
                     _passed_generators.check(called, [(call_args, call_kwargs)])
         except Exception as exc:  # this may be a callback, where joblib would never see it

@@ -13,12 +13,12 @@ import threading
 import weakref
 from typing import Any
 
-from coflux._base import _context
 from coflux._client import _packer
 from coflux._client._client import Client
 from coflux._connect import _console, _interrupts
 from coflux._connect._caller import Caller
 from coflux._connect._dispatcher import MAX_WINDOW, MIN_WINDOW, Dispatcher
+from coflux._execution import _context
 
 WAKEUP_INTERVAL = 0.25  # seconds
 

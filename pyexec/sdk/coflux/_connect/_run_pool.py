@@ -21,12 +21,13 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from coflux import _coordination, _handles
-from coflux._base import _context
+from coflux._base import _wire
 from coflux._calls import _passed_generators
 from coflux._connect import _futures
+from coflux._execution import _context
 
 if TYPE_CHECKING:
-    from coflux._base._context import Context
+    from coflux._execution._interfaces import Parts
     from coflux._handles import Execution
     from coflux._target import Target
 
@@ -43,16 +44,18 @@ def is_driven() -> bool:
     if not _context.active():
         return False
     context = _context.execution()
-    history = context.history
-    is_replayed = history is not None and (context.is_workflow or history.strict)
-    return is_replayed or context.cleanup is not None
+    history = context.replay.history
+    is_replayed = history is not None and (context.function.is_workflow or history.strict)
+    return is_replayed or context.function.cleanup is not None
 
 
 def pool_of(executor: object, max_workers: int | None, health: _futures.Health) -> Pool:
     """Returns an executor's calls in the current execution. The executor may outlive that."""
     context = _context.execution()
     with _creating:
-        calls = context.futures = context.futures or Calls(context)
+        calls = context.pending.futures
+        if not isinstance(calls, Calls):
+            calls = context.pending.futures = Calls(context)
         if executor not in calls.pools:
             calls.pools[executor] = Pool(calls, max_workers or MAX_STARTED, health)
         return calls.pools[executor]
@@ -81,10 +84,11 @@ class Pool:
             packed = task.parameters.pack(task.name, (*first, *args), kwargs)
             if context.isolation is not None:
                 context.isolation.before_call(task, packed)
-            encode = task.stub and context.serialize_for_stub or context.serialize_call
+            for_stub = task.stub and context.calls.serialize_for_stub
+            encode = for_stub or context.values.serialize_call
             label = f"{getattr(fn, '__name__', task.name)}() was given"
             arguments = encode(packed, label, task._needs_canonical_key(context))
-            if _context.has_generators:
+            if _wire.has_generators:
                 _passed_generators.check(fn, [(args, kwargs)])
             future.send = functools.partial(variables.run, task._send, context, arguments)
 
@@ -155,7 +159,7 @@ class Pool:
 class Calls:
     """The unfinished futures of one execution, of all its executors."""
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Parts) -> None:
         self.context, self.is_driven = context, is_driven()
         self.pools: weakref.WeakKeyDictionary[object, Pool] = weakref.WeakKeyDictionary()
         self.numbers = itertools.count()
@@ -172,7 +176,7 @@ class Calls:
         with self.lock:
             self.unfinished[future] = None
             if not self.is_driven and not self._has_thread:
-                self.context.start_thread(self._deliver)
+                self.context.process.start_thread(self._deliver)
                 self._has_thread = True
 
     def remove(self, future: _Future[Any]) -> None:
@@ -234,11 +238,13 @@ class Calls:
         """Starts a wait, during which the execution does not occupy a slot."""
         assert future.handle is not None
         try:
-            number = self.context.start_select([future.handle._key], None, False, False)
+            number = self.context.waits.start_select([future.handle._key], None, False, False)
         except BaseException as exc:
             future.finish(None, exc)
             return
-        finish = functools.partial(future.read, lambda: self.context.finish(number), BaseException)
+        finish = functools.partial(
+            future.read, lambda: self.context.link.finish(number), BaseException
+        )
         self.context.channel.on_reply(number, lambda: self._work.put(finish))
 
     # The waiting thread.
@@ -282,16 +288,17 @@ class Calls:
             for polled in [future] if future.handle is not None else list(self._started):
                 if polled.handle is None:
                     continue
-                key, history = polled.handle._key, self.context.history
-                if history.poll(key, 0) if history else self.context.select([key], 0, False):
+                key = polled.handle._key
+                history = self.context.replay.history
+                if history.poll(key, 0) if history else self.context.waits.select([key], 0, False):
                     self._complete(polled)
 
     def _complete(self, future: _Future[Any]) -> None:
         assert future.handle is not None
         del self._started[future]
         key = future.handle._key
-        outcome = self.context.cached_outcome(key)
-        self.context.evict_outcome(key)
+        outcome = self.context.waits.cached_outcome(key)
+        self.context.waits.evict_outcome(key)
         future.read(lambda: outcome, Exception)
 
 
@@ -331,10 +338,10 @@ class _Future(_futures.Future[T]):
             call = handle.id
         except RuntimeError:  # the mesh has refused the call
             return
-        if losers := self.pool.calls.context.losers:
+        if losers := self.pool.calls.context.pending.losers:
             losers.discard(call)  # it has lost only a select() of this module
         self._unread_call = call
-        self.pool.calls.context.note_stored_error(handle, error)
+        self.pool.calls.context.pending.note_stored_error(handle, error)
         if self._is_dismissed:
             self._waive()
 
@@ -343,7 +350,7 @@ class _Future(_futures.Future[T]):
         call = self._unread_call
         self._unread_call = ""
         if call:
-            self.pool.calls.context.waive([call])
+            self.pool.calls.context.pending.waive([call])
 
     def result(self, timeout: float | None = None) -> T:
         try:

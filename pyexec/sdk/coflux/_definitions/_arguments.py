@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from coflux._base import _context
 from coflux._definitions._definition import ONCE_WINDOW, Definition
 from coflux._definitions._table import CALL_OPTIONS, OPTIONS, TARGET_OPTIONS
+from coflux._execution import _context
 from coflux._options import Options
 
 TYPE_CHECKING = False

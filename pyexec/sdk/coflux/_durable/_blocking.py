@@ -14,7 +14,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from coflux._base._context import Context
+    from coflux._execution._interfaces import Process
+    from coflux._execution._parts import Link
 
 
 class Blocking:
@@ -23,8 +24,10 @@ class Blocking:
     threads: the number of other threads that existed before the function started.
     """
 
-    def __init__(self, context: Context, threads: int) -> None:
-        self._context, self._threads = context, threads
+    def __init__(self, link: Link, process: Process, threads: int) -> None:
+        self._link = link
+        self._process = process
+        self._threads = threads
         self._lock = allocate_lock()
         self._by_thread: dict[int, int] = {}  # request numbers; 0 for an idle thread
         self._awaited: list[int] = []
@@ -35,7 +38,7 @@ class Blocking:
         """Marks this thread as waiting for a reply, or with 0, for one of the other threads."""
         with self._lock:
             self._by_thread[get_ident()] = number
-            is_everyone = len(self._by_thread) > self._context.thread_count() - self._threads
+            is_everyone = len(self._by_thread) > self._process.thread_count() - self._threads
             numbers = [*filter(None, self._by_thread.values())] if is_everyone else []
         try:
             self._report(numbers)
@@ -62,7 +65,7 @@ class Blocking:
         """Reports whether an event loop's waits are all for replies, and no other thread is running."""
         reader = 1  # the thread that reads replies for the loop
         return (
-            waits == len(self._awaited) and self._context.thread_count() <= self._threads + reader
+            waits == len(self._awaited) and self._process.thread_count() <= self._threads + reader
         )
 
     def report_awaited(self) -> None:
@@ -71,9 +74,9 @@ class Blocking:
 
     def _report(self, numbers: list[int]) -> None:
         report = [
-            self._context.channel.next_request,
+            self._link.channel.next_request,
             *numbers,
         ]  # a later call has voided the last one
-        if numbers and report != self._reported and self._context.is_connected():
+        if numbers and report != self._reported and self._link.is_connected():
             self._reported = report
-            self._context.notify("checkpoint_update", {"blocked_on": numbers})
+            self._link.notify("checkpoint_update", {"blocked_on": numbers})

@@ -17,9 +17,9 @@ if TYPE_CHECKING:
     from _thread import RLock
     from asyncio import TimerHandle
 
-    from coflux._base._context import Context, Key
-    from coflux._base._messages import Outcome
+    from coflux._base._messages import Key, Outcome
     from coflux._durable._history import History
+    from coflux._execution._interfaces import Parts
 
 # Seconds by which each commit for a deadline delays the next one, until the step makes a call.
 # Otherwise an endless polling loop would fill the history.
@@ -58,7 +58,7 @@ class Deadlines:
     offset: log time minus the monotonic clock, in seconds.
     """
 
-    def __init__(self, context: Context, history: History, lock: RLock, offset: float) -> None:
+    def __init__(self, context: Parts, history: History, lock: RLock, offset: float) -> None:
         self._context, self._history, self._lock, self._offset = context, history, lock, offset
         self._unrecorded: dict[Deadline, None] = {}  # oldest first
         self._recorded: dict[Deadline, None] = {}
@@ -70,7 +70,7 @@ class Deadlines:
 
     def now(self) -> float:
         """Returns the log time, in milliseconds."""
-        return (self._context.clock.monotonic() + self._offset) * 1000
+        return (self._context.process.clock.monotonic() + self._offset) * 1000
 
     def advance(self, event_id: int) -> None:
         """Notes that the event loop has delivered an event that the history has under an ID."""
@@ -86,8 +86,8 @@ class Deadlines:
         """
         if (
             not SHORT_WAIT + _PRECISION < seconds < _FOREVER
-            or self._context.checkpoints_read  # skipped iterations would change the numbers
-            or self._context.in_batch
+            or self._context.checkpoints.read  # skipped iterations would change the numbers
+            or self._context.batch.is_running
         ):
             return None
         name = f"timer {name} {round(seconds - _PRECISION)}"
@@ -117,8 +117,8 @@ class Deadlines:
         """Warns about the timeout of a resumed step, if a checkpoint keeps it from being recorded."""
         if (
             SHORT_WAIT + _PRECISION < seconds < _FOREVER
-            and self._context.checkpoints_read
-            and self._context.is_workflow
+            and self._context.checkpoints.read
+            and self._context.function.is_workflow
             and not self._history.events
             and not self._context.execution_id.endswith(":1")
         ):
@@ -151,7 +151,7 @@ class Deadlines:
     def _may_record(self) -> bool:
         """Reports whether new deadlines count: not during replay, nor in a task on its own."""
         return not self._history.events and bool(
-            self.has_waited or self._context.is_workflow or self._history.call_count
+            self.has_waited or self._context.function.is_workflow or self._history.call_count
         )
 
     def send_if_due(self) -> float | None:
@@ -169,7 +169,7 @@ class Deadlines:
                 if deadline.is_cancelled() or deadline.due - deadline.began <= delay * 1000:
                     continue
                 remaining = delay - (now - deadline.began) / 1000
-                if remaining > 0.001 and self._context.delays_deadlines:
+                if remaining > 0.001 and self._context.replay.delays_deadlines:
                     return remaining
                 self._commits += 1
                 self._history.flush()
@@ -190,11 +190,11 @@ class Deadlines:
             while selected is None and (remaining := deadline.due - self.now()) >= 1:
                 if not deadline.id and (delay := self.send_if_due()) is not None:
                     remaining = min(remaining, delay * 1000)
-                selected = self._context.select([key], int(remaining) + 1, False)
+                selected = self._context.waits.select([key], int(remaining) + 1, False)
             if not deadline.is_restored:
                 return None if selected is None else selected[1]
             # Only the leader knows what has arrived while the step had no process.
-            selected = selected or self._context.select([key], 0, False)
+            selected = selected or self._context.waits.select([key], 0, False)
             if selected is None or not consumed and selected[1].get("at", 0) > deadline.due:
                 return None
             return selected[1]

@@ -11,16 +11,16 @@ import sys
 from collections.abc import Coroutine
 from typing import Any
 
-from coflux._base import _context
 from coflux._durable import _event_order
 from coflux._durable._shared_loop import SharedLoop, cancel_tasks
+from coflux._execution import _context
 
 
 def run(main: Coroutine[Any, Any, Any]) -> Any:
     """Like asyncio.run, but ignores a policy whose loops cannot be ordered, such as uvloop's."""
     loop = _new_loop()
-    if (context := _context.entered()) is not None and context.releaser is not None:
-        context.releaser.process.watch(loop)
+    if (context := _context.entered()) is not None and context.replay.releaser is not None:
+        context.replay.releaser.process.watch(loop)
     asyncio.set_event_loop(loop)
     try:
         if sys.version_info >= (3, 11):

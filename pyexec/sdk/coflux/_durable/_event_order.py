@@ -23,11 +23,12 @@ from contextvars import Context as Variables
 from contextvars import copy_context
 from typing import TYPE_CHECKING, Any
 
-from coflux._base import _context
 from coflux._durable import _asyncio_internals, _timers
 from coflux._errors import Interrupted
+from coflux._execution import _context
 
 if TYPE_CHECKING:
+    from coflux._base._messages import Key
     from coflux._durable._deadlines import Deadline
     from coflux._durable._history import History, Observation
 
@@ -88,9 +89,13 @@ def end_order(loop: asyncio.AbstractEventLoop) -> None:
 def _main_history() -> History | None:
     """Returns the History of a durable step on its main thread, and None anywhere else."""
     context = _context.entered()
-    if context is None or context.history is None or threading.get_ident() != context.main_thread:
+    if (
+        context is None
+        or context.replay.history is None
+        or threading.get_ident() != context.process.main_thread
+    ):
         return None
-    return context.history if context.is_connected() else None
+    return context.replay.history if context.link.is_connected() else None
 
 
 class _Event:
@@ -118,7 +123,7 @@ class Wait(_Event):
         self._order = order
         self.task = asyncio.current_task(order.loop)
         self.event_input = ""  # the input ID, for a wait on a next_event() handle
-        self.key: _context.Key | None = None  # the key of the awaited handle
+        self.key: Key | None = None  # the key of the awaited handle
         self.suspend_at: float | None = None  # inside suspense, on the monotonic clock
         self.only_if_idle = False  # as for a sleep, do not suspend while threads or I/O are active
         self.wake_at: float | None = None  # the end of a sleep that may release the process
@@ -349,10 +354,13 @@ class Order:
         elif self._arrived:
             if (event := self._next_arrival()) is not None:
                 self._deliver_new(event)
-        elif not _asyncio_internals.is_stopping(self.loop) and not self._context.is_interrupted():
+        elif (
+            not _asyncio_internals.is_stopping(self.loop)
+            and not self._context.function.is_interrupted()
+        ):
             self._suspend_if_asleep()
             self._suspend_if_due()
-            if (releaser := self._context.releaser) is not None:
+            if (releaser := self._context.replay.releaser) is not None:
                 self._check_release_in(releaser.first_check, self.loop.time())
 
     def _next_arrival(self) -> _Event | None:
@@ -361,9 +369,13 @@ class Order:
         The results that arrived while the process was released keep their order.
         """
         context, first = self._context, next(iter(self._arrived))
-        if context.releaser is None or not context.releaser.has_missed(_arrival(first)):
+        if context.replay.releaser is None or not context.replay.releaser.has_missed(
+            _arrival(first)
+        ):
             return first
-        if context.is_interrupted() or self.history.has_calls_ahead():  # a call may be held
+        if (
+            context.function.is_interrupted() or self.history.has_calls_ahead()
+        ):  # a call may be held
             return first
         waiting = [wait for wait in self._waits if wait not in self._arrived]
         if any(wait.awaits_id for wait in waiting) and not self._diverged:
@@ -391,7 +403,8 @@ class Order:
 
         Returns False if no interruption is pending, or a shield delays it.
         """
-        cleanup, events = self._context.cleanup, self.history.events
+        cleanup = self._context.function.cleanup
+        events = self.history.events
         if cleanup is None or cleanup.interruption is None or cleanup.callers.main_interrupted:
             return False
         if cleanup.callers.shields:
@@ -474,12 +487,14 @@ class Order:
     def is_replayable(self, concurrent: bool) -> bool:
         """Reports whether the recorded order alone determines what runs next."""
         if not concurrent:
-            return self._context.is_only_thread()
+            return self._context.process.is_only_thread()
         self._prune()
         return not self._has_own_work() and bool(self._waits or not self._timers)
 
     def _has_own_work(self) -> bool:
-        return _asyncio_internals.has_sockets(self.loop) or not self._context.is_only_thread()
+        return (
+            _asyncio_internals.has_sockets(self.loop) or not self._context.process.is_only_thread()
+        )
 
     def _first_until(self, overdue: _Event) -> _Event | None:
         """Returns an event that arrived before an overdue one, or else the overdue one.
@@ -503,7 +518,9 @@ class Order:
         unknown = [wait for wait in waiting if wait.key and wait.pending_at < due]
         if unknown and self.deadlines is not None:
             now = max(self.deadlines.now(), due)
-            if self._context.plain_select([wait.key for wait in unknown if wait.key], 0, False):
+            if self._context.waits.plain_select(
+                [wait.key for wait in unknown if wait.key], 0, False
+            ):
                 return True
             for wait in unknown:
                 wait.pending_at = now
@@ -606,7 +623,7 @@ class Order:
                 self.loop, self.loop.time() + remaining, self.schedule
             )
         else:
-            _context.execution().suspend_until(
+            _context.execution().waits.suspend_until(
                 sorted({wait.key for wait in self._waits if wait.key is not None})
             )
 
@@ -617,7 +634,8 @@ class Order:
 
     def _check_release(self, idle_since: float) -> None:
         """Applies release-waiting, if the loop only waits for handles and recorded deadlines."""
-        releaser, now = self._context.releaser, self.loop.time()
+        releaser = self._context.replay.releaser
+        now = self.loop.time()
         keys = sorted({wait.key for wait in self._waits if wait.key is not None})
         if releaser is None or not keys or self._scheduled:
             return

@@ -15,9 +15,9 @@ from collections import deque
 from contextvars import ContextVar
 
 from coflux._base import _platform
-from coflux._base._context import in_event_loop
 from coflux._durable._stack import frame_location, stack
 from coflux._durable._timers import SHORT_WAIT
+from coflux._execution._context import in_event_loop
 
 TYPE_CHECKING = False
 
@@ -26,11 +26,11 @@ if TYPE_CHECKING:
     from types import FrameType
     from typing import Any, TypeAlias
 
-    from coflux._base._context import Context, Key
-    from coflux._base._messages import Outcome
+    from coflux._base._messages import Key, Outcome
     from coflux._durable._blocking import Blocking
     from coflux._durable._deadlines import Deadlines
     from coflux._durable._iterations import Iterations
+    from coflux._execution._interfaces import Parts
 
     Observation: TypeAlias = dict[str, Any]
 
@@ -74,7 +74,7 @@ class History:
     _deadlines: Deadlines | None = None
     _log_time_offset: float | None = None  # log time minus the monotonic clock, in seconds
 
-    def __init__(self, context: Context, data: dict[str, Any], code: object) -> None:
+    def __init__(self, context: Parts, data: dict[str, Any], code: object) -> None:
         self._context = context
         self._code = code  # the code object of the step's function
         self._lock = RLock()
@@ -87,7 +87,8 @@ class History:
         self._failure_frames: dict[FrameType, list[str]] = {}  # the frames that saw them
         self._called_since_failure = False
         self._iterations: Iterations | None = None
-        self._thread, self._threads = get_ident(), context.thread_count()
+        self._thread = get_ident()
+        self._threads = context.process.thread_count()
         self._requests = 0  # calls and prompts
         self._expects_calls = bool(data.get("calls"))
         self.events: deque[Observation] = deque()  # what the event loop replays, in order
@@ -104,7 +105,7 @@ class History:
         self.warnings: tuple[str, ...] = ()  # sent by warn_once
         if at_boot := data.get("log_time_at_boot"):
             log_time = at_boot / 1000 + time.clock_gettime(_platform.BOOT_CLOCK)
-            self._log_time_offset = log_time - context.clock.monotonic()
+            self._log_time_offset = log_time - context.process.clock.monotonic()
         for observation in data.get("observations", ()):
             kind = observation["kind"]
             if kind in ("result", "timer"):
@@ -153,12 +154,12 @@ class History:
             if winner is not None:
                 self._replay("winner", keys[winner][1])
         eligible = (eligible or keys) if winner is None else [keys[winner]]
-        selected = context.select(eligible, timeout_ms, True)
+        selected = context.waits.select(eligible, timeout_ms, True)
         if selected is None:
             return None
         if winner is None:
-            if context.releaser is not None and len(eligible) > 1:
-                selected = context.releaser.earliest(eligible, selected)
+            if context.replay.releaser is not None and len(eligible) > 1:
+                selected = context.replay.releaser.earliest(eligible, selected)
             winner = keys.index(eligible[selected[0]])
             if len(keys) > 1:
                 self.add("winner", keys[winner][1])
@@ -169,7 +170,7 @@ class History:
         # Cancel only after recording the winner, because on replay the losers are finished too.
         if cancel_remaining:
             self.cancelled(losers)
-            context.cancel(losers)
+            context.waits.cancel(losers)
         return winner
 
     def poll(self, key: Key, timeout_ms: int, consumed: bool = False) -> Outcome | None:
@@ -182,7 +183,7 @@ class History:
         if timeout_ms > SHORT_WAIT * 1000 and (deadlines := self.deadlines) is not None:
             outcome = deadlines.poll(key, timeout_ms, consumed)
         else:
-            selected = self._context.select([key], timeout_ms, False)
+            selected = self._context.waits.select([key], timeout_ms, False)
             outcome = None if selected is None else selected[1]
         if outcome is None:
             self.add("empty", key[1], 1)
@@ -231,7 +232,7 @@ class History:
             if self._expects_calls and not raised:
                 threads = sorted(self._called_by_threads) if self.generated_maps else []
                 hints = {**self._map_hints(), "called_by_threads": threads}
-                self._context.notify("checkpoint_update", hints)
+                self._context.link.notify("checkpoint_update", hints)
             if self._recurrent and not raised:
                 self._prepare_restart()
             if raised and self._called_since_failure:
@@ -264,7 +265,7 @@ class History:
     def now(self) -> int:
         """Returns the time in epoch microseconds."""
         observation = self._replay("now", "") or self.add(
-            "now", "", self._context.clock.time_ns() // 1000
+            "now", "", self._context.process.clock.time_ns() // 1000
         )
         value: int = observation["value"]
         return value
@@ -294,11 +295,11 @@ class History:
                 and iterations.is_iteration_complete()
             ):
                 observation = self._append(
-                    "sleep", _LAST_SLEEP_PREFIX + key, self._context.clock.time_ns() // 1000
+                    "sleep", _LAST_SLEEP_PREFIX + key, self._context.process.clock.time_ns() // 1000
                 )
                 iterations.drop_at_next_checkpoint(observation["id"])
                 return observation
-            return self.add("sleep", key, self._context.clock.time_ns() // 1000)
+            return self.add("sleep", key, self._context.process.clock.time_ns() // 1000)
 
     def unfinished_sleep(self) -> float:
         """Returns the time until which a resumed loop waits before its next iteration, or 0."""
@@ -457,14 +458,14 @@ class History:
         if get_ident() != self._thread:
             self._called_by_threads.add(params["target"])
         reader = 1 if in_event_loop() else 0  # the thread that reads replies for the loop
-        if self._context.thread_count() > self._threads + reader:
+        if self._context.process.thread_count() > self._threads + reader:
             params["threaded"] = True
 
     def _operation_hints(self) -> dict[str, bool]:
         """Returns the protocol.OperationHints of a question or an event."""
         asyncio = sys.modules.get("asyncio")
         if asyncio is None or not in_event_loop():
-            return {"blocks": self._context.thread_count() <= self._threads}
+            return {"blocks": self._context.process.thread_count() <= self._threads}
         from coflux._durable import _event_order
 
         order = _event_order.get_order(asyncio.get_running_loop())
@@ -477,15 +478,19 @@ class History:
         if self.strict and self._expects_calls:
             from coflux._durable._blocking import Blocking
 
-            self.blocking = Blocking(self._context, self._threads)
+            self.blocking = Blocking(self._context.link, self._context.process, self._threads)
 
     def would_block(self) -> bool:
         """Reports whether a call may block while no other thread can make the recorded calls."""
-        return self.strict and self._expects_calls and self._context.thread_count() <= self._threads
+        return (
+            self.strict
+            and self._expects_calls
+            and self._context.process.thread_count() <= self._threads
+        )
 
     def has_other_threads(self) -> bool:
         """Reports whether a thread that the function has started is running."""
-        return self._context.thread_count() > self._threads
+        return self._context.process.thread_count() > self._threads
 
     def is_empty(self) -> bool:
         """Reports whether the step has made no call and no observation, in any attempt."""
@@ -495,7 +500,7 @@ class History:
         """Reports whether another attempt is cheap, given that each attempt stores a row per call."""
         attempt = int(self._context.execution_id.rpartition(":")[2])
         attempt -= self._context.job.releases  # _release.py has its own budget
-        return self._requests * attempt <= self._context.max_replayed_calls
+        return self._requests * attempt <= self._context.replay.max_replayed_calls
 
     def flush(
         self, checkpoints: Mapping[str, object] | None = None, done: list[Observation] | None = None
@@ -584,7 +589,7 @@ class History:
     def _prepare_restart(self) -> None:
         """Stores the checkpoints as the function set them, for an attempt that is not a replay."""
         self._redo_last_iteration()
-        self._context.resend_checkpoints(self._rewound)
+        self._context.checkpoints.resend(self._rewound)
 
     def suspending(self, caller: FrameType) -> None:
         """Warns about a suspend() that has ended several attempts in a row without progress."""

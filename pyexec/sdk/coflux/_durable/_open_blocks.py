@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import sys
 
-from coflux._base import _context
 from coflux._durable._stack import stack
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 

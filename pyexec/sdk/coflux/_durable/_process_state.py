@@ -6,8 +6,9 @@ import os
 import sys
 from _thread import get_ident
 
-from coflux._base import _context, _platform
-from coflux._durable._stack import current_frames
+from coflux._base import _platform
+from coflux._durable._stack import auxiliary_modules, current_frames
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 
@@ -16,10 +17,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from types import FrameType
 
-    from coflux._base._context import Context
+    from coflux._base._job import Job
+    from coflux._execution._interfaces import Process, Values
 
-# The modules whose threads do none of the function's work.
-_OWN = ("coflux._channel", "coflux._base._background", "coflux._runtime._stopping._cleanup_watcher")
+
+# The libraries whose threads do none of the function's work.
 _MONITORS = (
     "opentelemetry.sdk.",
     "sentry_sdk.monitor",
@@ -32,8 +34,10 @@ _MONITORS = (
 class ProcessState:
     """Compares the process with its state before the function, which a replay gets again."""
 
-    def __init__(self, context: Context) -> None:
-        self._context = context
+    def __init__(self, job: Job, process: Process, values: Values) -> None:
+        self._job = job
+        self._process = process
+        self._values = values
         self._threads = {*current_frames()}
         self._descriptors = _platform.stateful_descriptors()
         self._idle_threads: Callable[[], set[int]] = set
@@ -59,14 +63,15 @@ class ProcessState:
 
     def _has_threads(self) -> bool:
         idle = self._idle_threads()
-        if get_ident() != self._context.main_thread or _non_daemons() - idle - {get_ident()}:
+        if get_ident() != self._process.main_thread or _non_daemons() - idle - {get_ident()}:
             return True
         frames = current_frames()
         started = frames.keys() - self._threads - idle
         return not all(_is_auxiliary(frames[thread]) for thread in started)
 
     def _has_files(self) -> bool:
-        job, copy = self._context.job, self._context.project_copy
+        job = self._job
+        copy = self._process.project_copy
         if copy is not None and not copy.is_unchanged():
             return True
         directories = [job.temp_dir] if copy is not None else [job.temp_dir, job.working_dir]
@@ -82,7 +87,7 @@ class ProcessState:
 
             for fd in _asyncio_internals.own_sockets(sys.modules["asyncio"].get_running_loop()):
                 opened.pop(fd, None)
-        parent, values = os.path.split(self._context.directory)  # a missing path would be reported
+        parent, values = os.path.split(self._values.directory)  # a missing path would be reported
         ignored = ("anon_inode:", "/dev/null", os.path.join(os.path.realpath(parent), values, ""))
         return not all(name.startswith(ignored) for name in opened.values())
 
@@ -99,4 +104,4 @@ def _is_auxiliary(frame: FrameType | None) -> bool:
         if (module := str(frame.f_globals.get("__name__"))).startswith(_MONITORS):
             return True
         frame = frame.f_back
-    return module in _OWN
+    return module in auxiliary_modules

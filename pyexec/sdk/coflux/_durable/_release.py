@@ -9,19 +9,19 @@ from __future__ import annotations
 import sys
 import time
 
-from coflux._base import _context
 from coflux._durable._open_blocks import find_open_block
 from coflux._durable._process_state import ProcessState
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from typing import Any
 
-    from coflux._base._context import Context, Key
     from coflux._base._interfaces import TargetLike
-    from coflux._base._messages import Outcome
+    from coflux._base._messages import Key, Outcome
     from coflux._durable._history import History
+    from coflux._execution._interfaces import Parts
 
 # The maximum number of seconds between two checks of a wait.
 _MAX_INTERVAL = 60.0
@@ -50,10 +50,10 @@ class Releaser:
 
     first_check = 0.25  # seconds into a wait
 
-    def __init__(self, context: Context, history: History, target: TargetLike) -> None:
+    def __init__(self, context: Parts, history: History, target: TargetLike) -> None:
         self._context, self._history, self._target = context, history, target
-        self.process = ProcessState(context)
-        self._cpu_at_start = time.process_time() - context.import_seconds()
+        self.process = ProcessState(context.job, context.process, context.values)
+        self._cpu_at_start = time.process_time() - context.process.import_seconds()
         self._logged: set[str] = set()
         self._has_selected = False
 
@@ -71,17 +71,19 @@ class Releaser:
         interval = self.first_check if self._survives_replay(keys, timeout_ms) else _NEVER
         while time.monotonic() + interval < end - _MIN_REMAINING:
             slice_ms = int(interval * 1000) + 1
-            number = context.start_select(
+            number = context.waits.start_select(
                 keys, slice_ms, False, cancel_remaining, interruptible, repeats=timeout_ms is None
             )
-            if (reply := context.finish(number)) is not None:
+            if (reply := context.link.finish(number)) is not None:
                 return reply
             now = time.monotonic()
             interval = _NEVER if _blocks_tasks() else self.check(keys, now - began, end - now)
             if timeout_ms is not None:
                 timeout_ms = max(int((end - time.monotonic()) * 1000) + 1, 0)
-        number = context.start_select(keys, timeout_ms, suspend, cancel_remaining, interruptible)
-        return context.finish(number)
+        number = context.waits.start_select(
+            keys, timeout_ms, suspend, cancel_remaining, interruptible
+        )
+        return context.link.finish(number)
 
     def earliest(self, keys: list[Key], selected: tuple[int, Outcome]) -> tuple[int, Outcome]:
         """Corrects a new select after a release: a process would have seen who came first."""
@@ -91,7 +93,7 @@ class Releaser:
         if not 0 < self._context.job.released_at <= selected[1].get("at", 0):
             return selected
         start = selected[0] + 1
-        while keys[start:] and (other := self._context.plain_select(keys[start:], 0, False)):
+        while keys[start:] and (other := self._context.waits.plain_select(keys[start:], 0, False)):
             start += other[0] + 1
             if self.has_missed(at := other[1].get("at", 0)) and at < selected[1].get("at", 0):
                 selected = start - 1, other[1]
@@ -116,9 +118,9 @@ class Releaser:
         remaining: the seconds until its first deadline, which must be recorded.
         """
         context = self._context
-        if remaining < _MIN_REMAINING or context.is_interrupted() or context.finished:
+        if remaining < _MIN_REMAINING or context.function.is_interrupted() or context.link.finished:
             return _MAX_INTERVAL
-        policy = context.request("release_policy", {})
+        policy = context.link.request("release_policy", {})
         after: float = policy["after"]
         if all(kind == "input" for kind, _ in keys):
             after *= _QUESTION_FACTOR
@@ -132,7 +134,7 @@ class Releaser:
         obstacle = policy["obstacle"] or self._obstacle(keys) or self._suspend(keys, remaining)
         if obstacle not in self._logged:
             self._logged.add(obstacle)
-            context.log(_INFO, f"The workflow keeps its process, because {obstacle}.", {})
+            context.logs.log(_INFO, f"The workflow keeps its process, because {obstacle}.", {})
         return _MAX_INTERVAL
 
     def _replayed_calls(self) -> int:
@@ -143,19 +145,19 @@ class Releaser:
     def _obstacle(self, keys: list[Key]) -> str:
         """Returns why the workflow must keep its process, or ""."""
         context = self._context
-        if context.has_opened_stream or context.channel.on_notification is not None:
+        if context.streams.has_opened or context.channel.on_notification is not None:
             return "it has used a stream"
-        if context.checkpoints_read:
+        if context.checkpoints.read:
             return "it has read a checkpoint"
         if self._target.needs.keys() - {"cpu", "memory"}:
             return "it holds resources (needs=)"
         if any("rate" in limit for _, limit in self._target.shared):
             return "each replay would count toward its rate limit"
-        if context.has_returned and self._target.shared:
+        if context.function.has_returned and self._target.shared:
             return "its tasks may need its concurrency limits"
         if len(keys) > _MAX_HANDLES:
             return f"it waits for more than {_MAX_HANDLES} handles at once"
-        if self._replayed_calls() + self._history.call_count > context.max_replayed_calls:
+        if self._replayed_calls() + self._history.call_count > context.replay.max_replayed_calls:
             return "it has too many calls to replay: use continue_as_new()"
         return self.process.obstacle()
 
@@ -167,11 +169,11 @@ class Releaser:
         }
         if not self._context.job.releases and _NOTICE not in self._logged:
             self._logged.add(_NOTICE)
-            self._context.log(_INFO, _NOTICE, {})
+            self._context.logs.log(_INFO, _NOTICE, {})
         if not self._target.cleanup_ms:
             release["open_block"] = find_open_block()
         try:
-            self._context.suspend(None, None, replays=True, release=release)
+            self._context.waits.suspend(None, None, replays=True, release=release)
         except RuntimeError as exc:
             return f"the mesh has refused to release it ({exc})"
 

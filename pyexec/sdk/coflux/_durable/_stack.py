@@ -6,29 +6,37 @@ import gc
 import sys
 from _thread import get_ident
 
-from coflux._base import _context
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from types import FrameType
+    from collections.abc import Callable
+    from types import CodeType, FrameType
     from typing import Any
 
 # The modules that call the user's code: this package, event loops and thread pools.
-_CALLERS = (
-    "coflux._runtime._executing._execute",
-    "asyncio.events",
-    "concurrent.futures.thread",
-    "multiprocessing.pool",
-    "threading",
-)
+_callers = {"asyncio.events", "concurrent.futures.thread", "multiprocessing.pool", "threading"}
+
+# The code of the function that runs a job.
+job_code: CodeType | None = None
+
+# The modules whose threads do none of the function's work. Those of higher layers add themselves.
+auxiliary_modules = {"coflux._channel", "coflux._execution._background"}
+
+
+def set_job_runner(function: Callable[..., object]) -> None:
+    """Registers the runtime's function that runs a job. A stack ends at its module."""
+    global job_code
+    job_code = function.__code__
+    _callers.add(function.__module__)
 
 
 def stack(top: FrameType | None = None) -> list[FrameType]:
     """Returns the frames of the current thread's job or asyncio task, the innermost first."""
     frames = []
     frame: FrameType | None = top or sys._getframe(1)
-    while frame is not None and (module := str(frame.f_globals.get("__name__"))) not in _CALLERS:
+    while frame is not None and (module := str(frame.f_globals.get("__name__"))) not in _callers:
         if not module.startswith("coflux._") and not frame.f_code.co_filename.startswith("<frozen"):
             frames.append(frame)
         frame = frame.f_back

@@ -16,11 +16,11 @@ from types import FrameType, ModuleType
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from coflux._base import _context
 from coflux._code import _import_hooks
 from coflux._durable._stack import current_frames
 from coflux._effects import _drivers
 from coflux._effects._protocols import HEAD_BYTES, Connection, Outcome, Request
+from coflux._execution import _context
 
 _PROGRAM_EVENTS = {
     "os.exec", "os.fork", "os.forkpty", "os.posix_spawn", "os.spawn", "os.system", "subprocess.Popen",
@@ -71,9 +71,10 @@ def is_telemetry(thread_id: int) -> bool:
 
 def _current() -> Traffic | None:
     context = _context.entered()
-    if context is None or context.claim is None or is_telemetry(_thread.get_ident()):
+    if context is None or context.keys.claim is None or is_telemetry(_thread.get_ident()):
         return None
-    return context.claim.traffic
+    traffic: Traffic | None = context.keys.claim.traffic
+    return traffic
 
 
 @functools.cache

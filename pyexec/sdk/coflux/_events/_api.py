@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from coflux._base import _context
 from coflux._events import _waits
 from coflux._events._waits import EventHandle
+from coflux._execution import _context
 from coflux._options import milliseconds
 
 TYPE_CHECKING = False
@@ -105,19 +105,19 @@ def send_event(key: str, value: object = None, *, idempotency_key: str | None = 
         return _local.send(key, value, idempotency_key)
     context = _waits.connected_context()
     params = {
-        **_waits.identity(context, key),
-        "value": context.serialize(value, f"the event {key!r} was given", keyed=True),
+        **_waits.identity(context.batch, context.replay, context.checkpoints, key),
+        "value": context.values.serialize(value, f"the event {key!r} was given", keyed=True),
         "idempotency_key": idempotency_key or "",
     }
-    if context.cleanup is not None:
-        params["cleanup"] = context.cleanup.is_cleaning_up()
+    if context.function.cleanup is not None:
+        params["cleanup"] = context.function.cleanup.is_cleaning_up()
     try:
-        reply = context.request("send_event", params)
+        reply = context.link.request("send_event", params)
     except _context.RequestInterrupted:
-        assert context.cleanup is not None
-        raise context.cleanup.interrupt("send_event") from None
+        assert context.function.cleanup is not None
+        raise context.function.cleanup.interrupt("send_event") from None
     if reply.get("stale"):
-        context.log(
+        context.logs.log(
             _WARNING,
             "An earlier attempt already sent the event {key} with a different value. It was not"
             " sent again.",

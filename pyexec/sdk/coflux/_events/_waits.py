@@ -13,9 +13,9 @@ from bisect import bisect
 from weakref import WeakValueDictionary
 
 from coflux import _errors, _handles, _time
-from coflux._base import _context
 from coflux._base._generic import T_co
 from coflux._events import _types
+from coflux._execution import _context
 from coflux._options import milliseconds
 
 TYPE_CHECKING = False
@@ -24,8 +24,9 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from typing import Any, NoReturn
 
-    from coflux._base._context import Context, Key
-    from coflux._base._messages import Outcome
+    from coflux._base._messages import Key, Outcome
+    from coflux._execution._interfaces import Checkpoints, Parts, Process
+    from coflux._execution._parts import Batch, Replay, Waits
     from coflux._options import Duration
 
 # How long a durable workflow keeps its process during a long wait, in milliseconds.
@@ -92,9 +93,11 @@ class EventHandle(_handles.Handle[T_co]):
                         if expired_at := self._expired_at():
                             wait.set_expired(expired_at)
                     if wait is not None and suspense_ms is None and _may_release([self]):
-                        wait.suspend_at = context.clock.monotonic() + _RELEASE_AFTER_MS / 1000
+                        wait.suspend_at = (
+                            context.process.clock.monotonic() + _RELEASE_AFTER_MS / 1000
+                        )
                         wait.only_if_idle = True
-                    outcome = await context.outcome(key, suspense_ms, wait)
+                    outcome = await context.waits.outcome(key, suspense_ms, wait)
                 self._settle(key, outcome)
         return self._read()
 
@@ -112,10 +115,10 @@ class EventHandle(_handles.Handle[T_co]):
         context, timeout_ms = connected_context(), milliseconds("timeout", timeout)
         with _WaitScope([self]):
             while (key := self._open(skip=True)) is not None:
-                if context.history is not None:
-                    outcome = context.history.poll(key, timeout_ms, self._is_accepted())
+                if context.replay.history is not None:
+                    outcome = context.replay.history.poll(key, timeout_ms, self._is_accepted())
                 else:
-                    selected = context.select([key], timeout_ms, False)
+                    selected = context.waits.select([key], timeout_ms, False)
                     outcome = selected and selected[1]
                 if outcome is None:
                     return False
@@ -127,7 +130,7 @@ class EventHandle(_handles.Handle[T_co]):
         with self._lock:
             self._outcome = self._outcome or {"status": "cancelled"}
             if keys := self._withdraw():
-                connected_context().cancel(keys)
+                connected_context().waits.cancel(keys)
 
     def _select(self, handles: Sequence[_handles.Handle[Any]], cancel_remaining: bool) -> int:
         """Implements select() for handles that include this one."""
@@ -141,20 +144,22 @@ class EventHandle(_handles.Handle[T_co]):
                 open_keys = [key for key in keys if key is not None]
                 if len(open_keys) < len(keys):
                     continue  # another thread has finished a handle
-                index = _select_first(context, open_keys, events)
+                index = _select_first(
+                    context.replay, context.waits, context.process, open_keys, events
+                )
                 if not isinstance(winner := handles[index], EventHandle):
                     break
-                winner._settle(open_keys[index], context.cached_outcome(open_keys[index]))
+                winner._settle(open_keys[index], context.waits.cached_outcome(open_keys[index]))
             else:
                 winner = done[0]
         if cancel_remaining:
             for handle in events:
                 handle.cancel()
             losers = [key for key in others if key[0] == "execution" and key != winner._key]
-            if context.history is not None:
+            if context.replay.history is not None:
                 for _, name in losers:
-                    context.history.failed(name, "loser")  # a rerun does not undo this
-            context.cancel(losers)
+                    context.replay.history.failed(name, "loser")  # a rerun does not undo this
+            context.waits.cancel(losers)
         return next(index for index, handle in enumerate(handles) if handle is winner)
 
     def _open(self, skip: bool = False) -> Key | None:
@@ -167,7 +172,7 @@ class EventHandle(_handles.Handle[T_co]):
                 return None
             if self._input is None:
                 context = connected_context()
-                context.require_own_step()  # a wait would block the other items of a batch
+                context.batch.require_own_step()  # a wait would block the other items of a batch
                 params: dict[str, object] = {
                     "timeout_ms": self._timeout_ms,
                     "continues": self._previous_input,
@@ -175,12 +180,17 @@ class EventHandle(_handles.Handle[T_co]):
                 if schema := _types.form_schema(self._type):
                     params["schema"] = schema
                 if skip and self._void:
-                    params["skip_before"] = _next_recorded_input(context, self._previous_input)
-                params = {**identity(context, self.key), **params}
+                    params["skip_before"] = _next_recorded_input(
+                        context.replay, self._previous_input
+                    )
+                params = {
+                    **identity(context.batch, context.replay, context.checkpoints, self.key),
+                    **params,
+                }
                 with _key_locks_lock:
                     key_lock = _key_locks.setdefault(self.key, RLock())
                 with key_lock:
-                    reply = context.request("await_event", params)
+                    reply = context.link.request("await_event", params)
                 self._void, self._consumed = reply.get("void", False), reply.get("consumed", False)
                 self._order = reply.get("order", [])
                 self._input, self._stale = reply["id"], reply.get("stale", False)
@@ -223,11 +233,11 @@ class EventHandle(_handles.Handle[T_co]):
         """Makes the outcome of an input final. Returns False if it was withdrawn first."""
         if self._consumed:
             return True
-        return not connected_context().request("consume_event", {"input": key[1]}).get("stale")
+        return not connected_context().link.request("consume_event", {"input": key[1]}).get("stale")
 
     def _failure_applies(self, key: Key) -> bool:
         """Reports whether a timeout or a type error applies: after a retry, only if recorded."""
-        history = _context.current().history
+        history = _context.history()
         return not self._stale if history is None else history.timed_out(key, self._stale)
 
     def _withdraw(self) -> list[Key]:
@@ -250,7 +260,7 @@ class EventHandle(_handles.Handle[T_co]):
     def _convert(self, outcome: Outcome) -> T_co:
         if "decoded" not in outcome:
             try:
-                outcome["decoded"] = _context.current().deserialize(outcome.get("value"))
+                outcome["decoded"] = _context.values().deserialize(outcome.get("value"))
             except _errors.ClassChanged as exc:
                 raise exc.about(f"the event {self.key!r}", "send it again to a new run") from None
         return _types.convert(self.key, outcome["decoded"], self._type)  # type: ignore[no-any-return]
@@ -288,11 +298,17 @@ class _WaitScope:
                 handle._waiters -= 1
                 if not handle._waiters:
                     keys += handle._withdraw()
-        if keys and _context.active() and _context.execution().is_connected():
-            _context.current().cancel(keys)
+        if keys and _context.active() and _context.execution().link.is_connected():
+            _context.waits().cancel(keys)
 
 
-def _select_first(context: Context, keys: list[Key], events: Sequence[EventHandle[Any]]) -> int:
+def _select_first(
+    replay: Replay,
+    waits: Waits,
+    process: Process,
+    keys: list[Key],
+    events: Sequence[EventHandle[Any]],
+) -> int:
     """Returns the index of the first key that has an outcome."""
     suspense_ms = _context.suspense_timeout_ms.get()
     if (
@@ -300,21 +316,23 @@ def _select_first(context: Context, keys: list[Key], events: Sequence[EventHandl
         and len(keys) <= _MAX_HANDLES
         and not _context.in_event_loop()
         and _may_release(events)
-        and context.is_only_thread()
+        and process.is_only_thread()
     ):
         suspense_ms = _RELEASE_AFTER_MS
-    eligible = _eligible(context, keys, events)
-    if context.history is not None:
-        winner = context.history.select(keys, suspense_ms, False, eligible)
+    eligible = _eligible(replay, waits, keys, events)
+    if replay.history is not None:
+        winner = replay.history.select(keys, suspense_ms, False, eligible)
     else:
-        selected = context.select(eligible, suspense_ms, True)
+        selected = waits.select(eligible, suspense_ms, True)
         winner = None if selected is None else keys.index(eligible[selected[0]])
     if winner is None:
         raise TimeoutError("the wait ended without an outcome")
     return winner
 
 
-def _eligible(context: Context, keys: list[Key], events: Sequence[EventHandle[Any]]) -> list[Key]:
+def _eligible(
+    replay: Replay, waits: Waits, keys: list[Key], events: Sequence[EventHandle[Any]]
+) -> list[Key]:
     """Returns the keys that may win a select whose winner is not recorded.
 
     The oldest outcome that an earlier attempt consumed wins again. Void inputs are replaced one at
@@ -330,16 +348,16 @@ def _eligible(context: Context, keys: list[Key], events: Sequence[EventHandle[An
         return [key for key in keys if key[1] == oldest or key[1] not in inputs]
     if ended := [name for name, handle in inputs.items() if handle._order]:
         first = min(ended, key=lambda name: inputs[name]._order)
-        if context.history is not None and (deadline := inputs[first]._expired_at()):
+        if replay.history is not None and (deadline := inputs[first]._expired_at()):
             others = [key for key in keys if key[1] not in inputs]
-            return [_first_in_time(context, others, deadline) or ("input", first)]
+            return [_first_in_time(waits, others, deadline) or ("input", first)]
         return [key for key in keys if key[1] == first or key[1] not in inputs]
     return keys
 
 
-def _first_in_time(context: Context, keys: list[Key], deadline: int) -> Key | None:
+def _first_in_time(waits: Waits, keys: list[Key], deadline: int) -> Key | None:
     """Returns the first key whose outcome had arrived by a deadline, or None."""
-    while keys and (selected := context.plain_select(keys, 0, False)) is not None:
+    while keys and (selected := waits.plain_select(keys, 0, False)) is not None:
         index, outcome = selected
         if outcome.get("at", 0) <= deadline:
             return keys[index]
@@ -351,9 +369,9 @@ def _input_number(name: str) -> int:
     return int(name.rpartition("/i")[2])
 
 
-def _next_recorded_input(context: Context, after: str) -> int:
+def _next_recorded_input(replay: Replay, after: str) -> int:
     """Returns the number of the next input that the history replays, which must not be skipped."""
-    recorded = [] if context.history is None else context.history.recorded_inputs()
+    recorded = [] if replay.history is None else replay.history.recorded_inputs()
     index = bisect(recorded, _input_number(after))
     return recorded[index] if index < len(recorded) else _NO_INPUT
 
@@ -362,14 +380,14 @@ def _may_release(events: Sequence[EventHandle[Any]]) -> bool:
     """Reports whether a wait may be long, and replaying up to this point would be cheap."""
     context = _context.execution()
     return (
-        context.is_workflow
-        and context.history is not None
-        and not context.open_stream_count
+        context.function.is_workflow
+        and context.replay.history is not None
+        and not context.streams.open_count
         and all(
             handle._timeout_ms is None or handle._timeout_ms >= _time.SUSPEND_THRESHOLD * 1000
             for handle in events
         )
-        and context.history.is_worth_replaying()
+        and context.replay.history.is_worth_replaying()
         and _time.can_resume()
     )
 
@@ -381,9 +399,9 @@ def _format_duration(seconds: float) -> str:
     return f"{seconds:g}s"
 
 
-def connected_context() -> Context:
+def connected_context() -> Parts:
     """Returns the current execution, or raises if it can no longer make requests."""
-    if not _context.active() or not _context.execution().is_connected():
+    if not _context.active() or not _context.execution().link.is_connected():
         raise RuntimeError(
             "events can only be used in the execution's own process, before its function returns:"
             " use coflux.Client to send them from anywhere else"
@@ -391,10 +409,10 @@ def connected_context() -> Context:
     return _context.execution()
 
 
-def identity(context: Context, key: str) -> dict[str, object]:
+def identity(batch: Batch, replay: Replay, checkpoints: Checkpoints, key: str) -> dict[str, object]:
     """Returns the parameters that the node uses to match a send or wait across attempts."""
-    params: dict[str, object] = {"key": key, "item": context.item}
-    if context.history is None and context.checkpoints_read:
+    params: dict[str, object] = {"key": key, "item": batch.item}
+    if replay.history is None and checkpoints.read:
         from coflux import _checkpoints
 
         params["position"] = _checkpoints.position(_content_key)
@@ -404,5 +422,5 @@ def identity(context: Context, key: str) -> dict[str, object]:
 def _content_key(value: object) -> str:
     from coflux import _prompt
 
-    serialized = _context.current().serialize(value, keyed=True, canonical=True)
+    serialized = _context.values().serialize(value, keyed=True, canonical=True)
     return str(serialized.get("canonical") or _prompt._content(serialized))

@@ -10,8 +10,9 @@ from __future__ import annotations
 import os
 import sys
 
-from coflux._base import _context, _package
+from coflux._base import _package
 from coflux._definitions import _registry
+from coflux._execution import _context
 from coflux._options import Cache, Retries, milliseconds
 from coflux._parameters import unwrapped
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from coflux._base import _context
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 
@@ -18,7 +18,7 @@ def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, obj
     """
     value = fn(*args, **kwargs)
     if hasattr(type(value), "cr_await") and not _context.in_event_loop():  # a coroutine
-        if _context.active() and (cleanup := _context.execution().cleanup) is not None:
+        if _context.active() and (cleanup := _context.execution().function.cleanup) is not None:
             value = cleanup.run_coroutine(value)
         return run_coroutine(value)
     if _context.active() and hasattr(type(value), "__next__") and _is_unpicklable_iterator(value):
@@ -38,7 +38,7 @@ def run_coroutine(main: Any) -> Any:
         return asyncio.run(main)  # nest_asyncio runs it in the loop that the module has opened
     if (shared := _context.shared_loop.get()) is not None and not shared.is_usable():
         shared = None
-    if _context.active() and _context.execution().history is not None:
+    if _context.active() and _context.execution().replay.history is not None:
         from coflux._durable import _event_loop
 
         return _event_loop.run(main) if shared is None else _event_loop.run_shared(shared, main)

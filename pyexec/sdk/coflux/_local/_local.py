@@ -170,9 +170,7 @@ class Suspended(BaseException):
 
 
 class Local:
-    """The stand-in for an execution's Context outside of a run."""
-
-    history = None
+    """The stand-in for an execution's link, waits, values and logs outside of a run."""
 
     def __init__(self) -> None:
         self._replies: dict[int, Any] = {}
@@ -196,16 +194,6 @@ class Local:
         )
         # Holds the result of current(), once the call has used it.
         self.call: contextvars.ContextVar[list[Any]] = contextvars.ContextVar("coflux_call")
-
-    @property
-    def metrics(self) -> Any:
-        from coflux import _metrics
-
-        # A new instance each time: definitions only need to agree within an execution.
-        return _metrics._Definitions()
-
-    def open_group(self, name: str | None) -> int:
-        return 0
 
     def notify(self, method: str, params: Mapping[str, object]) -> None:
         pass

@@ -14,7 +14,7 @@ from _thread import allocate_lock
 from itertools import islice
 
 from coflux import _checkpoints
-from coflux._base import _context
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 
@@ -37,15 +37,15 @@ class Sizes:
     def __init__(self) -> None:
         context = _context.submitter()
         with _lock:
-            if context.map_slots is None or context.maps == 0:
-                context.map_slots = set()
-            self._claimed = context.map_slots  # the slots used by this execution's maps
+            if context.maps.slots is None or context.maps.count == 0:
+                context.maps.slots = set()
+            self._claimed = context.maps.slots  # the slots used by this execution's maps
             self._position = (
-                context.maps
-                if context.history is None
-                else context.history.map_number(context.maps)
+                context.maps.count
+                if context.replay.history is None
+                else context.replay.history.map_number(context.maps.count)
             )
-            context.maps = self._position + 1
+            context.maps.count = self._position + 1
         self._stored = _context.active()  # a connected client has no later attempts
         self._owner = ""
         self._slot: int | None = None
@@ -125,10 +125,9 @@ def _slot_checkpoint(slot: int) -> dict[Any, Any]:
 
 def _owners() -> list[tuple[str, int]]:
     """Returns an (owner, slot) pair for each slot that has an owner."""
+    stored = _context.execution().checkpoints.values if _context.active() else ()
     names = [
-        name
-        for name in list(_context.submitter().checkpoints)
-        if name.startswith(_PREFIX) and name[len(_PREFIX) :].isdigit()
+        name for name in list(stored) if name.startswith(_PREFIX) and name[len(_PREFIX) :].isdigit()
     ]
     return [
         (key, slot)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from coflux._base import _context
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ def unbatchable_reason(target: Target[..., Any]) -> str:
             bool(options.memo)
             or options.memo is None
             and _context.active()
-            and _context.submitter().memo
+            and _context.submitter().calls.memo
         ),
         "it has a rate limit": any("rate" in spec for _, spec in target.shared),
         "its concurrency depends on an argument": any("{" in name for name, _ in target.shared),

@@ -8,8 +8,8 @@ failed, without running it. If the caller was retried, rerun or repaired since, 
 from __future__ import annotations
 
 from coflux import _checkpoints, _handles
-from coflux._base import _context
 from coflux._calls import _identity
+from coflux._execution import _context
 from coflux._parallel import _snapshots
 
 TYPE_CHECKING = False
@@ -53,7 +53,7 @@ class FailedItem:
         try:
             return self.handle.result()
         finally:
-            _context.submitter().evict_outcome(self.handle._key)
+            _context.submitter().waits.evict_outcome(self.handle._key)
 
 
 class FailedItems:
@@ -87,7 +87,7 @@ class FailedItems:
         for item in items:
             if not item.has_step() and item.refusal and not self._warned:
                 self._warned = True
-                _context.submitter().log(
+                _context.submitter().logs.log(
                     4,
                     f"Failed items of {self._target.name} cannot be rerun or repaired"
                     f" individually: {item.refusal}",
@@ -105,10 +105,10 @@ def submit(
     """Submits a call as Target.submit does, with more parameters for the node."""
     context, source = _context.submitter(), f"{target.name}() was given"
     packed = target.parameters.pack(target.name, _snapshots.restore(args), {})
-    arguments = context.serialize_call(packed, source, False)
+    arguments = context.values.serialize_call(packed, source, False)
     part = {"index": params["item"]["index"]}  # type: ignore[index]
-    if context.durable_run:  # the batch has used canonical keys
-        part["hash"] = _identity.hash_values(_context.execution(), packed, True)
+    if context.replay.durable_run:  # the batch has used canonical keys
+        part["hash"] = _identity.hash_values(_context.execution().values, packed, True)
     return target._send(context, arguments, part=part, **params)
 
 
@@ -118,4 +118,5 @@ def repaired_indexes(target: Target[..., Any]) -> list[int]:
     A repair writes them if the caller is not durable, and so rebuilds its batches.
     """
     name = f"_repaired:{target.module}/{target.name}"
-    return list(_checkpoints.read(name, ())) if name in _context.submitter().checkpoints else []
+    is_stored = _context.active() and name in _context.execution().checkpoints.values
+    return list(_checkpoints.read(name, ())) if is_stored else []

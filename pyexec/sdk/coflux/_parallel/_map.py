@@ -25,10 +25,10 @@ from collections import deque
 from itertools import count
 
 from coflux import _errors
-from coflux._base import _context
 from coflux._calls import _identity, _progress
 from coflux._channel import Disconnected
 from coflux._durable import _history
+from coflux._execution import _context
 from coflux._handles import hide_frames
 from coflux._parallel import _batching, _failed_items, _snapshots
 from coflux._parallel._batch_sizes import MAX_BATCHED_MAPS, Sizes
@@ -114,7 +114,7 @@ class ParallelMap:
         context = contextvars.copy_context()
         context.run(_context.suspense_timeout_ms.set, None)
         self._target, self._context = target, _context.submitter()
-        self._items = self._context.map_items(target, context.run(lambda: zip(*iterables)))
+        self._items = self._context.calls.map_items(target, context.run(lambda: zip(*iterables)))
         self._generated = _snapshots.generated_positions(iterables)
         self._snapshots = _snapshots.Snapshots(self._generated)
         self._return_exceptions = return_exceptions
@@ -126,10 +126,14 @@ class ParallelMap:
             chunksize == 1
             or bool(_batching.unbatchable_reason(target))
             or not chunksize
-            and self._context.maps >= MAX_BATCHED_MAPS
+            and self._context.maps.count >= MAX_BATCHED_MAPS
         )
-        self._strict = self._context.history is not None and self._context.history.strict
-        self._blocking = None if self._context.history is None else self._context.history.blocking
+        self._strict = (
+            self._context.replay.history is not None and self._context.replay.history.strict
+        )
+        self._blocking = (
+            None if self._context.replay.history is None else self._context.replay.history.blocking
+        )
         # A lost batch would leave the outcome of all its items unknown. Stored sizes still apply.
         self._avoids_batches = self._strict and not target.options.restart
         self._batch_target, self._retry_target = target, target
@@ -164,11 +168,11 @@ class ParallelMap:
         if self._submit_inline and min(map(len, iterables), default=0) <= INITIAL_WINDOW:  # type: ignore[arg-type]
             self._sizes = None
         if self._sizes is not None:
-            self._context.require_own_step()  # the sizes need a checkpoint
+            self._context.batch.require_own_step()  # the sizes need a checkpoint
         self._widen(min(max(INITIAL_WINDOW, SHARED_PROCESSES * target.shared_calls), MAX_WINDOW))
         if not self._submit_inline:
             # The iterable may block while results are already available.
-            self._context.start_thread(context.run, self._submit_in_thread)
+            self._context.process.start_thread(context.run, self._submit_in_thread)
 
     def results(self, total: int | None = None) -> Iterator[Any]:
         try:
@@ -198,7 +202,7 @@ class ParallelMap:
     def _log_unstarted(self, total: int | None) -> None:
         if total is None or self._submitted_items >= total or not _context.active():
             return
-        _context.execution().log(
+        _context.execution().logs.log(
             _WARNING,
             f"The map of {self._target.name} has stopped at an error, so"
             f" {total - self._submitted_items:,} of its {total:,} items never started.",
@@ -300,9 +304,9 @@ class ParallelMap:
             if part.first == 0 and self._sizes is not None:
                 self._batch_single_items = self._decide_initial_batching(self._sizes, items[0])
             self._start(part, self._target if self._regular_calls else None)
-            if self._context.history is not None and part.first == 0:
-                self._context.history.maps.append(self._target.name)
-                self._context.history.generated_maps += not self._submit_inline
+            if self._context.replay.history is not None and part.first == 0:
+                self._context.replay.history.maps.append(self._target.name)
+                self._context.replay.history.generated_maps += not self._submit_inline
             if self._abandoned:
                 self._cancel()
         except BaseException as exc:
@@ -318,9 +322,9 @@ class ParallelMap:
         """Stops submitting. error is raised after the earlier results."""
         if not self._ended:
             self._ended = True
-            if error is None and self._context.history is not None and self._submitted:
-                self._context.history.maps.remove(self._target.name)
-                self._context.history.generated_maps -= not self._submit_inline
+            if error is None and self._context.replay.history is not None and self._submitted:
+                self._context.replay.history.maps.remove(self._target.name)
+                self._context.replay.history.generated_maps -= not self._submit_inline
             part = _Part(self._submitted_items, [])
             part.error = error
             self._queue.put(None if error is None else part)
@@ -333,8 +337,8 @@ class ParallelMap:
             if self._submitted < self._sizes.inherited:
                 if waited < REFILL_TIMEOUT:
                     return  # a smaller batch would not match the earlier attempt's batch
-                if self._context.history is not None:
-                    self._context.history.warn_once(
+                if self._context.replay.history is not None:
+                    self._context.replay.history.warn_once(
                         _PAUSED.format(self._target.name, REFILL_TIMEOUT)
                     )
             self._sizes.inherited = 0
@@ -398,14 +402,13 @@ class ParallelMap:
         # Only a decision to batch is stored, so a resumed durable step must not decide
         # again.
         resumed = (
-            self._context.history is not None or self._context.no_history_reason
+            self._context.replay.history is not None or self._context.replay.no_history_reason
         ) and not self._context.execution_id.endswith(":1")
         if (
             len(schedule) == 1
             and not self._avoids_batches
             and (
-                self._context.import_seconds() > FAST_CALL_SECONDS
-                and not resumed
+                (self._context.process.import_seconds() > FAST_CALL_SECONDS and not resumed)
                 or "gpu" in self._target.needs
             )
         ):
@@ -541,7 +544,7 @@ class ParallelMap:
         if isinstance(exc, _LOSSES) and (recorded or not self._target.options.restart):
             return False
         if recorded and part.handle is not None:
-            outcome = self._context.cached_outcome(part.handle._key)
+            outcome = self._context.waits.cached_outcome(part.handle._key)
             if outcome and outcome.get("error", {}).get("retryable") is False:
                 return False
         return not isinstance(exc, _errors.ExecutionCancelled)
@@ -668,7 +671,7 @@ class ParallelMap:
                 if part.handle is not None:
                     names.append(part.handle.id)
         if _context.active():
-            _context.execution().waive(names)
+            _context.execution().pending.waive(names)
 
     def _outcome(self, part: _Part) -> Any:
         assert part.handle is not None
@@ -676,7 +679,7 @@ class ParallelMap:
             # Inside suspense, the caller is suspended if the wait times out.
             return part.handle.result()
         timeout = WIDEN_TIMEOUT + (
-            IMPORT_TIME_FACTOR * self._context.import_seconds()
+            IMPORT_TIME_FACTOR * self._context.process.import_seconds()
             if self._batch_single_items and not self._measured
             else 0
         )
@@ -689,7 +692,7 @@ class ParallelMap:
                 or self._is_first_step_lagging()
             ):
                 self._widen(min(2 * self._window_size, MAX_WINDOW))
-            elif self._submit_inline and _context.active() and _context.execution().releaser:
+            elif self._submit_inline and _context.active() and _context.execution().replay.releaser:
                 self._await_progress(part.handle)
         return part.handle.result()
 
@@ -701,7 +704,7 @@ class ParallelMap:
                 keys.append(middle._key)
             except RuntimeError:  # the refusal is raised when its item is read
                 return
-        _context.execution().select(keys, None, False)
+        _context.execution().waits.select(keys, None, False)
 
     def _is_first_step_lagging(self) -> bool:
         """Reports whether half of the steps in flight have finished before the first one."""
@@ -747,7 +750,7 @@ class ParallelMap:
                 # No calls will be batched.
                 self._widen(FULL_WINDOW)
         if _context.active() and part.handle is not None:
-            _context.submitter().evict_outcome(part.handle._key)
+            _context.submitter().waits.evict_outcome(part.handle._key)
         for _ in range(part.cost):
             self._credits.put(None)
 
@@ -757,8 +760,8 @@ class ParallelMap:
         if not _context.active():
             for handle in handles:
                 handle.cancel()
-        elif _context.execution().is_connected():
-            _context.execution().cancel([handle._key for handle in handles])
+        elif _context.execution().link.is_connected():
+            _context.execution().waits.cancel([handle._key for handle in handles])
 
 
 def _has_free_retry(failure: Outcome) -> bool:
@@ -769,15 +772,17 @@ def _has_free_retry(failure: Outcome) -> bool:
 def _has_ended(handle: Execution[Any], seconds: float, interruptible: bool = True) -> bool:
     """Waits for a step. Unlike with poll(), a durable run does not record the outcome."""
     is_plain = not interruptible and _context.active()
-    select = _context.execution().plain_select if is_plain else _context.submitter().select
+    select = (
+        _context.execution().waits.plain_select if is_plain else _context.submitter().waits.select
+    )
     return select([handle._key], max(0, int(seconds * 1000)), False) is not None
 
 
 def _peek(handle: Execution[Any]) -> Any:
     """Returns the result of a finished step, without recording that it was read."""
     context = _context.submitter()
-    outcome = context.cached_outcome(handle._key)
-    context.evict_outcome(handle._key)
+    outcome = context.waits.cached_outcome(handle._key)
+    context.waits.evict_outcome(handle._key)
     assert outcome is not None
     return handle._value(outcome)
 

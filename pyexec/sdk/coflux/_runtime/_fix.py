@@ -21,6 +21,7 @@ from coflux._base import _user_frames, _wire
 from coflux._calls import _identity
 from coflux._client import _as_data, _values
 from coflux._definitions import _registry
+from coflux._execution import _context
 from coflux._local import _invoke, _local
 from coflux._runtime._filesystem import _project_copy
 from coflux._runtime._importing import _loader
@@ -277,6 +278,9 @@ def recorded_result(
             file=sys.stderr,
         )
     return [_ready(value) for value in found] if awaited else found
+
+
+_context.find_recorded_result = recorded_result
 
 
 async def _ready(value: Any) -> Any:

@@ -17,9 +17,10 @@ import os
 import sys
 import time
 
-from coflux._base import _context, _json
+from coflux._base import _json
 from coflux._channel import Channel, flush_real_streams
 from coflux._code import _import_reads
+from coflux._execution import _context
 from coflux._runtime._filesystem import _log_files
 from coflux._runtime._forking import _clone, _fork_safety
 
@@ -88,7 +89,7 @@ class _Server:
         import gc
 
         from coflux._runtime import _warmup
-        from coflux._runtime._executing import _preload, _stages
+        from coflux._runtime._executing import _execute, _preload, _stages
         from coflux._runtime._forking import _immortal
 
         self._supervisor_pid = os.getppid()
@@ -127,6 +128,7 @@ class _Server:
         gc.collect()
         self._restore_threading_hook = _fork_safety.disable_threading_hook()
         gc.freeze()  # a collection in an executor would copy every page otherwise
+        _execute.assemble()  # after the freeze, so that a reused executor can free it
         self._max_fd = max(int(name) for name in os.listdir("/proc/self/fd"))
         self._kept_fds = sorted(self._files.kept)
         files = {"logs": _log_files.inodes, "read": _import_reads.changeable_files()}

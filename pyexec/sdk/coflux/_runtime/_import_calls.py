@@ -6,9 +6,9 @@ import os
 import sys
 from _thread import get_ident
 
-from coflux._base import _context
 from coflux._code import _import_reads
 from coflux._errors import CofluxError
+from coflux._execution import _context
 from coflux._runtime._filesystem import _open_files
 
 TYPE_CHECKING = False

@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 
 from coflux import _errors
-from coflux._base import _context
 from coflux._channel import Channel
+from coflux._execution import _context
 from coflux._runtime import _version_guard
 from coflux._runtime._executing import _execute, _preload
 from coflux._runtime._filesystem import _missing_paths

@@ -9,13 +9,17 @@ from __future__ import annotations
 import os
 
 from coflux import _channel, task, workflow
-from coflux._base import _context, _json
+from coflux._base import _json
+from coflux._execution import _context
 from coflux._runtime._executing import _execute
+from coflux._runtime._importing import _loader
 from coflux._runtime._monitoring import _output
 from coflux._runtime._stopping import _interrupt
 
 # Bytecode specialization has settled after this many runs.
 RUNS = 12
+
+_loader.warmup_module = __name__
 
 
 @task()
@@ -63,8 +67,9 @@ def run() -> None:
     Afterwards, sys.stdout and sys.stderr are captured without a context.
     """
     for _ in range(RUNS):
-        _run(_WORKFLOW_INPUT)
-        _run(_TASK_INPUT)
+        for messages in (_WORKFLOW_INPUT, _TASK_INPUT):
+            _execute.assemble()
+            _run(messages)
 
 
 def _run(messages: bytes) -> bytes:

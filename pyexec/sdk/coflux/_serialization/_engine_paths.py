@@ -27,7 +27,7 @@ class EnginePaths:
     """The directories of one execution. Their names differ between attempts and nodes."""
 
     def __init__(self, cwd: str = "", temp: str = "", code: str | None = None) -> None:
-        self._directories = cwd, temp, code
+        self.directories = cwd, temp, code
         self._files: dict[str, ReceivedFile] = {}  # by the random part of the directory name
         self._roots: list[tuple[str, str]] | None = None
         self._needles: list[bytes] = []
@@ -38,7 +38,7 @@ class EnginePaths:
 
     def is_temporary(self, path: str) -> bool:
         """Reports whether a file is removed when the execution ends."""
-        roots = (os.path.join(os.path.realpath(root), "") for root in self._directories[:2] if root)
+        roots = (os.path.join(os.path.realpath(root), "") for root in self.directories[:2] if root)
         return os.path.realpath(path).startswith(tuple(roots))
 
     def occur_in(self, data: bytes) -> bool:
@@ -97,7 +97,7 @@ class EnginePaths:
         if self._roots is None:
             names = {
                 spelling: name
-                for name, path in zip(("cwd", "temp", "code"), self._directories)
+                for name, path in zip(("cwd", "temp", "code"), self.directories)
                 if path
                 for spelling in (path, os.path.realpath(path))
             }

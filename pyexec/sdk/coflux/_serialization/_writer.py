@@ -11,7 +11,7 @@ from _operator import getitem
 from itertools import islice
 
 from coflux import _failures
-from coflux._base import _context, _held, _wire
+from coflux._base import _held, _wire
 from coflux._base._wire import LARGE_BYTES, MIN_PART_BYTES, MIN_REUSED_BYTES
 from coflux._serialization import _buffers, _class_fields, _fragments, _shared_objects
 
@@ -31,7 +31,7 @@ MAX_BUFFERS = 64
 _SEARCH_DEPTH, _MAX_SEARCHED = 4, 64
 _MIN_LARGE_LENGTH = 10_000  # of a container
 
-_MAX_UNCHANGED = 64  # entries in _context.unchanged
+_MAX_UNCHANGED = 64  # entries in _wire.unchanged
 
 _HANDLE, _PANDAS_FRAME, _PANDAS_INDEX = -1, -2, -3
 _HANDLE_CLASSES = ("coflux._handles.Execution", "coflux._handles.Input", "coflux._assets.Asset")
@@ -119,7 +119,7 @@ class _StorageError(Exception):
 def _classify(kind: type) -> int:
     is_random = issubclass(kind, getattr(sys.modules.get("_random"), "Random", ()))
     if is_random or str(kind.__module__).startswith("numpy.random."):
-        _context.has_generators = True
+        _wire.has_generators = True
     if issubclass(kind, getattr(sys.modules.get("pandas.core.generic"), "NDFrame", ())):
         return _PANDAS_FRAME
     if issubclass(kind, getattr(sys.modules.get("pandas.core.indexes.base"), "Index", ())):
@@ -293,7 +293,8 @@ class Writer:
 
     def item(self, value: Any, tracks: bool = True) -> Item:
         """Returns an object that has no JSON form as a fragment, or raises Unpicklable."""
-        unchanged, key = _context.unchanged.get(), (id(value), tracks, self._compared)
+        unchanged = _wire.unchanged.get()
+        key = (id(value), tracks, self._compared)
         item = self._large.get(id(value)) or (unchanged.get(key) if unchanged else None)
         if item is not None:
             _record_dependencies(item)

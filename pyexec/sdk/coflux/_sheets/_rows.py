@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from coflux._base import _context
+from coflux._execution import _context
 from coflux._sheets import _column_types, _csv, _totals
 from coflux._sheets._table import Headings
 

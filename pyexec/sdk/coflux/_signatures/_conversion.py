@@ -75,15 +75,13 @@ def convert(
         if any(exact[index : index + 1]):
             continue
         annotation: Any = _eval_annotation(annotations.get(name), fn)
-        if only_files and not sys.modules["coflux._files"].contains_file(annotation):
+        if only_files and not _resolution.contains_file(annotation):
             continue
         annotation = packed(annotation, kind)
         try:
             converted[index] = _value(converted[index], annotation)
         except Exception as exc:
-            if "coflux._files" in sys.modules and sys.modules["coflux._files"].contains_file(
-                annotation
-            ):
+            if "coflux._files" in sys.modules and _resolution.contains_file(annotation):
                 raise TypeError(f"the file for '{name}' cannot be used: {exc}") from exc
             type_name = annotation.__name__ if isinstance(annotation, type) else annotation
             from coflux._signatures import _secret_types
@@ -125,7 +123,7 @@ def _value(value: Any, annotation: Any) -> Any:
     origin, parts = typing.get_origin(annotation), typing.get_args(annotation)
     if origin is typing.Annotated and "coflux._files" in sys.modules:
         result = _value(value, parts[0])
-        sys.modules["coflux._files"].check(result, parts[1:])
+        _resolution.check_suffix(result, parts[1:])
         return result
     if origin is typing.Annotated or isinstance(annotation, typing.NewType):
         return _value(value, parts[0] if parts else annotation.__supertype__)
@@ -255,7 +253,7 @@ def _convert_secret(value: Any, annotation: Any, base_name: str) -> Any:
     return annotation(str(value).encode() if is_encoded else value)
 
 
-def _convert_to_class(value: Any, kind: type[Any]) -> Any:
+def _convert_to_class(value: Any, kind: Any) -> Any:
     if type(value) is kind or value is None:
         return value
     if kind in _loaded_types("coflux._files", "File"):
@@ -274,7 +272,7 @@ def _convert_to_class(value: Any, kind: type[Any]) -> Any:
     ):
         hints = typing.get_type_hints(kind, include_extras=True)
         return kind(**{name: _value(item, hints.get(name)) for name, item in value.items()})
-    if "coflux._files" in sys.modules and (files := sys.modules["coflux._files"].file_fields(kind)):
+    if "coflux._files" in sys.modules and (files := _resolution.file_fields(kind)):
         # The other fields are left unchanged.
         if isinstance(value, dict):  # a TypedDict
             return {name: _value(item, files.get(name)) for name, item in value.items()}

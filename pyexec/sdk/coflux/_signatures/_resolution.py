@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import builtins
 import collections.abc
+import contextlib
 import functools
 import sys
 import types
 import typing
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from coflux._signatures import _revision
@@ -262,3 +263,70 @@ def _literal(values: tuple[Any, ...], scope: _Scope) -> Any:
     resolved = [value if isinstance(value, str) else _resolve(value, scope) for value in values]
     undefined = [value for value in resolved if isinstance(value, Undefined)]
     return undefined[0] if undefined else literal[tuple(resolved)]
+
+
+# File in annotations. Call these only once coflux._files is loaded: until then, none can contain it.
+
+
+def contains_file(annotation: Any, seen: set[type] | None = None) -> bool:
+    """Reports whether an annotation contains File. seen guards against recursive classes."""
+    seen = set() if seen is None else seen
+    parts = [*typing.get_args(annotation)]
+    if not parts and isinstance(annotation, type) and annotation not in seen:
+        seen.add(annotation)
+        parts = [*_field_hints(annotation).values()]
+    return annotation is sys.modules["coflux._files"].File or any(
+        contains_file(part, seen) for part in parts
+    )
+
+
+@functools.cache
+def file_fields(kind: type) -> dict[str, Any]:
+    """Returns the annotations of the fields that take files."""
+    return {name: hint for name, hint in _field_hints(kind).items() if contains_file(hint)}
+
+
+def _field_hints(kind: type) -> dict[str, Any]:
+    """Returns the field annotations of a TypedDict, NamedTuple or dataclass, or {}."""
+    if not any(
+        hasattr(kind, marker) for marker in ("__required_keys__", "_fields", "__dataclass_fields__")
+    ):
+        return {}
+    hints = {}
+    for base in reversed(kind.__mro__):
+        namespace = getattr(sys.modules.get(base.__module__), "__dict__", {})
+        for name, hint in getattr(base, "__annotations__", {}).items():
+            # One at a time, because some may use names that only type checkers see.
+            with contextlib.suppress(Exception):
+                hint = typing.get_type_hints(
+                    types.SimpleNamespace(__annotations__={name: hint}),
+                    namespace,
+                    include_extras=True,
+                )[name]
+            while getattr(typing.get_origin(hint), "_name", "") in (
+                "Required",
+                "NotRequired",
+                "ReadOnly",
+            ):
+                hint = typing.get_args(hint)[0]
+            hints[name] = resolve(hint, namespace)
+    return hints
+
+
+def suffixes(metadata: Sequence[Any]) -> list[str]:
+    """Returns the suffixes in Annotated[File, ".xlsx", ".csv"]."""
+    return [entry.lower() for entry in metadata if isinstance(entry, str) and entry.startswith(".")]
+
+
+def check_suffix(file: Any, metadata: Sequence[Any]) -> None:
+    """Raises ValueError if a file, or one in a collection, has none of the allowed suffixes."""
+    allowed = suffixes(metadata)
+    if allowed and isinstance(file, (list, tuple, set, frozenset, dict)):
+        for item in file.values() if isinstance(file, dict) else file:
+            check_suffix(item, metadata)
+    if (
+        allowed
+        and isinstance(file, sys.modules["coflux._files"].File)
+        and not file.name.lower().endswith(tuple(allowed))
+    ):
+        raise ValueError(f"the name {file.name} does not end with {' or '.join(allowed)}")

@@ -15,7 +15,13 @@ import typing
 from typing import Any
 
 from coflux._parameters import _VAR_KEYWORD, _VAR_POSITIONAL, Parameters, is_placeholder, unwrapped
-from coflux._signatures import _constraints, _model_checks, _placeholders, _resolution, _revision
+from coflux._signatures import (
+    _constraints,
+    _model_checks,
+    _placeholders,
+    _resolution,
+    _revision,
+)
 from coflux._signatures._annotations import _eval_annotation, _raw_annotations, secret_type
 
 _Schema = dict[str, Any]
@@ -197,9 +203,7 @@ def _annotated(schema: _Schema, metadata: tuple[Any, ...]) -> _Schema:
     """
     if _in_progress or not schema or [*schema] == ["properties"]:
         return schema
-    if "coflux._files" in sys.modules and (
-        suffixes := sys.modules["coflux._files"].suffixes(metadata)
-    ):
+    if "coflux._files" in sys.modules and (suffixes := _resolution.suffixes(metadata)):
         schema = _with_suffixes(schema, suffixes)
     return {**schema, **_constraints.keywords(schema, metadata)}
 
@@ -269,9 +273,9 @@ def _class_schema(kind: type[Any]) -> _Schema:
     return {} if _revision.is_original() else _other_decimals(kind)
 
 
-def _record_schema(kind: type[Any]) -> _Schema:
+def _record_schema(kind: type) -> _Schema:
     """Describes only the file fields of a TypedDict or NamedTuple."""
-    fields = sys.modules["coflux._files"].file_fields(kind)
+    fields = _resolution.file_fields(kind)
     if not fields or kind in _in_progress:
         return {}
     _in_progress.append(kind)

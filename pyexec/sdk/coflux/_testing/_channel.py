@@ -12,7 +12,7 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any, NoReturn
 
-from coflux._base import _context
+from coflux._execution import _context
 from coflux._runtime._shared_processes._guest_channel import GuestChannel
 from coflux._testing._errors import Killed
 

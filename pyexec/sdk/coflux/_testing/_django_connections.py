@@ -11,7 +11,7 @@ import sys
 import threading
 from typing import Any
 
-from coflux._base import _context
+from coflux._execution import _context
 from coflux._testing._errors import IsolationError
 from coflux._testing._worker import Worker
 

@@ -9,7 +9,7 @@ from contextlib import ExitStack, contextmanager
 from typing import Any
 from unittest import mock
 
-from coflux._base import _context
+from coflux._execution import _context
 
 # Seconds by which each attempt is later than the one before. The day, weekday and hour all change.
 _PER_ATTEMPT = 25 * 3600 + 61

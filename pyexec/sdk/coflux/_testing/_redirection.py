@@ -10,11 +10,11 @@ from contextlib import ExitStack, contextmanager
 from typing import Any
 from unittest import mock
 
-from coflux._base import _context
 from coflux._client import _jobs
 from coflux._client._client import Client
 from coflux._client._runs import Run, RunPoller
 from coflux._definitions import _registry
+from coflux._execution import _context
 from coflux._target import Target
 
 

@@ -27,6 +27,8 @@ from coflux._values import _codec
 
 if TYPE_CHECKING:
     from coflux._base._messages import Value
+    from coflux._execution._interfaces import Process, Serializer
+    from coflux._execution._parts import Replay
 
 # Each interruption replays all earlier calls. After this many, a workflow is interrupted only
 # before it finishes.
@@ -45,11 +47,14 @@ class Execution(Protocol):
     """The worker interface that a replay check uses."""
 
     job: Job
-    history: _history.History | None
+    replay: Replay
 
-    def serialize(self, value: object, *, keyed: bool, canonical: bool) -> Value: ...
+    @property
+    def values(self) -> Serializer: ...
+    @property
+    def process(self) -> Process: ...
+
     def interrupt(self) -> NoReturn: ...
-    def exit(self) -> NoReturn: ...
 
 
 @dataclass
@@ -177,7 +182,7 @@ class Attempt:
 
     def _key(self, value: object) -> object:
         try:
-            return _identity(self._execution.serialize(value, keyed=True, canonical=True))
+            return _identity(self._execution.values.serialize(value, keyed=True, canonical=True))
         except Exception:
             return None  # serialization will fail again when the value is sent
 
@@ -195,7 +200,7 @@ class Attempt:
                     f"now:    {item.text}",
                 ]
                 self._fail(self._error("made a different call", lines, _DETERMINISM_ADVICE))
-                self._execution.exit()
+                self._execution.process.exit()
         current.compared = len(current.items)
 
     def _admit(self, number: int, call: _Call) -> bool:
@@ -261,12 +266,13 @@ class Attempt:
         """Fails the test on a wrong-value warning, which normally fails only a strict run."""
         if not warning.startswith("suspend()"):  # that one is not about a particular replay
             self._fail(self._error("has a wrong value", [f"at {self._caller()}"], warning))
-            self._execution.exit()
+            self._execution.process.exit()
 
     def before_end(self, params: dict[str, Any]) -> None:
         """Handles the final message, after the function has returned or raised."""
         self._check_complete()
-        history, earlier = self._execution.history, self._step.outcome
+        history = self._execution.replay.history
+        earlier = self._step.outcome
         if self._writes_stream or history is None:
             return
         outcome = self._outcome(params)
@@ -277,7 +283,7 @@ class Attempt:
         if outcome != earlier:
             lines = [f"at {self._location}", f"before: {earlier.text}", f"now:    {outcome.text}"]
             self._fail(self._error("ended differently", lines, _DETERMINISM_ADVICE))
-            self._execution.exit()
+            self._execution.process.exit()
 
     def _outcome(self, params: dict[str, Any]) -> _Value:
         if error := params.get("error"):
@@ -298,7 +304,7 @@ class Attempt:
     def _check_complete(self) -> None:
         if error := self.divergence(has_ended=True):
             self._fail(error)
-            self._execution.exit()
+            self._execution.process.exit()
 
     def divergence(self, *, has_ended: bool) -> ReplayError | None:
         """Returns an error if the replay has replaced a call, or has ended without making one."""

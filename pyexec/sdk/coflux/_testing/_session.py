@@ -154,7 +154,7 @@ class Session:
         worker.job.check_isolation = self._executions[name] <= _MAX_CHECKED_CALLS
         worker.job.isolation_reports = self._isolation_reports
         is_checked = self.checks_replay or target.strict
-        if is_checked and target.kind == "workflow" and worker.durable_run:
+        if is_checked and target.kind == "workflow" and worker.replay.durable_run:
             self._check_replay(worker, target, is_resuming)
         else:
             self.attempts = max(self.attempts, int(worker.execution_id.rpartition(":")[2]))

@@ -14,8 +14,8 @@ from typing import Any
 from unittest import mock
 
 from coflux import _target
-from coflux._base import _context
 from coflux._definitions import _registry
+from coflux._execution import _context
 from coflux._parameters import unwrapped
 from coflux._target import Target
 from coflux._testing._worker import Worker
@@ -103,7 +103,7 @@ class Targets:
                 if replacement is not None and isinstance(exc, StopIteration):
                     message = f"the side_effect of {target.name} has no item for call number"
                     worker.abort(AssertionError(f"{message} {replacement.call_count}"))
-                worker.explain(exc)
+                worker.telemetry.explain(exc)
                 raise
 
         copy = _target._blank()
@@ -184,7 +184,7 @@ def _mock_task(patched: mock.Mock, name: str) -> Target[..., Any]:
         return restore(await step._call_async(args, kwargs, None))
 
     def dispatch(_: mock.Mock, /, *args: Any, **kwargs: Any) -> Any:
-        if not _context.active() or _context.execution().history is None:
+        if not _context.active() or _context.execution().replay.history is None:
             return call_mock(*args, **kwargs)
         return await_step(args, kwargs) if is_async else restore(step(*args, **kwargs))
 

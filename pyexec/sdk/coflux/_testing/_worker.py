@@ -11,14 +11,15 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack
 from typing import Any, NoReturn, Protocol
 
-from coflux._base import _context
 from coflux._base._job import Job
 from coflux._errors import ExecutionCancelled
+from coflux._execution import _context
+from coflux._execution._parts import Ending, Function, Link, Pending, Streams
 from coflux._handles import Execution
 from coflux._local import _local
 from coflux._parameters import is_async_generator
 from coflux._runtime._executing import _execute, _unread
-from coflux._runtime._executing._execution import DEPLOYED, Context
+from coflux._runtime._executing._execution import DEPLOYED, Calls, Context, Logs, Process, Values
 from coflux._runtime._filesystem._project_copy import ProjectCopy, library_defaults
 from coflux._runtime._stopping import _unwind
 from coflux._serialization._engine_paths import EnginePaths
@@ -68,27 +69,40 @@ class Worker(Context):
     """An execution and its threads."""
 
     channel: ThreadChannel
-    owns_process = False
-    max_replayed_calls = 2500  # replays would dominate the time of a test with a polling loop
-    delays_deadlines = False  # the delay would cost each wait another jump of the clock
 
     def __init__(self, host: Host, job: dict[str, Any]) -> None:
         super().__init__(
+            process=_Process,
+            link=_Link,
+            ending=_Ending,
+            pending=_Pending,
+            values=_Values,
+            logs=_Logs,
+            calls=_Calls,
+        )
+        for part in vars(self).values():
+            if isinstance(part, _WorkerPart):
+                part.worker = self
+        self.assign(
             ThreadChannel(
                 lambda line: host.send(self, line), self._before_request, self._on_warning
             ),
             Job({name: value for name, value in job.items() if name not in _PROCESS_SETTINGS}),
         )
-        self.paths = EnginePaths(job["working_dir"], job.get("temp_dir", ""), DEPLOYED)
-        self.fields, self._host, self.clock = job, host, host.clock
+        self.fields = job
+        self.host = host
+        self.process.clock = host.clock
+        # Replays would dominate the time of a test with a polling loop.
+        self.replay.max_replayed_calls = 2500
+        # The delay would cost each wait another jump of the clock.
+        self.replay.delays_deadlines = False
         self.step = self.execution_id.rpartition(":")[0]
         self.threads = Threads(self.channel, host.clock, lambda: _current.set(self))
         self.replay_check: Attempt | None = None
         self.clock_offset: _moved_clock.Offset | None = None  # set by check_replay
         self.will_resume = False  # it has been suspended, and the next attempt continues the call
-        self.explain = self._explain
+        self.telemetry.explain = self._explain
         self._suspensions: dict[int, bool] = {}  # will_resume, by ID of a suspending request
-        self._stored_errors: dict[str, str] = {}  # as in Session, until the function has returned
         self._cleanup = ExitStack()
         self._lock = threading.Lock()  # guards _cleanup and the next three attributes
         self._released = False  # the node expects it to exit
@@ -103,19 +117,21 @@ class Worker(Context):
         self._thread.start()
 
     def _main(self) -> None:
-        self.main_thread = threading.get_ident()
+        self.process.main_thread = threading.get_ident()
         # This is a daemon thread, but the threads that it starts must not inherit the flag.
         vars(self._thread)["_daemonic"] = False
         try:
             try:
                 self.threads.run(self._run)
             finally:
-                if self.span is not None and self.channel.killed:
-                    self.span.stop("interrupted" if self.channel.error is Cancelled else "stopped")
-                self._host.on_main_thread_end()
+                if self.telemetry.span is not None and self.channel.killed:
+                    self.telemetry.span.stop(
+                        "interrupted" if self.channel.error is Cancelled else "stopped"
+                    )
+                self.host.on_main_thread_end()
         except BaseException as exc:
             if not self.channel.killed and not isinstance(exc, Killed):
-                self._host.fail(self, exc)
+                self.host.fail(self, exc)
             self.kill()
         if not self.channel.killed:
             self._mark_stopped()
@@ -130,38 +146,19 @@ class Worker(Context):
                     variables | (self.fields.get("secrets") or {})
                 )
             )
-        self.owns_directory = _process_state.enter_directory(self.fields["working_dir"])
-        if project and self.owns_directory:
-            self.project_copy = ProjectCopy(project, self.fields["working_dir"])
-        target = self._host.prepare(self)
+        self.process.owns_directory = _process_state.enter_directory(self.fields["working_dir"])
+        if project and self.process.owns_directory:
+            self.process.project_copy = ProjectCopy(project, self.fields["working_dir"])
+        target = self.host.prepare(self)
         if target.shared_calls:  # refuse what a shared process would
             yields = is_async_generator(target.fn)
-            self.channel.share(self.main_thread, self.fields["working_dir"], yields)
+            self.channel.share(self.process.main_thread, self.fields["working_dir"], yields)
         _execute.run_job(self, lambda module, name: target)
         self.channel.drain()  # until its streams have ended
         deadline = real_time() + _LINGER
         for thread in self.threads.started[1:]:
             if not thread.daemon:
                 thread.join(max(deadline - real_time(), 0))
-
-    def note_stored_error(self, handle: Any, error: BaseException) -> None:
-        if isinstance(handle, Execution) and not isinstance(error, ExecutionCancelled):
-            reason = f"{type(error).__name__}: {error}"
-            self._stored_errors[handle.id] = f"{handle.target}: {reason}"
-
-    def waive(self, names: list[str]) -> None:
-        for name in names:
-            self._stored_errors.pop(name, None)
-        super().waive(names)
-
-    def settle(self) -> None:
-        if not self.written_state:  # otherwise the run fails with them
-            for handle, error in _unread.find_unretrieved(self):
-                self.note_stored_error(handle, error)
-        super().settle()
-        if not self.written_state:
-            self._host.stored_errors.update(self._stored_errors)
-        self._stored_errors.clear()
 
     # Messages from the node.
 
@@ -172,7 +169,7 @@ class Worker(Context):
             self.release(kill=True)
             return
         if message.get("method") in ("kill", "eof"):
-            self.release(kill=message["method"] == "kill" or not self.finished)
+            self.release(kill=message["method"] == "kill" or not self.link.finished)
             return
         if "id" in message:
             if self.replay_check is not None:
@@ -232,7 +229,7 @@ class Worker(Context):
             should_exit = self._stopped and self._released and not self._exited
             self._exited = self._exited or should_exit
         if should_exit:
-            self._host.on_exit(self)
+            self.host.on_exit(self)
 
     @property
     def stopped(self) -> bool:
@@ -243,78 +240,19 @@ class Worker(Context):
         """Ends the attempt, so that the next one replays it."""
         self.will_resume = True
         self.channel.request("suspend", {"execution_id": self.execution_id, "replays": True})
-        self.exit()
+        self.process.exit()
 
     def _explain(self, exc: BaseException | None) -> None:
         self.channel.raise_if_killed()
         if exc is not None:
             if self.isolation is not None and self.isolation.error is not None:
                 self.abort(self.isolation.error)
-            self._host.on_error(self, exc)
-
-    # Methods that behave differently than in an execution with its own process.
+            self.host.on_error(self, exc)
 
     def abort(self, exc: BaseException) -> NoReturn:
         """Fails the test, without letting the workflow handle or retry the error."""
-        self._host.fail(self, exc)
-        self.exit()
-
-    def exit(self) -> NoReturn:
-        self.kill()
-        self.channel.unwind()
-
-    def start_thread(self, function: Callable[..., object], *args: object) -> None:
-        thread = threading.Thread(target=function, args=args, daemon=True)
-        self.threads.internal.add(thread)
-        thread.start()
-
-    def download_directory(self) -> str:
-        return os.path.dirname(str(self.fields["working_dir"]))
-
-    def map_items(
-        self, target: Target[..., Any], items: Iterator[tuple[Any, ...]]
-    ) -> Iterator[tuple[Any, ...]]:
-        return items if self.replay_check is None else self.replay_check.map_items(target, items)
-
-    def inline_function(self, target: Target[..., Any]) -> Callable[..., Any]:
-        return self._host.inline_function(self, target)
-
-    def thread_count(self) -> int:
-        return len(self.threads.secondary_threads())
-
-    def is_only_thread(self) -> bool:
-        return threading.get_ident() == self.main_thread and all(
-            thread.daemon for thread in self.threads.secondary_threads()
-        )
-
-    def serve(self, target: Target[..., Any]) -> None:
-        if self.channel.error is Cancelled:
-            _logger.warning("%s", _unwind.describe_refusal(self))
-        self.channel.raise_if_killed()
-        try:
-            self._host.serve(target)
-        except (ValueError, LookupError) as exc:
-            self.abort(exc)
-
-    def log(self, level: int, template: str | None, values: dict[str, object]) -> None:
-        if self.channel.error is not Cancelled:
-            self.channel.raise_if_killed()
-        template = template or ""
-        others = [f"{key}={value}" for key, value in values.items() if f"{{{key}}}" not in template]
-        text = " ".join([_local.fill_template(template, values), *others]).strip()
-        _logger.log(_LOG_LEVELS.get(level, logging.ERROR), "%s", text, stacklevel=3)
-
-    def start(self, method: str, params: Mapping[str, object]) -> int:
-        params = dict(params)
-        if method == "submit_execution":
-            params.pop("requires", None)  # the node has no tags
-        elif method == "start_run":
-            params["requires"] = {}
-        elif method == "suspend":
-            wake_at = params.pop("execute_after", None)
-            if isinstance(wake_at, int) and "delay" not in params:
-                params["delay"] = max(wake_at - int(self.clock.time() * 1000), 0)
-        return super().start(method, params)
+        self.host.fail(self, exc)
+        self.process.exit()
 
     def _before_request(self, number: int, method: str, params: dict[str, Any]) -> None:
         """Runs just before a request is sent, after the observations that precede it."""
@@ -330,22 +268,148 @@ class Worker(Context):
         if self.replay_check is not None:
             self.replay_check.on_warning(warning)
 
+
+class _WorkerPart:
+    """A part that behaves differently than in an execution with its own process."""
+
+    worker: Worker
+
+
+class _Process(Process, _WorkerPart):
+    """The threads of a worker, which stand in for its process."""
+
+    owns_process = False
+
+    def exit(self) -> NoReturn:
+        self.worker.kill()
+        self.worker.channel.unwind()
+
+    def start_thread(self, function: Callable[..., object], *args: object) -> None:
+        thread = threading.Thread(target=function, args=args, daemon=True)
+        self.worker.threads.internal.add(thread)
+        thread.start()
+
+    def thread_count(self) -> int:
+        return len(self.worker.threads.secondary_threads())
+
+    def is_only_thread(self) -> bool:
+        return threading.get_ident() == self.main_thread and all(
+            thread.daemon for thread in self.worker.threads.secondary_threads()
+        )
+
+
+class _Link(Link, _WorkerPart):
+    """Adapts requests to the test's node and clock, and reports questions to the test."""
+
+    def start(self, method: str, params: Mapping[str, object]) -> int:
+        params = dict(params)
+        if method == "submit_execution":
+            params.pop("requires", None)  # the node has no tags
+        elif method == "start_run":
+            params["requires"] = {}
+        elif method == "suspend":
+            wake_at = params.pop("execute_after", None)
+            if isinstance(wake_at, int) and "delay" not in params:
+                params["delay"] = max(wake_at - int(self.worker.process.clock.time() * 1000), 0)
+        return super().start(method, params)
+
     def request(self, method: str, params: Mapping[str, object]) -> Any:
         if method != "submit_input" or "template" not in params:
             return super().request(method, params)
         question = Question.from_request(dict(params))
         reply = super().request(method, params)
         try:
-            self._host.on_question(reply["input_id"], question)
+            self.worker.host.on_question(reply["input_id"], question)
         except BaseException as exc:
-            self.channel.raise_if_killed()
-            self.abort(exc)
+            self.worker.channel.raise_if_killed()
+            self.worker.abort(exc)
         return reply
 
+
+class _Ending(Ending, _WorkerPart):
+    """Shows the outcome to the replay check."""
+
     def end(self, method: str, params: dict[str, object], linger: float) -> None:
-        if self.replay_check is not None:
-            self.replay_check.before_end(params)
+        if self.worker.replay_check is not None:
+            self.worker.replay_check.before_end(params)
         super().end(method, params, linger)
+
+
+class _Values(Values, _WorkerPart):
+    """Uses the directories of the job, which the process may not have entered."""
+
+    @property
+    def paths(self) -> EnginePaths:
+        fields = self.worker.fields
+        self._paths.directories = fields["working_dir"], fields.get("temp_dir", ""), DEPLOYED
+        return self._paths
+
+    def download_directory(self) -> str:
+        return os.path.dirname(str(self.worker.fields["working_dir"]))
+
+
+class _Logs(Logs, _WorkerPart):
+    """Writes to the logging module, whose records pytest captures."""
+
+    def log(self, level: int, template: str | None, values: dict[str, object]) -> None:
+        if self.worker.channel.error is not Cancelled:
+            self.worker.channel.raise_if_killed()
+        template = template or ""
+        others = [f"{key}={value}" for key, value in values.items() if f"{{{key}}}" not in template]
+        text = " ".join([_local.fill_template(template, values), *others]).strip()
+        _logger.log(_LOG_LEVELS.get(level, logging.ERROR), "%s", text, stacklevel=3)
+
+
+class _Calls(Calls, _WorkerPart):
+    """Lets the test serve, replace and observe what the function calls."""
+
+    def map_items(
+        self, target: Target[..., Any], items: Iterator[tuple[Any, ...]]
+    ) -> Iterator[tuple[Any, ...]]:
+        return (
+            items
+            if self.worker.replay_check is None
+            else self.worker.replay_check.map_items(target, items)
+        )
+
+    def inline_function(self, target: Target[..., Any]) -> Callable[..., Any]:
+        return self.worker.host.inline_function(self.worker, target)
+
+    def serve(self, target: Target[..., Any]) -> None:
+        if self.worker.channel.error is Cancelled:
+            _logger.warning("%s", _unwind.describe_refusal(self.worker.function))
+        self.worker.channel.raise_if_killed()
+        try:
+            self.worker.host.serve(target)
+        except (ValueError, LookupError) as exc:
+            self.worker.abort(exc)
+
+
+class _Pending(Pending, _WorkerPart):
+    """Reports to the test the errors that the function has not read."""
+
+    def __init__(self, link: Link, function: Function, streams: Streams) -> None:
+        super().__init__(link, function, streams)
+        self._stored_errors: dict[str, str] = {}  # as in Session, until the function has returned
+
+    def note_stored_error(self, handle: Any, error: BaseException) -> None:
+        if isinstance(handle, Execution) and not isinstance(error, ExecutionCancelled):
+            reason = f"{type(error).__name__}: {error}"
+            self._stored_errors[handle.id] = f"{handle.target}: {reason}"
+
+    def waive(self, names: list[str]) -> None:
+        for name in names:
+            self._stored_errors.pop(name, None)
+        super().waive(names)
+
+    def settle(self) -> None:
+        if not self.worker.function.written_state:  # otherwise the run fails with them
+            for handle, error in _unread.find_unretrieved(self.worker):
+                self.note_stored_error(handle, error)
+        super().settle()
+        if not self.worker.function.written_state:
+            self.worker.host.stored_errors.update(self._stored_errors)
+        self._stored_errors.clear()
 
 
 def _start_helper(function: Callable[[], None]) -> None:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import sys
 
-from coflux._base import _context, _held, _json
+from coflux._base import _held, _json
 from coflux._base._wire import LARGE_BYTES, is_exact, layout, parse_temporal, plain, write_file
+from coflux._execution import _context
 from coflux._parameters import DEFAULT
 from coflux._values._encoder import Encoder
 

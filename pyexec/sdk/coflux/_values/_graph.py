@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import binascii
 import pickle
-import sys
 
 from coflux._base import _json, _wire
+from coflux._base._wire import Description
 from coflux._serialization import _fragments, _shared_objects
 from coflux._serialization._writer import Fragment
 
@@ -228,8 +228,7 @@ class _Value:
 def _hidden_items(encoder: Encoder) -> list[Item]:
     """Returns the large items in a batch of joblib's calls, whose JSON is only a description."""
     top: Any = encoder.top
-    opaque = getattr(sys.modules.get("coflux._plain_calls"), "Opaque", None)
-    if type(top) in (tuple, list) and len(top) == 1 and type(top[0]) is opaque:
+    if type(top) in (tuple, list) and len(top) == 1 and isinstance(top[0], Description):
         return encoder.writer.large_items(top[0].value)
     return []
 

@@ -20,8 +20,8 @@ from celery.exceptions import Retry, TimeLimitExceeded, WorkerLostError
 from celery.utils.saferepr import saferepr
 
 from coflux import _checkpoints, _retry_after
-from coflux._base import _context
 from coflux._current import current
+from coflux._execution import _context
 from coflux._retry_after import RetryAfter
 from coflux.celery import _chords, _internals, _messages, _outages, _pool, _process, _transport
 from coflux.celery._options import Options, start_time
@@ -85,8 +85,10 @@ class Attempt:
 
     def run(self) -> object:
         _process.prepare(self._task.app)
-        if self._context.workflow is not None:  # worker_process_init may have set up tracing
-            self._context.start_span(self._context.workflow)
+        if (
+            self._context.function.workflow is not None
+        ):  # worker_process_init may have set up tracing
+            self._context.start_span(self._context.function.workflow)
         # Like a broker, deliver an unacknowledged task again if its whole worker is lost.
         redelivers = self._was_interrupted and self._follows == "abandoned" and self._task.acks_late
         may_have_run = self._follows_unmarked and self._context.job.starts_unmarked
@@ -236,7 +238,7 @@ class Attempt:
                     "The task was interrupted after it had stored its result, so its errbacks may"
                     " not have run. They are not called twice."
                 )
-                self._context.log(4, message, {})
+                self._context.logs.log(4, message, {})
         return meta["status"], meta["result"]
 
     def _take_retry(self, message: _messages.Message) -> bool:
@@ -296,7 +298,7 @@ class Attempt:
                 self._task.backend.mark_as_failure(task_id, error, request=context)
 
     def _cancel(self, reason: str) -> NoReturn:
-        self._context.log(2, "{reason}", {"reason": reason})
+        self._context.logs.log(2, "{reason}", {"reason": reason})
         raise _context.EndAttempt(None)
 
 

@@ -21,7 +21,7 @@ from celery.backends.base import BaseBackend, BaseKeyValueStoreBackend
 from celery.exceptions import ChordError
 
 from coflux import _checkpoints
-from coflux._base import _context
+from coflux._execution import _context
 from coflux.celery import _internals, _schedules
 
 POLLER = "celery.chord_unlock"
@@ -152,7 +152,7 @@ def _recover_part(backend: Any, part: Any, meta: dict[str, Any]) -> dict[str, An
             "The task was interrupted after it had stored its result, so its chord may not have"
             " counted it. If the chord does not finish, rerun the task."
         )
-        _context.execution().log(4, message, {})
+        _context.execution().logs.log(4, message, {})
     return meta
 
 

@@ -9,7 +9,7 @@ import kombu
 from kombu.exceptions import OperationalError
 from kombu.matcher import match
 
-from coflux._base import _context
+from coflux._execution import _context
 from coflux.celery import _inspection, _messages
 from coflux.celery._errors import refuse
 from coflux.celery._options import Options
@@ -77,7 +77,9 @@ def _revoke(options: Options, command: dict[str, Any]) -> None:
     for start in range(0, len(ids), _MAX_REVOKED):
         chunk = ids[start : start + _MAX_REVOKED]
         if _context.active():
-            _context.execution().request("revoke_tasks", {"ids": chunk, "terminate": terminate})
+            _context.execution().link.request(
+                "revoke_tasks", {"ids": chunk, "terminate": terminate}
+            )
         else:
             client = options.client()
             body = {"workspaceId": client._find_workspace(), "taskIds": chunk}

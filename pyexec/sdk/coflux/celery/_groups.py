@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 from kombu.exceptions import OperationalError
 
-from coflux._base import _context
 from coflux._client import _jobs
+from coflux._execution import _context
 from coflux.celery import _callers
 
 if TYPE_CHECKING:

@@ -14,8 +14,8 @@ from billiard.einfo import ExceptionInfo
 from celery import signals, states
 from celery.exceptions import Reject, SoftTimeLimitExceeded, WorkerLostError
 
-from coflux._base import _context
 from coflux._errors import Interrupted
+from coflux._execution import _context
 from coflux.celery._process import Settings
 
 
@@ -44,7 +44,7 @@ class Pool:
         # Before Celery 5.7, only the pool knows the default limits.
         soft_timeout = soft_timeout or self._settings.soft_time_limit
         if timeout := timeout or self._settings.time_limit:
-            context.notify("set_timeout", {"timeout_ms": math.ceil(timeout * 1000)})
+            context.link.notify("set_timeout", {"timeout_ms": math.ceil(timeout * 1000)})
         _running[correlation_id] = self
         try:
             with _soft_limit(soft_timeout, timeout_callback):
@@ -52,8 +52,8 @@ class Pool:
         except Interrupted:
             raise
         except (SystemExit, KeyboardInterrupt) as exc:  # it would end a process of Celery's pool
-            context.exit_if_interrupted()
-            context.has_failed = True
+            context.link.exit_if_interrupted()
+            context.ending.has_failed = True
             self.value = WorkerLostError(f"Worker exited prematurely: {exc!r}")
             self.state, self.value.__cause__ = states.FAILURE, exc
             error_callback(exception_info(self.value))
@@ -105,18 +105,18 @@ def _soft_limit(seconds: float | None, report: Callable[[bool, float], None]) ->
     def expire(*_: object) -> None:
         if is_armed:
             report(True, seconds)
-            context.throw(SoftTimeLimitExceeded())
+            context.process.throw(SoftTimeLimitExceeded())
 
     def wait() -> None:
         try:
             cancelled.get(timeout=seconds)
         except Empty:
-            signal.pthread_kill(context.main_thread, signal.SIGUSR1)
+            signal.pthread_kill(context.process.main_thread, signal.SIGUSR1)
         finally:
             finished.put(None)
 
     signal.signal(signal.SIGUSR1, expire)
-    context.start_thread(wait)  # a system thread, even under gevent
+    context.process.start_thread(wait)  # a system thread, even under gevent
     try:
         yield
     finally:

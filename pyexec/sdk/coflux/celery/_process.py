@@ -14,7 +14,7 @@ from billiard import current_process
 from celery import signals
 from kombu.serialization import prepare_accept_content
 
-from coflux._base import _context
+from coflux._execution import _context
 from coflux.celery import _internals
 
 # The handlers that celeryd_after_setup has added to the root logger. A worker sends it after it has

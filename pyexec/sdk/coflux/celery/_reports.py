@@ -10,7 +10,7 @@ import os
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from coflux._base import _context
+from coflux._execution import _context
 from coflux.celery import _messages
 from coflux.celery._errors import Unsupported
 from coflux.celery._options import Options
@@ -58,7 +58,7 @@ def _all_pages(
     report = Report([], [], 0)
     while True:
         if _context.active():
-            page = _context.execution().request(method, query)
+            page = _context.execution().link.request(method, query)
         else:
             page = _page_over_http(options, post, query)
         report.workers += page["workers"]

@@ -16,10 +16,10 @@ from celery.exceptions import ImproperlyConfigured
 from celery.utils.time import rate
 
 from coflux import _target
-from coflux._base import _context
 from coflux._current import current
 from coflux._decorators import workflow
 from coflux._definitions import _registry
+from coflux._execution import _context
 from coflux._options import Retries
 from coflux.celery import (
     _attempts,

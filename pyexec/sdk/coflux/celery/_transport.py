@@ -19,9 +19,9 @@ from celery.worker import WorkController
 from kombu.serialization import loads
 from kombu.transport import memory, virtual
 
-from coflux._base import _context
 from coflux._client import _django_tests, _jobs
 from coflux._client._errors import ClientError, OutcomeUnknown
+from coflux._execution import _context
 from coflux.celery import (
     _callers,
     _chords,
@@ -320,7 +320,7 @@ def _publish(options: Options, message: _messages.Message, delivery: _Delivery) 
     if _django_tests.lack_mesh():
         return  # as with a broker that has no worker; Celery's signals report the task
     context = _context.execution() if _context.active() else None
-    if context is not None and context.durable_run and context.is_workflow:
+    if context is not None and context.replay.durable_run and context.function.is_workflow:
         raise Unsupported(
             f"a durable workflow cannot send {name} itself, because a replay would send it again."
             " Send it from a @coflux.task"

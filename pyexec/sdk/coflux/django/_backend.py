@@ -11,8 +11,8 @@ from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 
 from coflux import _tenants
-from coflux._base import _context
 from coflux._client import _django_tests, _jobs
+from coflux._execution import _context
 from coflux.django import _api, _calls, _databases, _registry, _transactions
 from coflux.django._config import Config
 
@@ -101,7 +101,7 @@ class Backend(_api.BaseTaskBackend):  # type: ignore[misc]
         job = entry.job(task, self.config, call)
         if _django_tests.lack_mesh():
             return self._recorder.enqueue(task, args, kwargs)
-        is_durable = _context.active() and _context.execution().durable_run
+        is_durable = _context.active() and _context.execution().replay.durable_run
         if self.config.outbox is not None and (
             _transactions.in_transaction(self.config, _OTHER_DATABASE) or not is_durable
         ):
@@ -139,3 +139,21 @@ class Backend(_api.BaseTaskBackend):  # type: ignore[misc]
         if _django_tests.lack_mesh():
             return self._recorder.get_result(result_id)
         return _results.fetch(self.config, str(result_id))
+
+
+def _system_checks() -> list[str]:
+    """Returns the messages of our system checks, which otherwise only manage.py would show."""
+    try:
+        backends = _api.tasks.task_backends.all()
+    except Exception:  # the settings are invalid, which fails the import or the backend's first use
+        return []
+    return [
+        f"{message.id}: {message.msg} {message.hint or ''}".strip()
+        for backend in backends
+        if isinstance(backend, Backend)
+        for message in backend.check()
+        if not message.is_silenced()
+    ]
+
+
+_context.setup_checks.append(_system_checks)

@@ -13,7 +13,7 @@ from typing import Any
 from django import db
 from django.core.exceptions import ImproperlyConfigured
 
-from coflux._base import _context
+from coflux._execution import _context
 
 _ADVICE = (
     "If the settings fall back to SQLite when a variable is missing, set it with 'coflux env set',"

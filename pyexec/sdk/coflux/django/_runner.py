@@ -12,8 +12,8 @@ from typing import Any
 from django.db import connections
 from django.utils import timezone
 
-from coflux._base import _context
 from coflux._current import current
+from coflux._execution import _context
 from coflux.django import _api, _calls, _databases
 
 
@@ -88,7 +88,7 @@ class Runner:
             yield
         except BaseException as exc:
             if _context.active():
-                _context.execution().exit_if_interrupted()
+                _context.execution().link.exit_if_interrupted()
             if _is_return(exc):
                 self._succeed(result)
                 raise
@@ -112,7 +112,7 @@ def _is_return(exc: BaseException) -> bool:
     """Reports whether the run succeeds despite an exception: sys.exit(), or continue_as_new()."""
     if isinstance(exc, SystemExit):
         return not exc.code
-    return _context.active() and _context.execution().next_arguments is not None
+    return _context.active() and _context.execution().function.next_arguments is not None
 
 
 def _without_objects(call: _calls.Call) -> _calls.Call:

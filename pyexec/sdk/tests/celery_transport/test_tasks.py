@@ -6,14 +6,13 @@ import sys
 import time
 from datetime import datetime, timedelta, timezone
 
+import coflux
 import pytest
 import shop
 from celery import chain, chord, exceptions, group
 from conftest import DATA
 from harness import wait_for
 from helpers import fails, get, noted, notes, release
-
-import coflux
 
 
 def test_delay(mesh):
@@ -187,7 +186,7 @@ def test_fix_calls_the_task_locally(mesh, monkeypatch):
 
 
 def test_the_pytest_mesh_refuses(mesh, monkeypatch):
-    monkeypatch.setattr("coflux.pytest_plugin._mesh", object())
+    monkeypatch.setattr("coflux._execution._context.has_test_mesh", True)
     with pytest.raises(NotImplementedError, match="task_always_eager"):
         shop.add.delay(1, 2)
 

@@ -29,7 +29,7 @@ from shop import tasks as shop
 from shop.models import Note
 
 import coflux
-from coflux._runtime._discovery import _discover
+from coflux._execution import _context
 from coflux.django import Backend, _api, options
 
 pytestmark = pytest.mark.usefixtures("mesh")
@@ -192,7 +192,8 @@ def test_decorator_supplies_an_argument():
 def test_backport_that_is_not_installed_is_reported():
     with mock.patch.dict(sys.modules, django_tasks=sys.modules.get("django_tasks", sys)):
         found = [message.id for message in Backend("default", {}).check()]
-        assert {text.partition(":")[0] for text in _discover._django_checks()} == {*found}
+        texts = [text for check in _context.setup_checks for text in check()]
+        assert {text.partition(":")[0] for text in texts} == {*found}
     assert found == (["coflux.W001"] if tasks.__name__ == "django.tasks" else [])
 
 

@@ -9,9 +9,8 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-import pytest
-
 import coflux
+import pytest
 from coflux import Prompt, task, workflow
 from coflux.pytest_plugin import StuckError
 
@@ -474,7 +473,7 @@ def test_tests_are_isolated(coflux_mesh, repetition):
 
 @workflow
 def run_command():
-    from coflux._base import _background
+    from coflux._execution import _background
 
     return _background.run(["sh", "-c", "echo failed >&2; exit 3"], stderr=subprocess.DEVNULL)
 

@@ -19,8 +19,8 @@ import os
 def uploader(letter):
     path = pathlib.Path(__file__).with_name("upload")
     path.write_bytes(letter.encode() * 2**20)
-    context = coflux._base._context.execution()
-    context.channel.wait(context.start("upload_blob", {"source_path": str(path)}))
+    context = coflux._execution._context.execution()
+    context.channel.wait(context.link.start("upload_blob", {"source_path": str(path)}))
     await_gate("uploader")
 
 @coflux.workflow

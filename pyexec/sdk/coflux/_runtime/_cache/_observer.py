@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 import sys
 
-from coflux._base import _context
 from coflux._base._package import is_user_code
 from coflux._code import _import_reads
+from coflux._execution import _context
 from coflux._runtime._filesystem import _missing_paths
 
 TYPE_CHECKING = False

@@ -10,7 +10,8 @@ from coflux._base import _package
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from coflux._base._context import Context
+    from coflux._base._job import Job
+    from coflux._execution._interfaces import Process
 
 _NOT_SOURCE = ("/site-packages/", "/dist-packages/", "/__pycache__/", "/.git/")
 
@@ -18,14 +19,14 @@ _NOT_SOURCE = ("/site-packages/", "/dist-packages/", "/__pycache__/", "/.git/")
 class Project:
     """The code of an execution, with its data files. root is "" for code from a notebook."""
 
-    def __init__(self, context: Context, module: str) -> None:
-        job = context.job
+    def __init__(self, job: Job, process: Process, module: str) -> None:
+        job = job
         deployed = os.environ.get("COFLUX_DEPLOYED", "")
         root = deployed or ("" if job.program is not None else _local_root(module))
         self.is_deployed = bool(deployed)
         self.root = os.path.realpath(root) if root else ""
         self._aliases = _prefixes(root)
-        self._copy = _prefixes(job.working_dir) if context.project_copy is not None else ()
+        self._copy = _prefixes(job.working_dir) if process.project_copy is not None else ()
         self._temporary = _prefixes(job.working_dir, job.temp_dir)
         # A node's data directory and a virtual environment may be inside of the project.
         inner = _prefixes(_package.ROOT, sys.prefix, os.path.dirname(job.working_dir))

@@ -21,7 +21,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-    from coflux._base._context import Context
+    from coflux._execution._interfaces import Parts
     from coflux._target import Target
 
 # These differ between the executions of one node.
@@ -33,13 +33,13 @@ _process_reads = ProcessReads()
 class Recording:
     """The inputs of one execution. Its job has a call.Cache."""
 
-    def __init__(self, context: Context, target: Target[..., Any]) -> None:
+    def __init__(self, context: Parts, target: Target[..., Any]) -> None:
         assert context.job.cache is not None
         self._context = context
         self._target = target
         self._settings = context.job.cache
         self._fn = target.wrapped_task[1] if target.wrapped_task else target.fn
-        self._project = project = Project(context, target.module)
+        self._project = project = Project(context.job, context.process, target.module)
         self._digests = Digests(self._settings["key"], project.root if project.is_deployed else "")
         self._environment = _import_reads.raw_environment()  # the call may change it
         self._secrets = _import_reads.secret_names(context.job.secrets)
@@ -93,7 +93,7 @@ class Recording:
         version = self._settings.get("version", "")
         if _hash.HIDDEN in version:
             return True
-        is_imported = self._context.import_seconds() > 0
+        is_imported = self._context.process.import_seconds() > 0
         if "+" not in version or not (is_imported or _import_reads.has_read(self._secrets)):
             return False
         # The key of a submitted workflow has the hash of an import that may be days old.
@@ -108,14 +108,14 @@ class Recording:
             try:
                 self._report = self._describe(reads, value)
             except Exception as exc:  # the call must keep its result
-                self._context.log(4, "the result is not cached: {error}", {"error": repr(exc)})
+                self._context.logs.log(4, "the result is not cached: {error}", {"error": repr(exc)})
                 check = {"kind": ARGUMENT, "method": "", "name": "", "digest": CHANGED}
                 self._report = {"checks": [check]}
         return self._report
 
     def _describe(self, reads: Reads, value: object) -> dict[str, object]:
         context = self._context
-        if context.open_stream_count or is_generator_function(
+        if context.streams.open_count or is_generator_function(
             self._fn
         ):  # its reads are still to come
             reads.is_incomplete = True
@@ -156,7 +156,9 @@ class Recording:
         names = _variables.expand(names, self._secrets)
         own = reads.process.own_variables | (set() if ALL in at_import else at_import)
         # A test may change the environment while its node is running.
-        node_kind = ENVIRONMENT if context.owns_process or context.job.shared_calls else ARGUMENT
+        node_kind = (
+            ENVIRONMENT if context.process.owns_process or context.job.shared_calls else ARGUMENT
+        )
         of_node = own | (names & self._secrets)
         # The import may set variables, and another version of the code those that are unset now.
         of_code = _variables.matching(names, _import_reads.assigned)

@@ -11,10 +11,10 @@ from types import FunctionType, ModuleType
 from typing import Any
 
 from coflux import _errors, _parameters
-from coflux._base import _context
 from coflux._code import _layout, _snapshot
 from coflux._definitions import _registry
 from coflux._definitions._manifest import describe_target
+from coflux._execution import _context
 from coflux._runtime import _import_calls, _setup, _write_guard
 from coflux._runtime._discovery import (
     _deferred_imports,
@@ -112,7 +112,8 @@ def main(names: list[str]) -> int:
         _add_source_hashes(recorder, manifest["targets"], [t for t in targets if not t.refusal])
     if os.environ.get("COFLUX_HASH_CODE"):
         _add_code_hashes(manifest["targets"], [target for target in targets if not target.refusal])
-    warnings += _django_checks()
+    for check in _context.setup_checks:
+        warnings += check()
     if warnings := warnings + _django_storage.warnings():  # last, because it may import more
         manifest["warnings"] = list(dict.fromkeys(warnings))
     try:
@@ -163,23 +164,6 @@ def _add_code_hashes(descriptions: list[dict[str, Any]], targets: list[Any]) -> 
                 description["code_hash"] = _hash.complete_digest(fn)
         except Exception:  # without a hash, the function counts as changed
             pass
-
-
-def _django_checks() -> list[str]:
-    """Returns the messages of our system checks, which otherwise only manage.py would show."""
-    if (module := sys.modules.get("coflux.django._backend")) is None:
-        return []
-    try:
-        backends = module._api.tasks.task_backends.all()
-    except Exception:  # the settings are invalid, which fails the import or the backend's first use
-        return []
-    return [
-        f"{message.id}: {message.msg} {message.hint or ''}".strip()
-        for backend in backends
-        if isinstance(backend, module.Backend)
-        for message in backend.check()
-        if not message.is_silenced()
-    ]
 
 
 def _record_entries(

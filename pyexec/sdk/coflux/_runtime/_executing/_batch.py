@@ -15,15 +15,15 @@ import time
 from _thread import allocate_lock, start_new_thread
 
 from coflux import _errors, _target
-from coflux._base import _context
 from coflux._durable._shared_loop import SharedLoop
+from coflux._execution import _context
+from coflux._execution._parts import NeedsOwnStep
 from coflux._local import _invoke
 from coflux._parallel._batching import MAX_REFERENCES, is_reference
 from coflux._runtime._executing import _batch_journal
-from coflux._runtime._executing._execution import NeedsOwnStep
 from coflux._runtime._filesystem import _log_files, _missing_paths
 from coflux._runtime._importing import _loader
-from coflux._runtime._stopping import _shutdown, _sigterm
+from coflux._runtime._stopping import _shutdown
 from coflux._serialization._copies import Copier
 from coflux._values import _codec, _encoder
 
@@ -33,9 +33,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from typing import Any
 
-    from coflux._base._context import Context
     from coflux._base._messages import BatchResult, Error, Outcome, Value
     from coflux._runtime._executing._batch_progress import Progress
+    from coflux._runtime._executing._execution import Context
 
 # A batch stops once its results take this much memory.
 MAX_RESULT_BYTES = 32 << 20
@@ -78,7 +78,7 @@ def _run_calls(
     settings: dict[str, Any],
     loop: SharedLoop,
 ) -> Value:
-    context.in_batch = True
+    context.batch.is_running = True
     calls = _BatchRunner(context, target, settings.get("first", 0), settings.get("timeout"))
     seconds, single = settings.get("seconds"), settings.get("single")
     if context.job.recovery is not None:
@@ -102,7 +102,7 @@ def _run_calls(
                 break
         now = time.monotonic()
         if records or now - checked_at > _SIGTERM_INTERVAL:
-            if _sigterm.has_arrived(context, None):  # a handler's flag would end the rest early too
+            if context.link.follows_sigterm(None):  # a handler's flag would end the rest early too
                 if seconds is None:
                     calls.unbatch_rest(len(items))
                 break
@@ -126,9 +126,12 @@ def _run_calls(
 
 def _records_progress(context: Context) -> bool:
     """Reports whether an earlier attempt has recorded its calls, or this one can begin to."""
-    if context.history is None:
+    if context.replay.history is None:
         return False
-    return bool(context.checkpoints or context.job.item_progress and context.history.is_empty())
+    return bool(
+        context.checkpoints.values
+        or (context.job.item_progress and context.replay.history.is_empty())
+    )
 
 
 class _BatchRunner:
@@ -145,7 +148,8 @@ class _BatchRunner:
         )
         self._results: list[object] = []
         self._failures: dict[int, Outcome] = {}
-        self._argument_copier, self._result_copier = Copier(context, True), Copier(context)
+        self._argument_copier = Copier(context.values, True)
+        self._result_copier = Copier(context.values)
         self.size = 0  # approximate bytes of the results
         self._root = self._directory = os.getcwd()
         self._clean_stamp: tuple[int, int] | None = None  # the stamp of the empty directory
@@ -154,7 +158,7 @@ class _BatchRunner:
         self._lock = allocate_lock()  # held while a call begins or ends
         self._finished = allocate_lock()  # released after the last call
         self._finished.acquire()
-        self._now = context.clock.monotonic  # for timeouts
+        self._now = context.process.clock.monotonic  # for timeouts
         self._call_started_at: float | None = None  # None between calls
         if timeout:
             start_new_thread(self._enforce_timeout, ())
@@ -163,10 +167,12 @@ class _BatchRunner:
         """Reports to the node that the first call begins, and returns the journal, if any."""
         context = self._context
         journal = None
-        if needs_journal and context.owns_process:
-            journal = _batch_journal.Journal(context.directory)
-        if context.owns_process:
-            context.notify("batch_started", {"journal": "" if journal is None else journal.path})
+        if needs_journal and context.process.owns_process:
+            journal = _batch_journal.Journal(context.values.directory)
+        if context.process.owns_process:
+            context.link.notify(
+                "batch_started", {"journal": "" if journal is None else journal.path}
+            )
         return journal
 
     def recover(self, recovery: dict[str, Any], count: int) -> Value:
@@ -177,9 +183,9 @@ class _BatchRunner:
         self.started_at -= recovery["seconds"]
         if not has_ended and len(self._results) < count:
             location = f"item {self._first + len(self._results)}"
-            self._context.log(5, f"{location}: {lost['error']['message']}", {})
+            self._context.logs.log(5, f"{location}: {lost['error']['message']}", {})
             failure: Outcome = {**lost, "error": {**lost["error"], "where": location}}
-            if crash and self._context.durable_run and self._target.options.restart:
+            if crash and self._context.replay.durable_run and self._target.options.restart:
                 failure = {"status": "alone"}  # a durable step resumes without using a retry
             self._failures[len(self._results)] = failure
             self._results.append(None)
@@ -217,8 +223,8 @@ class _BatchRunner:
 
         A call with a history or a stream cannot be skipped, so all later ones get their own steps.
         """
-        assert self._context.history is not None
-        if not self._context.history.is_empty() or self._context.has_opened_stream:
+        assert self._context.replay.history is not None
+        if not self._context.replay.history.is_empty() or self._context.streams.has_opened:
             self.unbatch_rest(count)
             return False
         seconds = time.monotonic() - self.started_at
@@ -241,8 +247,10 @@ class _BatchRunner:
         if self._timeout:
             self._call_started_at = self._now()
         self._reset()
-        self._context.item = self._first + len(self._results)
-        self._context.item_arguments, self._context.item_key, self._context.call = packed, "", None
+        self._context.batch.item = self._first + len(self._results)
+        self._context.batch.item_arguments = packed
+        self._context.batch.item_key = ""
+        self._context.keys.call = None
         if self._context.job.seed_item is not None:
             self._context.job.seed_item()
         value, size = None, 0
@@ -266,7 +274,7 @@ class _BatchRunner:
             )
             if check:
                 check.check_arguments(value)
-            self._context.settle()
+            self._context.pending.settle()
             value, size = _isolate_result(self._result_copier, value)
         except NeedsOwnStep:
             failure = {"status": "alone"}
@@ -287,13 +295,13 @@ class _BatchRunner:
             # A child forked by user code has returned from the call. It is not the execution.
             _shutdown.exit_process()
         if failure is not None:
-            self._context.abandon()
+            self._context.pending.abandon()
         if self._context.channel.refuse is not None:  # user code has handled SIGTERM
             self._context.channel.refuse("")
         with self._lock:
             if self._timeout and self._remaining() <= 0:  # a test's clock may have jumped
                 self._expire()
-                self._context.exit()
+                self._context.process.exit()
             if failure is not None:
                 self._failures[len(self._results)] = failure
             self._results.append(value)
@@ -307,19 +315,19 @@ class _BatchRunner:
 
     def _is_interruption(self, exc: BaseException) -> bool:
         """Reports whether exc follows the job's SIGTERM. Asking does not use up the timeout."""
-        if not _sigterm.is_possible(self._context, exc):
+        if not self._context.link.may_follow_sigterm(exc):
             return False
         with self._lock:
             started_at, asked_at, self._call_started_at = self._call_started_at, self._now(), None
-        has_arrived = _sigterm.has_arrived(self._context, exc)
+        has_arrived = self._context.link.follows_sigterm(exc)
         if started_at is not None:
             self._call_started_at = started_at + self._now() - asked_at
         return has_arrived
 
     def finish(self) -> Value:
         self._finished.release()
-        self._context.has_failed = bool(self._failures)
-        if self._context.owns_directory:
+        self._context.ending.has_failed = bool(self._failures)
+        if self._context.process.owns_directory:
             os.chdir(self._root)
         return self._wire()
 
@@ -334,7 +342,9 @@ class _BatchRunner:
         """Replaces the results that cannot be serialized with failures, from a position on."""
         for position in range(first, len(self._results)):
             try:
-                self._context.serialize(self._results[position], f"{self._target.name}() returned")
+                self._context.values.serialize(
+                    self._results[position], f"{self._target.name}() returned"
+                )
             except Exception as exc:
                 self._failures[position] = self._report_failure(position, exc)
                 self._results[position] = None
@@ -342,7 +352,7 @@ class _BatchRunner:
     def _serialize(self) -> Value:
         # With retries, the item's own step decides its outcome.
         retried = self._target.options.retries is not None
-        self._context.failed_items = sum(
+        self._context.ending.failed_items = sum(
             failure["status"] != "alone"
             and (not retried or failure["error"].get("retryable") is False)
             for failure in self._failures.values()
@@ -352,18 +362,18 @@ class _BatchRunner:
             "failures": self._failures,
             "seconds": round(time.monotonic() - self.started_at, 6),
         }
-        return self._context.serialize(outcome, f"{self._target.name}() returned")
+        return self._context.values.serialize(outcome, f"{self._target.name}() returned")
 
     def _report_failure(self, position: int, exc: BaseException, call: str = "") -> Outcome:
         from coflux._runtime._reporting import _traceback
 
         location = f"item {self._first + position}"
         error = _traceback.describe(exc, self._target)
-        if self._context.span is not None:
-            self._context.span.record_error(error, self._first + position)
+        if self._context.telemetry.span is not None:
+            self._context.telemetry.span.record_error(error, self._first + position)
         if not self._failures:  # log hints only for the first failure
-            self._context.explain(exc)
-        self._context.log(
+            self._context.telemetry.explain(exc)
+        self._context.logs.log(
             5, f"{location}{call and f', {call}'}: {error['type']}: {error['message']}", {}
         )
         return {
@@ -375,12 +385,12 @@ class _BatchRunner:
         """Restores seeded RNGs, and a fresh working directory unless the module chose one."""
         if _loader.directory():
             os.chdir(_loader.directory())
-        elif (copy := self._context.project_copy) is not None:
+        elif (copy := self._context.process.project_copy) is not None:
             if self._results and not copy.is_unchanged():
                 self._create_directory()
                 copy.move(self._directory)
             os.chdir(self._directory)
-        elif self._context.owns_directory and (
+        elif self._context.process.owns_directory and (
             self._clean_stamp is None or self._directory_stamp() != self._clean_stamp
         ):
             os.chdir(self._directory)
@@ -435,7 +445,7 @@ class _BatchRunner:
         self._expired = True
         self._failures[len(self._results)] = self._timeout_failure()
         self._results.append(None)
-        self._context.end("item_timeout", {"result": self._wire()}, 0)
+        self._context.ending.end("item_timeout", {"result": self._wire()}, 0)
 
 
 def _run_with_hooks(*call: Any) -> Any:

@@ -10,8 +10,8 @@ from __future__ import annotations
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from coflux._base._context import Context
     from coflux._base._messages import Outcome, Value
+    from coflux._runtime._executing._execution import Context
 
 # Holds the position at which the latest attempt began, and how often that item has been lost. The
 # names of the records start with it.
@@ -32,8 +32,8 @@ class Progress:
         """Adds the recorded items. Returns the seconds that they took, and their size."""
         context = self._context
         records = [
-            context.deserialize(value)
-            for name, value in context.checkpoints.items()
+            context.values.deserialize(value)
+            for name, value in context.checkpoints.values.items()
             if name.startswith(f"{CHECKPOINT}/")
         ]
         records.sort(key=lambda record: len(record["results"]))
@@ -50,10 +50,10 @@ class Progress:
     def begin(self) -> int:
         """Records that the next item starts. Returns how often it has been lost in a row."""
         context, losses = self._context, 0
-        if context.job.item_progress == "lost" and CHECKPOINT in context.checkpoints:
-            position, earlier = context.deserialize(context.checkpoints[CHECKPOINT])
+        if context.job.item_progress == "lost" and CHECKPOINT in context.checkpoints.values:
+            position, earlier = context.values.deserialize(context.checkpoints.values[CHECKPOINT])
             losses = 1 + (earlier if position == len(self._results) else 0)
-        self._commit(CHECKPOINT, context.serialize([len(self._results), losses]))
+        self._commit(CHECKPOINT, context.values.serialize([len(self._results), losses]))
         return losses
 
     def record(self, seconds: float, size: int) -> bool:
@@ -70,12 +70,12 @@ class Progress:
             "size": size,
         }
         try:
-            value = self._context.serialize(record)
+            value = self._context.values.serialize(record)
         except Exception:
             return False
         self._commit(f"{CHECKPOINT}/{length}/{done // length % _FAN_IN}", value)
         return True
 
     def _commit(self, name: str, value: Value) -> None:
-        self._context.notify("checkpoint_update", {"set": {name: value}})
-        self._context.request("flush", {})
+        self._context.link.notify("checkpoint_update", {"set": {name: value}})
+        self._context.link.request("flush", {})

@@ -7,20 +7,22 @@ import sys
 import time
 
 from coflux import _errors, _handles, _target
-from coflux._base import _context, _json, _platform
+from coflux._base import _json, _platform
 from coflux._base._job import Job
 from coflux._base._wire import is_exact
 from coflux._channel import Channel
 from coflux._code import _snapshot
 from coflux._definitions import _limits, _registry
+from coflux._durable import _stack
 from coflux._errors import ClassChanged
+from coflux._execution import _context
 from coflux._parameters import unwrapped
 from coflux._runtime._executing import _preload, _replay, _stages
 from coflux._runtime._executing._execution import Context
 from coflux._runtime._filesystem import _log_files, _missing_paths
 from coflux._runtime._importing import _loader
 from coflux._runtime._monitoring import _output
-from coflux._runtime._stopping import _interrupt, _shutdown, _sigterm
+from coflux._runtime._stopping import _interrupt, _shutdown
 from coflux._version import API_VERSION
 
 TYPE_CHECKING = False
@@ -46,6 +48,13 @@ _TMPDIR = os.environ.get("TMPDIR")
 # Set by the first call if the process will be reused.
 _process: Process | None = None
 _import_dir = ""  # the working directory at import time
+_assembled: Context | None = None  # for the next execution
+
+
+def assemble() -> None:
+    """Creates the next execution's Context, so that a forked executor copies no pages to do that."""
+    global _assembled
+    _assembled = Context()
 
 
 def run(channel: Channel) -> int | None:
@@ -63,7 +72,8 @@ def run(channel: Channel) -> int | None:
         print(f"expected execute, got {message.get('method')}", file=sys.stderr)
         return 1
     while message is not None and execute(channel, Job(message["params"])):
-        files = getattr(_context.entered(), "files", None)  # set if it had large values
+        values = getattr(_context.entered(), "values", None)
+        files = getattr(values, "files", None)  # set if it had large values
         if files and (pool := getattr(sys.modules.get("pyarrow"), "default_memory_pool", None)):
             pool().release_unused()  # an idle process would keep that memory
         message = channel.command()
@@ -75,7 +85,11 @@ def run(channel: Channel) -> int | None:
 
 def execute(channel: Channel, job: Job) -> bool:
     """Runs one execution, and reports whether the process can be reused."""
-    context = _interrupt.current = Context(channel, job)
+    global _assembled
+    context = _assembled or Context()
+    _assembled = None
+    context.assign(channel, job)
+    _interrupt.current = context
     _output.install(context)
     if job.program is not None:
         from coflux._runtime._sent_code import _sent
@@ -95,7 +109,7 @@ def run_job(context: Context, find: Callable[[str, str], Target]) -> bool:
         target = find(job.module, job.target)
         if import_dir := enter_directory(context):
             _missing_paths.begin()
-            context.explain = lambda exc: _explain(context, exc, target, import_dir)
+            context.telemetry.explain = lambda exc: _explain(context, exc, target, import_dir)
         if process is None:
             process = prepare_calls(job, target)
         if job.cache is not None and has_cached_result(context, target):
@@ -113,42 +127,44 @@ def run_job(context: Context, find: Callable[[str, str], Target]) -> bool:
                 raise
             value = process = None  # it prevents reuse
         else:
-            if context.next_arguments is not None:
+            if context.function.next_arguments is not None:
                 raise caught_continuation(target)
         if os.getpid() != channel.pid:
             # A child forked by user code has returned from the function. It is not the execution.
             _shutdown.exit_process()
         if target.once:
-            context.has_had_effect = True
+            context.keys.has_had_effect = True
         if channel.refuse is not None:
             channel.refuse("")
         if context.inputs is not None:
             context.inputs.finish(value)
         if context.isolation is not None:
             context.isolation.finish(value)
-        if not context.open_stream_count:  # otherwise its stream has only just started
-            context.explain(None)
-        result = value if job.items else context.serialize(value, f"{target.name}() returned")
-        if context.tested_handles:
-            _handles.warn_if_only_tested(context)
-        context.settle()
-        if context.written_state and not job.old_run:
+        if not context.streams.open_count:  # otherwise its stream has only just started
+            context.telemetry.explain(None)
+        result = (
+            value if job.items else context.values.serialize(value, f"{target.name}() returned")
+        )
+        if context.pending.tested_handles:
+            _handles.warn_if_only_tested(context.pending, context.logs)
+        context.pending.settle()
+        if context.function.written_state and not job.old_run:
             from coflux._runtime._executing import _unread
 
             _unread.wait_for_tasks(context)
         if job.history is not None:
             _replay.end(context, target, value, result)
-        if context.timed_out_waits:
+        if context.pending.timed_out_waits:
             from coflux._calls import _timed_out
 
-            _timed_out.report(context)
+            _timed_out.report(context.pending, context.function, context.waits, context.link)
     except BaseException as exc:
         if os.getpid() != channel.pid:
             raise
         if channel.refuse is not None:
             from coflux._runtime._stopping import _unwind
 
-            _unwind.finish(context, exc)
+            _unwind.finish(context.process, context.telemetry, exc)
         return _end_with(context, exc, target, process)
     _shutdown.flush()
     fields = {} if process is None else process.reuse_reply(context)
@@ -158,6 +174,9 @@ def run_job(context: Context, find: Callable[[str, str], Target]) -> bool:
         process.restore()
         return True
     return False
+
+
+_stack.set_job_runner(run_job)
 
 
 def has_cached_result(context: Context, target: Target) -> bool:
@@ -171,7 +190,7 @@ def has_cached_result(context: Context, target: Target) -> bool:
 def _end_cached(context: Context, process: Process | None) -> bool:
     """Ends an execution that uses a cached result, and reports whether the process can be reused."""
     fields = {} if process is None else process.reuse_reply(context)
-    send_result(context, context.serialize(None), fields, _shutdown.MIN_LINGER)
+    send_result(context, context.values.serialize(None), fields, _shutdown.MIN_LINGER)
     return bool(fields)
 
 
@@ -184,12 +203,12 @@ def _end_with(
     if process is not None and not (survives and process.survives_errors):
         process = None
     if not isinstance(exc, _context.EndAttempt):
-        context.explain(exc)
+        context.telemetry.explain(exc)
         return send_error(context, exc, target, _measure_usage(), process)
-    context.explain(None)
+    context.telemetry.explain(None)
     fields = {} if process is None else process.reuse_reply(context)
     params = {"delay": exc.delay_ms, "used": _measure_usage(), **fields}
-    context.end("end_attempt", params, _shutdown.MIN_LINGER)
+    context.ending.end("end_attempt", params, _shutdown.MIN_LINGER)
     if not fields:
         context.channel.drain()  # an earlier exit would count as a crash
     return bool(fields)
@@ -239,7 +258,7 @@ def enter_directory(context: Context) -> str:
         if _loader.copied_project and job.working_dir != ".":  # not in a fork server's warmup
             from coflux._runtime._filesystem._project_copy import ProjectCopy
 
-            context.project_copy = ProjectCopy(_loader.copied_project, job.working_dir)
+            context.process.project_copy = ProjectCopy(_loader.copied_project, job.working_dir)
         return _import_dir
     return ""
 
@@ -274,7 +293,7 @@ def read_arguments(context: Context, target: Target) -> list[Any]:
     if has_assets or "coflux._files" in sys.modules:
         _context.enter(context)  # files are downloaded during deserialization
     try:
-        arguments = [*map(context.deserialize, wire_arguments, [{}] * len(wire_arguments))]
+        arguments = [*map(context.values.deserialize, wire_arguments, [{}] * len(wire_arguments))]
     except ClassChanged as changed:
         raise changed.about(f"an argument of {target.name}", "start a new run") from None
     if target.on is not None and arguments and type(arguments[0]).__module__ == "coflux._skipped":
@@ -289,7 +308,7 @@ def read_arguments(context: Context, target: Target) -> list[Any]:
         from coflux._signatures import _conversion
 
         arguments = _conversion.convert(
-            target.name, target.fn, arguments, exact, warn=context.warn_once
+            target.name, target.fn, arguments, exact, warn=context.logs.warn_once
         )
     if has_assets and "coflux._files" in sys.modules and not job.items:
         from coflux._signatures import _conversion
@@ -310,12 +329,12 @@ def run_stages(context: Context, target: Target, arguments: list[Any]) -> None:
 
 def is_return(context: Context, exc: BaseException) -> bool:
     """Reports whether an exception counts as a return: sys.exit(), or continue_as_new()."""
-    context.is_terminated = _sigterm.is_from_handler(exc)
+    context.ending.is_terminated = _interrupt.is_from_sigterm_handler(exc)
     if isinstance(exc, SystemExit):
         is_own = os.getpid() == context.channel.pid and not isinstance(exc, _errors.ExecutionError)
-        context.has_exited = is_own
+        context.ending.has_exited = is_own
         return is_own and not exc.code
-    return context.next_arguments is not None and bool(_continuation().requested_by(exc))
+    return context.function.next_arguments is not None and bool(_continuation().requested_by(exc))
 
 
 def caught_continuation(target: Target) -> Exception:
@@ -325,14 +344,14 @@ def caught_continuation(target: Target) -> Exception:
 def send_result(context: Context, result: Value, fields: dict[str, object], linger: float) -> None:
     if context.inputs is not None:
         fields["cache"] = context.inputs.finish()
-    if context.next_arguments is None or context.workflow is None:
-        context.end("execution_result", {"result": result, **fields}, linger)
+    if context.function.next_arguments is None or context.function.workflow is None:
+        context.ending.end("execution_result", {"result": result, **fields}, linger)
     else:
         call = {
-            "arguments": context.next_arguments,
-            "signature": context.workflow.parameters.signature,
+            "arguments": context.function.next_arguments,
+            "signature": context.function.workflow.parameters.signature,
         }
-        context.end("continue_as_new", {**call, **fields}, _shutdown.MIN_LINGER)
+        context.ending.end("continue_as_new", {**call, **fields}, _shutdown.MIN_LINGER)
 
 
 def send_error(
@@ -348,13 +367,13 @@ def send_error(
 
     if target is not None:
         context.start_span(target)  # it has none if its arguments could not be read
-    if context.claim is None:
+    if context.keys.claim is None:
         error = _traceback.describe(exc, target)
     else:
-        error = context.claim.describe_error(context, exc, _traceback.describe)
+        error = context.keys.claim.describe_error(context, exc, _traceback.describe)
     fields = {} if process is None else process.reuse_reply(context)
     params = {"error": error, "used": used, **inputs, **fields}
-    context.end("execution_error", params, _shutdown.MIN_LINGER)
+    context.ending.end("execution_error", params, _shutdown.MIN_LINGER)
     return bool(fields)
 
 
@@ -392,17 +411,19 @@ def _explain(
     versions = sys.modules.get("coflux._serialization._package_versions")
     if versions is not None and versions.mismatches:
         for difference in versions.pop_mismatches(exc is not None):
-            context.log(4, difference, {})
+            context.logs.log(4, difference, {})
     missing = _missing_paths.end()
     if exc is None and not missing:
         return
     from coflux._runtime._reporting import _error_hints
 
-    if context.send is not None:  # the other hints are for code that has files on this machine
+    if (
+        context.calls.send is not None
+    ):  # the other hints are for code that has files on this machine
         from coflux._runtime._sent_code import _sent
 
         if hint := _error_hints.for_any_code(exc) or _sent.hint_for_paths(context, exc, missing):
-            context.log(4, hint, {})
+            context.logs.log(4, hint, {})
         return
     try:
         code: Any = getattr(unwrapped(target.fn), "__code__", None)
@@ -415,4 +436,4 @@ def _explain(
     except Exception:  # raised by the error's own methods
         return
     if hint:
-        context.log(4, hint, {})
+        context.logs.log(4, hint, {})

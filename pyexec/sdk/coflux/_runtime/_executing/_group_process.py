@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from coflux._runtime._executing._reuse import Process
 
 if TYPE_CHECKING:
-    from coflux._base._context import Context
+    from coflux._runtime._executing._execution import Context
 
 _REPLY_TIMEOUT = 5.0  # seconds to wait for the replies to the requests of other threads
 

@@ -8,11 +8,13 @@ import time
 from _thread import allocate_lock, get_ident
 
 from coflux import _errors
-from coflux._base import _context, _json
+from coflux._base import _json
 from coflux._calls import _identity
-from coflux._runtime._executing._execution import NeedsOwnStep, Submission
+from coflux._execution import _context
+from coflux._execution._parts import NeedsOwnStep
+from coflux._runtime._executing._execution import Submission
 from coflux._runtime._monitoring import _output
-from coflux._runtime._stopping import _shutdown, _sigterm
+from coflux._runtime._stopping import _shutdown
 
 TYPE_CHECKING = False
 
@@ -22,9 +24,9 @@ if TYPE_CHECKING:
     from types import FrameType
     from typing import Any
 
-    from coflux._base._context import Context
     from coflux._base._messages import Value
     from coflux._durable._event_order import Wait
+    from coflux._runtime._executing._execution import Context
     from coflux._target import Target
 
 _CANCELLED: dict[str, object] = {"cancelled": True}
@@ -50,7 +52,7 @@ class InlineCall(Submission):
         is_started = self._arguments is not None and _take_permit(context, target, self._arguments)
         if is_started:
             params["no_reply"] = True
-        self.number = context.start_submission(params)
+        self.number = context.calls.start_submission(params)
         self.is_cleanup = bool(params.get("cleanup"))
         super().__init__(context, self.number)
         self._is_awaiting = not is_started  # the reply to the request self._number
@@ -98,7 +100,9 @@ class InlineCall(Submission):
 
     def _receive(self) -> None:
         context = self.context
-        finish = context.finish_submission if self._number == self.number else context.finish
+        finish = (
+            context.calls.finish_submission if self._number == self.number else context.link.finish
+        )
         try:
             reply = finish(self._number)
         except RuntimeError as exc:
@@ -109,15 +113,15 @@ class InlineCall(Submission):
         self._next = reply.get("inline") or {}
         if permit_ms := self._next.get("permit_ms"):
             expiry = time.monotonic() + permit_ms / 1000
-            context.inline_permit = self._writes, expiry, self.target.options.retries
+            context.inline.permit = self._writes, expiry, self.target.options.retries
         if "outcome" in reply and self._number != self.number:
-            context.cache_outcome([("execution", self._handle)], reply["outcome"])
+            context.waits.cache_outcome([("execution", self._handle)], reply["outcome"])
 
     def _record(self, fields: dict[str, object]) -> None:
         """Sends the outcome of an attempt, or with no fields, asks to start the next one."""
         self._next = {}
         self._writes = self.context.channel.writes + 1
-        self._number = self.context.start("record_inline", self.describe(fields))
+        self._number = self.context.link.start("record_inline", self.describe(fields))
         self._is_awaiting = True
         self._id = None
 
@@ -137,24 +141,24 @@ class InlineCall(Submission):
 
         delay_ms = self._next["delay_ms"]
         if not _context.in_event_loop() and _time.can_resume():
-            end = self.context.clock.time() + delay_ms / 1000
+            end = self.context.process.clock.time() + delay_ms / 1000
             _time._suspend_until(end, _context.suspense_timeout_ms.get())
-        self.context.select([("execution", self._handle)], delay_ms, False)
+        self.context.waits.select([("execution", self._handle)], delay_ms, False)
         self._record({})
 
     async def _sleep_async(self) -> None:
         context = self.context
         keys = [("execution", self._handle)]
-        number = context.start_select(keys, self._next["delay_ms"], False, False)
-        await context.reply_future(number)
-        context.finish(number)
+        number = context.waits.start_select(keys, self._next["delay_ms"], False, False)
+        await context.link.reply_future(number)
+        context.link.finish(number)
         self._record({})
 
     def copy_arguments(self, reply: dict[str, Any]) -> list[Any]:
         """Returns the arguments for an attempt, as a new process would read them."""
         wires = reply["arguments"] if self._arguments is None else _json.loads(self._arguments)
         graphs: Any = {}
-        arguments = [self.context.deserialize(wire, graphs) for wire in wires]
+        arguments = [self.context.values.deserialize(wire, graphs) for wire in wires]
         if self._arguments is None and "coflux._files" in sys.modules:
             from coflux._signatures import _conversion
 
@@ -175,17 +179,21 @@ def _take_permit(context: Context, target: Target[..., Any], arguments: bytes) -
 
     It must exclude the calls that need a row first. See calls.SubmitStep.MayStartWithoutRow.
     """
-    history = context.history
+    history = context.replay.history
     assert history is not None
-    writes, expiry, valid_retries = context.inline_permit
-    context.inline_permit = 0, 0.0, None
+    writes, expiry, valid_retries = context.inline.permit
+    context.inline.permit = 0, 0.0, None
     if time.monotonic() >= expiry or len(arguments) > _MAX_UNCHECKED_BYTES:
         return False
-    if not context.owns_process or history.iterations is not None or history.has_other_threads():
+    if (
+        not context.process.owns_process
+        or history.iterations is not None
+        or history.has_other_threads()
+    ):
         return False
     if target.options.retries not in (None, valid_retries):
         return False
-    if context.cleanup is not None and context.cleanup.callers.is_cleaning_up():
+    if context.function.cleanup is not None and context.function.cleanup.callers.is_cleaning_up():
         return False
     history.flush()
     return context.channel.writes == writes
@@ -246,12 +254,14 @@ class Attempt:
             return self._raised(exc)
 
     def _call_function(self) -> Any:
-        if self._context.is_interrupted() and not self.is_cleanup:  # the clean-up may have started
+        if (
+            self._context.function.is_interrupted() and not self.is_cleanup
+        ):  # the clean-up may have started
             self._is_stopped = True
             raise _Stopped
         target = self._call.target
         args, kwargs = target._unpack(self._call.copy_arguments(self._reply))
-        return self._context.inline_function(target)(*args, **kwargs)
+        return self._context.calls.inline_function(target)(*args, **kwargs)
 
     def _run_coroutine(self, main: Any) -> Any:
         import asyncio
@@ -301,20 +311,24 @@ class Attempt:
     def _enter(self, owns_threads: bool) -> None:
         context = self._context
         _output.finish()
-        assert context.history is not None and context.inline_steps is not None
-        if owns_threads and not context.inline_steps and not context.history.has_other_threads():
-            context.sole_inline_step = self
+        assert context.replay.history is not None and context.inline.steps is not None
+        if (
+            owns_threads
+            and not context.inline.steps
+            and not context.replay.history.has_other_threads()
+        ):
+            context.inline.sole_step = self
         else:
             _mark_new_threads()
-        context.inline_steps.add(self)
+        context.inline.steps.add(self)
 
     def _leave(self) -> None:
         context = self._context
         self.is_running = False
-        assert context.inline_steps is not None
-        context.inline_steps.discard(self)
-        if context.sole_inline_step is self:
-            context.sole_inline_step = None
+        assert context.inline.steps is not None
+        context.inline.steps.discard(self)
+        if context.inline.sole_step is self:
+            context.inline.sole_step = None
 
     def _returned(self, value: object) -> dict[str, object]:
         context = self._context
@@ -323,7 +337,7 @@ class Attempt:
         _output.finish()
         if hasattr(type(value), "gi_frame") or hasattr(type(value), "ag_frame"):
             raise self.refusal("return a stream")
-        return {"result": context.serialize(value, f"{self.name}() returned")}
+        return {"result": context.values.serialize(value, f"{self.name}() returned")}
 
     def _raised(self, exc: BaseException) -> dict[str, object]:
         from coflux._runtime._reporting import _traceback
@@ -335,13 +349,13 @@ class Attempt:
             raise exc
         if self._is_stopped:
             return _CANCELLED
-        if _sigterm.has_arrived(context, exc):  # the next attempt of the caller runs it again
-            context.exit()
+        if context.link.follows_sigterm(exc):  # the next attempt of the caller runs it again
+            context.process.exit()
         if isinstance(exc, SystemExit) and not (
             exc.code or isinstance(exc, _errors.ExecutionError)
         ):
             return self._returned(None)
-        context.explain(exc)
+        context.telemetry.explain(exc)
         return {"error": _traceback.describe(exc, self._call.target)}
 
     def refusal(self, action: str) -> RuntimeError:
@@ -372,7 +386,7 @@ class Attempt:
             raise RuntimeError(
                 f"the inline call of {self.name} has ended: use current() before that"
             )
-        reply = self._context.request("record_inline", self._call.describe(fields))
+        reply = self._context.link.request("record_inline", self._call.describe(fields))
         inline: dict[str, Any] = reply["inline"]
         if not inline.get("run"):
             self._is_stopped = True

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, KeysView, Sequence, Set, ValuesV
 from itertools import islice
 
 from coflux import _target, _triggers
-from coflux._base import _context
+from coflux._execution import _context
 from coflux._local import _invoke
 from coflux._skipped import Skipped
 from coflux._values import _codec
@@ -24,6 +24,8 @@ TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from typing import Any
+
+    from coflux._runtime._executing._execution import Context
 
 # The max number of events that one poll may return.
 MAX_EVENTS = 100_000
@@ -35,14 +37,18 @@ MAX_IN_FLIGHT = 100
 EXISTING = "existing"
 
 
-def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
+def run(context: Context, target: _target.Target[..., Any]) -> None:
     source = target.on
     if not isinstance(source, _triggers.Trigger):
         raise ValueError(f"{target.name} has no @trigger function in this node's code")
     name = "state" if source.has_state else "seen"
-    previous = _codec.deserialize(context.checkpoints[name]) if name in context.checkpoints else {}
+    previous = (
+        _codec.deserialize(context.checkpoints.values[name])
+        if name in context.checkpoints.values
+        else {}
+    )
     state = copy.deepcopy(previous)
-    stored_status = context.checkpoints.get(EXISTING)
+    stored_status = context.checkpoints.values.get(EXISTING)
     previous_status = 0 if stored_status is None else _codec.deserialize(stored_status)
     _context.leave()
     try:
@@ -56,8 +62,8 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
             _update_seen(previous, digests, source.remember),
         )
     for number, argument in enumerate(_batches(events, source.settings["batch"]), 1):
-        value = context.serialize(argument, f"{source.__name__}() returned")
-        context.submit(
+        value = context.values.serialize(argument, f"{source.__name__}() returned")
+        context.calls.submit(
             {
                 "module": target.module,
                 "target": target.name,
@@ -66,18 +72,24 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
             }
         )
         if number % MAX_IN_FLIGHT == 0:
-            context.settle()
+            context.pending.settle()
     if repr(status) != repr(previous_status):  # 1 is not True
-        context.notify(
-            "checkpoint_update", {"set": {EXISTING: context.serialize(status, EXISTING)}}
+        context.link.notify(
+            "checkpoint_update", {"set": {EXISTING: context.values.serialize(status, EXISTING)}}
         )
     if _differs(state, previous):
-        context.notify(
+        context.link.notify(
             "checkpoint_update",
-            {"set": {name: context.serialize(state, f"{source.__name__}() stored in its state")}},
+            {
+                "set": {
+                    name: context.values.serialize(
+                        state, f"{source.__name__}() stored in its state"
+                    )
+                }
+            },
         )
     elif events:
-        context.log(
+        context.logs.log(
             4,
             f"{source.__name__}() did not change its state, so its next poll may find the same"
             " events again",

@@ -5,10 +5,10 @@ from __future__ import annotations
 import os
 import sys
 
-from coflux._base import _context
 from coflux._code._import_hooks import Watcher
 from coflux._durable import _timers
 from coflux._durable._history import History
+from coflux._execution import _context
 from coflux._parameters import unwrapped
 from coflux._runtime._executing import _inline
 
@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from types import ModuleType
     from typing import Any
 
-    from coflux._base._context import Context
     from coflux._base._messages import Value
+    from coflux._runtime._executing._execution import Context
     from coflux._target import Target
 
 _CHECKS_REPLAY = os.environ.get("COFLUX_REPLAY_CHECK") == "1"
@@ -35,32 +35,36 @@ _watcher: Watcher | None = None
 
 def begin(context: Context, target: Target[..., Any], data: dict[str, Any]) -> None:
     """Attaches a History to the context. The dict is a protocol.History."""
-    context.history = history = History(
+    context.replay.history = history = History(
         context, data, getattr(unwrapped(target.fn), "__code__", None)
     )
     no_exemption = target.strict and not target.has_old_defaults
     is_declared = history.strict == target.strict and (data.get("no_exemption") or not no_exemption)
-    if context.is_workflow and not is_declared:
+    if context.function.is_workflow and not is_declared:
         history.strict = target.strict
         history.flush({"strict": target.strict, "no_exemption": no_exemption})
     if import_values := sys.modules.get("coflux._runtime._importing._import_values"):
         import_values.record(history)
-        if context.is_workflow:  # a task's values matter only once it makes a call
+        if context.function.is_workflow:  # a task's values matter only once it makes a call
             history.flush()
-    context.reports_key_use = True
+    context.keys.reports_key_use = True
     history.watch_blocking()
     # A cache needs the inputs of each call, and sent code is declared with each call.
-    if context.job.inline and context.inputs is None and context.send is None:
-        context.submit_inline = _inline.InlineCall
-        context.inline_steps = set()
+    if context.job.inline and context.inputs is None and context.calls.send is None:
+        context.inline.submit = lambda callee, params: _inline.InlineCall(context, callee, params)
+        context.inline.steps = set()
         _context.inline_step.set(None)  # marks the caller's variables, for thread_starter()
     for name in history.lost_variables():
         history.report_problem(_LOST_VARIABLE.format(target.name, name))
     _watch_asyncio()
-    if context.is_workflow and context.owns_process and not context.job.keeps_process:
+    if (
+        context.function.is_workflow
+        and context.process.owns_process
+        and not context.job.keeps_process
+    ):
         from coflux._durable._release import Releaser
 
-        context.releaser = Releaser(context, history, target)
+        context.replay.releaser = Releaser(context, history, target)
     if end := history.unfinished_sleep():
         from coflux import _time
 
@@ -69,11 +73,11 @@ def begin(context: Context, target: Target[..., Any], data: dict[str, Any]) -> N
 
 def end(context: Context, target: Target[..., Any], value: object, result: Value) -> None:
     """Handles the result of a function. Under 'coflux dev', it may end the attempt instead."""
-    is_checked = _CHECKS_REPLAY and target.strict and context.owns_process
-    if is_checked and context.history is not None:
+    is_checked = _CHECKS_REPLAY and target.strict and context.process.owns_process
+    if is_checked and context.replay.history is not None:
         from coflux._runtime._executing import _final_replay
 
-        _final_replay.check(context, context.history, target.name, value, result)
+        _final_replay.check(context, context.replay.history, target.name, value, result)
 
 
 def _watch_asyncio() -> None:

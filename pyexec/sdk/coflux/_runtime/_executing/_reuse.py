@@ -15,8 +15,9 @@ import signal
 import sys
 import time
 
-from coflux._base import _context, _platform
+from coflux._base import _platform
 from coflux._durable._shared_loop import SharedLoop
+from coflux._execution import _context
 from coflux._runtime._forking import _fork_safety
 from coflux._runtime._monitoring import _tqdm
 
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
 
-    from coflux._base._context import Context
+    from coflux._runtime._executing._execution import Context
 
 # A process is retired when it has both doubled in size and grown by this much since its first call.
 MAX_GROWTH = 256 << 20
@@ -87,12 +88,12 @@ class Process:
 
     def reuse_reply(self, context: Context) -> dict[str, object]:
         """Returns the result fields that offer reuse, or logs why not and returns {}."""
-        if context.has_failed:
+        if context.ending.has_failed:
             return {}
         reason = self._blocker(context)
         if reason:
             if self._verbose:
-                context.log(2, f"the next call starts in a new process, because {reason}", {})
+                context.logs.log(2, f"the next call starts in a new process, because {reason}", {})
             return {}
         # "again" means reusable. "started" means that exited children may have left orphans.
         return {"again": True, "started": self._may_have_orphans()}

@@ -5,8 +5,8 @@ from __future__ import annotations
 import sys
 
 from coflux import _target
-from coflux._base import _context
 from coflux._definitions import _registry
+from coflux._execution import _context
 from coflux._local import _invoke
 from coflux._runtime._executing import _preload
 from coflux._runtime._executing._execution import OTEL_SDK
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, TypeAlias
 
-    from coflux._base._context import Context
+    from coflux._runtime._executing._execution import Context
 
     Target: TypeAlias = _target.Target[..., Any]
     # Runs just before the function, and receives its arguments.
@@ -55,11 +55,12 @@ def _start_span(context: Context, target: Target, arguments: list[Any]) -> None:
 
 def _set_streams(context: Context, target: Target, arguments: list[Any]) -> None:
     assert target.options.streams is not None
-    context.streams = context.job.streams or target.options.streams.wire()
+    context.streams.settings = context.job.streams or target.options.streams.wire()
 
 
 def _mark_workflow(context: Context, target: Target, arguments: list[Any]) -> None:
-    context.is_workflow, context.workflow = True, None if context.job.look else target
+    context.function.is_workflow = True
+    context.function.workflow = None if context.job.look else target
 
 
 def _claim_key(context: Context, target: Target, arguments: list[Any]) -> None:
@@ -71,7 +72,7 @@ def _claim_key(context: Context, target: Target, arguments: list[Any]) -> None:
 
 def _keep_limits(context: Context, target: Target, arguments: list[Any]) -> None:
     if not context.job.look:
-        context.request("keep_limits", {"keep": target.keep_limits})
+        context.link.request("keep_limits", {"keep": target.keep_limits})
 
 
 def _begin_cleanup(context: Context, target: Target, arguments: list[Any]) -> None:
@@ -83,7 +84,7 @@ def _begin_cleanup(context: Context, target: Target, arguments: list[Any]) -> No
 
 def _warn_if_sent(context: Context, target: Target, arguments: list[Any]) -> None:
     if context.job.program is not None:
-        context.warn_once(
+        context.logs.warn_once(
             f"share_process does not apply to {target.name}, because its code was sent with the"
             " call. Each call uses a slot. To share processes, deploy it"
         )
@@ -102,7 +103,7 @@ def check_isolation(context: Context, target: Target, arguments: list[Any]) -> N
         context.isolation = Check(
             target,
             not job.outside,
-            context.warn_about_isolation,
+            context.logs.warn_about_isolation,
             reports,
             job.execution_id,
         )
@@ -124,4 +125,4 @@ def wrap(context: Context, target: Target, arguments: list[Any]) -> tuple[Any, .
         return _batch.run, context, target, *arguments
     call = (_invoke.run, target.fn, *target._unpack(arguments))
     hooked: tuple[Any, ...] = (_context.with_hooks, *call) if _context.call_hooks else call
-    return hooked if context.cleanup is None else (context.cleanup.run, *hooked)
+    return hooked if context.function.cleanup is None else (context.function.cleanup.run, *hooked)

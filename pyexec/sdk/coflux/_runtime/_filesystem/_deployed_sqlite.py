@@ -11,7 +11,8 @@ from functools import cache, wraps
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from coflux._base import _context, _package
+from coflux._base import _package
+from coflux._execution import _context
 
 # SQLite's codes for an authorizer.
 _ROW_CHANGES = (9, 18, 23)  # DELETE, INSERT and UPDATE

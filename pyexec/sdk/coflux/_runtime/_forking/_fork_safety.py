@@ -13,7 +13,8 @@ import os
 import stat
 import sys
 
-from coflux._base import _context, _json, _platform
+from coflux._base import _json, _platform
+from coflux._execution import _context
 from coflux._runtime._filesystem import _log_files, _open_files
 from coflux._runtime._forking import _generators, _import_trace
 

@@ -9,9 +9,9 @@ import builtins
 import os
 import sys
 
-from coflux._base import _context
 from coflux._code import _snapshot, _value_sources
 from coflux._definitions import _registry
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 
@@ -83,7 +83,8 @@ def _value(site: str, read: Callable[[], Any]) -> Any:
         return value
     if len(data) <= _MAX_PICKLE_BYTES and len(_values) < _MAX_VALUES:
         _values[key] = b2a_base64(data, newline=False).decode()
-        history = getattr(_context.entered(), "history", None)
+        context = _context.entered()
+        history = None if context is None else context.replay.history
         if history is not None:  # the function is importing the module
             history.add_constant(_KIND, key, _values[key])
     return value

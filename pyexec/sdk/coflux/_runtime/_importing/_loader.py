@@ -24,7 +24,7 @@ copied_project = ""  # the project's directory, if it has working-directory = "p
 
 # Every fork server runs this module, including the one that belongs to no project and must leave
 # the setup to its executors, which get the variables and secrets of their run first.
-_WARMUP = "coflux._runtime._warmup"
+warmup_module = ""  # the module sets it to its own name
 
 
 def load(name: str, even_if_declared: bool = False) -> None:
@@ -41,7 +41,7 @@ def load(name: str, even_if_declared: bool = False) -> None:
             sys.modules[generator].seed()
     if sys.argv == _arguments or not _arguments:  # inlined, because every call runs it
         sys.argv[:] = _arguments[:] = [_file(name)]
-    if not _is_set_up and name != _WARMUP:
+    if not _is_set_up and name != warmup_module:
         set_up()
     if not _registry.is_loaded(name) or even_if_declared:
         _run_top_level(lambda: __import__(name))

@@ -12,14 +12,16 @@ import os
 import sys
 from types import SimpleNamespace
 
-from coflux._base import _context, _json
+from coflux._base import _json
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from typing import Any
 
-    from coflux._base._context import Context
+    from coflux._execution._interfaces import Logger, Values
+
 
 MAX_TEXT = 65536  # characters of an object's plain text
 
@@ -66,7 +68,7 @@ def _replace(owner: Any, name: str, replacement: Any) -> None:
     @functools.wraps(original)
     def wrapper(*args: Any, **kwargs: Any) -> Any:
         context = _context.entered()
-        if context is None or not context.is_connected():
+        if context is None or not context.link.is_connected():
             return original(*args, **kwargs)
         return replacement(original, *args, **kwargs)
 
@@ -127,7 +129,7 @@ def display(*objects: Any, raw: bool = False, display_id: object = None, **_: An
     """Shows objects like IPython's display(). A log only grows, so an update is shown below."""
     context = _context.entered()
     is_rich = for_notebook or raw or any(map(_is_image, objects))
-    if not is_rich or context is None or not context.is_connected():
+    if not is_rich or context is None or not context.link.is_connected():
         print(*objects)
     else:
         for obj in objects:
@@ -149,11 +151,11 @@ def _is_figure(obj: object) -> bool:
 
 def _show(obj: Any, raw: bool = False) -> None:
     """Logs an object. A failure is a warning, because the task's result does not depend on it."""
-    context = _context.current()
+    logger = _context.logger() if _context.active() else _context.local()
     try:
-        _log(context, dict(obj) if raw else _representations(obj))
+        _log(logger, dict(obj) if raw else _representations(obj))
     except Exception as exc:
-        context.log(4, f"cannot show the {type(obj).__name__}: {type(exc).__name__}: {exc}", {})
+        logger.log(4, f"cannot show the {type(obj).__name__}: {type(exc).__name__}: {exc}", {})
 
 
 def _representations(obj: Any) -> dict[str, Any]:
@@ -178,22 +180,22 @@ def _representations(obj: Any) -> dict[str, Any]:
     return {**bundle, **(call("_repr_mimebundle_", include=None, exclude=None) or {})}
 
 
-def _log(context: _context.Runtime, bundle: dict[str, Any]) -> None:
+def _log(logger: Logger, bundle: dict[str, Any]) -> None:
     text, blobs = str(bundle.get("text/plain", ""))[:MAX_TEXT], {}
     bundle["text/plain"] = text
     for media_type in _EXTENSIONS:
         if media_type in bundle:
             asset, blobs[media_type] = _store(
-                _context.execution(), media_type, bundle.pop(media_type)
+                _context.execution().values, media_type, bundle.pop(media_type)
             )
             text += f" is stored as an asset: coflux assets download {asset}"
     values: dict[str, object] = {}
     if for_notebook and (blobs or len(bundle) > 1):
         values["coflux_display"] = _json.dumps({"data": bundle, "blobs": blobs}).decode()
-    context.log(1 if values or not blobs else 2, text, values)
+    logger.log(1 if values or not blobs else 2, text, values)
 
 
-def _store(context: Context, media_type: str, data: str | bytes) -> tuple[str, str]:
+def _store(values: Values, media_type: str, data: str | bytes) -> tuple[str, str]:
     """Stores an image, and returns the id of its asset and the key of its blob."""
     import binascii
 
@@ -203,7 +205,7 @@ def _store(context: Context, media_type: str, data: str | bytes) -> tuple[str, s
     if isinstance(data, str):
         data = data.encode() if media_type == "image/svg+xml" else binascii.a2b_base64(data)
     name = f"figure.{_EXTENSIONS[media_type]}"
-    path = _wire.write_file(data, context.directory, ".figure")
+    path = _wire.write_file(data, values.directory, ".figure")
     try:
         return _assets.asset({name: path}, name=name).id, _wire.sha256(data)
     finally:

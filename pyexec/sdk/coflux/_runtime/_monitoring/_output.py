@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from types import FrameType
     from typing import Any, BinaryIO, TextIO
 
-    from coflux._base._context import Context
     from coflux._base._messages import Log
+    from coflux._execution._interfaces import Parts
 
 # Longer lines are split.
 LINE_LIMIT = 65536
@@ -61,7 +61,7 @@ _fork_hook_installed = False
 _select: Callable[[Output], Output] | None = None
 
 
-def install(context: Context | None) -> None:
+def install(context: Parts | None) -> None:
     """Replaces sys.stdout and sys.stderr, or rebinds them to a new context.
 
     context is None in a fork server. Its executors reuse the objects, because modules may hold
@@ -82,7 +82,7 @@ def install(context: Context | None) -> None:
     _import_hooks.Watcher(("logging", "tqdm.std", *_DISPLAY_MODULES), _adapt)
 
 
-def route(context: Context | None, select: Callable[[Output], Output]) -> None:
+def route(context: Parts | None, select: Callable[[Output], Output]) -> None:
     """Sends output through the stream that select returns. The originals log to context."""
     global _select
     install(context)
@@ -158,7 +158,7 @@ class Output(io.TextIOBase):
     _first_bar = _next_frame = 0.0  # for notebooks
     _row = 0  # the row of the cursor below the partial line
 
-    def __init__(self, context: Context | None, level: int, real: TextIO, name: str) -> None:
+    def __init__(self, context: Parts | None, level: int, real: TextIO, name: str) -> None:
         self._level = level
         self._real = real
         self._lock = RLock()
@@ -169,7 +169,7 @@ class Output(io.TextIOBase):
         self._nested_bars: dict[int, str] = {}  # by row
         self._enter(context)
 
-    def _enter(self, context: Context | None) -> None:
+    def _enter(self, context: Parts | None) -> None:
         self._context = context
         if self._has_bars:
             self._has_bars, self._progress_sent, self._row, self._nested_bars = False, None, 0, {}
@@ -179,7 +179,7 @@ class Output(io.TextIOBase):
         elif self._pipe is None:
             self._pipe = os.fstat(self._real.fileno()).st_ino
 
-    def copy_for(self, context: Context) -> Output:
+    def copy_for(self, context: Parts) -> Output:
         """Returns a stream like this one, with its own unfinished line."""
         return Output(context, self._level, self._real, self.name)
 
@@ -290,7 +290,7 @@ class Output(io.TextIOBase):
         pass  # close() would flush the stream of whichever call is running
 
     def _is_connected(self) -> bool:
-        return self._context is not None and self._context.is_connected()
+        return self._context is not None and self._context.link.is_connected()
 
     def _is_captured(self) -> bool:
         """Reports whether the descriptor is still the engine's pipe, and not redirected."""
@@ -332,7 +332,7 @@ class Output(io.TextIOBase):
                 self._first_bar = self._first_bar or now
                 interval = max(LIVE_FRACTION * (now - self._first_bar), MIN_LIVE_INTERVAL)
                 self._next_frame = now + min(interval, MAX_LIVE_INTERVAL)
-                self._context.log(0, "\n".join(bars), {"coflux_bar": self._level})
+                self._context.logs.log(0, "\n".join(bars), {"coflux_bar": self._level})
             return
         if self._progress_sent is None:
             self._progress_sent = now
@@ -357,13 +357,15 @@ class Output(io.TextIOBase):
                 if line.isspace():  # an erased progress bar
                     continue
             for start in range(0, len(line) or self._open, LINE_LIMIT):
-                messages.append(context.message(level, line[start : start + LINE_LIMIT], values))
+                messages.append(
+                    context.logs.message(level, line[start : start + LINE_LIMIT], values)
+                )
                 values = {}
                 if self._open:
                     messages[-1]["open"] = self._open = False
         if messages and not complete:
             messages[-1]["open"] = self._open = True
-        context.send_logs(messages)
+        context.logs.send_logs(messages)
 
 
 def _level(number: int) -> int:

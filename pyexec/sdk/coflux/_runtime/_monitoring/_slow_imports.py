@@ -10,14 +10,16 @@ import os
 import sys
 from time import monotonic, thread_time  # tests may patch the time module
 
-from coflux._base import _context
 from coflux._base._package import ROOT, is_user_code
+from coflux._execution import _context
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from types import FrameType
-    from typing import Any, TypeAlias
+    from typing import TypeAlias
+
+    from coflux._execution._parts import Link, Telemetry
 
     Site: TypeAlias = tuple[str, str, int]  # the imported module, and the user's file and line
     Clocks: TypeAlias = tuple[float, float]  # wall and CPU time
@@ -31,9 +33,11 @@ _seconds: dict[Site, float] = {}  # the duration of each import that is large en
 
 def note_search(name: str) -> None:
     """Records that Python is searching for a module."""
-    context: Any = _context.entered()
-    job = getattr(context, "job", None)
-    if job is None or job.reuse or job.shared_calls or job.items > 1 or job.program is not None:
+    context = _context.entered()
+    if context is None:
+        return
+    job = context.job
+    if job.reuse or job.shared_calls or job.items > 1 or job.program is not None:
         return  # the process serves many calls, or no fork server can import its code
     site = _find_site(sys._getframe(2))
     if site is None:
@@ -47,7 +51,7 @@ def note_search(name: str) -> None:
     if cpu - started_cpu < MIN_CPU_SECONDS:
         return
     if not _seconds:
-        _report_at_end(context)
+        _report_at_end(context.telemetry, context.link)
     _seconds[site] = wall - started_wall
 
 
@@ -68,18 +72,16 @@ def _find_site(frame: FrameType | None) -> Site | None:
     return None
 
 
-def _report_at_end(context: Any) -> None:
-    explain = context.explain
+def _report_at_end(telemetry: Telemetry, link: Link) -> None:
+    explain = telemetry.explain
 
     def explain_and_report(exc: BaseException | None) -> None:
-        context.explain = explain
+        telemetry.explain = explain
         explain(exc)
         seconds = _seconds.copy()  # a thread may still be importing
         module, file, line = max(seconds, key=seconds.__getitem__)
         where = f"{module} ({os.path.basename(file)}, line {line})"
-        if exc is None and context.is_connected():  # a failure may have cut a long task short
-            context.notify(
-                "slow_import", {"import": where, "ms": int(1000 * sum(seconds.values()))}
-            )
+        if exc is None and link.is_connected():  # a failure may have cut a long task short
+            link.notify("slow_import", {"import": where, "ms": int(1000 * sum(seconds.values()))})
 
-    context.explain = explain_and_report
+    telemetry.explain = explain_and_report

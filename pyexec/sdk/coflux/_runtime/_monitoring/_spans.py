@@ -26,12 +26,13 @@ from opentelemetry.sdk import trace as sdk
 from opentelemetry.sdk.trace.id_generator import IdGenerator
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
-from coflux._base import _context, _platform, _trace_context
+from coflux._base import _platform
+from coflux._execution import _context, _trace_context
 from coflux._runtime._monitoring._otel_internals import ReplayFilter
 
 if TYPE_CHECKING:
-    from coflux._base._context import Context
     from coflux._base._messages import Error
+    from coflux._execution._interfaces import Parts
     from coflux._target import Target
 
 EXPORT, EXPORT_DIVERGED = 57, 58  # the signals that precede SIGTERM; see pyexec/spans.go
@@ -58,13 +59,13 @@ _ERRORS = {
 }
 
 
-def start(context: Context, target: Target[..., Any]) -> None:
+def start(context: Parts, target: Target[..., Any]) -> None:
     """Makes the attempt's span the current one, if the project has set a tracer provider."""
     with _warning_on_error():
         provider = trace.get_tracer_provider()
         if isinstance(provider, sdk.TracerProvider):
             _prepare_process(provider)
-            context.span = AttemptSpan(provider, context, target)
+            context.telemetry.span = AttemptSpan(provider, context, target)
 
 
 @functools.cache
@@ -77,7 +78,7 @@ class AttemptSpan:
     """The span of an attempt, and those that its function has started."""
 
     def __init__(
-        self, provider: sdk.TracerProvider, context: Context, target: Target[..., Any]
+        self, provider: sdk.TracerProvider, context: Parts, target: Target[..., Any]
     ) -> None:
         self._provider, self._context, self._target = provider, context, target
         self._lock = allocate_lock()
@@ -97,10 +98,10 @@ class AttemptSpan:
             self._span.set_attribute("coflux.node", node)
         self.trace = _trace_context.of_span(self._span) or context.job.trace
         otel_context.attach(trace.set_span_in_context(self._span, self._parent))
-        if context.owns_process:
+        if context.process.owns_process:
             for number in (EXPORT, EXPORT_DIVERGED):
                 _platform.handle_signal(number, self._export_on_signal)
-        context.notify("span_started", {})
+        context.link.notify("span_started", {})
 
     def _start(self, attempt: int, start_time: int | None) -> trace.Span:
         job = self._context.job
@@ -132,8 +133,8 @@ class AttemptSpan:
     def add_inner(self, span: sdk.Span) -> None:
         """Notes a span that the function has started."""
         self._inner[id(span)] = span
-        history = self._context.history
-        if history is not None and self._context.is_workflow and history.is_replaying():
+        history = self._context.replay.history
+        if history is not None and self._context.function.is_workflow and history.is_replaying():
             self._replayed = self._replayed or ReplayFilter(history.is_replaying)
             self._replayed.add(span)
 
@@ -176,7 +177,7 @@ class AttemptSpan:
         with _warning_on_error():
             if "error" in params:
                 self.record_error(params["error"])
-            if self._context.open_stream_count and self._context.owns_process:
+            if self._context.streams.open_count and self._context.process.owns_process:
                 atexit.register(self._end, _OUTCOMES[method])  # its generators are still running
             else:
                 self._end(_OUTCOMES[method])
@@ -208,7 +209,7 @@ class AttemptSpan:
 
     def _export_on_signal(self, number: int, frame: object) -> None:
         self.export_before_exit("diverged" if number == EXPORT_DIVERGED else "stopped")
-        self._context.notify("spans_exported", {})
+        self._context.link.notify("spans_exported", {})
         while _signal.getsignal(_signal.SIGTERM) == _signal.SIG_DFL:
             time.sleep(1)  # the function must not continue until SIGTERM ends it
 
@@ -216,8 +217,8 @@ class AttemptSpan:
 class _Observer(sdk.SpanProcessor):
     def on_start(self, span: sdk.Span, parent_context: object = None) -> None:
         context = _context.entered()
-        if context is not None and context.span is not None:
-            context.span.add_inner(span)
+        if context is not None and context.telemetry.span is not None:
+            context.telemetry.span.add_inner(span)
 
     def force_flush(self, timeout_millis: int = 0) -> bool:
         return True
@@ -288,6 +289,6 @@ def _warning_on_error(kind: str = "spans") -> Iterator[None]:
 
 def _warn(text: str) -> None:
     if (context := _context.entered()) is not None:
-        context.log(4, "{warning}", {"warning": text})
+        context.logs.log(4, "{warning}", {"warning": text})
     else:
         print(text, file=sys.stderr)

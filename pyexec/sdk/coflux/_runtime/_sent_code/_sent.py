@@ -26,8 +26,8 @@ from coflux._runtime._sent_code import _sent_modules
 from coflux._serialization import _arrays, _by_value, _classes, _fragments, _portable
 
 if TYPE_CHECKING:
-    from coflux._base._context import Context
     from coflux._base._messages import Value
+    from coflux._execution._interfaces import Parts
     from coflux._runtime._sent_code._sent_seeds import Seeds
     from coflux._target import Target
 
@@ -54,11 +54,12 @@ _explained_paths: set[str] = set()
 
 
 class Program:
-    def __init__(self, context: Context, value: Value) -> None:
+    def __init__(self, context: Parts, value: Value) -> None:
         self._context, self._value = context, value
         self._callee_digests: dict[str, str] = {}  # the cache digests of its cached targets
         self._seeds: Seeds | None = None
-        context.send, context.serialize_for_stub = self._send, self._serialize_for_stub
+        context.calls.send = self._send
+        context.calls.serialize_for_stub = self._serialize_for_stub
 
     def find(self, module: str, name: str) -> Target[..., Any]:
         """Loads the program, and returns one of its targets."""
@@ -67,7 +68,7 @@ class Program:
         modules, code, *arrays = (reference[2] for reference in self._value["references"])
         _arrays.files = dict(zip(header["arrays"], arrays))
         if not _sent_modules.names:
-            _sent_modules.install(modules, os.path.join(self._context.directory, "modules"))
+            _sent_modules.install(modules, os.path.join(self._context.values.directory, "modules"))
             _plain_calls.register_joblib_on_import()
             sys.argv[:] = [""]  # as in an interactive interpreter
         if "COFLUX_DEPLOYED" in os.environ:  # code without a deployment belongs to no project
@@ -112,7 +113,9 @@ class Program:
                 params["cache_digest"] = digest
             if self._seeds is not None:
                 return self._seeds.submit(target, params, _wire.plain(self._value))
-        return Execution(None, target.module, target.name, _submission=self._context.submit(params))
+        return Execution(
+            None, target.module, target.name, _submission=self._context.calls.submit(params)
+        )
 
     def _serialize_for_stub(
         self, arguments: Sequence[object], source: str, canonical: bool
@@ -120,7 +123,7 @@ class Program:
         from coflux._serialization import _embedded
 
         with _embedded.embedding():
-            return self._context.serialize_call(arguments, source, canonical)
+            return self._context.values.serialize_call(arguments, source, canonical)
 
 
 def _send_by_value(classes: Collection[Any], on_definition: Callable[[], None]) -> None:
@@ -208,13 +211,13 @@ def _load(path: str) -> _LoadedProgram:
     return _LoadedProgram(targets, _classes.snapshot(), dict(main), definitions[-1])
 
 
-def hint_for_paths(context: Context, exc: BaseException | None, missing: dict[str, bool]) -> str:
+def hint_for_paths(context: Parts, exc: BaseException | None, missing: dict[str, bool]) -> str:
     """Explains a missing file that only the client may have, or returns "".
 
     missing holds the failed lookups, with True for listings. Each path is explained once.
     """
     path = exc.filename if isinstance(exc, FileNotFoundError) else None
-    if isinstance(path, str) and path.startswith(context.directory):
+    if isinstance(path, str) and path.startswith(context.values.directory):
         return (
             "Besides modules, only the files inside a package are sent, up to 1 MB each, and except"
             " for hidden files, keys and logs. Pass other files as coflux.File arguments."

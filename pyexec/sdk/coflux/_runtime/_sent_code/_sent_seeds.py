@@ -15,12 +15,12 @@ from coflux._handles import Execution
 from coflux._serialization import _random_generators
 
 if TYPE_CHECKING:
-    from coflux._base._context import Context
+    from coflux._execution._interfaces import Parts
     from coflux._target import Target
 
 
 class Seeds:
-    def __init__(self, context: Context, seed: str, generators: list[object]) -> None:
+    def __init__(self, context: Parts, seed: str, generators: list[object]) -> None:
         self._context = context
         self._seed = seed
         self._generators = generators
@@ -34,7 +34,7 @@ class Seeds:
         self._seed = _identity.derive(self._seed, _json.dumps(arguments).decode())
 
     def _current(self) -> str:
-        item = self._context.item
+        item = self._context.batch.item
         return self._seed if item is None else _identity.derive(self._seed, str(item))
 
     def apply(self) -> None:
@@ -49,7 +49,7 @@ class Seeds:
         seed = self._for_call(params)
         params["program_header"] = {**header, "seed": seed}
         handle = Execution[Any](
-            None, target.module, target.name, _submission=self._context.submit(params)
+            None, target.module, target.name, _submission=self._context.calls.submit(params)
         )
         if "items" in params:
             self._batches.append((handle, seed))
@@ -69,7 +69,7 @@ class Seeds:
 
     def _next(self, params: dict[str, Any]) -> str:
         # An attempt that resumes at a checkpoint does not count the calls before it.
-        position = _identity.checkpoint_position(self._context)
+        position = _identity.checkpoint_position(self._context.checkpoints)
         scope = f"{self._current()} {params['module']}/{params['target']} {position}"
         self._counts[scope] += 1
         return _identity.derive(scope, str(self._counts[scope]))

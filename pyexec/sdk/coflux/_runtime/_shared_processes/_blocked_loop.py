@@ -86,7 +86,7 @@ class Watchdog:
                 self._warned.clear()
             self._warned.add(key)
             seconds = (_SAMPLES - 1) * _INTERVAL
-            call.log(4, _WARNING.format(key[1].rpartition("/")[2], key[2], seconds), {})
+            call.logs.log(4, _WARNING.format(key[1].rpartition("/")[2], key[2], seconds), {})
         if self._stalled >= _STATUS_SAMPLES:
             step = call.execution_id.rpartition(":")[0]
             self._notify_runs(_BLOCKED.format(step, key[1].rpartition("/")[2], key[2]))
@@ -115,7 +115,7 @@ def _is_live(call: SharedCall) -> bool:
 
 def _log_status(call: SharedCall, status: str) -> None:
     if _is_live(call):
-        call.notify("log", call.message(2, status, {}))
+        call.link.notify("log", call.logs.message(2, status, {}))
 
 
 def _user_frame(frame: FrameType | None) -> FrameType | None:

@@ -13,13 +13,14 @@ from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from coflux import _errors, _handles
-from coflux._base import _context
 from coflux._base._job import Job
 from coflux._calls import _timed_out
 from coflux._channel import flush_real_streams
+from coflux._execution import _context
+from coflux._execution._parts import Batch, Link, Waits
 from coflux._parameters import is_async_generator
 from coflux._runtime._executing import _execute
-from coflux._runtime._executing._execution import Context
+from coflux._runtime._executing._execution import Context, Logs, Process, Values
 from coflux._runtime._filesystem import _open_files
 from coflux._runtime._monitoring import _output
 from coflux._runtime._shared_processes._guest_channel import GuestChannel
@@ -57,7 +58,9 @@ class SharedCall(Context):
     """send writes lines to the node."""
 
     channel: CallChannel
-    owns_process = owns_directory = False
+    process: _Process
+    link: _Link
+    logs: _Logs
     task: asyncio.Task[None] | None = None
     _outputs: dict[_output.Output, _output.Output] | None = None
     _stream: SharedStream | None = None  # set once it has been sent as the result
@@ -75,14 +78,17 @@ class SharedCall(Context):
         address: bytes,
         send: Callable[[bytes], None],
     ) -> None:
-        super().__init__(CallChannel(self._write), job)
+        super().__init__(process=_Process, link=_Link, waits=_Waits, values=_Values, logs=_Logs)
+        self.process.call = self.link.call = self.logs.call = self
+        self.assign(CallChannel(self._write), job)
         self.target, self._loop, self._address, self._send = target, loop, address, send
         self._last_lines: list[bytes] | None = None  # collects them, for a single write
-        self.main_thread = threading.main_thread().ident or 0
-        self.channel.share(self.main_thread, job.working_dir, is_async_generator(target.fn))
+        self.process.main_thread = threading.main_thread().ident or 0
+        self.channel.share(self.process.main_thread, job.working_dir, is_async_generator(target.fn))
         self.work_items: set[Future[Any]] = set()  # unfinished, in the loop's default executor
         if job.history is not None:
-            self.no_history_reason, self.reports_key_use = _NO_HISTORY.format(target.name), True
+            self.replay.no_history_reason = _NO_HISTORY.format(target.name)
+            self.keys.reports_key_use = True
 
     def _write(self, line: bytes) -> None:
         if self._last_lines is None:
@@ -96,13 +102,15 @@ class SharedCall(Context):
         self.is_started = True
         try:
             self.channel.raise_if_killed()
-            result = self.serialize(await self._call(finish), f"{self.target.name}() returned")
-            _handles.warn_if_only_tested(self)
-            for submission in list(self._submissions.values()):
+            result = self.values.serialize(
+                await self._call(finish), f"{self.target.name}() returned"
+            )
+            _handles.warn_if_only_tested(self.pending, self.logs)
+            for submission in list(self.pending.submissions.values()):
                 await submission.wait_for_reply()
-            self.settle()
-            if self.timed_out_waits:
-                _timed_out.report(self)
+            self.pending.settle()
+            if self.pending.timed_out_waits:
+                _timed_out.report(self.pending, self.function, self.waits, self.link)
         except BaseException as exc:
             if os.getpid() != self.channel.pid:
                 os._exit(1)  # a child that user code has forked
@@ -114,8 +122,8 @@ class SharedCall(Context):
             used = [] if self._stream else finish(self)
             if self.channel.killed:
                 _unwind.log_cleanup_error(failure)
-                if self.span is not None:
-                    self.span.stop("interrupted" if self.is_cancelled else "stopped")
+                if self.telemetry.span is not None:
+                    self.telemetry.span.stop("interrupted" if self.is_cancelled else "stopped")
             elif self._stream is not None:
                 self._stream.close(failure)
             elif failure is None:
@@ -123,7 +131,8 @@ class SharedCall(Context):
             else:
                 _execute.send_error(self, failure, self.target, used)
         finally:
-            self.finished, self.open_stream_count = True, 0
+            self.link.finished = True
+            self.streams.open_count = 0
             self.channel.end(killed=False)
             if self.subtasks:
                 self.logs_after_exit = True
@@ -151,7 +160,7 @@ class SharedCall(Context):
                     value = await value
                 elif inspect.isasyncgen(value):
                     generator, value, stream = value, None, SharedStream(self)
-                    result = self.serialize(await stream.open())
+                    result = self.values.serialize(await stream.open())
                     _execute.send_result(self, result, {"used": finish(self)}, _shutdown.MIN_LINGER)
                     self._stream = stream
                     await stream.write(generator)
@@ -160,7 +169,7 @@ class SharedCall(Context):
                 raise
             value = None
         else:
-            if self.next_arguments is not None:
+            if self.function.next_arguments is not None:
                 raise _execute.caught_continuation(target)
         if os.getpid() != self.channel.pid:
             os._exit(0)
@@ -203,72 +212,112 @@ class SharedCall(Context):
             outputs[stream] = stream.copy_for(self)
         return outputs[stream]
 
-    # Methods that behave differently than in an execution with its own process.
+
+# The parts that behave differently than in an execution with its own process.
+
+
+class _Process(Process):
+    """The process that a call shares with others. An exit only unwinds the call."""
+
+    owns_process = owns_directory = False
+    call: SharedCall
 
     def exit(self) -> NoReturn:
-        if threading.get_ident() == self.main_thread and asyncio.current_task() is self.task:
-            self._is_stopping = True  # a second cancellation would interrupt its clean-up
-        self.stop()
-        self.channel.unwind()
-
-    def send_logs(self, messages: list[Log]) -> None:
-        if self.logs_after_exit and self.channel.pid == os.getpid():
-            for message in messages:
-                self.notify("log", message)
-        else:
-            super().send_logs(messages)
+        call = self.call
+        if threading.get_ident() == self.main_thread and asyncio.current_task() is call.task:
+            call._is_stopping = True  # a second cancellation would interrupt its clean-up
+        call.stop()
+        call.channel.unwind()
 
     def start_thread(self, function: Callable[..., object], *args: object) -> None:
         super().start_thread(copy_context().run, function, *args)
+
+
+class _Link(Link):
+    """Refuses the requests that a call in a shared process cannot make."""
+
+    call: SharedCall
+
+    def start(self, method: str, params: Mapping[str, object]) -> int:
+        call = self.call
+        if self.finished and not call.streams.open_count:
+            raise RuntimeError(
+                f"the call of {call.target.name} that started this asyncio task or thread has"
+                " finished: wait for it before the function returns"
+            )
+        if call.channel.killed and method not in ("select", "cancel"):
+            call.logs.warn_once(_unwind.describe_refusal(call.function))
+        if (history := call.job.history) and history.get("strict") and method not in _UNRECORDED:
+            raise RuntimeError(_NOT_STRICT.format(call.target.name))
+        return super().start(method, params)
+
+
+class _Waits(Waits):
+    """Unwinds a call that was suspended while it awaited a handle."""
+
+    async def outcome(self, key: Key, timeout_ms: int | None, wait: Any = None) -> Outcome | None:
+        outcome = await super().outcome(key, timeout_ms, wait)
+        if outcome is None:  # it has been suspended, and must not see a timeout
+            self._process.exit()
+        return outcome
+
+
+class _Values(Values):
+    """Keeps the files that a call receives out of the TMPDIR that it shares."""
 
     def download_directory(self) -> str:
         path = os.path.join(self.directory, "files")  # it is removed after the call
         os.makedirs(path, 0o700, exist_ok=True)
         return path
 
-    async def outcome(self, key: Key, timeout_ms: int | None, wait: Any = None) -> Outcome | None:
-        outcome = await super().outcome(key, timeout_ms, wait)
-        if outcome is None:  # it has been suspended, and must not see a timeout
-            self.exit()
-        return outcome
 
-    def start(self, method: str, params: Mapping[str, object]) -> int:
-        if self.finished and not self.open_stream_count:
-            raise RuntimeError(
-                f"the call of {self.target.name} that started this asyncio task or thread has"
-                " finished: wait for it before the function returns"
-            )
-        if self.channel.killed and method not in ("select", "cancel"):
-            self.warn_once(_unwind.describe_refusal(self))
-        if (history := self.job.history) and history.get("strict") and method not in _UNRECORDED:
-            raise RuntimeError(_NOT_STRICT.format(self.target.name))
-        return super().start(method, params)
+class _Logs(Logs):
+    """Also sends the messages of the asyncio tasks that outlive their call."""
+
+    call: SharedCall
+
+    def send_logs(self, messages: list[Log]) -> None:
+        if self.call.logs_after_exit and self._link.channel.pid == os.getpid():
+            for message in messages:
+                self._link.notify("log", message)
+        else:
+            super().send_logs(messages)
+
+
+def _refuse(*args: object) -> NoReturn:
+    raise RuntimeError(
+        "with share_process, a thread must be told which call it belongs to. Start it with"
+        " asyncio.to_thread(), or run its function with contextvars.copy_context().run"
+    )
 
 
 class NoCall(Context):
     """The context of a thread that has not inherited that of a call. It can only log."""
 
-    finished = True
-    linger = _shutdown.MIN_LINGER  # for the exit handlers of the process
-
     def __init__(self) -> None:
-        super().__init__(CallChannel(self._refuse), Job({"execution_id": ""}))
-        del self.execution_id, self.checkpoints, self.checkpoints_read  # see __getattr__
-
-    def _refuse(self, *args: object) -> NoReturn:
-        raise RuntimeError(
-            "with share_process, a thread must be told which call it belongs to. Start it with"
-            " asyncio.to_thread(), or run its function with contextvars.copy_context().run"
-        )
-
-    def start(self, method: str, params: Mapping[str, object]) -> NoReturn:
-        self._refuse()
-
-    def notify(self, method: str, params: Mapping[str, object]) -> NoReturn:
-        self._refuse()
-
-    def require_own_step(self) -> NoReturn:
-        self._refuse()
+        super().__init__(link=_NoLink, batch=_NoBatch)
+        self.assign(CallChannel(_refuse), Job({"execution_id": ""}))
+        self.ending.linger = _shutdown.MIN_LINGER  # for the exit handlers of the process
+        del self.execution_id, self.checkpoints  # see __getattr__
 
     def __getattr__(self, name: str) -> NoReturn:
-        self._refuse()
+        _refuse()
+
+
+class _NoLink(Link):
+    """Refuses every message of a thread without a call."""
+
+    finished = True
+
+    def start(self, method: str, params: Mapping[str, object]) -> NoReturn:
+        _refuse()
+
+    def notify(self, method: str, params: Mapping[str, object]) -> NoReturn:
+        _refuse()
+
+
+class _NoBatch(Batch):
+    """Refuses the checkpoints and suspensions of a thread without a call."""
+
+    def require_own_step(self) -> NoReturn:
+        _refuse()

@@ -19,10 +19,11 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from itertools import chain
 from typing import Any
 
-from coflux._base import _context, _json
+from coflux._base import _json
 from coflux._base._job import Job
 from coflux._channel import Channel, flush_real_streams
 from coflux._durable._shared_loop import cancel_tasks
+from coflux._execution import _context
 from coflux._runtime._executing import _execute, _reuse
 from coflux._runtime._executing._execution import Context
 from coflux._runtime._filesystem import _open_files
@@ -50,7 +51,8 @@ def serve(channel: Channel) -> None:
     if (first := next(messages, None)) is None:
         return
     address, job = first[0], Job(first[1]["params"])
-    context = Context(CallChannel(lambda line: channel.send_raw(address + line)), job)
+    context = Context()
+    context.assign(CallChannel(lambda line: channel.send_raw(address + line)), job)
     _output.install(context)  # the first call logs the output of the import
     messages = chain([first], messages)
     try:
@@ -80,7 +82,8 @@ def _fail_calls(
     for address, message in messages:
         if message.get("method") == "execute":
             lines: list[bytes] = []
-            context = Context(CallChannel(lines.append), Job(message["params"]))
+            context = Context()
+            context.assign(CallChannel(lines.append), Job(message["params"]))
             _execute.send_error(context, error, None, [])
             channel.send_raw(b"".join(address + line for line in [*lines, EXIT]))
 
@@ -196,16 +199,16 @@ class _Process:
         """Checks the process after a call. Returns the resources used since the previous one."""
         self._finished += 1
         if self._finished % _LEAK_CHECK_INTERVAL == 1 and (reason := self._leaks.check()):
-            call.log(2, f"later calls start in a new process, because {reason}", {})
+            call.logs.log(2, f"later calls start in a new process, because {reason}", {})
             self._send(_RETIRE)
         if _working_directory() != self._directory:
-            call.warn_once(
+            call.logs.warn_once(
                 f"a call of {self._target.name} has changed the working directory, and with"
                 " share_process that of all other calls too: use absolute paths"
             )
             os.chdir(self._directory)
         if (sys.stdout, sys.stderr) != self._streams:
-            call.warn_once(
+            call.logs.warn_once(
                 f"a call of {self._target.name} has replaced sys.stdout or sys.stderr, and with"
                 " share_process also captures the output of other calls. Do that in a task without it"
             )

@@ -18,7 +18,7 @@ class SharedStream:
 
     def __init__(self, call: SharedCall) -> None:
         self._call = call
-        self._credit = math.inf if call.streams.get("buffer") is None else 0
+        self._credit = math.inf if call.streams.settings.get("buffer") is None else 0
         self._changed = asyncio.Event()
         self._is_closed = False  # by the node
         self._index = self._next = 0
@@ -30,12 +30,17 @@ class SharedStream:
             loop.call_soon_threadsafe(self._handle, method, params)
 
         call.channel.on_notification = forward
-        options = {name: value for name, value in call.streams.items() if value is not None}
-        number = call.start("stream_register", {**options, "position": next(call.positions)})
-        await call.reply_future(number)
-        reply = call.finish(number)
+        options = {
+            name: value for name, value in call.streams.settings.items() if value is not None
+        }
+        number = call.link.start(
+            "stream_register", {**options, "position": next(call.streams.positions)}
+        )
+        await call.link.reply_future(number)
+        reply = call.link.finish(number)
         self._index, self._next = reply["index"], reply["head"] + 1
-        call.open_stream_count, call.has_opened_stream = 1, True
+        call.streams.open_count = 1
+        call.streams.has_opened = True
         return Stream(reply["id"])
 
     def _handle(self, method: str, params: dict[str, Any]) -> None:
@@ -44,7 +49,7 @@ class SharedStream:
             self._changed.set()
         elif method == "stream_force_close":
             self._is_closed = True
-            if self._call.finished:  # otherwise it has yet to send its result
+            if self._call.link.finished:  # otherwise it has yet to send its result
                 self._call.stop()
 
     async def write(self, generator: AsyncGenerator[Any, Any]) -> None:
@@ -59,8 +64,8 @@ class SharedStream:
                     item = await anext(generator)
                 except StopAsyncIteration:
                     return
-                value = self._call.serialize(item, "the stream was given")
-                self._call.notify(
+                value = self._call.values.serialize(item, "the stream was given")
+                self._call.link.notify(
                     "stream_append", {"index": self._index, "sequence": self._next, "value": value}
                 )
                 self._credit, self._next = self._credit - 1, self._next + 1
@@ -71,7 +76,7 @@ class SharedStream:
     def close(self, failure: BaseException | None) -> None:
         end: dict[str, object] = {"index": self._index}
         if failure is not None:
-            end["error"] = error = self._call.describe_error(failure)
-            if self._call.span is not None:
-                self._call.span.record_error(error)
-        self._call.notify("stream_close", end)
+            end["error"] = error = self._call.values.describe_error(failure)
+            if self._call.telemetry.span is not None:
+                self._call.telemetry.span.record_error(error)
+        self._call.link.notify("stream_close", end)

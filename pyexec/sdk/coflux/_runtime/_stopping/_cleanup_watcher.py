@@ -9,17 +9,18 @@ from contextlib import suppress
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
-from coflux._base import _context, _platform
+from coflux._base import _platform
 from coflux._channel import Disconnected
-from coflux._durable._stack import stack
+from coflux._durable._stack import auxiliary_modules, stack
 from coflux._errors import Interrupted
+from coflux._execution import _context
+from coflux._execution._cleanup import Cleanup, is_internal, line_name
+from coflux._execution._point import LINES
 from coflux._runtime._stopping import _greenlets, _interrupt, _unwind_stdlib
-from coflux._runtime._stopping._point import LINES
-from coflux._runtime._stopping._workflow import Cleanup, is_internal, line_name
 
 if TYPE_CHECKING:
-    from coflux._base._context import Context
     from coflux._base._job import Job
+    from coflux._execution._interfaces import Parts
 
 # Seconds in which the function may still reach a wait, where a replay finds it exactly.
 _WAIT_TIMEOUT = 1.0
@@ -27,15 +28,17 @@ _POLL_INTERVAL = 0.05
 # Seconds in which a short workflow reads its own replies, instead of getting them from the watcher.
 _START_DELAY = 0.2
 
+auxiliary_modules.add(__name__)
 
-def begin(context: Context, timeout_ms: int, job: Job, is_default: bool) -> None:
+
+def begin(context: Parts, timeout_ms: int, job: Job, is_default: bool) -> None:
     """Attaches a Cleanup to the context. Call it before the History counts the threads."""
-    context.cleanup = Cleanup(context, timeout_ms, job.history or {}, is_default)
-    _Watcher(context, context.cleanup, job.grace_ms / 1000).start()
+    context.function.cleanup = Cleanup(context, timeout_ms, job.history or {}, is_default)
+    _Watcher(context, context.function.cleanup, job.grace_ms / 1000).start()
 
 
 class _Watcher:
-    def __init__(self, context: Context, cleanup: Cleanup, grace: float) -> None:
+    def __init__(self, context: Parts, cleanup: Cleanup, grace: float) -> None:
         self._context, self._cleanup, self._grace = context, cleanup, grace
         self._is_resumed = cleanup.interruption is not None  # it was interrupted before it started
         self._signal = 0
@@ -47,7 +50,7 @@ class _Watcher:
             if any(name.startswith(LINES) for name in self._cleanup.point.recorded):
                 sys.settrace(self._trace)
         (starting := threading.Lock()).acquire()
-        self._context.start_thread(self._watch, starting)
+        self._context.process.start_thread(self._watch, starting)
         starting.acquire()
 
     def _watch(self, starting: threading.Lock) -> None:
@@ -58,7 +61,7 @@ class _Watcher:
         with suppress(Disconnected, Interrupted):
             context.channel.read_until(lambda: cleanup.interruption is not None)
             since, pause = time.monotonic(), threading.Event()
-            while not cleanup.callers.main_interrupted and not context.finished:
+            while not cleanup.callers.main_interrupted and not context.link.finished:
                 if cleanup.callers.shields:
                     since = time.monotonic()
                 elif cleanup.is_running and time.monotonic() - since >= self._delay():
@@ -81,7 +84,7 @@ class _Watcher:
             with suppress(RuntimeError):  # the loop has just been closed
                 task.get_loop().call_soon_threadsafe(self._cleanup.cancel_main)
         elif self._signal:
-            _platform.signal_thread(self._context.main_thread, self._signal)
+            _platform.signal_thread(self._context.process.main_thread, self._signal)
 
     def _trace(self, frame: FrameType, event: str, _: object) -> Any:
         """Interrupts a replay at the recorded line, whose code must not run again."""

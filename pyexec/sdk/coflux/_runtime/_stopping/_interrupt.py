@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _signal  # type: ignore[import-not-found]
 import os
 
 from coflux._base import _platform
@@ -11,13 +12,13 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from types import FrameType
 
-    from coflux._base._context import Context
+    from coflux._execution._interfaces import Parts
 
 UNWIND = 55  # replaces SIGTERM
 ENDED = 56  # follows a SIGTERM that user code handles
 CLEANUP = 63  # the process sends it to itself; see _cleanup_watcher.py
 
-current: Context | None = None  # the latest execution of this process
+current: Parts | None = None  # the latest execution of this process
 
 
 def install() -> None:
@@ -35,3 +36,12 @@ def _handle(number: int, frame: FrameType | None) -> None:
         _unwind.refuse_requests(current)
     else:
         _unwind.begin(current, current.job.grace_ms / 1000, frame, number)
+
+
+def is_from_sigterm_handler(exc: BaseException) -> bool:
+    """Reports whether the SIGTERM handler has raised an exception."""
+    code = getattr(_signal.getsignal(_signal.SIGTERM), "__code__", None)
+    entry = exc.__traceback__
+    while entry is not None and entry.tb_frame.f_code is not code:
+        entry = entry.tb_next
+    return entry is not None

@@ -17,8 +17,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-    from coflux._base._context import Context
     from coflux._base._job import Job
+    from coflux._execution._interfaces import Parts
     from coflux._target import Target
 
 # In seconds. A failed execution gets only this long, because the next attempt waits for its exit.
@@ -35,7 +35,7 @@ def linger(job: Job, started: float, target: Target[..., Any], value: object) ->
     return max(MIN_LINGER, seconds)
 
 
-def exit_process(context: Context | None = None) -> None:
+def exit_process(context: Parts | None = None) -> None:
     """Exits as the interpreter would, but skips the slow module teardown.
 
     With a context, threads that outlive the grace period are named in its log.
@@ -48,12 +48,14 @@ def exit_process(context: Context | None = None) -> None:
                 f"the generator of stream {', '.join(running)} was terminated because it was"
                 f" still running {MIN_LINGER:.0f} s after its stream closed"
             )
-            _output.mark([context.message(4, text, {})])
+            _output.mark([context.logs.message(4, text, {})])
         if running:
             flush()
             os._exit(0)
     threading = sys.modules.get("threading")
-    watchers = 0 if context is None or context.cleanup is None else 1  # see _cleanup_watcher.py
+    watchers = (
+        0 if context is None or context.function.cleanup is None else 1
+    )  # see _cleanup_watcher.py
     if threading is not None and (_thread._count() > watchers or threading._threading_atexits):
         # Without threads or their exit handlers, there is nothing to wait for.
         if context is not None and _thread._count() > watchers:
@@ -69,8 +71,8 @@ def exit_process(context: Context | None = None) -> None:
     os._exit(0)
 
 
-def _enforce_linger(context: Context) -> None:
-    time.sleep(context.linger)
+def _enforce_linger(context: Parts) -> None:
+    time.sleep(context.ending.linger)
     threading = sys.modules["threading"]
     names = [
         thread.name
@@ -83,10 +85,10 @@ def _enforce_linger(context: Context) -> None:
         else "exit handlers that were still running"
     )
     text = (
-        f"{running} were terminated {context.linger:.0f} s after the result: wait for them before"
+        f"{running} were terminated {context.ending.linger:.0f} s after the result: wait for them before"
         " you return, or give them more time with linger="
     )
-    context.log(4, text + " in the decorator or the node's --linger", {})
+    context.logs.log(4, text + " in the decorator or the node's --linger", {})
     flush()
     os._exit(0)
 

@@ -7,8 +7,10 @@ import sys
 from _thread import start_new_thread
 from time import sleep
 
-from coflux._base import _context, _platform
+from coflux._base import _platform
+from coflux._durable import _stack
 from coflux._errors import Interrupted
+from coflux._execution import _context
 from coflux._runtime._stopping import _greenlets, _reraise, _shutdown, _unwind_stdlib
 
 TYPE_CHECKING = False
@@ -18,7 +20,8 @@ if TYPE_CHECKING:
     from types import FrameType
     from typing import Any, NoReturn
 
-    from coflux._base._context import Context
+    from coflux._execution._interfaces import Parts, Process
+    from coflux._execution._parts import Function, Telemetry
 
 # An event loop that does not respond for this many seconds is in a blocking call.
 _LOOP_TIMEOUT = 0.25
@@ -27,7 +30,7 @@ _has_begun = False
 _refusal_was_logged = False
 
 
-def begin(context: Context, grace: float, frame: FrameType | None, signal: int) -> None:
+def begin(context: Parts, grace: float, frame: FrameType | None, signal: int) -> None:
     """Raises Interrupted from the handler of a signal, or cancels the running coroutine."""
     global _has_begun
     if context.channel.refuse is not None:
@@ -36,10 +39,10 @@ def begin(context: Context, grace: float, frame: FrameType | None, signal: int) 
     frames = _job_frames(_greenlets.main_frame(frame))
     if not frames:  # the function is not running
         refuse_requests(context)
-        if context.open_stream_count:  # the main thread is waiting for the generators
-            start_new_thread(finish, (context, None))
+        if context.streams.open_count:  # the main thread is waiting for the generators
+            start_new_thread(finish, (context.process, context.telemetry, None))
             return
-        context.exit()
+        context.process.exit()
     if not is_repeated and (task := _main_task(frames)) is not None:
         task.get_loop().call_soon_threadsafe(_cancel, context, task)
         start_new_thread(_repeat_signal, (context, signal))
@@ -63,8 +66,7 @@ def _job_frames(frame: FrameType | None) -> list[FrameType]:
     frames = []
     while frame is not None:
         frames.append(frame)
-        module = frame.f_globals.get("__name__")
-        if module == "coflux._runtime._executing._execute" and frame.f_code.co_name == "run_job":
+        if frame.f_code is _stack.job_code:
             return frames
         frame = frame.f_back
     return []
@@ -86,13 +88,13 @@ def _main_task(frames: list[FrameType]) -> Task[Any] | None:
     return None
 
 
-def _repeat_signal(context: Context, signal: int) -> None:
+def _repeat_signal(context: Parts, signal: int) -> None:
     sleep(_LOOP_TIMEOUT)
     if context.channel.refuse is None:
-        _platform.signal_thread(context.main_thread, signal)
+        _platform.signal_thread(context.process.main_thread, signal)
 
 
-def _cancel(context: Context, task: Task[Any]) -> None:
+def _cancel(context: Parts, task: Task[Any]) -> None:
     """Cancels the main task, as asyncio.run does on Ctrl-C."""
     import asyncio
 
@@ -116,14 +118,14 @@ def _awaiting_frames(task: Task[Any]) -> list[FrameType]:
     return frames
 
 
-def refuse_requests(context: Context) -> None:
+def refuse_requests(context: Parts) -> None:
     """Makes all requests and waits raise, in every thread."""
 
     def refuse(method: str) -> NoReturn:
         global _refusal_was_logged
         if method not in ("", "select", "cancel") and not _refusal_was_logged:
             _refusal_was_logged = True
-            context.log(4, describe_refusal(context), {})
+            context.logs.log(4, describe_refusal(context.function), {})
         if _context.in_event_loop():  # Interrupted would stop the loop
             raise sys.modules["asyncio"].CancelledError
         raise Interrupted
@@ -132,10 +134,10 @@ def refuse_requests(context: Context) -> None:
     context.channel.refuse = refuse
 
 
-def describe_refusal(context: Context) -> str:
+def describe_refusal(function: Function) -> str:
     """Returns the warning for a call that is made while the function unwinds."""
     text = "a call was refused, because this execution was cancelled or has timed out"
-    if context.is_workflow and context.cleanup is None:
+    if function.is_workflow and function.cleanup is None:
         text += '. To give the workflow time to call tasks then, use @workflow(cleanup="5m")'
     return text
 
@@ -147,7 +149,7 @@ def log_cleanup_error(exc: BaseException | None) -> None:
         print("the clean-up failed:", _traceback.text(exc), sep="\n", file=sys.stderr)
 
 
-def finish(context: Context, exc: BaseException | None) -> NoReturn:
+def finish(process: Process, telemetry: Telemetry, exc: BaseException | None) -> NoReturn:
     """Logs an error of the clean-up, lets the generators of streams close, and exits."""
     try:
         log_cleanup_error(exc)
@@ -155,8 +157,8 @@ def finish(context: Context, exc: BaseException | None) -> NoReturn:
             writer.thread.join()
         _shutdown.flush()
         if not _has_begun:  # user code has handled SIGTERM, and may rely on its exit handlers
-            if context.span is not None:
-                context.span.stop("interrupted")
+            if telemetry.span is not None:
+                telemetry.span.stop("interrupted")
             _shutdown.exit_process()
     finally:
-        context.exit()
+        process.exit()

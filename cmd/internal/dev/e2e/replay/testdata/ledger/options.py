@@ -12,7 +12,7 @@ from typing import Any
 
 import coflux
 from coflux import workflow
-from coflux._base import _context
+from coflux._execution import _context
 from world import Injected, find, interrupted, note, note_process
 
 VERSION = 1
@@ -71,7 +71,7 @@ def result(ledger: str, call: coflux.Execution[Any]) -> Any:
 def flow(ledger: str, task: Any) -> str | None:
     check(ledger, "workflow")
     if ON_NODE:
-        note_process(ledger, "attempt", _context.current().execution_id)
+        note_process(ledger, "attempt", _context.execution().execution_id)
     if first_round(ledger, "workflow", "main"):
         return None
     if ledger.endswith("workflow_streams"):

@@ -6,8 +6,9 @@ import math
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from coflux._base._context import Context, Key
-    from coflux._base._messages import Outcome
+    from coflux._base._messages import Key, Outcome
+    from coflux._execution._interfaces import Process
+    from coflux._execution._parts import Replay
 
 # The prefix of the name of an interruption outside of a wait.
 LINES = "lines"
@@ -38,8 +39,9 @@ class Point:
     history: a protocol.History, or {} outside of a durable run.
     """
 
-    def __init__(self, context: Context, history: dict[str, Any]) -> None:
-        self._context = context
+    def __init__(self, replay: Replay, process: Process, history: dict[str, Any]) -> None:
+        self._replay = replay
+        self._process = process
         self._calls: int = history.get("calls", 0)  # those that precede the interruption
         self._earlier_failures: set[str] = set()
         self.recorded: set[str] = set()  # the names of the waits, without attempts
@@ -55,7 +57,7 @@ class Point:
 
     def record(self, names: list[str], is_main: bool) -> None:
         """Records the waits at which the function, or else a thread or task, is interrupted."""
-        if (history := self._context.history) is None:
+        if (history := self._replay.history) is None:
             return
         self._is_found = self._is_found or any(map(self.is_recorded, names))
         if is_main and self.recorded and not self._is_found:
@@ -71,7 +73,7 @@ class Point:
 
     def has_caught_up(self) -> bool:
         """Reports whether this attempt has replayed the calls that precede the interruption."""
-        return self._context.history is None or self._context.history.call_count >= self._calls
+        return self._replay.history is None or self._replay.history.call_count >= self._calls
 
     def hides_outcome(self, key: Key, outcome: Outcome, interrupted_at: int) -> bool:
         """Reports whether the interruption comes before an outcome."""
@@ -85,6 +87,6 @@ class Point:
 
     def ends_sleep(self, end: float, interrupted_at: int) -> bool:
         """Reports whether the interruption comes before the end of a sleep, in epoch seconds."""
-        if sleep_name(end) in self.recorded or end > self._context.clock.time():
+        if sleep_name(end) in self.recorded or end > self._process.clock.time():
             return True
         return not self.recorded and end * 1000 > interrupted_at and self.has_caught_up()

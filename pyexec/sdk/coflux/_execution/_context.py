@@ -13,28 +13,27 @@ if TYPE_CHECKING:
     from contextlib import AbstractContextManager
     from typing import Any
 
-    from coflux._base._interfaces import Runtime as Runtime
-    from coflux._base._interfaces import Submitter as Submitter
-    from coflux._base._messages import Key as Key
-    from coflux._connect._caller import Caller, _Group
+    from coflux._durable._history import History
     from coflux._durable._shared_loop import SharedLoop
-    from coflux._local._local import Local
-    from coflux._runtime._executing._execution import Clock
-    from coflux._runtime._executing._execution import Context as Context
-    from coflux._runtime._executing._execution import Submission as Submission
-    from coflux._runtime._executing._inline import Attempt as Attempt
-    from coflux._serialization._writer import Item
+    from coflux._execution._interfaces import (
+        CallGroup,
+        Clock,
+        InlineStep,
+        Local,
+        Logger,
+        Parts,
+        Remote,
+        Requester,
+        Serializer,
+        Submitter,
+        Waiter,
+    )
 
 group_id: contextvars.ContextVar[int | None] = contextvars.ContextVar("coflux_group", default=None)
 
 # How long a wait may take before the execution is suspended. None means forever.
 suspense_timeout_ms: contextvars.ContextVar[int | None] = contextvars.ContextVar(
     "coflux_suspense_timeout", default=None
-)
-
-# Set while none of the user's code runs between calls. It caches their large arguments.
-unchanged: contextvars.ContextVar[dict[object, Item] | None] = contextvars.ContextVar(
-    "coflux_unchanged", default=None
 )
 
 # Set while arguments are serialized whose JSON other programs may read, so it must be complete.
@@ -46,34 +45,42 @@ shared_loop: contextvars.ContextVar[SharedLoop | None] = contextvars.ContextVar(
 )
 
 # Set while the function of a task runs in its caller's process.
-inline_step: contextvars.ContextVar[Attempt | None] = contextvars.ContextVar(
+inline_step: contextvars.ContextVar[InlineStep | None] = contextvars.ContextVar(
     "coflux_inline_step", default=None
 )
-
-# Set once the process has pickled a random generator. Until then, no call is searched for one.
-has_generators = False
 
 # Set while a node imports the user's modules. It receives the name of each target that they call.
 on_import_call: Callable[[str], None] | None = None
 
-_current: Context | None = None
+# Set by 'coflux fix'. It returns [the recorded result] of a call, or [].
+find_recorded_result: Callable[[Any, Any, Any, bool], list[Any]] | None = None
+
+# Set while a test uses the fixture coflux_mesh.
+has_test_mesh = False
+
+# Imports and returns the class of the backend for joblib. coflux/__init__.py sets it.
+load_joblib_backend: Callable[[], Callable[..., object]]
+
+_current: Parts | None = None
 # Replaces _current where executions share a process: with share_process, and under pytest.
-_per_thread: contextvars.ContextVar[Context | None] | None = None
+_per_thread: contextvars.ContextVar[Parts | None] | None = None
 _load_local: Callable[[], Local] | None = None
 
 # Outside of a run, calls are sent to a mesh through `caller` while a call or a map is being
 # submitted, and through `connection` after connect().
-caller: contextvars.ContextVar[_Group | None] = contextvars.ContextVar(
+caller: contextvars.ContextVar[CallGroup | None] = contextvars.ContextVar(
     "coflux_caller", default=None
 )
-connection: Caller | None = None
+connection: Remote | None = None
 
-# Context manager factories that the runtime enters around each call of a user's function, in the
+# Parts manager factories that the runtime enters around each call of a user's function, in the
 # calling thread: steps, items of a batch, and trigger polls. The first one is the outermost.
 call_hooks: list[Callable[[], AbstractContextManager[object]]] = []
 
 # What the project's setup function or a decorator has found wrong. Discovery reports it.
 setup_warnings: list[str] = []
+# Functions that return more such warnings, once all modules are imported.
+setup_checks: list[Callable[[], list[str]]] = []
 # The setup may have the import forked even if that is unsafe, or add advice to the refusal.
 force_fork = False
 fork_advice = ""
@@ -101,13 +108,13 @@ def local() -> Local:
     return _load_local()
 
 
-def use_threads(variable: contextvars.ContextVar[Context | None]) -> None:
+def use_threads(variable: contextvars.ContextVar[Any]) -> None:
     """Makes the current execution a property of each thread or task, which sets the variable itself."""
     global _per_thread
     _per_thread = variable
 
 
-def enter(context: Context) -> None:
+def enter(context: Parts) -> None:
     global _current
     if _per_thread is None or _per_thread.get() is not context:
         _current = context
@@ -118,7 +125,7 @@ def leave() -> None:
     _current = None
 
 
-def entered() -> Context | None:
+def entered() -> Parts | None:
     return _current if _current is not None or _per_thread is None else _per_thread.get()
 
 
@@ -128,26 +135,57 @@ def active() -> bool:
     return context is not None and context.channel.pid == os.getpid()
 
 
-def remote() -> Caller | None:
-    """Returns the Caller that sends calls to a mesh outside of a run, or None for local calls."""
+def remote() -> Remote | None:
+    """Returns the object that sends calls to a mesh outside of a run, or None for local calls."""
     found = caller.get() or connection
     return found if found is not None and found.pid == os.getpid() else None
 
 
-def logger() -> Runtime:
-    """Returns the context for logging, which also works in processes forked by user code."""
-    return entered() or current()
+def logger() -> Logger:
+    """Returns the part for logging, which also works in processes forked by user code."""
+    context = entered()
+    return local() if context is None else context.logs
 
 
-def current() -> Runtime:
-    """Returns the current execution, or the local runtime outside of a run."""
+def running() -> Parts | None:
+    """Returns the current execution if active() is true, and otherwise None."""
+    context = _current or entered()
+    return context if context is not None and context.channel.pid == os.getpid() else None
+
+
+def link() -> Requester:
+    """Returns the part that sends requests, or its stand-in outside of a run."""
     context = _current or entered()
     if context is None or context.channel.pid != os.getpid():
         return local()
-    return context
+    return context.link
 
 
-def execution() -> Context:
+def waits() -> Waiter:
+    """Returns the part that waits for handles, or its stand-in outside of a run."""
+    context = _current or entered()
+    if context is None or context.channel.pid != os.getpid():
+        return local()
+    return context.waits
+
+
+def values() -> Serializer:
+    """Returns the part that serializes values, or its stand-in outside of a run."""
+    context = _current or entered()
+    if context is None or context.channel.pid != os.getpid():
+        return local()
+    return context.values
+
+
+def history() -> History | None:
+    """Returns the history, in a step of a durable run."""
+    context = _current or entered()
+    if context is None or context.channel.pid != os.getpid():
+        return None
+    return context.replay.history
+
+
+def execution() -> Parts:
     """Returns the current execution, where active() is known to be true."""
     context = _current or entered()
     if context is None or context.channel.pid != os.getpid():
@@ -163,13 +201,13 @@ def submitter() -> Submitter:
     return context
 
 
-def running_inline() -> Attempt | None:
+def running_inline() -> InlineStep | None:
     """Returns the inline step that this thread or coroutine belongs to, if that is known."""
     context = entered()
-    return None if context is None else inline_step.get() or context.sole_inline_step
+    return None if context is None else inline_step.get() or context.inline.sole_step
 
 
-def thread_starter() -> Attempt | None:
+def thread_starter() -> InlineStep | None:
     """Returns the running inline step that has started this thread, or None.
 
     A pool's thread may also work for the caller. That is known only if it has the caller's variables.
@@ -177,14 +215,14 @@ def thread_starter() -> Attempt | None:
     threading = sys.modules.get("threading")
     if threading is None or inline_step in contextvars.copy_context():
         return None
-    step: Attempt | None = vars(threading.current_thread()).get("_coflux_step")
+    step: InlineStep | None = vars(threading.current_thread()).get("_coflux_step")
     return step if step is not None and step.is_running else None
 
 
 def refuse_inline(action: str) -> None:
     """Raises an error in an inline step, for something that belongs to its caller's history."""
     context = entered()
-    if context is None or context.inline_steps is None:
+    if context is None or context.inline.steps is None:
         return
     if (step := running_inline() or thread_starter()) is not None:
         raise step.refusal(action)
@@ -218,7 +256,7 @@ def with_hooks(function: Callable[..., Any], *args: Any) -> Any:
 def clock() -> Clock:
     """Returns the source of the current time."""
     context = entered()
-    return time if context is None else context.clock
+    return time if context is None else context.process.clock
 
 
 def in_event_loop() -> bool:

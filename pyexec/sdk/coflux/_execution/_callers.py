@@ -9,9 +9,9 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
-from coflux._base import _context
 from coflux._durable._stack import current_frames
 from coflux._errors import Interrupted
+from coflux._execution import _context
 
 if TYPE_CHECKING:
     from asyncio import Task

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any
 
-from coflux._base import _context
+from coflux._execution import _context
 
 _override: ContextVar[str | None] = ContextVar("coflux_trace", default=None)
 
@@ -25,7 +25,8 @@ def current() -> str:
         return trace
     if (execution := _context.entered()) is None:
         return ""
-    return execution.job.trace if execution.span is None else execution.span.trace
+    span = execution.telemetry.span
+    return execution.job.trace if span is None else span.trace
 
 
 def of_span(span: Any) -> str:

@@ -16,7 +16,8 @@ import subprocess
 import threading
 from typing import IO, Any
 
-from coflux._base import _context, _platform
+from coflux._base import _platform
+from coflux._execution import _context
 
 _RLIMIT_LOCKS = 10
 _EXECUTION_MASK = (1 << 32) - 1  # the bits that identify the execution

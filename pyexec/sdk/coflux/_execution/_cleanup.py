@@ -14,18 +14,17 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
-from coflux._base import _context
 from coflux._durable._stack import current_frames, frame_location, stack
 from coflux._errors import Interrupted
-from coflux._runtime._stopping import _callers
-from coflux._runtime._stopping._point import LINES, Point, sleep_name, without_attempt
+from coflux._execution import _callers, _context
+from coflux._execution._point import LINES, Point, sleep_name, without_attempt
 
 if TYPE_CHECKING:
     from asyncio import Future
 
-    from coflux._base._context import Attempt, Context, Key
-    from coflux._base._messages import Outcome
+    from coflux._base._messages import Key, Outcome
     from coflux._durable._event_order import Wait
+    from coflux._execution._interfaces import InlineStep, Parts
 
 _WARNING = 4
 # The iterations of an event loop in which a cancellation can reach nested tasks.
@@ -53,21 +52,22 @@ class Cleanup:
     """The waits of a workflow with the cleanup option. It must be created on the main thread."""
 
     def __init__(
-        self, context: Context, timeout_ms: int, history: dict[str, Any], is_default: bool = False
+        self, context: Parts, timeout_ms: int, history: dict[str, Any], is_default: bool = False
     ) -> None:
         self._context, self.timeout_ms, self._is_default = context, timeout_ms, is_default
-        self.point, self.callers = Point(context, history), _callers.Callers()
+        self.point = Point(context.replay, context.process, history)
+        self.callers = _callers.Callers()
         self.is_running = False  # the function has started, and has not ended
         self._location: list[str] = []  # the stack at which the function was interrupted
         self._parked: dict[Future[None], str] = {}  # the names of waits that have no outcome
         self._warnings: set[str] = set()
         self._start_lock = threading.Lock()
         self._steps_deadline = 0.0  # until when it waits for inline steps, on the monotonic clock
-        self._notification = context.start("await_interruption", {})
+        self._notification = context.link.start("await_interruption", {})
         if context.job.cleanup_ms or not is_default:  # it may be interrupted, or refused
             self._refresh()
         else:  # the leader records the option before any call, so the function need not wait
-            context.start("cleanup", {"timeout_ms": timeout_ms, "default": True})
+            context.link.start("cleanup", {"timeout_ms": timeout_ms, "default": True})
 
     @property
     def interruption(self) -> dict[str, Any] | None:
@@ -80,7 +80,7 @@ class Cleanup:
         params: dict[str, object] = {"timeout_ms": self.timeout_ms, "started": started}
         if self._is_default and started:
             params["default"] = True
-        return bool(self._context.request("cleanup", params)["ready"])
+        return bool(self._context.link.request("cleanup", params)["ready"])
 
     def run(self, function: Callable[..., Any], *args: Any) -> Any:
         """Calls the workflow. Raising the interruption is the normal end of its clean-up."""
@@ -111,9 +111,9 @@ class Cleanup:
             return False
         if self._location and self._location == _describe(stack()) and self.callers.is_main():
             if not (_callers.is_unwinding() or self.callers.is_shielded() or _is_in_exit(stack())):
-                error = self._context.describe_error(RuntimeError(_SWALLOWED))
-                self._context.end("execution_error", {"error": error}, 0)
-                self._context.exit()
+                error = self._context.values.describe_error(RuntimeError(_SWALLOWED))
+                self._context.ending.end("execution_error", {"error": error}, 0)
+                self._context.process.exit()
         return True
 
     def is_cleanup_call(self) -> bool:
@@ -126,7 +126,7 @@ class Cleanup:
     def _warn(self, text: str) -> None:
         if text not in self._warnings:
             self._warnings.add(text)
-            self._context.notify("checkpoint_update", {"warnings": [text]})
+            self._context.link.notify("checkpoint_update", {"warnings": [text]})
 
     @contextmanager
     def shield(self) -> Iterator[None]:
@@ -144,8 +144,8 @@ class Cleanup:
     def select(
         self, keys: list[Key], timeout_ms: int | None, suspend: bool, cancel_remaining: bool
     ) -> tuple[int, Outcome] | None:
-        """Implements Context.select."""
-        select = self._context.plain_select
+        """Implements Waits.select."""
+        select = self._context.waits.plain_select
         if self.is_cleaning_up():
             return select(keys, None if suspend else timeout_ms, suspend, cancel_remaining)
         try:
@@ -212,7 +212,7 @@ class Cleanup:
             if not self.callers.any_interrupted:
                 delay_ms = 10
                 while self._has_other_threads_in_steps() or not self._refresh(started=True):
-                    self._context.request("select", {"handles": [], "timeout_ms": delay_ms})
+                    self._context.link.request("select", {"handles": [], "timeout_ms": delay_ms})
                     delay_ms = min(2 * delay_ms, 1000)
                 self._log_start(frames)
             self.callers.mark_interrupted(is_main)
@@ -222,15 +222,15 @@ class Cleanup:
         assert self.interruption is not None
         return str(self.interruption["reason"])
 
-    def _stop_inline_steps(self) -> list[Attempt]:
+    def _stop_inline_steps(self) -> list[InlineStep]:
         """Cancels the inline steps that precede the clean-up, and returns those to wait for.
 
         As for other calls, the wait takes at most half of the clean-up's time.
         """
-        steps = [step for step in [*(self._context.inline_steps or ())] if not step.is_cleanup]
+        steps = [step for step in [*(self._context.inline.steps or ())] if not step.is_cleanup]
         for step in steps:
             step.cancel()
-        now = self._context.clock.monotonic()
+        now = self._context.process.clock.monotonic()
         self._steps_deadline = self._steps_deadline or now + self.timeout_ms / 2000
         return steps if now < self._steps_deadline else []
 
@@ -244,7 +244,7 @@ class Cleanup:
                 continue
             text += f" at {os.path.basename(frame.f_code.co_filename)}, line {frame.f_lineno}"
             break
-        self._context.log(_WARNING, text, {})
+        self._context.logs.log(_WARNING, text, {})
 
     # Waits in an event loop. They are parked until the main task has been cancelled, so that the
     # cancellation reaches each task once, and in asyncio's usual order.
@@ -252,16 +252,16 @@ class Cleanup:
     async def fetch(self, key: Key, timeout_ms: int | None, wait: Wait | None) -> bool:
         """Awaits an outcome and caches it. Returns False if the execution is being suspended."""
         context = self._context
-        if context.cached_outcome(key) is None:
-            number = context.start_select([key], timeout_ms, True, False, True)
-            await context.reply_future(number)
+        if context.waits.cached_outcome(key) is None:
+            number = context.waits.start_select([key], timeout_ms, True, False, True)
+            await context.link.reply_future(number)
             try:
-                if (reply := context.finish(number)) is None:
+                if (reply := context.link.finish(number)) is None:
                     return False
-                context.cache_outcome([key], reply)
+                context.waits.cache_outcome([key], reply)
             except _context.RequestInterrupted:
                 pass
-        if self._is_too_late([key], context.plain_select([key], 0, False)):
+        if self._is_too_late([key], context.waits.plain_select([key], 0, False)):
             await self.park(key[1], wait)
         return True
 
@@ -317,7 +317,7 @@ class Cleanup:
     def main_frames(self) -> list[FrameType]:
         """Returns the frames of the workflow function, the innermost first."""
         if self.callers.main_task is None:
-            return stack(current_frames().get(self._context.main_thread))
+            return stack(current_frames().get(self._context.process.main_thread))
         frames = []
         coroutine: Any = self.callers.main_task.get_coro()
         while (frame := getattr(coroutine, "cr_frame", None)) is not None:
