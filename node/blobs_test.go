@@ -14,6 +14,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent/values"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
@@ -31,9 +32,9 @@ import (
 // full replica count.
 func TestBlobCopiesFollowMembership(t *testing.T) {
 	t.Parallel()
-	shortGrace := func(c *Config) { c.repairGrace = 100 * time.Millisecond }
+	shortGrace := func(c *config.Config) { c.RepairGrace = 100 * time.Millisecond }
 	first := startNode(t, "a", shortGrace)
-	joinFirst := func(c *Config) { shortGrace(c); c.Join = []string{first.GossipAddress()} }
+	joinFirst := func(c *config.Config) { shortGrace(c); c.Join = []string{first.GossipAddress()} }
 	nodes := []*Node{first, startNode(t, "b", joinFirst), startNode(t, "c", joinFirst)}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -71,8 +72,8 @@ func TestBlobCopiesFollowMembership(t *testing.T) {
 // Blobs on two real nodes are listed and removed over the network.
 func TestBlobCollectionOverNetwork(t *testing.T) {
 	t.Parallel()
-	first := startNode(t, "a", func(*Config) {})
-	second := startNode(t, "b", func(c *Config) { c.Join = []string{first.GossipAddress()} })
+	first := startNode(t, "a", func(*config.Config) {})
+	second := startNode(t, "b", func(c *config.Config) { c.Join = []string{first.GossipAddress()} })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for {
@@ -119,7 +120,10 @@ func TestBlobCollectionOverNetwork(t *testing.T) {
 // A node that has lost a value reads it from the archive and stores it again.
 func TestLostBlobIsReadFromArchive(t *testing.T) {
 	s3test.New(t)
-	n := startNode(t, "one", func(c *Config) { c.BlobArchive, c.syncInterval = "s3://bucket", 20*time.Millisecond })
+	n := startNode(t, "one", func(c *config.Config) {
+		c.BlobArchive = "s3://bucket"
+		c.SyncInterval = 20 * time.Millisecond
+	})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	data := []byte(`"` + strings.Repeat("v", 10_000) + `"`)
@@ -151,27 +155,6 @@ func TestLostBlobIsReadFromArchive(t *testing.T) {
 	}
 	if _, err := os.Stat(file); err != nil {
 		t.Errorf("the blob was not stored locally again: %v", err)
-	}
-}
-
-func TestBlobLocationsAreValidated(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct {
-		stores  []string
-		archive string
-		want    string
-	}{
-		{[]string{"s3://a", "s3://b/c"}, "s3://d", ""},
-		{[]string{"/tmp/x"}, "", "--blob-store: /tmp/x does not name a bucket"},
-		{[]string{"s3://a", "s3://a/"}, "", "--blob-store repeats s3://a"},
-		{[]string{"s3://a"}, "s3://a", "--blob-archive repeats s3://a"},
-		{nil, "s3://", "--blob-archive: s3:// does not name a bucket"},
-	} {
-		cfg := Default()
-		cfg.BlobStores, cfg.BlobArchive = c.stores, c.archive
-		if err := cfg.checkBuckets(); c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
-			t.Errorf("%v, %q: %v, want %q", c.stores, c.archive, err, c.want)
-		}
 	}
 }
 
@@ -218,10 +201,10 @@ func TestValuesAreOffloadedToStore(t *testing.T) {
 	store := s3test.New(t)
 	var nodes []*Node
 	for i := range 3 {
-		nodes = append(nodes, startNode(t, fmt.Sprint("n", i), func(c *Config) {
+		nodes = append(nodes, startNode(t, fmt.Sprint("n", i), func(c *config.Config) {
 			c.BlobStores = []string{"s3://bucket/values/"}
-			c.syncInterval = 20 * time.Millisecond
-			c.repairGrace = time.Hour // a repair would change the number of copies
+			c.SyncInterval = 20 * time.Millisecond
+			c.RepairGrace = time.Hour // a repair would change the number of copies
 			if i > 0 {
 				c.Join = []string{nodes[0].GossipAddress()}
 			}
@@ -284,10 +267,15 @@ func TestValuesAreOffloadedToStore(t *testing.T) {
 // node could not read it from the store.
 func TestNoBlobsAreDroppedWhileStoresDiffer(t *testing.T) {
 	s3test.New(t)
-	n := startNode(t, "one", func(c *Config) { c.BlobStores, c.syncInterval = []string{"s3://bucket"}, time.Hour })
+	n := startNode(t, "one", func(c *config.Config) {
+		c.BlobStores = []string{"s3://bucket"}
+		c.SyncInterval = time.Hour
+	})
 	testkit.Eventually(t, 30*time.Second, "the node is the leader", func() bool { return n.coord.Leader() != nil })
-	other := startNode(t, "two", func(c *Config) {
-		c.BlobStores, c.syncInterval, c.Join = []string{"s3://bucket/other"}, time.Hour, []string{n.GossipAddress()}
+	other := startNode(t, "two", func(c *config.Config) {
+		c.BlobStores = []string{"s3://bucket/other"}
+		c.SyncInterval = time.Hour
+		c.Join = []string{n.GossipAddress()}
 	})
 	testkit.Eventually(t, 30*time.Second, "both nodes have joined", func() bool { return len(n.members.LivePeers()) == 1 && len(other.host.Servers()) == 2 })
 	if _, err := n.blobJobs.Droppable(t.Context(), "s3://bucket"); err == nil || !strings.Contains(err.Error(), "was not started with --blob-store s3://bucket as its first") {
@@ -302,7 +290,10 @@ func TestNoBlobsAreDroppedWhileStoresDiffer(t *testing.T) {
 func TestUnavailableStoreBlocksNothing(t *testing.T) {
 	store := s3mem.New() // without the bucket
 	srv := s3test.Serve(t, store)
-	n := startNode(t, "one", func(c *Config) { c.BlobStores, c.syncInterval = []string{"s3://bucket"}, 20*time.Millisecond })
+	n := startNode(t, "one", func(c *config.Config) {
+		c.BlobStores = []string{"s3://bucket"}
+		c.SyncInterval = 20 * time.Millisecond
+	})
 	data := []byte(`"` + strings.Repeat("v", 10_000) + `"`)
 	value := blobArgument(t, n, data)
 	n.local.Age(blob.Lease)
@@ -330,7 +321,7 @@ func TestUnavailableStoreBlocksNothing(t *testing.T) {
 // function that submits a request and fails the test on error.
 func startNodeWithBlob(t *testing.T) (*Node, func(core.Request) core.Response, string, state.Value) {
 	t.Helper()
-	n := startNode(t, "a", func(*Config) {})
+	n := startNode(t, "a", func(*config.Config) {})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	decide := func(r core.Request) core.Response {

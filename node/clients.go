@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/docs"
 	"github.com/coflux-mesh/coflux/node/mesh/recovery"
+	"github.com/coflux-mesh/coflux/node/overview"
 	"github.com/coflux-mesh/coflux/node/storage/streams"
 	"github.com/coflux-mesh/coflux/node/ui"
 	"github.com/coflux-mesh/coflux/node/wire"
@@ -40,7 +41,7 @@ func newAPI(n *Node) *api.Server {
 		State:      replica{n},
 		Archive:    n.archive,
 		RunIndex:   n.runIndex,
-		Nodes:      nodes{n},
+		Nodes:      n.overview,
 		Modules:    n.modules,
 		Logs:       n.logs,
 		Metrics:    n.metrics,
@@ -50,7 +51,7 @@ func newAPI(n *Node) *api.Server {
 			return apitype.WorkerSecret(n.resolveSecret(v, workspace, name))
 		},
 		Secrets:              n.keys.Vault,
-		UnsealValue:          n.unsealValue,
+		UnsealValue:          n.keys.UnsealValue,
 		Project:              n.cfg.Project,
 		HashSeed:             n.hashSeed,
 		StoreValue:           values.Store{Blobs: n.blobs}.StoreJSON,
@@ -58,8 +59,8 @@ func newAPI(n *Node) *api.Server {
 		ParseCall:            agent.ClientCall,
 		RegisterStreamReader: n.notifyStreamRead,
 		TriggerPoller:        n.poller,
-		FullDisks:            n.fullDisks,
-		Loads:                nodes{n}.loads,
+		FullDisks:            n.voterDisks.Full,
+		Loads:                n.overview.Loads,
 		CheckRun:             n.checkRun,
 		Scratch:              n.store.Scratch,
 		Retention:            n.leaderRetention,
@@ -68,7 +69,7 @@ func newAPI(n *Node) *api.Server {
 		Backup: func(ctx context.Context, w io.Writer, q apitype.BackupQuery) error {
 			err := backup.Save(ctx, w, q)
 			if err == nil {
-				n.recordBackup()
+				n.overview.RecordBackup()
 			}
 			return err
 		},
@@ -80,7 +81,7 @@ func newAPI(n *Node) *api.Server {
 		SuperTokenHash:   n.cfg.SuperTokenHash,
 		AllowedHosts:     append([]string{n.cfg.Name, n.cfg.Bind, n.cfg.Advertise}, n.cfg.AllowHosts...),
 		IsStopping:       n.stopping.Load,
-		NeedsToken:       n.cfg.secured() || n.cfg.testClock != nil,
+		NeedsToken:       n.cfg.Secured() || n.cfg.TestClock != nil,
 		PauseSchedules:   n.cfg.PauseSchedules,
 		IsSignedToken:    n.keys.IsAdminToken,
 		MeshFingerprints: n.keys.Fingerprints,
@@ -89,6 +90,29 @@ func newAPI(n *Node) *api.Server {
 		UI:               uiHandler(),
 		Prometheus:       n.metricsHandler(),
 	})
+}
+
+// newOverview creates the component that reports on all nodes of the mesh.
+func newOverview(n *Node) *overview.Nodes {
+	return &overview.Nodes{
+		Config:        &n.cfg,
+		Store:         n.store,
+		Gossip:        n.gossip,
+		Host:          n.host,
+		Coord:         n.coord,
+		Members:       n.members,
+		Peers:         n.peers,
+		Router:        n.router,
+		Health:        n.health,
+		VoterDisks:    n.voterDisks,
+		Log:           n.log,
+		Disk:          n.disk,
+		Audit:         n.audit,
+		WorkerReports: &n.workerReports,
+		Modules:       n.modules,
+		Load:          n.load,
+		Retention:     n.retention.Load,
+	}
 }
 
 // uiHandler serves the web UI and the documentation.
@@ -114,7 +138,7 @@ func (r replica) Decide(ctx context.Context, q core.Request) (core.Reply, error)
 // everything committed before the call.
 func (r replica) Read(ctx context.Context, stale bool) (base.ReadResult, error) {
 	if stale {
-		view, age, err := r.staleView()
+		view, age, err := r.stale.View()
 		return base.ReadResult{View: view, StaleFor: age}, err
 	}
 	view, err := r.router.LinearizableView(ctx)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/transport"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 )
 
@@ -15,8 +16,8 @@ import (
 func TestSingleMeshAfterFirstMachineLosesDisk(t *testing.T) {
 	t.Parallel()
 	secret := transport.NewSecret()
-	old := startNode(t, "old", func(c *Config) { c.Secret = secret.Text() })
-	firstMachineConfig := func(c *Config) {
+	old := startNode(t, "old", func(c *config.Config) { c.Secret = secret.Text() })
+	firstMachineConfig := func(c *config.Config) {
 		c.Secret, c.NewMesh, c.Join = secret.Text(), true, []string{old.GossipAddress()}
 	}
 	rejoined := startNode(t, "rejoined", firstMachineConfig)
@@ -27,30 +28,20 @@ func TestSingleMeshAfterFirstMachineLosesDisk(t *testing.T) {
 	}
 
 	dir := filepath.Join(t.TempDir(), "second")
-	second := startNode(t, "second", func(c *Config) { c.Secret, c.DataDir = secret.Text(), dir })
+	second := startNode(t, "second", func(c *config.Config) {
+		c.Secret = secret.Text()
+		c.DataDir = dir
+	})
 	if second.host.ClusterID() == "" {
 		t.Fatal("a node on loopback without --join did not create its mesh immediately")
 	}
 	if err := second.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	restarted := startNode(t, "second", func(c *Config) { firstMachineConfig(c); c.DataDir = dir })
+	restarted := startNode(t, "second", func(c *config.Config) { firstMachineConfig(c); c.DataDir = dir })
 	err := restarted.Wait()
 	suggests := func(n *Node) bool { return strings.Contains(err.Error(), "--join "+n.GossipAddress()) }
 	if err == nil || !suggests(old) && !suggests(rejoined) || !strings.Contains(err.Error(), dir) {
 		t.Errorf("the node stopped with %v", err)
-	}
-}
-
-func TestShouldYield(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct {
-		hasRuns bool
-		voters  int
-		want    bool
-	}{{false, 1, true}, {false, 3, true}, {true, 1, false}, {true, 3, true}} {
-		if got := shouldYield(c.hasRuns, c.voters); got != c.want {
-			t.Errorf("shouldYield(%v, %d) = %v", c.hasRuns, c.voters, got)
-		}
 	}
 }

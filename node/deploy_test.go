@@ -12,6 +12,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/testkit"
 )
@@ -48,7 +49,7 @@ func rawBundle(t *testing.T, headers ...tar.Header) []byte {
 // Every problem that a client can fix is reported with an explanatory message.
 func TestDeploymentErrors(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, "one", func(c *Config) {})
+	n := startNode(t, "one", func(c *config.Config) {})
 	testkit.Eventually(t, 30*time.Second, "the node has a workspace", func() bool { return n.modules.ServedWorkspace(n.store.View()) != "" })
 	code := func(source string) []byte { return rawBundle(t, tar.Header{Name: "shop.py", Linkname: source}) }
 	good := code("from coflux import task\n\n@task()\ndef pay(): ...\n")

@@ -16,6 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/testkit"
 )
 
@@ -69,7 +70,7 @@ func TestDeployedCodeReachesAllNodes(t *testing.T) {
 	t.Parallel()
 	var nodes []*Node
 	join := func(name string) {
-		nodes = append(nodes, startNode(t, name, func(c *Config) {
+		nodes = append(nodes, startNode(t, name, func(c *config.Config) {
 			if len(nodes) > 0 {
 				c.Join = []string{nodes[0].GossipAddress()}
 			}
@@ -137,10 +138,13 @@ func TestDeployedCodeReachesAllNodes(t *testing.T) {
 // Without such a node, the code is not run.
 func TestTrialImportRunsOnServingNode(t *testing.T) {
 	t.Parallel()
-	a := startNode(t, "a", func(*Config) {})
-	b := startNode(t, "b", func(c *Config) { c.Workspace, c.Join = "other", []string{a.GossipAddress()} })
+	a := startNode(t, "a", func(*config.Config) {})
+	b := startNode(t, "b", func(c *config.Config) {
+		c.Workspace = "other"
+		c.Join = []string{a.GossipAddress()}
+	})
 	testkit.Eventually(t, 30*time.Second, "b sees which workspace a serves", func() bool {
-		for _, n := range (nodes{b}).List(t.Context()).Nodes {
+		for _, n := range b.overview.List(t.Context()).Nodes {
 			if n.Name == "a" && n.Python != "" {
 				return true
 			}
@@ -164,7 +168,7 @@ func TestTrialImportRunsOnServingNode(t *testing.T) {
 // then be deployed again.
 func TestImportIsCancelledWithItsRequest(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, "a", func(*Config) {})
+	n := startNode(t, "a", func(*config.Config) {})
 	testkit.Eventually(t, 30*time.Second, "the workspace exists", func() bool { return n.modules.ServedWorkspace(n.store.View()) != "" })
 	workspace, dir := defaultWorkspaceID(t, n), t.TempDir()
 	pidFile, gateFile := filepath.Join(t.TempDir(), "pid"), filepath.Join(t.TempDir(), "open")
@@ -220,7 +224,7 @@ def flow(): pass
 func TestLeftoverEnvironmentsAreRemoved(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "a")
-	withDataDir := func(c *Config) { c.DataDir = dir }
+	withDataDir := func(c *config.Config) { c.DataDir = dir }
 	if err := startNode(t, "a", withDataDir).Stop(context.Background()); err != nil {
 		t.Fatal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -16,7 +17,7 @@ import (
 // requests.
 func TestNewWorkIsRefusedWhenDiskIsFull(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, "a", func(c *Config) { c.DiskReserve = "1PiB" })
+	n := startNode(t, "a", func(c *config.Config) { c.DiskReserve = "1PiB" })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	do := func(r core.Request) *core.Error {

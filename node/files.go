@@ -4,14 +4,11 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/audit"
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
-	"github.com/coflux-mesh/coflux/node/secret/vault"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/blob/maintenance"
@@ -25,7 +22,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
-	"github.com/coflux-mesh/coflux/scheduler/assets"
 )
 
 // files holds what a node stores outside Raft, and the clients for the same data on other nodes.
@@ -36,6 +32,7 @@ type files struct {
 	metricJournal *journal.Journal // metric points
 	audit         *audit.Log
 	logs, metrics *logs.Journals
+	logUsage      *peers.LogUsage
 	local         *blob.Local
 	blobs         meshBlobs
 	pickles       *joined.Store        // blobs, as clients see them
@@ -80,9 +77,14 @@ func (n *Node) openFiles() error {
 	}
 	n.local.RecordUploads()
 	cfg := blob.Config{
-		Self:    n.members.Self,
-		Local:   n.local,
-		Peers:   peers.Blobs{Client: n.peers, Self: n.members.Self, LivePeers: n.members.LivePeers, Voters: n.numVoters},
+		Self:  n.members.Self,
+		Local: n.local,
+		Peers: peers.Blobs{
+			Client:    n.peers,
+			Self:      n.members.Self,
+			LivePeers: n.members.LivePeers,
+			Voters:    n.members.NumVoters,
+		},
 		Log:     n.log,
 		Leaving: n.members.Leaving,
 	}
@@ -92,17 +94,8 @@ func (n *Node) openFiles() error {
 	n.blobs.Mesh = blob.NewMesh(cfg)
 	n.archive = archive.NewReader(n.blobs.Mesh, filepath.Join(n.dir.Path(), "index"))
 	n.runIndex = runindex.New(n.archive)
-	n.archive.Unseal = n.unsealValue
+	n.archive.Unseal = n.keys.UnsealValue
 	return nil
-}
-
-// unsealValue decrypts a value that an agent has sealed.
-func (n *Node) unsealValue(sealed []byte) (string, error) {
-	v, err := vault.New(n.keys.Secrets().Keys("values")...)
-	if err != nil {
-		return "", err
-	}
-	return v.Open("", "value", sealed)
 }
 
 // maxMetricsBytes is the maximum disk space that a node uses for metrics.
@@ -133,6 +126,12 @@ func (n *Node) openJournals() (err error) {
 	n.logs = logs.New(cfg)
 	cfg.Journal, cfg.QueryPath, cfg.StorePath, cfg.BatchDelay = n.metricJournal, peers.PathMetrics, peers.PathStoreMetrics, logs.MetricBatchDelay
 	n.metrics = logs.New(cfg)
+	n.logUsage = &peers.LogUsage{
+		Client:    n.peers,
+		LivePeers: n.members.LivePeers,
+		Journals:  []*journal.Journal{n.logJournal, n.metricJournal},
+		Log:       n.log,
+	}
 	return nil
 }
 
@@ -166,37 +165,16 @@ func (n *Node) openBlobJobs() {
 		ArchiveRefs:     n.archive.References,
 		RebuildRefs:     n.archive.RebuildReferences,
 		LogRefs:         n.logs.References,
-		DeleteAssets:    n.deleteAssets,
-		LogTime:         n.logTime,
+		DeleteAssets:    n.coord.DeleteAssets,
+		LogTime:         n.coord.LogTime,
 		FlushReferences: n.flushBlobReferences,
-		ReaderGrace:     n.cfg.readerGrace,
-		RepairGrace:     n.cfg.repairGrace,
-		SyncInterval:    n.cfg.syncInterval,
+		ReaderGrace:     n.cfg.ReaderGrace,
+		RepairGrace:     n.cfg.RepairGrace,
+		SyncInterval:    n.cfg.SyncInterval,
 	})
 	n.blobs.findMissing, n.archive.IsLost = n.blobJobs.Hold, n.blobJobs.IsLost
-	n.pickles = joined.New(n.blobs, filepath.Join(n.dir.Path(), "joined"), n.shareAlias)
-}
-
-// shareAliasTimeout is how long a reply waits for other nodes to store an alias.
-const shareAliasTimeout = time.Second
-
-// shareAlias sends an alias to the other nodes. One that misses it fetches the pickle like a blob.
-func (n *Node) shareAlias(ctx context.Context, alias joined.Alias) {
-	ctx, cancel := context.WithTimeout(ctx, shareAliasTimeout)
-	defer cancel()
-	var wg sync.WaitGroup
-	for _, node := range n.members.LivePeers() {
-		wg.Go(func() { _ = n.peers.PostJSON(ctx, node, pathAlias, alias, &struct{}{}) })
-	}
-	wg.Wait()
-}
-
-// logTime returns the log time, which advances between entries only on the leader.
-func (n *Node) logTime() int64 {
-	if l := n.coord.Leader(); l != nil {
-		return l.LogTime()
-	}
-	return n.store.View().Time()
+	shareAlias := func(ctx context.Context, a joined.Alias) { n.peers.ShareAlias(ctx, n.members.LivePeers(), a) }
+	n.pickles = joined.New(n.blobs, filepath.Join(n.dir.Path(), "joined"), shareAlias)
 }
 
 // flushBlobReferences implements maintenance.Config.FlushReferences.
@@ -205,26 +183,4 @@ func (n *Node) flushBlobReferences(ctx context.Context) error {
 		return fmt.Errorf("node %s has undelivered results or log lines", n.cfg.Name)
 	}
 	return nil
-}
-
-// deleteAssets implements maintenance.Config.DeleteAssets on the leader.
-func (n *Node) deleteAssets(ctx context.Context, r *assets.DeleteAssets) error {
-	if l := n.coord.Leader(); l != nil && l.Archiver != nil && len(r.Assets) > 0 {
-		return l.Archiver.DeleteAssets(ctx, r)
-	}
-	reply, err := n.coord.Decide(ctx, &assets.DeleteAssets{}) // it only waits for earlier decisions
-	if err == nil && reply.Err != nil {
-		err = reply.Err
-	}
-	return err
-}
-
-// numVoters returns the current number of voters.
-func (n *Node) numVoters() (voters int) {
-	for _, s := range n.host.Servers() {
-		if s.Voter {
-			voters++
-		}
-	}
-	return voters
 }

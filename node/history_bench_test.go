@@ -13,6 +13,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
@@ -29,7 +30,7 @@ func BenchmarkMillionRuns(b *testing.B) {
 	workspace := seedRuns(b, dir, runs, 0)
 	b.ResetTimer()
 	for range b.N {
-		cfg := Default()
+		cfg := config.Default()
 		cfg.Name, cfg.DataDir, cfg.GossipPort, cfg.PeerPort, cfg.HTTPPort = "n", dir, 0, 0, 0
 		start := time.Now()
 		n, err := New(cfg, hclog.NewNullLogger())
@@ -40,7 +41,7 @@ func BenchmarkMillionRuns(b *testing.B) {
 			b.Fatal(err)
 		}
 		for clock.Sleep(b.Context(), time.Millisecond) {
-			if ready, _ := (nodes{n}).Ready(b.Context()); ready {
+			if ready, _ := n.overview.Ready(b.Context()); ready {
 				break
 			}
 		}
@@ -71,7 +72,7 @@ func BenchmarkMillionRuns(b *testing.B) {
 func BenchmarkRunLists(b *testing.B) {
 	dir := filepath.Join(b.TempDir(), "n")
 	workspace := seedRuns(b, dir, 100_000, 10_000)
-	cfg := Default()
+	cfg := config.Default()
 	cfg.Name, cfg.DataDir, cfg.GossipPort, cfg.PeerPort, cfg.HTTPPort = "n", dir, 0, 0, 0
 	n, err := New(cfg, hclog.NewNullLogger())
 	if err != nil {
@@ -82,7 +83,7 @@ func BenchmarkRunLists(b *testing.B) {
 	}
 	defer func() { _ = n.Stop(context.Background()) }()
 	for clock.Sleep(b.Context(), time.Millisecond) {
-		if ready, _ := (nodes{n}).Ready(b.Context()); ready {
+		if ready, _ := n.overview.Ready(b.Context()); ready {
 			break
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/consensus/trust"
+	"github.com/coflux-mesh/coflux/node/config"
 )
 
 // TestIdleConnectionsAreClosed opens many connections to each port that send nothing or never
@@ -21,7 +22,10 @@ import (
 // connections.
 func TestIdleConnectionsAreClosed(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, "n", func(c *Config) { c.Secret, c.BehindProxy = transport.NewSecret().Text(), []string{"10.9.9.9"} })
+	n := startNode(t, "n", func(c *config.Config) {
+		c.Secret = transport.NewSecret().Text()
+		c.BehindProxy = []string{"10.9.9.9"}
+	})
 	ports := map[string]string{"HTTP": n.HTTPAddress(), "peer": n.peerLn.Addr().String(), "gossip": n.GossipAddress()}
 	hello := []byte{0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3} // the start of a 512-byte TLS handshake
 	var open sync.WaitGroup
@@ -59,7 +63,7 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 // frame once crashed another project's server.
 func TestForgedWebSocket(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, "n", func(*Config) {})
+	n := startNode(t, "n", func(*config.Config) {})
 	var closed sync.WaitGroup // the node takes seconds to close each connection
 	for _, length := range [][]byte{bytes.Repeat([]byte{0xff}, 8), {0x7f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, {0, 0, 0, 0x7f, 0xff, 0xff, 0xff, 0xff}} {
 		conn, err := net.Dial("tcp", n.HTTPAddress())

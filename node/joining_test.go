@@ -18,6 +18,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/consensus/trust"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 )
 
@@ -40,14 +41,14 @@ func TestJoinByToken(t *testing.T) {
 	for range 100 { // two years of weekly secret rotation
 		secrets.Previous = append(secrets.Previous, transport.NewSecret())
 	}
-	first := startNode(t, "first", func(c *Config) { c.Secret = secrets.Text() })
-	joinMachine := func(token string, edit func(*Config)) (Config, error) {
-		c := Default()
+	first := startNode(t, "first", func(c *config.Config) { c.Secret = secrets.Text() })
+	joinMachine := func(token string, edit func(*config.Config)) (config.Config, error) {
+		c := config.Default()
 		c.DataDir, c.Join, c.JoinToken = filepath.Join(t.TempDir(), "data"), []string{first.GossipAddress()}, token
 		if edit != nil {
 			edit(&c)
 		}
-		return c, Join(t.Context(), c, hclog.NewNullLogger())
+		return c, config.Join(t.Context(), c, hclog.NewNullLogger())
 	}
 	token := joinToken(t, first, 1)
 	joined, err := joinMachine(token, nil)
@@ -57,10 +58,13 @@ func TestJoinByToken(t *testing.T) {
 	if got, err := joined.MeshSecrets(); err != nil || got.Primary != secret {
 		t.Fatalf("the secret is %v, %v", got, err)
 	}
-	if err := Join(t.Context(), joined, hclog.NewNullLogger()); err != nil {
+	if err := config.Join(t.Context(), joined, hclog.NewNullLogger()); err != nil {
 		t.Errorf("restarting a joined node with the same token: %v", err)
 	}
-	second := startNode(t, "second", func(c *Config) { c.DataDir, c.Join = joined.DataDir, joined.Join })
+	second := startNode(t, "second", func(c *config.Config) {
+		c.DataDir = joined.DataDir
+		c.Join = joined.Join
+	})
 	testkit.Eventually(t, 30*time.Second, "the second node has the state", func() bool { return second.host.HasState() && second.store.View().Index() > 0 })
 
 	other, err := transport.NewSecret().Authority()
@@ -74,17 +78,17 @@ func TestJoinByToken(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name, token string
-		edit        func(*Config)
+		edit        func(*config.Config)
 		want        string
 	}{
 		{"used up", token, nil, "has already been used by its maximum number of machines"},
 		{"unknown", trust.NewToken(trust.JoinPrefix, first.keys.Fingerprint()).Text(), nil, "is unknown or has expired; create a new token with 'coflux join-token'"},
 		{"token from another mesh", foreign, nil, "belongs to a different mesh than the join token"},
-		{"data directory from another mesh", foreign, func(c *Config) { c.DataDir = joined.DataDir }, "is for a different mesh than the one that data directory"},
+		{"data directory from another mesh", foreign, func(c *config.Config) { c.DataDir = joined.DataDir }, "is for a different mesh than the one that data directory"},
 		{"not a join token", "cflx_abc", nil, "COFLUX_JOIN_TOKEN does not contain a join token: it is a token for a user or program"},
-		{"without --join", token, func(c *Config) { c.Join = nil }, "requires --join"},
-		{"from a file", "", func(c *Config) { c.JoinTokenFile = file }, ""},
-		{"from a missing file", "", func(c *Config) { c.JoinTokenFile = file + "x" }, "no such file"},
+		{"without --join", token, func(c *config.Config) { c.Join = nil }, "requires --join"},
+		{"from a file", "", func(c *config.Config) { c.JoinTokenFile = file }, ""},
+		{"from a missing file", "", func(c *config.Config) { c.JoinTokenFile = file + "x" }, "no such file"},
 	} {
 		c, err := joinMachine(tt.token, tt.edit)
 		if tt.want == "" {
@@ -102,7 +106,10 @@ func TestJoinByToken(t *testing.T) {
 // an unauthenticated client can connect to those ports but gets no access.
 func TestPortsRefuseUnauthenticatedClients(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, "first", func(c *Config) { c.Secret, c.BehindProxy = transport.NewSecret().Text(), []string{"10.9.9.9"} })
+	n := startNode(t, "first", func(c *config.Config) {
+		c.Secret = transport.NewSecret().Text()
+		c.BehindProxy = []string{"10.9.9.9"}
+	})
 	other, err := transport.NewSecret().Authority()
 	if err != nil {
 		t.Fatal(err)
@@ -151,15 +158,18 @@ func TestPortsRefuseUnauthenticatedClients(t *testing.T) {
 // The first machine loses its disk, including the secret, and restarts with its old command line.
 func TestReplacedDiskCreatesNoMesh(t *testing.T) {
 	t.Parallel()
-	lost := startNode(t, "first", func(c *Config) { c.Secret = transport.NewSecret().Text() })
+	lost := startNode(t, "first", func(c *config.Config) { c.Secret = transport.NewSecret().Text() })
 	_, port, err := net.SplitHostPort(lost.GossipAddress())
 	if err != nil {
 		t.Fatal(err)
 	}
-	startNode(t, "second", func(c *Config) { c.Secret, c.Join = lost.keys.Current().Text(), []string{lost.GossipAddress()} })
+	startNode(t, "second", func(c *config.Config) {
+		c.Secret = lost.keys.Current().Text()
+		c.Join = []string{lost.GossipAddress()}
+	})
 	testkit.Eventually(t, 30*time.Second, "both nodes see each other", func() bool { return len(lost.gossip.Alive()) == 2 })
 	lost.shutdown(context.Background())
-	restarted := startNode(t, "first", func(c *Config) {
+	restarted := startNode(t, "first", func(c *config.Config) {
 		c.Secret, c.NewMesh, c.Join = transport.NewSecret().Text(), true, []string{"127.0.0.1:1"}
 		c.GossipPort, _ = net.LookupPort("tcp", port)
 	})

@@ -4,11 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"net"
-	"os"
-	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"time"
@@ -17,12 +13,14 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/node/code/modules"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
+	"github.com/coflux-mesh/coflux/node/storage/retention"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -35,27 +33,28 @@ import (
 
 // mesh holds a node's components for discovery, consensus and requests to peers.
 type mesh struct {
-	gossip      *gossip.Gossip
-	mux         *transport.Mux
-	host        *consensus.Host
-	coord       *leader.Coordinator
-	peers       *peers.Client
-	router      *peers.Router
-	members     *members.Table
-	removal     *members.Removal
-	health      *members.FaultTolerance
-	faults      *members.Faults
-	joinServer  *keys.JoinServer
-	rotator     *keys.Rotator
-	unconfirmed unconfirmedState
-	startedAt   time.Time // when gossip was started
+	gossip     *gossip.Gossip
+	mux        *transport.Mux
+	host       *consensus.Host
+	coord      *leader.Coordinator
+	peers      *peers.Client
+	router     *peers.Router
+	members    *members.Table
+	removal    *members.Removal
+	health     *members.FaultTolerance
+	faults     *members.Faults
+	joinServer *keys.JoinServer
+	rotator    *keys.Rotator
+	versions   *members.VersionGuard
+	voterDisks *members.Disks
+	stale      *peers.StaleReader
 }
 
 // openMesh opens gossip and Raft.
 func (n *Node) openMesh() (err error) {
 	id := n.dir.Identity()
 	dialer := transport.Dialer{Network: transport.TCP(), Credentials: n.keys.Credentials}
-	n.peers = peers.NewClient(dialer, n.supportedPeerAddress)
+	n.peers = peers.NewClient(dialer, n.members.SupportedPeerAddress)
 	n.gossip, err = gossip.New(gossip.Config{
 		NodeID:          id.NodeID,
 		Name:            n.cfg.Name,
@@ -80,7 +79,7 @@ func (n *Node) openMesh() (err error) {
 		OnConflict:      n.onConflict,
 		OnRefused:       n.onRefused,
 		OnJoining:       func(c net.Conn) { n.joinServer.ServeConn(n.lifetimeCtx, c) },
-		Fetch:           n.fetchManifest,
+		Fetch:           n.peers.FetchManifest,
 	})
 	if err != nil {
 		return err
@@ -102,13 +101,16 @@ func (n *Node) openMesh() (err error) {
 		BeforeSecondVoter: func() { n.coord.BeforeAddVoter() },
 		Fatal:             n.halt,
 		BootstrapExpect:   n.cfg.BootstrapExpect,
-		StableFor:         n.cfg.stableFor,
-		VolatileLog:       n.cfg.testClock != nil,
+		StableFor:         n.cfg.StableFor,
+		VolatileLog:       n.cfg.TestClock != nil,
 	})
 	if err != nil {
 		return err
 	}
 	n.members.Host = n.host
+	n.stale = &peers.StaleReader{Host: n.host, Store: n.store}
+	n.versions = &members.VersionGuard{Table: n.members, Halt: n.halt}
+	n.voterDisks = &members.Disks{Table: n.members, Peers: n.peers, Load: n.load}
 	return nil
 }
 
@@ -122,15 +124,15 @@ func (n *Node) openLeader() {
 		Log:                n.log.Named("leader"),
 		Clock:              clock.Boot,
 		Uptime:             clock.Monotonic,
-		TestClock:          n.cfg.testLogTime(),
+		TestClock:          n.cfg.TestLogTime(),
 		Trace:              n.trace,
 		Self:               id.NodeID,
-		CheckOlderNodes:    n.checkOlderNodes,
+		CheckOlderNodes:    n.versions.CheckOlderNodes,
 		InitialRequests:    n.initialRequests,
 		Archive:            n.archive,
 		OpenFailures:       n.runIndex.OpenFailures,
-		Fence:              n.fenceFrom,
-		Disks:              n.voterDisks,
+		Fence:              n.agents.FenceFrom,
+		Disks:              n.voterDisks.Query,
 		Notify:             notifier.Deliver,
 		AuditUndo:          n.auditUndo,
 		UnmarkedHandlers:   notifier.UnmarkedHandlers,
@@ -144,6 +146,7 @@ func (n *Node) openLeader() {
 	})
 	n.members.Coord = n.coord
 	n.router = &peers.Router{Host: n.host, Local: n.coord, Client: n.peers, Store: n.store, Log: n.log, LagError: n.lagError}
+	n.versions.Router = n.router
 	n.openBlobJobs()
 	n.joinServer = keys.NewJoinServer(n.keys, n.router.Decide, n.log)
 	n.rotator = &keys.Rotator{
@@ -153,7 +156,7 @@ func (n *Node) openLeader() {
 		Router:    n.router,
 		Store:     n.store,
 		LivePeers: n.members.LivePeers,
-		Loopback:  IsLoopback(n.cfg.BindAddress()),
+		Loopback:  config.IsLoopback(n.cfg.BindAddress()),
 		Log:       n.log,
 	}
 	n.removal = &members.Removal{
@@ -163,7 +166,7 @@ func (n *Node) openLeader() {
 		Local:        n.local,
 		Blobs:        n.blobs.Mesh,
 		Jobs:         n.blobJobs,
-		Agents:       agents{n},
+		Agents:       n.agents,
 		DrainContext: n.drainContext,
 		Halt:         n.halt,
 		CopyLogs: func(ctx context.Context) error {
@@ -182,24 +185,17 @@ const gossipLabel = "coflux"
 // keep running, does not always detect the conflict.
 func (n *Node) onConflict(err error) {
 	var c *gossip.ConflictError
-	if errors.As(err, &c) && !(c.Self && c.OtherBoot != "" && c.Boot > c.OtherBoot) {
+	if errors.As(err, &c) && !c.IsNewerSelf() {
 		n.log.Error("two nodes are using the same ID", "error", err)
 		return
 	}
 	n.halt(err)
 }
 
-// onRefused stops a node that was started with the wrong secret. A node that already belongs to a
-// mesh keeps running.
-func (n *Node) onRefused(err error) {
-	if n.dir.HadState() {
-		n.log.Error("this node's secret differs from that of the nodes it is configured to join; if it belongs to their mesh, write their secret to a file with 'coflux-node init --data-dir THEIRS --out keys' "+
-			"and install it on this node, while it is stopped, with 'coflux-node init --data-dir "+n.dir.Path()+" --secret-file FILE'", "error", err)
-		return
+func (n *Node) onRefused(refusal error) {
+	if err := keys.HandleRefusal(n.dir, refusal, n.log); err != nil {
+		n.halt(err)
 	}
-	err = fmt.Errorf("%w; run 'coflux join-token' on a machine in that mesh, and start this node with the environment variable %s", err, keys.JoinEnvVar)
-	os.Remove(filepath.Join(n.dir.Path(), keys.SecretFile)) // so that the next start fetches a new secret
-	n.halt(err)
 }
 
 func (n *Node) targetVoters() int {
@@ -208,50 +204,22 @@ func (n *Node) targetVoters() int {
 
 // initialRequests returns the requests that each new leader submits first.
 func (n *Node) initialRequests() []core.Request {
-	n.warnUndecryptableSecrets()
-	return slices.Concat(n.members.PendingUpdates(), n.cfg.testSchemaRequests(), n.firstTokenRequests(), n.defaultDiskLimit(), modules.MigrateOptions(n.store.View()), []core.Request{
-		&membership.RaiseSchema{},
-		&packs.EraseLeftovers{},
-		&workspaces.CreateWorkspace{Project: n.cfg.Project, Name: n.cfg.Workspace, Ensure: true, Seed: true},
-		&settings.PutSetting{Name: state.SettingVoters, Value: int64(n.cfg.Voters), Seed: true},
-		&settings.PutSetting{Name: state.SettingArchiveAfter, Value: n.cfg.ArchiveAfter.Milliseconds(), Seed: true},
-	})
-}
-
-// announceInterval is how often a node checks for changes to itself or other nodes. Until it
-// belongs to a cluster it checks more often, because two nodes that start at the same time must not
-// both create one.
-const (
-	announceInterval        = time.Second
-	initialAnnounceInterval = 200 * time.Millisecond
-)
-
-// announce keeps three things up to date: the cluster ID in gossip, the nodes that the supervisor
-// notifies when this node dies, and, on the leader, the member table.
-func (n *Node) announce(ctx context.Context) {
-	changed, cancel := n.gossip.Subscribe()
-	defer cancel()
-	ticker := time.NewTicker(initialAnnounceInterval)
-	defer ticker.Stop()
-	since := map[string]time.Time{}
-	for {
-		cluster := n.host.ClusterID()
-		if err := n.gossip.SetMeta(cluster, n.host.HasState()); err != nil {
-			n.log.Warn("failed to publish the cluster ID via gossip", "error", err)
-		}
-		n.members.Reconcile(since)
-		select {
-		case <-changed:
-			n.updateSupervisorPeers()
-			n.members.SaveAddresses()
-		case <-ticker.C:
-			if cluster != "" {
-				ticker.Reset(announceInterval)
-			}
-		case <-ctx.Done():
-			return
-		}
-	}
+	n.keys.WarnUndecryptableSecrets(n.store.View(), n.log)
+	diskLimit := retention.DefaultDiskLimit(n.store.View(), n.disk, len(n.cfg.BlobStores) > 0)
+	return slices.Concat(
+		n.members.PendingUpdates(),
+		n.cfg.TestSchemaRequests(),
+		n.firstTokenRequests(),
+		diskLimit,
+		modules.MigrateOptions(n.store.View()),
+		[]core.Request{
+			&membership.RaiseSchema{},
+			&packs.EraseLeftovers{},
+			&workspaces.CreateWorkspace{Project: n.cfg.Project, Name: n.cfg.Workspace, Ensure: true, Seed: true},
+			&settings.PutSetting{Name: state.SettingVoters, Value: int64(n.cfg.Voters), Seed: true},
+			&settings.PutSetting{Name: state.SettingArchiveAfter, Value: n.cfg.ArchiveAfter.Milliseconds(), Seed: true},
+		},
+	)
 }
 
 // useKeys switches the rest of the node to new mesh secrets.
@@ -271,7 +239,7 @@ func (n *Node) useKeys(s transport.Secrets) error {
 // other nodes if this node dies. They declare that no process of the current session is alive. A
 // report names the session, because a delayed report must not end the next session.
 func (n *Node) updateSupervisorPeers() {
-	for _, mods := range n.workspaces() {
+	for _, mods := range n.agents.Workspaces() {
 		var reports []supervisor.DeathReport
 		for _, m := range n.gossip.Members() {
 			if m.State == gossip.Alive && !m.Self {
@@ -290,19 +258,9 @@ func (n *Node) advertisedAddr() string {
 	return self.Addr
 }
 
-// fetchManifest downloads a manifest from the node that announced it.
-func (n *Node) fetchManifest(ctx context.Context, from gossip.Member, hash string) ([]byte, error) {
-	rc, err := n.peers.Get(ctx, from.ID, pathManifest+hash, nil)
-	if err != nil {
-		return nil, err
-	}
-	defer rc.Close()
-	return io.ReadAll(io.LimitReader(rc, 16<<20))
-}
-
 // load returns this node's current load.
 func (n *Node) load() (l wire.Load) {
-	for _, mods := range n.workspaces() {
+	for _, mods := range n.agents.Workspaces() {
 		used, slots := mods.Agent.SlotUsage()
 		l.Used += used
 		l.Slots = max(l.Slots, slots)
@@ -312,7 +270,9 @@ func (n *Node) load() (l wire.Load) {
 	l.SlowestAppend = n.host.SlowestAppend()
 	l.Stopping = n.stopping.Load()
 	l.Machine, l.Forecast = n.machine.Usage(), n.disk.Forecast()
-	l.Pressure, l.Stalls, l.PausedTasks = string(n.pressure()), n.stalls.List(), n.pausedTasks()
+	l.Pressure = string(n.pressure())
+	l.Stalls = n.stalls.List()
+	l.PausedTasks = n.agents.PausedTasks()
 	l.TimeZones = timezones.Version()
 	l.Wall, l.Faults = time.Now().UnixMilli(), n.faults.List()
 	return l

@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/config"
 )
 
 // startMesh runs n nodes with the same module and waits until all of them follow one leader.
@@ -14,7 +15,7 @@ func startMesh(t *testing.T, n int, dir string, modules ...string) []*Node {
 	t.Helper()
 	var nodes []*Node
 	for i := range n {
-		nodes = append(nodes, startNode(t, string(rune('a'+i)), func(c *Config) {
+		nodes = append(nodes, startNode(t, string(rune('a'+i)), func(c *config.Config) {
 			c.Repos, c.Path = modules, []string{dir}
 			if i > 0 {
 				c.Join = []string{nodes[0].GossipAddress()}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/code/modules"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
@@ -28,7 +30,7 @@ import (
 //	           (mux)  └───────── consensus ────┴── state     blobs, journals: files outside Raft
 //	nodes ──── gossip port ───── gossip: members, addresses, manifests
 type Node struct {
-	cfg   Config
+	cfg   config.Config
 	log   hclog.Logger
 	dir   *consensus.Dir
 	store *state.Store
@@ -56,13 +58,14 @@ type Node struct {
 }
 
 // New prepares a node. It locks the data directory and binds the ports, but starts nothing.
-func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
-	if cfg, err = cfg.complete(); err != nil {
+func New(cfg config.Config, logger hclog.Logger) (_ *Node, err error) {
+	if cfg, err = cfg.Complete(); err != nil {
 		return nil, err
 	}
 	timezones.Refresh()
 	n := &Node{cfg: cfg, log: logger, store: state.New(), trace: trace.New(cfg.Name), fatal: make(chan error, 1), done: make(chan struct{})}
 	n.executions = prom.NewExecutions(n.store)
+	n.agents = &modules.Agents{IsStopping: n.stopping.Load}
 	n.lifetimeCtx, n.stop = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
@@ -77,7 +80,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
 	if n.dir, err = consensus.OpenDir(cfg.DataDir); err != nil {
 		return nil, err
 	}
-	if n.keys, err = keys.Open(n.dir.Path(), n.dir.Identity().NodeID, cfg.hosts(), secrets); err != nil {
+	if n.keys, err = keys.Open(n.dir.Path(), n.dir.Identity().NodeID, cfg.Hosts(), secrets); err != nil {
 		return nil, err
 	}
 	n.keys.Changed = n.useKeys
@@ -111,7 +114,7 @@ func (n *Node) Start(ctx context.Context) error {
 	lifetime, isMember := n.lifetimeCtx, n.dir.HadState()
 	n.mux.Start()
 	n.serve(n.rpc, n.mux.HTTP())
-	n.startedAt = time.Now()
+	n.versions.StartedAt = time.Now()
 	if err := n.gossip.Start(ctx); err != nil {
 		return err
 	}
@@ -125,7 +128,8 @@ func (n *Node) Start(ctx context.Context) error {
 	n.logs.Start()
 	n.metrics.Start()
 	background := []func(context.Context){
-		n.announce, n.refuseOlderNodes, n.faults.Run, n.removal.Watch, n.blobJobs.Repair, n.pickles.Sweep,
+		func(ctx context.Context) { n.members.Announce(ctx, n.updateSupervisorPeers) },
+		n.versions.Run, n.faults.Run, n.removal.Watch, n.blobJobs.Repair, n.pickles.Sweep,
 		func(ctx context.Context) {
 			if err := n.archive.Index(ctx, n.router.LinearizableView); err != nil {
 				n.log.Warn("searches will repeatedly reread archive files", "reason", err)
@@ -137,7 +141,7 @@ func (n *Node) Start(ctx context.Context) error {
 		func(ctx context.Context) { n.logs.PruneDeletedRuns(ctx, n.router.LinearizableView) },
 		func(ctx context.Context) { n.metrics.PruneDeletedRuns(ctx, n.router.LinearizableView) },
 	}
-	if n.cfg.insecure() {
+	if n.cfg.IsInsecure() {
 		background = append(background, n.refuseInsecure)
 	}
 	for _, work := range background {
@@ -161,7 +165,7 @@ func (n *Node) Start(ctx context.Context) error {
 		n.wg.Go(func() { n.modules.Follow(lifetime) })
 	}
 	if secondaries := n.modules.Secondaries; secondaries != nil {
-		n.wg.Go(func() { n.createSecondaries(lifetime) })
+		n.wg.Go(func() { secondaries.Create(lifetime) })
 		n.wg.Go(func() { secondaries.Run(lifetime) })
 	}
 	n.log.Info("node is up", "name", n.cfg.Name, "id", n.dir.Identity().NodeID, "http", n.httpLn.Addr(), "peer", n.peerLn.Addr(),
@@ -197,7 +201,7 @@ func (n *Node) halt(err error) {
 func (n *Node) Stop(ctx context.Context) error {
 	n.stopping.Store(true)
 	drainCtx, cancel := n.drainContext(ctx)
-	agents{n}.Drain(drainCtx, true)
+	n.agents.Drain(drainCtx, true)
 	cancel()
 	if _, _, isLeader := n.host.Leader(); isLeader {
 		transferCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)

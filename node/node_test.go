@@ -12,6 +12,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/testkit/datadir"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
@@ -41,13 +42,14 @@ func TestMain(m *testing.M) {
 }
 
 // startNode runs a real node on loopback with free ports.
-func startNode(t *testing.T, name string, configure func(*Config)) *Node {
+func startNode(t *testing.T, name string, configure func(*config.Config)) *Node {
 	t.Helper()
 	heavy.Skip(t, "TestSingleNodeRunsWorkflow")
-	cfg := Default()
+	cfg := config.Default()
 	cfg.Name, cfg.DataDir = name, filepath.Join(t.TempDir(), name)
 	cfg.GossipPort, cfg.PeerPort, cfg.HTTPPort, cfg.Concurrency = 0, 0, 0, 4
-	cfg.DrainTimeout, cfg.readerGrace = 2*time.Second, 100*time.Millisecond
+	cfg.DrainTimeout = 2 * time.Second
+	cfg.ReaderGrace = 100 * time.Millisecond
 	datadir.Seed(t, cfg.DataDir)
 	configure(&cfg)
 	n, err := New(cfg, hclog.New(&hclog.LoggerOptions{Name: name, Output: testWriter{t}, Level: hclog.Debug}))
@@ -163,7 +165,10 @@ def fails():
 func TestSingleNodeRunsWorkflow(t *testing.T) {
 	t.Parallel()
 	dir := module(t, "greetings", greetings)
-	n := startNode(t, "one", func(c *Config) { c.Repos, c.Path = []string{"greetings"}, []string{dir} })
+	n := startNode(t, "one", func(c *config.Config) {
+		c.Repos = []string{"greetings"}
+		c.Path = []string{dir}
+	})
 	for range 3 {
 		start := time.Now()
 		r := submit(t, n, "greetings", "my_workflow", `"Joe"`)
@@ -180,7 +185,11 @@ func TestSingleNodeRunsWorkflow(t *testing.T) {
 func TestOneSlotRunsDeeplyNestedCalls(t *testing.T) {
 	t.Parallel()
 	dir := module(t, "greetings", greetings)
-	n := startNode(t, "one", func(c *Config) { c.Repos, c.Path, c.Concurrency = []string{"greetings"}, []string{dir}, 1 })
+	n := startNode(t, "one", func(c *config.Config) {
+		c.Repos = []string{"greetings"}
+		c.Path = []string{dir}
+		c.Concurrency = 1
+	})
 	r := submit(t, n, "greetings", "deep", "50")
 	if r.Type != state.ResultValue || string(r.Value.Data) != "50" {
 		t.Fatalf("%v %+v %+v", r.Type, r.Error, r.Value)

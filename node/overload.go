@@ -13,29 +13,18 @@ import (
 // This file connects what a node knows about its own overload (RULES.md 18).
 
 func (n *Node) newStallMonitor() *stalls.Monitor {
-	return stalls.New(stalls.Config{Node: n.cfg.Name, WritingFor: n.host.WritingFor, Heaviest: n.heaviestRun, OnStall: n.reportStall})
-}
-
-func (n *Node) heaviestRun(resource confine.Resource) string {
-	for _, mods := range n.workspaces() {
-		if run := mods.Pool.Heaviest(resource); run != "" {
-			return run
-		}
-	}
-	return ""
-}
-
-func (n *Node) pausedTasks() (total int) {
-	for _, mods := range n.workspaces() {
-		total += len(mods.Pool.Paused())
-	}
-	return total
+	return stalls.New(stalls.Config{
+		Node:       n.cfg.Name,
+		WritingFor: n.host.WritingFor,
+		Heaviest:   n.agents.HeaviestRun,
+		OnStall:    n.reportStall,
+	})
 }
 
 func (n *Node) reportStall(s apitype.Stall) {
 	n.log.Warn("this node has stalled", "for", time.Duration(s.DurationMs)*time.Millisecond, "cause", s.Cause, "run", s.RunID)
 	if s.RunID != "" && n.lifetimeCtx.Err() == nil {
-		for _, mods := range n.workspaces() {
+		for _, mods := range n.agents.Workspaces() {
 			mods.Agent.WarnRun(s.RunID, s.DescribeUTC(n.cfg.Name))
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
+	"github.com/coflux-mesh/coflux/node/overview"
 	"github.com/coflux-mesh/coflux/node/telemetry/prom"
 )
 
@@ -20,6 +21,7 @@ type ports struct {
 	peerLn, httpLn net.Listener
 	rpc, http      *http.Server
 	api            *api.Server
+	overview       *overview.Nodes
 	executions     *prom.Executions // for Prometheus
 }
 
@@ -65,8 +67,24 @@ func (n *Node) serve(s *http.Server, ln net.Listener) {
 
 // openServers creates the servers for clients and for other nodes.
 func (n *Node) openServers() {
+	n.overview = newOverview(n)
 	n.api = newAPI(n)
 	log := n.log.Named("rpc")
-	n.rpc = peers.NewServer(n.members.Self, log, peers.LeaderRoutes(n.coord, n.router, log), peers.ServeBlobs(n.local, n.blobJobs, n.pickles.OpenAlias),
-		peers.ServeLogs(n.logs, peers.PathLogs, peers.PathStoreLogs), peers.ServeLogs(n.metrics, peers.PathMetrics, peers.PathStoreMetrics), n.rotator.Routes(), n.removal.Routes(), n.health.Routes(), members.ServeLoad(n.load), n.routes())
+	n.rpc = peers.NewServer(
+		n.members.Self,
+		log,
+		peers.LeaderRoutes(n.coord, n.router, log),
+		peers.ServeBlobs(n.local, n.blobJobs, n.pickles.OpenAlias),
+		peers.ServeLogs(n.logs, peers.PathLogs, peers.PathStoreLogs),
+		peers.ServeLogs(n.metrics, peers.PathMetrics, peers.PathStoreMetrics),
+		n.rotator.Routes(),
+		n.removal.Routes(),
+		n.health.Routes(),
+		members.ServeLoad(n.load),
+		n.routes(),
+		n.overview.Routes(),
+		n.logUsage.Routes(),
+		peers.ServeAliases(n.pickles),
+		peers.ServeManifests(n.gossip),
+	)
 }

@@ -5,12 +5,12 @@ import (
 	"context"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/agent/values"
 	"github.com/coflux-mesh/coflux/node/code/modules"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/telemetry/machine"
@@ -27,6 +27,7 @@ type python struct {
 	pool    *pyexec.Pool
 	agent   *agent.Agent
 	modules *modules.Modules
+	agents  *modules.Agents // of all workspaces
 	// deliverLeftovers starts to deliver the results from before a restart, once.
 	deliverLeftovers func() (done <-chan struct{})
 }
@@ -66,7 +67,8 @@ func (n *Node) resolveSecret(v *state.View, workspace, name string) wire.Secret 
 // modules of its own continues without it.
 func (n *Node) openAgent() (err error) {
 	n.modules = n.newModules(n.lifetimeCtx, n.cfg.Settings, n.dir.Path())
-	if n.cfg.testClock != nil {
+	n.agents.Primary = n.modules
+	if n.cfg.TestClock != nil {
 		return nil // each test has its own agent
 	}
 	pool, err := n.cfg.Pool(n.dir.Path(), n.disk.Reserve, n.bootTag(), n.log, func(execution string) { n.trace.Record(execution, "execute_written") })
@@ -100,7 +102,7 @@ func (n *Node) openAgent() (err error) {
 		return err
 	}
 	cfg.Results = results
-	cfg.ReceivedPath = receivedPath(n.dir.Identity().NodeID)
+	cfg.ReceivedPath = config.ReceivedPath(n.dir.Identity().NodeID)
 	n.agent = agent.New(cfg)
 	n.modules.Agent = n.agent
 	return n.openSecondaries()
@@ -158,10 +160,4 @@ func (n *Node) awaitLeftoverResults(ctx context.Context) {
 func (n *Node) reportLeftoverResult(ctx context.Context, q core.Request) error {
 	_, err := n.router.Decide(ctx, q)
 	return err
-}
-
-func (n *Node) fenceFrom(at time.Duration) {
-	for _, mods := range n.workspaces() {
-		mods.Agent.FenceFrom(at)
-	}
 }

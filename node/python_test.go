@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/config"
 )
 
 // A module with its own environment runs in that environment. Python's resource limits also come
@@ -18,7 +19,7 @@ func TestEnvironmentAndLimits(t *testing.T) {
 	if out, err := exec.Command("python3", "-m", "venv", "--without-pip", env).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	n := startNode(t, "one", func(c *Config) {
+	n := startNode(t, "one", func(c *config.Config) {
 		c.Repos, c.Path, c.Limits = []string{"isolated@" + env}, []string{dir}, []string{"files=300"}
 	})
 	r := submit(t, n, "isolated", "describe")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -45,7 +46,7 @@ func awaitRemoved(t *testing.T, observer *Node, id string) {
 // only voter.
 func TestRemoveTheOnlyVoter(t *testing.T) {
 	t.Parallel()
-	fastPromotion := func(c *Config) { c.stableFor = time.Second }
+	fastPromotion := func(c *config.Config) { c.StableFor = time.Second }
 	first := startNode(t, "a", fastPromotion)
 	var keys []string
 	for i := range 20 {
@@ -59,7 +60,7 @@ func TestRemoveTheOnlyVoter(t *testing.T) {
 	if err := first.logs.Append("", []journal.Entry{{RunID: "R1", ExecutionID: "R1:1:1", WorkspaceID: "W", Template: &text}}); err != nil {
 		t.Fatal(err)
 	}
-	second := startNode(t, "b", func(c *Config) { fastPromotion(c); c.Join = []string{first.GossipAddress()} })
+	second := startNode(t, "b", func(c *config.Config) { fastPromotion(c); c.Join = []string{first.GossipAddress()} })
 	id := first.dir.Identity().NodeID
 	testkit.Eventually(t, time.Minute, "both are members", func() bool {
 		return second.store.View().Member(id) != nil && second.store.View().Member(second.dir.Identity().NodeID) != nil
@@ -89,9 +90,9 @@ func TestRemoveTheOnlyVoter(t *testing.T) {
 // lost.
 func TestRemoveADeadNodeWithTheOnlyCopy(t *testing.T) {
 	t.Parallel()
-	fastPromotion := func(c *Config) { c.stableFor = time.Second }
+	fastPromotion := func(c *config.Config) { c.StableFor = time.Second }
 	first := startNode(t, "a", fastPromotion)
-	joinFirst := func(c *Config) { fastPromotion(c); c.Join = []string{first.GossipAddress()} }
+	joinFirst := func(c *config.Config) { fastPromotion(c); c.Join = []string{first.GossipAddress()} }
 	second := startNode(t, "b", joinFirst)
 	last := startNode(t, "c", joinFirst)
 	id := last.dir.Identity().NodeID
@@ -121,7 +122,7 @@ func TestRemoveADeadNodeWithTheOnlyCopy(t *testing.T) {
 // from the beginning.
 func TestRemovalIsCancelled(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, "a", func(*Config) {})
+	n := startNode(t, "a", func(*config.Config) {})
 	id := n.dir.Identity().NodeID
 	testkit.Eventually(t, time.Minute, "the node is a member", func() bool { return n.store.View().Member(id) != nil })
 	for range 2 {

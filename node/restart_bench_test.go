@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/consensus/transport"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -56,7 +57,7 @@ func cpuTime(b *testing.B) float64 {
 
 // restart starts a node, waits until it is ready and stops it.
 func restart(b *testing.B, dir string) (seconds float64) {
-	cfg := Default()
+	cfg := config.Default()
 	cfg.Name, cfg.DataDir, cfg.GossipPort, cfg.PeerPort, cfg.HTTPPort, cfg.ArchiveAfter = "n", dir, 0, 0, 0, 24*time.Hour
 	start := time.Now()
 	n, err := New(cfg, hclog.NewNullLogger())
@@ -67,7 +68,7 @@ func restart(b *testing.B, dir string) (seconds float64) {
 		b.Fatal(err)
 	}
 	for clock.Sleep(b.Context(), time.Millisecond) {
-		if ready, _ := (nodes{n}).Ready(b.Context()); ready {
+		if ready, _ := n.overview.Ready(b.Context()); ready {
 			break
 		}
 	}

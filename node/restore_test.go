@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -18,7 +19,7 @@ import (
 // A request that needs an archived run is decided once the leader has restored it.
 func TestRequestRestoresArchivedRun(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, "one", func(c *Config) { c.ArchiveAfter = time.Hour })
+	n := startNode(t, "one", func(c *config.Config) { c.ArchiveAfter = time.Hour })
 	var workspace string
 	testkit.Eventually(t, time.Minute, "the workspace exists", func() bool {
 		if w := n.store.View().WorkspaceByName("default", "default"); w != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
 	"github.com/coflux-mesh/coflux/node/testkit"
@@ -18,7 +19,10 @@ import (
 
 func TestDeletedRunLeavesDiskAndBucket(t *testing.T) {
 	s3test.New(t)
-	n := startNode(t, "one", func(c *Config) { c.BlobStores, c.syncInterval = []string{"s3://bucket"}, 50*time.Millisecond })
+	n := startNode(t, "one", func(c *config.Config) {
+		c.BlobStores = []string{"s3://bucket"}
+		c.SyncInterval = 50 * time.Millisecond
+	})
 	ctx := t.Context()
 	var claim blob.Claim
 	key, size, err := n.blobs.Put(claim.Context(ctx), strings.NewReader(`"personal data"`))
@@ -130,7 +134,10 @@ func awaitKeptByEvent(t *testing.T, n *Node, result *state.Result) {
 func TestHandleBesideASecretKeepsItsRun(t *testing.T) {
 	t.Parallel()
 	dir := module(t, "sealed", sealedHandleFlows)
-	n := startNode(t, "one", func(c *Config) { c.Repos, c.Path = []string{"sealed"}, []string{dir} })
+	n := startNode(t, "one", func(c *config.Config) {
+		c.Repos = []string{"sealed"}
+		c.Path = []string{dir}
+	})
 	workspace, err := decideWithRetry(t.Context(), n, &workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
 	if err != nil {
 		t.Fatal(err)
@@ -146,7 +153,10 @@ func TestHandleBesideASecretKeepsItsRun(t *testing.T) {
 func TestReportedHandleKeepsItsRun(t *testing.T) {
 	t.Parallel()
 	dir := module(t, "hidden", hiddenHandleFlows)
-	n := startNode(t, "one", func(c *Config) { c.Repos, c.Path = []string{"hidden"}, []string{dir} })
+	n := startNode(t, "one", func(c *config.Config) {
+		c.Repos = []string{"hidden"}
+		c.Path = []string{dir}
+	})
 	testkit.Eventually(t, time.Minute, "retention has started", func() bool { return n.retention.Load() != nil })
 	for _, workflow := range []string{"send", "send_bytes", "send_bytes_in_object", "send_large_bytes"} {
 		awaitKeptByEvent(t, n, submit(t, n, "hidden", workflow))

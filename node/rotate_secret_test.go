@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
@@ -25,10 +26,20 @@ import (
 func TestRotateSecret(t *testing.T) {
 	t.Parallel()
 	old := transport.NewSecret()
-	withOldSecret := func(c *Config) { c.Secret, c.BehindProxy = old.Text(), []string{"10.9.9.9"} }
+	withOldSecret := func(c *config.Config) {
+		c.Secret = old.Text()
+		c.BehindProxy = []string{"10.9.9.9"}
+	}
 	nodes := []*Node{startNode(t, "a", withOldSecret)}
 	for _, name := range []string{"b", "c"} {
-		nodes = append(nodes, startNode(t, name, func(c *Config) { withOldSecret(c); c.Join = []string{nodes[0].GossipAddress()} }))
+		nodes = append(
+			nodes,
+			startNode(
+				t,
+				name,
+				func(c *config.Config) { withOldSecret(c); c.Join = []string{nodes[0].GossipAddress()} },
+			),
+		)
 	}
 	testkit.Eventually(t, 60*time.Second, "all nodes are members", func() bool {
 		n := 0
@@ -93,13 +104,18 @@ func TestRotateSecret(t *testing.T) {
 	if _, err := staleDialer.DialHTTP(t.Context(), nodes[0].dir.Identity().NodeID, nodes[0].peerLn.Addr().String()); err == nil {
 		t.Error("a dialer with the old secret accepts a node")
 	}
-	staleTokenConfig := Config{DataDir: t.TempDir(), Join: []string{nodes[0].GossipAddress()}, JoinToken: join}
-	if err := Join(t.Context(), staleTokenConfig, hclog.NewNullLogger()); err == nil || !strings.Contains(err.Error(), "has since been rotated") {
+	staleTokenConfig := config.Config{DataDir: t.TempDir(), Join: []string{nodes[0].GossipAddress()}, JoinToken: join}
+	if err := config.Join(
+		t.Context(),
+		staleTokenConfig,
+		hclog.NewNullLogger(),
+	); err == nil ||
+		!strings.Contains(err.Error(), "has since been rotated") {
 		t.Errorf("joining with a token from before the rotation: %v", err)
 	}
 
 	nodes[2].shutdown(context.Background())
-	restarted := startNode(t, "c", func(c *Config) { // its settings still have the old secret
+	restarted := startNode(t, "c", func(c *config.Config) { // its settings still have the old secret
 		withOldSecret(c)
 		c.DataDir, c.Join = nodes[2].dir.Path(), []string{nodes[0].GossipAddress()}
 	})
@@ -118,8 +134,11 @@ func TestRotateSecret(t *testing.T) {
 func TestInterruptedRotation(t *testing.T) {
 	t.Parallel()
 	secret := transport.NewSecret()
-	a := startNode(t, "a", func(c *Config) { c.Secret = secret.Text() })
-	b := startNode(t, "b", func(c *Config) { c.Secret, c.Join = secret.Text(), []string{a.GossipAddress()} })
+	a := startNode(t, "a", func(c *config.Config) { c.Secret = secret.Text() })
+	b := startNode(t, "b", func(c *config.Config) {
+		c.Secret = secret.Text()
+		c.Join = []string{a.GossipAddress()}
+	})
 	testkit.Eventually(t, 60*time.Second, "both nodes are members", func() bool {
 		return b.store.View().Index() > 0 && len(a.members.LivePeers()) == 1 && len(b.members.LivePeers()) == 1
 	})

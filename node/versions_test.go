@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/consensus/transport"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/node/testkit"
@@ -73,7 +73,7 @@ func TestNewNodeDoesNotJoinOlderNodes(t *testing.T) {
 	t.Parallel()
 	secrets := transport.SingleSecret(transport.NewSecret())
 	older := startOlderNode(t, secrets, "cluster")
-	n := startNode(t, "new", func(c *Config) {
+	n := startNode(t, "new", func(c *config.Config) {
 		c.Secret = secrets.Text()
 		c.Join = olderNodeAddress(older)
 	})
@@ -86,17 +86,22 @@ func TestNewNodeDoesNotJoinOlderNodes(t *testing.T) {
 func TestOlderNodeIsNotAdmitted(t *testing.T) {
 	t.Parallel()
 	secrets := transport.SingleSecret(transport.NewSecret())
-	n := startNode(t, "new", func(c *Config) { c.Secret = secrets.Text() })
+	n := startNode(t, "new", func(c *config.Config) { c.Secret = secrets.Text() })
 	awaitBaseline(t, n)
 	startOlderNode(t, secrets, "", n.GossipAddress())
-	testkit.Eventually(t, time.Minute, "the older node is seen", func() bool { return len(n.olderNodes()) == 1 })
+	testkit.Eventually(
+		t,
+		time.Minute,
+		"the older node is seen",
+		func() bool { return len(n.versions.OlderNodes()) == 1 },
+	)
 	if len(n.members.MemberInfos()) != 1 || len(n.members.LivePeers()) != 0 {
 		t.Error("Raft or the blob store may use the older node")
 	}
-	if _, ok := n.supportedPeerAddress("older"); ok {
+	if _, ok := n.members.SupportedPeerAddress("older"); ok {
 		t.Error("requests may go to the older node")
 	}
-	if n.isInOlderMesh(t.Context(), true) || len(n.fatal) > 0 {
+	if n.versions.IsInOlderMesh(t.Context(), true) || len(n.fatal) > 0 {
 		t.Error("the older node stops this one")
 	}
 }
@@ -105,7 +110,7 @@ func TestOlderMeshIsMigratedOnlyAfterItHasStopped(t *testing.T) {
 	t.Parallel()
 	const stored = state.Baseline - 2
 	secrets := transport.SingleSecret(transport.NewSecret())
-	first := startNode(t, "a", func(c *Config) { c.Secret = secrets.Text() })
+	first := startNode(t, "a", func(c *config.Config) { c.Secret = secrets.Text() })
 	awaitBaseline(t, first)
 	testkit.Eventually(t, time.Minute, "the data is that of an older mesh", func() bool {
 		scratch := first.store.Scratch()
@@ -114,13 +119,13 @@ func TestOlderMeshIsMigratedOnlyAfterItHasStopped(t *testing.T) {
 			tx.Put(&state.Member{ID: "older", Name: "older", Schema: state.Baseline - 1})
 			return nil
 		})
-		entry, err := scratch.Entry(first.logTime()).Encode()
+		entry, err := scratch.Entry(first.coord.LogTime()).Encode()
 		return err == nil && first.host.Propose(t.Context(), entry) == nil
 	})
 	older := startOlderNode(t, secrets, first.host.ClusterID())
 	restart := func(previous *Node, join []string) *Node {
 		_ = previous.Stop(context.Background())
-		return startNode(t, "a", func(c *Config) {
+		return startNode(t, "a", func(c *config.Config) {
 			c.Secret = secrets.Text()
 			c.DataDir = first.cfg.DataDir
 			c.Join = join
@@ -135,41 +140,4 @@ func TestOlderMeshIsMigratedOnlyAfterItHasStopped(t *testing.T) {
 	third := restart(second, nil)
 	testkit.Eventually(t, time.Minute, "the node is the leader", func() bool { return third.coord.Leader() != nil })
 	awaitBaseline(t, third)
-}
-
-func TestDescribeUpgrade(t *testing.T) {
-	t.Parallel()
-	const definition = `{"parameters":[{"name":"token","annotation":"SecretStr | None"},{"name":"n","annotation":"int"}]}`
-	for _, c := range []struct {
-		schema             int
-		version            string
-		schedules, secrets int
-	}{
-		{1, "a build before version 0.1.0", 1, 1},
-		{3, "version 0.2.0", 0, 1},
-		{6, "version 0.5.0", 0, 0},
-		{state.Baseline, "version reported", 0, 0},
-	} {
-		scratch := state.New().Scratch()
-		err := scratch.Try(func(tx *state.Tx) error {
-			tx.Put(&state.Member{ID: "a", Version: "reported", Schema: c.schema})
-			tx.Put(&state.Workspace{ID: "w", Name: "prod"})
-			tx.Put(&state.Schedule{Workspace: "w", Name: "s", Plan: state.Plan{Cron: "0 6 1,* * 1"}})
-			tx.Put(&state.Workflow{Workspace: "w", Module: "m", Name: "f", Definition: []byte(definition)})
-			return nil
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		u := describeUpgrade(scratch.View(), "a")
-		if u.Version != c.version || u.NeedsFullStop != (c.schema != state.Baseline) {
-			t.Errorf("schema %d: got %+v", c.schema, u)
-		}
-		if len(u.Schedules) != c.schedules || len(u.SecretParameters) != c.secrets {
-			t.Fatalf("schema %d: got %+v", c.schema, u)
-		}
-		if c.secrets > 0 && !slices.Equal(u.SecretParameters[0].Parameters, []string{"token"}) {
-			t.Errorf("schema %d: got %+v", c.schema, u.SecretParameters)
-		}
-	}
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
-	"github.com/coflux-mesh/coflux/node"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 )
 
@@ -41,7 +41,7 @@ func newAdminTokenOptions(env func(string) (string, bool)) *adminTokenOptions {
 	f.Usage = func() {}
 	dir, ok := env("COFLUX_NODE_DATA_DIR")
 	if !ok {
-		dir = node.Default().DataDir
+		dir = config.Default().DataDir
 	}
 	f.StringVar(&o.dir, "data-dir", dir, "the data `DIRECTORY` of a node")
 	human.DurationVar(f, &o.ttl, "ttl", time.Hour, "expire the token after this `DURATION`")

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/coflux-mesh/coflux/node"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
@@ -27,13 +27,13 @@ func (s *settings) announceAccess(out io.Writer, onTerminal bool) {
 		s.cfg.OnSecured = func(url, token string) {
 			fmt.Fprintf(out, "Clients of %s need a token.\n  The initial admin token:  %s\n", url, token)
 		}
-		s.cfg.OnCreated = func(i node.JoinInstructions) { printJoinInstructions(out, s.cfg, i) }
+		s.cfg.OnCreated = func(i config.JoinInstructions) { printJoinInstructions(out, s.cfg, i) }
 	default:
 		s.cfg.OnSecured = func(url, _ string) {
 			fmt.Fprintf(out, "Clients of %s need a token.\n", url)
 			printAdminTokenCommand(out, s.cfg.DataDir)
 		}
-		s.cfg.OnCreated = func(i node.JoinInstructions) {
+		s.cfg.OnCreated = func(i config.JoinInstructions) {
 			fmt.Fprintln(out, "Created a new mesh. Traffic between the nodes is encrypted.")
 			fmt.Fprintf(out, "  Web UI:         %s\n", i.URL)
 			if i.AdminToken != "" {
@@ -53,7 +53,7 @@ func printAdminTokenCommand(out io.Writer, dataDir string) {
 }
 
 // printJoinInstructions prints the next steps for the user who created a mesh.
-func printJoinInstructions(out io.Writer, cfg node.Config, i node.JoinInstructions) {
+func printJoinInstructions(out io.Writer, cfg config.Config, i config.JoinInstructions) {
 	modules := ""
 	for _, r := range cfg.Repos {
 		modules += " --repo " + r

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/node"
+	"github.com/coflux-mesh/coflux/node/config"
 )
 
 func TestTokensArePrintedOnlyToATerminal(t *testing.T) {
@@ -26,7 +26,7 @@ func TestTokensArePrintedOnlyToATerminal(t *testing.T) {
 		var out strings.Builder
 		s.announceAccess(&out, tt.onTerminal)
 		if s.cfg.OnCreated != nil {
-			s.cfg.OnCreated(node.JoinInstructions{JoinToken: "cflj_a", AdminToken: "cflx_a"})
+			s.cfg.OnCreated(config.JoinInstructions{JoinToken: "cflj_a", AdminToken: "cflx_a"})
 			s.cfg.OnSecured("https://a", "cflx_a")
 		}
 		text := out.String()

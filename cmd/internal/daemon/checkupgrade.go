@@ -7,8 +7,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
+	"github.com/coflux-mesh/coflux/node/upgrade"
 )
 
 const checkUpgradeHelp = `%s [node flags]
@@ -38,7 +38,7 @@ func checkUpgradeMain(program string, args []string, env func(string) (string, b
 		return exitUsage
 	}
 	s.cfg.Secret, _ = env(keys.SecretEnvVar)
-	u, err := node.CheckUpgrade(s.cfg)
+	u, err := upgrade.Check(s.cfg)
 	if err != nil {
 		fmt.Fprintln(stderr, err)
 		return exitFailed
@@ -50,7 +50,7 @@ func checkUpgradeMain(program string, args []string, env func(string) (string, b
 	return 0
 }
 
-func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
+func printUpgrade(out io.Writer, s *settings, u upgrade.Upgrade) {
 	instructions := "Old and new nodes can run side by side: upgrade one machine at a time."
 	if u.NeedsFullStop {
 		instructions = "Old and new nodes cannot share a mesh: stop all nodes and workers, upgrade them, " +
@@ -103,7 +103,7 @@ const newDefaults = "With the new defaults, a durable run stops if its replay ma
 	"Checkpoint. Equal questions are asked separately, an unknown once= outcome stops its callers, retries wait " +
 	"at least 5 seconds, and caches start empty. First run your tests with this version's Python package."
 
-func printDefaults(out io.Writer, c node.ChangedDefaults) {
+func printDefaults(out io.Writer, c upgrade.ChangedDefaults) {
 	say := func(format string, args ...any) { fmt.Fprintf(out, format+"\n", args...) }
 	if len(c.Versions) > 0 {
 		say("These keep the old defaults until you deploy them again: %s.", strings.Join(c.Versions, ", "))

@@ -22,6 +22,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/logstore"
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/node"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/node/telemetry/support"
 	"github.com/coflux-mesh/coflux/node/text/decode"
@@ -215,7 +216,7 @@ const maxQuarantines = 3
 
 // serve runs the node. If its data is corrupt and the mesh does not depend on that data, serve
 // restarts the node with a new ID.
-func serve(cfg node.Config, logger hclog.Logger) error {
+func serve(cfg config.Config, logger hclog.Logger) error {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
@@ -237,13 +238,13 @@ func serve(cfg node.Config, logger hclog.Logger) error {
 
 // join waits for the network, and exchanges the join token, if any, for the mesh secret. A signal
 // interrupts it.
-func join(cfg node.Config, logger hclog.Logger, signals <-chan os.Signal) (stopped bool, err error) {
+func join(cfg config.Config, logger hclog.Logger, signals <-chan os.Signal) (stopped bool, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	done := make(chan error, 1)
 	go func() {
-		node.AwaitNames(ctx, cfg, logger)
-		done <- node.Join(ctx, cfg, logger)
+		config.AwaitNames(ctx, cfg, logger)
+		done <- config.Join(ctx, cfg, logger)
 	}()
 	select {
 	case err := <-done:
@@ -256,7 +257,12 @@ func join(cfg node.Config, logger hclog.Logger, signals <-chan os.Signal) (stopp
 }
 
 // quarantine moves corrupt data aside. A signal interrupts it.
-func quarantine(cfg node.Config, damage *logstore.DamageError, logger hclog.Logger, signals <-chan os.Signal) (stopped bool, err error) {
+func quarantine(
+	cfg config.Config,
+	damage *logstore.DamageError,
+	logger hclog.Logger,
+	signals <-chan os.Signal,
+) (stopped bool, err error) {
 	secrets, err := cfg.MeshSecrets()
 	if err != nil {
 		return false, err
@@ -280,7 +286,7 @@ func quarantine(cfg node.Config, damage *logstore.DamageError, logger hclog.Logg
 }
 
 // run starts the node and stops it when a signal arrives or when it fails.
-func run(cfg node.Config, logger hclog.Logger, signals <-chan os.Signal) error {
+func run(cfg config.Config, logger hclog.Logger, signals <-chan os.Signal) error {
 	n, err := node.New(cfg, logger)
 	if err != nil {
 		return err

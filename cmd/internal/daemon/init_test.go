@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/node"
 	"github.com/coflux-mesh/coflux/node/code/modules"
+	"github.com/coflux-mesh/coflux/node/config"
 )
 
 // Other machines need the first machine's modules and the directory that contains them.
@@ -19,8 +19,15 @@ func TestJoinInstructionsIncludeModules(t *testing.T) {
 		"--repo sim --path /srv/a --path src": {"/srv/a", ".", "src"},
 	} {
 		var out strings.Builder
-		printJoinInstructions(&out, node.Config{Settings: modules.Settings{Repos: []string{"sim"}, Path: path}}, node.JoinInstructions{JoinToken: "T", JoinAddress: "10.0.0.1:7946"})
-		if line := "COFLUX_JOIN_TOKEN=T coflux-node --join 10.0.0.1:7946 " + want + "\n"; !strings.Contains(out.String(), line) {
+		printJoinInstructions(
+			&out,
+			config.Config{Settings: modules.Settings{Repos: []string{"sim"}, Path: path}},
+			config.JoinInstructions{JoinToken: "T", JoinAddress: "10.0.0.1:7946"},
+		)
+		if line := "COFLUX_JOIN_TOKEN=T coflux-node --join 10.0.0.1:7946 " + want + "\n"; !strings.Contains(
+			out.String(),
+			line,
+		) {
 			t.Errorf("%q not found in %s", line, out.String())
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
 	"github.com/coflux-mesh/coflux/consensus"
-	"github.com/coflux-mesh/coflux/node"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/mesh/recovery"
 	"github.com/coflux-mesh/coflux/node/telemetry/health"
 )
@@ -48,7 +48,7 @@ type recoverOptions struct {
 
 func newRecoverOptions(env func(string) (string, bool)) *recoverOptions {
 	o := &recoverOptions{flags: pflag.NewFlagSet("recover", pflag.ContinueOnError)}
-	dir := node.Default().DataDir
+	dir := config.Default().DataDir
 	if v, ok := env(envName("data-dir")); ok && v != "" {
 		dir = v
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghint"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/node"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
@@ -26,7 +26,7 @@ const envPrefix = "COFLUX_NODE_"
 
 // settings holds the flags of a node.
 type settings struct {
-	cfg           node.Config
+	cfg           config.Config
 	config        string
 	help, version bool
 	printTokens   bool
@@ -44,7 +44,7 @@ type group struct {
 
 // newSettings declares all flags, grouped and ordered as in the help.
 func newSettings() *settings {
-	s := &settings{cfg: node.Default()}
+	s := &settings{cfg: config.Default()}
 	c := &s.cfg
 
 	f := s.group("Python")
@@ -295,4 +295,4 @@ func setFromTOML(f *pflag.Flag, v any) error {
 
 // CheckListenAddress returns an error if this program's nodes must not be reachable at a flag's
 // host:port.
-func CheckListenAddress(flag, address string) error { return node.CheckListenAddress(flag, address) }
+func CheckListenAddress(flag, address string) error { return config.CheckListenAddress(flag, address) }

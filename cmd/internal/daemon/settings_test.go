@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/spf13/pflag"
 
-	"github.com/coflux-mesh/coflux/node"
+	"github.com/coflux-mesh/coflux/node/config"
 )
 
 func environment(m map[string]string) func(string) (string, bool) {
@@ -39,14 +39,14 @@ func TestPrecedence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := node.Default()
+	want := config.Default()
 	want.HTTPPort, want.GossipPort, want.PeerPort = 3000, 2001, 1002
 	want.Join, want.Repos, want.Path = []string{"a:1", "b:2", "c:3"}, []string{"file.one", "file.two"}, []string{"x", "y"}
 	want.Limits = []string{"memory=2G", "cpu=60"}
 	want.KillGrace = 5 * time.Second
 	want.Provides, want.Accepts = []string{"gpu", "region:eu"}, []string{"disk:ssd", "disk:nvme"}
 	want.Name, want.Reload, want.Insecure, want.DrainTimeout = "file", true, true, 7*time.Second
-	if diff := cmp.Diff(want, s.cfg, cmpopts.IgnoreUnexported(node.Config{}, want.Settings)); diff != "" {
+	if diff := cmp.Diff(want, s.cfg, cmpopts.IgnoreUnexported(config.Config{}, want.Settings)); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -68,11 +68,16 @@ func TestEveryFieldHasAFlag(t *testing.T) {
 	if err := s.parse([]string{"--workspace=8", "--run-as=8"}, environment(nil)); err != nil { // their second values
 		t.Fatal(err)
 	}
-	before, after := reflect.ValueOf(node.Default()), reflect.ValueOf(s.cfg)
+	before := reflect.ValueOf(config.Default())
+	after := reflect.ValueOf(s.cfg)
+	forTests := []string{"RepairGrace", "ReaderGrace", "SyncInterval", "StableFor", "TestClock"}
 	for i := range after.NumField() {
 		field := after.Type().Field(i)
 		name := field.Name
 		if slices.Contains([]string{"Version", "Secret", "JoinToken", "OnCreated", "OnSecured", "OnStarted", "Flags", "RecentLog", "NewestSchema"}, name) || !field.IsExported() {
+			continue
+		}
+		if slices.Contains(forTests, name) {
 			continue
 		}
 		if reflect.DeepEqual(before.Field(i).Interface(), after.Field(i).Interface()) {

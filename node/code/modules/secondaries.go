@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/query"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 // secondaryDir is the part of a node's data directory that has a directory for each secondary workspace, and
@@ -401,4 +403,20 @@ func (mods *Modules) forWorkspace(workspace string) *Modules {
 		}
 	}
 	return mods
+}
+
+// createRetryInterval is how often Create repeats a request that no leader has decided.
+const createRetryInterval = 200 * time.Millisecond
+
+// Create creates the secondary workspaces that have a name instead of a pattern, unless they were
+// archived.
+func (s *Secondaries) Create(ctx context.Context) {
+	for _, name := range s.Patterns {
+		request := &workspaces.CreateWorkspace{Project: s.Primary.Project, Name: name, Ensure: true, Seed: true}
+		for !strings.HasSuffix(name, query.AllWorkspaces) {
+			if _, err := s.Primary.Leader.Decide(ctx, request); err == nil || !clock.Sleep(ctx, createRetryInterval) {
+				break
+			}
+		}
+	}
 }

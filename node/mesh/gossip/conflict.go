@@ -33,6 +33,9 @@ func (e *ConflictError) Error() string {
 	return fmt.Sprintf("two live nodes use the ID %s, one at %s and one at %s: stop one of them, and start a copied node with an empty data directory", e.ID, e.Addr, e.OtherAddr)
 }
 
+// IsNewerSelf reports whether this node is the newer of the two processes.
+func (e *ConflictError) IsNewerSelf() bool { return e.Self && e.OtherBoot != "" && e.Boot > e.OtherBoot }
+
 func newConflictError(existing, other *memberlist.Node, self string) *ConflictError {
 	e := &ConflictError{
 		ID:   existing.Name,

@@ -21,7 +21,7 @@ import (
 const (
 	minJoinBackoff    = 200 * time.Millisecond
 	maxJoinBackoff    = 5 * time.Second
-	lostProbeInterval = 3 * time.Second // a new mesh is created only after two intervals; see node/create.go
+	lostProbeInterval = 3 * time.Second // a new mesh is created only after two intervals; see members.Creator
 	// During its first minute a node probes for lost members more often: when several nodes restart
 	// at once, they may find each other but not the nodes that kept running.
 	startupProbeInterval, startupPeriod = time.Second, time.Minute

@@ -156,3 +156,24 @@ func sendJoinRequest(ctx context.Context, addr string, token trust.Token, machin
 	}
 	return response, err
 }
+
+// HandleRefusal returns the error that stops a node that was started with the wrong secret. For a node
+// that already belongs to a mesh, it only logs the refusal and returns nil.
+func HandleRefusal(dir *consensus.Dir, err error, log hclog.Logger) error {
+	if dir.HadState() {
+		log.Error(
+			"this node's secret differs from that of the nodes it is configured to join; if it belongs to their mesh, write their secret to a file with 'coflux-node init --data-dir THEIRS --out keys' "+
+				"and install it on this node, while it is stopped, with 'coflux-node init --data-dir "+dir.Path()+" --secret-file FILE'",
+			"error",
+			err,
+		)
+		return nil
+	}
+	err = fmt.Errorf(
+		"%w; run 'coflux join-token' on a machine in that mesh, and start this node with the environment variable %s",
+		err,
+		JoinEnvVar,
+	)
+	os.Remove(filepath.Join(dir.Path(), SecretFile)) // so that the next start fetches a new secret
+	return err
+}

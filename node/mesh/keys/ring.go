@@ -8,9 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/secret/vault"
+	"github.com/hashicorp/go-hclog"
 )
 
 // Ring holds the secrets of a node's mesh and everything derived from them.
@@ -96,4 +98,31 @@ func (r *Ring) ApplyStep(s transport.Secrets) error {
 		r.installedAt = time.Now()
 	}
 	return r.use(s)
+}
+
+// UnsealValue decrypts a value that an agent has sealed.
+func (r *Ring) UnsealValue(sealed []byte) (string, error) {
+	v, err := vault.New(r.Secrets().Keys("values")...)
+	if err != nil {
+		return "", err
+	}
+	return v.Open("", "value", sealed)
+}
+
+// WarnUndecryptableSecrets logs which secrets cannot be decrypted, because the mesh was restored
+// without the old mesh's secret.
+func (r *Ring) WarnUndecryptableSecrets(view *state.View, log hclog.Logger) {
+	var undecryptable []string
+	for s := range view.AllSecrets() {
+		if w := view.Workspace(s.Workspace); w != nil && !r.Vault.CanOpen(s.Sealed) {
+			undecryptable = append(undecryptable, w.Name+"/"+s.Name)
+		}
+	}
+	if len(undecryptable) > 0 {
+		log.Warn(
+			"secrets cannot be decrypted because they were encrypted with another mesh's secret: set them again, or restore the backup again and start all nodes with that secret",
+			"secrets",
+			undecryptable,
+		)
+	}
 }

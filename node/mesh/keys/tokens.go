@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -8,6 +9,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/consensus/trust"
+	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/node/mesh/peers"
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/query"
@@ -54,4 +57,17 @@ func FirstToken(secret transport.Secret) (trust.Token, error) {
 // FirstTokenRequest returns the request that registers the first token for use by clients.
 func FirstTokenRequest(t trust.Token) core.Request {
 	return &auth.CreateToken{Name: "first", Hash: t.Hash(), Role: core.RoleAdmin, Workspaces: []string{query.AllWorkspaces}}
+}
+
+// MeshRequiresTokens reports whether the mesh has its first token. It waits until this node's state
+// is current, or ctx is done.
+func (r *Ring) MeshRequiresTokens(ctx context.Context, router *peers.Router) bool {
+	for synced := false; !synced && clock.Sleep(ctx, 100*time.Millisecond); {
+		_, err := router.LinearizableView(ctx) // brings the state up to date, even on a node that just joined
+		synced = err == nil
+		if token, err := FirstToken(r.Current()); err == nil && router.Store.View().TokenByHash(token.Hash()) != nil {
+			return true
+		}
+	}
+	return false
 }

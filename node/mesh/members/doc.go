@@ -1,5 +1,5 @@
 // Package members tracks the nodes of a mesh: which are online, how many more the mesh can lose,
-// and which are being removed.
+// and which are being removed. It also creates a new mesh, and refuses nodes that are too old.
 //
 // The member table records which nodes belong to the mesh, even before they are in the Raft
 // configuration. While a member is offline, no blob is removed, because the member's log lines may

@@ -211,3 +211,23 @@ func (t *Table) Holders() []string {
 	slices.Sort(ids)
 	return ids
 }
+
+// SupportedPeerAddress is like PeerAddress, but omits older nodes. Only Raft contacts
+// them, so that they stop at the first entry that they cannot read.
+func (t *Table) SupportedPeerAddress(id string) (string, bool) {
+	m, ok := t.Gossip.Lookup(id)
+	if !ok || m.IsRefused {
+		return "", false
+	}
+	return m.PeerAddr, true
+}
+
+// NumVoters returns the current number of voters.
+func (t *Table) NumVoters() (voters int) {
+	for _, s := range t.Host.Servers() {
+		if s.Voter {
+			voters++
+		}
+	}
+	return voters
+}

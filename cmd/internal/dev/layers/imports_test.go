@@ -51,6 +51,8 @@ var layers = []patterns{
 	{"node/api/client/...", "node/worker/..."},
 	// The HTTP server.
 	{"node/api/..."},
+	// The settings of a node, and reports on its mesh and its data.
+	{"node/config", "node/overview", "node/upgrade"},
 	// The assembled node.
 	{"node"},
 	// Libraries of the programs.

@@ -1,4 +1,6 @@
-package node
+// Package upgrade reports what changes when this version opens the data of a node, for
+// 'coflux-node check-upgrade'.
+package upgrade
 
 import (
 	"errors"
@@ -16,6 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/code/modules"
+	"github.com/coflux-mesh/coflux/node/config"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/scheduler/migrate"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
@@ -56,13 +59,13 @@ type ChangedSchedule struct {
 	IsDeclared bool
 }
 
-// CheckUpgrade inspects the data directory of a node, which may be running, without modifying it.
-func CheckUpgrade(cfg Config) (u Upgrade, err error) {
+// Check inspects the data directory of a node, which may be running, without modifying it.
+func Check(cfg config.Config) (u Upgrade, err error) {
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, "lineage")); err != nil {
 		return u, fmt.Errorf("%s is not a node's data directory: check --data-dir", cfg.DataDir)
 	}
 	for range 3 { // a running node may write while its files are copied
-		if u, err = cfg.checkCopy(); err == nil {
+		if u, err = checkCopy(cfg); err == nil {
 			break
 		}
 	}
@@ -75,7 +78,7 @@ func CheckUpgrade(cfg Config) (u Upgrade, err error) {
 	return u, nil
 }
 
-func (c Config) checkCopy() (u Upgrade, err error) {
+func checkCopy(c config.Config) (u Upgrade, err error) {
 	tmpDir, err := os.MkdirTemp("", "coflux-check-")
 	if err != nil {
 		return u, err
@@ -103,7 +106,8 @@ func (c Config) checkCopy() (u Upgrade, err error) {
 		return u, errors.New("the log cannot be read completely: " + offline.Damage)
 	}
 	u = describeUpgrade(tables.View(), offline.NodeID)
-	if c.DataDir = tmpDir; !IsLoopback(c.BindAddress()) {
+	c.DataDir = tmpDir
+	if !config.IsLoopback(c.BindAddress()) {
 		_, u.Prerequisite = c.MeshSecrets()
 	}
 	return u, nil

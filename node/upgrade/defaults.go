@@ -1,4 +1,4 @@
-package node
+package upgrade
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/config"
 )
 
 // defaultOnceWindow is the default of once_window=.
@@ -83,7 +84,7 @@ func describeDefaults(view *state.View, oldest int, now time.Time) (c ChangedDef
 }
 
 // checkImports imports the node's own modules, and records those that this version would not serve.
-func (c *ChangedDefaults) checkImports(cfg Config) error {
+func (c *ChangedDefaults) checkImports(cfg config.Config) error {
 	if len(cfg.Repos) == 0 || len(cfg.Adapter) > 0 {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package node
+package config
 
 import (
 	"net"
@@ -86,6 +86,27 @@ func TestBindAddress(t *testing.T) {
 		test.change(&c)
 		if err := c.checkRoute(); c.BindAddress() != test.want || (err != nil) != test.wantErr {
 			t.Errorf("known %s, join %q: %s, %v", test.known, c.Join, c.BindAddress(), err)
+		}
+	}
+}
+
+func TestBlobLocationsAreValidated(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		stores  []string
+		archive string
+		want    string
+	}{
+		{[]string{"s3://a", "s3://b/c"}, "s3://d", ""},
+		{[]string{"/tmp/x"}, "", "--blob-store: /tmp/x does not name a bucket"},
+		{[]string{"s3://a", "s3://a/"}, "", "--blob-store repeats s3://a"},
+		{[]string{"s3://a"}, "s3://a", "--blob-archive repeats s3://a"},
+		{nil, "s3://", "--blob-archive: s3:// does not name a bucket"},
+	} {
+		cfg := Default()
+		cfg.BlobStores, cfg.BlobArchive = c.stores, c.archive
+		if err := cfg.checkBuckets(); c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
+			t.Errorf("%v, %q: %v, want %q", c.stores, c.archive, err, c.want)
 		}
 	}
 }

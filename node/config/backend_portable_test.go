@@ -1,6 +1,6 @@
 //go:build !linux || portable
 
-package node
+package config
 
 import (
 	"os"

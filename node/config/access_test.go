@@ -1,4 +1,4 @@
-package node
+package config
 
 import "testing"
 
@@ -16,8 +16,8 @@ func TestConfigSecured(t *testing.T) {
 		{Config{Bind: "10.0.0.1", BehindProxy: []string{"10.0.0.2"}}, true},
 		{Config{BehindProxy: []string{"127.0.0.1"}}, true}, // the proxy admits remote clients
 	} {
-		if got := tt.config.secured(); got != tt.want {
-			t.Errorf("%+v: secured() = %v", tt.config, got)
+		if got := tt.config.Secured(); got != tt.want {
+			t.Errorf("%+v: Secured() = %v", tt.config, got)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package node
+package config
 
 import (
 	"context"
@@ -117,18 +117,18 @@ type Config struct {
 	// NewestSchema makes the node raise the schema number as soon as it leads, which rules out a
 	// downgrade. For tests.
 	NewestSchema bool
-	// repairGrace is how long the set of live nodes must be stable before missing copies are
+	// RepairGrace is how long the set of live nodes must be stable before missing copies are
 	// created. Zero means the default. For tests.
-	repairGrace time.Duration
-	// readerGrace is how long unreferenced blobs stay. Zero means the default. For tests.
-	readerGrace time.Duration
-	// syncInterval is how often blobs are copied to the buckets. Zero means the default. For tests.
-	syncInterval time.Duration
-	// stableFor is how long a node must be healthy before it may vote. Zero means the default. For
+	RepairGrace time.Duration
+	// ReaderGrace is how long unreferenced blobs stay. Zero means the default. For tests.
+	ReaderGrace time.Duration
+	// SyncInterval is how often blobs are copied to the buckets. Zero means the default. For tests.
+	SyncInterval time.Duration
+	// StableFor is how long a node must be healthy before it may vote. Zero means the default. For
 	// tests.
-	stableFor time.Duration
-	// testClock is set only by ServeTests.
-	testClock *testnode.Clock
+	StableFor time.Duration
+	// TestClock is set only by ForTestNode.
+	TestClock *testnode.Clock
 }
 
 // Default returns the configuration of a node started without flags.
@@ -257,8 +257,8 @@ func (c Config) peerSourceIP() (ip net.IP, err error) {
 	return sourceIPForPeers(peers, sourceIP, localAddrs)
 }
 
-// complete validates the configuration and the network, and fills in the advertised address.
-func (c Config) complete() (_ Config, err error) {
+// Complete validates the configuration and the network, and fills in the advertised address.
+func (c Config) Complete() (_ Config, err error) {
 	if err := errors.Join(c.Validate(), c.checkRoute()); err != nil {
 		return c, err
 	}
@@ -275,9 +275,9 @@ func (c Config) checkRoute() error {
 	return nil
 }
 
-// selfBootstraps reports whether the node creates a mesh on its own when it has no state
-// (RULES.md 10).
-func (c Config) selfBootstraps() bool {
+// SelfBootstraps reports whether the node creates a mesh on its own when it has no state
+// (node/RULES.md 10).
+func (c Config) SelfBootstraps() bool {
 	return c.NewMesh || c.BootstrapExpect == 0 && len(c.Join) == 0 && IsLoopback(c.BindAddress())
 }
 
@@ -318,4 +318,16 @@ func (c Config) MeshSecrets() (transport.Secrets, error) { return c.secretSettin
 // directory. It does nothing if the node already has the secret.
 func Join(ctx context.Context, cfg Config, log hclog.Logger) error {
 	return cfg.secretSettings().RequestJoin(ctx, log)
+}
+
+// JoinInstructions holds what users need to access a newly created mesh.
+type JoinInstructions struct {
+	JoinToken string
+	// AdminToken is "" if clients need none.
+	AdminToken string
+	// JoinAddress is for --join, and URL for browsers and clients.
+	JoinAddress, URL string
+	// Uses is how many machines may join with the token, and TTL is how long it is valid.
+	Uses int
+	TTL  time.Duration
 }

@@ -1,4 +1,4 @@
-package node
+package overview
 
 import (
 	"cmp"
@@ -18,7 +18,7 @@ import (
 )
 
 // listWorkers describes the workers of all workspaces like nodes.
-func (n *Node) listWorkers(ctx context.Context, v *state.View) (workers []apitype.Node) {
+func (n *Nodes) listWorkers(ctx context.Context, v *state.View) (workers []apitype.Node) {
 	reports := sync.OnceValue(func() map[string]*wire.WorkerReport { return n.queryWorkerReports(ctx) })
 	allocations, blocking := placement.NewAllocations(v), why.NewExplainer(v).BlockingWorkflows()
 	for s := range v.Sessions() {
@@ -59,19 +59,19 @@ func describeWorker(v *state.View, s *state.Session) apitype.Node {
 
 // queryWorkerReports collects the reports of workers, by session, from the nodes that respond
 // promptly.
-func (n *Node) queryWorkerReports(ctx context.Context) map[string]*wire.WorkerReport {
+func (n *Nodes) queryWorkerReports(ctx context.Context) map[string]*wire.WorkerReport {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	all := n.workerReports.BySession()
+	all := n.WorkerReports.BySession()
 	var mu sync.Mutex // guards all
 	var wg sync.WaitGroup
-	for _, m := range n.gossip.Members() {
+	for _, m := range n.Gossip.Members() {
 		if m.Self || m.State == gossip.Gone {
 			continue
 		}
 		wg.Go(func() {
 			var reports map[string]*wire.WorkerReport
-			if n.peers.GetJSON(ctx, m.ID, pathWorkers, &reports) == nil {
+			if n.Peers.GetJSON(ctx, m.ID, pathWorkers, &reports) == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				maps.Copy(all, reports)

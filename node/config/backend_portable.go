@@ -1,6 +1,6 @@
 //go:build !linux || portable
 
-package node
+package config
 
 import (
 	"fmt"
@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 )
 
-// unenforced lists what this node's backend lacks, for 'coflux doctor'.
-var unenforced = []string{
+// Unenforced lists what this node's backend lacks, for 'coflux doctor'.
+var Unenforced = []string{
 	"memory limits and CPU weights do not apply",
 	"no memory, disk space, processes or CPU are reserved against tasks",
 	"tasks run as the node's user",
@@ -60,5 +60,5 @@ func isRemote(address string) bool {
 	return err == nil && !IsLoopback(host)
 }
 
-// receivedPath returns "", because macOS has no file system in memory.
-func receivedPath(string) string { return "" }
+// ReceivedPath returns "", because macOS has no file system in memory.
+func ReceivedPath(string) string { return "" }

@@ -1,4 +1,4 @@
-package node
+package overview
 
 import (
 	"cmp"
@@ -24,27 +24,24 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
-// nodes exposes the mesh's nodes to the HTTP API.
-type nodes struct{ *Node }
-
 // List returns this node's view of the mesh. Membership comes from gossip, voting status from Raft,
 // and load from each node.
-func (n nodes) List(ctx context.Context) apitype.Nodes {
-	leader, term, _ := n.host.Leader()
+func (n *Nodes) List(ctx context.Context) apitype.Nodes {
+	leader, term, _ := n.Host.Leader()
 	out := apitype.Nodes{
 		Leader:   apitype.OrNil(leader),
 		Term:     term,
-		Index:    n.store.Index(),
-		Paused:   n.store.View().Paused(),
-		Insecure: n.cfg.insecure(),
+		Index:    n.Store.Index(),
+		Paused:   n.Store.View().Paused(),
+		Insecure: n.Config.IsInsecure(),
 		Nodes:    []apitype.Node{},
 	}
 	quorumCtx, cancel := context.WithTimeout(ctx, time.Second)
-	_, err := n.router.ReadIndex(quorumCtx)
+	_, err := n.Router.ReadIndex(quorumCtx)
 	cancel()
 	out.Quorum = err == nil
 	roles := map[string]string{}
-	for _, s := range n.host.Servers() {
+	for _, s := range n.Host.Servers() {
 		roles[s.ID] = "replica"
 		if s.Voter {
 			roles[s.ID] = "voter"
@@ -53,16 +50,17 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 	if _, ok := roles[leader]; ok {
 		roles[leader] = "leader"
 	}
-	manifests := n.gossip.Manifests()
+	manifests := n.Gossip.Manifests()
 	seen := map[string]bool{}
-	view := n.store.View()
-	for _, m := range n.gossip.Members() {
+	view := n.Store.View()
+	for _, m := range n.Gossip.Members() {
 		seen[m.ID] = true
 		if row := view.Member(m.ID); row != nil && row.Removed && m.State == gossip.Gone && roles[m.ID] == "" {
 			continue
 		}
 		role := roles[m.ID]
-		if localCluster := n.host.ClusterID(); role == "" && m.ClusterID != "" && m.ClusterID != localCluster && localCluster != "" {
+		localCluster := n.Host.ClusterID()
+		if role == "" && m.ClusterID != "" && m.ClusterID != localCluster && localCluster != "" {
 			role = apitype.RoleOther
 		}
 		out.Nodes = append(out.Nodes, describeNode(m, role, manifests[m.ID]))
@@ -81,7 +79,7 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 	for i := range out.Nodes {
 		out.Nodes[i].Past = isDeparted(view.Member(out.Nodes[i].ID), out.Nodes[i], time.Now())
 	}
-	out.Drains = machines.Drains(n.store.View())
+	out.Drains = machines.Drains(n.Store.View())
 	if d := view.Downgrade(); d.Release != "" {
 		out.Downgrade = &apitype.Downgrade{Version: d.Release, Possible: d.Possible, Until: membership.DowngradeDeadline(view, d)}
 	}
@@ -89,7 +87,7 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 	slices.SortFunc(out.Nodes, func(x, y apitype.Node) int {
 		return cmp.Or(strings.Compare(x.Name, y.Name), strings.Compare(x.ID, y.ID))
 	})
-	health := n.health.Current(ctx)
+	health := n.Health.Current(ctx)
 	out.Survives, out.Standing = health.Survives, health.Text
 	for i := range out.Nodes {
 		out.Nodes[i].Leaving = health.Leaving[out.Nodes[i].ID]
@@ -99,7 +97,7 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 	out.Faults = n.queryLoad(ctx, out.Nodes)
 	wg.Wait()
 	if !out.Quorum && slices.ContainsFunc(out.Nodes, func(node apitype.Node) bool { return node.DiskFull }) {
-		out.FullDisks = n.fullDisks(ctx)
+		out.FullDisks = n.VoterDisks.Full(ctx)
 	}
 	return out
 }
@@ -169,13 +167,13 @@ func describeNode(m gossip.Member, role string, manifest []byte) apitype.Node {
 	return node
 }
 
-// loads returns the IDs and names of the nodes and workers, with what they report of their load.
-func (n nodes) loads(ctx context.Context) (list []apitype.Node) {
-	for _, m := range n.gossip.Members() {
+// Loads returns the IDs and names of the nodes and workers, with what they report of their load.
+func (n *Nodes) Loads(ctx context.Context) (list []apitype.Node) {
+	for _, m := range n.Gossip.Members() {
 		list = append(list, apitype.Node{ID: m.ID, Name: m.Name, State: m.State.String(), Self: m.Self})
 	}
 	n.queryLoad(ctx, list)
-	return append(list, n.listWorkers(ctx, n.store.View())...)
+	return append(list, n.listWorkers(ctx, n.Store.View())...)
 }
 
 // loadTimeout is how long the list of nodes waits for the load of a node and of its workers.
@@ -183,7 +181,7 @@ const loadTimeout = 500 * time.Millisecond
 
 // queryLoad fills in the slots of the nodes that respond promptly, and returns the faults that they
 // report.
-func (n nodes) queryLoad(ctx context.Context, list []apitype.Node) []apitype.Fault {
+func (n *Nodes) queryLoad(ctx context.Context, list []apitype.Node) []apitype.Fault {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -195,10 +193,10 @@ func (n nodes) queryLoad(ctx context.Context, list []apitype.Node) []apitype.Fau
 			continue
 		}
 		wg.Go(func() {
-			l := n.load()
+			l := n.Load()
 			if !info.Self {
 				var err error
-				if l, err = members.FetchLoad(ctx, n.peers, info.ID); err != nil {
+				if l, err = members.FetchLoad(ctx, n.Peers, info.ID); err != nil {
 					return
 				}
 			}
@@ -219,19 +217,19 @@ func (n nodes) queryLoad(ctx context.Context, list []apitype.Node) []apitype.Fau
 }
 
 // FaultTolerance reports the mesh's fault tolerance: how many more nodes it can lose.
-func (n nodes) FaultTolerance(ctx context.Context) apitype.Standing { return n.health.Current(ctx) }
+func (n *Nodes) FaultTolerance(ctx context.Context) apitype.Standing { return n.Health.Current(ctx) }
 
 // Forward forwards a client's request to another node's peer port, because its HTTP port may be
 // reachable only by clients.
-func (n nodes) Forward(w http.ResponseWriter, r *http.Request, id string) error {
+func (n *Nodes) Forward(w http.ResponseWriter, r *http.Request, id string) error {
 	if id == "" {
-		leader, _, isLeader := n.host.Leader()
+		leader, _, isLeader := n.Host.Leader()
 		if leader == "" || isLeader {
 			return peers.ErrNoQuorum
 		}
 		id = leader
 	}
-	return base.ProxyTo(id, n.peers.LongRunning, w, r)
+	return base.ProxyTo(id, n.Peers.LongRunning, w, r)
 }
 
 // readyTimeout bounds a readiness check.
@@ -239,17 +237,17 @@ const readyTimeout = 2 * time.Second
 
 // Ready performs a read as a client would, which is the only way to be sure that this node has
 // caught up with the other nodes.
-func (n nodes) Ready(ctx context.Context) (bool, string) {
-	id, _, isLeader := n.host.Leader()
+func (n *Nodes) Ready(ctx context.Context) (bool, string) {
+	id, _, isLeader := n.Host.Leader()
 	switch {
 	case id == "":
 		return false, n.withDiskStatus("no leader is known")
-	case isLeader && n.coord.Leader() == nil:
+	case isLeader && n.Coord.Leader() == nil:
 		return false, "this node is becoming the leader"
 	}
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	view, err := n.router.LinearizableView(ctx)
+	view, err := n.Router.LinearizableView(ctx)
 	if errors.Is(err, peers.ErrNoQuorum) {
 		return false, n.withDiskStatus(apitype.NoQuorum().Message)
 	}
@@ -265,8 +263,8 @@ func (n nodes) Ready(ctx context.Context) (bool, string) {
 
 // withDiskStatus prefixes the reason why this node is not ready with its full disk, if it has one.
 // It does not query other nodes, because readiness checks are frequent and unauthenticated.
-func (n nodes) withDiskStatus(reason string) string {
-	if n.disk.CheckSpace(false) != nil {
+func (n *Nodes) withDiskStatus(reason string) string {
+	if n.Disk.CheckSpace(false) != nil {
 		return "the disk is full, and " + reason
 	}
 	return reason
