@@ -27,7 +27,8 @@ func makeNewCall(a *Attempt, r calls.SubmitStep, hints CallHints) Decision {
 	if a.Call(c); c.Replay.OnlyRecorded {
 		return a.CallReply(c, core.ReplyOf[calls.StepResponse]{Err: &core.Error{Code: calls.CodeNewCall}})
 	}
-	return a.CallReply(c, core.ReplyOf[calls.StepResponse]{Response: calls.StepResponse{ExecutionID: "R1:9:1", New: true}})
+	response := calls.StepResponse{ExecutionID: "R1:9:1", New: true}
+	return a.CallReply(c, core.ReplyOf[calls.StepResponse]{Response: response})
 }
 
 func TestHolds(t *testing.T) {
