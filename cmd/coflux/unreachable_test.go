@@ -40,8 +40,35 @@ var withoutMesh = []string{
 // unreachableArguments has the arguments of the commands for which placeholders are not valid. DIR has a
 // project, and HOST is the closed port.
 var unreachableArguments = map[string][]string{
-	"deploy": {"DIR", "DIR --dry-run"},
-	"doctor": {"", "--wait --timeout 1s", "--bundle DIR/bundle.tar.gz"},
+	"backfill":           {"shop/order --each day=1,2"},
+	"backup save":        {"DIR/backup"},
+	"calendars import":   {"bank DIR/days.ics"},
+	"deploy":             {"DIR", "DIR --dry-run"},
+	"doctor":             {"", "--wait --timeout 1s", "--bundle DIR/bundle.tar.gz"},
+	"events delete":      {"--key paid"},
+	"failures dismiss":   {"--all"},
+	"failures resolve":   {"R222222:1 --no-effect"},
+	"failures retry":     {"--all"},
+	"fix":                {"R222222"},
+	"history set":        {"--keep 30d"},
+	"issuers add":        {"http://HOST --audience ci --grant read --yes"},
+	"links create":       {"shop/order --expires 14d"},
+	"logs":               {"R222222", "R222222 --follow", "--grep paid"},
+	"manifests register": {"--path DIR shop"},
+	"once forget":        {"charge:7"},
+	"once record":        {"charge:7 --value 1"},
+	"once release":       {"--all"},
+	"runs cancel":        {"R222222"},
+	"runs check":         {"R222222"},
+	"runs delete":        {"R222222"},
+	"runs move":          {"R222222"},
+	"runs repair":        {"R222222 --value 1"},
+	"runs rerun":         {"R222222"},
+	"schedules backfill": {"daily --from 2026-03-01 --to 2026-03-02"},
+	"schedules update":   {"daily --every 1h"},
+	"webhooks add":       {"orders shop/order"},
+	"webhooks update":    {"orders --wait 1m"},
+	"workspaces update":  {"--name other"},
 }
 
 var placeholders = strings.NewReplacer(
@@ -75,10 +102,19 @@ func TestCommandsWithoutNode(t *testing.T) {
 	wg.Wait()
 }
 
+const yearlyHoliday = `BEGIN:VCALENDAR
+BEGIN:VEVENT
+DTSTART;VALUE=DATE:20260101
+RRULE:FREQ=YEARLY
+END:VEVENT
+END:VCALENDAR
+`
+
 func expectNoResponse(t *testing.T, line, host, dir string) {
 	for name, content := range map[string]string{
-		"shop.py": "import coflux\n@coflux.workflow\ndef order(): pass\n",
-		"file":    "A=1\n",
+		"shop.py":  "import coflux\n@coflux.workflow\ndef order(): pass\n",
+		"file":     "A=1\n",
+		"days.ics": yearlyHoliday,
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 			t.Error(err)
@@ -87,7 +123,8 @@ func expectNoResponse(t *testing.T, line, host, dir string) {
 	var output bytes.Buffer
 	env := map[string]string{"COFLUX_HOST": host, "HOME": dir}
 	a := &cli.App{
-		Stdin: strings.NewReader("text"), Stdout: &bytes.Buffer{}, Stderr: &output, Now: time.Now,
+		Stdin:  strings.NewReader("cflx_" + strings.Repeat("a", 64)),
+		Stdout: &bytes.Buffer{}, Stderr: &output, Now: time.Now,
 		Size: func() (int, int) { return 80, 24 },
 		Env: func(name string) (string, bool) {
 			value, ok := env[name]
