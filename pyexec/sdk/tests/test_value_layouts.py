@@ -172,7 +172,7 @@ class SharedObjectsTest(LayoutTest):
         wires = _codec.serialize_all(
             [rows, Node(rows)],
             self.sender.values.directory,
-            storage=self.sender,
+            storage=self.sender.values,
             is_call=True,
             prepare=_packer._separate_large_items,
         )
@@ -189,7 +189,7 @@ class SharedObjectsTest(LayoutTest):
     def test_identity_does_not_depend_on_the_order_of_a_large_dict(self):
         rows = {str(number): number for number in range(130_000)}
         hashes = {
-            _identity.hash_values(self.sender, [{"rows": value}], False)
+            _identity.hash_values(self.sender.values, [{"rows": value}], False)
             for value in (rows, dict(reversed(rows.items())))
         }
         self.assertEqual(len(hashes), 1)
