@@ -385,7 +385,12 @@ func TestPendingEventKeepsItsBlob(t *testing.T) {
 func TestSentCodeKeepsItsBlob(t *testing.T) {
 	t.Parallel()
 	n, decide, workspace, program := startNodeWithBlob(t)
-	run := decide(&connections.OpenConnection{RequestID: ulid.Make().String(), Workspace: workspace, Name: "notebook", Python: "2.7"}).IDs().RunID
+	run := decide(&connections.OpenConnection{
+		RequestID: ulid.Make().String(),
+		Workspace: workspace,
+		Name:      "notebook",
+		Python:    "2.7",
+	}).IDs().RunID
 	code := &state.SentCode{ID: state.SentCodeOffer("2.7").Code, Program: program, Digest: "d"}
 	decide(&connections.SubmitCalls{Workspace: workspace, Run: run, Calls: []calls.SubmitStep{{Number: 1, Module: "m", Target: "t", Type: state.TypeTask, Sent: code}}})
 	decide(&connections.CloseConnection{Workspace: workspace, Run: run})

@@ -91,8 +91,26 @@ func TestPrometheusMetrics(t *testing.T) {
 	if err != nil || workspace.Err != nil {
 		t.Fatal(workspace, err)
 	}
-	spec := state.PoolSpec{Driver: "slurm", Slots: 1, MaxWorkers: 1, MaxPending: 1, MaxPerDay: 7_200_000, TimeLimit: 60_000, IdleTimeout: 1000}
-	reply, err := decideWithRetry(t.Context(), nodes[0], &pools.SyncPool{Workspace: workspace.Response.IDs().WorkspaceID, Name: "gpu", Spec: spec, Launcher: "L", Sequence: 1})
+	spec := state.PoolSpec{
+		Driver:      "slurm",
+		Slots:       1,
+		MaxWorkers:  1,
+		MaxPending:  1,
+		MaxPerDay:   7_200_000,
+		TimeLimit:   60_000,
+		IdleTimeout: 1000,
+	}
+	reply, err := decideWithRetry(
+		t.Context(),
+		nodes[0],
+		&pools.SyncPool{
+			Workspace: workspace.Response.IDs().WorkspaceID,
+			Name:      "gpu",
+			Spec:      spec,
+			Launcher:  "L",
+			Sequence:  1,
+		},
+	)
 	if err != nil || reply.Err != nil {
 		t.Fatal(reply, err)
 	}

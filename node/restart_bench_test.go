@@ -174,7 +174,14 @@ func (w *writer) write(runs int) {
 			submits = append(submits, &core.SubmitRun{RequestID: ulid.MustNew(uint64(w.now), crand.Reader).String(), Workspace: workspace, Module: "m", Target: "flow", Arguments: []state.Value{value}})
 		}
 		for _, r := range w.step(submits...) {
-			results = append(results, &executions.ReportResult{Session: "S1", Execution: r.Response.IDs().ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &value}})
+			results = append(
+				results,
+				&executions.ReportResult{
+					Session:   "S1",
+					Execution: r.Response.IDs().ExecutionID,
+					Result:    state.Result{Type: state.ResultValue, Value: &value},
+				},
+			)
 		}
 		w.step(results...)
 	}

@@ -47,7 +47,9 @@ func TestRequestRestoresArchivedRun(t *testing.T) {
 		}
 		return n.store.View().Run(run.IDs().RunID) == nil
 	})
-	rerun := decide(&runs.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: run.IDs().RunID + ":1"})
+	rerun := decide(
+		&runs.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: run.IDs().RunID + ":1"},
+	)
 	if rerun.IDs().ExecutionID != run.IDs().RunID+":1:2" || n.store.View().Run(run.IDs().RunID) == nil {
 		t.Errorf("%+v", rerun)
 	}
