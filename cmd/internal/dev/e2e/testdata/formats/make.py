@@ -79,8 +79,8 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
     if number >= 5 and LIBRARIES:
         enqueue(node, home, "refused")
     if number >= 7:  # the snapshot of the restore is large, and a later one has superseded it
-        (superseded,) = (home / "one" / "raft" / "snapshots").glob("1-1-*")
-        shutil.rmtree(superseded)
+        for superseded in (home / "one" / "raft" / "snapshots").glob("1-1-*"):
+            shutil.rmtree(superseded)
     two = [Node(programs, home, "first", ports[1], *modules)]
     two.append(
         Node(programs, home, "second", ports[2], *modules, "--join", f"127.0.0.1:{ports[1] + 1}")
