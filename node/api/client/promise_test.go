@@ -7,4 +7,5 @@ var (
 	_ func(error) (string, bool)              = client.UnknownOutcome
 	_ func(string) (*client.Operation, error) = client.ResumeOperation
 	_ *client.Mesh                            = client.Client{}.Mesh
+	_                                         = client.SubmitRequest{}.Refresh
 )

@@ -109,6 +109,9 @@ func (f *format) checkReplay() {
 			delete(effects, effect)
 		}
 	}
+	if f.recordsInputs() {
+		delete(effects, "cached code 1")
+	}
 	// Early releases of Python 3.11, such as Debian 12's, pickle an enum by name instead of by value.
 	if captureStdout(formatPython(), "-c", "import http; print(http.HTTPStatus.OK.__reduce_ex__(2)[0] is getattr, end='')") == "True" {
 		delete(effects, "cached enum")

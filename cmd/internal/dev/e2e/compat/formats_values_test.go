@@ -53,7 +53,8 @@ func (f *format) checkValues() {
 		f.expectRun("109", "objects/code", "100")
 		f.expectRun("209", "objects/code", "200")
 		effects := []string{"100", "200"}
-		if f.number <= 8 && f.runs["python"] >= "cpython-314" { // those hashes had the line of the dataclass
+		hasHashedLine := f.number <= 8 && f.runs["python"] >= "cpython-314" // the line of the dataclass
+		if hasHashedLine || f.recordsInputs() {
 			effects = []string{"100", "100", "200"}
 		}
 		f.expectEffects("objects code ", effects...)
@@ -63,7 +64,9 @@ func (f *format) checkValues() {
 	// bytes, and so the keys.
 	kinds = []string{"array", "fortran", "large", "frame", "model"}
 	if e2e.LibrariesPython() != "" && f.hasSameLibraries(1) {
-		f.checkCachedResults("science", kinds)
+		if !f.recordsInputs() { // with a pydantic model, they depend on what the import has read
+			f.checkCachedResults("science", kinds)
+		}
 		if f.hasSameLibraries(3) && f.hasSamePython() {
 			f.checkKeys("science", kinds)
 		}

@@ -30,6 +30,10 @@ func (f *format) checkFormat9Features() {
 	f.expectEffects("wired", "")
 }
 
+// recordsInputs reports whether the stored results have their inputs. A cached task that reads the variable
+// PROMISE then runs again, because the data is opened in another directory.
+func (f *format) recordsInputs() bool { return f.number >= 9 }
+
 // checkPeriods checks that a backfill runs only the day that has failed, and that a stored success joins
 // only one of the same day.
 func (f *format) checkPeriods() {
@@ -51,6 +55,9 @@ func (f *format) checkCacheInputs() {
 	f.queryNode.ExpectCLI("", "env", "set", "TARIFF", "night")
 	f.expectRun(`"night"`, "warehouse/quote")
 	f.expectEffects("tariff ", "day", "night")
+	if f.hasSamePython() { // Cache(code=True) hashes bytecode
+		f.expectOutput(f.runs["serial"], "submit", "--result", "pricing/serial")
+	}
 }
 
 // checkExistingRows checks that the rows of a first poll still wait for a choice.
@@ -75,7 +82,6 @@ func (f *format) checkBadVersion() {
 		f.T.Fatalf("the run has not stopped at the bad result: %s", stop)
 	}
 	f.queryNode.ExpectCLI("", "runs", "rerun", run, "--accept", decision[1], "--repeat-steps", "--no-wait")
-	f.answer(run+"/i2", `"yes"`)
 	f.expectResult(run, `"correct EUR"`)
 }
 

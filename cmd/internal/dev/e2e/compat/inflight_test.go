@@ -109,6 +109,7 @@ func (f *format) finishStoredRuns(t *testing.T, variant string) {
 			return strings.Contains(name, "-sent-") || strings.HasSuffix(name, "-cached")
 		})
 	}
+	runs.hasNewInputs = f.recordsInputs()
 	runs.finish("stored")
 }
 
@@ -147,12 +148,15 @@ type runsInFlight struct {
 	node          *e2e.Node
 	home, variant string
 	ids           map[string]string // by name
+	// hasNewInputs reports that cached results have read a variable that has changed since.
+	hasNewInputs bool
 }
 
 func readRunsInFlight(n *e2e.Node, home, variant string) runsInFlight {
 	text, err := os.ReadFile(filepath.Join(home, "runs.json"))
 	n.Mesh.Must(err)
-	return runsInFlight{n, home, variant, e2e.Decode[map[string]string](n.Mesh.T, string(text))}
+	ids := e2e.Decode[map[string]string](n.Mesh.T, string(text))
+	return runsInFlight{node: n, home: home, variant: variant, ids: ids}
 }
 
 // waitingRun is a run of ../testdata/formats/code/inflight.
@@ -246,7 +250,8 @@ func (r runsInFlight) check(run waitingRun) {
 		t.Errorf("%s: %s\n%s", run.name, problem, r.node.CLI("runs", "inspect", run.id))
 	}
 	// The key of a cached result changes only with the defaults of its code.
-	if run.workflow == "cached" && (run.place == "deployed" || (run.place == "repo" && run.hasEdition)) {
+	keepsKey := run.place == "deployed" || (run.place == "repo" && run.hasEdition)
+	if run.workflow == "cached" && keepsKey && !r.hasNewInputs {
 		r.node.ExpectCLI("^7", "submit", "--result", run.place+"_orders/quote", run.name)
 	}
 	if got := r.effects(run); got != want.effects {

@@ -817,7 +817,7 @@ def bad_version(node: Node, home: Path) -> dict[str, str]:
     node.do("deploy", str(project))
     run = paused_run(node, "pricing/invoice")
     node.do("rollback", "pricing")
-    return {"bad result": run}
+    return {"bad result": run, "serial": node.do("submit", "--result", "pricing/serial").strip()}
 
 
 def anonymize(file: tarfile.TarInfo) -> tarfile.TarInfo | None:
