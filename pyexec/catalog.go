@@ -166,7 +166,12 @@ func (cat *Catalog) StaleModules(ctx context.Context, code string) (stale []stri
 // Reimport imports modules again with their current environment, and reports as DiscoverEach does.
 // It skips a module whose files have changed since it was imported, because only Watch may change
 // the code that is served.
-func (cat *Catalog) Reimport(ctx context.Context, code string, modules []string, onDiscovery func(protocol.Discovery)) error {
+func (cat *Catalog) Reimport(
+	ctx context.Context,
+	code string,
+	modules []string,
+	onDiscovery func(protocol.Discovery),
+) error {
 	cat.mu.Lock()
 	c, err := cat.codebases.codebaseOf(protocol.Job{Code: code})
 	cat.mu.Unlock()

@@ -38,7 +38,11 @@ func (p *Pool) RunCommand(ctx context.Context, dir string, env []string, argv ..
 }
 
 // runProcess runs a process that is no executor until it exits or ctx is done.
-func (sv *supervision) runProcess(ctx context.Context, spec supervisor.Spec, stdout, stderr *pipes.Capture) (s supervisor.ExitStatus, err error) {
+func (sv *supervision) runProcess(
+	ctx context.Context,
+	spec supervisor.Spec,
+	stdout, stderr *pipes.Capture,
+) (s supervisor.ExitStatus, err error) {
 	sv.mu.Lock()
 	sup, state := sv.supervisor, sv.state
 	if state == stateRunning {
@@ -50,7 +54,8 @@ func (sv *supervision) runProcess(ctx context.Context, spec supervisor.Spec, std
 		return s, ErrStopped
 	}
 	exited := make(chan supervisor.ExitStatus, 1)
-	spec.Files, spec.HasJob = []*os.File{sv.null, stdout.Writer, stderr.Writer}, true
+	spec.Files = []*os.File{sv.null, stdout.Writer, stderr.Writer}
+	spec.HasJob = true
 	proc, err := sup.Spawn(spec, func(s supervisor.ExitStatus) { exited <- s })
 	if err != nil {
 		return s, err

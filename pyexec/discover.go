@@ -31,12 +31,18 @@ func (cat *Catalog) Discover(ctx context.Context) (protocol.Discovery, error) {
 // onDiscovery with the current discovery each time some modules have been imported, and returns
 // once all have been imported.
 func (cat *Catalog) DiscoverEach(ctx context.Context, onDiscovery func(protocol.Discovery)) error {
-	return cat.discover(ctx, cat.codebases.own, cat.codebases.own.modules, func(d protocol.Discovery, _ []string) { onDiscovery(d) })
+	return cat.discover(ctx, cat.codebases.own, cat.codebases.own.modules,
+		func(d protocol.Discovery, _ []string) { onDiscovery(d) })
 }
 
 // discover calls report with the discovery when all modules are imported, and earlier if some are
 // slow. Each call also receives the files of the modules imported since the previous call.
-func (cat *Catalog) discover(ctx context.Context, c *codebase, modules []string, report func(protocol.Discovery, []string)) error {
+func (cat *Catalog) discover(
+	ctx context.Context,
+	c *codebase,
+	modules []string,
+	report func(protocol.Discovery, []string),
+) error {
 	c.discoveryMu.Lock()
 	defer c.discoveryMu.Unlock()
 	importing := slices.Clone(modules)
@@ -78,7 +84,11 @@ func (cat *Catalog) discover(ctx context.Context, c *codebase, modules []string,
 
 // adoptCode chooses, for each module in results, between the new code and the last good code. The
 // modules in importing are still being imported.
-func (cat *Catalog) adoptCode(c *codebase, results []discoveredModule, importing []string) (protocol.Discovery, []string) {
+func (cat *Catalog) adoptCode(
+	c *codebase,
+	results []discoveredModule,
+	importing []string,
+) (protocol.Discovery, []string) {
 	var files []string
 	var removable []string
 	updated := map[string]goodCode{}

@@ -41,12 +41,13 @@ func (d *discoverer) start() {
 	d.done, d.cancel = done, cancel
 	go func() {
 		defer close(done)
-		d.catalog.discover(ctx, d.catalog.codebases.own, d.catalog.codebases.own.modules, func(discovery protocol.Discovery, files []string) { // fails only if ctx is done
-			select {
-			case d.reports <- discoveryReport{discovery, files}:
-			case <-ctx.Done():
-			}
-		})
+		d.catalog.discover(ctx, d.catalog.codebases.own, d.catalog.codebases.own.modules,
+			func(discovery protocol.Discovery, files []string) { // fails only if ctx is done
+				select {
+				case d.reports <- discoveryReport{discovery, files}:
+				case <-ctx.Done():
+				}
+			})
 	}()
 }
 

@@ -455,7 +455,8 @@ func (fs *forkServer) stopTimer() {
 
 // startServers restarts the fork servers under a new supervisor. mu must be held.
 func (ss *forkServers) startServers() {
-	ss.reuse.reusable, ss.shared.processes = nil, nil
+	ss.reuse.reusable = nil
+	ss.shared.processes = nil
 	for _, fs := range append(slices.Clone(ss.plainServers), ss.recent...) {
 		fs.idle = nil // they ended with the previous supervisor, even if not yet reported
 		fs.id, fs.warned = 0, false

@@ -110,7 +110,12 @@ func (im *importer) importWithEnv(
 }
 
 // runDiscover runs the process that imports a module, until it exits or times out.
-func (im *importer) runDiscover(ctx context.Context, py *python, name string, env []string) (out []byte, errText string, s supervisor.ExitStatus, err error) {
+func (im *importer) runDiscover(
+	ctx context.Context,
+	py *python,
+	name string,
+	env []string,
+) (out []byte, errText string, s supervisor.ExitStatus, err error) {
 	stdout, err := pipes.NewCapture(maxManifest)
 	if err != nil {
 		return nil, "", s, err

@@ -338,7 +338,8 @@ func TestSharedCallsEndOnce(t *testing.T) {
 	e.pool.mu.Lock()
 	defer e.pool.mu.Unlock()
 	if len(e.pool.shared.processes)+len(e.pool.table.running)+len(e.pool.table.executions) > 0 {
-		t.Errorf("%d shared processes and %d executions remain", len(e.pool.shared.processes), len(e.pool.table.executions))
+		t.Errorf("%d shared processes and %d executions remain", len(e.pool.shared.processes),
+			len(e.pool.table.executions))
 	}
 }
 

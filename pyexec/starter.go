@@ -61,7 +61,8 @@ func (st *starter) startExecutor(
 		return nil, err
 	}
 	e := &executor{
-		pool: st.services, name: name, work: work, temp: temp, valuesDir: filepath.Join(st.dirs.area.Dir, st.dirs.area.UnguessableName(name+"-values")), generation: st.codebases.generation(), server: fs,
+		pool: st.services, name: name, work: work, temp: temp, valuesDir: filepath.Join(st.dirs.area.Dir,
+			st.dirs.area.UnguessableName(name+"-values")), generation: st.codebases.generation(), server: fs,
 		readyCh: make(chan error, 1), exited: make(chan struct{}),
 	}
 	e.tryReuse = e.reuse
@@ -144,7 +145,14 @@ func (st *starter) startExecutors(fs *forkServer, n int) {
 	}
 }
 
-func (st *starter) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, serverID uint64, hashSeed uint32, generation int) {
+func (st *starter) startOne(
+	sup *supervisor.Client,
+	seq uint64,
+	fs *forkServer,
+	serverID uint64,
+	hashSeed uint32,
+	generation int,
+) {
 	defer st.wg.Done()
 	stack.Grow()
 	st.wg.Add(1) // until onExit

@@ -220,7 +220,8 @@ var kinds = []requestKind{
 	{201, "hold_new_once_keys", typeOf(new(once.HoldNewOnceKeys)), inMesh(core.RoleOperate), ordinary},
 	{205, "inspect_celery", typeOf(new(celery.Inspect)), inMesh(core.RoleAdmin), ordinary},
 	{206, "purge_celery_queue", typeOf(new(celery.Purge)), inWorkspace(core.RoleSubmit), ordinary},
-	{216, "submit_runs", typeOf(new(runs.SubmitRuns)), inMesh(core.RoleAdmin), newWork}, // clients are checked for each submit_run instead
+	{216, "submit_runs", typeOf(new(runs.SubmitRuns)), inMesh(core.RoleAdmin),
+		newWork}, // clients are checked for each submit_run instead
 	{217, "dismiss_outcome", typeOf(new(repair.DismissOutcome)), inWorkspace(core.RoleSubmit), ordinary},
 	{218, "retry_now", typeOf(new(repair.RetryNow)), inWorkspace(core.RoleSubmit), ordinary},
 	{219, "withdraw_code", typeOf(new(backlog.WithdrawCode)), inWorkspace(core.RoleWorker), ordinary},

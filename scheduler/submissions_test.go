@@ -57,7 +57,8 @@ func TestSubmissionsAreRefusedSeparately(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	submissions := newSubmissions(r, 4)
-	submissions[1].At, submissions[2].Sent = -1, &state.SentCode{}
+	submissions[1].At = -1
+	submissions[2].Sent = &state.SentCode{}
 	client := core.Unlimited("ann")
 	client.Role = core.RoleSubmit
 	var codes []string

@@ -246,7 +246,8 @@ func (a *Agent) reset() {
 	a.executions = map[string]*execution{}
 	clear(a.runs) // the parts of executions hold these two maps
 	clear(a.waiting)
-	a.demand, a.sentDemand = wire.Demand[*streamReaders]{}, map[string]int64{}
+	a.demand = wire.Demand[*streamReaders]{}
+	a.sentDemand = map[string]int64{}
 	a.endedOffline, a.lease = nil, lease{}
 }
 

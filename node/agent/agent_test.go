@@ -47,7 +47,9 @@ func withFakeLeaders(t *testing.T, test func(t *testing.T, a *Agent, conns <-cha
 // to the leader, or the reader would wait forever.
 func TestAgentReportsReaderProgressDuringHello(t *testing.T) {
 	withFakeLeaders(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
-		activeReader, removedReader, newReader := &streamReaders{}, &streamReaders{}, &streamReaders{}
+		activeReader := &streamReaders{}
+		removedReader := &streamReaders{}
+		newReader := &streamReaders{}
 		setDemand := func(stream string, r *streamReaders, item int64) {
 			a.mu.Lock()
 			defer a.mu.Unlock()
@@ -166,7 +168,12 @@ func TestAssignmentLoadsUnloadedCode(t *testing.T) {
 		runner.loaded = code
 		return func() { runner.loaded = "" }, nil
 	}}}
-	if err := a.runLoading(t.Context(), protocol.Job{ExecutionID: "R:1:1", Code: "shop@1"}, &host{}); err != nil || runner.callers["R:1:1"] == nil || runner.loaded != "" {
+	if err := a.runLoading(
+		t.Context(),
+		protocol.Job{ExecutionID: "R:1:1", Code: "shop@1"},
+		&host{},
+	); err != nil || runner.callers["R:1:1"] == nil ||
+		runner.loaded != "" {
 		t.Errorf("runJob returned %v, started %v, and holds the code %q", err, runner.callers, runner.loaded)
 	}
 }

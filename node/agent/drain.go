@@ -271,7 +271,7 @@ func (a *Agent) moveLocked(paused []string) (running, stuck []string, computing 
 			})
 		default:
 			running = append(running, e.describeLocked())
-			computing = computing || !e.waits.blockedLocked() && e.outbox.pendingCalls == 0
+			computing = computing || (!e.waits.blockedLocked() && e.outbox.pendingCalls == 0)
 		}
 	}
 	return running, stuck, computing

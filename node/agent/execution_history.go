@@ -140,7 +140,12 @@ func (rp *replayer) historyForPython() *protocol.History {
 // identify advances the ordinal of a call or prompt past identical ones in completed iterations,
 // and returns its Observation.Call. If it is ambiguous whether a checkpoint completed that call,
 // identify warns, or fails a strict execution. It is called only from the effects queue.
-func (rp *replayer) identify(request int64, subject, key string, ordinal *int, iteration protocol.Iteration) (call string) {
+func (rp *replayer) identify(
+	request int64,
+	subject, key string,
+	ordinal *int,
+	iteration protocol.Iteration,
+) (call string) {
 	h := rp.history
 	for ; ; *ordinal++ {
 		call = key + "#" + strconv.Itoa(*ordinal)
@@ -159,7 +164,8 @@ func (rp *replayer) identify(request int64, subject, key string, ordinal *int, i
 	if iteration.CompletedBy != "" {
 		rp.mu.Lock()
 		defer rp.mu.Unlock()
-		rp.buffer.saveObservedLocked(state.Observation{Kind: state.ObservedDone, Call: call, Checkpoint: iteration.CompletedBy})
+		rp.buffer.saveObservedLocked(state.Observation{Kind: state.ObservedDone, Call: call,
+			Checkpoint: iteration.CompletedBy})
 	}
 	return call
 }

@@ -16,7 +16,7 @@ type idleWaits struct {
 // setIdleLocked notifies the leader that the execution has started or stopped waiting for a stream.
 // The caller must hold mu.
 func (iw *idleWaits) setIdleLocked(number int64, idle bool) {
-	if idle == iw.numbers[number] || idle && iw.status.ended {
+	if idle == iw.numbers[number] || (idle && iw.status.ended) {
 		return
 	}
 	if idle {

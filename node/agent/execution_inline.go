@@ -111,7 +111,11 @@ func (in *inlineCalls) commitInlineStart(c *inlineCall) {
 
 // submitInlineLocked starts an inline call, unless the leader matches it with an earlier one.
 // It is called only from the effects queue.
-func (in *inlineCalls) submitInlineLocked(c *inlineCall, hints replay.CallHints, reply func(protocol.SubmitReply, error)) {
+func (in *inlineCalls) submitInlineLocked(
+	c *inlineCall,
+	hints replay.CallHints,
+	reply func(protocol.SubmitReply, error),
+) {
 	if c.isRunning {
 		return
 	}
@@ -129,7 +133,11 @@ func (in *inlineCalls) submitInlineLocked(c *inlineCall, hints replay.CallHints,
 }
 
 // checkInlineLocked asks the leader about a call. Its reply follows the commit of all earlier requests.
-func (in *inlineCalls) checkInlineLocked(c *inlineCall, hints replay.CallHints, reply func(protocol.SubmitReply, error)) {
+func (in *inlineCalls) checkInlineLocked(
+	c *inlineCall,
+	hints replay.CallHints,
+	reply func(protocol.SubmitReply, error),
+) {
 	in.outbox.callStartedLocked()
 	in.replay.callLocked(c.step, hints, func(p core.ReplyOf[calls.StepResponse]) {
 		in.outbox.callCompleted()

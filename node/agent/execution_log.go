@@ -62,7 +62,8 @@ func (l *runLog) logEntry(level int, template *string, values map[string]protoco
 	line := journal.Entry{RunID: l.run, ExecutionID: l.id, WorkspaceID: l.assign.Workspace, Timestamp: time.Now().UnixMilli(),
 		Level: level, Template: template}
 	if len(values) > 0 {
-		ctx, cancel := context.WithTimeout(l.values.claim.Context(l.agentCtx), logStoreTimeout) // a cancelled function may still log
+		ctx, cancel := context.WithTimeout(l.values.claim.Context(l.agentCtx),
+			logStoreTimeout) // a cancelled function may still log
 		defer cancel()
 		line.Values = map[string]journal.Value{}
 		for name, v := range values {

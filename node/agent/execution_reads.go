@@ -68,7 +68,8 @@ func (p stride) span(items int64) int {
 func (rs *streamReaders) ReadStream(req protocol.ReadRequest, sink protocol.Streams) {
 	rs.effects.do(func() {
 		ctx, cancel := context.WithCancel(rs.ctx)
-		r := &subscription{readers: rs, sink: sink, request: req, stride: stride(req.Stride), cancel: cancel, acked: make(chan struct{}, 1)}
+		r := &subscription{readers: rs, sink: sink, request: req, stride: stride(req.Stride), cancel: cancel,
+			acked: make(chan struct{}, 1)}
 		rs.mu.Lock()
 		_, exists := rs.reads[req.Subscription]
 		if !exists {

@@ -68,7 +68,8 @@ func (ws *waits) Select(req protocol.SelectRequest, reply func(*protocol.Outcome
 			reply(nil, err)
 			return
 		}
-		q := &pendingSelect{waits: ws, request: req, handles: handles, reply: reply, polling: true, cleansUp: ws.cleanup.timeoutMS > 0, found: map[int]*wire.Outcome{}}
+		q := &pendingSelect{waits: ws, request: req, handles: handles, reply: reply, polling: true,
+			cleansUp: ws.cleanup.timeoutMS > 0, found: map[int]*wire.Outcome{}}
 		ws.mu.Lock()
 		defer ws.mu.Unlock()
 		if ws.status.ended || ws.status.timedOut || q.resolveLocked() {

@@ -39,7 +39,9 @@ const minUnreportedCPU = 250_000
 // the reported usage is much lower. That happens when the execution was cancelled or suspended, or
 // kept running after its result, as a stream's writer does. The caller must hold mu.
 func (um *usageMeter) unreportedUsageLocked() *state.Usage {
-	if um.latest == nil || um.reported != nil && um.latest.CPU < um.reported.CPU+minUnreportedCPU && um.latest.Memory < um.reported.Memory+state.MinTrackedMemory {
+	if um.latest == nil ||
+		(um.reported != nil && um.latest.CPU < um.reported.CPU+minUnreportedCPU &&
+			um.latest.Memory < um.reported.Memory+state.MinTrackedMemory) {
 		return nil
 	}
 	usage := *um.latest

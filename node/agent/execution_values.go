@@ -42,7 +42,10 @@ func (ev *executionValues) loadArguments(stored []state.Value) (arguments []prot
 }
 
 // continuation stores the arguments of continue_as_new().
-func (ev *executionValues) continuation(arguments []protocol.Value, signature string) (*executions.ContinueAsNew, error) {
+func (ev *executionValues) continuation(
+	arguments []protocol.Value,
+	signature string,
+) (*executions.ContinueAsNew, error) {
 	next := &executions.ContinueAsNew{Signature: state.Signature(signature)}
 	for i := range arguments {
 		value, err := ev.scope.StoreValue(ev.ctx, &arguments[i])

@@ -68,7 +68,11 @@ type streamWriter struct {
 }
 
 // OpenStream opens a stream, to which the function writes items while it runs.
-func (ws *streamWriters) OpenStream(req protocol.StreamRequest, sink protocol.Streams, reply func(protocol.StreamReply, error)) {
+func (ws *streamWriters) OpenStream(
+	req protocol.StreamRequest,
+	sink protocol.Streams,
+	reply func(protocol.StreamReply, error),
+) {
 	ws.effects.do(func() {
 		request := &streams.OpenStream{Execution: ws.id, Position: req.Position}
 		ws.outbox.sendRequest(request, func(decided core.Reply) {
@@ -78,7 +82,8 @@ func (ws *streamWriters) OpenStream(req protocol.StreamRequest, sink protocol.St
 				return
 			}
 			id, _ := state.ParseStreamID(p.Response.Stream)
-			w := &streamWriter{writers: ws, sink: sink, id: p.Response.Stream, index: id.Index, next: p.Response.Length, closed: p.Response.Ended,
+			w := &streamWriter{writers: ws, sink: sink, id: p.Response.Stream, index: id.Index, next: p.Response.Length,
+				closed: p.Response.Ended,
 				credit: wire.Credit{Buffer: req.Buffer, Granted: p.Response.Length}}
 			ws.mu.Lock()
 			ws.writes = append(ws.writes, w)

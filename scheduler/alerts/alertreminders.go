@@ -114,9 +114,12 @@ func (r *MuteAlert) Decide(d *core.Decision) (core.NoResponse, error) {
 	case r.For < 0 || r.For > maxMute:
 		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "an alert can be muted for at most 366 days")
 	case old.FailureHandler != "":
-		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest,
+			Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
 	case slices.Contains(old.On, AlertAlive) && (r.For > 0 || old.MutedUntil == 0): // in a preview, it starts muted
-		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "without its heartbeat, the monitor would report an outage", Hint: "pause the check at the monitor instead"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest,
+			Message: "without its heartbeat, the monitor would report an outage",
+			Hint:    "pause the check at the monitor instead"}
 	}
 	if err := EvaluateAlert(d, old, nil, true); err != nil { // earlier events belong to the earlier setting
 		return core.NoResponse{}, err

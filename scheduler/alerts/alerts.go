@@ -94,7 +94,9 @@ func (r *PutAlert) Decide(d *core.Decision) (core.NoResponse, error) {
 	if old := d.Alert(r.Workspace, r.Name); old != nil && old.Deployment != "" {
 		return core.NoResponse{}, settings.DeclaredSetting("alert", r.Name, old.Deployment)
 	} else if old != nil {
-		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "an alert named " + r.Name + " is already defined", Hint: "delete it first, or choose another name", Details: map[string]string{"name": "exists"}}
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest,
+			Message: "an alert named " + r.Name + " is already defined",
+			Hint:    "delete it first, or choose another name", Details: map[string]string{"name": "exists"}}
 	}
 	d.Put(&state.Alert{Workspace: r.Workspace, Name: r.Name, Workflow: r.Workflow, On: r.On, After: r.After, To: r.To, ToWorkflow: r.ToWorkflow, Remind: r.Remind, CreatedAt: d.Now, EvaluatedUntil: d.Now})
 	d.StoreResponse(r.RequestID, r.Name)
@@ -137,7 +139,8 @@ func (r *DeleteAlert) Decide(d *core.Decision) (core.NoResponse, error) {
 		return core.NoResponse{}, alertNotFound(r.Name)
 	}
 	if old.FailureHandler != "" {
-		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest,
+			Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
 	}
 	if old.Deployment != "" {
 		return core.NoResponse{}, settings.DeclaredSetting("alert", r.Name, old.Deployment)

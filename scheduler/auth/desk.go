@@ -44,7 +44,8 @@ func (r *StartAtDesk) Decide(d *core.Decision) (core.ExecutionResponse, error) {
 	for _, a := range r.Arguments {
 		for _, ref := range a.References { // otherwise an asset's ID would be enough to read it through a workflow
 			if ref.Kind != state.KindAsset || d.Request(state.RequestUpload, r.Workspace, owner(d)+ref.ID) == nil {
-				return core.ExecutionResponse{}, core.Refuse(core.CodeNotFound, "a file was uploaded more than a day ago, or by someone else: select it again")
+				return core.ExecutionResponse{}, core.Refuse(core.CodeNotFound,
+					"a file was uploaded more than a day ago, or by someone else: select it again")
 			}
 		}
 	}

@@ -102,7 +102,8 @@ func TestLinkHoldersShareEmailRateLimit(t *testing.T) {
 	r := rig.New(t)
 	w := r.Workspace()
 	request := func(principal core.Principal) *scheduler.Authenticated {
-		return &scheduler.Authenticated{By: principal, Request: &auth.RequestMail{Run: startAtDesk(r, principal, w).IDs().RunID, To: "ann@example.com"}}
+		return &scheduler.Authenticated{By: principal,
+			Request: &auth.RequestMail{Run: startAtDesk(r, principal, w).IDs().RunID, To: "ann@example.com"}}
 	}
 	holder := core.Principal{User: "adviser", Role: "link:m/flow", Workspaces: []string{query.AllWorkspaces}}
 	for range auth.MaxDeskEmails {

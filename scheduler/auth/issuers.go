@@ -37,7 +37,8 @@ func (r *AddIssuer) Decide(d *core.Decision) (core.NoResponse, error) {
 		return core.NoResponse{}, e
 	}
 	if n := len(slices.Collect(d.Issuers())); n >= MaxIssuers {
-		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "the mesh already has %d issuers: remove one first", n)
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "the mesh already has %d issuers: remove one first",
+			n)
 	}
 	d.Put(&state.Issuer{ID: d.NewID("I", 6, func(id string) bool { return d.Issuer(id) != nil }), URL: r.URL, Project: r.Project, ClientID: r.ClientID,
 		ClientSecret: r.ClientSecret, Audiences: r.Audiences, Grants: r.Grants, Keys: r.Keys, StaticKeys: r.Fixed, CreatedAt: d.Now})

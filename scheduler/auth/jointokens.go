@@ -26,9 +26,11 @@ const (
 func (r *CreateJoinToken) Decide(d *core.Decision) (core.NoResponse, error) {
 	switch {
 	case r.Uses < 1 || r.Uses > maxJoinUses:
-		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "a join token must allow 1 to %d machines, not %d", maxJoinUses, r.Uses)
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "a join token must allow 1 to %d machines, not %d",
+			maxJoinUses, r.Uses)
 	case r.For < time.Second.Milliseconds() || r.For > maxJoinLifetime.Milliseconds():
-		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "a join token's lifetime must be between 1 second and 30 days")
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest,
+			"a join token's lifetime must be between 1 second and 30 days")
 	}
 	for _, old := range d.JoinTokens() {
 		if old.ExpiresAt < d.Now {
@@ -59,7 +61,8 @@ func (r *UseJoinToken) Decide(d *core.Decision) (core.NoResponse, error) {
 	case slices.Contains(old.Machines, r.Machine):
 		return core.NoResponse{}, nil
 	case len(old.Machines) >= old.MaxUses:
-		return core.NoResponse{}, core.Refuse(core.CodeExpired, "the join token has already been used by its maximum number of machines: %d", old.MaxUses)
+		return core.NoResponse{}, core.Refuse(core.CodeExpired,
+			"the join token has already been used by its maximum number of machines: %d", old.MaxUses)
 	}
 	t := *old
 	t.Machines = append(slices.Clone(old.Machines), r.Machine)

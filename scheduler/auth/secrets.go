@@ -52,7 +52,11 @@ func (r *DeleteSecret) Decide(d *core.Decision) (core.WorkspaceResponse, error) 
 
 // changeSecret applies a change once per request ID, so that a duplicate does not undo later
 // changes.
-func changeSecret(d *core.Decision, requestID, workspace, name string, apply func() error) (core.WorkspaceResponse, error) {
+func changeSecret(
+	d *core.Decision,
+	requestID, workspace, name string,
+	apply func() error,
+) (core.WorkspaceResponse, error) {
 	if previous, err := d.PreviousResponse(requestID); previous != "" || err != nil {
 		return core.WorkspaceResponse{WorkspaceID: previous}, err
 	}
@@ -60,7 +64,8 @@ func changeSecret(d *core.Decision, requestID, workspace, name string, apply fun
 		return core.WorkspaceResponse{}, err
 	}
 	if !ValidSecret(name) {
-		return core.WorkspaceResponse{}, core.Refuse(core.CodeBadRequest, "a secret's name must consist of letters, digits and _, and must not start with a digit")
+		return core.WorkspaceResponse{}, core.Refuse(core.CodeBadRequest,
+			"a secret's name must consist of letters, digits and _, and must not start with a digit")
 	}
 	if err := apply(); err != nil {
 		return core.WorkspaceResponse{}, err

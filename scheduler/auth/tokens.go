@@ -57,7 +57,8 @@ func (r *CreateToken) Decide(d *core.Decision) (TokenResponse, error) {
 	}
 	if r.Issuer != "" {
 		if d.Issuer(r.Issuer) == nil {
-			return TokenResponse{}, core.Refuse(core.CodeUnauthorized, "the mesh no longer accepts logins from this issuer")
+			return TokenResponse{}, core.Refuse(core.CodeUnauthorized,
+				"the mesh no longer accepts logins from this issuer")
 		}
 		deleteLogins(d, func(t *state.Token) bool { return !t.Valid(d.Now) })
 	}

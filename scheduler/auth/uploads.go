@@ -22,7 +22,8 @@ func (r *KeepUpload) Decide(d *core.Decision) (assets.Response, error) {
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
 		return assets.Response{}, err
 	}
-	a, err := assets.PutAsset(d, r.Workspace, &assets.PersistAsset{Name: r.Entry.Path, Count: 1, Size: r.Entry.Size, BlobKey: r.BlobKey, Entry: &r.Entry})
+	a, err := assets.PutAsset(d, r.Workspace,
+		&assets.PersistAsset{Name: r.Entry.Path, Count: 1, Size: r.Entry.Size, BlobKey: r.BlobKey, Entry: &r.Entry})
 	if err != nil {
 		return assets.Response{}, err
 	}

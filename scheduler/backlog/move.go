@@ -64,9 +64,12 @@ func (r *MoveRun) moveWorkflow(d *core.Decision) (MoveResponse, error) {
 		return MoveResponse{}, core.Refuse(core.CodeNotFound, "run %s does not exist in this workspace", r.Run)
 	case e.Result != nil && e.Result.Type == state.ResultCached && query.Outcome(&d.View, e.ID()) == nil:
 		first := state.ExtractRunID(e.Result.Link)
-		return MoveResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "run " + r.Run + " runs no code, and only waits for the outcome of run " + first, Hint: "move that one"}
+		return MoveResponse{}, &core.Error{Code: core.CodeBadRequest,
+			Message: "run " + r.Run + " runs no code, and only waits for the outcome of run " + first,
+			Hint:    "move that one"}
 	case e.Result != nil:
-		return MoveResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "run " + r.Run + " has finished", Hint: "'coflux runs rerun' resumes it with the current code"}
+		return MoveResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "run " + r.Run + " has finished",
+			Hint: "'coflux runs rerun' resumes it with the current code"}
 	case d.IsBeingCancelled(e) || e.CleaningUp():
 		return MoveResponse{}, core.Refuse(core.CodeCancelled, "run %s is being cancelled", r.Run)
 	case runsCurrentCode(d, e):

@@ -34,16 +34,19 @@ func (r *MoveQueuedRun) Decide(d *core.Decision) (MoveResponse, error) {
 	case e == nil && d.RunWorkspace(r.Run) != r.Workspace, e != nil && e.Workspace != r.Workspace:
 		return MoveResponse{}, core.Refuse(core.CodeNotFound, "run %s does not exist in this workspace", r.Run)
 	case e == nil || e.Result != nil:
-		return MoveResponse{}, &core.Error{Code: CodeStarted, Message: "it has finished", Hint: "'coflux runs rerun' runs it again with the current code"}
+		return MoveResponse{}, &core.Error{Code: CodeStarted, Message: "it has finished",
+			Hint: "'coflux runs rerun' runs it again with the current code"}
 	case d.IsBeingCancelled(e) || e.CleaningUp():
 		return MoveResponse{}, core.Refuse(core.CodeCancelled, "it is being cancelled")
 	}
-	m, resp := NewMover(&d.View), MoveResponse{RunID: r.Run, ExecutionID: e.ID().String()}
+	m := NewMover(&d.View)
+	resp := MoveResponse{RunID: r.Run, ExecutionID: e.ID().String()}
 	if resp.Repeated = m.isCurrent(e); resp.Repeated {
 		return resp, nil
 	}
 	if !m.isUnstarted(e) && !m.isBetweenRetries(e) {
-		return MoveResponse{}, &core.Error{Code: CodeStarted, Message: "it has started", Hint: "'coflux runs move' without --queued replays a durable run on the current code"}
+		return MoveResponse{}, &core.Error{Code: CodeStarted, Message: "it has started",
+			Hint: "'coflux runs move' without --queued replays a durable run on the current code"}
 	}
 	if refusal := m.obstacle(e); refusal != nil {
 		return MoveResponse{}, refusal

@@ -63,7 +63,8 @@ type WithdrawCode struct {
 func (r *WithdrawCode) Decide(d *core.Decision) (core.NoResponse, error) {
 	deployment := d.Deployment(r.Workspace, r.Deployment)
 	if deployment == nil || deployment.Current().Code != r.Comparison.To {
-		return core.NoResponse{}, &core.Error{Code: core.CodeConcurrentDeploy, Message: r.Deployment + " has changed in the meantime", Hint: "see 'coflux deployments'"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeConcurrentDeploy,
+			Message: r.Deployment + " has changed in the meantime", Hint: "see 'coflux deployments'"}
 	}
 	for _, earlier := range slices.Collect(d.CodeMoves(r.Workspace, r.Comparison.From)) {
 		if earlier.Withdrawn {

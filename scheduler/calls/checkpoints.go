@@ -65,7 +65,8 @@ func (r *SaveCheckpoints) Decide(d *core.Decision) (CheckpointsResponse, error) 
 	}
 	for _, w := range r.Writes {
 		if w.Name == "" || len(w.Name) > MaxCheckpointNameBytes {
-			return CheckpointsResponse{}, core.Refuse(core.CodeBadRequest, "the checkpoint name is %d bytes long: it must be 1 to %d bytes", len(w.Name), MaxCheckpointNameBytes)
+			return CheckpointsResponse{}, core.Refuse(core.CodeBadRequest,
+				"the checkpoint name is %d bytes long: it must be 1 to %d bytes", len(w.Name), MaxCheckpointNameBytes)
 		}
 		c := &state.Checkpoint{Run: e.Run, Step: e.Step, Workspace: e.Workspace, Name: w.Name}
 		if w.Value != nil {
@@ -83,7 +84,8 @@ func (r *SaveCheckpoints) Decide(d *core.Decision) (CheckpointsResponse, error) 
 	}
 	d.NoteCheckpoints(e, changed)
 	if len(values) > MaxCheckpoints {
-		return CheckpointsResponse{}, core.Refuse(core.CodeTooLarge, "step %s has more than %d checkpoints: store several values in one checkpoint", step, MaxCheckpoints)
+		return CheckpointsResponse{}, core.Refuse(core.CodeTooLarge,
+			"step %s has more than %d checkpoints: store several values in one checkpoint", step, MaxCheckpoints)
 	}
 	return CheckpointsResponse{}, nil
 }

@@ -29,7 +29,8 @@ func (r *ConsumeEvent) Decide(d *core.Decision) (ConsumeResponse, error) {
 	}
 	in := query.VisibleInput(&d.View, caller.Workspace, r.Input)
 	if in == nil || in.Event == nil || in.Response == nil || in.Run != caller.Run {
-		return ConsumeResponse{}, core.Refuse(core.CodeNotFound, "%s is not a finished wait for an event in this run", r.Input)
+		return ConsumeResponse{}, core.Refuse(core.CodeNotFound, "%s is not a finished wait for an event in this run",
+			r.Input)
 	}
 	if in.Response.Type == state.ResponseCancelled {
 		return ConsumeResponse{Stale: true}, nil

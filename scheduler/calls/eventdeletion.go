@@ -39,7 +39,8 @@ func (r *DeleteEvents) Decide(d *core.Decision) (DeletionResponse, error) {
 	progress, last := &core.EventDeletion{}, d.EventCounters(r.Workspace).LastEvent
 	if recorded != "" {
 		if _, err := fmt.Sscan(recorded, &last, &progress.Count, &progress.Done); err != nil {
-			return DeletionResponse{}, core.Refuse(core.CodeBadRequest, "request ID %s was already used for a different request", r.RequestID)
+			return DeletionResponse{}, core.Refuse(core.CodeBadRequest,
+				"request ID %s was already used for a different request", r.RequestID)
 		}
 	}
 	if progress.Done {

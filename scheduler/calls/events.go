@@ -84,7 +84,8 @@ func PublishEvent(d *core.Decision, e state.Event, idempotencyKey string) (resp 
 		return SendResponse{}, err
 	}
 	if len(idempotencyKey) > core.MaxEventKey || strings.ContainsRune(idempotencyKey, 0) {
-		return SendResponse{}, core.Refuse(core.CodeBadRequest, "an idempotency key must be at most %d bytes long, and must not contain NUL", core.MaxEventKey)
+		return SendResponse{}, core.Refuse(core.CodeBadRequest,
+			"an idempotency key must be at most %d bytes long, and must not contain NUL", core.MaxEventKey)
 	}
 	id := e.Key + "\n" + idempotencyKey
 	if k := d.Request(state.RequestEvent, e.Workspace, id); k != nil && k.ExpiresAt > d.Now {
@@ -96,7 +97,9 @@ func PublishEvent(d *core.Decision, e state.Event, idempotencyKey string) (resp 
 		return SendResponse{}, err
 	}
 	if size := query.EventSize(&e); size > core.MaxEventBytes {
-		return SendResponse{}, core.Refuse(core.CodeTooLarge, "the event is %d bytes, excluding blobs: the maximum is %d. Send fewer files and handles in one value", size, core.MaxEventBytes)
+		return SendResponse{}, core.Refuse(core.CodeTooLarge,
+			"the event is %d bytes, excluding blobs: the maximum is %d. Send fewer files and handles in one value",
+			size, core.MaxEventBytes)
 	}
 	counters := d.EventCounters(e.Workspace)
 	counters.LastEvent++
@@ -214,7 +217,9 @@ func (r *DeleteEvent) Decide(d *core.Decision) (core.NoResponse, error) {
 	}
 	e := d.Event(r.Workspace, r.Event)
 	if e == nil {
-		return core.NoResponse{}, core.Refuse(core.CodeNotFound, "the workspace has no unconsumed event %s: it may have been received or deleted, or may have expired", state.EventID(r.Event))
+		return core.NoResponse{}, core.Refuse(core.CodeNotFound,
+			"the workspace has no unconsumed event %s: it may have been received or deleted, or may have expired",
+			state.EventID(r.Event))
 	}
 	removeEvent(d, e)
 	d.RecordResponse(r.RequestID, state.EventID(r.Event))

@@ -68,7 +68,8 @@ func (r *AwaitEvent) Decide(d *core.Decision) (AwaitResponse, error) {
 		return AwaitResponse{}, err
 	}
 	if r.Timeout != nil && (*r.Timeout < 0 || *r.Timeout > core.MaxBackoff) {
-		return AwaitResponse{}, core.Refuse(core.CodeBadRequest, "the timeout is %d ms: it must be between 0 and 100 years", *r.Timeout)
+		return AwaitResponse{}, core.Refuse(core.CodeBadRequest,
+			"the timeout is %d ms: it must be between 0 and 100 years", *r.Timeout)
 	}
 	wait, skipped := *r, 0
 	in := wait.find(d, caller)

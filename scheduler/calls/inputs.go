@@ -59,14 +59,17 @@ func (r *SubmitInput) SessionField() *string { return &r.Session }
 
 func (r *SubmitInput) Decide(d *core.Decision) (InputResponse, error) {
 	if r.Number < 1 {
-		return InputResponse{}, core.Refuse(core.CodeBadRequest, "an execution's requests are numbered from 1, not %d", r.Number)
+		return InputResponse{}, core.Refuse(core.CodeBadRequest, "an execution's requests are numbered from 1, not %d",
+			r.Number)
 	}
 	caller, err := d.LiveExecution(r.Session, r.Execution)
 	if caller == nil {
 		return InputResponse{}, err
 	}
 	if in := d.InputByCause(caller.ID(), r.Number); in != nil {
-		return InputResponse{InputID: in.ID().String()}, nil // a duplicate; checked after fencing so that a fenced execution gets no response
+		return InputResponse{
+			InputID: in.ID().String(),
+		}, nil // a duplicate; checked after fencing so that a fenced execution gets no response
 	}
 	if h := d.Hit(caller.ID(), r.Number); h != nil {
 		return InputResponse{InputID: h.Input}, nil
@@ -92,7 +95,9 @@ func (r *SubmitInput) Decide(d *core.Decision) (InputResponse, error) {
 	}
 	if existing != nil {
 		if !useFallbackKeys && !r.matches(existing, placeholders, wasReworded(d, existing, caller)) {
-			return InputResponse{}, core.Refuse(core.CodeInputMismatch, "the run already has a different question with key %q, input %s: the template, placeholders, schema or requires differ",
+			return InputResponse{}, core.Refuse(
+				core.CodeInputMismatch,
+				"the run already has a different question with key %q, input %s: the template, placeholders, schema or requires differ",
 				r.Key, existing.ID())
 		}
 		d.Put(&state.Hit{Parent: caller.ID().String(), Request: r.Number, Input: existing.ID().String()})

@@ -321,7 +321,9 @@ func TestLargestAcceptedInputCanBeAnswered(t *testing.T) {
 	for size := state.MaxEntry; input == ""; size -= 64 {
 		q.Placeholders = []state.Placeholder{{Name: "x", Value: state.Value{Data: make([]byte, size)}}}
 		reply := r.Step(q)[0]
-		if input = reply.As[calls.InputResponse]().Response.InputID; reply.Err != nil && reply.Err.Code != core.CodeTooLarge {
+		input = reply.As[calls.InputResponse]().Response.InputID
+		if reply.Err != nil &&
+			reply.Err.Code != core.CodeTooLarge {
 			t.Fatal(reply.Err)
 		}
 	}

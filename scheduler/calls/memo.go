@@ -83,5 +83,6 @@ func recordHit(d *core.Decision, parent *state.Execution, r *SubmitStep, existin
 // target.
 func existingExecutionResponse(execution string, r *SubmitStep) StepResponse {
 	id, _ := state.ParseExecutionID(execution)
-	return StepResponse{RunID: id.Run, StepID: id.StepID().String(), ExecutionID: execution, Module: r.Module, Target: r.Target}
+	return StepResponse{RunID: id.Run, StepID: id.StepID().String(), ExecutionID: execution, Module: r.Module,
+		Target: r.Target}
 }

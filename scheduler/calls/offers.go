@@ -81,7 +81,8 @@ func (r *OfferRequest) decide(d *core.Decision, caller *state.Execution) (Checkp
 		id, _ := state.ParseExecutionID(accepted.Execution)
 		c, e := matchStep(d, caller, id.Step)
 		if !mayOffer || e == nil || e.ID() != id {
-			return CheckpointsResponse{}, core.Refuse(core.CodeExpired, "the result of %s has been replaced", id.StepID())
+			return CheckpointsResponse{}, core.Refuse(core.CodeExpired, "the result of %s has been replaced",
+				id.StepID())
 		}
 		c.Number = accepted.Number
 		c.Group = accepted.Group

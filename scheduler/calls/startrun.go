@@ -48,7 +48,8 @@ func (r *StartRun) Decide(d *core.Decision) (StartResponse, error) {
 		return StartResponse{}, err
 	}
 	if r.IdempotencyKey == "" || len(r.IdempotencyKey) > maxIdempotencyKeyBytes {
-		return StartResponse{}, core.Refuse(core.CodeBadRequest, "the idempotency key must have 1 to %d bytes", maxIdempotencyKeyBytes)
+		return StartResponse{}, core.Refuse(core.CodeBadRequest, "the idempotency key must have 1 to %d bytes",
+			maxIdempotencyKeyBytes)
 	}
 	submit := &core.SubmitRun{Workspace: caller.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments,
 		Options: state.Options{Priority: r.Priority}, IdempotencyKey: r.IdempotencyKey, At: r.At, Labels: r.Labels, Trace: r.Trace, Signature: r.Signature,
@@ -65,7 +66,8 @@ func (r *StartRun) Decide(d *core.Decision) (StartResponse, error) {
 		return StartResponse{RunID: key.Result}, nil
 	}
 	if d.Workflow(caller.Workspace, r.Module, r.Target) == nil {
-		return StartResponse{}, core.Refuse(core.CodeNotFound, "workflow %s/%s is not registered in this workspace", r.Module, r.Target)
+		return StartResponse{}, core.Refuse(core.CodeNotFound, "workflow %s/%s is not registered in this workspace",
+			r.Module, r.Target)
 	}
 	if err := submit.Check(d); err != nil {
 		return StartResponse{}, err

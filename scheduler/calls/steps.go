@@ -113,7 +113,8 @@ func (r *SubmitStep) Decide(d *core.Decision) (StepResponse, error) {
 // reason, and only duplicate requests succeed.
 func (r *SubmitStep) Submit(d *core.Decision, parent *state.Execution, parentErr error) (StepResponse, error) {
 	if r.Number < 1 {
-		return StepResponse{}, core.Refuse(core.CodeBadRequest, "an execution's requests are numbered from 1, not %d", r.Number)
+		return StepResponse{}, core.Refuse(core.CodeBadRequest, "an execution's requests are numbered from 1, not %d",
+			r.Number)
 	}
 	if s := d.StepByCause(parent.ID(), r.Number); s != nil {
 		return childResponse(s), nil // a duplicate; checked after fencing so that a fenced execution gets no result
@@ -356,7 +357,8 @@ func createStep(d *core.Decision, c *stepCall) (*state.Step, error) {
 
 func childResponse(s *state.Step) StepResponse {
 	e := state.ExecutionID{Run: s.Run, Step: s.Number, Attempt: 1}
-	return StepResponse{RunID: s.Run, StepID: s.ID().String(), ExecutionID: e.String(), Module: s.Module, Target: s.Target}
+	return StepResponse{RunID: s.Run, StepID: s.ID().String(), ExecutionID: e.String(), Module: s.Module,
+		Target: s.Target}
 }
 
 // RegisterGroup names a group of an execution's children.

@@ -36,7 +36,8 @@ func (r *RevokeTasks) Decide(d *core.Decision) (core.NoResponse, error) {
 		return core.NoResponse{}, err
 	}
 	if len(r.IDs) == 0 || len(r.IDs) > query.MaxRevokedTasks || slices.Contains(r.IDs, "") {
-		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "pass 1 to %d task IDs that are not empty", query.MaxRevokedTasks)
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "pass 1 to %d task IDs that are not empty",
+			query.MaxRevokedTasks)
 	}
 	for _, id := range r.IDs {
 		if err := core.CheckLabels(state.Labels{query.CeleryIDLabel: id}); err != nil {

@@ -121,7 +121,8 @@ func (r *SubmitCalls) Decide(d *core.Decision) (CallsResponse, error) {
 	for i := range r.Calls {
 		call := &r.Calls[i]
 		if call.SameNode {
-			return CallsResponse{}, core.Refuse(core.CodeBadRequest, "%s has same_node=True, but its caller is not on a node: call it from a workflow", call.Target)
+			return CallsResponse{}, core.Refuse(core.CodeBadRequest,
+				"%s has same_node=True, but its caller is not on a node: call it from a workflow", call.Target)
 		}
 		submitted, err := call.Submit(d, root, endedErr)
 		if err != nil {

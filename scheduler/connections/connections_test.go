@@ -334,7 +334,10 @@ func TestRootOfConnectionCannotRunAgain(t *testing.T) {
 	r.Refused(core.CodeBadRequest, r.Repair(c.Root, ""))
 	r.Refused(core.CodeBadRequest, r.Repair(c.Root, "1"))
 	for _, q := range []core.Request{r.Rerun(c.Run + ":2"), r.Repair(ids[1], "")} {
-		if e := r.Execution(r.Accepted(q).Response.IDs().ExecutionID); e.Session != "S1" || e.Attempt != 2 || !state.IsSent(e.Code) {
+		if e := r.Execution(
+			r.Accepted(q).Response.IDs().ExecutionID,
+		); e.Session != "S1" || e.Attempt != 2 ||
+			!state.IsSent(e.Code) {
 			t.Errorf("%s created %+v", scheduler.Name(q), e)
 		}
 	}

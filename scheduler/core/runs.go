@@ -206,7 +206,8 @@ func (d *Decision) RecordResponse(requestID, resp string) {
 
 func RootResponse(run, module, target string) ExecutionResponse {
 	step := state.StepID{Run: run, Number: 1}
-	return ExecutionResponse{RunID: run, StepID: step.String(), ExecutionID: step.String() + ":1", Module: module, Target: target}
+	return ExecutionResponse{RunID: run, StepID: step.String(), ExecutionID: step.String() + ":1", Module: module,
+		Target: target}
 }
 
 // ExistingRunResponse returns a Response that identifies the run created by an earlier request,

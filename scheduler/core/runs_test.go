@@ -17,7 +17,8 @@ func TestSubmitRunCreatesRunStepAndExecution(t *testing.T) {
 	request := rig.SubmitRun(w, r.Now)
 	request.Arguments = []state.Value{{Data: []byte(`"Joe"`)}}
 	resp := r.OK(request)
-	want := core.ExecutionResponse{RunID: resp.RunID, StepID: resp.RunID + ":1", ExecutionID: resp.RunID + ":1:1", Module: "m", Target: "flow"}
+	want := core.ExecutionResponse{RunID: resp.RunID, StepID: resp.RunID + ":1", ExecutionID: resp.RunID + ":1:1",
+		Module: "m", Target: "flow"}
 	if diff := cmp.Diff(want, resp); diff != "" {
 		t.Error(diff)
 	}

@@ -69,7 +69,10 @@ func (d *Decision) RequireWorkspace(id string) (*state.Workspace, error) {
 
 // ChangeWorkspace applies a change to a workspace once per request ID, so that a duplicate, however
 // late, does not undo later changes. A change that has no effect is accepted.
-func (d *Decision) ChangeWorkspace(requestID, id string, apply func(*state.Workspace) error) (WorkspaceResponse, error) {
+func (d *Decision) ChangeWorkspace(
+	requestID, id string,
+	apply func(*state.Workspace) error,
+) (WorkspaceResponse, error) {
 	if previous, err := d.PreviousResponse(requestID); previous != "" || err != nil {
 		return WorkspaceResponse{WorkspaceID: previous}, err
 	}

@@ -212,7 +212,8 @@ func (r *RedefineCode) Decide(d *core.Decision) (core.NoResponse, error) {
 	if deployment.Script {
 		modules = withoutSchedules(modules)
 	}
-	return core.NoResponse{}, registerAll(d, r.Workspace, modules, core.Registration{Paused: r.PauseSchedules || ws.Base != ""})
+	return core.NoResponse{}, registerAll(d, r.Workspace, modules,
+		core.Registration{Paused: r.PauseSchedules || ws.Base != ""})
 }
 
 // withModules returns a copy of a deployment that also serves the modules that its current version

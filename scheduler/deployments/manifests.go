@@ -37,7 +37,8 @@ func (r *RegisterManifests) Decide(d *core.Decision) (core.WorkspaceResponse, er
 	if r.Session != "" {
 		s := d.Session(r.Session)
 		if s == nil || s.State == state.SessionLost || d.Archived(s.Workspace) {
-			return core.WorkspaceResponse{}, core.Refuse(core.CodeFenced, "session %s was lost and cannot register anything", r.Session)
+			return core.WorkspaceResponse{}, core.Refuse(core.CodeFenced,
+				"session %s was lost and cannot register anything", r.Session)
 		}
 		workspace, node = s.Workspace, s.Node
 	}

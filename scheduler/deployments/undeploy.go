@@ -27,14 +27,20 @@ func (r *RemoveDeployment) Decide(d *core.Decision) (core.NoResponse, error) {
 	}
 	old := d.Deployment(r.Workspace, r.Name)
 	if old == nil {
-		return core.NoResponse{}, &core.Error{Code: core.CodeNotFound, Message: "no deployment named " + r.Name + " in this workspace", Hint: "'coflux deployments' lists them"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeNotFound,
+			Message: "no deployment named " + r.Name + " in this workspace", Hint: "'coflux deployments' lists them"}
 	}
 	if runs := runsUsing(d, old); len(runs) > 0 {
 		listed, suffix := min(len(runs), maxListedRuns), ""
 		if len(runs) > listed {
 			suffix = " and " + strconv.Itoa(len(runs)-listed) + " more"
 		}
-		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "deployment " + r.Name + " is required by unfinished runs: " + strings.Join(runs[:listed], ", ") + suffix,
+		return core.NoResponse{}, &core.Error{
+			Code: core.CodeBadRequest,
+			Message: "deployment " + r.Name + " is required by unfinished runs: " + strings.Join(
+				runs[:listed],
+				", ",
+			) + suffix,
 			Hint: "wait until they have finished, or cancel them, for example with 'coflux runs cancel " + runs[0] + "'"}
 	}
 	if err := undeploy(d, old); err != nil {

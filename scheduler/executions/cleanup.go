@@ -40,7 +40,8 @@ func (r *SyncCleanup) Decide(d *core.Decision) (CleanupResponse, error) {
 	case e.Step != 1 || e.Result != nil:
 		return CleanupResponse{}, core.Refuse(core.CodeBadRequest, "only an unfinished workflow can clean up")
 	case r.Timeout <= 0 || r.Timeout > core.MaxBackoff:
-		return CleanupResponse{}, core.Refuse(core.CodeBadRequest, "cleanup is %d ms: it must be positive, and at most 100 years", r.Timeout)
+		return CleanupResponse{}, core.Refuse(core.CodeBadRequest,
+			"cleanup is %d ms: it must be positive, and at most 100 years", r.Timeout)
 	}
 	updated := *e
 	if updated.CleanupTimeout = r.Timeout; r.Raised && e.Interruption != nil && !e.Interruption.Raised {
@@ -54,7 +55,8 @@ func (r *SyncCleanup) Decide(d *core.Decision) (CleanupResponse, error) {
 		d.StartCleanup(&updated, state.ResultTimeout, r.TimedOut)
 	}
 	e = d.Execution(e.ID())
-	resp := CleanupResponse{Interruption: e.Interruption, Ready: r.Raised && e.Interruption != nil && isReadyToCleanUp(d, e)}
+	resp := CleanupResponse{Interruption: e.Interruption,
+		Ready: r.Raised && e.Interruption != nil && isReadyToCleanUp(d, e)}
 	if resp.Ready {
 		resp.Stop = cleanupStop(&d.View, e)
 	}

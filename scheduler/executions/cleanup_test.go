@@ -79,7 +79,8 @@ func TestOnlyCleanupCallsStartAfterInterruption(t *testing.T) {
 	undo := replies[2].Response.IDs().ExecutionID
 	late := r.OK(rig.Call("S1", r.root, 3)).ExecutionID
 	r.cancel(false)
-	r.expectResults("none cancelled cancelled cancelled none", r.root, r.work, replies[1].Response.IDs().ExecutionID, late, undo)
+	r.expectResults("none cancelled cancelled cancelled none", r.root, r.work, replies[1].Response.IDs().ExecutionID,
+		late, undo)
 	if r.Execution(late).Session != "" || r.Execution(undo).Session == "" {
 		t.Error("only the clean-up call should have been placed")
 	}

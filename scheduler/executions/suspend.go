@@ -52,15 +52,17 @@ func (r *Suspend) Decide(d *core.Decision) (core.NoResponse, error) {
 	}
 	delay := max(r.Delay, 0, r.ExecuteAfter-d.Now)
 	if delay > core.MaxBackoff {
-		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "the suspension is %d ms: it must be at most 100 years", delay)
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest,
+			"the suspension is %d ms: it must be at most 100 years", delay)
 	}
 	waits, err := awaitAny(d, e, r.Handles)
 	if err != nil {
 		return core.NoResponse{}, err
 	}
 	if target := loopingCall(d, e, waits); target != "" {
-		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "%d attempts each called %s again and were suspended before it finished, so this would never end: "+
-			"set memo=True on the task, so that each attempt reuses the previous attempt's call", MaxRepeatedCalls, target)
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest,
+			"%d attempts each called %s again and were suspended before it finished, so this would never end: "+
+				"set memo=True on the task, so that each attempt reuses the previous attempt's call", MaxRepeatedCalls, target)
 	}
 	waits = append(waits, d.AwaitItem(e, r.Stream, r.Item)...)
 	step := d.Step(e.ID().StepID())

@@ -247,7 +247,10 @@ func TestSuspensionOnFinishedHandleResumesImmediately(t *testing.T) {
 	childA, childB := r.OK(rig.Call("S1", root, 1)).ExecutionID, r.OK(rig.Call("S1", root, 2)).ExecutionID
 	r.OK(rig.ReportValue("S1", childA, "1"))
 	r.OK(rig.Suspend("S1", root, childB, childA))
-	if e := r.Execution(rig.Next(root, 1)); e.Wait != state.WaitNone || e.Session == "" || len(r.RemainingWaits()) != 0 {
+	if e := r.Execution(
+		rig.Next(root, 1),
+	); e.Wait != state.WaitNone || e.Session == "" ||
+		len(r.RemainingWaits()) != 0 {
 		t.Errorf("unexpectedly waiting: %+v", e)
 	}
 }

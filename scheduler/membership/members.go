@@ -34,7 +34,8 @@ func (r *RecordMember) Decide(d *core.Decision) (core.NoResponse, error) {
 		return core.NoResponse{}, nil
 	}
 	if old.Removed {
-		return core.NoResponse{}, core.Refuse(core.CodeFenced, "node %s was removed from the mesh: a removed ID cannot rejoin", r.ID)
+		return core.NoResponse{}, core.Refuse(core.CodeFenced,
+			"node %s was removed from the mesh: a removed ID cannot rejoin", r.ID)
 	}
 	m := *old
 	if r.Away {

@@ -137,7 +137,8 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (ClaimResponse, 
 	case k.Status == state.OnceClosed:
 		return ClaimResponse{}, refuseOnce(d, k, CodeOnceRefused, "was closed by a user")
 	case k.Status == state.OnceErased:
-		return ClaimResponse{}, refuseOnce(d, k, CodeOnceRefused, "was used by a run that has been deleted, so its result is gone")
+		return ClaimResponse{}, refuseOnce(d, k, CodeOnceRefused,
+			"was used by a run that has been deleted, so its result is gone")
 	case k.Status == state.OnceUnknown:
 		return ClaimResponse{}, RefuseUnknown(d, k)
 	case isOwner && k.Resumes && k.Status == state.OnceSucceeded: // a replay, which repeats no call
@@ -154,7 +155,8 @@ func (r *ClaimOnce) claim(d *core.Decision, e *state.Execution) (ClaimResponse, 
 		noteStoppedRun(d, e, k.Key)
 		return ClaimResponse{}, joinOnce(d, e, k, d.Execution(k.Owner()), nil)
 	case k.Partial:
-		return ClaimResponse{}, refuseOnce(d, k, CodeOnceUnknown, "was used by a call that failed after it had called other tasks, which this one would repeat")
+		return ClaimResponse{}, refuseOnce(d, k, CodeOnceUnknown,
+			"was used by a call that failed after it had called other tasks, which this one would repeat")
 	}
 	return claimOnce(d, e, k, arguments, r.Window)
 }
@@ -248,7 +250,13 @@ func refuseOnce(d *core.Decision, k *state.OnceKey, code, problem string) *core.
 }
 
 // claimOnce makes e the owner of a key.
-func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, arguments string, window int64) (ClaimResponse, error) {
+func claimOnce(
+	d *core.Decision,
+	e *state.Execution,
+	old *state.OnceKey,
+	arguments string,
+	window int64,
+) (ClaimResponse, error) {
 	if err := checkOwnGeneration(d, e, old); err != nil {
 		return ClaimResponse{}, err
 	}
@@ -361,7 +369,8 @@ func resumeOnceOwner(d *core.Decision, e *state.Execution, k *state.OnceKey) err
 			return &core.Error{Code: CodeOnceRefused, Message: "the key " + strconv.Quote(k.Key) + " was used by run " + owner.Run + ", which has handled the failure of a step that has run again since",
 				Hint: "It would now take another branch, and keep the calls that it made because of that failure. To accept that, run: coflux runs rerun " + owner.Run}
 		}
-		resumed, refusal, err := runs.ResumeRun(d, &runs.RerunStep{Workspace: e.Workspace, SameVersion: isGone}, owner.Run)
+		resumed, refusal, err := runs.ResumeRun(d, &runs.RerunStep{Workspace: e.Workspace, SameVersion: isGone},
+			owner.Run)
 		if err != nil {
 			return err
 		} else if refusal != nil {

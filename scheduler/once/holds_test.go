@@ -241,7 +241,8 @@ func TestDecisionWakesHeldCall(t *testing.T) {
 		if loseEntries(r); !isHeld(r, e) {
 			t.Fatalf("%s: the call is not held", name)
 		}
-		if r.Accepted(c.decision(r)); c.ran {
+		r.Accepted(c.decision(r))
+		if c.ran {
 			if r.Execution(rig.Next(e, 1)).Session != "" {
 				t.Errorf("%s: the call runs before the operator has entered what happened next", name)
 			}

@@ -88,7 +88,8 @@ func (r *UndoOnceInTask) Decide(d *core.Decision) (ChangeResponse, error) {
 		return ChangeResponse{}, err
 	}
 	if e.Type != state.TypeTask || r.Generation < 0 {
-		return ChangeResponse{}, core.Refuse(core.CodeBadRequest, "only a task can undo a key, and generations count from 1")
+		return ChangeResponse{}, core.Refuse(core.CodeBadRequest,
+			"only a task can undo a key, and generations count from 1")
 	}
 	if err := CheckOnceKey(r.Key); err != nil {
 		return ChangeResponse{}, err
@@ -125,7 +126,14 @@ func (r *UndoOnceInTask) Decide(d *core.Decision) (ChangeResponse, error) {
 		}
 		return resp, nil
 	case generation != k.Generation():
-		return ChangeResponse{}, &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("the key %q is in generation %d, and has no generation %d with an effect", r.Key, k.Generation(), generation),
+		return ChangeResponse{}, &core.Error{
+			Code: core.CodeBadRequest,
+			Message: fmt.Sprintf(
+				"the key %q is in generation %d, and has no generation %d with an effect",
+				r.Key,
+				k.Generation(),
+				generation,
+			),
 			Hint: "Pass the current().generation of the call that had the effect. " +
 				"To undo the current generation, run: coflux " + query.UndoCommand(k)}
 	case r.Generation > 0 && k.Status == state.OnceSucceeded && k.Execution == "":

@@ -298,7 +298,8 @@ func (r *MergePacks) Decide(d *core.Decision) (core.NoResponse, error) {
 		pack.Workspace = old.Workspace
 		for run := range old.RunIDs() {
 			if !copied[run] {
-				return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "run %s of pack %s is missing from the new pack", run, from.Pack)
+				return core.NoResponse{}, core.Refuse(core.CodeBadRequest,
+					"run %s of pack %s is missing from the new pack", run, from.Pack)
 			}
 			runs = append(runs, run)
 		}

@@ -173,7 +173,8 @@ func TestPriorityOutranksFairShare(t *testing.T) {
 	f := rig.NewSimNode(t)
 	highPriorityRun := rig.SubmitRun(f.W, f.Now)
 	highPriorityRun.Priority = new(state.NormalPriority + 1)
-	high, normal := f.Commit(highPriorityRun)[0].Response.IDs().ExecutionID, f.Start(nil)
+	high := f.Commit(highPriorityRun)[0].Response.IDs().ExecutionID
+	normal := f.Start(nil)
 	f.SubmitCalls(high, "plain", 1000)
 	id, since := f.SubmitCalls(normal, "plain", 1)[0], f.Now
 	if reason := f.WaitReason(id); !strings.HasSuffix(reason, "goes first, because it has a higher priority") {

@@ -271,19 +271,25 @@ func (r *RemovePool) Decide(d *core.Decision) (core.NoResponse, error) {
 		return core.NoResponse{}, err
 	}
 	if p.Launcher != "" {
-		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "pool " + p.Name + " has a launcher, " + p.LauncherName + ", which would create it again", Hint: "stop that launcher first"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest,
+			Message: "pool " + p.Name + " has a launcher, " + p.LauncherName + ", which would create it again",
+			Hint:    "stop that launcher first"}
 	}
 	s := &poolSync{Decision: d, pool: *p}
 	for _, l := range slices.Collect(d.LiveLaunches(p)) {
 		if workerOf(&d.View, l) != nil {
-			return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "worker " + l.WorkerName() + " of pool " + p.Name + " is connected", Hint: "wait until it exits, or stop its job"}
+			return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest,
+				Message: "worker " + l.WorkerName() + " of pool " + p.Name + " is connected",
+				Hint:    "wait until it exits, or stop its job"}
 		}
 		if !r.Force && l.ClosedAt == 0 {
 			remedy := "disable the pool and run its launcher until it has no launches"
 			if p.Spec.Check {
 				remedy = "run 'coflux pools check' again, which stops it"
 			}
-			return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "the job of launch " + l.WorkerName() + " may still exist", Hint: remedy + ", or leave the job with --force"}
+			return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest,
+				Message: "the job of launch " + l.WorkerName() + " may still exist",
+				Hint:    remedy + ", or leave the job with --force"}
 		}
 		s.chargeUsage(new(*l))
 	}

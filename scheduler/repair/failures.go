@@ -174,7 +174,8 @@ func (r *RetryRun) Decide(d *core.Decision) (RetryResponse, error) {
 	case r.Accept != "":
 		rerun.Accept = []string{stop.Accept}
 	case stop.Reuse == "":
-		return RetryResponse{}, skip(SkippedDifference, "no earlier call can be reused for the one at which it has stopped")
+		return RetryResponse{}, skip(SkippedDifference,
+			"no earlier call can be reused for the one at which it has stopped")
 	default:
 		rerun.Reuse = []string{stop.Reuse}
 	}

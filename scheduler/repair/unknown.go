@@ -215,11 +215,16 @@ type DismissOutcome struct{ Workspace, Step string }
 func (r *DismissOutcome) Decide(d *core.Decision) (core.NoResponse, error) {
 	id, ok := state.ParseStepID(r.Step)
 	if !ok {
-		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: strconv.Quote(r.Step) + " is not a valid step ID", Details: map[string]string{"stepId": "invalid"}}
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest,
+			Message: strconv.Quote(r.Step) + " is not a valid step ID", Details: map[string]string{"stepId": "invalid"}}
 	}
 	for k := range d.OnceKeysByStep(id) {
 		if k.Workspace == r.Workspace && k.Status == state.OnceUnknown {
-			return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "step " + r.Step + " has the key " + strconv.Quote(k.Key) + ", whose later calls fail until its outcome is known",
+			return core.NoResponse{}, &core.Error{
+				Code: core.CodeBadRequest,
+				Message: "step " + r.Step + " has the key " + strconv.Quote(
+					k.Key,
+				) + ", whose later calls fail until its outcome is known",
 				Hint: query.ResolveAdvice(id)}
 		}
 	}
@@ -235,7 +240,9 @@ func (r *DismissOutcome) Decide(d *core.Decision) (core.NoResponse, error) {
 	}
 	e := unknownAttempt(&d.View, d.Step(id), r.Workspace)
 	if e == nil || !d.Step(id).Once {
-		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest, Message: "step " + r.Step + " has no unknown outcome", Hint: "'coflux failures' lists the steps that do. To dismiss a failed run, pass its ID"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeBadRequest,
+			Message: "step " + r.Step + " has no unknown outcome",
+			Hint:    "'coflux failures' lists the steps that do. To dismiss a failed run, pass its ID"}
 	}
 	d.Put(e.WithFacts(func(f *state.Facts) { f.Dismissed = true }))
 	return core.NoResponse{}, nil

@@ -83,7 +83,8 @@ func newProcess(w *world, e *state.Execution) *process {
 func (p *process) claim(key string) {
 	p.ended, p.outbox = true, append(p.outbox, func() {
 		reply := p.w.commit(&once.ClaimOnce{Session: session, Execution: p.id, Key: key})[0]
-		if p.ended = reply.As[once.ClaimResponse]().Response.Key == ""; reply.Err != nil {
+		p.ended = reply.As[once.ClaimResponse]().Response.Key == ""
+		if reply.Err != nil {
 			p.end(state.Result{Type: state.ResultError, Error: &state.Error{Type: "coflux._errors.EffectUnknown"}})
 		}
 	})

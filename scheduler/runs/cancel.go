@@ -30,7 +30,8 @@ func (r *Cancel) Decide(d *core.Decision) (CancelResponse, error) {
 	}
 	e := d.Execution(id)
 	if !ok || e == nil || e.Workspace != r.Workspace {
-		return CancelResponse{}, core.Refuse(core.CodeNotFound, "execution %s does not exist in this workspace", r.Execution)
+		return CancelResponse{}, core.Refuse(core.CodeNotFound, "execution %s does not exist in this workspace",
+			r.Execution)
 	}
 	if r.OnlyQueued && query.LastAttempt(&d.View, e).Session != "" {
 		return CancelResponse{}, core.Refuse(core.CodeNotQueued, "the run is no longer queued")

@@ -42,7 +42,8 @@ type RerunStep struct {
 func (r *RerunStep) Decide(d *core.Decision) (core.ExecutionResponse, error) {
 	id, ok := state.ParseStepID(r.Step)
 	if !ok {
-		return core.ExecutionResponse{}, &core.Error{Code: core.CodeBadRequest, Message: strconv.Quote(r.Step) + " is not a valid step ID", Details: map[string]string{"stepId": "invalid"}}
+		return core.ExecutionResponse{}, &core.Error{Code: core.CodeBadRequest,
+			Message: strconv.Quote(r.Step) + " is not a valid step ID", Details: map[string]string{"stepId": "invalid"}}
 	}
 	if recorded, err := d.RecordedResponse(r.RequestID); recorded != "" || err != nil {
 		return core.ExecutionResponse{RunID: id.Run, StepID: r.Step, ExecutionID: recorded}, err
@@ -55,7 +56,8 @@ func (r *RerunStep) Decide(d *core.Decision) (core.ExecutionResponse, error) {
 		return core.ExecutionResponse{}, err
 	}
 	d.RecordResponse(r.RequestID, e.ID().String())
-	return core.ExecutionResponse{RunID: id.Run, StepID: r.Step, ExecutionID: e.ID().String(), Module: e.Module, Target: e.Target}, nil
+	return core.ExecutionResponse{RunID: id.Run, StepID: r.Step, ExecutionID: e.ID().String(), Module: e.Module,
+		Target: e.Target}, nil
 }
 
 func (r *RerunStep) forgetsFailures() bool { return r.KeepFailures != nil && !*r.KeepFailures }

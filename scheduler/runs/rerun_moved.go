@@ -67,7 +67,12 @@ func mapMovedTasks(d *core.Decision, workspace, id string, pairs []string) (upda
 }
 
 // findMovedTasks returns the tasks that a run has called only in their old modules, and has not mapped.
-func findMovedTasks(d *core.Decision, workspace string, run *state.Run, moves map[string][]string) (found []state.MovedTask, err error) {
+func findMovedTasks(
+	d *core.Decision,
+	workspace string,
+	run *state.Run,
+	moves map[string][]string,
+) (found []state.MovedTask, err error) {
 	type task struct{ module, name string }
 	var called []task
 	seen, stranded := map[task]bool{}, map[task]state.StepID{}
@@ -85,7 +90,9 @@ func findMovedTasks(d *core.Decision, workspace string, run *state.Run, moves ma
 	}
 	for _, t := range called {
 		for _, to := range moves[t.module] {
-			if seen[task{to, t.name}] || state.FormerModule(run.Moved, to, t.name) != "" || !hasTask(d, workspace, to, t.name) || hasTask(d, workspace, t.module, t.name) {
+			if seen[task{to, t.name}] || state.FormerModule(run.Moved, to, t.name) != "" ||
+				!hasTask(d, workspace, to, t.name) ||
+				hasTask(d, workspace, t.module, t.name) {
 				continue
 			}
 			if step, ok := stranded[t]; ok {

@@ -102,7 +102,9 @@ func TestBackfillFollowsRerun(t *testing.T) {
 	r.Drain()
 	r.OK(&schedules.RunSchedule{Workspace: w, Name: "s"})
 	r.Drain()
-	if got, s := runCountsByValue(r, w), row(); got != "[2 1 0 0 0]" || s.ValueRuns[0] == ids[0] || s.ValueRuns[1] != ids[1] {
+	s := row()
+	if got := runCountsByValue(r, w); got != "[2 1 0 0 0]" || s.ValueRuns[0] == ids[0] ||
+		s.ValueRuns[1] != ids[1] {
 		t.Errorf("runs by value: %s, %+v", got, s)
 	}
 }

@@ -59,7 +59,8 @@ func (r *SetCalendar) Decide(d *core.Decision) (core.NoResponse, error) {
 	case !scheduleNamePattern.MatchString(r.Name):
 		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, invalidCalendarName)
 	case len(slices.Collect(d.Calendars())) >= MaxCalendars:
-		return core.NoResponse{}, core.Refuse(core.CodeTooLarge, "a mesh can have at most %d calendars: delete one first", MaxCalendars)
+		return core.NoResponse{}, core.Refuse(core.CodeTooLarge,
+			"a mesh can have at most %d calendars: delete one first", MaxCalendars)
 	}
 	if err := r.setWeek(c); err != nil {
 		return core.NoResponse{}, err
@@ -219,7 +220,8 @@ func (r *DeleteCalendar) Decide(d *core.Decision) (core.NoResponse, error) {
 	}
 	c := d.Calendar(r.Name)
 	if c == nil {
-		return core.NoResponse{}, &core.Error{Code: core.CodeNotFound, Message: "calendar " + r.Name + " does not exist", Hint: "'coflux calendars' lists the existing calendars"}
+		return core.NoResponse{}, &core.Error{Code: core.CodeNotFound,
+			Message: "calendar " + r.Name + " does not exist", Hint: "'coflux calendars' lists the existing calendars"}
 	}
 	if schedules := schedulesUsingCalendar(&d.View, r.Name); len(schedules) > 0 {
 		err := core.Refuse(core.CodeBadRequest, "calendar %s is in use: schedule %s in workspace %s uses it", r.Name, schedules[0].Name, d.Workspace(schedules[0].Workspace).Name)
@@ -228,7 +230,9 @@ func (r *DeleteCalendar) Decide(d *core.Decision) (core.NoResponse, error) {
 	}
 	for t := range d.AllTriggers() {
 		if t.Source.Calendar == r.Name && !t.Removed && !d.Archived(t.Workspace) {
-			return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "calendar %s is in use: trigger %s in workspace %s uses it in its expect= option", r.Name, t.Name(), d.Workspace(t.Workspace).Name)
+			return core.NoResponse{}, core.Refuse(core.CodeBadRequest,
+				"calendar %s is in use: trigger %s in workspace %s uses it in its expect= option", r.Name, t.Name(),
+				d.Workspace(t.Workspace).Name)
 		}
 	}
 	d.Delete(c)

@@ -32,7 +32,8 @@ func (r *ExtendLease) Decide(d *core.Decision) (LeaseResponse, error) {
 	}
 	e := *old
 	s := d.Session(r.Session)
-	if e.Lease = entitledLease(d, old); d.Step(e.ID().StepID()).Lease == 0 {
+	e.Lease = entitledLease(d, old)
+	if d.Step(e.ID().StepID()).Lease == 0 {
 		e.Lease = max(e.Lease, min(r.AtLeast, query.MaxLease))
 	}
 	if s.Deadline != 0 {
@@ -134,7 +135,8 @@ func (r *LoseNode) Decide(d *core.Decision) (core.NoResponse, error) {
 		return core.NoResponse{}, e
 	}
 	if len(unreachable) == 0 {
-		return core.NoResponse{}, core.Refuse(core.CodeNotFound, "no work is waiting for a node or worker named %s", r.Node)
+		return core.NoResponse{}, core.Refuse(core.CodeNotFound, "no work is waiting for a node or worker named %s",
+			r.Node)
 	}
 	for _, s := range unreachable {
 		d.LoseSession(s, "node "+s.NodeName+" was declared lost")

@@ -64,7 +64,8 @@ func (r *OpenSession) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 	}
 	for s := range d.SessionsByNode(r.Node) {
 		if s.Boot > r.Boot {
-			return core.WorkspaceResponse{}, core.Refuse(core.CodeFenced, "a newer instance of node %s already has a session", r.NodeName)
+			return core.WorkspaceResponse{}, core.Refuse(core.CodeFenced,
+				"a newer instance of node %s already has a session", r.NodeName)
 		}
 	}
 	for s := range d.SessionsByNode(r.Node) {

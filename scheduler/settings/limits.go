@@ -44,7 +44,8 @@ func (r *SetLimit) Decide(d *core.Decision) (core.WorkspaceResponse, error) {
 				return core.WorkspaceResponse{}, DeclaredSetting("limit", r.Name, deployment)
 			}
 		}
-		return core.WorkspaceResponse{}, core.Refuse(core.CodeNotFound, "no limit was set for %s in this workspace, so there is nothing to clear", r.Name)
+		return core.WorkspaceResponse{}, core.Refuse(core.CodeNotFound,
+			"no limit was set for %s in this workspace, so there is nothing to clear", r.Name)
 	}
 	d.StoreResponse(r.RequestID, r.Workspace)
 	return core.WorkspaceResponse{WorkspaceID: r.Workspace}, nil

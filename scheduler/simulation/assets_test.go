@@ -173,7 +173,8 @@ func (o *oracle) checkAssetResponse(session, execution string, reply core.Reply,
 	case reply.Err != nil:
 		return fmt.Errorf("an authorized session was refused")
 	}
-	if got := reply.As[assets.Response]().Response.Asset; got == nil || got.BlobKey != key || !o.view.HasDependency(execution, got.ID) && !isPersisted(o.view, execution, got.ID) {
+	if got := reply.As[assets.Response]().Response.Asset; got == nil || got.BlobKey != key ||
+		(!o.view.HasDependency(execution, got.ID) && !isPersisted(o.view, execution, got.ID)) {
 		return fmt.Errorf("the asset is %+v, but the execution has no row that records it", got)
 	}
 	o.assets[id] = append(o.assets[id], o.workspaces[e.workspace].project)

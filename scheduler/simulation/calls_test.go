@@ -23,7 +23,8 @@ func (o *oracle) submitRun(r *core.SubmitRun, reply core.Reply, now int64) error
 		}
 		return errors.New("a valid submission was refused")
 	}
-	run, key := reply.Response.IDs().RunID, r.Workspace+" "+r.IdempotencyKey
+	run := reply.Response.IDs().RunID
+	key := r.Workspace + " " + r.IdempotencyKey
 	if k := o.byKey[key]; existingRun == "" && r.IdempotencyKey != "" && k.expires > now {
 		existingRun = k.run
 	}
@@ -47,7 +48,8 @@ func (o *oracle) submitRun(r *core.SubmitRun, reply core.Reply, now int64) error
 	if r.IdempotencyKey != "" {
 		o.byKey[key] = oracleKey{run, now + core.IdempotencyWindow}
 	}
-	root := &oracleExec{id: reply.Response.IDs().ExecutionID, workspace: r.Workspace, due: now + r.Delay, retries: r.Retries, notBefore: earliestStart(now, r.Delay),
+	root := &oracleExec{id: reply.Response.IDs().ExecutionID, workspace: r.Workspace, due: now + r.Delay,
+		retries: r.Retries, notBefore: earliestStart(now, r.Delay),
 		deferKey: computeDeferKey(r.Module, r.Target, r.Defer, r.Arguments), recurrent: r.Recurrent, delay: r.Delay, durable: r.Durable}
 	root.withCacheKey(r.Module, r.Target, r.Cache, r.Arguments).setNeeds(r.Requires, nil)
 	o.runTags[run], o.runMemo[run], o.runDurable[run] = r.Requires, r.Memo, r.Durable

@@ -112,7 +112,8 @@ func (c *simClient) nextCall() calls.SubmitStep {
 }
 
 func (o *oracle) openConnection(r *connections.OpenConnection, reply core.Reply, now int64) error {
-	run, existing := reply.Response.IDs().RunID, o.byULID[r.RequestID]
+	run := reply.Response.IDs().RunID
+	existing := o.byULID[r.RequestID]
 	switch {
 	case reply.Err != nil && (expired(r.RequestID, now) || existing == "" && !o.live(r.Workspace)):
 		return nil
@@ -125,7 +126,8 @@ func (o *oracle) openConnection(r *connections.OpenConnection, reply core.Reply,
 	case !o.live(r.Workspace):
 		return errors.New("an archived workspace accepted a connection")
 	}
-	root := &oracleExec{id: reply.Response.IDs().ExecutionID, workspace: r.Workspace, session: state.ClientSession, createdAt: now}
+	root := &oracleExec{id: reply.Response.IDs().ExecutionID, workspace: r.Workspace, session: state.ClientSession,
+		createdAt: now}
 	root.setNeeds(nil, nil)
 	o.execs[root.id], o.order = root, append(o.order, root.id)
 	o.runs[run], o.runDurable[run], o.byULID[r.RequestID] = 1, true, run

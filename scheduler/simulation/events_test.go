@@ -71,7 +71,8 @@ func newEventSim(seed uint64) *eventSim {
 		soft: query.Soft{Sessions: map[string]query.SoftSession{}}, oracle: newEventOracle()}
 	base := ""
 	for _, name := range []string{"base", "derived"} {
-		id := s.must(&workspaces.CreateWorkspace{RequestID: s.requestID(), Project: "p", Name: name, Base: base}).IDs().WorkspaceID
+		id := s.must(&workspaces.CreateWorkspace{RequestID: s.requestID(), Project: "p", Name: name,
+			Base: base}).IDs().WorkspaceID
 		s.must(&sessions.OpenSession{Session: id, Project: "p", Workspace: name, Node: name, NodeName: name, Boot: "1", Slots: 100, Schema: state.Supported.MaxSchema()})
 		s.soft.Sessions[id] = query.SoftSession{Serves: map[state.Class]bool{
 			{Workspace: id, Module: "m", Target: "flow", Type: state.TypeWorkflow}: true,
@@ -93,9 +94,11 @@ func (s *eventSim) key() string       { return []string{"a", "a", "b"}[s.rng.Int
 func (s *eventSim) addWaiter() {
 	w := &simWaiter{workspace: s.workspaces[s.rng.IntN(4)/3], durable: s.rng.IntN(2) == 0}
 	options := state.Options{Retries: &state.Retries{Limit: new(1000)}, Durable: w.durable}
-	id := s.must(&core.SubmitRun{RequestID: s.requestID(), Workspace: w.workspace, Module: "m", Target: "flow", Options: options}).IDs().ExecutionID
+	id := s.must(&core.SubmitRun{RequestID: s.requestID(), Workspace: w.workspace, Module: "m", Target: "flow",
+		Options: options}).IDs().ExecutionID
 	if s.rng.IntN(2) == 0 {
-		id = s.must(&calls.SubmitStep{Session: w.workspace, Parent: id, Number: 1, Module: "m", Target: "task", Type: state.TypeTask, Options: options}).IDs().ExecutionID
+		id = s.must(&calls.SubmitStep{Session: w.workspace, Parent: id, Number: 1, Module: "m", Target: "task",
+			Type: state.TypeTask, Options: options}).IDs().ExecutionID
 	}
 	execution, _ := state.ParseExecutionID(id)
 	w.step = execution.StepID()
@@ -187,7 +190,8 @@ func (s *eventSim) send() []eventAction {
 	r := &calls.SendEvent{RequestID: s.requestID(), Workspace: s.workspaces[s.rng.IntN(4)/3], Key: s.key(),
 		Value: state.Value{Data: fmt.Append(nil, s.rng.Uint32())}, IdempotencyKey: []string{"", "", "x", "y"}[s.rng.IntN(4)]}
 	return s.maybeDuplicate(eventAction{r, func(reply core.Reply) error {
-		return s.oracle.send("request "+r.RequestID, r.IdempotencyKey, oracleEvent{workspace: r.Workspace, key: r.Key, value: string(r.Value.Data)}, reply,
+		return s.oracle.send("request "+r.RequestID, r.IdempotencyKey,
+			oracleEvent{workspace: r.Workspace, key: r.Key, value: string(r.Value.Data)}, reply,
 			reply.To(r).Response.Event)
 	}})
 }
@@ -221,7 +225,8 @@ func (s *eventSim) randomActions(w *simWaiter) []eventAction {
 	case n < 80:
 		r := &calls.EmitEvent{EventCall: s.call(w, "send"), Value: state.Value{Data: fmt.Append(nil, s.rng.Uint32())}}
 		return s.maybeDuplicate(eventAction{r, func(reply core.Reply) error {
-			return s.oracle.send(fmt.Sprint(w.step, w.workspace, r.Key, r.Call), "", oracleEvent{workspace: w.workspace, key: r.Key, value: string(r.Value.Data)}, reply,
+			return s.oracle.send(fmt.Sprint(w.step, w.workspace, r.Key, r.Call), "",
+				oracleEvent{workspace: w.workspace, key: r.Key, value: string(r.Value.Data)}, reply,
 				reply.To(r).Response.Event)
 		}})
 	}
@@ -247,7 +252,8 @@ func (s *eventSim) await(w *simWaiter) []eventAction {
 	return s.maybeDuplicate(eventAction{r, func(reply core.Reply) error {
 		wait, err := s.oracle.await(w, r, ordinal, continued, reply)
 		if err == nil {
-			w.waits, w.calls["wait"+r.Key] = append(w.waits, wait), ordinal+reply.As[calls.AwaitResponse]().Response.Wait.Skipped
+			w.waits = append(w.waits, wait)
+			w.calls["wait"+r.Key] = ordinal + reply.As[calls.AwaitResponse]().Response.Wait.Skipped
 		}
 		return err
 	}})

@@ -21,7 +21,8 @@ var simWorkspaces = []struct{ project, name string }{{"p", "w"}, {"p", "d"}, {"p
 // workspace.
 func (s *sim) createInitialWorkspaces() {
 	var first string
-	s.send(&workspaces.CreateWorkspace{Project: "p", Name: "w", Ensure: true}, func(r core.Reply) { first = r.Response.IDs().WorkspaceID })
+	s.send(&workspaces.CreateWorkspace{Project: "p", Name: "w", Ensure: true},
+		func(r core.Reply) { first = r.Response.IDs().WorkspaceID })
 	s.send(&workspaces.CreateWorkspace{Project: "q", Name: "w", Ensure: true, Seed: true}, nil)
 	s.settleInbox()
 	if s.chance(60) {
@@ -244,7 +245,8 @@ func (o *oracle) applyOnce(request string, reply core.Reply, now int64, apply fu
 			return err
 		}
 	}
-	if (want == "") != (reply.Err != nil) && want != noWorkspace || want != noWorkspace && reply.Response.IDs().WorkspaceID != want {
+	if ((want == "") != (reply.Err != nil) && want != noWorkspace) ||
+		(want != noWorkspace && reply.Response.IDs().WorkspaceID != want) {
 		return fmt.Errorf("returned workspace %q, want %q", reply.Response.IDs().WorkspaceID, want)
 	}
 	if request != "" && want != "" && want != noWorkspace && recorded == "" {

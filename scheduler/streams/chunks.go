@@ -45,7 +45,8 @@ func (r *MergeChunks) Decide(d *core.Decision) (core.NoResponse, error) {
 	for _, c := range old {
 		d.Delete(c)
 	}
-	if putChunk(d, id, merged); r.Size >= LargeChunkBytes {
+	putChunk(d, id, merged)
+	if r.Size >= LargeChunkBytes {
 		merged.Part = 0
 		d.Put(merged)
 	}

@@ -45,7 +45,9 @@ func (r *OpenStream) Decide(d *core.Decision) (OpenResponse, error) {
 		}
 	}
 	if !exists && opened >= MaxStreams {
-		return OpenResponse{}, core.Refuse(core.CodeTooLarge, "execution %s has opened %d streams, which is the maximum: write the others in separate tasks", e.ID(), MaxStreams)
+		return OpenResponse{}, core.Refuse(core.CodeTooLarge,
+			"execution %s has opened %d streams, which is the maximum: write the others in separate tasks", e.ID(),
+			MaxStreams)
 	}
 	if !exists || s.Paused {
 		s.Paused = false
@@ -76,7 +78,8 @@ func (r *WriteStream) Decide(d *core.Decision) (core.NoResponse, error) {
 	}
 	s := d.Stream(state.StreamID{StepID: e.ID().StepID(), Index: r.Index})
 	if s == nil || s.Attempt != e.Attempt || s.Paused {
-		return core.NoResponse{}, core.Refuse(core.CodeFenced, "execution %s is not the writer of stream %d of its step", r.Execution, r.Index)
+		return core.NoResponse{}, core.Refuse(core.CodeFenced,
+			"execution %s is not the writer of stream %d of its step", r.Execution, r.Index)
 	}
 	length := d.StreamLength(s.ID())
 	if r.First+int64(len(r.Items)) <= length && (r.Ending == nil || s.End != nil) {
@@ -86,7 +89,8 @@ func (r *WriteStream) Decide(d *core.Decision) (core.NoResponse, error) {
 		return core.NoResponse{}, core.Refuse(core.CodeFenced, "stream %s has ended (%s)", s.ID(), s.End.Reason)
 	}
 	if r.First > length {
-		return core.NoResponse{}, core.Refuse(core.CodeBadRequest, "stream %s has %d items, so the next one cannot be number %d", s.ID(), length, r.First)
+		return core.NoResponse{}, core.Refuse(core.CodeBadRequest,
+			"stream %s has %d items, so the next one cannot be number %d", s.ID(), length, r.First)
 	}
 	if items := r.Items[min(length-r.First, int64(len(r.Items))):]; len(items) > 0 {
 		if items, err = d.ResolveAll(e.Workspace, items); err != nil {

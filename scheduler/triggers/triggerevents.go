@@ -67,14 +67,16 @@ func (r *NoteFound) SessionField() *string { return &r.Session }
 func (r *NoteFound) Decide(d *core.Decision) (core.NoResponse, error) {
 	s := d.Session(r.Session)
 	if s == nil || s.State == state.SessionLost || d.Archived(s.Workspace) {
-		return core.NoResponse{}, core.Refuse(core.CodeFenced, "session %s was lost: its poll result is discarded", r.Session)
+		return core.NoResponse{}, core.Refuse(core.CodeFenced, "session %s was lost: its poll result is discarded",
+			r.Session)
 	}
 	old := d.Trigger(s.Workspace, r.Name)
 	switch {
 	case old != nil && old.LastPoll == r.Look, old != nil && old.Staging == r.Look && r.From < old.Staged:
 		return core.NoResponse{}, nil // a duplicate
 	case old == nil || old.Removed || old.Version != r.Version || old.Waiting > 0, r.From > 0 && (old.Staging != r.Look || old.Staged != r.From):
-		return core.NoResponse{}, core.Refuse(CodeOutdated, "another poll completed in the meantime, or the trigger was changed")
+		return core.NoResponse{}, core.Refuse(CodeOutdated,
+			"another poll completed in the meantime, or the trigger was changed")
 	}
 	t := *old
 	t.HasOrphans = t.HasOrphans || t.Staging != "" && t.Staging != r.Look

@@ -62,7 +62,11 @@ func TriggerNotFound(name string) *core.Error {
 }
 
 // updateTrigger applies a change to a copy of a trigger, once per request ID.
-func updateTrigger(d *core.Decision, requestID, workspace, name string, change func(*state.Trigger) error) (core.WorkspaceResponse, error) {
+func updateTrigger(
+	d *core.Decision,
+	requestID, workspace, name string,
+	change func(*state.Trigger) error,
+) (core.WorkspaceResponse, error) {
 	return d.ChangeWorkspace(requestID, workspace, func(*state.Workspace) error {
 		old := d.Trigger(workspace, name)
 		if old == nil || old.Removed {

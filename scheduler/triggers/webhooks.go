@@ -138,7 +138,11 @@ func webhookNotFound(name string) error {
 
 // changeWebhook applies a change once per request ID. A duplicate request returns the current
 // webhook, if it still exists.
-func changeWebhook(d *core.Decision, requestID, workspace, name string, apply func(old *state.Webhook) (*state.Webhook, error)) (WebhookResponse, error) {
+func changeWebhook(
+	d *core.Decision,
+	requestID, workspace, name string,
+	apply func(old *state.Webhook) (*state.Webhook, error),
+) (WebhookResponse, error) {
 	previousID, err := d.PreviousResponse(requestID)
 	if err != nil {
 		return WebhookResponse{}, err

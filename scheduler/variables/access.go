@@ -75,7 +75,8 @@ func (r *ReadVariable) Decide(d *core.Decision) (AccessResponse, error) {
 }
 
 func readResponse(read *state.VariableRead) AccessResponse {
-	return AccessResponse{Variable: &VariableResponse{Value: read.Value, FromClient: read.FromClient, Read: read.Number}}
+	return AccessResponse{Variable: &VariableResponse{Value: read.Value, FromClient: read.FromClient,
+		Read: read.Number}}
 }
 
 // WriteVariable acquires a variable's lock, and stores a value that is committed if the execution
@@ -115,7 +116,12 @@ func (r *WriteVariable) Decide(d *core.Decision) (AccessResponse, error) {
 		}
 	}
 	if query.StoredSize(uncommitted...) > query.MaxUncommittedBytes {
-		return AccessResponse{}, core.Refuse(core.CodeTooLarge, "state %s cannot be set, because the run would commit more than %d KiB of small values at once: combine them into one state", r.Name, query.MaxUncommittedBytes>>10)
+		return AccessResponse{}, core.Refuse(
+			core.CodeTooLarge,
+			"state %s cannot be set, because the run would commit more than %d KiB of small values at once: combine them into one state",
+			r.Name,
+			query.MaxUncommittedBytes>>10,
+		)
 	}
 	written := *lock
 	written.Write = &state.VariableWrite{Attempt: e.Attempt, Request: r.Number, Value: r.Value}

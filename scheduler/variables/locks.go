@@ -10,7 +10,12 @@ import (
 
 // acquire adds e's run to the lock queue of a variable, unless it is already there. If the run
 // holds the lock, the returned row has Read set.
-func acquire(d *core.Decision, e *state.Execution, name string, request int64) (lock *state.VariableLock, held bool, err error) {
+func acquire(
+	d *core.Decision,
+	e *state.Execution,
+	name string,
+	request int64,
+) (lock *state.VariableLock, held bool, err error) {
 	switch {
 	case e.Step != 1:
 		return nil, false, core.Refuse(core.CodeBadRequest, "task %s cannot get or set state %s: only the workflow function can, because tasks are retried, reused and run in parallel. "+
@@ -36,7 +41,8 @@ func acquire(d *core.Decision, e *state.Execution, name string, request int64) (
 			return nil, false, err
 		}
 	}
-	granted.Read, granted.Unverified = recordRead(d, e, name).Number, false
+	granted.Read = recordRead(d, e, name).Number
+	granted.Unverified = false
 	d.Put(&granted)
 	return &granted, true, nil
 }
@@ -133,12 +139,16 @@ func deadlockError(d *core.Decision, predecessor *state.VariableLock, via string
 func waitFor(d *core.Decision, e *state.Execution, lock *state.VariableLock) (AccessResponse, error) {
 	predecessor, limit := blockedByLimit(d, e, lock)
 	if predecessor != nil && !d.Step(e.ID().StepID()).Durable {
-		return AccessResponse{}, core.Refuse(core.CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run uses up the concurrency limit '%s'. "+
-			"Remove the limit, because the lock already serializes the runs, or set durable=True", lock.Name, query.DescribeRun(&d.View, predecessor.Run), limit)
+		return AccessResponse{}, core.Refuse(
+			core.CodeBadRequest,
+			"waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run uses up the concurrency limit '%s'. "+
+				"Remove the limit, because the lock already serializes the runs, or set durable=True", lock.Name, query.DescribeRun(&d.View, predecessor.Run), limit)
 	}
 	if predecessor != nil && core.KeepsLimits(e) {
-		return AccessResponse{}, core.Refuse(core.CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run keeps the concurrency limit '%s'. "+
-			"Remove keep_limits=True, because the lock already serializes the runs", lock.Name, query.DescribeRun(&d.View, predecessor.Run), limit)
+		return AccessResponse{}, core.Refuse(
+			core.CodeBadRequest,
+			"waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run keeps the concurrency limit '%s'. "+
+				"Remove keep_limits=True, because the lock already serializes the runs", lock.Name, query.DescribeRun(&d.View, predecessor.Run), limit)
 	}
 	return AccessResponse{Variable: &VariableResponse{Wait: lock.Handle, Suspend: predecessor != nil}}, nil
 }

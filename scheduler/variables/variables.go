@@ -47,7 +47,11 @@ func (r *DeleteVariable) Decide(d *core.Decision) (core.WorkspaceResponse, error
 }
 
 // changeVariable sets a variable for a client, or deletes it if value is nil.
-func changeVariable(d *core.Decision, requestID, workspace, name string, value *state.Value) (core.WorkspaceResponse, error) {
+func changeVariable(
+	d *core.Decision,
+	requestID, workspace, name string,
+	value *state.Value,
+) (core.WorkspaceResponse, error) {
 	if previous, err := d.PreviousResponse(requestID); previous != "" || err != nil {
 		return core.WorkspaceResponse{WorkspaceID: previous}, err
 	}

@@ -123,7 +123,10 @@ func ReadSettings(dir string) (s Settings, err error) {
 	for _, key := range meta.Undecoded() {
 		if len(key) >= 3 && key[0] == "tool" && key[1] == "coflux" && !slices.Contains(known, key[2]) {
 			if key[2] == project.EditionKey {
-				return s, fmt.Errorf("%s has the setting edition in [tool.coflux], which no longer exists: remove the line", file)
+				return s, fmt.Errorf(
+					"%s has the setting edition in [tool.coflux], which no longer exists: remove the line",
+					file,
+				)
 			}
 			if closest := suggest.Closest(key[2], known); closest != "" {
 				return s, fmt.Errorf(

@@ -213,7 +213,11 @@ func AddWebhook(s *base.Service, w http.ResponseWriter, r *http.Request, b *fiel
 
 // webhookSecret returns the secret recorded in the decision. For a retried request, it differs from
 // the secret that was just generated.
-func webhookSecret(s *base.Service, workspace, name string, decision triggers.WebhookResponse) (*apitype.WebhookSecret, error) {
+func webhookSecret(
+	s *base.Service,
+	workspace, name string,
+	decision triggers.WebhookResponse,
+) (*apitype.WebhookSecret, error) {
 	if decision.Webhook == "" {
 		return nil, base.NotFound("webhook", name)
 	}

@@ -68,7 +68,8 @@ func (s *Service) ReplyAsCaller(w http.ResponseWriter, r *http.Request, req core
 		RequestWriteRecord(r).MayBeApplied = true
 	}
 	if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {
-		return core.Reply{}, &apitype.UnknownOutcomeError{Err: &apitype.Error{Code: apitype.CodeNoQuorum, Message: "a majority of the voting nodes did not decide on this request in time"}}
+		return core.Reply{}, &apitype.UnknownOutcomeError{Err: &apitype.Error{Code: apitype.CodeNoQuorum,
+			Message: "a majority of the voting nodes did not decide on this request in time"}}
 	}
 	if err != nil {
 		return core.Reply{}, err

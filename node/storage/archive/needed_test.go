@@ -25,7 +25,8 @@ func TestAgeLimitSparesNeededRuns(t *testing.T) {
 	for _, run := range ids {
 		k.archive(run)
 	}
-	handle := state.Value{Data: []byte("null"), References: []state.Reference{{Kind: state.KindExecution, ID: ids[0] + ":1:1"}}}
+	handle := state.Value{Data: []byte("null"),
+		References: []state.Reference{{Kind: state.KindExecution, ID: ids[0] + ":1:1"}}}
 	holder := k.do(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: "b", Arguments: []state.Value{handle}})
 	k.archiver.LogTime = func() int64 { return time.Now().UnixMilli() + 2*DefaultKeepAge }
 	for _, want := range [][]string{ids[:1], nil} {

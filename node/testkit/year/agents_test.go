@@ -124,12 +124,14 @@ func (t *team) execute(e *state.Execution) {
 		await(state.KindExecution, call(0, state.Options{}))
 		return
 	case e.Target == "approval" && first:
-		question := t.ask(&calls.SubmitInput{Session: session, Execution: id, Number: 1, Template: "Approve?", Schema: `{"type":"boolean"}`}).InputID
+		question := t.ask(&calls.SubmitInput{Session: session, Execution: id, Number: 1, Template: "Approve?",
+			Schema: `{"type":"boolean"}`}).InputID
 		t.questions = append(t.questions, question)
 		await(state.KindInput, question)
 		return
 	case e.Target == "payment":
-		wait := t.ask(&calls.AwaitEvent{EventCall: calls.EventCall{Session: session, Execution: id, Number: 1, Key: "paid:" + e.Run, Call: "1"}}).InputID
+		wait := t.ask(&calls.AwaitEvent{EventCall: calls.EventCall{Session: session, Execution: id, Number: 1,
+			Key: "paid:" + e.Run, Call: "1"}}).InputID
 		if first {
 			await(state.KindInput, wait)
 			return

@@ -42,7 +42,8 @@ var secret = []byte("a sealed secret")
 
 func newTeam(m *mesh, s scale) *team {
 	t := &team{mesh: m, scale: s, declared: map[string][]string{}, finished: map[string]int{}}
-	t.workspace = t.ok(membership.RaiseSchemaNow(), &workspaces.CreateWorkspace{Project: "default", Name: "default"}).IDs().WorkspaceID
+	t.workspace = t.ok(membership.RaiseSchemaNow(),
+		&workspaces.CreateWorkspace{Project: "default", Name: "default"}).IDs().WorkspaceID
 	t.deploy(t.workspace)
 	for i := range t.nodes {
 		t.startNode(i)
@@ -126,7 +127,8 @@ func (t *team) as(token string, r core.Request) core.Request {
 }
 
 func (t *team) newToken(expiresAt int64) string {
-	return t.ask(&auth.CreateToken{Name: "ci", Hash: t.newHash(), Role: core.RoleAdmin, Workspaces: []string{query.AllWorkspaces}, ExpiresAt: expiresAt}).TokenID
+	return t.ask(&auth.CreateToken{Name: "ci", Hash: t.newHash(), Role: core.RoleAdmin,
+		Workspaces: []string{query.AllWorkspaces}, ExpiresAt: expiresAt}).TokenID
 }
 
 // submitJobs starts runs in every way.
@@ -138,7 +140,12 @@ func (t *team) submitJobs() {
 		order, task := t.submission(t.workspace, "order"), t.submission(t.workspace, "celery_task")
 		order.IdempotencyKey, task.Labels = t.newID(), state.Labels{"celery_id": t.newID()}
 		hook := &triggers.CallWebhook{RequestID: t.newID(), Webhook: t.webhook, Sealed: secret, Delivery: t.newID(), Module: module, Target: "hook"}
-		t.unpaid = append(t.unpaid, t.ok(t.as(token, order), task, hook, t.submission(t.workspace, "approval"), t.submission(t.workspace, "payment")).IDs().RunID)
+		t.unpaid = append(
+			t.unpaid,
+			t.ok(t.as(token, order), task, hook, t.submission(t.workspace, "approval"), t.submission(t.workspace, "payment")).
+				IDs().
+				RunID,
+		)
 		poll.Found = append(poll.Found, triggers.Found{Argument: one, What: t.newID()})
 	}
 	variable := "migration_" + t.newID()
@@ -190,12 +197,14 @@ func (t *team) usePool() {
 // previewBranch uses a workspace, a token and a worker for an hour.
 func (t *team) previewBranch() {
 	token, worker := t.newToken(0), "runner-"+t.newID()
-	w := t.ask(&workspaces.CreateWorkspace{Project: "default", Name: "branch/" + t.newID(), Base: t.workspace}).WorkspaceID
+	w := t.ask(&workspaces.CreateWorkspace{Project: "default", Name: "branch/" + t.newID(),
+		Base: t.workspace}).WorkspaceID
 	t.deploy(w)
 	session := t.connect(w, state.WorkerPrefix+t.newID()+"."+worker, token, nil)
 	payment := t.ok(&settings.PutSetting{Name: state.ScopedName(state.SettingKeepAge, w, ""), Value: 14 * day},
 		&deployments.ChangeEnv{Workspace: w, Set: []state.EnvVar{{Name: "DEBUG", Value: "1"}}}, &auth.SetSecret{Workspace: w, Name: "KEY", Sealed: secret},
-		t.as(token, t.submission(w, "order")), t.submission(w, "nightly"), t.submission(w, "trial"), t.submission(w, "payment")).IDs().RunID
+		t.as(token, t.submission(w, "order")), t.submission(w, "nightly"), t.submission(w, "trial"), t.submission(w,
+			"payment")).IDs().RunID
 	t.work()
 	t.ok(&calls.SendEvent{RequestID: t.newID(), Workspace: w, Key: "paid:" + payment, Value: state.Value{Data: []byte("1")}})
 	t.passUntil(t.now + hour)

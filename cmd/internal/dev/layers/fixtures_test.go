@@ -48,7 +48,8 @@ func findSystemPath(line string) string {
 // whatever the fixture points at.
 func TestFixturesNameNoSystemFiles(t *testing.T) {
 	t.Parallel()
-	repository, checked := os.DirFS("../../../.."), 0
+	repository := os.DirFS("../../../..")
+	checked := 0
 	err := fs.WalkDir(repository, ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:

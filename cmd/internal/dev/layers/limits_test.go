@@ -58,8 +58,9 @@ func TestReferenceOfLimits(t *testing.T) {
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		if all[key].isCap && !classified[key] {
 			scope := all[key].scope
-			t.Errorf("%s (%s) caps something: see Limits in CONTRIBUTING.md. Add a row with {%[1]s} to cmd/internal/dev/layers/%[3]s,\n"+
-				"or this line to the matching section of cmd/internal/dev/layers/%s:\n\t%s: %s",
+			t.Errorf(
+				"%s (%s) caps something: see Limits in CONTRIBUTING.md. Add a row with {%[1]s} to cmd/internal/dev/layers/%[3]s,\n"+
+					"or this line to the matching section of cmd/internal/dev/layers/%s:\n\t%s: %s",
 				key, all[key].file, limitsTemplate, internalLimits, scope, strings.TrimPrefix(key, scope+"."))
 		}
 	}

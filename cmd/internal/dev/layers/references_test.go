@@ -26,7 +26,8 @@ var (
 // repository root.
 func proseFiles(t *testing.T) map[string]string {
 	t.Helper()
-	root, all := filepath.Join("..", "..", "..", ".."), map[string]string{}
+	root := filepath.Join("..", "..", "..", "..")
+	all := map[string]string{}
 	err := filepath.WalkDir(root, func(file string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err

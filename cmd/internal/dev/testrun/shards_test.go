@@ -118,7 +118,8 @@ func TestSampleCoversEveryPackage(t *testing.T) {
 		}
 	}
 	for dir := range tests {
-		if strings.HasPrefix(dir, "cmd/internal/dev/e2e/") && !slices.ContainsFunc(samples, func(s sample) bool { return s.dir == dir }) {
+		if strings.HasPrefix(dir, "cmd/internal/dev/e2e/") &&
+			!slices.ContainsFunc(samples, func(s sample) bool { return s.dir == dir }) {
 			t.Errorf(".ci/sample has no test from %s", dir)
 		}
 	}
@@ -155,7 +156,11 @@ func TestSampleMustSelectTests(t *testing.T) {
 	}
 	first := result("compat", "TestA/22222222", "pass", "") + result("compat", "TestB", "pass", "")
 	r, out := replay(t, first+result("compat", "TestB/2", "pass", ""))
-	if err := r.sample(samples, nil); err != nil || !strings.Contains(out.String(), "-run ^TestA$/^22222222$|^TestB$/^2$ ./cmd/internal/dev/e2e/compat\n") {
+	if err := r.sample(
+		samples,
+		nil,
+	); err != nil ||
+		!strings.Contains(out.String(), "-run ^TestA$/^22222222$|^TestB$/^2$ ./cmd/internal/dev/e2e/compat\n") {
 		t.Errorf("%v\n%s", err, out)
 	}
 	r, _ = replay(t, first)

@@ -48,7 +48,8 @@ func TestTags(t *testing.T) {
 	}
 	var listed map[string]apitype.Session
 	read("/sessions", &listed)
-	if s := listed["s1"]; cmp.Diff(map[string][]string{"node": {"alpha"}, "region": {"eu"}}, s.Provides) != "" || cmp.Diff(map[string][]string{"disk": {"ssd"}}, s.Accepts) != "" {
+	if s := listed["s1"]; cmp.Diff(map[string][]string{"node": {"alpha"}, "region": {"eu"}}, s.Provides) != "" ||
+		cmp.Diff(map[string][]string{"disk": {"ssd"}}, s.Accepts) != "" {
 		t.Errorf("%+v", s)
 	}
 	m.Must(&sessions.UpdateSession{Session: "s1", Targets: []state.DeclaredTarget{apitest.WorkflowTarget("m", "t")}})

@@ -104,7 +104,8 @@ func (p project) shell(dir, script string) string {
 	var stderr strings.Builder
 	cmd := exec.CommandContext(p.t.Context(), "bash", "-euxc", ". \"$TESTDATA/functions.sh\"\n"+script)
 	cmd.Dir, cmd.Stderr = dir, &stderr
-	cmd.Env = append(e2e.Environment(), "TESTDATA="+e2e.Source("cmd/internal/dev/e2e/projects/testdata"), "SDK="+e2e.Source("pyexec/sdk"))
+	cmd.Env = append(e2e.Environment(), "TESTDATA="+e2e.Source("cmd/internal/dev/e2e/projects/testdata"),
+		"SDK="+e2e.Source("pyexec/sdk"))
 	out, err := cmd.Output()
 	if err != nil {
 		p.t.Fatalf("%v\n%s%s", err, out, &stderr)

@@ -133,7 +133,8 @@ func (r *ruleTrial) report(err error) string {
 	if r.edited != r.original {
 		edited = "\nedited:\n" + r.edited.source()
 	}
-	return fmt.Sprintf("seed %d, %s, run %s: %v\n\nprogram:\n%s%s\nledger:\n%s\nreplay: COFLUX_LEDGER_SEEDS=%[1]d go test -tags e2e ./cmd/internal/dev/e2e/replay -run TestLedgerUnderEdits",
+	return fmt.Sprintf(
+		"seed %d, %s, run %s: %v\n\nprogram:\n%s%s\nledger:\n%s\nreplay: COFLUX_LEDGER_SEEDS=%[1]d go test -tags e2e ./cmd/internal/dev/e2e/replay -run TestLedgerUnderEdits",
 		r.original.seed, r.action, r.run, err, r.original.source(), edited, r.ledger.text())
 }
 

@@ -282,7 +282,8 @@ func startTrial(m *e2e.Mesh, t *testing.T, g *generatedProgram, f fault) *trial 
 	t.Helper()
 	r := &trial{m: m, program: g, fault: f, ledger: ledger(filepath.Join(m.Dir, fmt.Sprintf("ledger-%d-%s", g.seed, f)))}
 	seeds := strings.Split(t.Name(), "/")[1]
-	r.reproCommand = fmt.Sprintf("COFLUX_LEDGER_SEEDS=%s go test -tags e2e ./cmd/internal/dev/e2e/replay -run '^%s$'", seeds, strings.Replace(t.Name(), "/", "$/", 1))
+	r.reproCommand = fmt.Sprintf("COFLUX_LEDGER_SEEDS=%s go test -tags e2e ./cmd/internal/dev/e2e/replay -run '^%s$'",
+		seeds, strings.Replace(t.Name(), "/", "$/", 1))
 	r.record(t, "fault", strings.TrimSuffix(f.kind, "+retry"), f.site, f.visit)
 	request := client.SubmitRequest{WorkspaceID: m.Workspace, Module: g.module(), Target: "main", Arguments: e2e.Arguments(r.ledger)}
 	if strings.HasSuffix(f.kind, "retry") {
