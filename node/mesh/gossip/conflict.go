@@ -34,7 +34,9 @@ func (e *ConflictError) Error() string {
 }
 
 // IsNewerSelf reports whether this node is the newer of the two processes.
-func (e *ConflictError) IsNewerSelf() bool { return e.Self && e.OtherBoot != "" && e.Boot > e.OtherBoot }
+func (e *ConflictError) IsNewerSelf() bool {
+	return e.Self && e.OtherBoot != "" && e.Boot > e.OtherBoot
+}
 
 func newConflictError(existing, other *memberlist.Node, self string) *ConflictError {
 	e := &ConflictError{
