@@ -244,7 +244,8 @@ func (h *scriptHost) CloseStream(index int, failure *protocol.Error) {
 
 func (h *scriptHost) ReadStream(r protocol.ReadRequest, streams protocol.Streams) {
 	h.record("read %s from %d, steps of %d, %d ahead", r.Stream, r.Stride.Start, r.Stride.Step, r.Prefetch)
-	if err := streams.Items(r.Subscription, []protocol.StreamItem{{3, protocol.Inline(json.RawMessage(`"x"`))}}); err != nil {
+	item := protocol.StreamItem{Number: 3, Value: protocol.Inline(json.RawMessage(`"x"`))}
+	if err := streams.Items(r.Subscription, []protocol.StreamItem{item}); err != nil {
 		h.record("%v", err)
 	}
 	streams.Closed(r.Subscription, "errored", &protocol.Error{Type: "E", Message: "m", Frames: []protocol.Frame{{File: "f", Line: 1, Name: "n"}}})

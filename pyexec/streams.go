@@ -127,7 +127,8 @@ func onStreamItem(x *execution, _ int64, params json.RawMessage) error {
 		return err
 	}
 	x.call(func(h protocol.Caller) {
-		h.StreamItem(p.Index, protocol.StreamItem{p.Sequence, p.Value}, func() { x.exec.removeValueFiles(p.Value) })
+		item := protocol.StreamItem{Number: p.Sequence, Value: p.Value}
+		h.StreamItem(p.Index, item, func() { x.exec.removeValueFiles(p.Value) })
 	})
 	return nil
 }

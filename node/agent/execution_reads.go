@@ -33,7 +33,7 @@ type subscription struct {
 	cancel  context.CancelFunc
 
 	// next is the first item of the stride that the execution has not finished processing. It is
-	// guarded by a.mu, and acked signals that it has changed.
+	// guarded by readers.mu, and acked signals that it has changed.
 	next  int64
 	acked chan struct{}
 }

@@ -73,7 +73,7 @@ caller: contextvars.ContextVar[CallGroup | None] = contextvars.ContextVar(
 )
 connection: Remote | None = None
 
-# Parts manager factories that the runtime enters around each call of a user's function, in the
+# Context manager factories that the runtime enters around each call of a user's function, in the
 # calling thread: steps, items of a batch, and trigger polls. The first one is the outermost.
 call_hooks: list[Callable[[], AbstractContextManager[object]]] = []
 
