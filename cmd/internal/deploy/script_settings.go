@@ -48,7 +48,7 @@ func readScriptSettings(file, root string) (s scriptSettings, err error) {
 	own, inherited := inline.Tool.Coflux, enclosing.Tool.Coflux
 	for _, key := range meta.Undecoded() {
 		if err == nil && len(key) == 3 && key[0] == "tool" && key[1] == "coflux" {
-			const valid = "valid settings for a script are import-calls and release-waiting"
+			const valid = "remove it. Valid settings for a script are import-calls and release-waiting"
 			err = fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: %s", file, key[2], valid)
 		}
 	}
