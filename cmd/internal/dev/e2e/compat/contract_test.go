@@ -581,7 +581,6 @@ func (s *scenario) playFormat9() {
 	s.run("coflux failures resolve {payout}:3", "coflux failures resolve {payout}:3 --value 7")
 	s.recordStdout("coflux runs result {payout}")
 	s.run(
-		"coflux workflows inspect ledger/day -o json",
 		"coflux backfill ledger/day --from 2026-03-04 --to 2026-03-04 --yes",
 		"coflux backfill ledger/day --outdated --dry-run -o json",
 		"coflux logs --grep ordered --workflow shop/order",
