@@ -112,7 +112,7 @@ func importCall(path string) call {
 	return call{path: path, timeout: -1, idempotent: true, untilDone: true, mayCrashNode: true}
 }
 
-// RollbackOptions has the arguments of Rollback, and further options.
+// RollbackOptions has the options of a rollback. Version is the older version, or 0 for the previous one.
 type RollbackOptions struct {
 	Version, Expects int
 	Renames          Renames
@@ -126,7 +126,7 @@ type RollbackOptions struct {
 	ChangeVariables bool
 }
 
-// RollbackWithOptions is like Rollback, with all options.
+// RollbackWithOptions reverts a deployment to an older version.
 func (c *Client) RollbackWithOptions(ctx context.Context, workspace, name string, o RollbackOptions) (out Deployed, err error) {
 	req := apitype.RollbackRequest{WorkspaceID: workspace, Name: name, Version: o.Version, Expects: o.Expects, KeepQueued: o.KeepQueued, RenameOptions: o.Renames.options()}
 	req.ChangeKeys = o.ChangeKeys

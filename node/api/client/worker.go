@@ -27,7 +27,8 @@ func (c *Client) WorkerStream() (streamURL string, header http.Header, hc *http.
 	return node + "/api/worker", header, hc
 }
 
-// WorkerCodeFor is like WorkerCode, and also selects the code that a worker has work for.
+// WorkerCodeFor returns the deployed code that a worker must serve, or has work for. It waits for a change
+// while digest is that of the current response. include is the ID of further code to list, or "".
 func (c *Client) WorkerCodeFor(ctx context.Context, worker, workspace, digest, include string) (out WorkerCode, err error) {
 	body := apitype.WorkerCodeRequest{WorkspaceID: workspace, Digest: digest, Include: include, Worker: worker}
 	err = c.post(ctx, call{path: "/api/worker_code", body: body, idempotent: true, timeout: time.Minute}, &out)
