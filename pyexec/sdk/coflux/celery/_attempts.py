@@ -85,9 +85,8 @@ class Attempt:
 
     def run(self) -> object:
         _process.prepare(self._task.app)
-        if (
-            self._context.function.workflow is not None
-        ):  # worker_process_init may have set up tracing
+        # worker_process_init may have set up tracing.
+        if self._context.function.workflow is not None:
             self._context.start_span(self._context.function.workflow)
         # Like a broker, deliver an unacknowledged task again if its whole worker is lost.
         redelivers = self._was_interrupted and self._follows == "abandoned" and self._task.acks_late

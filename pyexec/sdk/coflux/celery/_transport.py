@@ -313,7 +313,7 @@ def _check_delivery(headers: dict[str, Any], properties: dict[str, Any]) -> None
 def _publish(options: Options, message: _messages.Message, delivery: _Delivery) -> None:
     name, job = message.headers["task"], options.job(message)
     _jobs.check_not_forked(name)
-    if getattr(sys.modules.get("coflux.pytest_plugin"), "_mesh", None) is not None:
+    if _context.has_test_mesh:
         raise Unsupported(
             f"coflux_mesh cannot run the Celery task {name}: set task_always_eager in this test"
         )
