@@ -15,13 +15,6 @@ if TYPE_CHECKING:
 
     T = TypeVar("T")
 
-_HTTP_CLIENTS = (
-    "http.client",
-    "httpcore._backends.sync",
-    "httpcore._backends.anyio",
-    "httpcore._backends.trio",
-    "aiohttp.client_proto",
-)
 _SQLITE = "sqlite3.dbapi2"
 
 
@@ -47,7 +40,7 @@ def watch_libraries() -> None:
             _http_sockets.patch(name, module)
 
     databases = [_SQLITE] if "COFLUX_DEPLOYED" in os.environ else []
-    _import_hooks.Watcher([*_HTTP_CLIENTS, *databases], patch)
+    _import_hooks.Watcher(["socket", "ssl", *databases], patch)
 
 
 def load_if_shadowed() -> None:

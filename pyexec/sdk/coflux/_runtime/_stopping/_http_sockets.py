@@ -1,31 +1,34 @@
-"""Marks the sockets of HTTP clients.
+"""Marks the sockets whose first message is an HTTP request, whichever library has opened them.
 
 When a lease expires, the supervisor takes any other connection for one that holds locks in a
 database (supervisor/locks_linux.go). The mark is O_APPEND, which has no effect on a socket, and
 which /proc shows even if this process is frozen.
+
+Event loops encrypt in memory, and then send the result. The random start of the handshake shows
+which socket carries the plain text of which SSLObject.
 """
 
 from __future__ import annotations
 
+import functools
 import sys
+import weakref
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
     from typing import Any
 
-# For each module: a class, a method after which its instance has a socket, and where that is.
-_CLIENTS: dict[str, tuple[str, str, Callable[[Any], Any]]] = {
-    "httpcore._backends.sync": ("SyncStream", "__init__", lambda s: s.get_extra_info("socket")),
-    "httpcore._backends.anyio": ("AnyIOStream", "__init__", lambda s: s.get_extra_info("socket")),
-    "httpcore._backends.trio": ("TrioStream", "__init__", lambda s: s.get_extra_info("socket")),
-    "aiohttp.client_proto": (
-        "ResponseHandler",
-        "connection_made",
-        lambda handler: handler.transport.get_extra_info("socket"),
-    ),
-}
+_VERSIONS = (b" HTTP/1.0", b" HTTP/1.1", b" HTTP/2.0")
+_REQUEST_LINE_BYTES = 16384
+_HELLO_BYTES = 64  # they include the 32 random bytes
+
+_examined: weakref.WeakSet[Any] = weakref.WeakSet()  # the sockets and SSLObjects that have sent
+# An SSLObject moves through these in order.
+_buffers: weakref.WeakKeyDictionary[Any, Any] = weakref.WeakKeyDictionary()
+_by_hello: weakref.WeakValueDictionary[bytes, Any] = weakref.WeakValueDictionary()
+_carriers: weakref.WeakKeyDictionary[Any, weakref.ref[Any]] = weakref.WeakKeyDictionary()
 
 
 def mark(sock: Any) -> None:
@@ -39,43 +42,77 @@ def mark(sock: Any) -> None:
             fcntl.fcntl(fd, fcntl.F_SETFL, fcntl.fcntl(fd, fcntl.F_GETFL) | os.O_APPEND)
 
 
-def _try_to_mark(find_socket: Callable[[], Any]) -> None:
+def patch(name: str, module: Any) -> None:
+    """Is called when socket or ssl has been imported. A project may have its own module "ssl"."""
+    if name == "socket" and hasattr(module, "socket"):
+        _examine_first(module.socket, "send")
+        _examine_first(module.socket, "sendall")
+        _examine_first_buffers(module.socket)
+    elif name == "ssl" and hasattr(module, "SSLObject"):
+        _examine_first(module.SSLSocket, "send")
+        _examine_first(module.SSLSocket, "write")
+        _examine_first(module.SSLObject, "write")
+        _follow_handshakes(module)
+
+
+def _examine(stream: Any, buffers: Iterable[Any]) -> None:
+    """Receives the first data of a socket or an SSLObject."""
     try:
-        mark(find_socket())
-    except Exception:  # it is closed or a stand-in, or the library has changed
+        head = b"".join(memoryview(part).cast("B")[:_REQUEST_LINE_BYTES] for part in buffers)
+        if head:
+            _examined.add(stream)
+        if (tls := _by_hello.pop(head[:_HELLO_BYTES], None)) is not None:
+            _carriers[tls] = weakref.ref(stream)
+        line = head.partition(b"\r\n")[0]
+        if line.endswith(_VERSIONS) and line.partition(b" ")[0].isalpha():
+            mark(_carriers[stream]() if stream in _carriers else stream)
+    except Exception:  # the data is invalid, or the socket is closed or unknown
         pass
 
 
-class _MarkedAttribute:
-    """HTTPConnection.sock, which urllib3 and others also assign, before the TLS handshake.
+def _examine_first(cls: type, name: str) -> None:
+    send: Callable[..., Any] = getattr(cls, name)
 
-    Without __get__, it is read from the instance as usual.
-    """
+    @functools.wraps(send)
+    def examining(self: Any, *args: Any, **kwargs: Any) -> Any:
+        if self not in _examined:
+            _examine(self, args[:1])
+        return send(self, *args, **kwargs)
 
-    def __set__(self, connection: Any, sock: Any) -> None:
-        vars(connection)["sock"] = sock
-        if sock is not None:
-            _try_to_mark(lambda: sock)
-
-    def __delete__(self, connection: Any) -> None:
-        vars(connection).pop("sock", None)
+    setattr(cls, name, examining)
 
 
-def patch(name: str, module: Any) -> None:
-    """Is called when one of _preload._HTTP_CLIENTS has been imported."""
-    if name == "http.client":
-        if hasattr(module, "HTTPConnection"):  # a project may have its own package "http"
-            module.HTTPConnection.sock = _MarkedAttribute()
-        return
-    class_name, method_name, find_socket = _CLIENTS[name]
-    cls = getattr(module, class_name, None)
-    if cls is None or (method := getattr(cls, method_name, None)) is None:
-        return
-    import functools
+def _examine_first_buffers(cls: Any) -> None:
+    sendmsg = cls.sendmsg
 
-    @functools.wraps(method)
-    def marking(self: Any, *args: Any, **kwargs: Any) -> None:
-        method(self, *args, **kwargs)
-        _try_to_mark(lambda: find_socket(self))
+    @functools.wraps(sendmsg)
+    def examining(self: Any, buffers: Any, *args: Any) -> Any:
+        if self not in _examined:
+            buffers = list(buffers)  # asyncio passes an iterator
+            _examine(self, buffers[:8])
+        return sendmsg(self, buffers, *args)
 
-    setattr(cls, method_name, marking)
+    cls.sendmsg = examining
+
+
+def _follow_handshakes(module: Any) -> None:
+    wrap_bio = module.SSLContext.wrap_bio
+    do_handshake = module.SSLObject.do_handshake
+
+    @functools.wraps(wrap_bio)
+    def remember_buffer(self: Any, incoming: Any, outgoing: Any, *args: Any, **kwargs: Any) -> Any:
+        tls = wrap_bio(self, incoming, outgoing, *args, **kwargs)
+        _buffers[tls] = outgoing
+        return tls
+
+    @functools.wraps(do_handshake)
+    def remember_hello(self: Any) -> None:
+        try:
+            do_handshake(self)
+        finally:  # it raises SSLWantReadError after it has written its hello
+            if (buffer := _buffers.pop(self, None)) is not None and (hello := buffer.read()):
+                buffer.write(hello)
+                _by_hello[hello[:_HELLO_BYTES]] = self
+
+    module.SSLContext.wrap_bio = remember_buffer
+    module.SSLObject.do_handshake = remember_hello
