@@ -35,6 +35,11 @@ _MAX_KEY_BYTES = 200  # see once.CheckOnceKey
 _SIMILAR_PLACES = 8
 _SIMILAR_KEYS = 100
 
+_WORD_ADVICE = (
+    "\nTo let such a failure be retried, send coflux.current().idempotency_key to a receiver that"
+    " recognizes it, or raise coflux.RetryAfter where you know that nothing has happened."
+)
+
 
 class OnceWindow(int):
     """The once_window option, in milliseconds.
@@ -51,10 +56,18 @@ class Claim:
         self.generation = generation
         self.repeats = repeats  # an earlier attempt may have had the effect
         self.traffic: Traffic | None = None
-        if target.stops_callers or (target.kind == "task" and not target.has_old_defaults):
-            from coflux._effects import _traffic
 
-            self.traffic = _traffic.Traffic()
+    def observe(self, context: Parts, announces: bool) -> None:
+        """Starts to record what the attempt does to the outside."""
+        from coflux._effects import _traffic
+
+        link = context.link
+        values = context.values
+        working, temporary = values.paths.directories[:2]
+        sent = vars(context.job).get("values_dir", "")  # the default is shared
+        directories = (working, temporary, sent, values.download_directory() or "")
+        announce = (lambda: link.notify("may_have_effect", {})) if announces else None
+        self.traffic = _traffic.Traffic(directories, link.is_connected, announce)
 
     def describe_error(
         self, context: Parts, exc: BaseException, describe: Callable[..., Error]
@@ -66,7 +79,7 @@ class Claim:
             exc = self._unknown_outcome(context, exc, f"was refused ({exc}), but {earlier}")
         elif doubt and context.keys.reports_key_use:  # it has not read its idempotency key
             cause = f"{type(exc).__name__}: {_failures.text(exc)}"
-            exc = self._unknown_outcome(context, exc, f"{doubt} ({cause})")
+            exc = self._unknown_outcome(context, exc, f"{doubt} ({cause})", _WORD_ADVICE)
         error = describe(exc, self.target, context.keys.has_had_effect)
         if doubt and error["kind"] not in ("unknown", "refused"):
             error["kind"] = "doubt"
@@ -86,7 +99,9 @@ class Claim:
             from coflux._effects import _doubt
 
             module = self.target.fn.__module__ or ""
-            attempt = _doubt.Attempt(exc, self.traffic, module, context.process.owns_process)
+            owns_process = context.process.owns_process
+            is_test = not owns_process and not context.job.shared_calls
+            attempt = _doubt.Attempt(exc, self.traffic, module, owns_process, is_test)
             doubt = attempt.explain()
             if doubt and not context.keys.reports_key_use and attempt.has_replaced_error():
                 return (
@@ -97,12 +112,14 @@ class Claim:
         except Exception as problem:  # for example, it is out of memory or descriptors
             return f"failed, and its requests could not be checked because of {problem!r}", False
 
-    def _unknown_outcome(self, context: Parts, cause: BaseException, reason: str) -> Exception:
-        """Returns an EffectUnknown with advice, which query.DescribeKeyInDoubt replaces."""
+    def _unknown_outcome(
+        self, context: Parts, cause: BaseException, reason: str, advice: str = ""
+    ) -> Exception:
+        """Returns an EffectUnknown, which query.DescribeKeyInDoubt rewrites up to the advice."""
         step = context.execution_id.rpartition(":")[0]
         unknown = _errors.EffectUnknown(
             f"{self.target.name} {reason}.\nCheck whether it has had its effect, and report that"
-            f" with 'coflux failures resolve {step}'."
+            f" with 'coflux failures resolve {step}'.{advice}"
         )
         return _caused_by(cause, unknown)
 
@@ -166,6 +183,11 @@ def template_problems(target: Target[..., Any]) -> list[str]:
     return [f"{target.module}.{target.name} cannot run: its once= key {problem}"]
 
 
+def is_observed(target: Target[..., Any]) -> bool:
+    """Reports whether the failures of a function with once= are judged by what it has done."""
+    return target.stops_callers or (target.kind == "task" and not target.has_old_defaults)
+
+
 def claim(context: Parts, target: Target[..., Any], arguments: Sequence[object]) -> None:
     """Returns if the function may be called. Ends the process if it gets another call's outcome."""
     given = dict(zip(target.parameters.kinds, arguments))
@@ -192,6 +214,9 @@ def claim(context: Parts, target: Target[..., Any], arguments: Sequence[object])
         params["window"] = int(target.once_window)
     if target.stops_callers:
         params["stops"] = True
+    announces = is_observed(target) and context.process.owns_process
+    if announces:
+        params["announces"] = True
     try:
         reply: Any = context.channel.wait(context.link.start("claim_once", params))
     except RequestFailed as refusal:
@@ -204,7 +229,10 @@ def claim(context: Parts, target: Target[..., Any], arguments: Sequence[object])
         context.channel.drain()
         context.process.exit()
     context.job.key = reply["idempotency_key"]
-    context.keys.claim = Claim(target, key, reply["generation"], reply["repeats"])
+    permission = Claim(target, key, reply["generation"], reply["repeats"])
+    if is_observed(target):
+        permission.observe(context, announces)
+    context.keys.claim = permission
     context.keys.reports_key_use = True
     context.keys.once = target.kind == "task"
 

@@ -1,24 +1,29 @@
-"""Tests which failed attempts are known to have had no effect. See also web/test_once_clients.py."""
+"""Tests which failed attempts are known to have had no effect. See also web/test_once_*.py."""
 
 import asyncio
 import contextlib
 import http.client
 import http.server
+import importlib.machinery
+import logging
 import os
 import pickle
 import platform
+import shutil
 import socket
 import sqlite3
 import subprocess
+import sys
 import tempfile
 import threading
 import unittest
 import urllib.error
 import urllib.request
+from pathlib import Path
 from unittest import mock
 
 import coflux as cf
-from coflux._effects import _doubt, _drivers, _protocols, _traffic
+from coflux._effects import _doubt, _protocols, _traffic
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -80,6 +85,8 @@ class DoubtTest(unittest.TestCase):
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
         self.path = os.path.join(directory.name, "file")
+        self.own = Path(directory.name, "own")
+        self.own.mkdir()
 
     def request(self, text, body=b"x"):
         """Makes a request such as "POST 503" or "GET down"."""
@@ -93,15 +100,16 @@ class DoubtTest(unittest.TestCase):
             error.close()
             raise
 
-    def explain(self, *steps, drivers=(), owns_process=False):
+    def explain(self, *steps, owns_process=False, is_test=False):
         """Runs functions and requests as one attempt, which handles all errors but the last."""
-        traffic = _traffic.Traffic()
+        traffic = _traffic.Traffic([self.own], lambda: False, None)
         thread = threading.current_thread()
         current = mock.patch.object(
             _traffic, "_current", lambda: traffic if threading.current_thread() is thread else None
         )
         failure = None
-        with current, mock.patch.object(_drivers, "find_loaded", lambda: list(drivers)):
+        # Other tests load native libraries, which test_native_code.py tries in their own processes.
+        with current, mock.patch.object(traffic.native, "find_used", list):
             for step in steps:
                 try:
                     failure = None
@@ -109,7 +117,7 @@ class DoubtTest(unittest.TestCase):
                 except Exception as exc:
                     failure = exc
             self.assertIsNotNone(failure)
-            return _doubt.Attempt(failure, traffic, __name__, owns_process).explain()
+            return _doubt.Attempt(failure, traffic, __name__, owns_process, is_test).explain()
 
     def test_attempts_without_an_effect(self):
         def token():
@@ -117,14 +125,14 @@ class DoubtTest(unittest.TestCase):
 
         for steps in [
             [decline],
+            [bug],
             [bug, decline],
             [platform.processor, decline],
             ["POST down"],
-            ["POST 402", "POST 503", "POST down"],
+            ["POST 402", "POST 429", "POST down"],
             ["POST 404", bug],
-            ["GET 200", "POST 503"],
-            ["GET 200", "POST down"],
-            [token, "POST 429"],
+            [token, "POST 429", retry_after],
+            ["GET 503", retry_after],
             ["POST 200", retry_after],
             ["GET 200", "POST 429", retry_after],
             ["POST 500", retry_after],
@@ -143,9 +151,18 @@ class DoubtTest(unittest.TestCase):
         def write():
             open(self.path, "w").close()
 
+        def token():
+            self.request("POST 200", b"grant_type=client_credentials")
+
         for *steps, reason in [
-            [bug, "unexpected exception"],
-            [write, time_out, "reported a lost response"],
+            [time_out, "reported a lost response"],
+            ["POST 503", "status 503"],
+            ["POST 503", retry_after, "status 503"],
+            ["POST 503", refuse, "status 503"],
+            ["POST 408", "status 408"],
+            ["GET 503", "status 503"],
+            ["GET 200", "POST 429", "status 200"],
+            [token, "POST 429", "status 200"],
             ["POST 0", "no response to its POST request to 127.0.0.1"],
             ["GET 0", "no response to its GET"],
             ["POST 0", "POST down", "no response"],
@@ -157,7 +174,7 @@ class DoubtTest(unittest.TestCase):
             ["GET 200", bug, "status 200"],
             ["GET 200", "GET 404", "status 200"],
             ["GET 200", "GET down", "status 200"],
-            ["POST 503", "GET 200", decline, "status 200"],
+            ["POST 429", "GET 200", decline, "status 200"],
             ["POST 0", "POST 429", retry_after, "no response"],
             ["POST 504", retry_after, "status 504"],
             ["POST 200", "POST 429", retry_after, "status 200"],
@@ -169,7 +186,7 @@ class DoubtTest(unittest.TestCase):
             [lambda: subprocess.run(["sleep", "9"], timeout=0.01), retry_after, "may have lost"],
             [lambda: os.system("false"), lambda: os.system("true"), retry_after, "may have lost"],
             [lambda: asyncio.run(run_program("false")), retry_after, "may have lost"],
-            ["POST 503", write, bug, "written a file"],
+            ["POST 429", write, decline, "may have changed"],
         ]:
             with self.subTest(steps):
                 self.assertIn(reason, self.explain(*steps))
@@ -182,7 +199,7 @@ class DoubtTest(unittest.TestCase):
         connection = http.client.HTTPConnection(*self.server.server_address)
         self.addCleanup(connection.close)
         post(200)
-        self.assertEqual(self.explain(lambda: post(503), decline), "")
+        self.assertEqual(self.explain(lambda: post(429), decline), "")
         self.assertIn("status 200", self.explain(lambda: post(200), decline))
 
     @unittest.skipUnless(hasattr(socket, "TCP_INFO"), "needs the counters of Linux")
@@ -193,14 +210,14 @@ class DoubtTest(unittest.TestCase):
         with socket.create_server(("127.0.0.1", 0)) as server:
             with socket.create_connection(server.getsockname()) as sock:
                 self.assertEqual(self.explain(decline, owns_process=True), "")
-                self.assertIn("already open", self.explain(post, decline, owns_process=True))
+                self.assertIn("used a connection", self.explain(post, decline, owns_process=True))
 
     def test_connection_that_python_does_not_write_to(self):
         def post():
             with socket.create_connection(self.server.server_address) as sock:
                 os.write(sock.fileno(), b"POST /0 HTTP/1.1\r\n\r\n")
 
-        self.assertIn("opened a connection", self.explain(post, decline))
+        self.assertIn("used a connection", self.explain(post, decline))
 
     def test_asyncio(self):
         async def post(status):
@@ -210,7 +227,7 @@ class DoubtTest(unittest.TestCase):
             writer.close()
             await asyncio.to_thread(int)
 
-        self.assertEqual(self.explain(lambda: asyncio.run(post(503)), bug), "")
+        self.assertEqual(self.explain(lambda: asyncio.run(post(429)), bug), "")
         self.assertIn("no response", self.explain(lambda: asyncio.run(post(0)), decline))
 
     def test_sqlite(self):
@@ -219,22 +236,80 @@ class DoubtTest(unittest.TestCase):
                 db.execute(statement)
 
         self.assertIn(
-            "SQLite", self.explain(lambda: connect_and_run("create table t (x)"), decline)
+            "may have changed", self.explain(lambda: connect_and_run("create table t (x)"), decline)
         )
         self.assertEqual(self.explain(lambda: connect_and_run("select * from t"), decline), "")
         with contextlib.closing(sqlite3.connect(self.path, isolation_level=None)) as inherited:
             steps = lambda: inherited.execute("create table u (x)"), "POST down"
-            self.assertIn("SQLite", self.explain(*steps))
+            self.assertIn("may have changed", self.explain(*steps))
 
-    def test_native_drivers(self):
-        self.assertIn("may have used email", self.explain(decline, drivers=["email"]))
-        self.assertIn("may have used sqlite3", self.explain("POST down", drivers=["sqlite3"]))
-        with mock.patch.object(_drivers, "_open_connections", dict):
-            self.assertEqual(self.explain("POST down", drivers=["email"]), "")
-        self.assertIn("may have used email", self.explain("POST down", drivers=["email"]))
+    def test_mock_may_have_had_the_effect(self):
+        self.assertIn("unexpected exception", self.explain(bug, is_test=True))
+        self.assertEqual(self.explain(decline, is_test=True), "")
+        self.assertEqual(self.explain("POST 429", is_test=True), "")
 
-    def test_standard_library_has_no_driver(self):
-        self.assertEqual(_drivers.find_loaded(), [])
+    def test_changes_of_other_files(self):
+        outside = Path(self.path)
+        link = self.own / "link"
+        link.symlink_to(outside)
+        for change in [
+            outside.touch,
+            lambda: link.write_text("x"),
+            lambda: outside.chmod(0o600),
+            lambda: outside.rename(self.own / "moved"),
+            lambda: os.link(self.own / "moved", outside),
+            outside.unlink,
+            outside.mkdir,
+            lambda: tempfile.NamedTemporaryFile(dir=outside).close(),
+            lambda: shutil.rmtree(outside),
+        ]:
+            with self.subTest(change):
+                self.assertIn(os.path.realpath(outside), self.explain(change, "POST 429"))
+
+    def test_files_that_are_no_effect(self):
+        def log():
+            handler = logging.FileHandler(self.path)
+            handler.handle(logging.makeLogRecord({"msg": "paying"}))
+            handler.close()
+
+        def write_scratch_files():
+            with tempfile.TemporaryDirectory() as directory, tempfile.TemporaryFile() as file:
+                Path(directory, "draft").write_text("x")
+                file.write(b"x")
+
+        def import_module():
+            with mock.patch.object(sys, "dont_write_bytecode", False):
+                importlib.machinery.SourceFileLoader("new", self.path + ".py").get_code("new")
+
+        Path(self.path + ".py").write_text("x = 1")
+        for step in [
+            log,
+            write_scratch_files,
+            import_module,
+            lambda: (self.own / "invoice").write_text("x"),
+            lambda: os.makedirs(os.path.dirname(self.path), exist_ok=True),
+        ]:
+            with self.subTest(step):
+                self.assertEqual(self.explain(step, "POST 429"), "")
+        self.assertTrue(Path(self.path).with_name("__pycache__").exists())
+
+    def test_inherited_files(self):
+        handler = logging.FileHandler(self.path + ".log")
+        self.addCleanup(handler.close)
+
+        def log():
+            handler.handle(logging.makeLogRecord({"msg": "paying"}))
+
+        with open(self.path, "ab", buffering=0) as ledger:
+            self.assertEqual(self.explain(log, "POST 429"), "")
+            self.assertIn("may have changed", self.explain(lambda: ledger.write(b"x"), "POST 429"))
+
+    @unittest.skipUnless(os.path.exists("/proc/self/io"), "needs the counters of Linux")
+    def test_write_without_an_audit_event(self):
+        reader, writer = os.pipe()
+        self.addCleanup(os.close, reader)
+        self.addCleanup(os.close, writer)
+        self.assertIn("written to something", self.explain(lambda: os.write(writer, b"x"), decline))
 
     def test_thread_that_is_still_running(self):
         done = threading.Event()
@@ -263,7 +338,7 @@ class ProtocolTest(unittest.TestCase):
                 connection.received(message[1:])
             else:
                 connection.sent(message)
-        return [request.outcome.value for request in requests if not request.is_setup]
+        return [request.outcome.value for request in requests if not request.is_tunnel]
 
     def test_conversations(self):
         post = b"POST / HTTP/1.1\r\n\r\n"
@@ -277,7 +352,6 @@ class ProtocolTest(unittest.TestCase):
             [post, post, b"<HTTP/1.1 400 No\r\n", ["lost", "refused"]],
             [post, b"<HTTP/1.1 101 Switching\r\n", b"frame", ["unclear", "lost"]],
             [post, b"<HTTP/1.1 401 No\r\n", b"POST /" + b"x" * 9000, ["refused", "lost"]],
-            [post, b'{"grant_type": "stock"}', ["lost"]],
             [*tunnel, []],
             [*tunnel, post, ["lost"]],
             [b"PRI * HTTP/2.0\r\n", b"<HTTP/1.1 400 No\r\n", ["unclear"]],

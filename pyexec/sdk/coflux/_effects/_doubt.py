@@ -1,122 +1,146 @@
-"""Decides whether a failed attempt of a task with once= is known to have had no effect.
+"""Decides whether a failed attempt of a task with once= may run again.
 
-It lists the safe cases, so that an omission needs a person instead of repeating an effect.
+It may on the task's word, unless a response was lost. Otherwise, everything that it has done to the
+outside must have been observed, and refused.
 """
 
 from __future__ import annotations
 
 import dis
+import functools
 import threading
 import traceback
 from collections.abc import Iterator
-from types import FrameType
 
 from coflux import _errors, _failures, _retry_after
 from coflux._base import _platform
 from coflux._base._package import ROOT, is_user_code
 from coflux._durable._stack import current_frames
-from coflux._effects import _drivers
+from coflux._effects import _native, _sockets
 from coflux._effects._protocols import Outcome, Request
-from coflux._effects._traffic import Traffic, is_telemetry
-
-_WRITE_METHODS = ("POST", "PUT", "PATCH", "DELETE")
+from coflux._effects._traffic import Traffic
 
 
 class Attempt:
-    """A failed attempt. module is that of its function."""
+    """A failed attempt. module is that of its function.
 
-    def __init__(self, exc: BaseException, traffic: Traffic, module: str, owns_process: bool):
+    Under pytest, the kernel's counters include the test itself, and a mock may be the provider.
+    """
+
+    def __init__(
+        self, exc: BaseException, traffic: Traffic, module: str, owns_process: bool, is_test: bool
+    ):
         self._exc = exc
         self._traffic = traffic
         self._package = module.partition(".")[0]
         self._owns_process = owns_process
+        self._is_test = is_test
         self._chain = list(_chain(exc, set()))
-        self._requests = [request for request in traffic.requests if not request.is_setup]
+        self._requests = [request for request in traffic.requests if not request.is_tunnel]
 
     def explain(self) -> str:
-        """Returns why it may have had its effect, as a predicate, or "" if it has had none."""
+        """Returns why it may have had its effect, as a predicate, or "" if it may run again."""
+        requests = [request for request in self._requests if not request.seems_login]
         if isinstance(self._exc, _errors.EffectRefused):
-            return self._explain_refusal()
+            return _explain_refusal(requests)
         if _retry_after.find(self._exc) is not None:
-            return self._explain_retry_after()
-        return self._explain_requests() or self._explain_unobserved() or self._explain_exception()
+            return self._explain_retry_after(requests)
+        return self._evidence
 
     def is_observed(self) -> bool:
-        """Reports whether a safe attempt is known to be so without relying on the task's word."""
-        has_only_written = self._traffic.has_written_file and not self._has_made_requests()
-        return not (has_only_written or self._explain_requests() or self._explain_unobserved())
+        """Reports whether it is known to have had no effect, without relying on the task's word."""
+        return not self._evidence
 
     def has_replaced_error(self) -> bool:
         """Reports whether the task has raised its own exception "from None"."""
         exc = self._exc
         return exc.__suppress_context__ and exc.__cause__ is None and self._is_deliberate(exc)
 
-    def _has_made_requests(self) -> bool:
-        return (
-            bool(self._requests or self._traffic.has_tried_to_connect) or self._failed_in_psycopg()
-        )
-
-    def _explain_refusal(self) -> str:
-        """The refusal of a repeated request says nothing about the one that was lost."""
-        writes = [request for request in self._requests if not request.is_read]
-        if writes and self._requests[-1] is writes[-1] and writes[-1].outcome is Outcome.REFUSED:
-            return _describe_first([r for r in writes if r.outcome is Outcome.LOST])
-        return ""
-
-    def _explain_retry_after(self) -> str:
+    def _explain_retry_after(self, requests: list[Request]) -> str:
         """The task vouches for the last response, whatever its status."""
-        lost = [request for request in self._requests if request.outcome is Outcome.LOST]
-        earlier = [
-            r for r in self._requests[:-1] if r.outcome is Outcome.ACCEPTED and not r.is_read
-        ]
+        lost = [request for request in requests if request.outcome is Outcome.LOST]
+        earlier = [r for r in requests[:-1] if r.outcome is Outcome.ACCEPTED and not r.is_read]
         if doubt := _describe_first(lost + earlier):
             return doubt
         if self._traffic.may_have_failed_program():
             return "has started a program that may have lost a response"
+        # An error that it has handled may be the lost response of a client that we cannot observe.
         has_handled_error = not all(map(self._is_deliberate, _leaves(self._chain)))
-        return self._explain_unobserved() if has_handled_error else ""
+        if not has_handled_error or self._has_ended_with_refusal():
+            return ""
+        return self._explain_unobserved_requests()
 
-    def _explain_requests(self) -> str:
-        """A successful read counts as the effect, unless it has prepared a write that was refused."""
-        open_requests: list[Request] = []
-        for request in self._requests:
-            if request.outcome is not Outcome.REFUSED:
-                open_requests.append(request)
-            elif not request.is_read:
-                open_requests = _without_reads(open_requests)
-        if self._was_writing():
-            open_requests = _without_reads(open_requests)
-        return _describe_first(open_requests)
+    def _has_ended_with_refusal(self) -> bool:
+        is_refused = bool(self._requests) and self._requests[-1].outcome is Outcome.REFUSED
+        return is_refused or any(isinstance(exc, ConnectionRefusedError) for exc in self._chain)
 
-    def _was_writing(self) -> bool:
-        """Reports whether a client has failed in a write, of which it may not have sent anything."""
-        for frame in self._library_frames():
-            method = frame.f_locals.get("method")
-            is_write = isinstance(method, str) and method.upper() in _WRITE_METHODS
-            if is_write or frame.f_globals.get("__name__") == "smtplib":
-                return True
-        return False
+    @functools.cached_property
+    def _evidence(self) -> str:
+        """The first sign of an effect, or the first gap in what has been observed."""
+        return (
+            _describe_first([r for r in self._requests if r.outcome is not Outcome.REFUSED])
+            or self._explain_changes()
+            or self._explain_unobserved_requests()
+            or self._explain_unobserved_writes()
+            or self._explain_exception()
+        )
 
-    def _explain_unobserved(self) -> str:
+    def _explain_changes(self) -> str:
+        if path := self._traffic.files.find_changed():
+            return f"failed, and may have changed {path}"
+        if self._traffic.statements.may_have_written():
+            return "failed after an SQL statement that may have written"
+        return ""
+
+    def _explain_unobserved_requests(self) -> str:
         traffic = self._traffic
         if traffic.has_started_program or (self._owns_process and _platform.has_children()):
             return "failed after it had started a program"
-        if traffic.connected - traffic.observed:
-            return "failed after it had opened a connection"
-        if traffic.drivers.has_changed_database():
-            return "failed after a change in its SQLite database"
+        if traffic.has_subinterpreter:
+            return "failed, and may have used another interpreter, which cannot be observed"
         if self._owns_process and self._has_busy_thread():
             return "failed while one of its threads was still running"
         if any(map(_is_from_call, self._chain)):
             return "failed with the error of a call that it had made"
-        if driver := traffic.drivers.find_used(traffic.observed):
-            return _describe_driver(driver)
+        for library in self._used_libraries:
+            if library.has_uncounted_effects:
+                return _describe_library(library.name)
+        if traffic.has_raw_socket or self._find_used_sockets() - traffic.observed:
+            return "failed after it had used a connection that cannot be observed"
         return ""
+
+    def _explain_unobserved_writes(self) -> str:
+        if self._is_test:
+            return ""
+        files = self._traffic.files
+        unexplained = self._traffic.written_bytes.unexplained()
+        if unexplained == 0 or (unexplained and unexplained == files.count_own_bytes()):
+            return ""
+        if self._used_libraries:
+            return _describe_library(*(library.name for library in self._used_libraries))
+        # Only Python has run, so the audit hook has seen which files it has opened.
+        if unexplained is None or files.has_scratch_files:
+            return ""
+        return "failed after it had written to something that cannot be observed"
+
+    @functools.cached_property
+    def _used_libraries(self) -> list[_native.Suspect]:
+        native = self._traffic.native
+        # Other tests have loaded most of the libraries.
+        return [] if self._is_test and not native.can_tell else native.find_used()
+
+    def _find_used_sockets(self) -> set[int]:
+        """Returns the sockets that it has connected, and those on which the kernel has seen data."""
+        if not self._owns_process:
+            return self._traffic.connected
+        before = self._traffic.inherited_sockets
+        changed = {inode for inode, _ in _sockets.open_connections().items() - before.items()}
+        return self._traffic.connected | (changed - self._traffic.attempted)
 
     def _has_busy_thread(self) -> bool:
         daemons = {thread.ident for thread in threading.enumerate() if thread.daemon}
         for thread, frame in current_frames().items():
-            if thread in self._traffic.earlier_threads or is_telemetry(thread):
+            if thread in self._traffic.earlier_threads:
                 continue
             files = (f.f_code.co_filename for f, _ in traceback.walk_stack(frame))
             is_idle_worker = frame.f_code.co_name == "_worker"  # of concurrent.futures
@@ -125,32 +149,20 @@ class Attempt:
         return False
 
     def _explain_exception(self) -> str:
-        """Judges an attempt of which no request may have had an effect."""
-        is_deliberate = all(map(self._is_deliberate, _leaves([self._exc])))
-        if self._has_made_requests():
-            is_from_client = all(map(_is_from_client, _leaves([self._exc])))
-            if self._traffic.has_written_file and not (is_deliberate or is_from_client):
-                return "failed after it had written a file"
+        """Looks for an exception that contradicts the observation that nothing was sent."""
+        if self._requests or self._traffic.attempted or self._failed_in_psycopg():
             return ""
-        if not is_deliberate:
-            return "failed with an unexpected exception, possibly after its effect"
         if isinstance(self._exc, (TimeoutError, ConnectionResetError, ConnectionAbortedError)):
             return "reported a lost response"
-        if self._owns_process and self._traffic.drivers.may_have_used_inherited():
-            return "failed, and may have used a connection that was already open"
-        drivers = _drivers.find_loaded()
-        return _describe_driver(drivers[0]) if drivers else ""
+        if self._is_test and not all(map(self._is_deliberate, _leaves([self._exc]))):
+            return "failed with an unexpected exception, possibly after its effect on a mock"
+        return ""
 
     def _failed_in_psycopg(self) -> bool:
         """Reports whether psycopg has failed to connect."""
-        names = ((f.f_globals.get("__package__"), f.f_code.co_name) for f in self._library_frames())
+        frames = (frame for exc in self._chain for frame, _ in traceback.walk_tb(exc.__traceback__))
+        names = ((frame.f_globals.get("__package__"), frame.f_code.co_name) for frame in frames)
         return ("psycopg", "connect") in names
-
-    def _library_frames(self) -> Iterator[FrameType]:
-        for exc in self._chain:
-            for frame, _ in traceback.walk_tb(exc.__traceback__):
-                if not is_user_code(frame.f_code.co_filename):
-                    yield frame
 
     def _is_deliberate(self, exc: BaseException) -> bool:
         """Reports whether a raise statement of the project or of this package has chosen exc."""
@@ -165,21 +177,22 @@ class Attempt:
         return is_raise and (is_own or code.co_filename.startswith(ROOT))
 
 
+def _explain_refusal(requests: list[Request]) -> str:
+    """After a lost write, the task must have asked the receiver. A refused repeat says nothing."""
+    writes = [request for request in requests if not request.is_read]
+    if writes and requests[-1] is writes[-1] and writes[-1].outcome is not Outcome.ACCEPTED:
+        return _describe_first([r for r in writes if r.outcome is Outcome.LOST])
+    return ""
+
+
 def _describe_first(requests: list[Request]) -> str:
     """Describes the request that is most likely to be the effect, or returns ""."""
     return min(requests, key=lambda request: request.is_read).describe() if requests else ""
 
 
-def _describe_driver(name: str) -> str:
-    return f"failed, and may have used {name}, whose requests cannot be observed"
-
-
-def _without_reads(requests: list[Request]) -> list[Request]:
-    return [r for r in requests if not (r.is_read and r.outcome is Outcome.ACCEPTED)]
-
-
-def _is_from_client(exc: BaseException) -> bool:
-    return isinstance(exc, OSError) or type(exc).__module__ != "builtins"
+def _describe_library(*names: str) -> str:
+    listed = " or ".join(sorted(set(names))[:3])
+    return f"failed, and may have used the native code of {listed}, which cannot be observed"
 
 
 def _is_from_call(exc: BaseException) -> bool:

@@ -35,7 +35,8 @@ class Request:
     def __init__(self, name: str, is_read: bool = False) -> None:
         self.name = name  # without a path or a query, which may contain secrets
         self.is_read = is_read
-        self.is_setup = False  # it only gets a token or opens a tunnel
+        self.is_tunnel = False  # it only asks a proxy for a connection
+        self.seems_login = False  # like is_read, this counts only along with the task's word
         self.outcome = Outcome.LOST
         self.status = 0
 
@@ -106,7 +107,7 @@ class Connection:
             host = _HOST.search(data)
             name = f"its {method} request" + (f" to {host[1].decode()}" if host else "")
             request = self._begin(name, method in READ_METHODS)
-            request.is_setup = method == "CONNECT"
+            request.is_tunnel = method == "CONNECT"
         elif request is None or request.outcome in (Outcome.ACCEPTED, Outcome.UNCLEAR):
             # A tunnel or a WebSocket.
             self._protocol = ""
@@ -114,7 +115,7 @@ class Connection:
             self.sent(data)
             return
         if _TOKEN_REQUEST.search(data):
-            request.is_setup = True
+            request.seems_login = True
 
     def _received_http(self, request: Request) -> None:
         interim = _INTERIM_RESPONSES.match(self._response)
@@ -122,11 +123,13 @@ class Connection:
         if line is None:
             return
         request.status = status = int(line[1])
-        if 400 <= status < 500 or status == 503:
+        # A proxy reports a lost response as 502, 503 or 504, and its own timeout also as 408.
+        is_lost = status in (502, 504) or (status == 503 and not request.is_read)
+        if 400 <= status < 500 and status != 408:
             request.outcome = Outcome.REFUSED
         elif 200 <= status < 300 or status == 304:
             request.outcome = Outcome.ACCEPTED
-        elif status not in (502, 504):
+        elif not is_lost:
             request.outcome = Outcome.UNCLEAR
 
     def _sent_smtp(self, data: bytes) -> None:

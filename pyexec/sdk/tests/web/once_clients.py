@@ -2,7 +2,6 @@
 
 import asyncio
 import smtplib
-import ssl
 import subprocess
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -12,21 +11,16 @@ from urllib.parse import urlsplit
 from coflux import EffectRefused, Retries, task, workflow
 
 TIMEOUT = 60
-AUTHORITY = str(Path(__file__).with_name("authority.txt"))
-
-
-def tls():
-    return ssl.create_default_context(cafile=AUTHORITY)
 
 
 def by_urllib(url):
-    urllib.request.urlopen(url, b"x", timeout=TIMEOUT, context=tls()).read()
+    urllib.request.urlopen(url, b"x", timeout=TIMEOUT).read()
 
 
 def by_requests(url, **options):
     import requests
 
-    requests.post(url, "x", timeout=TIMEOUT, verify=AUTHORITY, **options).raise_for_status()
+    requests.post(url, "x", timeout=TIMEOUT, **options).raise_for_status()
 
 
 def by_expired_card(url):
@@ -65,7 +59,7 @@ def by_thread(url):
 def by_httpx(url):
     import httpx
 
-    httpx.post(url, timeout=TIMEOUT, verify=tls()).raise_for_status()
+    httpx.post(url, timeout=TIMEOUT).raise_for_status()
 
 
 def by_task_group(url, timeout=TIMEOUT):
@@ -76,9 +70,7 @@ def by_task_group(url, timeout=TIMEOUT):
         (await client.post(url)).raise_for_status()
 
     async def main():
-        async with httpx.AsyncClient(
-            timeout=httpx.Timeout(60, read=timeout), verify=tls()
-        ) as client:
+        async with httpx.AsyncClient(timeout=httpx.Timeout(60, read=timeout)) as client:
             async with anyio.create_task_group() as group:
                 group.start_soon(post, client)
 
@@ -94,7 +86,7 @@ def by_aiohttp(url):
 
     async def main():
         async with aiohttp.ClientSession(raise_for_status=True) as session:
-            await session.post(url, data=b"x", ssl=tls())
+            await session.post(url, data=b"x")
 
     asyncio.run(main())
 
@@ -157,14 +149,6 @@ def by_redis(url):
     from redis.retry import Retry
 
     redis.Redis("127.0.0.1", urlsplit(url).port, retry=Retry(NoBackoff(), 0)).incrby("ledger", 1)
-
-
-def after_sql(url, statement, directory):
-    import psycopg
-
-    with psycopg.connect(host=directory, user="test", dbname="postgres") as connection:
-        connection.execute(statement)
-    by_requests(url)
 
 
 @task(once="pay:{marker}", retries=Retries(2, backoff=(1, 1)))

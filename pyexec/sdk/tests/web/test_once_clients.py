@@ -1,24 +1,21 @@
-"""Counts the effects of a task with once= and retries, with real clients and a provider that fails."""
+"""Counts the effects of a task with once= in cases that test_once_matrix.py does not combine."""
 
 import contextlib
 import re
 import select
 import socket
-import ssl
 import subprocess
 import threading
 import time
 from pathlib import Path
 
 import pytest
-import trustme
 from harness import Project, wait_for
 from recipes import deploy
 
 import coflux
 
 SNS = b"<PublishResponse><PublishResult><MessageId>1</MessageId></PublishResult></PublishResponse>"
-AUTHORITY = trustme.CA()
 
 
 class Provider(threading.Thread):
@@ -27,18 +24,15 @@ class Provider(threading.Thread):
     After "crashes" and "redirects", it refuses connections.
     """
 
-    def __init__(self, marker, fault, serve, has_tls=False):
+    def __init__(self, marker, fault, serve):
         super().__init__(daemon=True)
         self.marker = marker
         self.effects = 0
         self._fault = fault
         self._serve = serve
-        self._tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH) if has_tls else None
-        if self._tls:
-            AUTHORITY.issue_cert("127.0.0.1").configure_cert(self._tls)
         self._reserved = self._bind(0)  # keeps the port while nothing listens
         self.port = self._reserved.getsockname()[1]
-        self.url = f"{'https' if has_tls else 'http'}://127.0.0.1:{self.port}"
+        self.url = f"http://127.0.0.1:{self.port}"
         self._listener = None if fault == "down" else self._listen()
         self._stopped = threading.Event()
 
@@ -66,8 +60,6 @@ class Provider(threading.Thread):
         if fault in ("crashes", "redirects"):
             self._listener.close()
             self._listener = None
-        if self._tls:
-            connection = self._tls.wrap_socket(connection, server_side=True)
         with connection, connection.makefile("rb") as lines, contextlib.suppress(ConnectionError):
             self._serve(self, connection, lines, fault)
 
@@ -86,7 +78,7 @@ def http(provider, connection, lines, fault):
     head = b"".join(iter(lines.readline, b"\r\n"))
     length = re.search(rb"(?i)content-length: (\d+)", head)
     body = lines.read(int(length[1]) if length else 0)
-    provider.effects += head.startswith(b"POST") and fault not in ("429", "503")
+    provider.effects += head.startswith(b"POST") and fault != "429"
     while fault == "hangs" and not provider.marker.exists():
         time.sleep(0.01)
     if fault in ("crashes", "hangs"):
@@ -141,7 +133,6 @@ def relay(path, command):
 def deployed(shared_mesh, tmp_path_factory):
     project = Project(tmp_path_factory.mktemp("clients"))
     project.write("once_clients.py", Path(__file__).with_name("once_clients.py").read_text())
-    project.write("authority.txt", AUTHORITY.cert_pem.bytes().decode())
     deploy(shared_mesh, project)
 
 
@@ -159,9 +150,9 @@ def redis(tmp_path_factory):
 def pay(mesh, deployed, tmp_path):
     """Returns a function that pays, and returns the number of effects and the run's error."""
 
-    def pay(client, fault, serve=http, has_tls=False, arguments=()):
-        with Provider(tmp_path / "ended", fault, serve, has_tls) as provider:
-            call = client, str(provider.marker), [provider.url, *arguments]
+    def pay(client, fault, serve=http):
+        with Provider(tmp_path / "ended", fault, serve) as provider:
+            call = client, str(provider.marker), [provider.url]
             try:
                 coflux.Client().submit("once_clients/order", *call).result(timeout=300)
             except coflux.EffectUnknown as error:
@@ -189,7 +180,7 @@ def pay(mesh, deployed, tmp_path):
         ("by_impatient_group", "hangs", "got no response"),
         ("by_curl", "crashes", "started a program"),
         ("by_curl_timeout", "hangs", "started a program"),
-        ("by_pycurl", "crashes", "may have used pycurl"),
+        ("by_pycurl", "crashes", "the native code of pycurl"),
         ("by_requests", "504", "got the status 504"),
         ("by_urllib", "502", "got the status 502"),
         ("by_httpx", "500", "got the status 500"),
@@ -200,25 +191,10 @@ def test_http_request_that_may_have_been_applied(pay, client, fault, reason):
     assert effects == 1 and reason in error
 
 
-@pytest.mark.parametrize("fault", ["down", "429", "503"])
-@pytest.mark.parametrize(
-    "client", ["urllib", "requests", "retry", "thread", "httpx", "task_group", "aiohttp", "stripe"]
-)
+@pytest.mark.parametrize("fault", ["down", "429"])
+@pytest.mark.parametrize("client", ["retry", "thread", "task_group"])
 def test_refusal_needs_no_operator(pay, client, fault):
     assert pay(f"by_{client}", fault) == (1, "")
-
-
-@pytest.mark.parametrize("fault", ["down", "503"])
-def test_refusal_of_boto3(pay, fault):
-    assert pay("by_boto3", fault) == (1, "")
-
-
-@pytest.mark.parametrize("client", ["urllib", "requests", "httpx", "task_group", "aiohttp"])
-@pytest.mark.parametrize("fault", ["503", "crashes"])
-def test_tls(pay, client, fault):
-    effects, error = pay(f"by_{client}", fault, has_tls=True)
-    assert effects == 1
-    assert "got no response to its POST" in error if fault == "crashes" else not error
 
 
 def test_decline_after_an_outage(pay):
@@ -262,12 +238,3 @@ def test_psycopg(pay, postgres, fault):
 def test_redis(pay, redis, fault):
     effects, error = pay("by_redis", fault, relay(redis, b"INCRBY"))
     assert (effects, bool(error)) == (1, fault == "crashes")
-
-
-def test_query_before_a_refusal(pay, postgres):
-    assert pay("after_sql", "down", arguments=["select 1", postgres]) == (1, "")
-
-
-def test_statement_before_a_refusal(pay, postgres):
-    effects, error = pay("after_sql", "down", arguments=["create table paid ()", postgres])
-    assert effects == 0 and "an SQL statement" in error

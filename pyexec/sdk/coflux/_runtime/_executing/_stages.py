@@ -33,6 +33,14 @@ def compose_all() -> None:
     composed.update((target, compose(target)) for target in _registry.importable())
     if any(target.cleanup_ms for target in composed):
         _preload.import_isolated(lambda: __import__("coflux._runtime._stopping._cleanup_watcher"))
+    if any(target.once and target.kind == "task" for target in composed):
+        _preload.import_isolated(_prepare_once)
+
+
+def _prepare_once() -> None:
+    from coflux._effects import _traffic
+
+    _traffic.prepare()
 
 
 def compose(target: Target) -> tuple[Stage, ...]:
