@@ -105,6 +105,8 @@ func (h *scriptHost) State(_ protocol.StateRequest, reply func(protocol.StateRep
 	reply(protocol.StateReply{}, nil)
 }
 
+func (h *scriptHost) MayHaveEffect() {}
+
 func (h *scriptHost) ClaimOnce(_ protocol.OnceRequest, reply func(protocol.OnceReply, error)) {
 	reply(protocol.OnceReply{IdempotencyKey: "key", Generation: 1}, nil)
 }

@@ -79,6 +79,7 @@ var handlers = map[string]messageHandler{
 	"reject_cached":    {request: true, code: "cache_error", handle: onRejectCached},
 	"keep_limits":      {request: true, code: "keep_limits_error", handle: onKeepLimits},
 	"claim_once":       {request: true, code: "once_error", handle: onClaimOnce},
+	"may_have_effect":  {handle: onMayHaveEffect},
 	"undo_once":        {request: true, code: "once_error", handle: onUndoOnce},
 	"state":            {request: true, code: "state_error", handle: onState},
 	"submit_input":     {request: true, code: "input_error", handle: onInput},
@@ -364,6 +365,15 @@ func onClaimOnce(x *execution, id int64, params json.RawMessage) error {
 	x.call(func(h protocol.Caller) {
 		h.ClaimOnce(req, func(r protocol.OnceReply, err error) { slot.reply(r, err) })
 	})
+	return nil
+}
+
+func onMayHaveEffect(x *execution, _ int64, _ json.RawMessage) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if !x.ended {
+		x.host.MayHaveEffect()
+	}
 	return nil
 }
 

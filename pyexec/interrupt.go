@@ -113,6 +113,10 @@ func (x *execution) logIfNotUnwound(s supervisor.ExitStatus) {
 
 // accepts reports whether a message from the process is still handled.
 func (x *execution) accepts(m message) bool {
+	// Without this message, a killed attempt counts as having had no effect.
+	if m.Method == "may_have_effect" {
+		return true
+	}
 	if !x.interrupted.Load() {
 		return !x.killed.Load() && (!x.finished() || x.streams.anyOpen()) || m.Method == "spans_exported"
 	}

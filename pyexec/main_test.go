@@ -366,6 +366,8 @@ func (h *testHost) State(_ protocol.StateRequest, reply func(protocol.StateReply
 	reply(protocol.StateReply{}, nil)
 }
 
+func (h *testHost) MayHaveEffect() {}
+
 func (h *testHost) ClaimOnce(_ protocol.OnceRequest, reply func(protocol.OnceReply, error)) {
 	reply(protocol.OnceReply{IdempotencyKey: "key", Generation: 1}, nil)
 }

@@ -429,6 +429,10 @@ func (e *execution) Lost() {
 
 func (e *execution) end(lostReason string) {
 	reason := query.StreamCrashed
+	// The leader may have abandoned the attempt first, in which case it is only aborted here.
+	if e.once.isSilent.Load() && (lostReason != "" || e.obsolete()) {
+		e.reporter.reportWithoutEffect(lostReason)
+	}
 	if lostReason != "" {
 		reason = query.StreamAbandoned
 		e.reporter.report(state.Result{Type: state.ResultAbandoned, Reason: lostReason})

@@ -21,10 +21,12 @@ type onceClaims struct {
 
 	isOnce     atomic.Bool // the execution has asked for a once key
 	hasReadKey atomic.Bool // it has read its idempotency key
+	isSilent   atomic.Bool // its process announces its first possible effect, and has not done so
 }
 
 // ClaimOnce asks the leader whether a function with the once option may run.
 func (oc *onceClaims) ClaimOnce(req protocol.OnceRequest, reply func(protocol.OnceReply, error)) {
+	oc.isSilent.Store(req.Announces)
 	oc.effects.do(func() {
 		if err := oc.checkOnceKey(req.Key); err != nil {
 			reply(protocol.OnceReply{}, err)
@@ -46,6 +48,9 @@ func (oc *onceClaims) ClaimOnce(req protocol.OnceRequest, reply func(protocol.On
 		})
 	})
 }
+
+// MayHaveEffect records that the process has announced something that could be an effect.
+func (oc *onceClaims) MayHaveEffect() { oc.isSilent.Store(false) }
 
 // UndoOnce ends a generation of a key.
 func (oc *onceClaims) UndoOnce(req protocol.UndoRequest, reply func(error)) {

@@ -47,13 +47,30 @@ func (rr *reporter) recordDetails(r protocol.Result, inputs *state.CacheInputs) 
 // requireDeliveryLocked makes a value reach the leader even if the attempt is given up. See late.go.
 func (rr *reporter) requireDeliveryLocked() { rr.mustDeliver = true }
 
+// reportWithoutEffect reports that an attempt with once= was killed before it could have an effect.
+func (rr *reporter) reportWithoutEffect(reason string) {
+	rr.mu.Lock()
+	if !rr.status.reported {
+		rr.raised = state.ErrorWithoutEffect
+		rr.mustDeliver = true
+	}
+	rr.mu.Unlock()
+	rr.report(state.Result{Type: state.ResultAbandoned, Reason: reason})
+}
+
+// isLastingLocked reports whether a result must reach the leader even if the attempt is given up.
+func (rr *reporter) isLastingLocked(result state.Result) bool {
+	hasNoEffect := result.Type == state.ResultAbandoned && rr.raised == state.ErrorWithoutEffect
+	return rr.mustDeliver && (result.Type == state.ResultValue || hasNoEffect)
+}
+
 func (rr *reporter) report(result state.Result) { rr.reportOrContinue(result, nil) }
 
 func (rr *reporter) reportOrContinue(result state.Result, next *executions.ContinueAsNew) {
 	rr.mu.Lock()
 	defer rr.mu.Unlock()
 	if rr.status.reported || rr.status.aborted || rr.status.sessionLost {
-		if !rr.status.reported && rr.mustDeliver && result.Type == state.ResultValue {
+		if !rr.status.reported && rr.isLastingLocked(result) {
 			rr.reportLateLocked(result)
 		}
 		return
@@ -99,10 +116,11 @@ func (rr *reporter) handleResultReply(reply core.Reply) {
 	rr.owner.markCommitted()
 }
 
-// reportLateLocked reports the value of an attempt that has been given up. The caller must hold mu.
+// reportLateLocked reports the outcome of an attempt that has been given up. The caller must hold mu.
 func (rr *reporter) reportLateLocked(result state.Result) {
 	rr.status.reported = true
-	rr.sendResultLocked(&executions.ReportResult{Result: result, AfterSIGTERM: rr.status.returnedAfterSIGTERM}, nil)
+	late := &executions.ReportResult{Result: result, Raised: rr.raised, AfterSIGTERM: rr.status.returnedAfterSIGTERM}
+	rr.sendResultLocked(late, nil)
 }
 
 // sendResultLocked sends a report, which outlives the session if it must. The caller must hold mu.
@@ -115,7 +133,7 @@ func (rr *reporter) sendResultLocked(r *executions.ReportResult, done func(core.
 	r.Execution = rr.id
 	rr.leader.sendRequestLocked(r, done)
 	q := rr.leader.pendingRequestLocked(rr.leader.lastRequestLocked())
-	if q != nil && q.isResult && rr.mustDeliver && r.Result.Type == state.ResultValue {
+	if q != nil && q.isResult && rr.isLastingLocked(r.Result) {
 		q.lasting = r
 	}
 }

@@ -42,6 +42,8 @@ type Caller interface {
 	Label(labels map[string]string, reply func(error))       // "" removes a label
 	KeepLimits(keep bool, reply func(error))                 // before the function starts, if it has the option
 	ClaimOnce(req OnceRequest, reply func(OnceReply, error)) // likewise
+	// MayHaveEffect is called even after a kill. See OnceRequest.Announces.
+	MayHaveEffect()
 	UndoOnce(req UndoRequest, reply func(error))
 	ReadTime() // if the job has ReportsTimeRead
 	// After a successful Cleanup, a timeout calls StartCleanup instead of ending the process.
@@ -280,6 +282,8 @@ type OnceRequest struct {
 	Signature    string   `json:"signature"`
 	Digests      []string `json:"digests"`
 	StopsCallers bool     `json:"stops"`
+	// Announces promises a call of Caller.MayHaveEffect before the function can have an effect.
+	Announces bool `json:"announces"`
 }
 
 // UndoRequest reports that the effect of one generation of a key has been undone.

@@ -26,6 +26,7 @@ type Hooks struct {
 	// RecordWorkerEnd is called before a session is marked as lost.
 	RecordWorkerEnd func(d *Decision, s *state.Session, reason string)
 	// AcceptLateResult is called with the value of an attempt that must not repeat, and has been given up.
+	// The value is nil if the attempt was killed before it could have an effect.
 	AcceptLateResult func(d *Decision, e *state.Execution, value *state.Value) error
 	// ContinueIfResolved is called when a workflow has stopped at an unknown outcome, which a late result
 	// may have resolved since its agent learned of it.

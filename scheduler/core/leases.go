@@ -37,7 +37,7 @@ func (d *Decision) isOutOfContact(e *state.Execution) bool {
 }
 
 // replaceUnclaimed returns the attempt that follows an abandoned call with once= that has not claimed
-// its key, and so has not called its function. It returns nil for any other call.
+// its key, or was killed before it could have an effect. It returns nil for any other call.
 func (d *Decision) replaceUnclaimed(e *state.Execution, result *state.Result) *state.Execution {
 	if !d.isUnclaimed(e, result) {
 		return nil
@@ -53,7 +53,8 @@ func (d *Decision) replaceUnclaimed(e *state.Execution, result *state.Result) *s
 }
 
 func (d *Decision) isUnclaimed(e *state.Execution, result *state.Result) bool {
-	if result.Type != state.ResultAbandoned || query.FactsOf(e).Claimed || e.Losses+1 >= MaxLosses {
+	mayHaveHadEffect := query.FactsOf(e).Claimed && query.FactsOf(e).Raised != state.ErrorWithoutEffect
+	if result.Type != state.ResultAbandoned || mayHaveHadEffect || e.Losses+1 >= MaxLosses {
 		return false
 	}
 	s := d.Session(e.Session)

@@ -59,16 +59,21 @@ func (d *Decision) applyOnceResult(k *state.OnceKey, e *state.Execution, continu
 	case k.Resumes:
 		d.PutOnceStatus(k, state.OnceFailed, nil)
 	case isClaimant && isSafeToRepeat(e):
-		k = new(*k)
-		k.RaisedWithoutKey = !query.HasReadKey(&d.View, e.ID().StepID())
-		k.Partial = slices.ContainsFunc(query.EffectsOf(&d.View, d.Step(e.ID().StepID())), func(nested query.Effect) bool {
-			isProtected := nested.KeyRead && !nested.Once || query.UsesOnceKey(&d.View, d.LatestAttempt(nested.ID()))
-			return nested.ID() != e.ID().StepID() && !isProtected
-		})
-		d.PutOnceStatus(k, state.OnceFailed, nil)
+		d.ReleaseOnceKey(k, e)
 	default:
 		d.PutOnceStatus(k, state.OnceUnknown, nil)
 	}
+}
+
+// ReleaseOnceKey lets a key be claimed again after its owner e has failed.
+func (d *Decision) ReleaseOnceKey(k *state.OnceKey, e *state.Execution) {
+	k = new(*k)
+	k.RaisedWithoutKey = !query.HasReadKey(&d.View, e.ID().StepID())
+	k.Partial = slices.ContainsFunc(query.EffectsOf(&d.View, d.Step(e.ID().StepID())), func(nested query.Effect) bool {
+		isProtected := nested.KeyRead && !nested.Once || query.UsesOnceKey(&d.View, d.LatestAttempt(nested.ID()))
+		return nested.ID() != e.ID().StepID() && !isProtected
+	})
+	d.PutOnceStatus(k, state.OnceFailed, nil)
 }
 
 // delayWithinWindow shortens the delay of the retry after e, so that the call fails when the window
@@ -97,15 +102,15 @@ func lastAwaitedEvent(v *state.View, e *state.Execution) (key string) {
 	return key
 }
 
-// isSafeToRepeat reports whether the function of a failed execution has raised an exception itself, or
-// else has read its idempotency key, with which the receiver recognizes a repetition.
+// isSafeToRepeat reports whether the function of a failed execution has raised an exception itself, has
+// had no effect, or has read its idempotency key, with which the receiver recognizes a repetition.
 func isSafeToRepeat(e *state.Execution) bool {
 	if r := e.Result; r.ReasonCode() == state.ReasonEffectUnknown {
 		return false
 	} else if query.HasKnownOutcome(r) && r.Error != nil && r.Error.Type != errorInternal { // not a result that could not be stored
 		return true
 	}
-	return !e.Once && query.FactsOf(e).KeyRead
+	return query.WasKilledWithoutEffect(e) || (!e.Once && query.FactsOf(e).KeyRead)
 }
 
 // errorInternal is the type of the errors that no function has raised.

@@ -13,7 +13,9 @@ import (
 // abandoned or cancelled. It reports false for any other report.
 func (r *ReportResult) acceptLate(d *core.Decision) (isLate bool, err error) {
 	id, ok := state.ParseExecutionID(r.Execution)
-	if !ok || r.Result.Type != state.ResultValue || r.Result.Value == nil || r.Continue != nil || r.AfterSIGTERM {
+	hasValue := r.Result.Type == state.ResultValue && r.Result.Value != nil && r.Continue == nil && !r.AfterSIGTERM
+	hasNoEffect := r.Result.Type == state.ResultAbandoned && r.Raised == state.ErrorWithoutEffect
+	if !ok || (!hasValue && !hasNoEffect) {
 		return false, nil
 	}
 	e := d.Execution(id)
@@ -35,6 +37,9 @@ func (r *ReportResult) acceptLate(d *core.Decision) (isLate bool, err error) {
 	usesVariables := e.Step == 1 && len(d.RunLocks(e)) > 0
 	if query.HasOpenedStream(&d.View, e) || usesVariables || e.Interruption != nil {
 		return false, nil
+	}
+	if hasNoEffect {
+		return true, d.Hooks.AcceptLateResult(d, e, nil)
 	}
 	value, err := d.Resolve(e.Workspace, *r.Result.Value)
 	if err != nil {

@@ -186,7 +186,17 @@ func InterruptedAttempt(v *state.View, e *state.Execution) (started *state.Execu
 	if started != nil && (HasKnownOutcome(started.Result) || FactsOf(started).NoEffect) {
 		return nil
 	}
+	if started != nil && WasKilledWithoutEffect(started) {
+		return nil
+	}
 	return started
+}
+
+// WasKilledWithoutEffect reports whether an attempt with once= was abandoned, and its agent has observed
+// that it had done nothing to the outside.
+func WasKilledWithoutEffect(e *state.Execution) bool {
+	isAbandoned := e.Result != nil && e.Result.Type == state.ResultAbandoned
+	return isAbandoned && FactsOf(e).Raised == state.ErrorWithoutEffect
 }
 
 // HasKnownOutcome reports whether the function has returned a result, which may be nil, or has

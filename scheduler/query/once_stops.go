@@ -60,7 +60,8 @@ func KeyInDoubt(v *state.View, last *state.Execution) *state.OnceKey {
 		for attempt := range v.Attempts(step) {
 			facts := FactsOf(attempt)
 			stops = stops || facts.StopsCallers
-			isOpen := facts.Raised == state.ErrorInDoubt || wasInterrupted(attempt.Result)
+			isOpen := facts.Raised == state.ErrorInDoubt ||
+				(wasInterrupted(attempt.Result) && !WasKilledWithoutEffect(attempt))
 			inDoubt = inDoubt || facts.Claimed && isOpen
 		}
 		if stops && inDoubt {
@@ -98,15 +99,17 @@ func StepToResolve(message string) (step state.StepID, ok bool) {
 
 func DescribeKeyInDoubt(v *state.View, k *state.OnceKey, canResend bool) string {
 	text := fmt.Sprintf("%s, with the key %q, may or may not have had its effect", k.Target, k.Key)
+	var furtherAdvice string
 	// A later attempt has only been refused, so its error would repeat this one.
 	if owner := v.Execution(k.Owner()); owner != nil && owner.Result != nil {
 		if cause, _, _ := strings.Cut(DescribeFailure(owner.Result), "\n"); cause != "" {
 			text += " (" + strings.TrimSuffix(strings.TrimPrefix(cause, "EffectUnknown: "), ".") + ")"
 		}
+		_, furtherAdvice, _ = strings.Cut(LossReason(owner.Result), " resolve "+k.Owner().StepID().String()+"'.")
 	}
 	text += ": "
 	if canResend {
 		text += "retry the run, which sends the same idempotency key, or "
 	}
-	return text + ResolveAdvice(k.Owner().StepID()) + DescribeEndedWindow(k)
+	return text + ResolveAdvice(k.Owner().StepID()) + DescribeEndedWindow(k) + furtherAdvice
 }

@@ -33,6 +33,8 @@ func AcceptLateResult(d *core.Decision, e *state.Execution, value *state.Value) 
 	}
 	step := d.Step(e.ID().StepID())
 	switch {
+	case value == nil:
+		return releaseKey(d, e, k)
 	case step.Items > 0, facts.Claimed && facts.Once == nil, k != nil && k.Resumes:
 		return nil
 	case facts.Claimed && k != nil && k.Owner() == e.ID() && k.Status != state.OnceErased:
@@ -65,6 +67,23 @@ func resolveKey(d *core.Decision, e *state.Execution, k *state.OnceKey, value *s
 	} else {
 		provideLateResult(d, e, value)
 	}
+	return continueStoppedRuns(d, e, k)
+}
+
+// releaseKey lets the key of e, which may be nil, be claimed again, and continues the runs that have
+// stopped at it. A decision of a user stands.
+func releaseKey(d *core.Decision, e *state.Execution, k *state.OnceKey) error {
+	isOwner := k != nil && k.Owner() == e.ID() && k.Status == state.OnceUnknown && !k.Resumes
+	if !isOwner || e.Result.Type != state.ResultAbandoned {
+		return nil
+	}
+	e = e.WithFacts(func(f *state.Facts) { f.Raised = state.ErrorWithoutEffect })
+	d.Put(e)
+	d.ReleaseOnceKey(k, e)
+	return continueStoppedRuns(d, e, k)
+}
+
+func continueStoppedRuns(d *core.Decision, e *state.Execution, k *state.OnceKey) error {
 	d.WakeOnceKey(k.Workspace, k.Key)
 	for _, run := range append([]string{e.Run}, once.StoppedRuns(&d.View, k.Workspace, k.Key)...) {
 		if err := continueRun(d, e.Workspace, run); err != nil {

@@ -285,6 +285,8 @@ func (*functionPoll) GetAsset(_ string, reply func(protocol.AssetEntries, error)
 }
 
 func (*functionPoll) Cancel(_ protocol.CancelRequest, reply func(error)) { reply(errNoRun) }
+func (*functionPoll) MayHaveEffect()                                     {}
+
 func (*functionPoll) ClaimOnce(_ protocol.OnceRequest, reply func(protocol.OnceReply, error)) {
 	reply(protocol.OnceReply{}, errNoRun)
 }

@@ -18,14 +18,14 @@ import (
 const shipKey = "ship"
 
 // claim claims shipKey. It returns false if the function must not run.
-func (p *simProcess) claim() (mayRun bool, err error) {
+func (p *simProcess) claim(announces bool) (mayRun bool, err error) {
 	type answer struct {
 		permit protocol.OnceReply
 		err    error
 	}
 	ch := make(chan answer, 1)
 	p.send(func() {
-		request := protocol.OnceRequest{Key: shipKey, Arguments: "a", StopsCallers: true}
+		request := protocol.OnceRequest{Key: shipKey, Arguments: "a", StopsCallers: true, Announces: announces}
 		p.host.ClaimOnce(request, func(permit protocol.OnceReply, err error) { ch <- answer{permit, err} })
 	})
 	a := receive(p, ch)
@@ -33,20 +33,27 @@ func (p *simProcess) claim() (mayRun bool, err error) {
 }
 
 // shipPrograms adds "ship", which has once=, and "order", which calls it. Their argument has the time
-// before and after the claim.
+// before and after the claim, and optionally a time between the claim and the announcement of an effect.
 func shipPrograms() map[string]program {
 	programs := maps.Clone(simPrograms)
 	programs["ship"] = func(p *simProcess, arg string) (string, error) {
 		before, after, _ := strings.Cut(arg, " ")
+		after, silence, announces := strings.Cut(after, " ")
 		if _, err := work(p, before); err != nil {
 			return "", err
 		}
-		mayRun, err := p.claim()
+		mayRun, err := p.claim(announces)
 		if err != nil {
 			return "", err
 		}
 		if !mayRun {
 			p.sleep(time.Hour) // until it is aborted
+		}
+		if announces {
+			if _, err := work(p, silence); err != nil {
+				return "", err
+			}
+			p.send(p.host.MayHaveEffect)
 		}
 		return work(p, after)
 	}
@@ -165,6 +172,33 @@ func TestSimLateResultContradictsUser(t *testing.T) {
 			t.Errorf("the decision has not stood: %+v", k)
 		}
 	})
+}
+
+// A node is cut off until its shipment is killed: by the node alone, or after the leader has given up.
+func TestSimKillBeforeEffectLeavesNoUnknownKey(t *testing.T) {
+	for name, outage := range map[string]time.Duration{"in time": 165 * time.Second, "late": 4 * time.Minute} {
+		for durations, isSilent := range map[string]bool{"0s 2s 30s": true, "0s 30s 0s": false} {
+			t.Run(name+" "+durations, func(t *testing.T) {
+				inCluster(t, 3, 2, shipPrograms(), func(t *testing.T, c *simCluster) {
+					n, root := c.startOrder(durations, true)
+					c.waitKey(state.OnceRunning, 5*time.Second)
+					time.Sleep(100 * time.Millisecond)
+					c.isolate(n, true)
+					time.Sleep(outage)
+					c.isolate(n, false)
+					if isSilent {
+						c.waitKey(state.OnceSucceeded, 2*time.Minute)
+						c.waitCompleted(root, `"2s"`)
+						return
+					}
+					time.Sleep(2 * time.Minute)
+					if k := c.shipKey(); k.Status != state.OnceUnknown {
+						t.Errorf("key: %+v", k)
+					}
+				})
+			})
+		}
+	}
 }
 
 // A node is cut off after it has received a call with once=, and before that has claimed its key.
