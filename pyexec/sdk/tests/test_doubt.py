@@ -288,6 +288,9 @@ class DoubtTest(unittest.TestCase):
             import_module,
             lambda: (self.own / "invoice").write_text("x"),
             lambda: os.makedirs(os.path.dirname(self.path), exist_ok=True),
+            lambda: Path(self.path + ".old").unlink(missing_ok=True),
+            lambda: Path(os.devnull, "settings", "id").mkdir(parents=True),
+            lambda: Path(self.path + ".missing", "id").write_text("x"),
         ]:
             with self.subTest(step):
                 self.assertEqual(self.explain(step, "POST 429"), "")

@@ -91,11 +91,10 @@ class Files:
         path = os.path.normpath(os.path.join(os.path.realpath(parent), base))
         if event not in ("os.remove", "os.rename") and stat.S_ISLNK(_mode(path)):
             path = os.path.realpath(path)
-        # Opening a directory creates a file without a name, and makedirs() tries those that exist.
-        is_harmless = event in ("open", "os.mkdir") and stat.S_ISDIR(_mode(path))
-        if is_harmless or self._is_own(path):
+        is_nameless = event == "open" and stat.S_ISDIR(_mode(path))  # with O_TMPFILE
+        if is_nameless or self._is_own(path):
             self.has_scratch_files = self.has_scratch_files or event == "open"
-        elif not _is_bytecode(path):
+        elif not _is_bytecode(path) and _can_succeed(event, path):
             self._changed = path
 
     def _is_own(self, path: str) -> bool:
@@ -131,6 +130,19 @@ class Files:
 def is_change(event: str, args: tuple[Any, ...]) -> bool:
     """Reports whether one of EVENTS concerns Files. Most only open a file for reading."""
     return event != "open" or bool(args[2] & _WRITE_FLAGS)
+
+
+def _can_succeed(event: str, path: str) -> bool:
+    """Libraries try to write their settings and caches, and continue if that is not allowed."""
+    exists = _mode(path) != 0
+    is_parent_writable = posix.access(os.path.dirname(path), os.W_OK | os.X_OK)
+    if event == "open":
+        return posix.access(path, os.W_OK) if exists else is_parent_writable
+    if event == "os.mkdir":
+        return is_parent_writable and not exists
+    if event in ("os.remove", "os.rmdir"):
+        return is_parent_writable and exists
+    return True
 
 
 def _is_bytecode(path: str) -> bool:

@@ -86,6 +86,7 @@ def by_aiohttp(url):
 
 
 def by_stripe(url):
+    os.environ["XDG_CONFIG_HOME"] = os.devnull  # its first request tries to store an ID there
     stripe.api_key = "sk_test_dummy"
     stripe.api_base = url
     stripe.ca_bundle_path = AUTHORITY
