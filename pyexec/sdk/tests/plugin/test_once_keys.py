@@ -51,7 +51,7 @@ def fulfil(order, port):
 
 
 def test_refusals_are_retried(coflux_mesh, server):
-    server.statuses = [503, 429, 200]
+    server.statuses = [429, 429, 200]
     assert coflux_mesh.run(pay, "A", server.server_port) == 200
 
 

@@ -73,6 +73,63 @@ func TestLateResultsOfWorker(t *testing.T) {
 	s.expectCharges("a", "b")
 }
 
+const waitingFlows = `
+import os
+import time
+
+from coflux import task, workflow
+
+
+def note(order):
+    with open(LEDGER, "a") as ledger:
+        print(order, file=ledger)
+
+
+@task(once="ship:{order}", requires={"far": True}, lease="10s")
+def ship(order):
+    if order == "early":
+        note(order)
+    print("waiting")
+    while not os.path.exists(LEDGER + ".due"):
+        time.sleep(0.05)
+    if order == "late":
+        note(order)
+    return order
+
+
+@workflow(durable=True)
+def order(order):
+    return ship(order)
+`
+
+// A worker is frozen until its two shipments are killed. Only one of them has done anything by then.
+func TestKillBeforeEffectNeedsNoOperator(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	m := e2e.NewMesh(t)
+	m.Write("shipping.py", strings.ReplaceAll(waitingFlows, "LEDGER", strconv.Quote(s.ledger)))
+	n := m.Add("--repo", "shipping")
+	m.Ready()
+	arguments := []string{"--path", m.Code, "--provides", "far", "--concurrency", "2", "shipping"}
+	worker := m.LaunchWorker(n.Host(), "worker.log", arguments...)
+	runs := map[string]string{}
+	for _, order := range []string{"early", "late"} {
+		runs[order] = e2e.SubmitNoWait(n, "shipping/order", order)
+		n.AwaitMention("waiting", "logs", runs[order])
+	}
+	worker.Signal(t, syscall.SIGSTOP)
+	defer worker.Signal(t, syscall.SIGCONT)
+	m.LaunchWorker(n.Host(), "second.log", arguments...)
+	n.AwaitMention("2 unknown outcomes", "failures")
+	s.makeDue("due")
+	worker.Signal(t, syscall.SIGCONT)
+
+	n.AwaitMention("succeeded", "once", "inspect", "ship:late")
+	n.ExpectResult(runs["late"], `"late"`)
+	n.AwaitMention("unknown", "once", "inspect", "ship:early")
+	s.expectCharges("early", "late")
+}
+
 func TestWorkerOutlastsFreezeOfOnlyNode(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)

@@ -87,8 +87,8 @@ func (r gatewayRecord) onceKey() string {
 // gatewayFaults strike before or after the effect of a request.
 var gatewayFaults = []string{
 	"lose-before", "lose-after", "lose-after", // the connection is closed
-	"down-before", "down-after", "down-after", // and new ones are refused until the attempt has ended
-	"busy-before", "timeout-after", "stuck-after", // the response is 503, 504 or 500
+	"down-before", "down-after", // and new ones are refused until the attempt has ended
+	"busy-after", "busy-before", "timeout-after", "stuck-after", // the response is 503, 504 or 500
 	"crash-before", "crash-after", "cancel-before", "cancel-after",
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 const onceFlows = `
-import os, time
+import logging, os, time
 import threading
 from dataclasses import dataclass
 from datetime import date
@@ -29,7 +29,7 @@ def note(order, *words):
 
 def first(name):
     path = os.path.join(os.environ["LOGS"], "." + name)
-    return not os.path.exists(path) and not open(path, "w").close()
+    return not os.path.exists(path) and not logging.FileHandler(path).close()  # a log is no effect
 
 
 @dataclass

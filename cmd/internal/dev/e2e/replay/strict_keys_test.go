@@ -13,8 +13,11 @@ const keyedPayments = `
 @task(once="card:{log}")
 def by_card(log, error=None):
     note(log, "card")
-    if error and first(log + ".response"):
-        raise {"unknown": coflux.EffectUnknown, "declined": ValueError}[error]
+    if error == "unknown" and first(log + ".response"):
+        raise coflux.EffectUnknown
+    # Only its word says that the file is no effect, until its free retries are used up.
+    if error == "declined" and len(open(log).readlines()) <= 101:
+        raise coflux.RetryAfter(0)
 
 @workflow(strict=True)
 def switches(log, error=None):
@@ -49,7 +52,7 @@ func TestStrictRunProtectsKeys(t *testing.T) {
 	n.AwaitFailure(asked, "AssertionError")
 
 	declined := e2e.SubmitNoWait(n, "shop/pays", log("declined"), "declined")
-	n.AwaitFailure(declined, "ValueError")
+	n.AwaitFailure(declined, "RetryAfter")
 	n.ExpectFailure("once= has raised an exception", "failures", "retry", declined)
 	n.ExpectOutput(2, `(?s)by_card has once=, but runs again.*--yes`, "runs", "rerun", declined)
 	n.ExpectCLI("", "runs", "rerun", declined, "--no-wait", "--yes")

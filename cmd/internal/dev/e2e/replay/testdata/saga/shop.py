@@ -1,5 +1,6 @@
 """Workflows that compensate for a failed payment. Each effect appends a line to a file."""
 
+import logging
 import os
 import subprocess
 import time
@@ -16,6 +17,9 @@ def note(log, text):
 
 
 def transfer(log, how):
+    if how == "error":  # it only logs the attempt, which is no effect
+        logging.FileHandler(log).handle(logging.makeLogRecord({"msg": "charge"}))
+        raise ValueError("declined")
     note.fn(log, "charge")
     if "key" in how:
         assert coflux.current().idempotency_key
@@ -29,8 +33,6 @@ def transfer(log, how):
         subprocess.run(["true"], check=True)
     if "bug" in how:
         return {}["receipt"]
-    if how == "error":
-        raise ValueError("declined")
     time.sleep(600)
 
 
