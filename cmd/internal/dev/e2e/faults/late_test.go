@@ -85,11 +85,11 @@ def note(order):
         print(order, file=ledger)
 
 
-@task(once="ship:{order}", requires={"far": True}, lease="10s")
+@task(once="ship:{order}", requires={"far": True})
 def ship(order):
     if order == "early":
         note(order)
-    print("waiting")
+    print("the parcel is packed")
     while not os.path.exists(LEDGER + ".due"):
         time.sleep(0.05)
     if order == "late":
@@ -110,12 +110,13 @@ func TestKillBeforeEffectNeedsNoOperator(t *testing.T) {
 	m.Write("shipping.py", strings.ReplaceAll(waitingFlows, "LEDGER", strconv.Quote(s.ledger)))
 	n := m.Add("--repo", "shipping")
 	m.Ready()
+	n.ExpectCLI("", "nodes", "lease", "15s")
 	arguments := []string{"--path", m.Code, "--provides", "far", "--concurrency", "2", "shipping"}
 	worker := m.LaunchWorker(n.Host(), "worker.log", arguments...)
 	runs := map[string]string{}
 	for _, order := range []string{"early", "late"} {
 		runs[order] = e2e.SubmitNoWait(n, "shipping/order", order)
-		n.AwaitMention("waiting", "logs", runs[order])
+		n.AwaitMention("the parcel is packed", "logs", runs[order])
 	}
 	worker.Signal(t, syscall.SIGSTOP)
 	defer worker.Signal(t, syscall.SIGCONT)

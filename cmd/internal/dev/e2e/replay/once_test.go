@@ -13,7 +13,8 @@ import (
 )
 
 const onceFlows = `
-import logging, os, time
+import logging
+import os, time
 import threading
 from dataclasses import dataclass
 from datetime import date
