@@ -48,8 +48,11 @@ func (s *Server) withGuards(next http.Handler) http.Handler {
 			w.WriteHeader(http.StatusNoContent)
 			return
 		}
-		if r.Method == http.MethodPost && !base.HasTrait(r, base.OwnBodyLimit) {
-			r.Body = base.LimitBody(w, r)
+		hasBody := r.Method == http.MethodPost || r.ContentLength != 0
+		if hasBody && !base.HasTrait(r, base.StreamedBody) {
+			body := s.NewBody(w, r)
+			defer body.Release()
+			r.Body = body
 		}
 		next.ServeHTTP(base.NegotiateGzip(w, r), r)
 	})

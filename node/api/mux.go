@@ -68,7 +68,7 @@ func withAuthorization(rt Route) handler {
 		authorized, err := s.Authorize(r, rt.Required)
 		if err == nil {
 			err = rt.Handle(s, w, authorized)
-			r.Body = authorized.Body // lets forward reread a consumed body
+			base.RequestBody(r).EndParsing() // the client may be slow to accept a refusal
 		}
 		return err
 	}

@@ -117,7 +117,7 @@ func actionUnchecked[Req any](path string, required base.Permission, h func(*bas
 // post returns a route that decodes the body for a handler, which writes the reply.
 func post[Req any](path string, required base.Permission, h func(*base.Service, http.ResponseWriter, *http.Request, *fields.Object, *Req) error, summary string) Route {
 	return raw(http.MethodPost, path, required, func(s *base.Service, w http.ResponseWriter, r *http.Request) error {
-		b, err := base.ReadBody(w, r)
+		b, err := base.ReadBody(r)
 		if err != nil {
 			return err
 		}
@@ -137,7 +137,7 @@ func postEmpty(path string, required base.Permission, h handler, summary string)
 		b := fields.New()
 		if r.ContentLength != 0 {
 			var err error
-			if b, err = base.ReadBody(w, r); err != nil {
+			if b, err = base.ReadBody(r); err != nil {
 				return err
 			}
 		}

@@ -196,7 +196,7 @@ var Sections = []section{
 			withNotes("Its runs continue."),
 		raw("POST", base.HookPath+"{webhook}", base.PermOpen, automation.CallWebhook,
 			"start the workflow of a webhook").
-			withTraits(base.OwnBodyLimit).
+			withTraits(base.WebhookBody).
 			withQuery(apitype.CallWebhookQuery{}).withBody(Content("*/*")).withReply(apitype.WebhookResponse{}).
 			withNotes("Requires the webhook's secret or a signature instead of a token. The body is JSON, a form or plain text. The status is 202 if the response does not include the outcome of the run. " +
 				"With the sender slack or jira, the status is 200, and the response to a form from Slack is the result as a Slack message, or has no body."),
@@ -387,7 +387,7 @@ var Sections = []section{
 			withReply(Content("")),
 		raw("PUT", "/blobs/{key...}", base.PermSubmit, values.PutBlob,
 			"store a blob; its key is the SHA-256 of its content").
-			withTraits(base.Unaudited).
+			withTraits(base.Unaudited | base.StreamedBody).
 			withQuery(apitype.PutBlobQuery{}).withBody(Content("application/octet-stream")),
 		get("/api/value_formats", base.PermRead, values.ValueFormats,
 			"the formats in which a Python client may send values"),
@@ -396,7 +396,7 @@ var Sections = []section{
 			withTraits(base.Unaudited),
 		raw("PUT", "/api/upload_file", base.PermDesk, values.UploadFile,
 			"upload a file for use as an argument").
-			withTraits(base.ClaimsBlobs).
+			withTraits(base.ClaimsBlobs | base.StreamedBody).
 			withQuery(apitype.UploadFileQuery{}).withBody(Content("application/octet-stream")).withReply(apitype.File{}).
 			withNotes("The reply is the JSON argument for a parameter that is annotated with File. A file can be at most 5 GiB, and is kept for a day unless a run uses it."),
 	}},

@@ -1,14 +1,11 @@
 package automation
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"sync"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -68,23 +65,23 @@ func CallWebhook(s *base.Service, w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	now := max(v.Time(), time.Now().UnixMilli())
-	unverified := &unverifiedBody{ReadCloser: r.Body, total: &s.UnverifiedBytes}
-	defer unverified.release()
-	body := lazyHookBody(w, r, h, unverified)
+	body := lazyHookBody(r, h)
 	if webhookSender(h.Terms).IsCertificateCheck(r.Header, body) {
 		w.WriteHeader(http.StatusOK)
 		return nil
 	}
 	err = authenticateSender(s, r, h, body)
-	unverified.release()
 	authenticated := err == nil
 	if authenticated {
 		base.RequestAuditRecord(r).SetPrincipal(core.Principal{Name: triggers.WebhookCreator(h.Name)})
+		base.RequestBody(r).SetSender(h.ID)
 		var call acceptedCall
 		if call, err = deliver(s, w, r, v, h, now, body); err == nil {
+			base.RequestBody(r).Release() // the response may wait for the run
 			return respondToCall(s, w, r, h, call)
 		}
 	}
+	base.RequestBody(r).EndParsing() // recording the refusal may wait for a quorum
 	e := base.AsError(err)
 	if details, ok := e.Details.(map[string]string); ok && details["retryAfter"] != "" {
 		w.Header().Set("Retry-After", details["retryAfter"])
@@ -135,27 +132,17 @@ func deliver(s *base.Service, w http.ResponseWriter, r *http.Request, v *state.V
 
 // lazyHookBody returns a function that reads the body on first use, so that most unauthenticated
 // requests cost no memory.
-func lazyHookBody(w http.ResponseWriter, r *http.Request, h *state.Webhook, src io.ReadCloser) func() ([]byte, error) {
-	return sync.OnceValues(func() ([]byte, error) {
-		controller := http.NewResponseController(w)
-		_ = controller.SetReadDeadline(time.Now().Add(base.ReplyTimeout))
-		data, err := io.ReadAll(&base.LimitedBody{ReadCloser: http.MaxBytesReader(w, src, h.Terms.MaxSize), Unlimited: r.Body})
-		_ = controller.SetWriteDeadline(time.Now().Add(base.ReplyTimeout))
-		switch {
-		case errors.As(err, new(*http.MaxBytesError)):
+func lazyHookBody(r *http.Request, h *state.Webhook) func() ([]byte, error) {
+	body := base.RequestBody(r)
+	body.Limit = h.Terms.MaxSize
+	return func() ([]byte, error) {
+		data, err := body.Bytes()
+		if errors.As(err, new(*http.MaxBytesError)) {
 			return nil, &apitype.Error{Code: core.CodeTooLarge, Message: fmt.Sprintf("the body is larger than the %d bytes that the webhook accepts", h.Terms.MaxSize),
 				Hint: "send a smaller body, or raise the limit with 'coflux webhooks update --max-size'"}
-		case errors.Is(err, errUnverifiedLimit):
-			w.Header().Set("Connection", "close")
-			return nil, &apitype.Error{Code: core.CodeOverloaded, Message: err.Error(), Hint: "retry the request in a second, or send it to another node"}
-		case err != nil:
-			w.Header().Set("Connection", "close")
-			return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "the request body was not received"}
 		}
-		_ = controller.SetReadDeadline(time.Time{})
-		r.Body = io.NopCloser(bytes.NewReader(data)) // so that the request can be forwarded
-		return data, nil
-	})
+		return data, err
+	}
 }
 
 // authenticateSender refuses a sender that does not have the webhook's secret.
@@ -224,12 +211,20 @@ func namedArguments(t state.WebhookConfig, parameters map[string]apitype.Paramet
 	if err != nil {
 		return nil, &apitype.Error{Code: core.CodeBadRequest, Message: err.Error()}
 	}
-	var values map[string]json.RawMessage
+	values := map[string]json.RawMessage{}
 	switch {
 	case body.JSON == nil:
 	case t.Body != "":
 		values, body.Form = map[string]json.RawMessage{t.Body: body.JSON}, nil
-	case json.Unmarshal(body.JSON, &values) != nil:
+	case body.JSON[0] == '{':
+		object, err := fields.Parse(body.JSON)
+		if err != nil {
+			return nil, err
+		}
+		for name := range object.Names() {
+			values[name] = object.Raw(name)
+		}
+	case string(body.JSON) != "null":
 		return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "the body is neither a JSON object nor a form, so it has no named arguments",
 			Hint: "with 'coflux webhooks update --body PARAMETER', one parameter receives the whole body"}
 	}

@@ -1,7 +1,6 @@
 package automation
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 
@@ -45,7 +44,10 @@ func deliverEvent(s *base.Service, w http.ResponseWriter, r *http.Request, h *st
 	if err := calls.CheckEventKey(q.Key); err != nil {
 		return acceptedCall{}, err
 	}
-	argument, err := bind.FromJSON([]byte(cmp.Or(string(body.JSON), "null")))
+	if body.JSON == nil {
+		body.JSON = []byte("null")
+	}
+	argument, err := bind.FromJSON(body.JSON)
 	if err != nil {
 		return acceptedCall{}, &apitype.Error{Code: core.CodeBadRequest, Message: "the body is " + err.Error()}
 	}

@@ -155,7 +155,7 @@ func plainJSON(ctx context.Context, s *base.Service, v *state.View, value *state
 	}
 	ctx, cancel := context.WithTimeout(ctx, base.ReplyTimeout)
 	defer cancel()
-	remaining := int64(maxHookSize)
+	remaining := int64(base.MaxWebhookBody)
 	load := func(key string) ([]byte, error) {
 		content, size, err := s.Blobs.Open(ctx, key)
 		if err != nil {
@@ -163,7 +163,7 @@ func plainJSON(ctx context.Context, s *base.Service, v *state.View, value *state
 		}
 		defer content.Close()
 		if remaining -= size; remaining < 0 {
-			return nil, fmt.Errorf("it is larger than %d MiB", maxHookSize>>20)
+			return nil, fmt.Errorf("it is larger than %d MiB", base.MaxWebhookBody>>20)
 		}
 		return io.ReadAll(content)
 	}

@@ -23,10 +23,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
-// Bounds of a webhook's limits. GitHub sends at most 25 MB.
+// Bounds of a webhook's limits.
 const (
 	maxPerMinute        = 6000
-	maxHookSize         = 25 << 20
 	minHookSecretLength = 16
 )
 
@@ -126,8 +125,9 @@ func applyOptions(b *fields.Object, o apitype.WebhookOptions, cfg *state.Webhook
 		b.Reject("perMinute", "invalid",
 			fmt.Sprintf("the rate limit of a webhook must be 1 to %d runs per minute, or 0 for none", maxPerMinute))
 	}
-	if cfg.MaxSize < 1 || cfg.MaxSize > maxHookSize {
-		b.Reject("maxSize", "invalid", fmt.Sprintf("the body size limit must be 1 byte to %d MiB", maxHookSize>>20))
+	if cfg.MaxSize < 1 || cfg.MaxSize > base.MaxWebhookBody {
+		b.Reject("maxSize", "invalid",
+			fmt.Sprintf("the body size limit must be 1 byte to %d MiB", base.MaxWebhookBody>>20))
 	}
 }
 
@@ -187,7 +187,7 @@ func newHookSecret(s *base.Service, b *fields.Object, workspace, name string) []
 
 func AddWebhook(s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.AddWebhookRequest) (*apitype.WebhookSecret, error) {
 	q := &triggers.AddWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
-		Terms: state.WebhookConfig{MaxSize: maxHookSize}}
+		Terms: state.WebhookConfig{MaxSize: base.MaxWebhookBody}}
 	if base.ValueOr(req.Event, "") == "" || b.Has("module") || b.Has("target") {
 		q.Terms.Module = b.RequiredString("module", fields.ModuleName, fields.MaxName)
 		q.Terms.Target = b.RequiredString("target", fields.TargetName, fields.MaxName)

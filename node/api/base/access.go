@@ -1,6 +1,7 @@
 package base
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strings"
@@ -86,6 +87,7 @@ func (s *Service) Authorize(r *http.Request, required Permission) (*http.Request
 	if err != nil {
 		return nil, err
 	}
+	RequestBody(r).SetSender(cmp.Or(principal.Token, principal.Name))
 	return r.WithContext(context.WithValue(r.Context(), principalKey{}, principal)), nil
 }
 

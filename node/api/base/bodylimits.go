@@ -1,9 +1,7 @@
 package base
 
 import (
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -16,36 +14,21 @@ const (
 	MaxBody = 1 << 20
 	// MaxStateBody replaces MaxBody for the trait StateBody. It leaves room for indentation.
 	MaxStateBody = 2 * query.MaxVariableBytes
-	// maxDiscarded is how much of an oversized body is read beyond its limit.
+	// MaxWebhookBody replaces MaxBody for the trait WebhookBody. GitHub sends at most 25 MB.
+	MaxWebhookBody = 25 << 20
+	// maxDiscarded is how much of a refused body is read and discarded.
 	maxDiscarded = 256 << 20
 )
 
-// LimitBody returns the JSON body of a request, limited to the size that its route allows.
-func LimitBody(w http.ResponseWriter, r *http.Request) io.ReadCloser {
-	if HasTrait(r, StateBody) { // may take longer than BodyTimeout
-		body := struct {
-			io.Reader
-			io.Closer
-		}{&IdleTimeoutReader{r.Body, http.NewResponseController(w)}, r.Body}
-		return &LimitedBody{http.MaxBytesReader(w, body, MaxStateBody), r.Body}
+// bodyLimit returns the size of the largest body that the route of a request accepts.
+func bodyLimit(r *http.Request) int64 {
+	switch {
+	case HasTrait(r, StateBody):
+		return MaxStateBody
+	case HasTrait(r, WebhookBody):
+		return MaxWebhookBody
 	}
-	return &LimitedBody{http.MaxBytesReader(w, r.Body, MaxBody), r.Body}
-}
-
-// LimitedBody discards the rest of an oversized body, until the read deadline. Many clients read
-// the response only after they have sent the whole request, and would otherwise see a broken
-// connection instead of the refusal.
-type LimitedBody struct {
-	io.ReadCloser
-	Unlimited io.Reader
-}
-
-func (b *LimitedBody) Read(p []byte) (int, error) {
-	n, err := b.ReadCloser.Read(p)
-	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
-		_, _ = io.CopyN(io.Discard, b.Unlimited, maxDiscarded) // the request is refused either way
-	}
-	return n, err
+	return MaxBody
 }
 
 // BodyTooLarge returns the refusal of a body that exceeds the given limit.

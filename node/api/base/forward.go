@@ -1,9 +1,11 @@
 package base
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -58,6 +60,14 @@ func (s *Service) Forward(w http.ResponseWriter, r *http.Request, cause error) e
 	}
 	defer done()
 	r = r.Clone(ctx)
+	if body := RequestBody(r); body != nil {
+		data, err := body.Bytes()
+		if err != nil {
+			return err
+		}
+		body.EndParsing() // the other node parses it, within its own budget
+		r.Body = io.NopCloser(bytes.NewReader(data))
+	}
 	r.Header.Del("Connection") // it can list headers for the proxy to strip, such as Authorization
 	if r.Header.Get("Upgrade") != "" {
 		r.Header.Set("Connection", "Upgrade")
@@ -87,9 +97,6 @@ func (s *Service) Forward(w http.ResponseWriter, r *http.Request, cause error) e
 	if err != nil {
 		if unsupported, ok := errors.AsType[*compat.Error](err); ok {
 			return UpgradeNeeded("the request was forwarded to "+s.nodeName(ctx, target)+", which", unsupported)
-		}
-		if errors.As(err, new(*http.MaxBytesError)) {
-			return err
 		}
 		s.Logger.Warn("failed to forward a request to another node", "path", r.URL.Path, "error", err)
 		var op *net.OpError

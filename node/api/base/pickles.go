@@ -25,6 +25,7 @@ const (
 // WriteReply responds with a document that may contain values.
 func (s *Service) WriteReply(w http.ResponseWriter, r *http.Request, doc any) {
 	body, err := EncodeJSON(doc)
+	RequestBody(r).EndParsing() // the client may be slow to accept the reply
 	if err != nil {
 		WriteJSON(w, http.StatusOK, doc) // reports the error
 		return

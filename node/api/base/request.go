@@ -1,14 +1,11 @@
 package base
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
-	"io"
 	"net/http"
 	"strconv"
-	"time"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
@@ -19,21 +16,11 @@ import (
 )
 
 // ReadBody reads the JSON object in a request body.
-func ReadBody(w http.ResponseWriter, r *http.Request) (*fields.Object, error) {
-	data, err := io.ReadAll(r.Body)
-	if len(data) > MaxBody { // receiving it may have used up the deadline
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(ReplyTimeout))
-	}
-	var tooLarge *http.MaxBytesError
-	switch {
-	case errors.As(err, &tooLarge):
+func ReadBody(r *http.Request) (*fields.Object, error) {
+	data, err := RequestBody(r).Bytes()
+	if err != nil {
 		return nil, err
-	case err != nil:
-		w.Header().Set("Connection", "close") // do not wait for the rest of the body
-		return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "the request body was not received"}
 	}
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // set by withGuards
-	r.Body = io.NopCloser(bytes.NewReader(data))                   // for forward
 	b, err := fields.Parse(data)
 	if err == nil {
 		RequestAuditRecord(r).addBodySubjects(b)

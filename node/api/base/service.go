@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/netip"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/coder/websocket"
@@ -138,8 +137,7 @@ type Service struct {
 
 	Streams   streams
 	Providers *openid.Providers
-	// UnverifiedBytes is bounded by automation.MaxUnverifiedBytes.
-	UnverifiedBytes atomic.Int64
+	Budget    *Budget
 	// LogSearches keeps searches across runs from slowing down running work.
 	LogSearches Pacer
 
@@ -153,7 +151,7 @@ func NewService(c Config) *Service {
 	if c.MeshFingerprints == nil {
 		c.MeshFingerprints = func() []trust.Fingerprint { return []trust.Fingerprint{{}} }
 	}
-	s := &Service{Config: c, hosts: map[string]bool{}, LogSearches: NewPacer()}
+	s := &Service{Config: c, hosts: map[string]bool{}, Budget: NewBudget(), LogSearches: NewPacer()}
 	for _, h := range c.AllowedHosts {
 		name := HostName(h)
 		ip, err := netip.ParseAddr(name)
@@ -186,6 +184,11 @@ func (s *Service) Stop() {
 // request ends, Stop is called, or the request's token stops granting access. The caller must call
 // done.
 func (s *Service) BeginLongRequest(r *http.Request) (ctx context.Context, done func(), err error) {
+	// A request that waits must not delay the parsing of others. But most of a large body may be
+	// parsed only after the wait.
+	if !HasTrait(r, StateBody) {
+		RequestBody(r).EndParsing()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopCtx.Err() != nil {

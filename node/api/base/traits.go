@@ -20,8 +20,11 @@ const (
 
 	// StateBody raises the limit of the body to MaxStateBody.
 	StateBody
-	// OwnBodyLimit leaves it to the handler to limit the body.
-	OwnBodyLimit
+	// WebhookBody raises it to MaxWebhookBody.
+	WebhookBody
+	// StreamedBody exempts a route from the Budget. Its handler must limit the body, and read it
+	// in constant memory.
+	StreamedBody
 
 	// ImportsCode is for a route that makes a node import user code. The import may crash that
 	// node, so a client must not retry on another if a forwarded request gets no response.

@@ -1,11 +1,14 @@
 package bind
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -29,14 +32,20 @@ func FromJSON(text []byte) (Argument, error) {
 	if !json.Valid(text) {
 		return Argument{}, errNotJSON
 	}
-	w := argumentEncoder{in: text}
-	var out, sorted bytes.Buffer
-	if err := w.value(&out, 0); err != nil || !w.unsorted {
-		return Argument{raw: text, Text: out.Bytes()}, err
+	if text[0] == '"' { // needs no conversion, and can be six times as large as a webhook's body
+		return Argument{raw: text, Text: bytes.TrimSpace(text)}, nil
 	}
+	w := argumentEncoder{in: text}
+	encoded, err := w.encode()
+	if err != nil || !w.unsorted {
+		return Argument{raw: text, Text: encoded}, err
+	}
+	hash := sha256.New()
+	sorted := bufio.NewWriterSize(hash, sha256.BlockSize*8)
 	w = argumentEncoder{in: text, sort: true}
-	err := w.value(&sorted, 0)
-	return Argument{raw: text, Text: out.Bytes(), Key: fmt.Sprintf("%x", sha256.Sum256(sorted.Bytes()))}, err
+	err = w.value(sorted, 0)
+	_ = sorted.Flush() // writing to a hash cannot fail
+	return Argument{raw: text, Text: encoded, Key: fmt.Sprintf("%x", hash.Sum(nil))}, err
 }
 
 // Argument is an argument in the form that executors read.
@@ -78,6 +87,27 @@ type argumentEncoder struct {
 	references []state.Reference
 }
 
+// output is a buffer or a hash, so its methods cannot fail.
+type output interface {
+	io.Writer
+	io.ByteWriter
+	io.StringWriter
+}
+
+const (
+	dictStart = `{"type":"dict","items":[`
+	dictEnd   = `]}`
+)
+
+// encode converts the whole input. The result can be nine times as large, so it is allocated once.
+func (w *argumentEncoder) encode() ([]byte, error) {
+	objects := w.skip()
+	w.pos = 0
+	out := bytes.NewBuffer(make([]byte, 0, len(w.in)+objects*len(dictStart)))
+	err := w.value(out, 0)
+	return out.Bytes(), err
+}
+
 // peek returns the next non-space character.
 func (w *argumentEncoder) peek() byte {
 	for strings.IndexByte(" \t\r\n", w.in[w.pos]) >= 0 {
@@ -93,7 +123,7 @@ func (w *argumentEncoder) consume() byte {
 	return c
 }
 
-func (w *argumentEncoder) value(out *bytes.Buffer, depth int) error {
+func (w *argumentEncoder) value(out output, depth int) error {
 	if depth > maxDepth {
 		return errTooDeep
 	}
@@ -102,16 +132,39 @@ func (w *argumentEncoder) value(out *bytes.Buffer, depth int) error {
 		return w.object(out, depth)
 	case '[':
 		return w.array(out, depth)
-	case '"':
-		out.Write(w.rawString())
-	default:
-		start := w.pos
+	}
+	start := w.pos
+	w.skip()
+	out.Write(w.in[start:w.pos])
+	return nil
+}
+
+// skip consumes a value, and returns the number of objects in it.
+func (w *argumentEncoder) skip() (objects int) {
+	if c := w.peek(); c != '{' && c != '[' && c != '"' {
 		for w.pos < len(w.in) && strings.IndexByte(",]} \t\r\n", w.in[w.pos]) < 0 {
 			w.pos++
 		}
-		out.Write(w.in[start:w.pos])
+		return 0
 	}
-	return nil
+	for depth := 0; ; {
+		switch w.in[w.pos] {
+		case '"':
+			w.rawString()
+			w.pos-- // to the closing quote
+		case '{':
+			objects++
+			depth++
+		case '[':
+			depth++
+		case '}', ']':
+			depth--
+		}
+		w.pos++
+		if depth == 0 {
+			return objects
+		}
+	}
 }
 
 // rawString consumes a JSON string and returns it verbatim, including its quotes.
@@ -127,7 +180,7 @@ func (w *argumentEncoder) rawString() []byte {
 	return w.in[start:w.pos]
 }
 
-func (w *argumentEncoder) array(out *bytes.Buffer, depth int) error {
+func (w *argumentEncoder) array(out output, depth int) error {
 	out.WriteByte(w.consume())
 	for first := true; w.peek() != ']'; first = false {
 		if !first {
@@ -141,57 +194,77 @@ func (w *argumentEncoder) array(out *bytes.Buffer, depth int) error {
 	return nil
 }
 
-// member is a member of an object. name is its decoded key, and key is the literal.
+// member is a member of an object. name is its decoded key, and key and value are positions in the
+// input. It is small, because an object can have millions of members.
 type member struct {
 	name       string
-	key, value []byte
+	key, value int32
 }
 
-func (w *argumentEncoder) object(out *bytes.Buffer, depth int) error {
-	var members []member
-	indexes := map[string]int{}
+func byPosition(a, b member) int { return cmp.Compare(a.key, b.key) }
+
+// members consumes an object, and returns its members by name. A duplicate key keeps its first
+// position and gets its last value.
+func (w *argumentEncoder) members() ([]member, error) {
+	var all []member
 	w.consume() // {
 	for w.peek() != '}' {
 		if w.peek() == ',' {
 			w.consume()
-			w.peek()
 		}
-		key := w.rawString()
-		w.consume() // :
-		var value bytes.Buffer
-		if err := w.value(&value, depth+1); err != nil {
-			return err
-		}
-		name, ok := fields.Unquote(key)
+		key := w.pos
+		name, ok := fields.Unquote(w.rawString())
 		if !ok {
-			return errNotJSON
+			return nil, errNotJSON
 		}
-		if i, duplicate := indexes[name]; duplicate {
-			members[i].value = value.Bytes()
-			continue
+		w.consume()               // :
+		if len(all) == cap(all) { // append would grow a large slice in small steps, which leaves more garbage
+			all = slices.Grow(all, len(all))
 		}
-		indexes[name] = len(members)
-		members = append(members, member{name, key, value.Bytes()})
+		all = append(all, member{name, int32(key), int32(w.pos)})
+		w.skip()
 	}
 	w.consume() // }
+	slices.SortFunc(all, func(a, b member) int { return cmp.Or(strings.Compare(a.name, b.name), byPosition(a, b)) })
+	unique := all[:0]
+	for _, m := range all {
+		if last := len(unique) - 1; last >= 0 && unique[last].name == m.name {
+			unique[last].value = m.value
+		} else {
+			unique = append(unique, m)
+		}
+	}
+	return unique, nil
+}
+
+func (w *argumentEncoder) object(out output, depth int) error {
+	members, err := w.members()
+	if err != nil {
+		return err
+	}
+	end := w.pos
+	defer func() { w.pos = end }()
 	if w.file(out, members) {
 		return nil
 	}
-	byName := func(a, b member) int { return strings.Compare(a.name, b.name) }
-	w.unsorted = w.unsorted || !slices.IsSortedFunc(members, byName)
-	if w.sort {
-		slices.SortFunc(members, byName)
+	w.unsorted = w.unsorted || !slices.IsSortedFunc(members, byPosition)
+	if !w.sort {
+		slices.SortFunc(members, byPosition)
 	}
-	out.WriteString(`{"type":"dict","items":[`)
+	out.WriteString(dictStart)
 	for i, m := range members {
 		if i > 0 {
 			out.WriteByte(',')
 		}
-		out.Write(m.key)
+		w.pos = int(m.key)
+		out.Write(w.rawString())
 		out.WriteByte(',')
-		out.Write(m.value)
+		w.pos = int(m.value)
+		if err := w.value(out, depth+1); err != nil {
+			return err
+		}
 	}
-	out.WriteString(`]}`)
+	out.WriteString(dictEnd)
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/tidwall/gjson"
 )
 
 // pythonValue is a value in the format of API responses, plus the fields that responses omit. The
@@ -40,8 +41,15 @@ type pythonReference struct {
 // maxMetadata is the size limit of each part of a value other than its JSON, in bytes.
 const maxMetadata = 4 << 10
 
+// maxDescription is the size limit of all those parts together, which no change of the state could
+// hold. Decoding a list of references takes up to 50 times its size.
+const maxDescription = 2 * state.MaxEntry
+
 // FromPython decodes a value as the Python client encodes it, and reports whether it is valid.
 func FromPython(text string) (Argument, bool) {
+	if len(text) > maxDescription && len(text)-len(gjson.Get(text, "data").Raw) > maxDescription {
+		return Argument{}, false
+	}
 	var in pythonValue
 	if json.Unmarshal([]byte(text), &in) != nil || (in.Data == nil) == (in.Key == "") || in.Key != "" && blob.CheckKey(in.Key) != nil ||
 		len(in.Exact) > maxMetadata || len(in.CacheKey) > 64 || len(in.Canonical) > 128 || in.Size < 0 {

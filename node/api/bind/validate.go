@@ -10,9 +10,11 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/node/value/schema"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/tidwall/gjson"
 )
 
 // validateArgument returns the problem with an argument, such as `x of f must be true or false, not
@@ -41,7 +43,7 @@ func validateArgument(target string, p apitype.Parameter, raw []byte) (string, e
 	if err := json.Unmarshal(p.Schema, &root); err != nil {
 		return fmt.Sprintf("%s of %s: %s", p.Name, target, violation.Message), nil
 	}
-	loc := location{path: p.Name, expected: root, value: raw}
+	loc := location{path: p.Name, expected: root, value: fields.View(raw)}
 	if inner, ok := loc.descend(violation.Path); ok {
 		loc = inner
 	} else {
@@ -59,7 +61,7 @@ func validateArgument(target string, p apitype.Parameter, raw []byte) (string, e
 		return fmt.Sprintf("%s has the key %q, which must be %s", subject, slices.Min(violation.Misnamed), object.Keys.describe()), nil
 	}
 	const maxShown = 100
-	shown := truncate.Bytes(strings.TrimSpace(string(loc.value)), maxShown, "...")
+	shown := truncate.Bytes(strings.TrimSpace(loc.value.Raw), maxShown, "...")
 	return fmt.Sprintf("%s must be %s, not %s", subject, loc.expected.describe(), shown), nil
 }
 
@@ -108,7 +110,7 @@ type schemaNode struct {
 type location struct {
 	path     string
 	expected schemaNode
-	value    json.RawMessage
+	value    gjson.Result
 }
 
 // withoutNull returns the only non-null alternative of a schema, or else the schema itself.
@@ -143,16 +145,14 @@ func (s schemaNode) item(i int) (item schemaNode) {
 func (loc location) descend(steps []string) (location, bool) {
 	for _, step := range steps {
 		s := loc.expected.withoutNull()
-		var object map[string]json.RawMessage
-		var list []json.RawMessage
-		if json.Unmarshal(loc.value, &object) == nil {
+		if loc.value.IsObject() {
 			path := loc.path + "." + step
 			if _, known := s.Fields[step]; !known {
 				path = fmt.Sprintf("%s[%q]", loc.path, step)
 			}
-			loc = location{path, s.field(step), object[step]}
-		} else if i, err := strconv.Atoi(step); err == nil && json.Unmarshal(loc.value, &list) == nil && i < len(list) {
-			loc = location{fmt.Sprintf("%s[%d]", loc.path, i), s.item(i), list[i]}
+			loc = location{path, s.field(step), fields.Member(loc.value, step)}
+		} else if i, err := strconv.Atoi(step); err == nil && loc.value.IsArray() {
+			loc = location{fmt.Sprintf("%s[%d]", loc.path, i), s.item(i), loc.value.Get(step)}
 		} else {
 			return loc, false
 		}

@@ -4,12 +4,12 @@
 package compat
 
 import (
-	"bytes"
 	"encoding/json"
-	"maps"
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/tidwall/gjson"
 )
 
 // Field is a body field or query parameter of a route.
@@ -51,10 +51,10 @@ func segmentMatches(pattern, segment string) bool {
 
 // requiredFields returns the fields that a request sets and that a node must not ignore.
 func requiredFields(fields []Field, query url.Values, body []byte) (set []Field) {
-	var doc any
-	decoder := json.NewDecoder(bytes.NewReader(body))
-	decoder.UseNumber()
-	_ = decoder.Decode(&doc) // the node rejects a body that is not JSON
+	var doc gjson.Result
+	if json.Valid(body) { // the node rejects a body that is not JSON
+		doc = gjson.ParseBytes(body)
+	}
 	for _, f := range fields {
 		name, inQuery := strings.CutPrefix(f.Name, "?")
 		if (inQuery && query.Get(name) != "") || (!inQuery && isSet(doc, name)) {
@@ -65,15 +65,18 @@ func requiredFields(fields []Field, query url.Values, body []byte) (set []Field)
 }
 
 // isSet reports whether a JSON value has a non-null value at the given path.
-func isSet(value any, path string) bool {
+func isSet(value gjson.Result, path string) bool {
 	if path == "" {
-		return value != nil
+		return value.Type != gjson.Null
 	}
-	key, rest, _ := strings.Cut(path, ".")
-	object, _ := value.(map[string]any)
-	if key != "*" {
-		return isSet(object[key], rest)
+	if value.Type != gjson.JSON {
+		return false
 	}
-	elements, _ := value.([]any)
-	return slices.ContainsFunc(slices.AppendSeq(elements, maps.Values(object)), func(e any) bool { return isSet(e, rest) })
+	step, rest, _ := strings.Cut(path, ".")
+	for key, element := range value.ForEach {
+		if (step == "*" || step == key.Str) && isSet(element, rest) {
+			return true
+		}
+	}
+	return false
 }

@@ -1,7 +1,9 @@
 package deploy
 
 import (
+	"bytes"
 	"context"
+	"encoding/json/jsontext"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -23,10 +25,18 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
+// maxImportedItems limits the modules, functions, parameters and other list items in the description
+// of the code. Each is decoded into a struct of up to a kilobyte, however short its JSON is.
+const maxImportedItems = 200_000
+
 // PlanDeploy decides a deploy on a copy of the state, and describes the difference.
 func PlanDeploy(
 	s *base.Service, w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.PlanDeployRequest,
 ) (*apitype.DeployPlan, error) {
+	if countListItems(req.Imported) > maxImportedItems {
+		const format = "at most %d functions, parameters and other list items: split the project"
+		b.Invalid("imported", fmt.Sprintf(format, maxImportedItems))
+	}
 	q, err := newDeploy(r, b, &req.DeployRequest)
 	if err != nil {
 		return nil, err
@@ -75,6 +85,21 @@ func PlanDeploy(
 	plan.Problems = apitype.OrEmpty(plan.Problems)
 	plan.Warnings = apitype.OrEmpty(plan.Warnings)
 	return plan, nil
+}
+
+// countListItems returns the total length of all lists in valid JSON.
+func countListItems(data []byte) (count int) {
+	d := jsontext.NewDecoder(bytes.NewBuffer(data), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	for {
+		parent, _ := d.StackIndex(d.StackDepth())
+		token, err := d.ReadToken()
+		if err != nil {
+			return count
+		}
+		if parent == '[' && token.Kind() != ']' {
+			count++
+		}
+	}
 }
 
 // holdCurrentCode keeps the current version of each deployment imported until release is called. A

@@ -61,8 +61,25 @@ func (s Sender) Parse(h http.Header, data []byte) (Body, error) {
 	if err != nil {
 		return Body{}, err
 	}
-	quoted, err := json.Marshal(text)
-	return Body{JSON: quoted}, err
+	return Body{JSON: quote(text)}, nil
+}
+
+// quote is like json.Marshal for valid UTF-8. It works in pieces, because json.Marshal makes several
+// copies of its result, which can be six times as large as the text.
+func quote(text string) []byte {
+	const pieceSize = 64 << 10
+	out := make([]byte, 0, 2*len(text)+4*countEscapes(text)+2) // other characters take at most two bytes for one
+	out = append(out, '"')
+	for text != "" {
+		end := min(pieceSize, len(text))
+		for end < len(text) && !utf8.RuneStart(text[end]) {
+			end++
+		}
+		quoted, _ := json.Marshal(text[:end]) // cannot fail
+		out = append(out, quoted[1:len(quoted)-1]...)
+		text = text[end:]
+	}
+	return append(out, '"')
 }
 
 func isForm(h http.Header) bool {
@@ -105,16 +122,23 @@ func decode(text, charset string) (string, error) {
 }
 
 func parseJSON(data []byte, charset string) (Body, error) {
-	text, err := decode(string(data), charset)
-	if err != nil {
-		return Body{}, err
+	if !utf8.Valid(data) {
+		text, err := decode(string(data), charset)
+		if err != nil {
+			return Body{}, err
+		}
+		data = []byte(text)
 	}
-	var value json.RawMessage
-	if syntaxErr, ok := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(text), &value)); ok {
+	if syntaxErr, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(data, new(anyJSON))); ok {
 		return Body{}, fmt.Errorf("the body is not JSON: syntax error at byte %d", syntaxErr.Offset)
 	}
-	return Body{JSON: value}, nil
+	return Body{JSON: bytes.TrimSpace(data)}, nil
 }
+
+// anyJSON accepts every JSON value without copying it.
+type anyJSON struct{}
+
+func (*anyJSON) UnmarshalJSON([]byte) error { return nil }
 
 func parseParts(parts *multipart.Reader, charset string) (Body, error) {
 	form := url.Values{}
@@ -140,11 +164,27 @@ func parseParts(parts *multipart.Reader, charset string) (Body, error) {
 	}
 }
 
+// maxFormEscapes limits the characters of a form that take six bytes in JSON, because its fields are
+// copied several times in that encoding. A percent-encoded form of the maximum size has fewer.
+const maxFormEscapes = 9_000_000
+
+// countEscapes returns the number of ASCII characters that take six bytes in JSON.
+func countEscapes(text string) (count int) {
+	for _, c := range []byte(text) {
+		isControl := c < ' ' && c != '\n' && c != '\r' && c != '\t'
+		if isControl || c == '<' || c == '>' || c == '&' {
+			count++
+		}
+	}
+	return count
+}
+
 // decodeForm decodes a form, in which a repeated field becomes a list. Browsers name the charset in
 // the field _charset_.
 func decodeForm(encoded url.Values, charset string) (Body, error) {
 	charset = cmp.Or(charset, encoded.Get("_charset_"))
 	form, fields := url.Values{}, map[string]any{}
+	escapes := 0
 	for _, name := range slices.Sorted(maps.Keys(encoded)) {
 		values := encoded[name]
 		name, err := decode(name, charset)
@@ -153,6 +193,13 @@ func decodeForm(encoded url.Values, charset string) (Body, error) {
 		}
 		if err != nil {
 			return Body{}, err
+		}
+		escapes += countEscapes(name)
+		for _, value := range values {
+			escapes += countEscapes(value)
+		}
+		if escapes > maxFormEscapes {
+			return Body{}, errors.New("the form has too many control characters, <, > and &: send it as JSON or text")
 		}
 		values = append(form[name], values...) // a name may occur both in UTF-8 and in the charset
 		if form[name], fields[name] = values, values; len(values) == 1 {

@@ -1,32 +1,29 @@
 package webhook
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/json"
 	"net/http"
 	"strings"
 	"sync"
+
+	"github.com/coflux-mesh/coflux/node/internal/fields"
+	"github.com/tidwall/gjson"
 )
 
 // lookup finds values in a request. It parses the body only when a value is requested from it.
 type lookup struct {
 	header http.Header
-	fields func() any
+	body   func() gjson.Result
 	err    error // from parsing the body
 }
 
 func newLookup(s Sender, h http.Header, data []byte) *lookup {
 	l := &lookup{header: h}
-	l.fields = sync.OnceValue(func() (fields any) {
+	l.body = sync.OnceValue(func() gjson.Result {
 		var body Body
-		if body, l.err = s.Parse(h, data); body.JSON != nil {
-			decoder := json.NewDecoder(bytes.NewReader(body.JSON))
-			decoder.UseNumber() // large ids differ only in digits that a float64 drops
-			l.err = decoder.Decode(&fields)
-		}
-		return fields
+		body, l.err = s.Parse(h, data)
+		return fields.View(body.JSON)
 	})
 	return l
 }
@@ -37,15 +34,14 @@ func (l *lookup) value(location string) string {
 	if kind == "header" {
 		return l.header.Get(name)
 	}
-	value := l.fields()
+	value := l.body()
 	for field := range strings.SplitSeq(name, ".") {
-		object, _ := value.(map[string]any)
-		value = object[field]
+		value = fields.Member(value, field)
 	}
-	if number, ok := value.(json.Number); ok {
-		return number.String()
+	if value.Type == gjson.Number {
+		return value.Raw // large ids differ only in digits that a float64 drops
 	}
-	text, _ := value.(string)
+	text, _ := fields.Unquote([]byte(value.Raw))
 	return text
 }
 

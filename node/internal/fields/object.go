@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+	"unsafe"
 
 	"github.com/tidwall/gjson"
 
@@ -31,15 +32,27 @@ func New() *Object {
 	return &Object{codes: map[string]string{}, messages: map[string]string{}}
 }
 
+// Limits on the shape of an object, which only a malformed request exceeds. They bound the memory for
+// decoding the few bodies that may be larger than maxDecodedBytes.
+const (
+	maxFields       = 1000
+	maxFieldName    = 64 << 10
+	maxDecodedBytes = 1 << 20 // of a field, unless it is a string or stays JSON
+)
+
 // Parse splits a JSON object into its fields.
 func Parse(data []byte) (*Object, error) {
-	root := gjson.ParseBytes(data)
+	root := View(data)
 	if !root.IsObject() || !json.Valid(data) {
 		return nil, &apitype.Error{Code: apitype.CodeBadRequest, Message: "the body is not a JSON object", Details: "invalid_json"}
 	}
 	o := New()
 	o.raw = map[string]json.RawMessage{}
 	for name, value := range root.ForEach {
+		if len(o.raw) == maxFields || len(name.Raw) > maxFieldName {
+			message := "the body has too many fields, or a field name that is too long"
+			return nil, &apitype.Error{Code: apitype.CodeBadRequest, Message: message, Details: "invalid_json"}
+		}
 		key, _ := Unquote([]byte(name.Raw))
 		o.raw[key] = json.RawMessage(value.Raw)
 	}
@@ -57,6 +70,26 @@ func Unquote(value []byte) (string, bool) {
 	var s string
 	err := json.Unmarshal(bytes.Clone(value), &s) // the copy keeps the caller's value off the heap
 	return s, err == nil
+}
+
+// View is like gjson.ParseBytes, but does not copy data, which may be very large. data must not be
+// modified afterward, and the strings of the result keep it in memory.
+func View(data []byte) gjson.Result {
+	return gjson.Parse(unsafe.String(unsafe.SliceData(data), len(data)))
+}
+
+// Member returns a member of a JSON object without decoding the others. The last duplicate key wins,
+// as in encoding/json. The result is empty if value is not an object or lacks the member.
+func Member(value gjson.Result, name string) (found gjson.Result) {
+	if !value.IsObject() {
+		return found
+	}
+	for key, member := range value.ForEach {
+		if key.Str == name {
+			found = member
+		}
+	}
+	return found
 }
 
 // Names returns the names of all fields, including those that are null.
@@ -94,6 +127,11 @@ func (o *Object) Failed(field string) bool { return o.codes[field] != "" }
 // Field decodes a field into out. If the field is absent or null, out is unchanged.
 func (o *Object) Field(field string, out any) {
 	if !o.Has(field) {
+		return
+	}
+	_, staysJSON := out.(*json.RawMessage)
+	if raw := o.raw[field]; len(raw) > maxDecodedBytes && raw[0] != '"' && !staysJSON {
+		o.Invalid(field, fmt.Sprintf("at most %d MiB", maxDecodedBytes>>20))
 		return
 	}
 	switch target := out.(type) { // json.Unmarshal would scan the value twice more

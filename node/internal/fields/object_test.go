@@ -3,6 +3,7 @@ package fields
 import (
 	"encoding/json"
 	"reflect"
+	"strings"
 	"testing"
 )
 
@@ -35,5 +36,29 @@ func checkField[T any](t *testing.T, o *Object, name string) {
 	o.Ignore(name)
 	if o.Field(name, &got); o.Failed(name) != (err != nil) || !reflect.DeepEqual(got, want) {
 		t.Errorf("%s: got %v (%s), want %v (%v)", o.Raw(name), got, o.Message(), want, err)
+	}
+}
+
+func TestOversizedShapesAreRefused(t *testing.T) {
+	t.Parallel()
+	many := map[int]int{}
+	for i := range maxFields + 1 {
+		many[i] = 0
+	}
+	data, _ := json.Marshal(many)
+	if _, err := Parse(data); err == nil {
+		t.Error("an object with too many fields was parsed")
+	}
+	o, err := Parse([]byte(`{"list":[` + strings.Repeat(" ", maxDecodedBytes) + `]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.Field("list", new(json.RawMessage))
+	if o.Err() != nil {
+		t.Error(o.Err())
+	}
+	o.Field("list", new([]string))
+	if o.Err() == nil {
+		t.Error("a large list was decoded")
 	}
 }

@@ -25,7 +25,7 @@ func (o *Object) RejectUnknown(out any) {
 		if name == "requestId" || o.Failed(name) {
 			continue
 		}
-		problem := checkMember(t, "", name, gjson.ParseBytes(raw))
+		problem := checkMember(t, "", name, View(raw))
 		if problem == "" {
 			continue
 		}

@@ -40,7 +40,8 @@ const (
 var errTooManyBytes = errors.New("this node is receiving too much data from other nodes; try again")
 
 // limitBodies fails requests whose body stalls, and requests that together would use too much
-// memory. Blobs are streamed to disk, so only the idle timeout applies to them.
+// memory. Blobs are streamed to disk, so only the idle timeout applies to them. The same holds for
+// the forwarded requests of clients: the API has a budget for them, and they must not use up this one.
 func limitBodies(maxBytes int64, idleTimeout time.Duration, next http.Handler) http.Handler {
 	inFlight := new(atomic.Int64)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -48,7 +49,9 @@ func limitBodies(maxBytes int64, idleTimeout time.Duration, next http.Handler) h
 			next.ServeHTTP(w, r)
 			return
 		}
-		b := &limitedBody{ReadCloser: r.Body, conn: http.NewResponseController(w), idleTimeout: idleTimeout, inFlight: inFlight, maxBytes: maxBytes, inMemory: r.Method == http.MethodPost}
+		b := &limitedBody{ReadCloser: r.Body, conn: http.NewResponseController(w), idleTimeout: idleTimeout,
+			inFlight: inFlight, maxBytes: maxBytes}
+		b.inMemory = r.Method == http.MethodPost && strings.HasPrefix(r.URL.Path, "/v1/")
 		defer func() { inFlight.Add(-b.held) }()
 		r.Body = b
 		next.ServeHTTP(w, r)

@@ -51,7 +51,8 @@ func TestUnfinishedMessages(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { c.Close() })
-		fmt.Fprintf(c, "POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", size, body)
+		const request = "POST /v1/request HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s"
+		fmt.Fprintf(c, request, size, body)
 		return c
 	}
 	responseContains := func(c net.Conn, want string) bool {

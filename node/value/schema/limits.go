@@ -13,6 +13,8 @@ import (
 const (
 	// checkTimeout limits the duration of a check, because a schema can be written to take forever.
 	checkTimeout = 5 * time.Second
+	// timeoutPerMiB extends it for a large value, which is decoded during the check.
+	timeoutPerMiB = time.Second
 	// maxPattern is the maximum number of instructions in a compiled pattern of a schema.
 	maxPattern = 5000
 	// maxSteps limits the total steps of all patterns in one check. That many steps take less than
@@ -59,15 +61,19 @@ func (c countedPattern) MatchString(text string) bool {
 	return c.Match(text, c.limits.abandoned.Load)
 }
 
-// checkSlots limits the number of concurrent checks.
-var checkSlots = make(chan struct{}, 4)
+// checkSlots limits the number of concurrent checks. Large values have their own, so that small ones
+// do not wait for them.
+var (
+	checkSlots      = make(chan struct{}, 4)
+	largeCheckSlots = make(chan struct{}, 4)
+)
 
 // runWithTimeout runs check with a timeout. It converts a panic in the library to an error.
-func runWithTimeout(timeout time.Duration, check func(*limits) error) error {
+func runWithTimeout(slots chan struct{}, timeout time.Duration, check func(*limits) error) error {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
-	case checkSlots <- struct{}{}:
+	case slots <- struct{}{}:
 	case <-timer.C:
 		return ErrBusy
 	}
@@ -81,7 +87,7 @@ func runWithTimeout(timeout time.Duration, check func(*limits) error) error {
 			default:
 				done <- fmt.Errorf("cannot use the schema: %v", p)
 			}
-			<-checkSlots
+			<-slots
 		}()
 		done <- check(l)
 	}()

@@ -3,6 +3,7 @@ package schema
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/text/truncate"
 )
 
@@ -25,7 +27,7 @@ func Check(text string) error {
 	if err != nil {
 		return err
 	}
-	return runWithTimeout(checkTimeout, func(l *limits) error {
+	return runWithTimeout(checkSlots, checkTimeout, func(l *limits) error {
 		_, err := compile(doc, l)
 		return err
 	})
@@ -64,17 +66,21 @@ func parseObject(text string) (map[string]any, error) {
 }
 
 func validate(timeout time.Duration, doc map[string]any, value []byte) error {
-	v, err := parse(value)
-	if err != nil {
+	if err := checkSyntax(value); err != nil {
 		return fmt.Errorf("not JSON: %w", err)
 	}
-	return runWithTimeout(timeout, func(l *limits) error {
+	slots := checkSlots
+	if len(value) > maxDecodedBytes {
+		slots = largeCheckSlots
+	}
+	timeout += time.Duration(len(value)>>20) * timeoutPerMiB
+	return runWithTimeout(slots, timeout, func(l *limits) error {
 		s, err := compile(doc, l)
 		if err != nil {
 			return err
 		}
 		var validationErr *jsonschema.ValidationError
-		if err := s.Validate(v); errors.As(err, &validationErr) {
+		if err := validateInParts(s, fields.View(value)); errors.As(err, &validationErr) {
 			return newViolation(validationErr)
 		} else if err != nil {
 			return err
@@ -184,27 +190,35 @@ func parse(data []byte) (any, error) {
 	return jsonschema.UnmarshalJSON(bytes.NewReader(data))
 }
 
+// checkSyntax returns an error unless data is one JSON value whose numbers can be validated.
+func checkSyntax(data []byte) error {
+	if !json.Valid(data) {
+		return json.Unmarshal(data, new(json.RawMessage)) // describes the syntax error
+	}
+	return checkNumbers(data)
+}
+
 func checkNumbers(data []byte) error {
-	d := json.NewDecoder(bytes.NewReader(data))
-	d.UseNumber()
+	d := jsontext.NewDecoder(bytes.NewBuffer(data), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	for {
-		token, err := d.Token()
+		token, err := d.ReadToken()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		n, ok := token.(json.Number)
-		if !ok {
+		if token.Kind() != '0' {
 			continue
 		}
+		n := token.String()
 		if len(n) > maxDigits {
 			return fmt.Errorf("a number with %d digits is too long to be validated", len(n))
 		}
-		if i := strings.IndexAny(string(n), "eE"); i >= 0 {
-			if e, err := strconv.Atoi(string(n[i+1:])); err != nil || e > maxExponent || e < -maxExponent {
-				return fmt.Errorf("the number %s is too large or too small to be validated", truncate.Bytes(string(n), 40, "..."))
+		if i := strings.IndexAny(n, "eE"); i >= 0 {
+			if e, err := strconv.Atoi(n[i+1:]); err != nil || e > maxExponent || e < -maxExponent {
+				shown := truncate.Bytes(n, 40, "...")
+				return fmt.Errorf("the number %s is too large or too small to be validated", shown)
 			}
 		}
 	}

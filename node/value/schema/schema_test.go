@@ -143,7 +143,8 @@ func TestExpensivePatternsAreRefusedEarly(t *testing.T) { // not parallel: it ob
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := validate(time.Hour, map[string]any{"items": slow}, many); !errors.Is(err, errTooLong) {
+	noneMatch := map[string]any{"items": map[string]any{"not": slow}}
+	if err := validate(time.Hour, noneMatch, many); !errors.Is(err, errTooLong) {
 		t.Errorf("many strings against a large pattern: %v", err)
 	}
 	if err := Validate(`{"type":"string","pattern":"^a+$"}`, long); err != nil {

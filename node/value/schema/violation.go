@@ -60,7 +60,8 @@ func newViolation(err *jsonschema.ValidationError) *Violation {
 		if len(f.path) > 0 {
 			text = jsonPointer(f.path) + ": " + text
 		}
-		if !slices.Contains(reasons, text) {
+		// More reasons than characters would be truncated, and searching them takes quadratic time.
+		if len(reasons) < maxText && !slices.Contains(reasons, text) {
 			reasons = append(reasons, text)
 		}
 	}
@@ -146,6 +147,9 @@ func jsonPointer(path []string) string {
 	return b.String()
 }
 
+// maxText is the length of the Reason and the Message of a Violation.
+const maxText = 1000
+
 func truncateMessage(text string) string {
-	return truncate.Bytes(text, 1000, "...")
+	return truncate.Bytes(text, maxText, "...")
 }

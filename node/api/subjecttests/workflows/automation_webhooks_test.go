@@ -12,7 +12,6 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/apitest"
-	"github.com/coflux-mesh/coflux/node/api/automation"
 	"github.com/coflux-mesh/coflux/node/api/base"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/secret/vault"
@@ -245,21 +244,5 @@ func TestWebhookRespondsWithResult(t *testing.T) {
 			}
 			h.CheckResponse(<-responses, c.status, want)
 		})
-	}
-}
-
-func TestUnverifiedBodiesShareABudget(t *testing.T) {
-	t.Parallel()
-	h := apitest.NewWebhookFixture(t, "")
-	const body, inUse = `{"item":"tea"}`, automation.MaxUnverifiedBytes - 20
-	signed := func(body string) *httptest.ResponseRecorder {
-		return apitest.DoRequest(h.S, "POST", h.Path, body, "X-Hub-Signature-256", "sha256=00")
-	}
-	h.S.UnverifiedBytes.Store(inUse)
-	h.CheckResponse(signed(body), 401, "a different secret")
-	h.CheckResponse(signed(body+body), 503, "overloaded")
-	h.CheckResponse(h.Call(body+strings.Repeat(" ", 100)), 202, "") // a sender that presents the secret is exempt
-	if leaked := h.S.UnverifiedBytes.Load() - inUse; leaked != 0 {
-		t.Errorf("%d bytes were not released", leaked)
 	}
 }
