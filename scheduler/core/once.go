@@ -58,7 +58,8 @@ func (d *Decision) applyOnceResult(k *state.OnceKey, e *state.Execution, continu
 	case r.ReasonCode() == state.ReasonEffectRefused && isClaimant && d.acceptRefusal(k, e):
 	case k.Resumes:
 		d.PutOnceStatus(k, state.OnceFailed, nil)
-	case isClaimant && isSafeToRepeat(e):
+	// Only a retry has the checkpoints that keep it from repeating what came before a suspension.
+	case isClaimant && isSafeToRepeat(e) && (continues || !query.MayHaveActedBeforeSuspension(&d.View, e)):
 		d.ReleaseOnceKey(k, e)
 	default:
 		d.PutOnceStatus(k, state.OnceUnknown, nil)

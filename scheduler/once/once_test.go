@@ -1,6 +1,7 @@
 package once_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -66,6 +67,31 @@ func TestOnceStatus(t *testing.T) {
 			r.Refused(once.CodeOnceUnknown, second)
 		} else if r.OK(second).Key == "" {
 			t.Errorf("%s: the second call may not run", name)
+		}
+	}
+}
+
+// An attempt that has done nothing says nothing about the one before its suspension.
+func TestFailureAfterSuspensionLeavesKeyUnknown(t *testing.T) {
+	t.Parallel()
+	for suspends, want := range map[bool]state.OnceStatus{false: state.OnceFailed, true: state.OnceUnknown} {
+		r := rig.New(t)
+		root := r.StartRoot()
+		attempt := r.OK(rig.Call("S1", root, 1)).ExecutionID
+		r.OK(r.Claim(attempt))
+		if suspends {
+			r.OK(&executions.Suspend{Session: "S1", Execution: attempt})
+			attempt = strings.TrimSuffix(attempt, "1") + "2"
+			r.OK(r.Claim(attempt))
+		}
+		r.OK(&executions.ReportResult{
+			Session:   "S1",
+			Execution: attempt,
+			Result:    state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}},
+			Raised:    state.ErrorWithoutEffect,
+		})
+		if got := r.Store.View().OnceKey(r.Execution(root).Workspace, "k").Status; got != want {
+			t.Errorf("with a suspension: %t: the key is %s, want %s", suspends, got, want)
 		}
 	}
 }

@@ -199,6 +199,19 @@ func WasKilledWithoutEffect(e *state.Execution) bool {
 	return isAbandoned && FactsOf(e).Raised == state.ErrorWithoutEffect
 }
 
+// MayHaveActedBeforeSuspension reports whether an attempt of e's step has suspended after it had claimed a
+// key, and without reading its idempotency key. Nobody has judged what that attempt has done.
+func MayHaveActedBeforeSuspension(v *state.View, e *state.Execution) bool {
+	step := e.ID().StepID()
+	for attempt := range v.Attempts(step) {
+		isSuspended := attempt.Result != nil && attempt.Result.Type == state.ResultSuspended
+		if isSuspended && FactsOf(attempt).Claimed {
+			return !HasReadKey(v, step)
+		}
+	}
+	return false
+}
+
 // HasKnownOutcome reports whether the function has returned a result, which may be nil, or has
 // raised it without doubting its effect.
 func HasKnownOutcome(r *state.Result) bool {

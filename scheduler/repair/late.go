@@ -74,7 +74,7 @@ func resolveKey(d *core.Decision, e *state.Execution, k *state.OnceKey, value *s
 // stopped at it. A decision of a user stands.
 func releaseKey(d *core.Decision, e *state.Execution, k *state.OnceKey) error {
 	isOwner := k != nil && k.Owner() == e.ID() && k.Status == state.OnceUnknown && !k.Resumes
-	if !isOwner || e.Result.Type != state.ResultAbandoned {
+	if !isOwner || e.Result.Type != state.ResultAbandoned || query.MayHaveActedBeforeSuspension(&d.View, e) {
 		return nil
 	}
 	e = e.WithFacts(func(f *state.Facts) { f.Raised = state.ErrorWithoutEffect })
