@@ -37,7 +37,8 @@ _SIMILAR_KEYS = 100
 
 _WORD_ADVICE = (
     "\nTo let such a failure be retried, send coflux.current().idempotency_key to a receiver that"
-    " recognizes it, or raise coflux.RetryAfter where you know that nothing has happened."
+    " recognizes it. Or raise coflux.RetryAfter where you know that nothing has happened, which does"
+    " not count after a lost response or an accepted write."
 )
 
 
@@ -99,9 +100,7 @@ class Claim:
             from coflux._effects import _doubt
 
             module = self.target.fn.__module__ or ""
-            owns_process = context.process.owns_process
-            is_test = not owns_process and not context.job.shared_calls
-            attempt = _doubt.Attempt(exc, self.traffic, module, owns_process, is_test)
+            attempt = _doubt.Attempt(exc, self.traffic, module, context.process.owns_process)
             doubt = attempt.explain()
             if doubt and not context.keys.reports_key_use and attempt.has_replaced_error():
                 return (

@@ -9,6 +9,7 @@ import logging
 import os
 import pickle
 import platform
+import posix
 import shutil
 import socket
 import sqlite3
@@ -100,7 +101,7 @@ class DoubtTest(unittest.TestCase):
             error.close()
             raise
 
-    def explain(self, *steps, owns_process=False, is_test=False):
+    def explain(self, *steps, owns_process=False):
         """Runs functions and requests as one attempt, which handles all errors but the last."""
         traffic = _traffic.Traffic([self.own], lambda: False, None)
         thread = threading.current_thread()
@@ -117,7 +118,7 @@ class DoubtTest(unittest.TestCase):
                 except Exception as exc:
                     failure = exc
             self.assertIsNotNone(failure)
-            return _doubt.Attempt(failure, traffic, __name__, owns_process, is_test).explain()
+            return _doubt.Attempt(failure, traffic, __name__, owns_process).explain()
 
     def test_attempts_without_an_effect(self):
         def token():
@@ -125,7 +126,6 @@ class DoubtTest(unittest.TestCase):
 
         for steps in [
             [decline],
-            [bug],
             [bug, decline],
             [platform.processor, decline],
             ["POST down"],
@@ -244,9 +244,9 @@ class DoubtTest(unittest.TestCase):
             self.assertIn("may have changed", self.explain(*steps))
 
     def test_mock_may_have_had_the_effect(self):
-        self.assertIn("unexpected exception", self.explain(bug, is_test=True))
-        self.assertEqual(self.explain(decline, is_test=True), "")
-        self.assertEqual(self.explain("POST 429", is_test=True), "")
+        self.assertIn("unexpected exception", self.explain(bug))
+        self.assertEqual(self.explain(decline), "")
+        self.assertEqual(self.explain("POST 429"), "")
 
     def test_changes_of_other_files(self):
         outside = Path(self.path)
@@ -307,12 +307,16 @@ class DoubtTest(unittest.TestCase):
             self.assertEqual(self.explain(log, "POST 429"), "")
             self.assertIn("may have changed", self.explain(lambda: ledger.write(b"x"), "POST 429"))
 
-    @unittest.skipUnless(os.path.exists("/proc/self/io"), "needs the counters of Linux")
-    def test_write_without_an_audit_event(self):
-        reader, writer = os.pipe()
-        self.addCleanup(os.close, reader)
-        self.addCleanup(os.close, writer)
-        self.assertIn("written to something", self.explain(lambda: os.write(writer, b"x"), decline))
+    def test_missing_files_are_not_reported_as_the_lookups_of_the_task(self):
+        def lstat(path):
+            looked_up.append(path)
+            return posix.lstat(path)
+
+        looked_up = []
+        self.own = self.own / "missing"
+        with mock.patch.object(os, "lstat", lstat), mock.patch.object(os, "stat", lstat):
+            self.explain(lambda: open(self.path + "/missing/file", "w"), decline)
+        self.assertTrue(looked_up and all(map(os.path.exists, looked_up)), looked_up)
 
     def test_thread_that_is_still_running(self):
         done = threading.Event()

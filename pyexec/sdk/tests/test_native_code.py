@@ -26,8 +26,8 @@ LIBRARIES = {
 }
 
 PROGRAM = """
-import ctypes, mmap, os, socket, sqlite3, subprocess, sys
-from coflux._effects import _doubt, _traffic
+import ctypes, gc, mmap, os, socket, sqlite3, subprocess, sys
+from coflux._effects import _doubt, _traffic, _written_bytes
 
 os.chdir(sys.argv[1])
 os.makedirs("own", exist_ok=True)
@@ -36,13 +36,19 @@ announced = []
 def load(name):
     return ctypes.CDLL(os.path.abspath(name + ".so")).run
 
+def bug():
+    try:
+        {}["id"]
+    except KeyError as error:
+        return error
+
 def start(is_running=False):
     traffic = _traffic.Traffic(["own"], lambda: is_running, lambda: announced.append(1))
     _traffic._current = lambda: traffic
     return traffic
 
 def explain(traffic):
-    print(_doubt.Attempt(ValueError(), traffic, "main", True, False).explain())
+    print(_doubt.Attempt(bug(), traffic, "main", True).explain())
 """
 
 
@@ -91,10 +97,34 @@ class NativeCodeTest(unittest.TestCase):
                 self.assertEqual(f"native code of {name}," in reason, is_unknown, reason)
                 self.assertEqual(bool(reason), is_unknown, reason)
 
+    def test_writes_without_an_audit_event(self):
+        wal = (
+            "sqlite3.connect('wal').executescript('pragma journal_mode=wal; vacuum'); gc.collect()"
+        )
+        attach = "attach 'other' as other; drop table if exists other.t; create table other.t (x)"
+        for before, during, reason in [
+            ("", "", ""),
+            ("pipe = os.pipe()", "os.write(pipe[1], b'x')", "written to something"),
+            ("", f"sqlite3.connect(':memory:').executescript({attach!r})", "written to something"),
+            (wal, "sqlite3.connect('wal').execute('select * from sqlite_master')", ""),
+            ("f = open('ledger', 'ab', 0)", "f.write(b'x')", "may have changed"),
+            ("f = open('ledger', 'wb', 0); f.write(b'x')", "f.truncate(0)", "may have changed"),
+            # As if another process had written.
+            ("f = open('ledger', 'ab', 0)", "_written_bytes.explained(f.write)(b'x')", ""),
+            (
+                "f = open('ledger', 'w+b', 0); f.write(b'x'); os.utime('ledger', (0, 0))",
+                "mapped = mmap.mmap(f.fileno(), 1); mapped[0] = 1",
+                "may have changed",
+            ),
+        ]:
+            with self.subTest(before=before, during=during):
+                output = self.run_program(f"{before}\nt = start()\n{during}\nexplain(t)")
+                self.assertTrue(reason in output and bool(output) == bool(reason), output)
+
     def test_library_that_is_loaded_later(self):
         self.assertIn("sends", self.run_program('t = start(); load("sends")(b"x"); explain(t)'))
 
-    def test_next_attempt_of_a_shared_process_erases_nothing(self):
+    def test_concurrent_attempt_erases_nothing(self):
         code = 'run = load("sends"); t = start(True); run(b"x"); start(); explain(t)'
         self.assertIn("sends", self.run_program(code))
 

@@ -20,21 +20,22 @@ from coflux._effects import _native, _sockets
 from coflux._effects._protocols import Outcome, Request
 from coflux._effects._traffic import Traffic
 
+# Eight for each connection, and always less than the smallest page of a database.
+_SQLITE_INDEX_BYTES = range(8, 512, 8)
+
 
 class Attempt:
     """A failed attempt. module is that of its function.
 
-    Under pytest, the kernel's counters include the test itself, and a mock may be the provider.
+    It does not own its process under pytest. The kernel's counters then include the test itself,
+    and a mock may be the provider.
     """
 
-    def __init__(
-        self, exc: BaseException, traffic: Traffic, module: str, owns_process: bool, is_test: bool
-    ):
+    def __init__(self, exc: BaseException, traffic: Traffic, module: str, owns_process: bool):
         self._exc = exc
         self._traffic = traffic
         self._package = module.partition(".")[0]
         self._owns_process = owns_process
-        self._is_test = is_test
         self._chain = list(_chain(exc, set()))
         self._requests = [request for request in traffic.requests if not request.is_tunnel]
 
@@ -86,7 +87,7 @@ class Attempt:
         )
 
     def _explain_changes(self) -> str:
-        if path := self._traffic.files.find_changed():
+        if path := self._traffic.files.find_changed(self._unexplained_bytes != 0):
             return f"failed, and may have changed {path}"
         if self._traffic.statements.may_have_written():
             return "failed after an SQL statement that may have written"
@@ -96,6 +97,8 @@ class Attempt:
         traffic = self._traffic
         if traffic.has_started_program or (self._owns_process and _platform.has_children()):
             return "failed after it had started a program"
+        if traffic.has_exit_handler:
+            return "failed after it had registered an exit handler, which has yet to run"
         if traffic.has_subinterpreter:
             return "failed, and may have used another interpreter, which cannot be observed"
         if self._owns_process and self._has_busy_thread():
@@ -110,24 +113,37 @@ class Attempt:
         return ""
 
     def _explain_unobserved_writes(self) -> str:
-        if self._is_test:
-            return ""
         files = self._traffic.files
-        unexplained = self._traffic.written_bytes.unexplained()
-        if unexplained == 0 or (unexplained and unexplained == files.count_own_bytes()):
+        unexplained = self._unexplained_bytes
+        if not self._owns_process or unexplained == 0:
+            return ""
+        if unexplained is not None and unexplained == files.count_own_bytes():
             return ""
         if self._used_libraries:
             return _describe_library(*(library.name for library in self._used_libraries))
-        # Only Python has run, so the audit hook has seen which files it has opened.
-        if unexplained is None or files.has_scratch_files:
+        if unexplained is None:
             return ""
-        return "failed after it had written to something that cannot be observed"
+        if files.may_use_sqlite:
+            # Opening a database in WAL mode writes one byte to each page of its index.
+            is_explained = unexplained in _SQLITE_INDEX_BYTES
+        else:
+            # Only Python has run, so the audit hook has seen which files it has opened.
+            is_explained = files.has_scratch_files
+        return (
+            ""
+            if is_explained
+            else "failed after it had written to something that cannot be observed"
+        )
+
+    @functools.cached_property
+    def _unexplained_bytes(self) -> int | None:
+        return self._traffic.written_bytes.unexplained() if self._owns_process else None
 
     @functools.cached_property
     def _used_libraries(self) -> list[_native.Suspect]:
         native = self._traffic.native
-        # Other tests have loaded most of the libraries.
-        return [] if self._is_test and not native.can_tell else native.find_used()
+        # Under pytest, other tests have loaded most of the libraries.
+        return native.find_used() if self._owns_process or native.can_tell else []
 
     def _find_used_sockets(self) -> set[int]:
         """Returns the sockets that it has connected, and those on which the kernel has seen data."""
@@ -154,7 +170,7 @@ class Attempt:
             return ""
         if isinstance(self._exc, (TimeoutError, ConnectionResetError, ConnectionAbortedError)):
             return "reported a lost response"
-        if self._is_test and not all(map(self._is_deliberate, _leaves([self._exc]))):
+        if not self._owns_process and not all(map(self._is_deliberate, _leaves([self._exc]))):
             return "failed with an unexpected exception, possibly after its effect on a mock"
         return ""
 

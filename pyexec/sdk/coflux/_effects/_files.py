@@ -9,7 +9,7 @@ import stat
 import sys
 import time
 from collections.abc import Iterable, Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 from coflux._base import _platform
 from coflux._effects import _sockets
@@ -35,27 +35,44 @@ _WRITE_FLAGS = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
 _OUTPUTS = (os.devnull, "/dev/stdout", "/dev/stderr")
 
 
+class _Version(NamedTuple):
+    inode: int
+    size: int
+    modified_ns: int
+
+
 class Files:
     def __init__(self, directories: Iterable[str]) -> None:
-        self._directories = [os.path.realpath(path) for path in directories if path]
+        self._directories = [_resolve(path) for path in directories if path]
         self._temporary: set[str] = set()
         self._started_ns = time.time_ns()
         self._changed = ""
         # Whether it may have written bytes that are no effect, and that cannot be counted afterward.
         self.has_scratch_files = False
         # The versions of the files that can change without an audit event.
-        self._versions: dict[str, object] = {}
+        self._versions: dict[str, _Version | None] = {}
         for path in _inherited_files():
             self._watch(path)
+        # SQLite can open further files without an audit event. Any inherited file may be a database.
+        self.may_use_sqlite = bool(self._versions) and "_sqlite3" in sys.modules
 
     def may_have_changed(self) -> bool:
         """Reports whether a file has been changed, or can be without another audit event."""
         return bool(self._changed or self._versions)
 
-    def find_changed(self) -> str:
-        """Returns the path of a changed file, or ""."""
-        changed = (path for path, old in list(self._versions.items()) if _version(path) != old)
-        return self._changed or next(changed, "")
+    def find_changed(self, has_written: bool) -> str:
+        """Returns the path of a changed file, or "". has_written is false if write() has not been used."""
+        if self._changed:
+            return self._changed
+        for path, old in list(self._versions.items()):
+            new = _version(path)
+            if new == old:
+                continue
+            # Otherwise the change is that of another process, as in a log that several share.
+            has_shrunk = old is not None and (new is None or new.size < old.size)
+            if has_written or has_shrunk or _platform.is_mapped(-1, path):
+                return path
+        return ""
 
     def count_own_bytes(self) -> int:
         """Returns the size of the files in its own directories that are newer than the attempt."""
@@ -88,9 +105,9 @@ class Files:
         if dir_fd >= 0:
             path = os.path.join(_platform.descriptor_path(dir_fd), path)
         parent, base = os.path.split(path)
-        path = os.path.normpath(os.path.join(os.path.realpath(parent), base))
+        path = os.path.normpath(os.path.join(_resolve(parent), base))
         if event not in ("os.remove", "os.rename") and stat.S_ISLNK(_mode(path)):
-            path = os.path.realpath(path)
+            path = _resolve(path)
         is_nameless = event == "open" and stat.S_ISDIR(_mode(path))  # with O_TMPFILE
         if is_nameless or self._is_own(path):
             self.has_scratch_files = self.has_scratch_files or event == "open"
@@ -108,17 +125,17 @@ class Files:
         """Adopts what tempfile creates in its default directory, which other processes may share."""
         default = sys.modules["tempfile"].tempdir
         if default and parent == os.path.abspath(os.fsdecode(default)):
-            self._temporary.add(os.path.join(os.path.realpath(parent), name))
+            self._temporary.add(os.path.join(_resolve(parent), name))
 
     def _watch_database(self, path: str) -> None:
-        self.has_scratch_files = True  # SQLite also writes when it reads, to the index of its log
+        self.may_use_sqlite = True
         if path.startswith("file:"):
             from urllib.parse import unquote, urlsplit
 
             path = unquote(urlsplit(path).path)
         if path in ("", ":memory:"):
             return
-        path = os.path.realpath(path) if _mode(path) else os.path.abspath(path)
+        path = _resolve(path)
         self._watch(path)
         self._watch(path + "-wal")
 
@@ -147,8 +164,17 @@ def _can_succeed(event: str, path: str) -> bool:
 
 def _is_bytecode(path: str) -> bool:
     prefix = sys.pycache_prefix
-    is_relocated = bool(prefix) and path.startswith(os.path.realpath(prefix or "") + os.sep)
+    is_relocated = bool(prefix) and path.startswith(_resolve(prefix or "") + os.sep)
     return is_relocated or "__pycache__" in path.split(os.sep)
+
+
+def _resolve(path: str) -> str:
+    """Is like os.path.realpath, but never looks up a missing file through the os module."""
+    missing = []
+    while not _mode(path or os.curdir) and path != os.path.dirname(path):
+        path, name = os.path.split(path)
+        missing.append(name)
+    return os.path.normpath(os.path.join(os.path.realpath(path), *reversed(missing)))
 
 
 def _mode(path: str) -> int:
@@ -158,13 +184,13 @@ def _mode(path: str) -> int:
         return 0
 
 
-def _version(path: str) -> object:
+def _version(path: str) -> _Version | None:
     """Returns a value that changes with a file. An empty file counts as a missing one."""
     try:
         info = posix.stat(path)
     except OSError:
         return None
-    return (info.st_ino, info.st_size, info.st_mtime_ns) if info.st_size else None
+    return _Version(info.st_ino, info.st_size, info.st_mtime_ns) if info.st_size else None
 
 
 def _inherited_files() -> Iterator[str]:

@@ -46,7 +46,7 @@ class NativeCode:
         self._is_running = is_running
         self.can_tell = os.access("/proc/self/pagemap", os.R_OK)
         self.suspects = find_suspects() if self.can_tell else []
-        # In a shared process, that would erase the evidence of the attempts that are still running.
+        # Under pytest, that would erase the evidence of the attempts that are still running.
         if not any(other._is_running() for other in list(_watches)):
             for suspect in self.suspects:
                 _unmap(suspect.code)

@@ -92,7 +92,8 @@ class Statements:
         # A pipeline runs the statement later, and one of several statements could be a COMMIT.
         if connection._pipeline or b";" in query.query.rstrip(b"; \t\r\n"):
             self._may_have_committed = True
-        if self._may_have_committed:
+        is_empty = not query.query.strip(b"; \t\r\n")  # a pool tests its connections with that
+        if self._may_have_committed or is_empty:
             yield from statement
         elif _status(connection) != _IDLE:
             yield from self._run_in_transaction(cursor, query.query, statement)

@@ -15,6 +15,7 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from coflux._base import _platform
+from coflux._base._package import is_user_code
 from coflux._code import _import_hooks
 from coflux._durable._stack import current_frames
 from coflux._effects import _files, _native, _postgres, _sockets, _written_bytes
@@ -56,6 +57,7 @@ class Traffic:
         self.processes: list[Any] = []  # the instances of subprocess.Popen
         self.unconfirmed_programs = 0  # the other programs, unless they have exited with 0
         self.has_subinterpreter = _has_subinterpreter()
+        self.has_exit_handler = False
         self.has_raw_socket = False  # one whose class we cannot wrap, as those of gevent
         # The inodes of the sockets that it has tried to connect, has connected, and has used in Python.
         self.attempted: set[int] = set()
@@ -299,6 +301,19 @@ def _patch_interpreters(module: ModuleType) -> None:
     vars(module)["create"] = observed
 
 
+def _patch_atexit(module: ModuleType) -> None:
+    """Exit handlers run after the attempt has been judged."""
+    register = module.register
+
+    @functools.wraps(register)
+    def observed(*args: Any, **kwargs: Any) -> Any:
+        if (traffic := _current()) and is_user_code(sys._getframe(1).f_code.co_filename):
+            traffic.has_exit_handler = True
+        return register(*args, **kwargs)
+
+    vars(module)["register"] = observed
+
+
 def _patch_psycopg(module: ModuleType) -> None:
     def current_statements() -> _postgres.Statements | None:
         traffic = _current()
@@ -327,6 +342,7 @@ _PATCHES = {
     "multiprocessing.process": _patch_multiprocessing,
     "subprocess": _patch_subprocess,
     "os": _patch_os,
+    "atexit": _patch_atexit,
     "_interpreters": _patch_interpreters,
     "psycopg": _patch_psycopg,
     "coflux._channel": _patch_channel,
@@ -337,6 +353,7 @@ _PATCHES = {
 _EXPLAINED_WRITERS = {
     "logging": ("Handler", "handle"),
     "loguru._handler": ("Handler", "emit"),
+    "structlog._base": ("BoundLoggerBase", "_proxy_to_logger"),
     "_frozen_importlib_external": ("SourceFileLoader", "set_data"),
     "tempfile": ("", "_get_default_tempdir"),
     "ssl": ("SSLSocket", "do_handshake send write unwrap"),

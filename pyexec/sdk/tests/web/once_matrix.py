@@ -1,6 +1,7 @@
 """A project that imports many clients, and uses one in each call. See test_once_matrix.py."""
 
 import asyncio
+import atexit
 import contextlib
 import logging
 import os
@@ -33,6 +34,7 @@ import requests
 import sqlalchemy
 import sqlalchemy.ext.asyncio
 import stripe
+import structlog
 
 from coflux import Retries, RetryAfter, current, task, workflow
 
@@ -171,6 +173,13 @@ def reads_with_sqlalchemy(place):
         connection.execute(sqlalchemy.text("select * from ledger"))
 
 
+def reads_with_tested_pool(place):
+    engine = sqlalchemy.create_engine(database_url(place), pool_pre_ping=True)
+    for _ in range(2):
+        with engine.connect() as connection:
+            connection.execute(sqlalchemy.text("select * from ledger"))
+
+
 def reads_with_async_sqlalchemy(place):
     async def main():
         engine = sqlalchemy.ext.asyncio.create_async_engine(database_url(place))
@@ -200,6 +209,8 @@ def logs_and_validates(place):
     logging.warning("paying")
     loguru.logger.add(place["directory"] + ".loguru")
     loguru.logger.info("paying")
+    log = structlog.WriteLogger(logging.root.handlers[0].stream)
+    structlog.wrap_logger(log).info("paying")
     print("paying")
     print("paying", file=sys.stderr)
     pydantic.TypeAdapter(int).validate_python("500")
@@ -287,6 +298,16 @@ def pays_with_psycopg2(place):
 def pays_in_sqlite(place):
     with contextlib.closing(sqlite3.connect(place["sqlite"], isolation_level=None)) as db:
         db.execute("insert into ledger values (?)", [place["name"]])
+
+
+def pays_in_attached_database(place):
+    with contextlib.closing(sqlite3.connect(":memory:", isolation_level=None)) as db:
+        db.execute("attach ? as shop", [place["sqlite"]])
+        db.execute("insert into shop.ledger values (?)", [place["name"]])
+
+
+def pays_at_exit(place):
+    atexit.register(by_urllib, place["ledger"])
 
 
 def pays_with_go_driver(place):

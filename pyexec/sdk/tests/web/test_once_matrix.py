@@ -16,7 +16,7 @@ import once_servers
 import psycopg
 import pytest
 import trustme
-from harness import Project
+from harness import Project, wait_for
 from recipes import deploy
 
 import coflux
@@ -32,6 +32,7 @@ HARMLESS = [
     "reads_in_autocommit",
     "reads_and_stays_connected",
     "reads_with_sqlalchemy",
+    "reads_with_tested_pool",
     "reads_with_async_sqlalchemy",
     "reads_with_django",
     "reads_sqlite_with_django",
@@ -109,6 +110,8 @@ class World:
             run.result(timeout=1200)
         except coflux.EffectUnknown as unknown:
             error = str(unknown)
+        if "at-exit" in place["name"]:
+            wait_for(lambda: place["name"] in self._ledger, "the exit handler")
         rows = self._postgres.execute("select name from ledger").fetchall()
         with contextlib.closing(sqlite3.connect(place["sqlite"])) as database:
             rows += database.execute("select name from ledger").fetchall()
