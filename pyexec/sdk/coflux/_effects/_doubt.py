@@ -88,7 +88,7 @@ class Attempt:
 
     def _explain_changes(self) -> str:
         if path := self._traffic.files.find_changed(self._unexplained_bytes != 0):
-            return f"failed, and may have changed {path}"
+            return f"failed, and may have changed {path} or other files"
         if self._traffic.statements.may_have_written():
             return "failed after an SQL statement that may have written"
         return ""
