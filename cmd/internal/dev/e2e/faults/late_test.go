@@ -34,16 +34,22 @@ def order(order):
     return len(ship(order))
 `
 
+// startShipping starts a node with short leases. It also returns the arguments for the workers that ship.
+func startShipping(t *testing.T, source, ledger string) (*e2e.Mesh, *e2e.Node, []string) {
+	t.Helper()
+	m := e2e.NewMesh(t)
+	m.Write("shipping.py", strings.ReplaceAll(source, "LEDGER", strconv.Quote(ledger)))
+	n := m.Add("--repo", "shipping")
+	m.Ready()
+	n.ExpectCLI("", "nodes", "lease", "15s")
+	return m, n, []string{"--path", m.Code, "--provides", "far", "--concurrency", "2", "shipping"}
+}
+
 // A worker hangs while two shipments finish, for longer than the mesh waits. Their results are blobs.
 func TestLateResultsOfWorker(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	m := e2e.NewMesh(t)
-	m.Write("shipping.py", strings.ReplaceAll(shippingFlows, "LEDGER", strconv.Quote(s.ledger)))
-	n := m.Add("--repo", "shipping")
-	m.Ready()
-	n.ExpectCLI("", "nodes", "lease", "15s")
-	arguments := []string{"--path", m.Code, "--provides", "far", "--concurrency", "2", "shipping"}
+	m, n, arguments := startShipping(t, shippingFlows, s.ledger)
 	worker := m.LaunchWorker(n.Host(), "worker.log", arguments...)
 	runs := map[string]string{}
 	for _, order := range []string{"a", "b"} {
@@ -106,12 +112,7 @@ def order(order):
 func TestKillBeforeEffectNeedsNoOperator(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	m := e2e.NewMesh(t)
-	m.Write("shipping.py", strings.ReplaceAll(waitingFlows, "LEDGER", strconv.Quote(s.ledger)))
-	n := m.Add("--repo", "shipping")
-	m.Ready()
-	n.ExpectCLI("", "nodes", "lease", "15s")
-	arguments := []string{"--path", m.Code, "--provides", "far", "--concurrency", "2", "shipping"}
+	m, n, arguments := startShipping(t, waitingFlows, s.ledger)
 	worker := m.LaunchWorker(n.Host(), "worker.log", arguments...)
 	runs := map[string]string{}
 	for _, order := range []string{"early", "late"} {
